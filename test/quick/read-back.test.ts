@@ -41,6 +41,7 @@ const OTHERS = {
   putQuota: "only Nomad's paid edition has quotas",
   rebalance: "the read is a new plan",
   importObjects: "test/peers compares what steppe migrate has copied",
+  createJoinToken: "it needs tls.managed: packages/nomad/test/handlers/machines.test.ts reads tokens back",
   setRecoveryKey: "the read is a fingerprint",
   setSchedulerWorkers: "Steppe has one worker",
   registerCSIVolumes: "it needs a plugin: packages/nomad/test/handlers/csi/volumes.test.ts reads volumes back",

@@ -18,7 +18,14 @@ export { keyringErrors } from "./keyring/errors.js";
 export { awaitActiveKey } from "./keyring/key-wait.js";
 export { Keyring, KeyState, openRootKey } from "./keyring/keyring.js";
 export { NodeIdentities } from "./keyring/node-identities.js";
-export { isSecretNeeded, neededRootKeys, RECOVERY_KEY, recoveryKeyOf, recoveryStatus } from "./keyring/recovery-key.js";
+export {
+  encryptsAuthority,
+  isSecretNeeded,
+  neededRootKeys,
+  RECOVERY_KEY,
+  recoveryKeyOf,
+  recoveryStatus,
+} from "./keyring/recovery-key.js";
 export { sealingKeys } from "./keyring/recipients.js";
 export { openServerKeys, type ServerKeys } from "./keyring/server-keys.js";
 export { decryptItems, encryptItems, type Items, variableContext } from "./keyring/variable-cipher.js";
@@ -27,3 +34,24 @@ export { WorkloadIdentities } from "./keyring/workload-identities.js";
 export { checkSelector } from "./login/claims.js";
 export { beginOidc, type Login, logInByJwt, logInByOidc, regionOfLogins } from "./login/logins.js";
 export { OidcRequests } from "./login/oidc-requests.js";
+export {
+  activeRootOf,
+  chainedRoots,
+  isRotationDue,
+  joinTokenID,
+  machineAuthorityOf,
+  rootIdOf,
+  trustedRoots,
+  withNewRoot,
+} from "./machines/authority.js";
+export {
+  certifiedMachine,
+  isHostOrAddress,
+  issueCertificate,
+  type ManagedTls,
+  regionServers,
+  requestingMachine,
+  requireManagedTls,
+} from "./machines/certificates.js";
+export { machineErrors } from "./machines/errors.js";
+export { generateMachineKey, isSignedBy, publicKeyText, signCertificateRequest } from "./machines/machine-key.js";

@@ -97,7 +97,7 @@ async function choose(
 }
 
 /** The source address that the kernel would use to reach a host. Connecting a UDP socket sends no packet. */
-async function sourceAddressFor(host: string, clock: Clock): Promise<string | undefined> {
+export async function sourceAddressFor(host: string, clock: Clock): Promise<string | undefined> {
   const address = isIP(host) ? host : await resolveName(host, clock);
   if (address === undefined) return undefined;
   const socket = createSocket(isIPv6(address) ? "udp6" : "udp4");

@@ -6,10 +6,11 @@ import { openDataDirectory } from "@steppe/storage";
 import type { Logger } from "winston";
 
 import { withAdvertisedAddress } from "./advertised-address.js";
-import { ClientGateway } from "./node/client-gateway.js";
-import { awaitingRestart, type Configuration, renderAddressExpression } from "./configuration/index.js";
-import { externalConsul } from "./configuration/external-consul.js";
 import { makeListener, openTls, watchCertificate } from "./apis/listener.js";
+import { externalConsul } from "./configuration/external-consul.js";
+import { awaitingRestart, type Configuration, renderAddressExpression } from "./configuration/index.js";
+import { CertificateRenewal } from "./machines/certificate-renewal.js";
+import { ClientGateway } from "./node/client-gateway.js";
 import type { AgentParts, StopOptions } from "./parts.js";
 import { type RunningServer, startServer } from "./server/server.js";
 import { NOMAD_VERSION, version } from "./version.js";
@@ -46,6 +47,8 @@ export interface AgentOptions {
   readonly requestReload?: () => Promise<void>;
   /** Calls `RunningAgent.stop` with `leave` and exits the process. Without it, requests to leave are ignored. */
   readonly requestLeave?: () => void;
+  /** Called when the agent learns that `steppe cluster remove` has removed its machine. It should be stopped. */
+  readonly onRemoved?: () => void;
   /** The clock for deadlines, delays and timestamps. Default: the system's. Tests can pass their own. */
   readonly clock?: Clock;
 }
@@ -55,9 +58,12 @@ export interface AgentOptions {
  */
 export async function startAgent(resolved: Configuration, options: AgentOptions): Promise<RunningAgent> {
   const parts = await openParts(resolved, options);
-  const { configuration, directory, audit, tls, logger } = parts;
+  const { configuration, directory, audit, tls, renewal, logger } = parts;
   const stops: ((options: StopOptions) => Promise<void>)[] = [() => directory.close(), async () => audit?.close()];
-  if (tls !== undefined) {
+  if (renewal !== undefined) {
+    renewal.start();
+    stops.push(() => renewal.stop());
+  } else if (tls !== undefined) {
     const watch = watchCertificate(tls, systemClock, logger);
     stops.push(() => Promise.resolve(watch.clear()));
   }
@@ -74,6 +80,7 @@ export async function startAgent(resolved: Configuration, options: AgentOptions)
     }
     if (configuration.client !== undefined) {
       client = makeClient(parts, () => gateway?.syncCatalog());
+      renewal?.attachClient(client);
       if (server === undefined) {
         gateway = await ClientGateway.start(parts, client);
         stops.push(() => must(gateway, "it has just been started").stop());
@@ -103,14 +110,16 @@ export async function startAgent(resolved: Configuration, options: AgentOptions)
 
 /** Locks the data directory, and opens what the server and the node agent share. */
 async function openParts(resolved: Configuration, options: AgentOptions): Promise<AgentParts> {
-  const { logger, onFatal, clock = systemClock } = options;
+  const { logger, onFatal, onRemoved = () => undefined, clock = systemClock } = options;
   const tls = openTls(resolved, systemClock);
   const directory = await openDataDirectory(resolved.dataDir);
   const lockedAtMs = systemClock.monotonicMs();
   try {
     const configuration = await withAdvertisedAddress(resolved, { clock: systemClock, logger });
+    const sources = { configuration, clock: systemClock, random: systemRandom, logger, onRemoved };
     return {
       configuration,
+      renewal: tls?.settings.managed === true ? await CertificateRenewal.open({ ...sources, tls }) : undefined,
       listener: makeListener(configuration, systemClock, tls),
       audit: await openAudit(configuration, logger),
       logger,
@@ -133,7 +142,8 @@ async function openParts(resolved: Configuration, options: AgentOptions): Promis
 
 function reload({ configuration, tls, logger }: AgentParts, changed: Configuration): Promise<void> {
   if (changed.tls !== undefined) tls?.reload(changed.tls);
-  if (tls !== undefined) logger.info(`The certificate was read again; it is valid until ${tls.validUntil}`);
+  if (tls !== undefined && tls.settings.managed !== true)
+    logger.info(`The certificate was read again; it is valid until ${tls.validUntil}`);
   logger.level = changed.logLevel === "OFF" ? "error" : changed.logLevel.toLowerCase();
   logger.info(`The configuration was read again; the log level is ${changed.logLevel}`);
   const pending = awaitingRestart(configuration.file, changed.file);
@@ -148,7 +158,7 @@ async function openAudit({ audit, advertise }: Configuration, logger: Logger): P
 }
 
 function makeClient(
-  { configuration, logger, clock, random, chosenServers, tls }: AgentParts,
+  { configuration, logger, clock, random, chosenServers, tls, renewal }: AgentParts,
   onReconnect: () => void,
 ): Client {
   const client = must(configuration.client, "the caller has checked");
@@ -162,7 +172,7 @@ function makeClient(
       meta: { ...client.meta },
       vault: configuration.settings.vault,
     },
-    servers: () => [...chosenServers.current, ...client.servers],
+    servers: () => [...chosenServers.current, ...client.servers, ...(renewal?.servers ?? [])],
     preferredServers: () => (own.length > 0 ? own : chosenServers.current),
     onReconnect,
     dataDir: configuration.dataDir,

@@ -15,16 +15,16 @@ export async function checkAgentHealth({ bind, tls }: Configuration): Promise<st
   const origin = `${tls?.http === true ? "https" : "http"}://${isIPv6(host) ? `[${host}]` : host}:${bind.http.port}`;
   // The server is the agent itself, so its certificate is not verified. The same one serves as the client certificate.
   const certificate =
-    tls?.http === true
+    tls?.http === true && tls.managed !== true
       ? {
-          rejectUnauthorized: false,
           cert: readPem(readFileSync(tls.certFile), "certificate", tls.certFile),
           key: readPem(readFileSync(tls.keyFile), "key", tls.keyFile),
         }
       : {};
   try {
     const url = new URL(endpoints.getAgentHealth.path, origin);
-    const { status, body } = await sendLimitedRequest(url, { ...LIMITS, direct: true, tls: certificate });
+    const request = { ...LIMITS, direct: true, tls: { ...certificate, rejectUnauthorized: false } };
+    const { status, body } = await sendLimitedRequest(url, request);
     body.destroy();
     return status === 200 ? undefined : `the agent says that it is not healthy (status ${status})`;
   } catch (error) {

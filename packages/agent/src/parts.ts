@@ -6,6 +6,7 @@ import type { AgentTls } from "@steppe/peers";
 import type { AuditLog, HttpServerOptions } from "@steppe/pipeline";
 
 import type { Configuration } from "./configuration/index.js";
+import type { CertificateRenewal } from "./machines/certificate-renewal.js";
 
 /** The dependencies that all parts of an agent share. */
 export interface AgentParts {
@@ -20,6 +21,8 @@ export interface AgentParts {
   readonly lockedAtMs: number;
   /** The agent's certificates. Undefined if TLS is off. */
   readonly tls: AgentTls | undefined;
+  /** Undefined without `tls.managed`. */
+  readonly renewal: CertificateRenewal | undefined;
   /** Undefined if the audit log is off. */
   readonly audit: AuditLog | undefined;
   /** The certificates, limits and headers of all HTTP listeners. */

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { setFlagsFromString } from "node:v8";
 
 import { BACKGROUND, errorMessage, inBackground, onBackgroundError, systemClock } from "@steppe/shared";
+import { machineErrors } from "@steppe/access";
 
 import { type RunningAgent, startAgent } from "./agent.js";
 import {
@@ -58,13 +59,14 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
         serviceManager.ready(`listens on ${address}`);
       }
     };
-    let requestLeave = (): void => undefined;
-    const leaveRequested = new Promise<"leave">((resolve) => (requestLeave = () => resolve("leave")));
+    let requestStop: (reason: "leave" | "removed") => void = () => undefined;
+    const stopRequested = new Promise<"leave" | "removed">((resolve) => (requestStop = resolve));
     const agent = await startAgent(configuration, {
       logger,
       onFatal,
       requestReload: reload,
-      requestLeave: () => requestLeave(),
+      requestLeave: () => requestStop("leave"),
+      onRemoved: () => requestStop("removed"),
     });
     const address = `${configuration.tls?.http === true ? "https" : "http"}://${agent.httpAddress}`;
     const onHangUp = (): void =>
@@ -74,9 +76,14 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
     tuneGarbageCollector();
     logger.info(`Steppe agent ${configuration.name} (${agent.roles.join(" and ")}) listens on ${address}`);
     serviceManager.ready(`listens on ${address}`);
-    const stopped = Promise.race([untilSignal(), leaveRequested]).then(async (reason) => {
+    const stopped = Promise.race([untilSignal(), stopRequested]).then(async (reason) => {
       logger.info(`${reason}: stopping`);
       serviceManager.stopping();
+      if (reason === "removed") {
+        logger.error(machineErrors.machineRemoved({ name: configuration.name }).message);
+        // The cluster has replaced the tasks. They get their whole kill_timeout, and exit code 0 prevents a restart.
+        return agent.stop({ leave: false, killTasks: true, handOver: false }).then(() => 0);
+      }
       const { leaveOnInterrupt, leaveOnTerminate } = configuration;
       const leavesCluster = { leave: true, SIGINT: leaveOnInterrupt, SIGTERM: leaveOnTerminate }[reason];
       if (leavesCluster) await agent.drain();

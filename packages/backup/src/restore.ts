@@ -14,9 +14,10 @@ import {
 } from "@steppe/state";
 
 import { type OpenArchive, openArchive } from "./archive.js";
-import { restoredCSIRows, withVolumeKeys } from "./csi/restored-claims.js";
+import { restoredCSIRows } from "./csi/restored-claims.js";
 import { archiveErrors } from "./errors.js";
 import { heapBudgetBytes } from "./heap-budget.js";
+import { machineRowsOf, restoredMachineRows } from "./machines.js";
 import {
   isOwnSnapshot,
   PART_BYTES,
@@ -25,6 +26,7 @@ import {
   restoredMeta,
   restoredParts,
   type ReplacedTables,
+  withLiveKeys,
 } from "./restored-rows.js";
 import { type SnapshotSummary, summarize, type Unreadable } from "./summary.js";
 
@@ -97,18 +99,22 @@ async function restore(
     index: view.index,
     imports: await new EventLoopSlices(context.clock).run(restoredImports(view, firstIndex)),
     builtIns: restoredBuiltIns(view, firstIndex),
+    machines: machineRowsOf(view),
     csi: { volumes: [...view.scan("csiVolumes")], claims: [...view.scan("csiClaims")] },
   }));
   if (saved.index !== archive.metadata.Index)
     throw archiveErrors.archiveInvalid({ reason: `its state has index ${saved.index}, not ${archive.metadata.Index}` });
   logger.warn(`restoring the snapshot of index ${saved.index}`);
   // These are staged last, and take rows from the live state as it is then.
-  const replaced = (): ReplacedTables => {
+  const replaced = async (): Promise<ReplacedTables> => {
+    const machineRows = await restoredMachineRows(context, saved.machines, rootKeys);
     const { volumes, claims } = restoredCSIRows(state, saved.csi, isOwnSnapshot(context, summary));
     const meta = restoredMeta(context, summary, saved.builtIns);
+    const encrypted = [...volumes.map((volume) => volume.Encrypted), ...machineRows.machineAuthority];
     return {
+      ...machineRows,
       imports: saved.imports,
-      rootKeys: withVolumeKeys(state, rootKeys, volumes),
+      rootKeys: withLiveKeys(state, rootKeys, encrypted),
       meta,
       csiVolumes: volumes,
       csiClaims: claims,
@@ -155,7 +161,7 @@ async function proposeRows(
   context: ServerContext,
   restoreID: string,
   archive: SavedRows,
-  { index, replaced }: { index: number; replaced: () => ReplacedTables },
+  { index, replaced }: { index: number; replaced: () => Promise<ReplacedTables> },
 ): Promise<number> {
   let parts = 0;
   for await (const { table, rows } of restoredParts(archive.state(), replaced, index))

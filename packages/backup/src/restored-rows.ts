@@ -1,6 +1,6 @@
 import type { KeyObject } from "node:crypto";
 
-import { RECOVERY_KEY, sealingKeys } from "@steppe/access";
+import { KeyState, RECOVERY_KEY, sealingKeys } from "@steppe/access";
 import type { ServerContext } from "@steppe/server-context";
 import {
   CLUSTER_KEY,
@@ -11,7 +11,7 @@ import {
   originOf,
   requiredLogVersion,
 } from "@steppe/peers";
-import { BUILT_IN_KEY, type MetaRow, snapshotRows, type TableName } from "@steppe/state";
+import { BUILT_IN_KEY, type MetaRow, type ReadView, snapshotRows, type TableName } from "@steppe/state";
 import type { RootKey } from "@steppe/structs";
 
 import { countUnreadable, type SnapshotSummary, type Unreadable } from "./summary.js";
@@ -57,6 +57,21 @@ export function resealedRootKeys(
   return { rootKeys, unreadable: countUnreadable(summary, (key) => opened.has(key.KeyID)) };
 }
 
+/**
+ * The snapshot's root keys, and the live ones that encrypt the rows which stay through the restore. A key counts as
+ * retired when the next one began, so these become the oldest: they must not cut short the period of a restored key.
+ */
+export function withLiveKeys(
+  live: Pick<ReadView, "scan">,
+  saved: readonly RootKey[],
+  encrypted: readonly ({ readonly KeyID: string } | null | undefined)[],
+): RootKey[] {
+  const missing = new Set(encrypted.map((row) => row?.KeyID));
+  for (const { KeyID } of saved) missing.delete(KeyID);
+  const kept = [...live.scan("rootKeys")].filter(({ KeyID }) => missing.has(KeyID));
+  return [...saved, ...kept.map((key) => ({ ...key, State: KeyState.inactive, CreateTime: 0, PublishTime: 0 }))];
+}
+
 /** The snapshot's table `meta`, with the rows that describe the servers and not the data taken from the live state. */
 export function restoredMeta({ state }: ServerContext, summary: SnapshotSummary, builtIns: unknown): MetaRow[] {
   const rows = new Map(summary.meta);
@@ -81,7 +96,17 @@ interface RowsPart {
   readonly rows: readonly object[];
 }
 
-const REPLACED_TABLES = ["imports", "rootKeys", "meta", "csiVolumes", "csiClaims"] as const;
+const REPLACED_TABLES = [
+  "imports",
+  "rootKeys",
+  "meta",
+  "csiVolumes",
+  "csiClaims",
+  "machines",
+  "machineAuthority",
+  "joinTokens",
+  "aclTokens",
+] as const;
 
 /** The tables that a restore does not take from the snapshot as they are. */
 export type ReplacedTables = Readonly<Record<(typeof REPLACED_TABLES)[number], readonly object[]>>;
@@ -89,7 +114,7 @@ export type ReplacedTables = Readonly<Record<(typeof REPLACED_TABLES)[number], r
 /** The rows to restore, stamped with `index`, in parts of one table each. `replaced` is called after the other rows. */
 export async function* restoredParts(
   state: AsyncIterable<Uint8Array>,
-  replaced: () => ReplacedTables,
+  replaced: () => Promise<ReplacedTables>,
   index: number,
 ): AsyncGenerator<RowsPart> {
   let part: { table: TableName; rows: object[]; length: number } | undefined;
@@ -109,12 +134,12 @@ export async function* restoredParts(
 
 async function* restoredRows(
   state: AsyncIterable<Uint8Array>,
-  replaced: () => ReplacedTables,
+  replaced: () => Promise<ReplacedTables>,
 ): AsyncGenerator<Iterable<{ table: TableName; row: object; textLength: number }>> {
   // A snapshot contains `restoreParts` if it was saved during a restore.
   const skipped = new Set<TableName>(["restoreParts", ...REPLACED_TABLES]);
   for await (const batch of snapshotRows(state)) yield batch.filter(({ table }) => !skipped.has(table));
-  const tables = replaced();
+  const tables = await replaced();
   for (const table of REPLACED_TABLES) yield withLengths(table, tables[table]);
 }
 

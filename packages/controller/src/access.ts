@@ -1,4 +1,10 @@
-import { type AccessControl, type ApiRequest, DISABLED_TOKEN, type Identity } from "@steppe/pipeline";
+import {
+  type AccessControl,
+  ANONYMOUS_ACCESSOR_ID,
+  type ApiRequest,
+  DISABLED_TOKEN,
+  type Identity,
+} from "@steppe/pipeline";
 import { bearerOf, withToken } from "@steppe/access";
 import { SteppeError } from "@steppe/shared";
 import { namespaceOfEngine, namespaceOfInstance, type ReadView } from "@steppe/state";
@@ -59,7 +65,7 @@ class Actor implements Identity {
 const NO_POLICIES: readonly string[] = [];
 
 /** The accessor IDs of the tokens that represent callers without a token. */
-const ANONYMOUS_ACCESSORS: ReadonlySet<string> = new Set(["anonymous", DISABLED_TOKEN.AccessorID]);
+const ANONYMOUS_ACCESSORS: ReadonlySet<string> = new Set([ANONYMOUS_ACCESSOR_ID, DISABLED_TOKEN.AccessorID]);
 
 /**
  * Access control for hosts, engine instances and operators. An unknown token gets 401, and a known token without the

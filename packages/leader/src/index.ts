@@ -36,3 +36,4 @@ export { awaitsReplacement, describeRollingRestarts } from "./allocations/rollin
 export { SCHEDULER_KINDS } from "./evaluations/evaluation-broker.js";
 export { AbandonedRestores } from "./backup/abandoned-restores.js";
 export { dispatchedChild } from "./jobs/job-children.js";
+export { MachineManager, nodesByMachine, rotateMachineAuthority } from "./machines.js";

@@ -15,6 +15,7 @@ export const httpErrors = defineErrors({
     status: 400,
   },
   invalidInteger: { message: 'Failed to parse value of "{name}" ({value}) as an integer', status: 400 },
+  anonymousDenied: { message: "Permission denied", status: 403 },
   emptyBody: { message: "Request body is empty", status: 400 },
   invalidBody: { message: "{reason}", status: 400 },
   bodyTooLarge: { message: "Request body is larger than {limitBytes} bytes", status: 413 },

@@ -1,6 +1,13 @@
 import type { Readable } from "node:stream";
 
-import type { AclSettings, Keyring, NodeIdentities, OidcRequests, WorkloadIdentities } from "@steppe/access";
+import type {
+  AclSettings,
+  Keyring,
+  ManagedTls,
+  NodeIdentities,
+  OidcRequests,
+  WorkloadIdentities,
+} from "@steppe/access";
 import type { Node } from "@steppe/structs";
 
 import type { ApiRequest, ApiResponse, Metrics, PipelineContext, RegionCalls } from "@steppe/pipeline";
@@ -135,6 +142,8 @@ export interface ServerContext extends PipelineContext {
   readonly nodeAgents: NodeAgents;
   readonly regions: RegionCalls;
   readonly keyring: Keyring;
+  /** Absent unless the cluster issues its own certificates. */
+  readonly managedTls?: ManagedTls | undefined;
   /** The local agent. */
   readonly agent: AgentOperations;
   readonly identities: WorkloadIdentities;

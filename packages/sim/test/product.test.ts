@@ -14,7 +14,7 @@ async function run(script: Script) {
 }
 
 describe("a whole simulated cluster keeps the manual's promises", () => {
-  test.each([3, 15, 43, 111, 131, 133, 207, 350, 538, 6124, 20122, 41480, 42353, 42477, 52477])(
+  test.each([3, 15, 43, 111, 131, 133, 207, 350, 538, 6124, 20122, 41480, 42353, 42477, 52477, 81782, 81839])(
     "with seed %i",
     async (seed) => {
       expect((await run(scriptOf(seed))).taskStarts).toBeGreaterThan(3);
@@ -43,6 +43,7 @@ const NOT_SIMULATED: Record<string, RegExp> = {
   "no simulated job takes a lock": /^variableLock/,
   "only clients of the Consul API write these, and no job depends on them":
     /^(keyValue|transaction|session|preparedQuery|configEntry|nodeCoordinates|userEvent|catalogIndexCollect)/,
+  "machines join and authenticate by TLS, which needs real sockets": /^(machine|joinToken)/,
   "the mesh needs real sockets": /^(meshAuthority|virtualAddresses)/,
   "the Controller API has hosts of its own, which are not simulated":
     /^(host(Register|Mode|Remove|Reinstate)|instance|controller|engine|work)/,

@@ -22,6 +22,15 @@ export const errors = defineErrors({
     message: 'the dependencies of job "{jobID}" form a cycle, so nothing would ever start: {cycle}',
     status: 400,
   },
+  joinTokenRefused: { message: "the join token {reason}: `steppe cluster token create` makes a new one", status: 403 },
+  joinTokenRole: {
+    message: "the join token is for a {allowed}, not for a {role}: use one from `steppe cluster token create {role}`",
+    status: 403,
+  },
+  machineExists: {
+    message: "another machine has joined with the ID {id}: empty this one's data directory",
+    status: 409,
+  },
   nodeNotFound: { message: "node not found", status: 404 },
   nodeSecretMismatch: { message: "node secret ID does not match. Not registering node.", status: 403 },
   deploymentNotFound: { message: "deployment not found", status: 404 },

@@ -96,3 +96,5 @@ export {
   serviceOwners,
 } from "./rules/services/service-owners.js";
 export type { JobWriteResult } from "./commands/jobs/jobs.js";
+export { usableJoinToken } from "./rules/machines.js";
+export { ACL_BOOTSTRAP_KEY } from "./commands/access/acl.js";

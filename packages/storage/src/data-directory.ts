@@ -132,14 +132,17 @@ async function openLockDatabase(path: string): Promise<Database> {
   }
 }
 
+/** The ID of a data directory, if it has one. This needs no lock. Throws `formatUnreadable`. */
+export async function readNodeId(path: string): Promise<string | undefined> {
+  const nodeId = (await readIfExists(join(path, NODE_ID_FILE)))?.trim();
+  // With a new ID this would be a different server that holds the old one's log.
+  if (nodeId !== undefined && !isUUID(nodeId)) throw storageErrors.formatUnreadable({ path, file: NODE_ID_FILE });
+  return nodeId;
+}
+
 async function loadNodeId(path: string, random: Random): Promise<string> {
-  const text = await readIfExists(join(path, NODE_ID_FILE));
-  if (text !== undefined) {
-    const nodeId = text.trim();
-    // With a new ID this would be a different server that holds the old one's log.
-    if (!isUUID(nodeId)) throw storageErrors.formatUnreadable({ path, file: NODE_ID_FILE });
-    return nodeId;
-  }
+  const existing = await readNodeId(path);
+  if (existing !== undefined) return existing;
   if (existsSync(join(path, "raft", "CURRENT"))) throw storageErrors.nodeIdMissing({ path });
   const nodeId = random.uuid();
   await writeDurably(join(path, NODE_ID_FILE), `${nodeId}\n`);

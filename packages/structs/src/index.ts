@@ -6,6 +6,8 @@ export * from "./objects/allocations/alloc-metric.js";
 export * from "./objects/allocations/allocation.js";
 export * from "./objects/services/catalog.js";
 export * from "./objects/mesh.js";
+export * from "./objects/machines.js";
+export * from "./api/machines.js";
 export * from "./api/client-responses.js";
 export * from "./objects/allocations/usage-history.js";
 export * from "./api/cluster/cluster-responses.js";

@@ -1,12 +1,12 @@
 import type { AclToken } from "@steppe/structs";
 
-import { type Identity, placeholderToken, type WorkloadClaims } from "@steppe/pipeline";
+import { ANONYMOUS_ACCESSOR_ID, type Identity, placeholderToken, type WorkloadClaims } from "@steppe/pipeline";
 import type { AccessList } from "./access-list.js";
 import { type Capability, requirementOf } from "./requirement.js";
 
 /** The token of callers that send none. */
 export const ANONYMOUS_TOKEN = placeholderToken({
-  AccessorID: "anonymous",
+  AccessorID: ANONYMOUS_ACCESSOR_ID,
   SecretID: "",
   Name: "Anonymous Token",
   Policies: Object.freeze(["anonymous"]) as string[],

@@ -26,7 +26,7 @@ export const keyringErrors = defineErrors({
   },
   keyHoldsAuthority: {
     message:
-      "root key in use, cannot delete: the key of the mesh's certificate authority is encrypted with it. The leader moves that to the active key within seconds, if it can open this one",
+      "root key in use, cannot delete: the key of a certificate authority is encrypted with it. The leader moves that to the active key within seconds, if it can open this one",
     status: 400,
   },
   keySigned: {

@@ -106,6 +106,12 @@ export class Keyring {
     return secret && { ...key, Wrapped: { ...key.Wrapped, ...sealForAll(key.KeyID, secret, recipients) } };
   }
 
+  /** A keyring with this server's own keys, for root keys that are not in the state, such as a snapshot's. */
+  withRootKeys(keys: readonly RootKey[]): Keyring {
+    const view = { get: (_table: string, id: string) => keys.find(({ KeyID }) => KeyID === id), scan: () => keys };
+    return new Keyring(view as unknown as ReadView, this.#keys);
+  }
+
   /** Whether this server can unseal the key. */
   canOpen(key: RootKey): boolean {
     return this.#materials.has(key.KeyID) || Object.keys(key.Wrapped).some((name) => this.#keys.privateKeys.has(name));

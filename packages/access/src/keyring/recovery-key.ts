@@ -20,13 +20,16 @@ export function recoveryKeyOf(view: Pick<ReadView, "get">): string | undefined {
 export const isSecretNeeded = (key: RootKey, encryptsRows: boolean): boolean =>
   encryptsRows || key.State === KeyState.active || key.State === KeyState.prepublished;
 
+/** Whether the root key encrypts the key of a certificate authority. */
+export const encryptsAuthority = (view: Pick<ReadView, "scan">, { KeyID }: RootKey): boolean =>
+  [...view.scan("meshAuthority"), ...view.scan("machineAuthority")].some((authority) => authority.KeyID === KeyID);
+
 /** The root keys of a state whose secrets are still needed. */
 export function neededRootKeys(view: Pick<ReadView, "scan" | "scanIndex">): RootKey[] {
-  const [authority] = view.scan("meshAuthority");
   return [...view.scan("rootKeys")].filter((key) => {
     const [variable] = view.scanIndex("variables", "byKey", { prefix: key.KeyID });
     const [volume] = view.scanIndex("csiVolumes", "byKey", { prefix: key.KeyID });
-    return isSecretNeeded(key, (variable ?? volume) !== undefined) || key.KeyID === authority?.KeyID;
+    return isSecretNeeded(key, (variable ?? volume) !== undefined) || encryptsAuthority(view, key);
   });
 }
 

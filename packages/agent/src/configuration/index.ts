@@ -1,7 +1,13 @@
 export { renderAddressExpression } from "./address-templates.js";
 export { advertisableAddresses } from "./default-address.js";
-export type { InterfaceAddress } from "./interface-addresses.js";
-export { loadConfiguration, mergeConfiguration, validateConfiguration } from "./load.js";
+export { type InterfaceAddress, isPrivateAddress, machineAddresses } from "./interface-addresses.js";
+export {
+  configurationFiles,
+  loadConfiguration,
+  mergeConfiguration,
+  parseConfiguration,
+  validateConfiguration,
+} from "./load.js";
 export {
   type ApiListener,
   type ClientConfiguration,

@@ -161,3 +161,10 @@ export function networkOf({ address, maskBits }: InterfaceAddress): string {
   const groups = [7, 6, 5, 4, 3, 2, 1, 0].map((i) => part(i, 16n).toString(16));
   return `${new URL(`http://[${groups.join(":")}]`).hostname.slice(1, -1)}/${maskBits}`;
 }
+
+/** Whether the address is of a private network, including those of VPNs such as Tailscale. */
+export const isPrivateAddress = (address: string): boolean =>
+  isWithin(
+    address,
+    ["1918", "4193", "6598"].flatMap((rfc) => RFC_NETWORKS[rfc] ?? []),
+  );

@@ -19,9 +19,15 @@ const FILE_BYTES_MAX = 4 * 1024 * 1024;
 
 /** Reads one file, or a directory's `.json` and `.hcl` files in name order. Later values win, and maps are merged. */
 export function loadConfiguration(path: string): ConfigurationFile {
-  let files: string[];
+  const files = configurationFiles(path);
+  if (files.length === 0) throw configurationErrors.emptyDirectory({ path });
+  return files.map(readFile).reduce(mergeConfiguration);
+}
+
+/** The files that `loadConfiguration` reads, in its order. */
+export function configurationFiles(path: string): string[] {
   try {
-    files = statSync(path).isDirectory()
+    return statSync(path).isDirectory()
       ? readdirSync(path, { withFileTypes: true })
           .filter((entry) => isConfiguration(entry.name) && !entry.isDirectory())
           .map((entry) => join(path, entry.name))
@@ -30,8 +36,6 @@ export function loadConfiguration(path: string): ConfigurationFile {
   } catch (error) {
     throw configurationErrors.unreadable({ path, reason: errorMessage(error) }, error);
   }
-  if (files.length === 0) throw configurationErrors.emptyDirectory({ path });
-  return files.map(readFile).reduce(mergeConfiguration);
 }
 
 /** Skips the temporary files of editors and systems: `.#agent.hcl`, `._agent.hcl`, `#agent.hcl#`, `agent.hcl~`. */
@@ -45,7 +49,11 @@ function readFile(path: string): ConfigurationFile {
   } catch (error) {
     throw configurationErrors.unreadable({ path, reason: errorMessage(error) }, error);
   }
-  const text = decodeText(bytes, path);
+  return parseConfiguration(decodeText(bytes, path), path);
+}
+
+/** Reads HCL or JSON. `path` is for error messages. */
+export function parseConfiguration(text: string, path: string): ConfigurationFile {
   return validateConfiguration(decodeHcl(text, path), path, (key) => locateKey(text, path, key));
 }
 

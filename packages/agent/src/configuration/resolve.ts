@@ -170,7 +170,7 @@ export function resolveConfiguration(
     consulApi: resolveConsulApi(settings, mode.dev, bindHost),
     controllerApi: isServer ? resolveControllerApi(settings, file, mode.dev, bindHost) : undefined,
     limits: resolveLimits(settings),
-    tls: resolveTls(settings),
+    tls: resolveTls(settings, file),
     audit: resolveAudit(settings, dataDir),
     settings,
     file,

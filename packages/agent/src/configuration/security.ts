@@ -3,10 +3,17 @@ import { join } from "node:path";
 import type { AuditSettings, HttpLimits } from "@steppe/pipeline";
 import type { TlsSettings } from "@steppe/peers";
 import { defineErrors } from "@steppe/shared";
+import { isHostOrAddress } from "@steppe/access";
 
-import type { Settings } from "./settings.js";
+import type { ConfigurationFile, Settings } from "./settings.js";
 
 const errors = defineErrors({
+  withManaged: { message: "tls.{key} cannot be combined with tls.managed: remove it" },
+  onlyManaged: { message: "tls.{key} applies only to a server with tls.managed: remove it" },
+  certificateTtl: { message: "tls.certificate_ttl must be between 10s and 8760h" },
+  additionalName: { message: 'tls.additional_names has "{name}", which is neither a host name nor an IP address' },
+  needsAcl: { message: "tls.managed needs acl.enabled = true" },
+  denyAnonymous: { message: "acl.deny_anonymous needs acl.enabled, and tls.http or tls.managed" },
   cipher: {
     message: 'tls.tls_cipher_suites names "{name}", which Steppe does not know: leave it out, or use one of {names}',
   },
@@ -20,20 +27,40 @@ export interface LimitsConfiguration extends HttpLimits {
 }
 
 /** Resolves the `tls` block. Undefined if TLS is off for both HTTP and RPC. */
-export function resolveTls({ tls }: Settings): TlsSettings | undefined {
-  if (!tls.http && !tls.rpc) return undefined;
+export function resolveTls(settings: Settings, file: ConfigurationFile): TlsSettings | undefined {
+  checkManaged(settings, file);
+  const { tls } = settings;
+  const { managed } = tls;
+  if (!tls.http && !tls.rpc && !managed) return undefined;
   return {
-    http: tls.http,
-    rpc: tls.rpc,
+    ...(managed && { managed }),
+    http: tls.http || managed,
+    rpc: tls.rpc || managed,
     caFile: tls.ca_file,
     certFile: tls.cert_file,
     keyFile: tls.key_file,
-    verifyServerHostname: tls.verify_server_hostname,
+    verifyServerHostname: tls.verify_server_hostname || managed,
     verifyHttpsClient: tls.verify_https_client,
     rpcUpgradeMode: tls.rpc_upgrade_mode,
     minVersion: tls.tls_min_version === "tls13" ? "TLSv1.3" : "TLSv1.2",
     ciphers: cipherNames(tls.tls_cipher_suites),
   };
+}
+
+function checkManaged({ tls, acl, server }: Settings, { tls: written = {} }: ConfigurationFile): void {
+  // Node agents have no token, so they must present certificates.
+  if (acl.deny_anonymous && !(acl.enabled && (tls.http || tls.managed))) throw errors.denyAnonymous();
+  for (const key of ["certificate_ttl", "additional_names"] as const)
+    if (written[key] !== undefined && !(tls.managed && server.enabled === true)) throw errors.onlyManaged({ key });
+  if (!tls.managed) return;
+  // Without ACLs, any caller could create a join token.
+  if (!acl.enabled) throw errors.needsAcl();
+  for (const key of ["ca_file", "cert_file", "key_file", "verify_https_client", "rpc_upgrade_mode"] as const)
+    if (tls[key]) throw errors.withManaged({ key });
+  for (const key of ["http", "rpc", "verify_server_hostname"] as const)
+    if (written[key] === false) throw errors.withManaged({ key: `${key} = false` });
+  if (tls.certificate_ttl < 10_000 || tls.certificate_ttl > 8760 * 3_600_000) throw errors.certificateTtl();
+  for (const name of tls.additional_names) if (!isHostOrAddress(name)) throw errors.additionalName({ name });
 }
 
 /** Maps Nomad's cipher names to OpenSSL's. As in Nomad, TLS 1.3 ciphers are not configurable. */

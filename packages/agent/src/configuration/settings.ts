@@ -67,6 +67,9 @@ const AUDIT = block({
 });
 
 const TLS = block({
+  managed: toggle(false, "The cluster issues and renews the certificates. `steppe cluster init` and `join` set this"),
+  certificate_ttl: duration("24h", "With `managed`: the lifetime of the certificates that this server issues"),
+  additional_names: texts([], "With `managed`: more host names and IP addresses for this server's certificate"),
   http: toggle(false, "Use HTTPS for the HTTP API"),
   rpc: toggle(false, "Use TLS between servers"),
   ca_file: text("", "The CA certificate", { reloads: true }),
@@ -127,6 +130,7 @@ export const SETTINGS = block({
   ),
   acl: block({
     enabled: toggle(false, "Require tokens"),
+    deny_anonymous: toggle(false, "Without a token or a certificate, serve only health, logins and public keys"),
     token_ttl: unused("duration", NO_CACHE),
     policy_ttl: unused("duration", NO_CACHE),
     role_ttl: unused("duration", NO_CACHE),

@@ -73,7 +73,7 @@ export function withLocalNode(apis: RequestServer, client: () => Client | undefi
         }
         if (isForNode || respond === undefined) return serveOnNode(own, request);
         // The node registers with its own server. It needs no introduction: the same operator runs both.
-        const certifiedNames = [`server.${region}.nomad`];
+        const certifiedNames = [`server.${region}.nomad`, ...(request.certifiedNames ?? [])];
         return respond(path.startsWith("/v1/node/") ? withChanges(request, { certifiedNames }) : request);
       };
     },

@@ -62,6 +62,7 @@ export function nodeHandlers(context: NodeContext): Partial<Record<EndpointName,
     listAgentServers: async (request) => (await access.denial(request)) ?? json(servers()),
     getMetrics: async (request) => {
       const denied = await access.denial(request).catch(() => true);
+      if (denied && configuration.settings.acl.deny_anonymous) throw httpErrors.anonymousDenied();
       const { bytes, contentType } = await renderMetrics(metrics, request, denied ? isPublicSeries : undefined);
       return bodyResponse(200, bytes, contentType);
     },

@@ -3,7 +3,7 @@ import { join } from "node:path";
 
 import { type AccessControl, openAccess } from "@steppe/pipeline";
 import { decodeText } from "@steppe/shared/text";
-import { type AclSettings, AclSystem, type AclSystemOptions } from "@steppe/access";
+import { type AclSettings, AclSystem, type AclSystemOptions, machineErrors } from "@steppe/access";
 
 import type { AgentParts } from "../parts.js";
 
@@ -13,10 +13,13 @@ export function aclSettings({ configuration, directory, logger }: AgentParts): A
   const resetFile = join(directory.subdirectory("server"), "acl-bootstrap-reset");
   return {
     enabled: acl.enabled,
+    deniesAnonymous: acl.deny_anonymous,
     minExpirationMs: acl.token_min_expiration_ttl,
     maxExpirationMs: acl.token_max_expiration_ttl,
     authoritativeRegion: server.authoritative_region,
     takeBootstrapReset: async () => {
+      // The port is open to the network before the leader has created the first token.
+      if (configuration.tls?.managed === true) throw machineErrors.noBootstrap();
       const text = await readFile(resetFile)
         .then((bytes) => decodeText(bytes, resetFile))
         .catch((error: NodeJS.ErrnoException) => {

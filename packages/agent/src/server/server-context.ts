@@ -2,6 +2,7 @@ import type { Client } from "@steppe/client";
 import { type Keyring, NodeIdentities, OidcRequests, WorkloadIdentities } from "@steppe/access";
 import type { ClusterOperations, ServerContext } from "@steppe/server-context";
 import {
+  type GossipKeys,
   makePropose,
   type Membership,
   type RaftDriver,
@@ -17,6 +18,7 @@ import {
   KeyringManager,
   LeaderLoops,
   LogVersions,
+  MachineManager,
   MultiregionWatcher,
 } from "@steppe/leader";
 import { type ApiRequest, type ApiResponse, followedRegion, type RegionCalls } from "@steppe/pipeline";
@@ -46,6 +48,7 @@ export interface ContextParts {
   readonly regions: RegionCalls;
   readonly client: () => Client | undefined;
   readonly keyring: Keyring;
+  readonly gossipKeys: GossipKeys | undefined;
   readonly forwardToRegion: (request: ApiRequest, region: string) => Promise<ApiResponse>;
 }
 
@@ -90,6 +93,7 @@ export function makeContext(options: ContextParts): { context: NomadContext; loo
     nodeAgents,
     regions: options.regions,
     keyring: options.keyring,
+    managedTls: managedTlsOf(options),
     identities: new WorkloadIdentities(signing, configuration.settings.vault.default_identity),
     nodeIdentities: new NodeIdentities(signing),
     events: makeEvents(configuration, state),
@@ -112,6 +116,13 @@ export function makeContext(options: ContextParts): { context: NomadContext; loo
   if (workers === 0 || kinds !== undefined) loops.broker.setKinds(workers === 0 ? [] : (kinds ?? []));
   return { context, loops };
 }
+
+const managedTlsOf = ({ parts: { renewal, configuration }, gossipKeys }: ContextParts): ServerContext["managedTls"] =>
+  renewal && {
+    certificateTtlMs: Math.round(configuration.settings.tls.certificate_ttl),
+    publicKey: renewal.publicKey,
+    gossipKey: () => gossipKeys?.list()[0] ?? "",
+  };
 
 function serverConfig(
   { configuration, directory }: AgentParts,
@@ -155,6 +166,7 @@ function makeLoops(
     failoverHeartbeatTTLMs: server.failover_heartbeat_ttl,
     more: [
       new KeyringManager(context),
+      ...(context.managedTls === undefined ? [] : [new MachineManager(context)]),
       new CSIClaimDriver(context),
       new AbandonedRestores(context),
       new LogVersions(context, raft, membership),

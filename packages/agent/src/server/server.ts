@@ -96,6 +96,7 @@ export async function startServer(given: AgentParts, client: () => Client | unde
       clock.stop();
       metrics.stop();
     });
+    await parts.renewal?.attachServer(context);
     await listen(http, configuration.bind.http.host, configuration.bind.http.port);
     stops.push(async () => {
       context.events?.close();
@@ -259,6 +260,7 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
     regions,
     client,
     keyring: new Keyring(disk.state, disk.keys),
+    gossipKeys: disk.gossipKeys,
     forwardToRegion,
   });
   const { consul, controller, apis, http, middleware } = makeApis(parts, client, membership, {

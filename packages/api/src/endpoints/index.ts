@@ -19,6 +19,7 @@ import { jobEndpoints } from "./jobs/jobs.js";
 import { planEndpoints } from "./jobs/plans.js";
 import { whyEndpoints } from "./jobs/why.js";
 import { keyringEndpoints } from "./keyring.js";
+import { machineEndpoints } from "./machines.js";
 import { importEndpoints } from "./migration.js";
 import { namespaceEndpoints } from "./namespaces/namespaces.js";
 import { quotaEndpoints } from "./namespaces/quotas.js";
@@ -62,6 +63,7 @@ export const endpoints = {
   ...quotaEndpoints,
   ...variableEndpoints,
   ...keyringEndpoints,
+  ...machineEndpoints,
   ...agentEndpoints,
   ...unsupportedEndpoints,
   ...volumeEndpoints,

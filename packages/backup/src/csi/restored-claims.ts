@@ -1,7 +1,6 @@
-import { KeyState } from "@steppe/access";
 import { appendTo } from "@steppe/shared";
 import { csiClaimKey, isActiveClaim, jobKey, type ReadView } from "@steppe/state";
-import { type CSIClaim, CSIClaimStep, type CSIVolume, type RootKey } from "@steppe/structs";
+import { type CSIClaim, CSIClaimStep, type CSIVolume } from "@steppe/structs";
 
 export interface CSIRows {
   readonly volumes: readonly CSIVolume[];
@@ -39,21 +38,6 @@ export function restoredCSIRows(live: Pick<ReadView, "get" | "scan">, saved: CSI
     claims: [...claims.values()],
     volumes: [...volumes].map(([key, volume]) => withClaimsCounted(volume, active.get(key) ?? [])),
   };
-}
-
-/**
- * The snapshot's root keys, and the live ones without which a volume that stays could not be detached. A key counts as
- * retired when the next one began, so these become the oldest: they must not cut short the period of a restored key.
- */
-export function withVolumeKeys(
-  live: Pick<ReadView, "scan">,
-  saved: readonly RootKey[],
-  volumes: readonly CSIVolume[],
-): RootKey[] {
-  const missing = new Set(volumes.map(({ Encrypted }) => Encrypted?.KeyID));
-  for (const { KeyID } of saved) missing.delete(KeyID);
-  const kept = [...live.scan("rootKeys")].filter(({ KeyID }) => missing.has(KeyID));
-  return [...saved, ...kept.map((key) => ({ ...key, State: KeyState.inactive, CreateTime: 0, PublishTime: 0 }))];
 }
 
 function withClaimsCounted(volume: CSIVolume, claims: readonly CSIClaim[]): CSIVolume {

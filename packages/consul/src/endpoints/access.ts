@@ -22,7 +22,7 @@ const shared = <const Method extends Endpoint["method"], const Path extends stri
 
 /** A login endpoint, which needs no token. It accepts POST, which clients use, and PUT. */
 const login = <const Path extends string>(path: Path, summary: string) =>
-  ({ method: "PUT", path, kind: "write", capability: "none", body: "required", summary }) as const;
+  ({ method: "PUT", path, kind: "write", capability: "none", public: true, body: "required", summary }) as const;
 
 /** Tokens, policies and roles in Consul's format, on the token store that all APIs share. */
 export const aclEndpoints = defineEndpoints({

@@ -6,10 +6,10 @@ import type { ServerContext } from "@steppe/server-context";
 import { errorMessage, must } from "@steppe/shared";
 import type { ReadView } from "@steppe/state";
 import { MESH_AUTHORITY_KEY, type MeshAuthority, type MeshRoot } from "@steppe/structs";
+import type { Signer } from "@steppe/peers/signing";
 
 import { errors } from "../errors.js";
 import { type AuthoritySettings, DEFAULT_CONFIG, durationMs } from "./authority-settings.js";
-import type { Signer } from "./certificates.js";
 
 // The changes of the certificate authority. They run on the leader.
 
@@ -21,7 +21,7 @@ const ROOTS_MAX = 16;
 const CROSS_SIGNED_MAX = 3;
 
 /** The library takes long to load, and most clusters never need it. */
-export const loadCertificates = () => import("./certificates.js");
+export const loadCertificates = () => import("@steppe/peers/signing");
 
 export const authorityOf = (view: Pick<ReadView, "get">): MeshAuthority | undefined =>
   view.get("meshAuthority", MESH_AUTHORITY_KEY);
@@ -115,7 +115,7 @@ async function withNewRoot(
   const nowMs = clock.nowMs();
   const request = {
     commonName: `root-${random.uuid().slice(0, 8)}.ca.${TrustDomain.slice(0, 8)}.consul`,
-    uri: `spiffe://${TrustDomain}`,
+    names: [{ type: "url", value: `spiffe://${TrustDomain}` }] as const,
     key,
     isAuthority: true,
     notBeforeMs: nowMs - BACKDATED_MS,

@@ -1,9 +1,11 @@
 import type { ServerContext } from "@steppe/server-context";
 import { Mutex } from "@steppe/shared";
 import { type MeshAuthority, type MeshLeaf, serviceUri } from "@steppe/structs";
+import type { Signer } from "@steppe/peers/signing";
 
 import { errors } from "../errors.js";
 import { Waiters } from "../waiters.js";
+import { durationMs } from "./authority-settings.js";
 import {
   activeRootOf,
   activeSigner,
@@ -14,8 +16,6 @@ import {
   loadCertificates,
   withColons,
 } from "./authority.js";
-import { durationMs } from "./authority-settings.js";
-import type { Signer } from "./certificates.js";
 
 /** About 40 MB. A leaf that is dropped from the cache stays valid, and its holder gets another one. */
 const CACHED_MAX = 20_000;
@@ -127,7 +127,8 @@ export class Leaves {
     const uri = serviceUri({ trustDomain, datacenter: config.region, service });
     // A common name has at most 64 characters. Peers read only the URI.
     const commonName = `${service.replace(/[^\w-]/g, "").slice(0, 32)}.svc.default.${trustDomain.slice(0, 8)}.consul`;
-    const certificate = await sign(signer, { commonName, uri, key, isAuthority: false, notBeforeMs, notAfterMs });
+    const names = [{ type: "url", value: uri }] as const;
+    const certificate = await sign(signer, { commonName, names, key, isAuthority: false, notBeforeMs, notAfterMs });
     // The index is the time, so that it also grows for a client that changes to another server.
     const index = Math.max(Math.floor(nowMs), previousIndex + 1);
     const leaf: MeshLeaf = {

@@ -1,10 +1,11 @@
 import { nowNs, NS_PER_MS, yieldToEventLoop } from "@steppe/shared";
 import { NO_ROOT_KEY } from "@steppe/state";
-import { type EncryptedVariable, MESH_AUTHORITY_KEY, type RootKey } from "@steppe/structs";
+import { type EncryptedVariable, MACHINE_AUTHORITY_KEY, MESH_AUTHORITY_KEY, type RootKey } from "@steppe/structs";
 
 import {
   activeFromMs,
   canEncryptVolumes,
+  encryptsAuthority,
   encryptVolume,
   keyringErrors,
   KeyState,
@@ -52,7 +53,7 @@ export class KeyringManager implements Reconciler {
     if (active === undefined) return this.#createFirst(signal);
     await shareRootKeys(this.#context);
     if ((await this.#transferIfUnable()) || !this.#context.keyring.canOpen(active)) return;
-    await this.#rekeyAuthority(active);
+    await this.#rekeyAuthorities(active);
     await this.#encryptVolumes(keys, signal);
     const nowMs = this.#context.clock.nowMs();
     const rotationMs = this.#context.config.settings.root_key_rotation_threshold;
@@ -135,15 +136,18 @@ export class KeyringManager implements Reconciler {
       await propose("rootKeyUpsert", { key: { ...done, State: KeyState.inactive }, previous: KeyState.inactive });
   }
 
-  /** Keeps the key of the mesh's certificate authority encrypted with the active key. */
-  async #rekeyAuthority({ KeyID }: RootKey): Promise<void> {
+  /** Keeps the keys of the certificate authorities encrypted with the active key. */
+  async #rekeyAuthorities({ KeyID }: RootKey): Promise<void> {
     const { state, keyring, propose } = this.#context;
-    const authority = state.get("meshAuthority", MESH_AUTHORITY_KEY);
-    const previous = authority && state.get("rootKeys", authority.KeyID);
-    if (!authority || !previous || previous.KeyID === KeyID || !keyring.canOpen(previous)) return;
-    const privateKey = keyring.decrypt(previous.KeyID, authority.Data, MESH_AUTHORITY_KEY);
-    const Data = keyring.encrypt(KeyID, privateKey, MESH_AUTHORITY_KEY);
-    await propose("meshAuthoritySet", { authority: { ...authority, KeyID, Data } });
+    const rekeyed = <Row extends { KeyID: string; Data: string }>(row: Row | undefined, name: string) => {
+      const previous = row && state.get("rootKeys", row.KeyID);
+      if (!row || !previous || previous.KeyID === KeyID || !keyring.canOpen(previous)) return undefined;
+      return { ...row, KeyID, Data: keyring.encrypt(KeyID, keyring.decrypt(previous.KeyID, row.Data, name), name) };
+    };
+    const ofMesh = rekeyed(state.get("meshAuthority", MESH_AUTHORITY_KEY), MESH_AUTHORITY_KEY);
+    if (ofMesh) await propose("meshAuthoritySet", { authority: ofMesh });
+    const ofMachines = rekeyed(state.get("machineAuthority", MACHINE_AUTHORITY_KEY), MACHINE_AUTHORITY_KEY);
+    if (ofMachines) await propose("machineAuthoritySet", { authority: ofMachines });
   }
 
   /** Keeps the secrets of CSI volumes encrypted with the active key, also those that an earlier release has stored. */
@@ -172,7 +176,7 @@ export class KeyringManager implements Reconciler {
   async #delete(key: RootKey): Promise<void> {
     if (this.#context.state.byIndex("variables", "byKey", key.KeyID).length > 0) return;
     if (this.#context.state.byIndex("csiVolumes", "byKey", key.KeyID).length > 0) return;
-    if (this.#context.state.get("meshAuthority", MESH_AUTHORITY_KEY)?.KeyID === key.KeyID) return;
+    if (encryptsAuthority(this.#context.state, key)) return;
     await this.#context.propose("rootKeyDelete", { keyIDs: [key.KeyID], force: false });
   }
 }

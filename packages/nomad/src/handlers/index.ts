@@ -36,6 +36,10 @@ import { scalingHandlers } from "./jobs/scaling.js";
 import { whyHandlers } from "./jobs/why.js";
 import { keyringHandlers } from "./keyring/keyring.js";
 import { recoveryKeyHandlers } from "./keyring/recovery-key.js";
+import { machineAuthorityHandlers } from "./machines/authority.js";
+import { joinTokenHandlers } from "./machines/join-tokens.js";
+import { joinHandlers } from "./machines/join.js";
+import { machineHandlers } from "./machines/machines.js";
 import { importHandlers } from "./migration/imports.js";
 import { namespaceHandlers } from "./namespaces/namespaces.js";
 import { quotaHandlers } from "./namespaces/quotas.js";
@@ -98,6 +102,10 @@ export const handlers: Handlers = {
   ...identityHandlers,
   ...variableHandlers,
   ...importHandlers,
+  ...machineAuthorityHandlers,
+  ...joinTokenHandlers,
+  ...joinHandlers,
+  ...machineHandlers,
   ...keyringHandlers,
   ...recoveryKeyHandlers,
   ...aclPolicyHandlers,

@@ -156,9 +156,10 @@ export class ServerReconciler {
       const address = { id: member.id, name: member.name, address: member.rpcAddress };
       if (member.status === "left" && server !== undefined && servers.length > 1)
         return { description: `server ${member.name} has left and is removed`, run: () => this.#remove(member) };
-      if ((failedMs.get(member.id) ?? 0) >= stableMs && server !== undefined && canRemove(server, servers, config))
+      const hasFailed = member.status === "failed" && (failedMs.get(member.id) ?? 0) >= stableMs;
+      if (hasFailed && server !== undefined && canRemove(server, servers, config))
         return { description: `server ${member.name} has failed and is removed`, run: () => this.#cleanUp(member) };
-      if (member.status !== "alive" || this.#isTooOld(member)) continue;
+      if (member.status !== "alive" || this.#isTooOld(member) || state.get("machines", member.id)?.Removed) continue;
       if (server === undefined)
         return { description: `server ${member.name} is added and gets the log`, run: () => raft.addLearner(address) };
       if (!server.voter && server.healthy && server.stableMs >= probationMs)

@@ -11,7 +11,7 @@ import {
 import { type OutboundTls, type PeerName, type PeerTls, splitAddress } from "@steppe/api";
 
 import { tlsErrors } from "./errors.js";
-import { type KeyMaterial, readKeyMaterial } from "./key-material.js";
+import { type IssuedFiles, issuedKeyMaterial, type KeyMaterial, readKeyMaterial } from "./key-material.js";
 import type { TlsSettings } from "./settings.js";
 
 /** TLS handshake timeouts, in milliseconds. */
@@ -56,6 +56,8 @@ export class AgentTls implements OutboundTls {
   readonly #servers = new Set<TlsServer>();
   #settings: TlsSettings;
   #material: KeyMaterial;
+  #issued: IssuedFiles = { ca: "" };
+  #isRevoked: (names: readonly string[]) => boolean = () => false;
 
   /** @throws the errors of `readKeyMaterial`, or `wrongServer` */
   constructor(options: AgentTlsOptions) {
@@ -83,10 +85,26 @@ export class AgentTls implements OutboundTls {
    * @throws like the constructor, in which case nothing has changed
    */
   reload(settings: TlsSettings): void {
-    this.#material = this.#read(settings);
+    if (settings.managed !== this.#settings.managed) return;
+    this.#use(this.#read(settings));
     const { http, rpc, verifyHttpsClient, rpcUpgradeMode } = this.#settings;
     this.#settings = { ...settings, http, rpc, verifyHttpsClient, rpcUpgradeMode };
-    for (const server of this.#servers) server.setSecureContext(this.#material.options);
+  }
+
+  /** With `tls.managed`: uses this certificate for new connections. @throws if it is malformed */
+  install(files: IssuedFiles): void {
+    this.#use(issuedKeyMaterial(this.#settings, files));
+    this.#issued = files;
+  }
+
+  /** Refuses other servers by the DNS names in their certificates. */
+  refuseServers(isRevoked: (names: readonly string[]) => boolean): void {
+    this.#isRevoked = isRevoked;
+  }
+
+  #use(material: KeyMaterial): void {
+    this.#material = material;
+    for (const server of this.#servers) server.setSecureContext(material.options);
   }
 
   /** For the HTTP API's listeners; undefined if they are plaintext. */
@@ -116,6 +134,7 @@ export class AgentTls implements OutboundTls {
 
   /** Reads the files. A server whose certificate lacks the name that its peers verify fails here, at startup. */
   #read(settings: TlsSettings): KeyMaterial {
+    if (settings.managed === true) return issuedKeyMaterial(settings, this.#issued);
     const { nowMs, serverOf: region } = this.#options;
     const material = readKeyMaterial(settings, nowMs());
     if (region === undefined || !settings.verifyServerHostname) return material;
@@ -160,8 +179,9 @@ export class AgentTls implements OutboundTls {
   /** A server's certificate must name `server.REGION.nomad`. A node agent's certificate from the same CA does not. */
   #wrongServer(address: string, certificate: PeerCertificate, region: string | undefined): Error | undefined {
     if (!this.#settings.verifyServerHostname) return undefined;
-    if (region !== undefined) return checkServerIdentity(serverName("server", region), certificate);
     const names = dnsNames(certificate);
+    if (this.#isRevoked(names)) return tlsErrors.removedPeer({ address });
+    if (region !== undefined) return checkServerIdentity(serverName("server", region), certificate);
     if (names.some((name) => /^server\..+\.nomad$/.test(name))) return undefined;
     return tlsErrors.wrongPeer({ address, names: names.join(", ") || "nobody", expected: "a server" });
   }

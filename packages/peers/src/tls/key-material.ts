@@ -58,6 +58,28 @@ export function readKeyMaterial(settings: TlsSettings, nowMs: number): KeyMateri
   };
 }
 
+/** In PEM. Without `cert`, the agent accepts no connection, but can still verify a server and request a certificate. */
+export interface IssuedFiles {
+  readonly ca: string;
+  readonly key?: string;
+  readonly cert?: string;
+}
+
+/** The material for a certificate that the cluster has issued, even if it has expired. @throws if it is malformed */
+export function issuedKeyMaterial({ minVersion, ciphers }: TlsSettings, files: IssuedFiles): KeyMaterial {
+  // For an empty string, Node would trust the public authorities.
+  const ca = files.ca === "" ? [] : files.ca;
+  const options: SecureContextOptions = { ...files, ca, minVersion, ...(ciphers === "" ? {} : { ciphers }) };
+  const certificate = files.cert === undefined ? undefined : new X509Certificate(files.cert);
+  return {
+    options,
+    context: createSecureContext(options),
+    validUntil: new Date(certificate?.validTo ?? 0).toISOString(),
+    renewFromMs: Infinity,
+    isFor: (name) => certificate?.checkHost(name) !== undefined,
+  };
+}
+
 /** Replaces OpenSSL's unhelpful "key values mismatch". */
 const NO_PAIR =
   "the private key does not match the certificate; if the file has several certificates, the agent's own must be first";

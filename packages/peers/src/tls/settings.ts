@@ -4,6 +4,8 @@ export interface TlsSettings {
   readonly http: boolean;
   /** TLS between servers: Raft, forwarded requests and gossip. Both sides always present certificates. */
   readonly rpc: boolean;
+  /** The cluster issues the certificates, and there are no files. */
+  readonly managed?: boolean;
   readonly caFile: string;
   readonly certFile: string;
   readonly keyFile: string;

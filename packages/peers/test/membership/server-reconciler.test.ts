@@ -168,3 +168,14 @@ test("beside two voters, a new server votes as soon as it is healthy", async () 
   cluster.silentMs.clear();
   expect(await cluster.pass(1000)).toEqual(["voter 3"]);
 });
+
+test("without a stabilization time, a new server votes at once, and only a failed one is removed", async () => {
+  cluster.config = { ServerStabilizationTime: "0s" };
+  cluster.addVoter(4);
+  expect(await cluster.pass(1000)).toEqual([]);
+  cluster.members.set(5, "alive");
+  cluster.learners = [5];
+  expect(await cluster.pass(1000)).toEqual(["voter 5"]);
+  cluster.members.set(3, "failed");
+  expect(await cluster.pass(1000)).toEqual(["remove 3", "left s3"]);
+});

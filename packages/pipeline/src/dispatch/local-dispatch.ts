@@ -1,7 +1,7 @@
 import type { Endpoint } from "@steppe/api";
 
-import { type AccessControl, type Identity } from "../messages/access.js";
-import { type ApiRequest, type ApiResponse, withChanges } from "../messages/api-message.js";
+import { type AccessControl, ANONYMOUS_ACCESSOR_ID, type Identity } from "../messages/access.js";
+import { type ApiRequest, type ApiResponse, VIA_HEADER, withChanges } from "../messages/api-message.js";
 import type { Dialect } from "../messages/dialect.js";
 import { httpErrors } from "../errors.js";
 import type { AnyHandlers, LocalHandler, LocalResult } from "./handler.js";
@@ -65,18 +65,30 @@ export function parseRequest(
  * Authenticates and authorizes a request. This runs on the agent that serves it, because an agent that only forwards it
  * may not have replicated the token yet, or may be in a region with other tokens.
  */
-export function checkAccess(access: AccessControl, request: Mutable<ParsedRequest>): void | Promise<void> {
+export function checkAccess(dispatch: LocalDispatch, request: Mutable<ParsedRequest>): void | Promise<void> {
   const { source, endpoint } = request;
   const toAuthenticate = endpoint.anonymous === true ? withChanges(source, { headers: NO_TOKEN }) : source;
-  const identity = access.authenticate(toAuthenticate);
-  if (identity instanceof Promise) return identity.then((resolved) => authorize(access, request, resolved));
-  authorize(access, request, identity);
+  const identity = dispatch.access.authenticate(toAuthenticate);
+  if (identity instanceof Promise) return identity.then((resolved) => authorize(dispatch, request, resolved));
+  authorize(dispatch, request, identity);
 }
 
 /** Sets the request's identity. @throws 403 if it lacks the endpoint's capability */
-function authorize(access: AccessControl, request: Mutable<ParsedRequest>, identity: Identity): void {
+function authorize(
+  { access, deniesAnonymous }: LocalDispatch,
+  request: Mutable<ParsedRequest>,
+  identity: Identity,
+): void {
   request.identity = identity;
+  if (deniesAnonymous === true && lacksCredentials(request)) throw httpErrors.anonymousDenied();
   access.authorize(identity, request.endpoint, request.namespace, request.params);
+}
+
+function lacksCredentials({ identity, endpoint, source }: ParsedRequest): boolean {
+  if (identity.token?.AccessorID !== ANONYMOUS_ACCESSOR_ID || endpoint.public === true || endpoint.anonymous === true)
+    return false;
+  // The certificate of an agent that forwards a request is not the caller's.
+  return source.header(VIA_HEADER) !== undefined || (source.certifiedNames ?? []).length === 0;
 }
 
 /** Stores the body in the request, parsed as the endpoint declares. @throws 400 */
@@ -93,6 +105,8 @@ export function setBody(request: Mutable<ParsedRequest>, body: Buffer | undefine
 
 export interface LocalDispatch {
   readonly access: AccessControl;
+  /** `acl.deny_anonymous`. */
+  readonly deniesAnonymous?: boolean | undefined;
   readonly handlers: AnyHandlers;
   /** The context that is passed to the handlers. */
   readonly context: unknown;
@@ -103,7 +117,7 @@ export function serveLocally(
   dispatch: LocalDispatch,
   request: Mutable<ParsedRequest>,
 ): ApiResponse | Promise<ApiResponse> {
-  const checked = checkAccess(dispatch.access, request);
+  const checked = checkAccess(dispatch, request);
   return checked instanceof Promise ? checked.then(() => withBody(dispatch, request)) : withBody(dispatch, request);
 }
 

@@ -11,7 +11,7 @@ export interface PipelineContext {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  readonly acl: { readonly authoritativeRegion: string };
+  readonly acl: { readonly authoritativeRegion: string; readonly deniesAnonymous?: boolean };
   /** Write handlers receive a wrapper that tracks their proposals. */
   readonly propose: Propose;
   /** Whether this server's state is of a history that has ended, so that it must not serve even stale reads. */

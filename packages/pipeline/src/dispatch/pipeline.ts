@@ -86,7 +86,8 @@ export class Pipeline implements RequestServer {
     this.#router = new Router(dialect.endpoints);
     this.#context = context;
     this.#access = options.access ?? openAccess;
-    this.#localDispatch = { access: this.#access, handlers: options.handlers, context };
+    const { deniesAnonymous } = context.acl;
+    this.#localDispatch = { access: this.#access, deniesAnonymous, handlers: options.handlers, context };
     this.#reads = new Reads(context, options.handlers, dialect);
     const calls = new LeaderCalls(options.callLeader, context.raft, context.clock);
     this.#consistency = new Consistency({ raft: context.raft, calls, clock: context.clock, leaderWaitMs });
@@ -226,7 +227,7 @@ export class Pipeline implements RequestServer {
     wait: WaitSpec | undefined,
     meta: ReadMeta,
   ): ApiResponse | Promise<ApiResponse> {
-    const checked = checkAccess(this.#access, request);
+    const checked = checkAccess(this.#localDispatch, request);
     return checked instanceof Promise
       ? checked.then(() => this.#readAuthorized(request, wait, meta))
       : this.#readAuthorized(request, wait, meta);
@@ -245,7 +246,7 @@ export class Pipeline implements RequestServer {
       const queued = this.#backPressure.wait(request.endpoint);
       if (queued !== undefined) await queued;
       // Authorize again: the caller's permissions may have changed during a wait of minutes.
-      await checkAccess(this.#access, request);
+      await checkAccess(this.#localDispatch, request);
       const later = request.identity.key === key ? waitedFor : this.#reads.find(request);
       if (request.mode === "stale") return this.#reads.respond(request, later, staleMeta(this.#context.raft));
       // A server that has lost leadership during the wait must not respond as the leader.
@@ -278,7 +279,7 @@ export class Pipeline implements RequestServer {
         await queued;
         if (!this.#context.raft.isLeader()) continue;
       }
-      const checked = checkAccess(this.#access, request);
+      const checked = checkAccess(this.#localDispatch, request);
       if (checked !== undefined) await checked;
       setBody(request, body);
       const scope = { proposed: false };
@@ -313,7 +314,7 @@ export class Pipeline implements RequestServer {
   }
 
   async #stream(request: Mutable<ParsedRequest>): Promise<ApiResponse> {
-    await checkAccess(this.#access, request);
+    await checkAccess(this.#localDispatch, request);
     const identity = new RevalidatedIdentity(request.identity, () => this.#access.authenticate(request.source));
     request.identity = identity;
     if (request.endpoint.body === "required" || request.endpoint.body === "optional")

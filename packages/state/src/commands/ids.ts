@@ -117,6 +117,11 @@ export const COMMAND_IDS = {
   153: "workAbort",
   154: "workAccept",
   155: "workChange",
+  160: "machineAuthoritySet",
+  161: "joinTokenSet",
+  162: "machineJoin",
+  163: "machineSet",
+  164: "machinesCollect",
   180: "servicesUpdate",
   181: "serviceDelete",
 } as const;

@@ -59,6 +59,7 @@ import { jobScale } from "./jobs/scaling.js";
 import { rootKeyDelete, rootKeyUpsert, rootKeyWrap } from "./keyring.js";
 import { keyValueCollect, keyValueDelete, keyValueSet } from "./keys/key-values.js";
 import { sessionCreate, sessionDestroy } from "./keys/sessions.js";
+import { joinTokenSet, machineAuthoritySet, machineJoin, machinesCollect, machineSet } from "./machines.js";
 import { meshAuthoritySet, virtualAddressesAssign } from "./mesh/authority.js";
 import { configEntryDelete, configEntrySet } from "./mesh/config-entries.js";
 import { importsForget, objectsImport } from "./migration.js";
@@ -126,6 +127,11 @@ export const commands = {
   preparedQueryDelete,
   configEntrySet,
   configEntryDelete,
+  machineAuthoritySet,
+  joinTokenSet,
+  machineJoin,
+  machineSet,
+  machinesCollect,
   meshAuthoritySet,
   virtualAddressesAssign,
   nodeCoordinatesSet,

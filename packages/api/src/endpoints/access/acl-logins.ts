@@ -25,6 +25,7 @@ export const aclLoginEndpoints = defineEndpoints({
     kind: "read",
     blocking: true,
     capability: "none",
+    public: true,
     responseSchema: Type.Array(AuthMethodStubSchema),
     summary: "Lists the names and types of auth methods.",
   },

@@ -193,6 +193,7 @@ const tokenEndpoints = defineEndpoints({
     path: "/v1/acl/token/onetime/exchange",
     kind: "write",
     capability: "none",
+    public: true,
     body: "required",
     bodySchema: OneTimeExchangeRequestSchema,
     responseSchema: struct("OneTimeTokenExchangeResponse", { Token: AclTokenSchema, Index: uint() }),

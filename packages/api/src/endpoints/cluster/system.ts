@@ -68,6 +68,7 @@ export const systemEndpoints = defineEndpoints({
     path: "/v1/agent/health",
     kind: "local",
     capability: "none",
+    public: true,
     regional: false,
     responseSchema: AgentHealthSchema,
     unhealthyStatus: 500,

@@ -1,8 +1,16 @@
 import { nowNs, NS_PER_MS, parseDuration } from "@steppe/shared";
-import { clientTerminal, MESH_AUTHORITY_KEY, type RootKey } from "@steppe/structs";
+import { clientTerminal, type RootKey } from "@steppe/structs";
 
 import type { Handlers } from "../nomad-context.js";
-import { keyringErrors, KeyState, retiredAtMs, sealingKeys, signaturesEndMs } from "@steppe/access";
+import {
+  encryptsAuthority,
+  keyringErrors,
+  KeyState,
+  machineAuthorityOf,
+  retiredAtMs,
+  sealingKeys,
+  signaturesEndMs,
+} from "@steppe/access";
 import type { ServerContext } from "@steppe/server-context";
 
 /** How long verifiers may cache the public keys. `rotate -prepublish` needs at least this much notice. */
@@ -37,6 +45,8 @@ export const keyringHandlers = {
     if (!key) throw keyringErrors.keyNotFound();
     if (key.State === KeyState.active) throw keyringErrors.keyActive();
     const force = query.bool("force") ?? query.has("force");
+    // Without the authority, every certificate would expire, and with them the cluster.
+    if (machineAuthorityOf(context.state)?.KeyID === key.KeyID) throw keyringErrors.keyHoldsAuthority();
     if (!force) checkUnused(context, key);
     const { index } = await context.propose("rootKeyDelete", { keyIDs: [key.KeyID], force });
     return { data: { Index: index }, index };
@@ -80,7 +90,7 @@ function checkUnused({ state, clock, config }: ServerContext, key: RootKey): voi
   if (count > 0) throw keyringErrors.keyInUse({ count });
   const volumes = state.byIndex("csiVolumes", "byKey", key.KeyID);
   if (volumes.length > 0) throw keyringErrors.keyHoldsVolumes({ count: volumes.length });
-  if (state.get("meshAuthority", MESH_AUTHORITY_KEY)?.KeyID === key.KeyID) throw keyringErrors.keyHoldsAuthority();
+  if (encryptsAuthority(state, key)) throw keyringErrors.keyHoldsAuthority();
   if (key.State === KeyState.prepublished) return;
   const keys = [...state.scan("rootKeys")];
   if (signaturesEndMs(key, keys, config.settings.root_key_rotation_threshold) <= clock.nowMs()) return;

@@ -28,6 +28,7 @@ import { nodeEvaluations, jobEvaluation } from "@steppe/leader";
 import { errors } from "../../errors.js";
 import { authenticatedNode } from "../authorization.js";
 import { parseID } from "../ids.js";
+import { withMachine } from "../machines/machines.js";
 import { refusalOfReport } from "../report-order.js";
 import { writeResult } from "../response-meta.js";
 import { withoutVaultFallback } from "../vault.js";
@@ -47,9 +48,10 @@ export const nodeAgentHandlers = {
       if (!holder || !sameSecret(holder.SecretID, request.header(NODE_SECRET_HEADER))) throw errors.permissionDenied();
       return await refuseDuplicate(context, holder, body.RefusedAgent);
     }
-    const node = withoutVaultFallback(context, checkedNode(request, body.Node));
+    const { certifiedNames } = request.source;
+    const node = withMachine(context, withoutVaultFallback(context, checkedNode(request, body.Node)), certifiedNames);
     const before = await replacedNode(context, node, body);
-    await checkIntroduction(context, { node, before }, body, request.source.certifiedNames);
+    await checkIntroduction(context, { node, before }, body, certifiedNames);
     // A registration that changes nothing, as after a restart, needs no evaluations but still resets the heartbeat
     // timer.
     const evaluations = changesPlacement(before, node) ? nodeEvaluations(context, node) : [];

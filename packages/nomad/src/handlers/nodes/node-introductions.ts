@@ -1,7 +1,7 @@
 import { formatDuration, NS_PER_MS, parseDuration } from "@steppe/shared";
 import { decode, IntroductionTokenRequestSchema, type Node, type NodeRegisterRequest } from "@steppe/structs";
 
-import { awaitActiveKey } from "@steppe/access";
+import { awaitActiveKey, certifiedMachine } from "@steppe/access";
 import type { ServerContext } from "@steppe/server-context";
 import { errors } from "../../errors.js";
 import type { Handlers } from "../nomad-context.js";
@@ -55,6 +55,9 @@ export async function checkIntroduction(
   const pool = node.NodePool || DEFAULT_POOL;
   if (before?.NodePool === pool || (enforcement === "none" && !acl.enabled)) return;
   if (await nodeIdentities.introduces(IntroductionToken, node)) return;
+  const machine = certifiedMachine(state, certifiedNames);
+  // A join token is an introduction to the pool that it names.
+  if (machine !== undefined && before === undefined && (machine.NodePool || DEFAULT_POOL) === pool) return;
   // A server's own node is as trusted as the server.
   const isServer = certifiedNames.includes(`server.${config.region}.nomad`);
   const previous = before?.NodePool ?? (await nodeIdentities.poolOf(Identity, node));

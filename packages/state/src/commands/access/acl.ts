@@ -23,7 +23,7 @@ export interface WrittenRows<Row> extends AclWriteResult {
 }
 
 /** The key of the `meta` row whose ModifyIndex is the index of the ACL bootstrap. */
-const ACL_BOOTSTRAP_KEY = "aclBootstrap";
+export const ACL_BOOTSTRAP_KEY = "aclBootstrap";
 
 export interface AclBootstrapPayload {
   token: AclToken;

@@ -14,7 +14,7 @@ import {
   SubjectAlternativeNameExtension,
   SubjectKeyIdentifierExtension,
   X509Certificate,
-} from "@steppe/peers/x509";
+} from "./x509.js";
 
 /** A root in the form in which it signs. */
 export interface Signer {
@@ -25,7 +25,8 @@ export interface Signer {
 
 export interface CertificateRequest {
   readonly commonName: string;
-  readonly uri: string;
+  /** The subject alternative names. */
+  readonly names: readonly { readonly type: "url" | "dns" | "ip"; readonly value: string }[];
   /** The key that the certificate is for. Only its public half is used. */
   readonly key: KeyObject;
   readonly isAuthority: boolean;
@@ -41,7 +42,8 @@ export interface Certificate {
   readonly keyID: string;
 }
 
-const publicBytes = (key: KeyObject): Buffer => createPublicKey(key).export({ type: "spki", format: "der" });
+const publicBytes = (key: KeyObject): Buffer =>
+  (key.type === "public" ? key : createPublicKey(key)).export({ type: "spki", format: "der" });
 const keyIDOf = (key: KeyObject): string => createHash("sha256").update(publicBytes(key)).digest("hex");
 
 export const subjectOf = (pem: string): string => new X509Certificate(pem).subject;
@@ -54,7 +56,7 @@ export async function makeSigner(name: string, privateKey: KeyObject): Promise<S
 }
 
 export async function sign(signer: Signer, request: CertificateRequest): Promise<Certificate> {
-  const { commonName, uri, key, isAuthority, notBeforeMs, notAfterMs } = request;
+  const { commonName, names, key, isAuthority, notBeforeMs, notAfterMs } = request;
   // The API shows a root's serial number as a JSON number, so it must stay below 2^53. The 01 keeps it positive.
   const serialNumber = `01${randomBytes(isAuthority ? 6 : 16).toString("hex")}`;
   const keyID = keyIDOf(key);
@@ -71,7 +73,7 @@ export async function sign(signer: Signer, request: CertificateRequest): Promise
       ...usages(isAuthority),
       new SubjectKeyIdentifierExtension(keyID),
       new AuthorityKeyIdentifierExtension(signer.keyID),
-      new SubjectAlternativeNameExtension([{ type: "url", value: uri }]),
+      ...(names.length > 0 ? [new SubjectAlternativeNameExtension([...names])] : []),
     ],
   });
   const fingerprint = createHash("sha1").update(Buffer.from(certificate.rawData)).digest("hex");

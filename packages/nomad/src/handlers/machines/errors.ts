@@ -1,0 +1,27 @@
+import { defineErrors } from "@steppe/shared";
+
+export const errors = defineErrors({
+  invalidField: { message: "{field} must be {expected}", status: 400 },
+  rootNotFound: { message: "root not found", status: 404 },
+  joinTokenNotFound: { message: "join token not found", status: 404 },
+  machineNotFound: { message: "machine not found", status: 404 },
+  nameTaken: { message: "the server at {address} already has the name {name}: choose another with -name", status: 409 },
+  otherRole: {
+    message: "this machine has joined as a {role}. To change its role, remove it with `steppe cluster remove` first",
+    status: 409,
+  },
+  notDrained: {
+    message: "{name} still runs allocations: run `steppe node drain -enable {nodeID}` first, or add -force",
+    status: 409,
+  },
+  quorumAtRisk: {
+    message:
+      "without {name}, {healthy} of {voters} servers would be healthy, which is no majority: add or repair a server first",
+    status: 409,
+  },
+  leaderChanged: { message: "{name} was the leader, and has transferred leadership: repeat the request", status: 503 },
+  noMachineCertificate: {
+    message: "node {name} has no valid certificate of a machine of this cluster: `steppe cluster join` adds a machine",
+    status: 403,
+  },
+});

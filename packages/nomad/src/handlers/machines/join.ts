@@ -1,0 +1,123 @@
+import { connect } from "node:net";
+
+import {
+  isHostOrAddress,
+  isSignedBy,
+  issueCertificate,
+  joinTokenID,
+  regionServers,
+  requestingMachine,
+  requireManagedTls,
+} from "@steppe/access";
+import { exportKey, importKey, originOf, requiredLogVersion } from "@steppe/peers";
+import { httpErrors } from "@steppe/pipeline";
+import type { ServerContext } from "@steppe/server-context";
+import { isUUID, systemClock } from "@steppe/shared";
+import { usableJoinToken } from "@steppe/state";
+import {
+  decode,
+  type JoinCheck,
+  JoinCheckRequestSchema,
+  type JoinRequest,
+  JoinRequestSchema,
+  type Machine,
+  MachineRole,
+} from "@steppe/structs";
+
+import type { Handlers } from "../nomad-context.js";
+import { errors } from "./errors.js";
+
+const NAME = /^[\w.-]{1,128}$/;
+const PORTS_MAX = 3;
+const PROBE_TIMEOUT_MS = 5000;
+
+export const joinHandlers = {
+  checkJoin: async (context, { body }) => {
+    const { state, config, raft } = context;
+    requireManagedTls(context);
+    const { Ports, Nonce, ...applicant } = decode(JoinCheckRequestSchema, body ?? {});
+    // A server that is cut off may not know the token, or that it was revoked.
+    if (raft.leader() === undefined) throw httpErrors.noLeader();
+    const { hasJoined, NodePool } = admit(context, applicant);
+    if (Ports.length > PORTS_MAX || Ports.some((port) => port > 65535 || !isUUID(Nonce)))
+      throw errors.invalidField({ field: "Ports", expected: `at most ${PORTS_MAX} ports, with a UUID as Nonce` });
+    const reached = await Promise.all(Ports.map((port) => readsNonce(applicant.Address, port, Nonce)));
+    const alive = regionServers(context).filter(({ status }) => status === "alive");
+    const data: JoinCheck = {
+      HasJoined: hasJoined,
+      ClusterID: originOf(state),
+      Datacenter: config.datacenter,
+      NodePool,
+      Version: config.version,
+      LogVersion: requiredLogVersion(state),
+      Servers: alive.map((member) => ({ HTTP: member.httpAddress, RPC: member.rpcAddress, Serf: member.serfAddress })),
+      UnreachablePorts: Ports.filter((_, index) => !reached[index]),
+    };
+    return { data };
+  },
+
+  joinCluster: async (context, { body, remoteAddress }) => {
+    const managedTls = requireManagedTls(context);
+    const applicant = decode(JoinRequestSchema, body ?? {});
+    const { Secret, Role, Name, Address, PublicKey, Request } = applicant;
+    const { hasJoined, NodePool, Ephemeral } = admit(context, applicant);
+    if (Request === null || !isUUID(Request.MachineID) || !isSignedBy(PublicKey, Request))
+      throw errors.invalidField({ field: "Request", expected: "signed by PublicKey, with a UUID as MachineID" });
+    if (!hasJoined) {
+      const machine: Machine = {
+        ID: Request.MachineID,
+        Name,
+        Role,
+        Address,
+        PublicKey: exportKey(importKey(PublicKey)),
+        NodePool,
+        Ephemeral,
+        JoinTimeMs: Math.floor(context.clock.nowMs()),
+        Removed: false,
+        CreateIndex: 0,
+        ModifyIndex: 0,
+      };
+      await context.propose("machineJoin", { machine, tokenID: joinTokenID(Secret) });
+      context.logger.info(`the machine ${Name} has joined as a ${Role}`, { id: machine.ID, address: remoteAddress });
+    }
+    const Certificate = await issueCertificate(context, Request, remoteAddress);
+    // A concurrent request may have added the same key in another role.
+    const isServer = context.state.get("machines", Request.MachineID)?.Role === MachineRole.server;
+    return { data: { Certificate, GossipKey: isServer ? managedTls.gossipKey() : "" }, index: context.state.index };
+  },
+} satisfies Partial<Handlers>;
+
+/** A machine that has joined is admitted by its key, so that it can repeat a join whose token is used up. @throws 4xx */
+function admit(
+  context: ServerContext,
+  { Secret, Role, Name, Address, Request }: Omit<JoinRequest, "PublicKey">,
+): Pick<Machine, "NodePool" | "Ephemeral"> & { hasJoined: boolean } {
+  const { state, clock, config } = context;
+  if (!Object.hasOwn(MachineRole, Role)) throw errors.invalidField({ field: "the role", expected: "server or node" });
+  if (!NAME.test(Name)) throw errors.invalidField({ field: "the name", expected: "letters, digits, '.', '-' and '_'" });
+  if (!isHostOrAddress(Address)) throw errors.invalidField({ field: "the address", expected: "a host or IP address" });
+  const machine = Request === null ? undefined : requestingMachine(state, Request);
+  if (machine !== undefined && machine.Role !== Role) throw errors.otherRole({ role: machine.Role });
+  if (machine !== undefined) return { ...machine, hasJoined: true };
+  const token = usableJoinToken(state, joinTokenID(Secret), Role, clock.nowMs());
+  const namesake = regionServers(context).find(({ name }) => name === `${Name}.${config.region}`);
+  if (Role === MachineRole.server && namesake?.status === "alive")
+    throw errors.nameTaken({ name: Name, address: namesake.httpAddress });
+  return { ...token, hasJoined: false };
+}
+
+/** Sends nothing, and reports only whether the nonce came back, so the result reveals nothing about other services. */
+function readsNonce(host: string, port: number, nonce: string): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect({ host, port });
+    const finish = (isReached: boolean): void => {
+      timer.clear();
+      socket.destroy();
+      resolve(isReached);
+    };
+    // Every failure takes the same time.
+    const timer = systemClock.after(PROBE_TIMEOUT_MS, () => finish(false));
+    socket.on("error", () => undefined);
+    socket.once("data", (bytes) => (bytes.toString() === nonce ? finish(true) : socket.destroy()));
+  });
+}

@@ -1,0 +1,65 @@
+import { certifiedMachine, machineErrors, regionServers, requireManagedTls } from "@steppe/access";
+import { nodesByMachine } from "@steppe/leader";
+import type { ServerContext } from "@steppe/server-context";
+import { clientTerminal, type Machine, MACHINE_ATTRIBUTE, type Node, NodeStatus } from "@steppe/structs";
+
+import type { Handlers } from "../nomad-context.js";
+import { errors } from "./errors.js";
+
+export const machineHandlers = {
+  listMachines: (view, _request, context) => {
+    const nodes = nodesByMachine(view);
+    const servers = new Map(regionServers(context).map(({ id, status }) => [id, status]));
+    const statusOf = ({ ID, Removed }: Machine): string =>
+      Removed ? "removed" : (servers.get(ID) ?? nodes.get(ID)?.[0]?.Status ?? "absent");
+    const data = [...view.scan("machines")].map((machine) => ({ ...machine, Status: statusOf(machine) }));
+    return { data, index: view.tableIndex("machines", "nodes") };
+  },
+
+  // `MachineManager` then purges the machine's node, and deletes its token.
+  removeMachine: async (context, { params, query }) => {
+    const machine = context.state.get("machines", params.id);
+    if (machine === undefined) throw errors.machineNotFound();
+    requireManagedTls(context);
+    if (query.bool("force") !== true) checkDrained(context, machine);
+    await removeFromRaft(context, machine);
+    const { index } = await context.propose("machineSet", { machine: { ...machine, Removed: true } });
+    context.logger.warn(`the machine ${machine.Name} was removed by an operator`, { id: machine.ID });
+    return { data: { Index: index }, index };
+  },
+} satisfies Partial<Handlers>;
+
+function checkDrained({ state }: ServerContext, { ID, Name }: Machine): void {
+  for (const node of nodesByMachine(state).get(ID) ?? []) {
+    if (node.Status === NodeStatus.down || state.byIndex("allocations", "byNode", node.ID).every(clientTerminal))
+      continue;
+    throw errors.notDrained({ name: Name, nodeID: node.ID.slice(0, 8) });
+  }
+}
+
+/** This comes first: a server that is marked as removed stops, and the change of the configuration may need its vote. */
+async function removeFromRaft({ operations }: ServerContext, { ID, Name }: Machine): Promise<void> {
+  const servers = operations.serverHealth();
+  const server = servers.find(({ id }) => id === ID);
+  if (server === undefined) return;
+  const voters = servers.filter(({ id, voter }) => voter && id !== ID);
+  const healthy = voters.filter((other) => other.healthy);
+  const [successor] = healthy;
+  if (successor === undefined || healthy.length <= voters.length / 2)
+    throw errors.quorumAtRisk({ name: Name, healthy: healthy.length, voters: voters.length });
+  if (!server.leader) return await operations.removePeer(ID);
+  await operations.transferLeadership(successor.id);
+  throw errors.leaderChanged({ name: Name });
+}
+
+/**
+ * With `tls.managed`, only a machine of the cluster can register a node, and the node records that machine. Its secret
+ * or its identity alone would let the node of a removed machine return. @throws 403, 410
+ */
+export function withMachine(context: ServerContext, node: Node, certifiedNames: readonly string[] = []): Node {
+  if (context.managedTls === undefined) return node;
+  const machine = certifiedMachine(context.state, certifiedNames);
+  if (machine === undefined) throw errors.noMachineCertificate({ name: node.Name });
+  if (machine.Removed) throw machineErrors.machineRemoved({ name: machine.Name });
+  return { ...node, Attributes: { ...node.Attributes, [MACHINE_ATTRIBUTE]: machine.ID } };
+}

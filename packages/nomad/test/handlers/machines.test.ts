@@ -1,0 +1,123 @@
+import { randomUUID, X509Certificate } from "node:crypto";
+
+import { beforeEach, expect, test } from "@jest/globals";
+import { generateMachineKey, publicKeyText, signCertificateRequest } from "@steppe/access";
+import { MachineManager } from "@steppe/leader";
+import { systemClock } from "@steppe/shared";
+
+import { withMachine } from "../../src/handlers/machines/machines.js";
+import { checkIntroduction } from "../../src/handlers/nodes/node-introductions.js";
+import { TestServer } from "./fixture.js";
+
+const DAY_MS = 86_400_000;
+let server, nowMs;
+
+const reconcile = () => new MachineManager(server.context).reconcile();
+const put = (path, body = {}) => server.ask("PUT", `/v1/cluster/${path}`, body);
+const list = async (path) => (await server.get(`/v1/cluster/${path}`)).json;
+const newToken = async (fields = {}) => (await put("tokens", { Role: "node", ...fields })).json;
+
+function applicant({ Secret, Role }, { id = randomUUID(), names = [] } = {}) {
+  const key = generateMachineKey();
+  return {
+    Secret,
+    Role,
+    Name: "m",
+    Address: "10.0.0.9",
+    PublicKey: publicKeyText(key),
+    Request: signCertificateRequest(key, id, names),
+  };
+}
+
+beforeEach(async () => {
+  nowMs = Date.UTC(2030, 0);
+  const managedTls = {
+    certificateTtlMs: DAY_MS,
+    publicKey: publicKeyText(generateMachineKey()),
+    gossipKey: () => "gossip",
+  };
+  server = new TestServer({ ...systemClock, nowMs: () => nowMs }, { context: { managedTls } });
+  await server.makeRootKey();
+  await reconcile();
+});
+
+test("of machines that join at once with one token, one is admitted, and may repeat that after the expiry", async () => {
+  const { Secret, ...token } = await newToken({ NodePool: "edge" });
+  const applicants = [1, 2, 3].map(() => applicant({ Secret, ...token }));
+  const statuses = await Promise.all(applicants.map(async (body) => (await put("join", body)).status));
+  expect(statuses.toSorted()).toEqual([200, 403, 403]);
+  nowMs += DAY_MS;
+  expect((await put("join", applicants[statuses.indexOf(200)])).status).toBe(200);
+  expect(await list("tokens")).toEqual([{ ...token, Uses: 1, ModifyIndex: expect.any(Number) }]);
+});
+
+test("only a server gets the gossip key, and the names that it asks for", async () => {
+  const names = ["server.global.nomad", "steppe.example", "10.0.0.1"];
+  const joined = async (Role) => {
+    const { Certificate, GossipKey } = (await put("join", applicant(await newToken({ Role }), { names }))).json;
+    return [GossipKey, names.filter((name) => new X509Certificate(Certificate.Chain).subjectAltName.includes(name))];
+  };
+  expect(await joined("node")).toEqual(["", []]);
+  expect(await joined("server")).toEqual(["gossip", names]);
+});
+
+test("another key gets neither a machine's certificate nor its ID", async () => {
+  const body = applicant(await newToken(), { id: server.context.config.id });
+  expect((await put("certificate", body.Request)).status).toBe(403);
+  expect((await put("join", body)).status).toBe(409);
+  expect((await put("join", { ...applicant(body), PublicKey: body.PublicKey })).status).toBe(400);
+  expect(await list("tokens")).toMatchObject([{ Uses: 0 }]);
+});
+
+test("a node registers with its machine's certificate, in its token's pool, until the machine is removed", async () => {
+  const body = applicant(await newToken({ NodePool: "edge" }));
+  await put("join", body);
+  const names = [`${body.Request.MachineID}.machine.steppe`];
+  const config = { ...server.context.config, introduction: { enforcement: "strict" } };
+  const enter = (NodePool) =>
+    checkIntroduction(
+      { ...server.context, config },
+      { node: { NodePool } },
+      { IntroductionToken: "", Identity: "" },
+      names,
+    );
+  await expect(enter("edge")).resolves.toBeUndefined();
+  await expect(enter("other")).rejects.toThrow("introduction");
+  expect(() => withMachine(server.context, {}, ["client.global.nomad"])).toThrow("no valid certificate");
+  expect(Object.values(withMachine(server.context, {}, names).Attributes)).toEqual([body.Request.MachineID]);
+  await server.ask("DELETE", `/v1/cluster/machine/${body.Request.MachineID}`);
+  expect(() => withMachine(server.context, {}, names)).toThrow("was removed");
+  expect((await put("certificate", body.Request)).status).toBe(410);
+});
+
+test("over the years the root is replaced, and only ephemeral machines and expired tokens are forgotten", async () => {
+  for (const Ephemeral of [true, false]) await put("join", applicant(await newToken({ Ephemeral })));
+  await reconcile();
+  expect(await list("machines")).toHaveLength(3);
+  const { ActiveRootID } = await list("authority");
+  nowMs += 4 * 365 * DAY_MS;
+  await reconcile();
+  expect(await list("machines")).toMatchObject([{ Ephemeral: false }, { Ephemeral: false }]);
+  expect([await list("tokens"), (await list("authority")).ActiveRootID]).toEqual([[], ActiveRootID]);
+  nowMs += 366 * DAY_MS;
+  await reconcile();
+  expect((await list("authority")).ActiveRootID).not.toBe(ActiveRootID);
+});
+
+test("a root is known through eight rotations", async () => {
+  const { ActiveRootID } = await list("authority");
+  const statuses = [];
+  while (statuses.length < 9) {
+    await put("authority/rotate");
+    statuses.push((await server.get(`/v1/cluster/root/${ActiveRootID}`)).status);
+  }
+  expect(statuses).toEqual([...Array(8).fill(200), 404]);
+});
+
+test("the root key that encrypts the authority cannot be removed, even by force", async () => {
+  const { KeyID } = server.context.keyring.active();
+  await server.ask("PUT", "/v1/operator/keyring/rotate");
+  expect((await server.ask("DELETE", `/v1/operator/keyring/key/${KeyID}?force=true`)).text).toContain(
+    "certificate authority",
+  );
+});

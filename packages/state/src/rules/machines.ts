@@ -1,0 +1,16 @@
+import type { JoinToken } from "@steppe/structs";
+import { errors } from "../errors.js";
+import type { ReadView } from "../schema/read-view.js";
+
+/** The token, if one more machine may join with it in this role. @throws 403 with the reason */
+export function usableJoinToken(view: Pick<ReadView, "get">, id: string, role: string, nowMs: number): JoinToken {
+  const token = view.get("joinTokens", id);
+  const refuse = (reason: string): Error => errors.joinTokenRefused({ reason });
+  if (token === undefined) throw refuse("is unknown to this cluster, or expired more than a week ago");
+  if (token.Revoked) throw refuse("was revoked");
+  if (token.ExpiryTimeMs <= nowMs) throw refuse("has expired");
+  if (token.Role !== role) throw errors.joinTokenRole({ allowed: token.Role, role });
+  if (token.UsesMax > 0 && token.Uses >= token.UsesMax)
+    throw refuse(`has already been used by ${token.Uses === 1 ? "another machine" : `${token.Uses} machines`}`);
+  return token;
+}

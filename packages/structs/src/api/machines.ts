@@ -1,0 +1,93 @@
+import type { Static } from "@sinclair/typebox";
+import { JoinTokenSchema, MachineSchema } from "../objects/machines.js";
+import { always, bool, duration, int, list, ptr, secret, str, struct, uint } from "../schema/builders.js";
+
+const texts = () => always(list(str()), []);
+
+/** What a client needs to find and to verify the servers. */
+export const ClusterAuthoritySchema = struct("ClusterAuthority", {
+  Region: str(),
+  /** The `host:port` of each server's HTTP API. */
+  Servers: texts(),
+  ActiveRootID: str(),
+  /** The roots that are trusted, in PEM. */
+  RootCertificates: str(),
+});
+export type ClusterAuthority = Static<typeof ClusterAuthoritySchema>;
+
+export const ClusterRootSchema = struct("ClusterRoot", { Region: str(), Certificate: str() });
+
+/** A machine's request for a certificate, signed with its key. */
+export const CertificateRequestSchema = struct("CertificateRequest", {
+  MachineID: str(),
+  /** The host names and IP addresses under which the machine is called. */
+  Names: texts(),
+  Signature: str(),
+});
+export type CertificateRequest = Static<typeof CertificateRequestSchema>;
+
+export const MachineCertificateSchema = struct("MachineCertificate", {
+  /** The certificate, followed by the cross-signed ones that lead to earlier roots, in PEM. */
+  Chain: str(),
+  RootCertificates: str(),
+  /** The authority's ModifyIndex, which shows whether the issuing server has missed a rotation. */
+  AuthorityIndex: uint(),
+  LifetimeMs: int(),
+  ExpiryTimeMs: int(),
+  /** The cluster in which the state began. It stays the same across restores. */
+  ClusterID: str(),
+  Servers: texts(),
+});
+export type MachineCertificate = Static<typeof MachineCertificateSchema>;
+
+const APPLICANT = {
+  Secret: secret(str()),
+  Role: str(),
+  Name: str(),
+  Address: str(),
+  /** A machine that has already joined proves that with this, and needs no valid token. */
+  Request: ptr(CertificateRequestSchema),
+};
+
+/** The server connects to each of the `Ports` at `Address`, and expects to read `Nonce`. */
+export const JoinCheckRequestSchema = struct("JoinCheckRequest", {
+  ...APPLICANT,
+  Ports: always(list(uint()), []),
+  Nonce: str(),
+});
+
+export const JoinCheckSchema = struct("JoinCheck", {
+  HasJoined: bool(),
+  ClusterID: str(),
+  Datacenter: str(),
+  NodePool: str(),
+  Version: str(),
+  /** The lowest log version that a new server must have. */
+  LogVersion: uint(),
+  /** The servers that are alive. */
+  Servers: always(list(struct("ServerAddresses", { HTTP: str(), RPC: str(), Serf: str() })), []),
+  UnreachablePorts: always(list(uint()), []),
+});
+export type JoinCheck = Static<typeof JoinCheckSchema>;
+
+export const JoinRequestSchema = struct("JoinRequest", { ...APPLICANT, PublicKey: str() });
+export type JoinRequest = Static<typeof JoinRequestSchema>;
+
+/** Only a server gets the `GossipKey`. */
+export const JoinResultSchema = struct("JoinResult", {
+  Certificate: MachineCertificateSchema,
+  GossipKey: secret(str()),
+});
+
+export const JoinTokenRequestSchema = struct("JoinTokenRequest", {
+  Role: str(),
+  NodePool: str(),
+  Ephemeral: bool(),
+  UsesMax: uint(1),
+  TTL: duration(),
+});
+
+export const NewJoinTokenSchema = struct("NewJoinToken", { ...JoinTokenSchema.properties, Secret: secret(str()) });
+
+/** `Status` is a server's status as a member, a node's status, `removed`, or `absent` if the machine has none. */
+export const MachineStubSchema = struct("MachineStub", { ...MachineSchema.properties, Status: str() });
