@@ -1,7 +1,7 @@
 #!/usr/bin/env node
-// `npm run machines -- [--release=COMMIT] [--configuration=HCL] [TRIAL.mjs]`, as root: starts the production-like
-// cluster of the tests, for trials by hand. It runs until Ctrl-C. With a file, it calls that module's default export
-// with the cluster instead, and stops afterwards.
+// `npm run machines -- [--setup=by-hand|commands|none] [--release=COMMIT|FILE.deb] [--configuration=HCL] [TRIAL.mjs]`,
+// as root: starts the production-like cluster of the tests, for trials by hand. It runs until Ctrl-C. With a file, it
+// calls that module's default export with the cluster instead, and stops afterwards.
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 
@@ -10,7 +10,7 @@ import { build } from "esbuild";
 import { prepare, root } from "./prepare.mjs";
 import { ownLocations } from "./test/bundles.mjs";
 
-const options = { release: { type: "string" }, configuration: { type: "string" } };
+const options = { setup: { type: "string" }, release: { type: "string" }, configuration: { type: "string" } };
 const { values, positionals } = parseArgs({ options, allowPositionals: true });
 if (process.getuid() !== 0) {
   console.error("The machines need root.");

@@ -55,6 +55,8 @@ export const PAGES = {
     "docs/operating/upgrading.md",
     "docs/operating/on-call.md",
   ],
+  /** test/machines/joining.test.ts, with the printed token in place of `TOKEN`. */
+  joining: ["docs/getting-started/first-cluster.md", "docs/getting-started/connect.md", "docs/operating/machines.md"],
   /** test/machines/guides.test.ts, on one cluster that the first page prepares. Blocks without `on` go to the desk. */
   guides: [
     "docs/guides/prepare-the-cluster.md",

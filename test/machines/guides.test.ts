@@ -45,7 +45,7 @@ unlessMissing(missingForMachines ?? missingForImages).describe("the guides, on o
   }
 
   beforeAll(async () => {
-    cluster = await ProductionCluster.start({ configuration: HEARTBEAT_GRACE + PATIENT_RAFT });
+    cluster = await ProductionCluster.start({ setup: "commands", configuration: HEARTBEAT_GRACE + PATIENT_RAFT });
     await installGuideImages(cluster.servers);
     await cluster.leader();
     for (const block of stepsOf(PREPARATION))
@@ -66,7 +66,9 @@ unlessMissing(missingForMachines ?? missingForImages).describe("the guides, on o
   // This test comes first, so that it runs while the guides are being typed.
   test("the tutorial runs a container on a development agent", async () => {
     const onLaptop = (lines: string): Promise<string> =>
-      cluster.desk.type(`(exec 2>&1; unset NOMAD_ADDR NOMAD_CACERT NOMAD_TOKEN\n${lines}\n)`);
+      cluster.desk.type(
+        `(exec 2>&1; unset NOMAD_ADDR NOMAD_CACERT NOMAD_TOKEN; export XDG_CONFIG_HOME=/tmp/laptop\n${lines}\n)`,
+      );
     await onLaptop("systemd-run steppe agent -dev");
     await until(async () => (await onLaptop("steppe node status").catch(notYet)).includes("ready"), "the agent");
     const steps = sectionOf("tutorial.md", "Run a container");
@@ -92,7 +94,7 @@ unlessMissing(missingForMachines ?? missingForImages).describe("the guides, on o
   });
 
   test("the token for DNS gives HTTP requests no permissions", async () => {
-    const curl = "curl -fsS --cacert /etc/steppe/nomad-agent-ca.pem https://127.0.0.1:8500/v1/catalog/services";
-    expect(JSON.parse(await until(() => cluster.machine("server-1").type(curl).catch(notYet)))).toEqual({});
+    const curl = "curl -sS --cacert /var/lib/steppe/tls/ca.pem https://127.0.0.1:8500/v1/catalog/services";
+    expect(await until(() => cluster.machine("server-1").type(curl).catch(notYet))).toBe("Permission denied");
   });
 });

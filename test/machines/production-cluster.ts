@@ -1,7 +1,7 @@
 import { spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 
 import { buildReleased } from "../cluster/released.js";
 import { ROOT, sectionOf, typeBlock } from "../docs/blocks.js";
@@ -10,7 +10,7 @@ import { Machine } from "./machine.js";
 import { Network } from "./network.js";
 import { debianWithDocker, packageProgram } from "./software.js";
 
-/** The release that stands for the code under test. Any other release is a commit. */
+/** The release that stands for the code under test. Any other release is a commit, or the path of a `.deb`. */
 export const CHECKOUT = "checkout";
 /** The image that every machine's Docker has. */
 export const IMAGE = "busybox:1";
@@ -23,6 +23,8 @@ type MachineName = keyof typeof HOSTS;
 interface ClusterOptions {
   /** What the servers start with. The default is `CHECKOUT`, which the desk always has. */
   readonly release?: string;
+  /** `commands` uses `steppe cluster init` and `join`. `none` only installs the package, also on node-1. */
+  readonly setup?: "by-hand" | "commands" | "none";
   /** More configuration for the three servers, in HCL. */
   readonly configuration?: string;
 }
@@ -161,6 +163,21 @@ export class ProductionCluster {
     return node;
   }
 
+  /** Runs `steppe cluster join` on all these machines at once. */
+  async join(machines: readonly Machine[], token: string): Promise<void> {
+    const [block] = sectionOf("first-cluster.md", "The other machines");
+    await Promise.all(machines.map((one) => typeBlock(block, (lines) => one.type(lines.replace("TOKEN", token)))));
+  }
+
+  /** Gives the desk a context with a management token, and its variables. */
+  async connectDesk(): Promise<void> {
+    const [invite, add] = sectionOf("connect.md", "From your own machine");
+    const token = tokenIn(await typeBlock(invite, (lines) => this.machine("server-1").type(lines)), "user");
+    await typeBlock(add, (lines) => this.desk.type(lines.replace("TOKEN", token)));
+    await this.follow("connect.md", "nomad, consul and Terraform");
+    await this.desk.type("export NOMAD_ADDR=https://10.0.0.1:4646");
+  }
+
   /** Types a section of the manual on the machines that it names, or else `on` these. Returns the last output. */
   async follow(page: string, heading: string, on?: readonly Machine[]): Promise<string> {
     let printed = "";
@@ -194,12 +211,26 @@ export class ProductionCluster {
       this.#boot(name, this.#options.release),
     );
     // A machine that is still booting could not be destroyed after another one's failure.
-    const boots = [...servers, this.#setUpDesk()];
+    const boots = [...servers, this.#boot("desk")];
     await Promise.allSettled(boots);
     await Promise.all(boots);
-    await this.follow("cluster.md", "Install without starting", this.servers);
-    const { configuration } = this.#options;
+    const { configuration, setup = "by-hand" } = this.#options;
+    if (setup === "none") await this.#boot("node-1", this.#options.release);
+    await this.follow("first-cluster.md", "Install the package", [...this.#machines.values()]);
     if (configuration) for (const server of this.servers) await server.write("/etc/steppe.d/test.hcl", configuration);
+    if (setup === "none") return;
+    await (setup === "commands" ? this.#setUpWithCommands() : this.#setUpByHand());
+    await this.#waitForNodes();
+  }
+
+  async #setUpWithCommands(): Promise<void> {
+    const printed = await this.follow("first-cluster.md", "The first machine");
+    await this.join(this.servers.slice(1), tokenIn(printed, "server"));
+    await this.connectDesk();
+  }
+
+  async #setUpByHand(): Promise<void> {
+    await this.follow("security.md", "Certificates");
     await this.follow("cluster.md", "Grow one server to three");
     for (const server of this.servers) {
       const own = ["global-server-nomad.pem", "global-server-nomad-key.pem"];
@@ -211,13 +242,6 @@ export class ProductionCluster {
     await until(async () => (await this.desk.type(leader).catch(notYet)).includes(":4647"), "a leader with TLS");
     const token = /Secret ID += (\S+)/.exec(await this.follow("security.md", "The first token"))?.[1];
     await this.desk.type(`export NOMAD_TOKEN=${token}`);
-    await this.#waitForNodes();
-  }
-
-  async #setUpDesk(): Promise<void> {
-    const desk = await this.#boot("desk");
-    await this.follow("cluster.md", "Install without starting", [desk]);
-    await this.follow("security.md", "Certificates");
   }
 
   async #boot(name: MachineName, release = CHECKOUT): Promise<Machine> {
@@ -244,6 +268,10 @@ export class ProductionCluster {
   }
 
   async #buildPackage(release: string): Promise<string> {
+    if (release.endsWith(".deb")) {
+      copyFileSync(release, join(this.#releases, basename(release)));
+      return join(this.#releases, basename(release));
+    }
     const program =
       release === CHECKOUT
         ? join(ROOT, "packages/cli/bin/steppe.js")
@@ -261,6 +289,10 @@ export class ProductionCluster {
     }, "all nodes to be ready");
   }
 }
+
+/** The token for this role in the output of a command. */
+export const tokenIn = (printed: string, role: string): string =>
+  new RegExp(`steppe1\\.${role}\\.\\S+`).exec(printed)?.[0] ?? "";
 
 interface RaftConfiguration {
   readonly Servers: readonly { readonly Node: string; readonly Leader: boolean }[];

@@ -12,6 +12,7 @@ export interface Command extends CommandOutline {
 /** The flags that all commands accept. */
 export const CONNECTION_FLAGS: FlagSpecs = {
   address: { kind: "text", help: "the agent's address (NOMAD_ADDR, STEPPE_ADDR; http://127.0.0.1:4646)" },
+  context: { kind: "text", help: "a stored cluster, in place of the variables (STEPPE_CONTEXT)" },
   region: { kind: "text", help: "the region (NOMAD_REGION)" },
   namespace: { kind: "text", help: "the namespace (NOMAD_NAMESPACE; default)" },
   token: { kind: "text", help: "the ACL token (NOMAD_TOKEN)" },

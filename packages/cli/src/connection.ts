@@ -1,17 +1,13 @@
-import { readdirSync } from "node:fs";
 import { type IncomingMessage, request as openHttp, type RequestOptions as HttpOptions } from "node:http";
-import { join } from "node:path";
 import type { Readable } from "node:stream";
 import type { TLSSocketOptions } from "node:tls";
 
 import type { EndpointName, EndpointsWith, ListResponse, ListEndpointName, ResponseOf, RowOf } from "@steppe/api";
 import { errorMessage, StatusError } from "@steppe/shared";
-import { readPem } from "@steppe/shared/pem";
 
-import { setting, switchedOn } from "./environment.js";
+import { type ConnectionSettings, tlsOptions } from "./connection-settings.js";
 import { errors, fileReason, unreachable } from "./errors.js";
-import { readFile } from "./file.js";
-import type { Flags } from "./flags.js";
+import { acceptsConnection } from "./reachability.js";
 import { type ApiRequest, type Query, type RequestArgument, type RequestOptions, route } from "./request.js";
 
 /** A response body with the headers that commands use. */
@@ -30,7 +26,6 @@ interface HttpRequest extends RequestOptions {
   readonly raw?: Readable;
 }
 
-const DEFAULT_ADDRESS = "http://127.0.0.1:4646";
 const TIMEOUT_MS = 60_000;
 const BLOCK_MS = 60_000;
 const STALE_HINT = "add -stale to read what this server knows";
@@ -40,23 +35,44 @@ const STALE_HINT = "add -stale to read what this server knows";
  * command's start time. Errors have a one-line message that says what to do.
  */
 export class Connection {
-  readonly address: string;
+  readonly settings: ConnectionSettings;
+  /** With several addresses, this is the one that the last request used. */
+  address: string;
   /** The defaults for all requests. Reading a job file fills in those that no flag has set. */
   region: string | undefined;
   namespace: string | undefined;
   readonly token: string | undefined;
   readonly #stale: true | undefined;
-  readonly #target: HttpOptions;
+  #target: HttpOptions;
+  #choice: Promise<void> | undefined;
   readonly #tls: TLSSocketOptions | undefined;
 
-  constructor(flags: Flags) {
-    this.address = (flags.text("address") ?? setting("ADDR") ?? DEFAULT_ADDRESS).replace(/\/+$/, "");
-    this.region = flags.text("region") ?? setting("REGION");
-    this.namespace = flags.text("namespace") ?? setting("NAMESPACE");
-    this.token = flags.text("token")?.trim() ?? setting("TOKEN");
-    this.#stale = flags.switch("stale") || undefined;
+  constructor(settings: ConnectionSettings) {
+    this.settings = settings;
+    this.address = settings.addresses[0] ?? "";
+    ({ region: this.region, namespace: this.namespace, token: this.token } = settings.values);
+    this.#stale = settings.stale || undefined;
     this.#target = target(this.address);
-    this.#tls = this.address.startsWith("https:") ? tlsOptions(flags) : undefined;
+    this.#tls = this.address.startsWith("https:") ? tlsOptions(settings) : undefined;
+  }
+
+  /** Of several addresses, takes the first that accepts a connection. It stays in use until a request to it fails. */
+  async chooseAddress(): Promise<string> {
+    if (this.settings.addresses.length > 1) await (this.#choice ??= this.#raceAddresses());
+    return this.address;
+  }
+
+  async #raceAddresses(): Promise<void> {
+    const done = new AbortController();
+    const attempts = this.settings.addresses.map(async (address) => {
+      const { hostname, port } = target(address);
+      if (await acceptsConnection(hostname ?? "", Number(port), done.signal)) return address;
+      throw new Error(`${address} is unreachable`);
+    });
+    // If none is reachable, the request reports why.
+    this.address = await Promise.any(attempts).catch(() => this.address);
+    this.#target = target(this.address);
+    done.abort();
   }
 
   /** Sends a request to an endpoint of the table and returns the response body: `request("getJob", { id })`. */
@@ -168,6 +184,7 @@ export class Connection {
     const body = options.body === undefined ? undefined : Buffer.from(JSON.stringify(options.body));
     const timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
     const open = this.#tls === undefined ? openHttp : (await import("node:https")).request;
+    await this.chooseAddress();
     return new Promise((resolve, reject) => {
       const outgoing = open(
         {
@@ -188,9 +205,10 @@ export class Connection {
       outgoing.on("timeout", () =>
         outgoing.destroy(errors.timedOut({ address: this.address, seconds: timeoutMs / 1000 })),
       );
-      outgoing.on("error", (error: Error & { code?: unknown }) =>
-        reject(error.code === "timedOut" ? error : unreachable(this.address, error)),
-      );
+      outgoing.on("error", (error: Error & { code?: unknown }) => {
+        this.#choice = undefined;
+        reject(error.code === "timedOut" ? error : unreachable(this.address, error));
+      });
       if (options.raw === undefined) outgoing.end(body);
       else {
         const { raw } = options;
@@ -241,32 +259,4 @@ function target(address: string): HttpOptions {
   if (url === undefined || !/^https?:$/.test(url.protocol)) throw errors.address({ address });
   const hostname = url.hostname.replace(/^\[|\]$/g, "");
   return { hostname, port: url.port || (url.protocol === "https:" ? 443 : 80) };
-}
-
-/** Reads certificates and keys from the files named by the general flags or their environment variables. */
-export function tlsOptions(flags: Flags): TLSSocketOptions & { servername?: string } {
-  const read = (flag: string, name: string, kind: "certificate" | "key" = "certificate"): string | undefined => {
-    const path = flags.text(flag) ?? setting(name);
-    return path === undefined ? undefined : readPem(readFile(path), kind, path);
-  };
-  const directory = flags.text("ca-path") ?? setting("CAPATH");
-  const authorities =
-    directory === undefined
-      ? []
-      : readdirSync(directory).map((name) => {
-          const path = join(directory, name);
-          return readPem(readFile(path), "certificate", path);
-        });
-  const ca = read("ca-cert", "CACERT");
-  const cert = read("client-cert", "CLIENT_CERT");
-  const key = read("client-key", "CLIENT_KEY", "key");
-  const servername = flags.text("tls-server-name") ?? setting("TLS_SERVER_NAME");
-  const all = ca === undefined ? authorities : [ca, ...authorities];
-  return {
-    ...(all.length > 0 && { ca: all }),
-    ...(cert && { cert }),
-    ...(key && { key }),
-    ...(servername !== undefined && { servername }),
-    rejectUnauthorized: !(flags.switch("tls-skip-verify") || switchedOn("SKIP_VERIFY")),
-  };
 }

@@ -66,3 +66,5 @@ export function sizeText(bytes: number): string {
   }
   return unit === 0 ? `${bytes} B` : `${value.toFixed(value < 10 ? 1 : 0)} ${SIZES[unit]}`;
 }
+
+export const shellQuoted = (text: string): string => `'${text.replaceAll("'", "'\\''")}'`;

@@ -1,4 +1,6 @@
+import { connectionSettings } from "./connection-settings.js";
 import { Connection } from "./connection.js";
+import { refreshContext } from "./context-refresh.js";
 import { readText } from "./file.js";
 import type { Flags, FlagSpecs } from "./flags.js";
 import { Output } from "./output.js";
@@ -32,7 +34,7 @@ export class Invocation {
   }
 
   get api(): Connection {
-    return (this.#connection ??= new Connection(this.flags));
+    return (this.#connection ??= new Connection(connectionSettings(this.flags)));
   }
 
   get verbose(): boolean {
@@ -67,9 +69,10 @@ export class Invocation {
     this.#atEnd.push(text);
   }
 
-  /** Writes the deferred notes. Called when the command has finished. */
-  end(): void {
+  /** Called when the command has finished. */
+  async end(): Promise<void> {
     for (const text of this.#atEnd) this.note(text);
+    if (this.#connection !== undefined) await refreshContext(this.#connection);
   }
 
   /** A file's text; `-` is the standard input. */

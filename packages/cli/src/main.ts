@@ -57,7 +57,7 @@ async function call(command: Command, argv: readonly string[]): Promise<number> 
   const [{ Invocation }, { commands }] = await Promise.all([import("./invocation.js"), import("./table.js")]);
   const invocation = new Invocation(command, commands, args, flags);
   const code = await command.run(invocation);
-  invocation.end();
+  await invocation.end();
   return code;
 }
 

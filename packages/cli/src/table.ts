@@ -4,12 +4,14 @@ import { securityCommands } from "./commands/access/security.js";
 import { allocationCommands } from "./commands/allocations.js";
 import { backupCommands } from "./commands/backup.js";
 import { clusterCommands } from "./commands/cluster.js";
+import { contextCommands } from "./commands/contexts.js";
 import { hostAgentCommands } from "./commands/controller.js";
 import { deploymentCommands } from "./commands/deployments.js";
 import { evaluationCommands } from "./commands/evaluations.js";
 import { jobCommands } from "./commands/jobs/jobs.js";
 import { scalingCommands } from "./commands/jobs/scaling.js";
 import { keyringCommands } from "./commands/keyring.js";
+import { machineCommands } from "./commands/machines.js";
 import { meshCommands } from "./commands/mesh.js";
 import { migrateCommands } from "./commands/migration.js";
 import { namespaceCommands } from "./commands/namespaces.js";
@@ -33,6 +35,8 @@ export const commands: readonly Command[] = [
   ...volumeCommands,
   ...meshCommands,
   ...clusterCommands,
+  ...machineCommands,
+  ...contextCommands,
   ...backupCommands,
   ...keyringCommands,
   ...scalingCommands,

@@ -13,6 +13,7 @@ import { Caller, type Stage } from "./flags/caller.js";
 import { csiAreas } from "./flags/csi.js";
 import { jobAreas } from "./flags/jobs.js";
 import { localAreas } from "./flags/local.js";
+import { machineAreas } from "./flags/machines.js";
 import { meshAreas } from "./flags/mesh.js";
 import { migrationAreas } from "./flags/migration.js";
 import { nodeAreas } from "./flags/nodes.js";
@@ -30,6 +31,7 @@ const AREAS = [
   allocationAreas,
   nodeAreas,
   meshAreas,
+  machineAreas,
   operatorAreas,
   csiAreas,
   migrationAreas,

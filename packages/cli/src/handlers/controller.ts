@@ -5,7 +5,7 @@ import { version } from "@steppe/agent/version";
 import { ContainerRunner, HostAgent, ProcessRunner, type Runner } from "@steppe/controller/host-agent";
 import { systemClock } from "@steppe/shared";
 
-import { tlsOptions } from "../connection.js";
+import { givenSettings, tlsOptions } from "../connection-settings.js";
 import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
 
@@ -24,7 +24,7 @@ export async function runHostAgent(invocation: Invocation): Promise<number> {
   const log = (line: string): void => invocation.note(`${new Date().toISOString()} ${line}`);
   const agent = new HostAgent({
     controllers,
-    ...(controllers.some((address) => address.startsWith("https:")) ? { tls: tlsOptions(flags) } : {}),
+    ...(controllers.some((address) => address.startsWith("https:")) ? { tls: tlsOptions(givenSettings(flags)) } : {}),
     directory,
     runner: makeRunner(flags.text("runtime") ?? "docker", flags.text("socket"), directory),
     clock: systemClock,

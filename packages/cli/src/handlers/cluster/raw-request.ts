@@ -1,9 +1,9 @@
 import { fstatSync } from "node:fs";
 import { Readable } from "node:stream";
 
-import { setting } from "../../environment.js";
 import { errors } from "../../errors.js";
 import { readFile } from "../../file.js";
+import { shellQuoted } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { API_PREFIX } from "../../request.js";
 
@@ -53,19 +53,18 @@ function headerOf(text: string): [string, string] {
 
 /** The request as a curl command. The token appears as `$NOMAD_TOKEN`, because this output gets pasted and saved. */
 function curl({ api, flags }: Invocation, method: string, url: string, hasBody: boolean): string {
-  const quoted = (text: string): string => `'${text.replaceAll("'", "'\\''")}'`;
   const files = [
-    ["--cacert", flags.text("ca-cert") ?? setting("CACERT")],
-    ["--cert", flags.text("client-cert") ?? setting("CLIENT_CERT")],
-    ["--key", flags.text("client-key") ?? setting("CLIENT_KEY")],
-  ].flatMap(([option = "", path]) => (path === undefined ? [] : [`${option} ${quoted(path)}`]));
+    ["--cacert", api.settings.values["ca-cert"]],
+    ["--cert", api.settings.values["client-cert"]],
+    ["--key", api.settings.values["client-key"]],
+  ].flatMap(([option = "", path]) => (path === undefined ? [] : [`${option} ${shellQuoted(path)}`]));
   return [
     `curl -X ${method}`,
-    ...(api.socketPath === undefined ? [] : [`--unix-socket ${quoted(api.socketPath)}`]),
+    ...(api.socketPath === undefined ? [] : [`--unix-socket ${shellQuoted(api.socketPath)}`]),
     ...(api.token === undefined ? [] : ['-H "X-Nomad-Token: $NOMAD_TOKEN"']),
-    ...flags.list("H").map((header) => `-H ${quoted(header)}`),
+    ...flags.list("H").map((header) => `-H ${shellQuoted(header)}`),
     ...(hasBody ? ["--data-binary @-"] : []),
     ...files,
-    quoted(url),
+    shellQuoted(url),
   ].join(" ");
 }

@@ -4,6 +4,7 @@ import { errorMessage, StatusError } from "@steppe/shared";
 import { readPem } from "@steppe/shared/pem";
 
 import { CONNECTION_FLAGS } from "../../command.js";
+import { connectionSettings } from "../../connection-settings.js";
 import { Connection, readBody } from "../../connection.js";
 import { errors } from "../../errors.js";
 import { readFile } from "../../file.js";
@@ -18,7 +19,7 @@ export function newCluster(flags: Flags): NewCluster {
   const own = new Flags();
   for (const name of Object.keys(CONNECTION_FLAGS))
     for (const value of name === "token" ? [] : flags.list(name)) own.add(name, value);
-  const connection = new Connection(own);
+  const connection = new Connection(connectionSettings(own));
   const { address, namespace, token } = connection;
   connection.namespace = undefined;
   const api = (prefix: string): ClusterApi =>

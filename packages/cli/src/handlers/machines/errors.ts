@@ -1,0 +1,41 @@
+import { defineErrors } from "@steppe/shared";
+
+const RESET = "Stop the agent, and move that directory away: it also holds the files of jobs";
+
+/** Why a machine cannot be set up. */
+export const setupErrors = defineErrors({
+  notWritable: { message: "{path} is not writable: run this command as root" },
+  alreadyRunning: { message: "another `steppe cluster init` or `join` is running on this machine" },
+  otherData: { message: `this machine has other data in {path}, which is not of this cluster. ${RESET}` },
+  hasData: { message: `this machine already has data in {path}, so it cannot start a new cluster. ${RESET}` },
+  conflictingSetting: {
+    message: "a file in {directory} sets {key} to another value than this command needs: remove that setting",
+  },
+  alreadyConfigured: { message: "this machine is already set up with another -{flag}: change that in {path}" },
+  noAddress: {
+    message: "cannot tell under which address other machines reach this one: add -advertise with one of {addresses}",
+  },
+  foreignAddress: { message: "{address} is not an address of this machine, which has {addresses}" },
+  portInUse: {
+    message: "cannot listen on port {port} of {host}: {reason}. Stop the program that uses it, such as another agent",
+  },
+  outboundBlocked: { message: "this machine cannot connect to {addresses}: allow that in the firewalls between them" },
+  inboundBlocked: {
+    message:
+      "the server at {server} cannot connect to port {ports} of {address}: allow that in this machine's firewall, or choose another address with -advertise",
+  },
+  tooOld: { message: "this machine has Steppe {own}, which is too old for a server of this cluster: install {theirs}" },
+  tooNew: { message: "this machine has Steppe {own}, but a server has {theirs}: upgrade the servers before the nodes" },
+  wrongRole: {
+    message: "the token is for a {role}, not for a {wanted}: use one from `steppe cluster token create {wanted}`",
+  },
+  otherRegion: { message: "the token is for the region {region}, and a machine cannot join another one with it" },
+  userToken: { message: "the token is for a workstation: `steppe context add NAME TOKEN` takes it" },
+  serviceFailed: {
+    message: "`systemctl {action} steppe` failed: `journalctl -u steppe` says why. Then run this command again",
+  },
+  notReady: {
+    message:
+      "gave up waiting for {what}{reason}. `journalctl -u steppe` has the agent's log. You can run this command again",
+  },
+});

@@ -1,0 +1,111 @@
+import { generateKeyPairSync, randomBytes } from "node:crypto";
+import { existsSync } from "node:fs";
+import { mkdir } from "node:fs/promises";
+import { isIP, isIPv4 } from "node:net";
+import { homedir } from "node:os";
+import { dirname, join, resolve } from "node:path";
+
+import {
+  advertisableAddresses,
+  type Configuration,
+  isPrivateAddress,
+  machineAddresses,
+} from "@steppe/agent/configuration";
+import { publicKeyText } from "@steppe/agent/machine-setup";
+import { writeDurably } from "@steppe/shared/small-file";
+
+import type { Connection } from "../../connection.js";
+import type { Invocation } from "../../invocation.js";
+import { readPrivateKey } from "../keyring/recovery-key.js";
+import type { MachinePlan } from "./configuration-text.js";
+import { setupErrors } from "./errors.js";
+import { startLocalAgent, stopService } from "./local-agent.js";
+import { checkWritable, type LocalMachine, withLocalMachine } from "./local-machine.js";
+import { withPortsOpen } from "./ports.js";
+import { newJoinToken } from "./tokens.js";
+
+/** Makes this machine the first server and node. Every step can be repeated, so a second run completes the first. */
+export const initCluster = (invocation: Invocation): Promise<number> =>
+  withLocalMachine(invocation.flags, (machine) => initMachine(invocation, machine));
+
+async function initMachine(invocation: Invocation, machine: LocalMachine): Promise<number> {
+  const { flags, out } = invocation;
+  const keyFile = resolve(flags.text("recovery-key") ?? join(homedir(), "steppe-recovery.key"));
+  if (existsSync(keyFile)) readPrivateKey(keyFile);
+  else checkWritable(keyFile);
+  const configuration = await configureFirstServer(invocation, machine);
+  const api = await startLocalAgent(invocation, machine, configuration);
+  if (api === undefined) return 0;
+  await ensureRecoveryKey(api, keyFile);
+
+  out.line(`\n${configuration.name} is the first server and node: https://${configuration.advertise.http}/ui/`);
+  if (existsSync(keyFile)) out.line(`Move the recovery key ${keyFile} off this machine: a restore needs it.`);
+  const servers = (await api.request("getRaftConfiguration")).Servers?.length ?? 1;
+  if (servers < 3) {
+    const token = await newJoinToken(api, { Role: "server", UsesMax: 3 - servers });
+    out.line(
+      `\nFor three servers, run this on ${servers === 1 ? "two more machines" : "one more machine"} within an hour:`,
+    );
+    out.line(`\n  steppe cluster join ${token}`);
+  }
+  out.line("\nTo add a machine that only runs jobs, run this on it within an hour:");
+  out.line(`\n  steppe cluster join ${await newJoinToken(api, { Role: "node", UsesMax: 1 })}`);
+  out.line(
+    "\nMore machines: steppe cluster token create node\nYour own machine: steppe cluster invite -management NAME",
+  );
+  return 0;
+}
+
+async function configureFirstServer(invocation: Invocation, machine: LocalMachine): Promise<Configuration> {
+  if (machine.hasData || (await machine.files.readCertificate()) !== undefined) {
+    const isFirstServer = machine.earlier?.server?.bootstrap_expect === 1 && existsSync(machine.files.keyFile);
+    if (!isFirstServer) throw setupErrors.hasData({ path: machine.dataDir });
+    return machine.current();
+  }
+  const certificateTtl = machine.choice("certificate-ttl") ?? "24h";
+  const plan: MachinePlan = {
+    ...machine.basePlan(chooseAddress(invocation, machine)),
+    region: machine.choice("region") ?? "global",
+    datacenter: machine.choice("dc") ?? "dc1",
+    nodePool: "",
+    servers: [],
+    server: { isFirst: true, gossipKey: randomBytes(32).toString("base64"), certificateTtl },
+  };
+  const configuration = machine.preview(plan);
+  // An interrupted run may have started the service, which is about to read the file and to open the ports.
+  if (machine.earlier !== undefined) await stopService(machine);
+  if (machine.hasData) return machine.current();
+  await withPortsOpen(configuration);
+  invocation.note(`Writing ${machine.configFile}, with the address ${plan.address}`);
+  await machine.configure(plan);
+  await machine.files.ensureIdentity();
+  return configuration;
+}
+
+/** Without a choice of the operator: the machine's only private address, or else its only address. IPv4 is preferred. */
+function chooseAddress({ flags }: Invocation, machine: LocalMachine): string {
+  const all = advertisableAddresses({ allowsIPv6: true, ownBridge: "nomad" }).map(({ address }) => address);
+  const addresses = all.join(", ") || "127.0.0.1";
+  const flag = flags.text("advertise");
+  // No other machine can test the address yet. An address behind NAT goes into a configuration file.
+  if (flag !== undefined && isIP(flag) !== 0 && !machineAddresses().some(({ address }) => address === flag))
+    throw setupErrors.foreignAddress({ address: flag, addresses });
+  const chosen = machine.choice("advertise");
+  if (chosen !== undefined) return chosen;
+  const ipv4 = all.filter((address) => isIPv4(address));
+  const ranked = [ipv4.filter(isPrivateAddress), ipv4, all.filter(isPrivateAddress), all];
+  const [only, ...others] = ranked.find((candidates) => candidates.length > 0) ?? [];
+  if (only === undefined || others.length > 0) throw setupErrors.noAddress({ addresses });
+  return only;
+}
+
+/** The key is on the disk before the cluster relies on it. A file that exists is used, and never overwritten. */
+async function ensureRecoveryKey(api: Connection, file: string): Promise<void> {
+  if ((await api.request("getRecoveryKey")).Fingerprint !== "") return;
+  if (!existsSync(file)) {
+    const { privateKey } = generateKeyPairSync("x25519");
+    await mkdir(dirname(file), { recursive: true });
+    await writeDurably(file, privateKey.export({ type: "pkcs8", format: "pem" }).toString());
+  }
+  await api.request("setRecoveryKey", { body: { PublicKey: publicKeyText(readPrivateKey(file)), Replace: false } });
+}

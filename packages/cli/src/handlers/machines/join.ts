@@ -1,0 +1,127 @@
+import { type Configuration, machineAddresses } from "@steppe/agent/configuration";
+import { certificateRequest, publicKeyText, sourceAddressFor } from "@steppe/agent/machine-setup";
+import { splitAddress } from "@steppe/api";
+import { formatDuration, NS_PER_MS, systemClock } from "@steppe/shared";
+import { type JoinCheck, MachineRole } from "@steppe/structs";
+
+import type { Connection } from "../../connection.js";
+import type { Invocation } from "../../invocation.js";
+import { type ClusterToken, clusterTokenOf, type VerifiedCluster, verifyCluster } from "../../objects/cluster-token.js";
+import type { MachinePlan } from "./configuration-text.js";
+import { setupErrors } from "./errors.js";
+import { type Applicant, checkPorts, checkVersion } from "./join-checks.js";
+import { startLocalAgent, stopService, waitFor } from "./local-agent.js";
+import { type LocalMachine, withLocalMachine } from "./local-machine.js";
+
+const CLOCK_SKEW_MS_MAX = 15_000;
+
+/** Adds this machine to a cluster. All checks come before the first change, and every step can be repeated. */
+export const joinCluster = (invocation: Invocation): Promise<number> =>
+  withLocalMachine(invocation.flags, (machine) => joinMachine(invocation, machine));
+
+async function joinMachine(invocation: Invocation, machine: LocalMachine): Promise<number> {
+  const { flags, out } = invocation;
+  const token = clusterTokenOf(invocation, invocation.arg(0));
+  if (!Object.hasOwn(MachineRole, token.role)) throw setupErrors.userToken();
+  for (const wanted of Object.values(MachineRole))
+    if (flags.switch(wanted) && token.role !== wanted) throw setupErrors.wrongRole({ role: token.role, wanted });
+  invocation.note(`Checking the cluster at ${token.servers.join(", ")}`);
+  const configuration = await enroll(invocation, machine, token, await verifyCluster(token, CLOCK_SKEW_MS_MAX));
+  const api = await startLocalAgent(invocation, machine, configuration);
+  if (api === undefined) return 0;
+  const voters = configuration.server && (await waitForVote(invocation, api, machine));
+  out.line(`\n${configuration.name} has joined the cluster as a ${token.role}.`);
+  if (voters === 2) out.line("Two servers stop working when either fails: add a third one.");
+  return 0;
+}
+
+/**
+ * Gets the machine's certificate, and writes its files. The key is stored before the cluster learns of it, so a second
+ * run is recognized. The certificate is stored last, and shows that the configuration is the one for this cluster.
+ */
+async function enroll(
+  invocation: Invocation,
+  machine: LocalMachine,
+  token: ClusterToken,
+  cluster: VerifiedCluster,
+): Promise<Configuration> {
+  const { files } = machine;
+  const api = cluster.connect(cluster.server);
+  const [knownIdentity, stored] = [await files.readIdentity(), await files.readCertificate()];
+  const isInUse = machine.hasData || stored !== undefined;
+  if (isInUse && knownIdentity === undefined) throw setupErrors.otherData({ path: machine.dataDir });
+  const draft = isInUse && machine.earlier !== undefined ? undefined : await draftPlan(machine, token, cluster);
+  const configuration = draft === undefined ? machine.current() : machine.preview(draft);
+  const applicant: Applicant = {
+    Secret: token.secret,
+    Role: token.role,
+    Name: configuration.name,
+    Address: splitAddress(configuration.advertise.http).host,
+    Request: knownIdentity ? certificateRequest(knownIdentity, configuration) : null,
+  };
+  const check = await api.request("checkJoin", { body: applicant });
+  // A restored cluster does not know the nodes that joined after its snapshot.
+  const isOwnNode = token.role === MachineRole.node && !configuration.server && stored?.ClusterID === check.ClusterID;
+  if (isInUse && !check.HasJoined && !isOwnNode) throw setupErrors.otherData({ path: machine.dataDir });
+  const warning = checkVersion(token.role === MachineRole.server, check);
+  if (warning !== undefined) invocation.note(warning);
+  if (!isInUse) {
+    invocation.note(`Checking the ports between ${applicant.Address} and the servers`);
+    await checkPorts(cluster, check.Servers, applicant, configuration);
+    await stopService(machine);
+  }
+
+  if (draft !== undefined) await machine.removeConfiguration();
+  const identity = await files.ensureIdentity();
+  const proof = { PublicKey: publicKeyText(identity.key), Request: certificateRequest(identity, configuration) };
+  const { Certificate, GossipKey } = await api.request("joinCluster", { body: { ...applicant, ...proof } });
+  if (draft !== undefined) {
+    const certificateTtl = formatDuration(Certificate.LifetimeMs * NS_PER_MS);
+    const server = draft.server && { isFirst: false, gossipKey: GossipKey, certificateTtl };
+    invocation.note(`Writing ${machine.configFile}`);
+    await machine.configure({ ...draft, ...clusterDefaults(machine, check, token), server });
+  }
+  // The agent of a server that is in use keeps this file current.
+  if (!isInUse || !configuration.server || stored === undefined) await files.writeCertificate(Certificate);
+  return configuration;
+}
+
+/** The plan as far as it is known before the cluster has accepted the token. */
+async function draftPlan(machine: LocalMachine, token: ClusterToken, cluster: VerifiedCluster): Promise<MachinePlan> {
+  const address =
+    machine.choice("advertise") ?? (await sourceAddressFor(splitAddress(cluster.server).host, systemClock));
+  if (address === undefined)
+    throw setupErrors.noAddress({
+      addresses: machineAddresses()
+        .map((own) => own.address)
+        .join(", "),
+    });
+  if ((machine.choice("region") ?? cluster.region) !== cluster.region)
+    throw setupErrors.otherRegion({ region: cluster.region });
+  return {
+    ...machine.basePlan(address),
+    region: cluster.region,
+    datacenter: machine.choice("dc") ?? "dc1",
+    nodePool: "",
+    servers: token.servers,
+    server: token.role === MachineRole.server ? { isFirst: false, gossipKey: "", certificateTtl: "24h" } : undefined,
+  };
+}
+
+function clusterDefaults(
+  machine: LocalMachine,
+  { Datacenter, NodePool, Servers }: JoinCheck,
+  { role }: ClusterToken,
+): Pick<MachinePlan, "datacenter" | "nodePool" | "servers"> {
+  const servers = Servers.map(({ HTTP, Serf }) => (role === MachineRole.server ? Serf : HTTP));
+  return { datacenter: machine.choice("dc") ?? Datacenter, nodePool: NodePool, servers };
+}
+
+/** Returns the number of voters. */
+async function waitForVote(invocation: Invocation, api: Connection, machine: LocalMachine): Promise<number> {
+  const { id } = await machine.files.ensureIdentity();
+  return waitFor(invocation, "this server to get its vote", async () => {
+    const voters = (await api.request("getRaftConfiguration")).Servers?.filter(({ Voter }) => Voter) ?? [];
+    return voters.some(({ ID }) => ID === id) ? voters.length : undefined;
+  });
+}

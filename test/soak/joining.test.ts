@@ -1,0 +1,2 @@
+// `steppe cluster join` is killed at ten moments.
+import "../machines/joining.test.js";
