@@ -33,7 +33,7 @@ export interface ClientOptions {
   devMode?: boolean;
   /** Evaluates a go-sockaddr template, such as `GetPrivateIP`, on this machine. */
   sockaddr?: (expression: string) => string;
-  /** Attributes `NAME.version`, e.g. `{nomad: "1.10.5", steppe: "0.1.0"}`. */
+  /** Attributes `NAME.version`, e.g. `{nomad: "1.10.5", steppe: "0.2.0"}`. */
   versions?: Readonly<Record<string, string>>;
   /** An external Consul for services and templates. Without it they use the built-in catalog. */
   consul?: ConsulSettings | undefined;

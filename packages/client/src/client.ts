@@ -51,7 +51,7 @@ const STATS_BEFORE_START: ClientStats = {
   allocationsByStatus: {},
 };
 
-const DEFAULT_VERSIONS = { nomad: "1.10.5", steppe: "0.1.0" };
+const DEFAULT_VERSIONS = { nomad: "1.10.5", steppe: "0.2.0" };
 const DRAIN_POLL_MS = 200;
 const DRAIN_GRACE_MS = 60_000;
 /** How long a stopping agent tries to send its last updates to the servers. */

@@ -20,7 +20,7 @@ export interface NodeDescription {
   /** `host:port` of this agent's HTTP server. */
   httpAddress: string;
   tlsEnabled: boolean;
-  /** Versions by product, e.g. `{nomad: "1.10.5", steppe: "0.1.0"}`. */
+  /** Versions by product, e.g. `{nomad: "1.10.5", steppe: "0.2.0"}`. */
   versions: Readonly<Record<string, string>>;
   allocationsDirectory: string;
   /** The directory of the secret provider plugins. */
