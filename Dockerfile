@@ -12,8 +12,11 @@ WORKDIR /src
 COPY --from=manifests /src ./
 # npm runs it at each installation, where it has nothing to do.
 COPY scripts/assemble.mjs scripts/prepare.mjs ./scripts/
+COPY scripts/package/revision.mjs ./scripts/package/
 RUN npm ci --no-audit --no-fund --loglevel=error
 COPY . .
+# The build does not see .git. To record the commit: --build-arg STEPPE_COMMIT=$(git rev-parse HEAD)
+ARG STEPPE_COMMIT
 RUN mkdir /opt/steppe && node scripts/package/program.mjs /opt/steppe
 
 FROM node:26-bookworm-slim

@@ -4,6 +4,7 @@
 import { chmodSync, cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
 
+import { recordRevision } from "./package/revision.mjs";
 import { prepare, root } from "./prepare.mjs";
 
 if (process.env.npm_package_resolved !== undefined) {
@@ -17,6 +18,8 @@ if (process.env.npm_package_resolved !== undefined) {
     recursive: true,
     filter: (path) => !path.endsWith(".map"),
   });
+  // A commit changes no source file, so the bundle can be current and still name an earlier revision.
+  recordRevision(join(out, "program"));
   cpSync(join(cli, "bin/program.mjs"), join(out, "program.mjs"));
   cpSync(join(cli, "bin/package.json"), join(out, "package.json"));
   cpSync(join(cli, "bin/heap-size.sh"), join(out, "heap-size.sh"));

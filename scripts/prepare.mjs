@@ -31,7 +31,9 @@ export async function prepare() {
   const page = isOlder(join(ui, "dist/static/index.html"), [join(ui, "bundle.mjs"), ...sources(join(ui, "src"))]);
   const cli = join(root, "packages/cli");
   const compiled = packages.map((path) => join(path, "dist/.tsbuildinfo")).filter((path) => existsSync(path));
-  const program = isOlder(join(cli, "dist/program/steppe.cjs"), [join(cli, "bundle.mjs"), ...compiled]);
+  // The program contains the version and the libraries that the lock file names.
+  const inputs = [join(cli, "bundle.mjs"), join(root, "package-lock.json"), ...compiled];
+  const program = isOlder(join(cli, "dist/program/steppe.cjs"), inputs);
   if (stale || page || program) await step("Building", "npm", ["run", "--silent", "build"]);
 }
 

@@ -10,6 +10,8 @@ import { fileURLToPath } from "node:url";
 import { checksModule } from "@steppe/structs/checks-module";
 import { build, transform } from "esbuild";
 
+import { bundledPackages, NOTICES, packageNotices } from "../../scripts/package/notices.mjs";
+import { recordRevision } from "../../scripts/package/revision.mjs";
 import { writeCompiled } from "./bin/program.mjs";
 
 const here = fileURLToPath(new URL(".", import.meta.url));
@@ -71,13 +73,14 @@ const common = {
   minifySyntax: true,
   sourcemap: true,
   sourcesContent: false,
+  metafile: true,
   legalComments: "none",
   logLevel: "warning",
 };
 
 /** V8's code cache works for scripts and not for modules. Dynamic imports are still evaluated lazily. */
 async function bundleAgent() {
-  await build({
+  const { metafile } = await build({
     ...common,
     entryPoints: { agent: "dist/process.js" },
     outExtension: { ".js": ".cjs" },
@@ -92,6 +95,7 @@ async function bundleAgent() {
   if (!isAscii(readFileSync(program)))
     throw new Error("the bundle is not ASCII: escape what is not in regular expressions");
   writeCompiled(program);
+  return metafile;
 }
 
 /** `$load ` has the length of `import`, so that the source map stays right. The URL is computed only if it is used. */
@@ -122,7 +126,6 @@ async function bundleCommands() {
     define: { "import.meta.url": "$chunkUrl.href" },
     sourcemap: "inline",
     write: false,
-    metafile: true,
   });
   await Promise.all(outputFiles.map(writeAsCommonJs));
   for (const { entryPoint = "", exports } of Object.values(metafile.outputs)) {
@@ -132,6 +135,7 @@ async function bundleCommands() {
         `${entryPoint} is CommonJS: import("...") of it has only a default here; use that, and name it in bundle.mjs`,
       );
   }
+  return metafile;
 }
 
 async function addPackageFiles() {
@@ -142,7 +146,7 @@ async function addPackageFiles() {
       cpSync(join(dirname(resolve(`${name}/package.json`)), path), join(files, name, path), { recursive: true });
   // In an installed package the directory above is CommonJS.
   writeFileSync(join(files, "package.json"), '{ "type": "module" }\n');
-  await build({
+  const { metafile } = await build({
     ...common,
     outdir: files,
     entryPoints: Object.fromEntries(STARTED.map((name) => [name, resolve(name)])),
@@ -151,14 +155,21 @@ async function addPackageFiles() {
     plugins: [],
     sourcemap: false,
   });
+  return metafile;
+}
+
+function writeNotices(metafiles) {
+  const program = packageNotices(metafiles.flatMap((metafile) => bundledPackages(metafile, here)));
+  const webInterface = readFileSync(new URL(import.meta.resolve(`@steppe/ui/dist/${NOTICES}`)), "utf8");
+  writeFileSync(join(next, NOTICES), program + webInterface);
 }
 
 const startedAt = new Date();
 try {
   mkdirSync(next, { recursive: true });
-  await bundleAgent();
-  await bundleCommands();
-  await addPackageFiles();
+  const metafiles = [await bundleAgent(), await bundleCommands(), await addPackageFiles()];
+  writeNotices(metafiles);
+  recordRevision(next);
   // Date the bundle to the start of bundling, so that any compiler output written since then counts as newer.
   utimesSync(join(next, "steppe.cjs"), startedAt, startedAt);
   rmSync(out, { recursive: true, force: true });

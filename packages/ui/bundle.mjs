@@ -4,11 +4,13 @@
 // UI that /docs needs. Its whole package is four times as large and reports installations, so it is not a runtime
 // dependency.
 import { copyFile, mkdir, readFile, rm, writeFile } from "node:fs/promises";
-import { basename, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
 
 import { build } from "esbuild";
+
+import { bundledPackages, NOTICES, packageNotices } from "../../scripts/package/notices.mjs";
 
 const here = fileURLToPath(new URL(".", import.meta.url));
 const out = join(here, "dist/static");
@@ -50,8 +52,13 @@ const bytes = (await Promise.all(first.map(async (path) => gzipSync(await readFi
 if (bytes > FIRST_SCRIPT_BYTES_MAX)
   throw new Error(`the first script is ${bytes} bytes compressed, more than ${FIRST_SCRIPT_BYTES_MAX}`);
 
+const swagger = dirname(fileURLToPath(import.meta.resolve("swagger-ui-dist/package.json")));
+await writeFile(join(here, "dist", NOTICES), packageNotices([...bundledPackages(metafile, here), swagger]));
+
 const font = Object.keys(metafile.outputs).find((path) => /inter-latin-wght.*\.woff2$/.test(path));
+const { version } = JSON.parse(await readFile(join(here, "package.json"), "utf8"));
 const page = (await readFile(join(here, "src/index.html"), "utf8"))
+  .replace("{{version}}", version)
   .replace("{{main}}", fileOf("src/main.tsx"))
   .replace("{{worker}}", fileOf("src/data/live-worker.ts"))
   .replace("{{style}}", fileOf("src/style/index.css"))
@@ -68,7 +75,7 @@ await writeFile(join(out, "consul.html"), page.replace("{{api}}", "consul"));
 const reference = join(here, "dist/reference");
 await mkdir(reference, { recursive: true });
 for (const file of ["swagger-ui.css", "swagger-ui-bundle.js"])
-  await copyFile(fileURLToPath(import.meta.resolve(`swagger-ui-dist/${file}`)), join(reference, file));
+  await copyFile(join(swagger, file), join(reference, file));
 
 /** The chunks that a script imports statically, directly or indirectly. */
 function staticImports(path, seen = new Set()) {

@@ -126,6 +126,12 @@ describe("each library installs by itself", () => {
   });
 });
 
+test.each(["steppe-testing", "steppe-cli"])("%s has the notices of the web interface that it contains", (name) => {
+  const tarball = readdirSync(packed).find((file) => file.startsWith(name)) ?? "";
+  const notices = run("tar", ["-xzOf", tarball, "--wildcards", "*/THIRD-PARTY-NOTICES.txt"], packed);
+  expect(notices).toMatch(/SIL OPEN FONT LICENSE[^]*\npreact /);
+});
+
 test("the command runs, from its bundles", () => {
   const project = join(directory, "command");
   const command = join(project, "cli");
