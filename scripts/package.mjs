@@ -1,67 +1,85 @@
 #!/usr/bin/env node
-// `npm run package`: what people install, in dist-packages/: the npm package, a Debian package, and an archive for other systems.
-// The last two bring their own Node, so that the machine needs none. `--version=V` gives the Debian package another version.
-import { spawnSync } from "node:child_process";
-import { cpSync, mkdirSync, readFileSync, rmSync, statSync } from "node:fs";
-import { join, relative } from "node:path";
+// `npm run package` writes what people install into dist-packages/: the npm package, a Debian package and an archive
+// for each processor, and SHA256SUMS. The Debian packages and the archives include Node.
+// `--arch=x64` or `--arch=arm64` builds for one processor. `--version=V` gives the Debian packages another version.
+import { createHash } from "node:crypto";
+import { appendFileSync, cpSync, mkdirSync, readFileSync, rmSync } from "node:fs";
+import { basename, join, relative } from "node:path";
 import { parseArgs } from "node:util";
 
-import { assembleDebian, PROCESSORS } from "./package/debian.mjs";
+import { assembleDebian } from "./package/debian.mjs";
 import { fetchNode } from "./package/node.mjs";
+import { formatNotice, NOTICES } from "./package/notices.mjs";
+import { copyrightOf, missingTools, PROCESSORS, toolchainOf } from "./package/processors.mjs";
 import { compileProgram, installProgram, run } from "./package/program.mjs";
 import { prepare, root } from "./prepare.mjs";
 
 const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
-const { version } = parseArgs({ options: { version: { type: "string", default: manifest.version } } }).values;
-const debianName = PROCESSORS[process.arch];
-if (process.platform !== "linux" || debianName === undefined) {
-  console.error(`There are packages for Linux on ${Object.keys(PROCESSORS).join(" and ")}, not for ${process.arch}.`);
-  process.exit(1);
-}
-const files = join(root, "scripts/package");
+const options = { version: { type: "string", default: manifest.version }, arch: { type: "string" } };
+const { version, arch: chosen } = parseArgs({ options }).values;
+const known = Object.keys(PROCESSORS);
+const arches = chosen === undefined ? known : [chosen];
 const out = join(root, "dist-packages");
 const work = join(out, "work");
 
-const missing = ["dpkg-deb", "patchelf", "strip"].filter((tool) => spawnSync(tool, ["--version"]).error !== undefined);
-if (missing.length > 0) {
-  console.error(`${missing.join(" and ")} not found. On Debian: apt-get install dpkg-dev patchelf binutils`);
+const problem = findProblem();
+if (problem !== undefined) {
+  console.error(problem);
   process.exit(1);
 }
 await prepare();
 rmSync(out, { recursive: true, force: true });
-mkdirSync(work, { recursive: true });
+mkdirSync(out);
 run("npm", "pack", "--silent", "--pack-destination", out);
 const tarball = join(out, `steppe-${manifest.version}.tgz`);
-
-const tree = join(work, `steppe-${version}-linux-${process.arch}`);
-assembleProgram(tree);
-run("tar", "-C", work, "--owner=0", "--group=0", "-czf", `${tree.replace(work, out)}.tar.gz`, relative(work, tree));
-const debian = join(out, `steppe_${version}_${debianName}.deb`);
-assembleDebian(tree, join(work, "debian"), version);
-run("dpkg-deb", "--build", "--root-owner-group", "-Zxz", "-z3", join(work, "debian"), debian);
-rmSync(work, { recursive: true, force: true });
-for (const path of [tarball, `${tree.replace(work, out)}.tar.gz`, debian])
-  console.log(`${relative(root, path)}  ${(statSync(path).size / 2 ** 20).toFixed(1)} MiB`);
-
-/** bin/steppe, with Node beside it, and the program in lib/node_modules. */
-function assembleProgram(directory) {
-  const program = installProgram(tarball, directory);
-  const bin = join(directory, "bin");
-  const node = fetchNode(bin);
-  bringLibraries(node, join(directory, "lib"));
-  cpSync(join(files, "steppe.sh"), join(bin, "steppe"));
-  cpSync(join(root, "LICENSE"), join(directory, "LICENSE"));
-  compileProgram(node, program);
+for (const path of [tarball, ...arches.flatMap(buildPackages)]) {
+  const content = readFileSync(path);
+  appendFileSync(join(out, "SHA256SUMS"), `${createHash("sha256").update(content).digest("hex")}  ${basename(path)}\n`);
+  console.log(`${relative(root, path)}  ${(content.length / 2 ** 20).toFixed(1)} MiB`);
 }
 
-/** The one library that Node wants and a small Debian has not; it looks for it beside itself. */
-function bringLibraries(node, directory) {
-  const known = run("ldconfig", "-p").toString();
-  const library = /libatomic\.so\.1 .*=> (.+)/.exec(known)?.[1];
-  if (library === undefined)
-    throw new Error("libatomic.so.1 is not on this machine. On Debian: apt-get install libatomic1");
-  cpSync(library, join(directory, "libatomic.so.1"), { dereference: true });
-  cpSync("/usr/share/doc/libatomic1/copyright", join(directory, "libatomic.copyright"), { dereference: true });
-  run("strip", node);
+function findProblem() {
+  const names = known.join(" or ");
+  if (process.platform !== "linux" || !known.includes(process.arch)) return `The build needs Linux on ${names}.`;
+  if (chosen !== undefined && !known.includes(chosen)) return `--arch must be ${names}, not "${chosen}".`;
+  const missing = missingTools(arches);
+  if (missing === undefined || chosen !== undefined) return missing;
+  return `${missing}\nTo build only for this machine's processor: npm run package -- --arch=${process.arch}`;
+}
+
+/** @returns the archive and the Debian package */
+function buildPackages(arch) {
+  console.error(`Packing for ${arch} ...`);
+  const name = `steppe-${version}-linux-${arch}`;
+  const archive = join(out, `${name}.tar.gz`);
+  const debian = join(out, `steppe_${version}_${PROCESSORS[arch].debian}.deb`);
+  assembleProgram(join(work, name), arch);
+  assembleDebian(join(work, name), join(work, "debian"), version, arch);
+  // The builder's umask must not decide who can read or change the installed files.
+  run("chmod", "-R", "go=rX", work);
+  run("tar", "-C", work, "--owner=0", "--group=0", "-czf", archive, name);
+  run("dpkg-deb", "--build", "--root-owner-group", "-Zxz", "-z3", join(work, "debian"), debian);
+  rmSync(work, { recursive: true });
+  return [archive, debian];
+}
+
+/** bin/steppe, with Node beside it, and the program in lib/node_modules. */
+function assembleProgram(directory, arch) {
+  const program = installProgram(tarball, directory, arch);
+  const node = installNode(directory, arch);
+  cpSync(join(root, "scripts/package/steppe.sh"), join(directory, "bin/steppe"));
+  // Only the package's own Node can write its code cache. Without one, the agent compiles the bundle when it starts.
+  if (arch === process.arch) compileProgram(node, program);
+}
+
+/** Adds Node, and libatomic, which Node needs and a small Debian lacks. */
+function installNode(directory, arch) {
+  const { strip, libatomic } = toolchainOf(arch);
+  const { node, notice } = fetchNode(join(directory, "bin"), arch);
+  cpSync(libatomic.path, join(directory, "lib/libatomic.so.1"), { dereference: true });
+  run(strip.path, node);
   run("patchelf", "--set-rpath", "$ORIGIN/../lib", node);
+  const copyright = readFileSync(copyrightOf(libatomic).path, "utf8");
+  appendFileSync(join(directory, NOTICES), notice + formatNotice("libatomic (GCC)", copyright));
+  return node;
 }

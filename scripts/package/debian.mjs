@@ -3,22 +3,22 @@ import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "nod
 import { dirname, join } from "node:path";
 
 import { root } from "../prepare.mjs";
+import { NOTICES } from "./notices.mjs";
+import { PROCESSORS } from "./processors.mjs";
 import { run } from "./program.mjs";
-
-/** Debian's names of the processors for which there are packages, by Node's names. */
-export const PROCESSORS = { x64: "amd64", arm64: "arm64" };
 
 const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
 const files = join(root, "scripts/package");
 
 /** Lays out the package in `directory`, for `dpkg-deb --build`. `tree` is the program, with `bin/steppe`. */
-export function assembleDebian(tree, directory, version = manifest.version) {
+export function assembleDebian(tree, directory, version = manifest.version, arch = process.arch) {
   const install = (from, to) => {
     mkdirSync(dirname(join(directory, to)), { recursive: true });
     cpSync(from, join(directory, to), { recursive: true });
   };
   install(tree, "usr/lib/steppe");
   install(join(root, "LICENSE"), "usr/share/doc/steppe/copyright");
+  symlinkSync(`../../../lib/steppe/${NOTICES}`, join(directory, "usr/share/doc/steppe", NOTICES));
   install(join(files, "steppe.service"), "lib/systemd/system/steppe.service");
   install(join(files, "steppe.hcl"), "etc/steppe.d/steppe.hcl");
   install(join(files, "steppe.env"), "etc/default/steppe");
@@ -30,7 +30,7 @@ export function assembleDebian(tree, directory, version = manifest.version) {
   const control = {
     Package: "steppe",
     Version: version,
-    Architecture: PROCESSORS[process.arch],
+    Architecture: PROCESSORS[arch].debian,
     Maintainer: "The Steppe maintainers",
     "Installed-Size": sizeKiB,
     Depends: "libc6, libstdc++6, util-linux, passwd",

@@ -4,6 +4,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
+import { missingNotices } from "../packages/shipped-notices.js";
 import { statusError, until } from "../until.js";
 import { unlessMissing } from "../prerequisite.js";
 
@@ -106,6 +107,11 @@ describeWithEngine("two regions in containers", () => {
     const said = (await request(servers[0] as string, "/v1/status/leader")).json as string;
     return servers.find((server) => said === `${server}:4647`);
   };
+
+  test("the image has the licence notices", async () => {
+    const notices = await composeRun("exec", "-T", "eu-1", "cat", "/opt/steppe/THIRD-PARTY-NOTICES.txt");
+    expect(missingNotices(notices)).toEqual([]);
+  });
 
   test(
     "a job is registered, runs, is read default, stale and across regions, and survives the loss of the leader",

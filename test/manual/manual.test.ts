@@ -12,6 +12,7 @@ import { Machine } from "../machines/machine.js";
 import { Network } from "../machines/network.js";
 import { missingForMachines } from "../machines/prerequisite.js";
 import { emptyDebian } from "../machines/software.js";
+import { missingNotices, RUNTIME } from "../packages/shipped-notices.js";
 import { missingPrograms, unlessMissing } from "../prerequisite.js";
 
 /**
@@ -96,7 +97,7 @@ unlessMissing(missing).describe("the manual", () => {
     const run = promisify(execFile);
     [debian] = await Promise.all([
       emptyDebian(),
-      run(process.execPath, [join(ROOT, "scripts/package.mjs")], { cwd: ROOT }),
+      run(process.execPath, [join(ROOT, "scripts/package.mjs"), `--arch=${process.arch}`], { cwd: ROOT }),
     ]);
     const built = join(ROOT, "dist-packages");
     const file = readdirSync(built).find((name) => name.endsWith(".deb")) ?? "";
@@ -110,6 +111,17 @@ unlessMissing(missing).describe("the manual", () => {
     for (const machine of machines.values()) await machine.powerOff();
     await network?.destroy();
     rmSync(directory, { recursive: true, force: true });
+  });
+
+  test("the packages have checksums and licence notices", () => {
+    const cwd = join(ROOT, "dist-packages");
+    const shell = (line: string): string =>
+      execFileSync("sh", ["-c", line], { cwd, encoding: "utf8", maxBuffer: 2 ** 24 });
+    expect(shell("sha256sum -c SHA256SUMS")).toMatch(/^\S+\.tgz: OK\n\S+\.tar\.gz: OK\n\S+\.deb: OK\n$/);
+    const notices = "--wildcards '*/THIRD-PARTY-NOTICES.txt'";
+    expect(shell(`tar -xzOf *.tgz ${notices}`)).toContain("SIL OPEN FONT LICENSE");
+    for (const unpack of ["gzip -dc *.tar.gz", "dpkg-deb --fsys-tarfile *.deb"])
+      expect(missingNotices(shell(`${unpack} | tar -xO ${notices}`), RUNTIME)).toEqual([]);
   });
 
   describe("one machine, which grows to three", () => {
