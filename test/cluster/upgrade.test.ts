@@ -100,6 +100,9 @@ async function requireEqualStates(cluster: Processes): Promise<void> {
   }, "equal states on all servers");
 }
 
+const mixedBuilds = async (cluster: Processes): Promise<string> =>
+  (await cluster.json<{ MixedBuilds?: string }>("one", "/v1/agent/members")).MixedBuilds ?? "";
+
 async function lead(cluster: Processes, name: string): Promise<void> {
   await until(async () => {
     if ((await cluster.waitForLeader("global")) === name) return true;
@@ -150,7 +153,12 @@ upgradeTest("servers are upgraded one by one, whichever version leads, and tasks
     // The intention that an old server has stored is in effect.
     expect(await meshAnswer("intentions/check?source=web&destination=0-two-two")).toContain('"Allowed":false');
     await until(async () => (await meshAnswer("ca/roots")).includes("BEGIN CERTIFICATE"), "the mesh's root");
+    await until(
+      async () => /: 0\.1\.0 \(1 node\), \S+ \(3 servers\)$/.test(await mixedBuilds(cluster)),
+      "one old node",
+    );
     await upgrade("node");
+    await until(async () => (await mixedBuilds(cluster)) === "", "one build on all agents");
     await until(
       async () => (await runningOf(cluster, "two", "2-three-two")).length === 2,
       "tasks of the last job to run on the upgraded node",

@@ -120,9 +120,10 @@ export function sectionOf(page: string, heading: string): Block[] {
   return blocks;
 }
 
-/** Replaces what differs from run to run: times, IDs, ports, indexes, and which of several servers leads. */
+/** Replaces what differs from run to run: commits, times, IDs, ports, indexes, and which of several servers leads. */
 function generalize(line: string): string {
   return line
+    .replaceAll(/(?<=\d\.\d+)\+[0-9a-f]{8}(\.dirty)?/g, "")
     .replaceAll(/\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)|\S+ ago\b/g, "TIME")
     .replaceAll(/\b[0-9a-f]{8}(-[0-9a-f-]{27})?\b|\d{5,}|\b47\d\d\b/g, "#")
     .replace(/^(X-Nomad-(?:Index|Lastcontact): )\d+/, "$1#")

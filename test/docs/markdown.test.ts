@@ -95,6 +95,12 @@ test.each(manual)("%s: its HCL parses", (page) => {
     if (language === "hcl") expect(() => formatHcl(lines, page)).not.toThrow();
 });
 
+test("expected output may differ in the commit, but not in the version", () => {
+  for (const build of ["0.2.0", "0.2.0+01234567", "0.2.0+ad01b7e3.dirty"])
+    expect(missingLines("0.2.0+3f9c1a7e  dc1", `${build} dc1`)).toEqual([]);
+  expect(missingLines("0.2.0+3f9c1a7e", "0.1.0+3f9c1a7e")).toHaveLength(1);
+});
+
 test("expected output may differ in IDs and times, but not in values", () => {
   const expected = "5b0d2c81  web  ready  3s ago\nStatus = ... running\n";
   expect(missingLines(expected, "Status = still running\n01234567 web ready 12s ago")).toEqual([]);

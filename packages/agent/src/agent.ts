@@ -13,7 +13,7 @@ import { CertificateRenewal } from "./machines/certificate-renewal.js";
 import { ClientGateway } from "./node/client-gateway.js";
 import type { AgentParts, StopOptions } from "./parts.js";
 import { type RunningServer, startServer } from "./server/server.js";
-import { NOMAD_VERSION, version } from "./version.js";
+import { NOMAD_VERSION, revision, version } from "./version.js";
 
 /** An agent that has been started. */
 export interface RunningAgent {
@@ -190,5 +190,6 @@ function makeClient(
     tlsEnabled: tls?.settings.http === true,
     // Report a Consul version, so that jobs with Consul services can be placed here. The servers provide the catalog.
     versions: { nomad: NOMAD_VERSION, consul: CONSUL_API_VERSION, steppe: version() },
+    revision: revision(),
   });
 }

@@ -20,12 +20,14 @@ const GAP = "  ";
 const COLUMN_MIN = 6;
 /** An RFC 3339 timestamp. It may wrap between the date and the time. */
 const TIME = /^\d{4}-\d\d-\d\dT[\d:.]+Z$/;
+/** The position between the version and the commit in the name of a build, which wraps like two words. */
+const BEFORE_COMMIT = /(?<=^\d+\.\d+\.\d+\+)/;
 
 /** Narrows the widest column until the table fits: first down to each column's longest word, then further. */
 function fittingWidths(rows: readonly (readonly string[])[], total: number): number[] {
   const columns = rows[0]?.map((_, column) => rows.map((row) => row[column] ?? "")) ?? [];
   const widths = columns.map((cells) => longest(cells));
-  const words = columns.map((cells) => longest(cells.flatMap((cell) => cell.split(" "))));
+  const words = columns.map((cells) => longest(cells.flatMap((cell) => cell.replace(BEFORE_COMMIT, " ").split(" "))));
   const parts = columns.map((cells) => Math.max(0, ...cells.map(smallestWidth)));
   let excess = widths.reduce((sum, width) => sum + width, 0) + GAP.length * (widths.length - 1) - total;
   for (const least of [words, parts]) {
@@ -53,7 +55,7 @@ function wrapped(cell: string, width: number): string[] {
   if (cell.length <= width) return [cell];
   if (TIME.test(cell)) return [cell.slice(0, cell.indexOf("T") + 1), cell.slice(cell.indexOf("T") + 1)];
   const lines: string[] = [];
-  let rest = cell;
+  let rest = cell.replace(BEFORE_COMMIT, " ");
   while (rest.length > width) {
     const end = lineEnd(rest, width);
     lines.push(rest.slice(0, end).trimEnd());

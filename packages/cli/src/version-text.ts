@@ -1,4 +1,4 @@
-import { NOMAD_VERSION, version } from "@steppe/agent/version";
+import { NOMAD_VERSION, revision, version } from "@steppe/agent/version";
 
 /**
  * Through a link named `nomad`, this also prints the compatible Nomad version in the form that other projects' test
@@ -6,5 +6,8 @@ import { NOMAD_VERSION, version } from "@steppe/agent/version";
  */
 export function versionText(): string {
   const name = process.argv[1]?.split(/[/\\]/).at(-1);
-  return name === "nomad" ? `Nomad v${NOMAD_VERSION}\nSteppe v${version()}\n` : `Steppe v${version()}\n`;
+  const lines = [`Steppe v${version()}`];
+  if (name === "nomad") lines.unshift(`Nomad v${NOMAD_VERSION}`);
+  if (revision() !== "") lines.push(`Revision ${revision()}`);
+  return `${lines.join("\n")}\n`;
 }

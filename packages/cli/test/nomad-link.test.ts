@@ -22,7 +22,7 @@ afterAll(() => {
 
 test("-version names the Nomad that it stands for", () => {
   const out = execFileSync(process.execPath, [nomad, "-version"], { encoding: "utf8" });
-  expect(out).toMatch(/^Nomad v1\.\d+\.\d+\nSteppe v\d+\.\d+\.\d+\n$/);
+  expect(out).toMatch(/^Nomad v1\.\d+\.\d+\nSteppe v\d+\.\d+\.\d+\n(Revision [0-9a-f]{8}(\.dirty)?\n)?$/);
 });
 
 /** What helpers ask until it is there: null while nobody answers. */

@@ -35,6 +35,8 @@ export interface ClientOptions {
   sockaddr?: (expression: string) => string;
   /** Attributes `NAME.version`, e.g. `{nomad: "1.10.5", steppe: "0.2.0"}`. */
   versions?: Readonly<Record<string, string>>;
+  /** The commit that was built, for the attribute `nomad.revision`. */
+  revision?: string;
   /** An external Consul for services and templates. Without it they use the built-in catalog. */
   consul?: ConsulSettings | undefined;
   /** Called when the servers may have lost what this node has reported, as after a restore. */

@@ -301,6 +301,7 @@ class NodeAgent implements Client {
       httpAddress: httpAdvertiseAddress,
       tlsEnabled: tlsEnabled === true,
       versions: versions ?? DEFAULT_VERSIONS,
+      revision: this.#options.revision ?? "",
       nowMs: clock.nowMs(),
     });
     this.#options.logger.info(describeDrivers(found.Drivers ?? {}));

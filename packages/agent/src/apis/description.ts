@@ -1,7 +1,7 @@
 import { NS_PER_MS, NS_PER_SECOND } from "@steppe/shared";
 
 import { type Configuration, SETTINGS } from "../configuration/index.js";
-import { NOMAD_VERSION } from "../version.js";
+import { NOMAD_VERSION, revision } from "../version.js";
 import { effectiveSettings } from "./effective-settings.js";
 
 /**
@@ -317,5 +317,11 @@ const TEMPLATE = {
   Telemetry: TELEMETRY,
   UI: { Enabled: true, Label: { BackgroundColor: "", Text: "", TextColor: "" }, ShowCLIHints: true },
   Vaults: [],
-  Version: { BuildDate: null, Revision: "", Version: NOMAD_VERSION, VersionMetadata: "", VersionPrerelease: "" },
+  Version: {
+    BuildDate: null,
+    Revision: revision(),
+    Version: NOMAD_VERSION,
+    VersionMetadata: "",
+    VersionPrerelease: "",
+  },
 };

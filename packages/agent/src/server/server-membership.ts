@@ -8,12 +8,13 @@ import {
   type RaftDriver,
 } from "@steppe/peers";
 import { SteppeError } from "@steppe/shared";
+import { buildName } from "@steppe/shared/build-name";
 import { LOG_VERSION } from "@steppe/state";
 import { heapBudgetBytes } from "@steppe/backup";
 
 import type { ServerConfiguration } from "../configuration/index.js";
 import type { AgentParts } from "../parts.js";
-import { version } from "../version.js";
+import { revision, version } from "../version.js";
 import type { Disk } from "./server-disk.js";
 
 /** Creates the gossip membership from this server's configuration and stored data. */
@@ -39,7 +40,7 @@ export function makeMembership(
       serfAddress: configuration.advertise.serf,
       rpcAddress: configuration.advertise.rpc,
       httpAddress: configuration.advertise.http,
-      build: version(),
+      build: buildName(version(), revision()),
       expect: settings.bootstrapExpect,
       bootstrapped: log.lastIndex() > 0,
       sealingKey: keys.publicKey,

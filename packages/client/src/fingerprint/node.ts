@@ -22,6 +22,8 @@ export interface NodeDescription {
   tlsEnabled: boolean;
   /** Versions by product, e.g. `{nomad: "1.10.5", steppe: "0.2.0"}`. */
   versions: Readonly<Record<string, string>>;
+  /** The commit that was built; empty if it is unknown. */
+  revision: string;
   allocationsDirectory: string;
   /** The directory of the secret provider plugins. */
   providersDirectory: string;
@@ -29,6 +31,12 @@ export interface NodeDescription {
   /** The available CNI networks. A promise, so that they are detected concurrently with the drivers. */
   networks: Promise<Pick<NodeNetworks, "lists" | "attributes">>;
   nowMs: number;
+}
+
+function versionAttributes({ versions, revision }: NodeDescription): Record<string, string> {
+  const attributes: Record<string, string> = revision ? { "nomad.revision": revision } : {};
+  for (const [product, version] of Object.entries(versions)) attributes[`${product}.version`] = version;
+  return attributes;
 }
 
 /** Fingerprints the machine and builds the node's row. The servers fill in its indexes. */
@@ -60,8 +68,8 @@ export async function fingerprintNode(description: NodeDescription): Promise<Nod
     "consul.datacenter": description.region,
     "unique.consul.name": description.name,
     "unique.advertise.address": description.httpAddress,
+    ...versionAttributes(description),
   };
-  for (const [product, version] of Object.entries(description.versions)) attributes[`${product}.version`] = version;
   const row = {
     Attributes: attributes,
     Datacenter: description.datacenter,

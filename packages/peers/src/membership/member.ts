@@ -17,6 +17,7 @@ export interface MemberRecord {
   readonly rpcAddress: string;
   /** `host:port` of the HTTP API. */
   readonly httpAddress: string;
+  /** Version and revision, as of `buildName`. Older servers would drop a separate field when they relay the record. */
   readonly build: string;
   /** Its `bootstrap_expect`: how many servers must be known before the first election; 0 if it only joins. */
   readonly expect: number;

@@ -33,6 +33,8 @@ export const NodeListStubSchema = struct("NodeListStub", {
   NodeResources: ptr(NodeResourcesSchema),
   ReservedResources: ptr(NodeReservedResourcesSchema),
   Meta: omit(map(str())),
+  /** Steppe's version and revision, whereas `Version` is Nomad's. A Steppe extension. */
+  Build: omit(str()),
 });
 
 export const AllocListStubSchema = struct("AllocListStub", {

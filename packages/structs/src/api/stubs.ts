@@ -1,4 +1,5 @@
 import type { Static } from "@sinclair/typebox";
+import { nodeBuild } from "@steppe/shared/build-name";
 
 import type { Allocation, DesiredTransition } from "../objects/allocations/allocation.js";
 import type { Evaluation, EvaluationStub } from "../objects/evaluations/evaluation.js";
@@ -53,11 +54,11 @@ export interface NodeListStub extends Static<typeof NodeListStubSchema> {}
 
 /**
  * Builds a node's list entry. `resources` adds its resources, `os` adds the name of its operating system, and `meta`
- * adds its metadata, such as its rack.
+ * adds its metadata, such as its rack. `build` adds its agent's version and revision.
  */
 export function nodeListStub(
   node: Node,
-  options: { resources?: boolean; os?: boolean; meta?: boolean } = {},
+  options: { resources?: boolean; os?: boolean; meta?: boolean; build?: boolean } = {},
 ): NodeListStub {
   return {
     Address: hostOf(node.HTTPAddr),
@@ -80,6 +81,7 @@ export function nodeListStub(
     CreateIndex: node.CreateIndex,
     ModifyIndex: node.ModifyIndex,
     ...(options.meta ? { Meta: node.Meta } : {}),
+    ...(options.build ? { Build: nodeBuild(node) } : {}),
   };
 }
 

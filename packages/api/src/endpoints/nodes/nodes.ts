@@ -34,7 +34,7 @@ export const nodeEndpoints = defineEndpoints({
     list: list({ namespaceWildcard: false }),
     rowKey: ["ID"],
     responseSchema: Type.Array(NodeListStubSchema),
-    summary: "Lists nodes. `resources=true`, `os=true` and `meta=true` add details.",
+    summary: "Lists nodes. `resources=true`, `os=true`, `meta=true` and `build=true` add details.",
   },
   getClusterUsageHistory: {
     method: "GET",

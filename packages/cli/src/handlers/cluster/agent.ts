@@ -1,9 +1,10 @@
-import { version } from "@steppe/agent/version";
+import { revision, version } from "@steppe/agent/version";
 
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
 import { toCell } from "../../objects/object-output.js";
 import { resolveId } from "../../objects/resolve.js";
+import { versionText } from "../../version-text.js";
 
 export async function showAgent(invocation: Invocation): Promise<number> {
   const { api, out } = invocation;
@@ -83,8 +84,8 @@ export async function collectGarbage(invocation: Invocation): Promise<number> {
 }
 
 export async function showVersion(invocation: Invocation): Promise<number> {
-  const data = { Version: version() };
-  if (!(await invocation.printed(data))) invocation.out.line(`Steppe v${data.Version}`);
+  const data = { Version: version(), Revision: revision() };
+  if (!(await invocation.printed(data))) invocation.out.line(versionText().trimEnd());
   return 0;
 }
 

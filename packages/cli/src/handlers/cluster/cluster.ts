@@ -1,4 +1,5 @@
 import type { BodyOf } from "@steppe/api";
+import { buildName } from "@steppe/shared/build-name";
 
 import { errors } from "../../errors.js";
 import { idText } from "../../formatting.js";
@@ -18,6 +19,7 @@ export async function listMembers(invocation: Invocation): Promise<number> {
   const response = await api.request("listMembers");
   if (response.Warning !== undefined) invocation.note(`Warning: ${response.Warning}\n`);
   if (await invocation.printed(response.Members)) return 0;
+  if (response.MixedBuilds !== undefined) invocation.note(`Note: ${response.MixedBuilds}\n`);
   const leaders = new Map<string, string>();
   for (const region of new Set(response.Members.map((member) => member.Tags["region"] ?? "")))
     leaders.set(region, await api.request("getLeader", { query: { region } }).catch(() => ""));
@@ -41,7 +43,7 @@ export async function listMembers(invocation: Invocation): Promise<number> {
       Status,
       leaders.get(Tags["region"] ?? "") === `${Addr}:${Tags["port"]}`,
       Tags["raft_vsn"],
-      Tags["build"],
+      buildName(Tags["build"] ?? "", Tags["revision"]),
       Tags["dc"],
       Tags["region"],
       ...(verbose ? [toCell(Tags)] : []),

@@ -1,5 +1,6 @@
 import type { BodyOf, ListResponse, RowOf } from "@steppe/api";
 import { formatDuration, NS_PER_SECOND } from "@steppe/shared";
+import { nodeBuild } from "@steppe/shared/build-name";
 import type { Allocation, Node } from "@steppe/structs";
 
 import type { ApiResponse, Connection } from "../../connection.js";
@@ -27,7 +28,7 @@ export async function showNodes(invocation: Invocation): Promise<number> {
 
 async function listNodes(invocation: Invocation): Promise<number> {
   const { api, flags, out, verbose } = invocation;
-  const query = { filter: flags.text("filter"), os: flags.switch("os") || undefined };
+  const query = { filter: flags.text("filter"), os: flags.switch("os") || undefined, build: true };
   const nodes = await listPage(invocation, "listNodes", { query });
   for (const node of nodes) noteDescription(invocation, node);
   if (flags.switch("quiet")) {
@@ -39,6 +40,7 @@ async function listNodes(invocation: Invocation): Promise<number> {
     out.line("No nodes registered");
     return 0;
   }
+  await noteMixedBuilds(invocation);
   const running = flags.switch("allocs") ? await runningByNode(api) : undefined;
   const columns: (readonly [string, (node: NodeRow) => Cell])[] = [
     ["ID", (node) => idText(node.ID, verbose)],
@@ -53,6 +55,8 @@ async function listNodes(invocation: Invocation): Promise<number> {
     ["Eligibility", (node) => node.SchedulingEligibility],
     ["Status", (node) => node.Status],
     ...(running ? [["Running Allocs", (node: NodeRow) => running.get(node.ID) ?? 0] as const] : []),
+    // Last, so that the other columns have the positions that they have in Nomad.
+    ["Build", (node) => node.Build],
   ];
   out.table(
     columns.map(([heading]) => heading),
@@ -64,6 +68,12 @@ async function listNodes(invocation: Invocation): Promise<number> {
 /** A node agent describes its status only if an operator has to act, as when a clone of it is running. */
 function noteDescription(invocation: Invocation, node: Pick<NodeRow, "Status" | "StatusDescription">): void {
   if (node.Status === "ready" && node.StatusDescription) invocation.note(`Warning: ${node.StatusDescription}\n`);
+}
+
+/** The list of nodes is useful without this note, so a failed request is ignored. */
+async function noteMixedBuilds(invocation: Invocation): Promise<void> {
+  const members = await invocation.api.request("listMembers").catch(() => undefined);
+  if (members?.MixedBuilds !== undefined) invocation.note(`Note: ${members.MixedBuilds}\n`);
 }
 
 async function runningByNode(api: Connection): Promise<Map<string, number>> {
@@ -99,6 +109,7 @@ async function showNode(invocation: Invocation, id: string): Promise<number> {
     ["Status", node.Status],
     ["Status Updated", ageText(node.StatusUpdatedAt * NS_PER_SECOND)],
     ["Address", node.HTTPAddr],
+    ["Build", nodeBuild(node)],
     ["Uptime", node.Status === "ready" ? await uptimeText(api, id) : undefined],
     [
       "Host Volumes",

@@ -1,10 +1,12 @@
 import { splitAddress } from "@steppe/api";
+import { parseBuildName } from "@steppe/shared/build-name";
 import type { AgentMember, AgentSelf, ServerMembers } from "@steppe/structs";
 
 import { seriesFilterFor, renderMetrics } from "@steppe/pipeline";
 import { type ServerContext, serverStatistics } from "@steppe/server-context";
 import type { Handlers } from "../nomad-context.js";
 import type { Member } from "@steppe/peers";
+import { describeMixedBuilds } from "./mixed-builds.js";
 
 /** The receiving agent's configuration, members, health and metrics. */
 export const agentHandlers = {
@@ -20,12 +22,14 @@ export const agentHandlers = {
   listMembers: (context) => {
     const { config, members } = context;
     const conflict = members.conflict();
+    const mixed = describeMixedBuilds(context);
     const data: ServerMembers = {
       ServerName: config.name,
       ServerRegion: config.region,
       ServerDC: config.datacenter,
       Members: members.members().map((member) => agentMember(member, context)),
       ...(conflict && { Warning: conflict.message }),
+      ...(mixed && { MixedBuilds: mixed }),
     };
     return { data };
   },
@@ -60,12 +64,13 @@ function serverHealth({ raft, members, stateComparison }: ServerContext): { mess
 /** A member in Nomad's format. */
 function agentMember(member: Member, context: ServerContext): AgentMember {
   const [serf, rpc] = [splitAddress(member.serfAddress), splitAddress(member.rpcAddress)];
+  const { version, revision } = parseBuildName(member.build);
   return {
     Name: member.name,
     Addr: serf.host,
     Port: serf.port,
     Tags: {
-      build: member.build,
+      build: version,
       ...(member.expect === 1 ? { bootstrap: "1" } : {}),
       expect: String(member.expect),
       region: member.region,
@@ -73,7 +78,7 @@ function agentMember(member: Member, context: ServerContext): AgentMember {
       id: member.id,
       role: "nomad",
       dc: member.datacenter,
-      revision: "",
+      revision,
       vsn: "1",
       rpc_addr: rpc.host,
       port: String(rpc.port),

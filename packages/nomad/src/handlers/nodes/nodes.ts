@@ -30,11 +30,13 @@ const withoutSecret = (node: Node): Node => redacted(NodeSchema, node);
 const LISTS = new Map(
   [true, false].flatMap((resources) =>
     [true, false].flatMap((os) =>
-      [true, false].map((meta) => {
-        const variant = `${resources},${os},${meta}`;
-        const stub = (node: Node) => nodeListStub(node, { resources, os, meta });
-        return [variant, listSource({ table: "nodes", order: "id", stub, variant })] as const;
-      }),
+      [true, false].flatMap((meta) =>
+        [true, false].map((build) => {
+          const variant = `${resources},${os},${meta},${build}`;
+          const stub = (node: Node) => nodeListStub(node, { resources, os, meta, build });
+          return [variant, listSource({ table: "nodes", order: "id", stub, variant })] as const;
+        }),
+      ),
     ),
   ),
 );
@@ -43,7 +45,8 @@ const LISTS = new Map(
 export const nodeHandlers = {
   listNodes: (_view, { query }) => {
     checkIDPrefix("node", query.get("prefix"));
-    const key = `${fieldFlag(query, "resources")},${fieldFlag(query, "os")},${query.bool("meta") ?? false}`;
+    const extensions = `${query.bool("meta") ?? false},${query.bool("build") ?? false}`;
+    const key = `${fieldFlag(query, "resources")},${fieldFlag(query, "os")},${extensions}`;
     return LISTS.get(key) as NonNullable<ReturnType<typeof LISTS.get>>;
   },
 

@@ -114,6 +114,8 @@ export const ServerMembersSchema = struct("ServerMembers", {
   ServerDC: str(),
   Members: always(list(AgentMemberSchema), []),
   Warning: omit(str()),
+  /** Set while the servers and nodes of `ServerRegion` run different builds. A Steppe extension. */
+  MixedBuilds: omit(str()),
 });
 export interface ServerMembers extends Static<typeof ServerMembersSchema> {}
 export const AgentSelfSchema = struct("AgentSelf", {
