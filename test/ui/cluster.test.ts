@@ -395,6 +395,23 @@ describeWithBrowser("the web interface of a cluster", () => {
     expect(await page.getByRole("meter").count()).toBe(1);
   });
 
+  test("the menu and the lists of servers and nodes show the build, and a notice says if builds differ", async () => {
+    const [{ Build }] = await cluster.json<[{ Build: string }]>("a", "/v1/nodes?build=true");
+    const MixedBuilds = "Region global runs 2 different builds";
+    const tab = await browser.newPage({ viewport: { width: 1280, height: 800 } });
+    // Playwright cannot intercept the requests of a shared worker.
+    await tab.addInitScript("delete window.SharedWorker");
+    await tab.context().route("**/v1/agent/members*", (route) => route.fulfill({ json: { Members: [], MixedBuilds } }));
+    for (const path of ["/servers", "/clients"]) {
+      await tab.goto(url(path));
+      await tab.getByRole("complementary").getByText(Build, { exact: true }).waitFor();
+      await tab.getByRole("table").getByText(Build, { exact: true }).first().waitFor();
+      await tab.getByText(MixedBuilds).waitFor();
+      await picture(tab, `builds-${path.slice(1)}`);
+    }
+    await tab.close();
+  });
+
   test("on a phone the menu goes away by a tap beside it, and by Escape", async () => {
     await page.setViewportSize({ width: 390, height: 780 });
     await page.goto(url("/jobs"));

@@ -1,3 +1,4 @@
+import { buildName } from "@steppe/shared/build-name";
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 
@@ -10,6 +11,11 @@ import { paths } from "./paths.js";
 import { AREAS, isServedHere, Link, setQuery, signInPath, useRoute } from "./router.js";
 import { SearchPalette } from "./search-palette.js";
 import { type Theme, theme } from "./theme.js";
+
+const readMeta = (name: string): string =>
+  document.querySelector<HTMLMetaElement>(`meta[name="${name}"]`)?.content ?? "";
+/** The build of the agent that served this page. It is part of the page, so that it needs no token and no request. */
+const BUILD = buildName(readMeta("steppe-version"), readMeta("steppe-revision"));
 
 /** The layout around every page: the menu, the region and namespace selectors, and the connection status. */
 export function Shell({ children }: { children: ComponentChildren }) {
@@ -39,6 +45,7 @@ export function Shell({ children }: { children: ComponentChildren }) {
           <Logo />
           Steppe
         </Link>
+        <small class="build muted">{BUILD}</small>
         <Areas current={segments[0] ?? "jobs"} />
         <footer>
           <SignedIn />

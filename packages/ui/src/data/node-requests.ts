@@ -1,7 +1,11 @@
 import type { LiveSpec } from "./live-messages.js";
 import { request } from "./request.js";
 
-export const nodesSpec: LiveSpec = { path: "/v1/nodes?resources=true&meta=true", list: "nodes", topics: ["Node"] };
+export const nodesSpec: LiveSpec = {
+  path: "/v1/nodes?resources=true&meta=true&build=true",
+  list: "nodes",
+  topics: ["Node"],
+};
 
 export const setEligibility = (id: string, eligible: boolean): Promise<unknown> =>
   request(`/v1/node/${id}/eligibility`, {

@@ -1,7 +1,10 @@
+import type { ServerMembers } from "@steppe/structs";
 import { useEffect, useState } from "preact/hooks";
 
+import { AgentCell } from "../../components/agent-cell.js";
 import { IfAllowed } from "../../components/if-allowed.js";
 import { ActionDialog } from "../../components/dialog.js";
+import { MixedBuilds, useMembers } from "../../components/mixed-builds.js";
 import { Card, Facts, Page } from "../../components/page.js";
 import { Empty } from "../../components/states.js";
 import { WhenLoaded } from "../../components/when-loaded.js";
@@ -48,7 +51,9 @@ export function Servers() {
     // An unhealthy cluster responds with 429 and the normal body.
     acceptStatus: 429,
   });
+  const members = useMembers();
   usePolling(health);
+  usePolling(members);
   return (
     <Page
       title="Servers"
@@ -58,8 +63,9 @@ export function Servers() {
         </IfAllowed>
       }
     >
+      <MixedBuilds members={members.value} />
       <WhenLoaded live={health}>{(value) => <Health health={value} />}</WhenLoaded>
-      <Regions />
+      <Regions members={members.value} />
     </Page>
   );
 }
@@ -129,9 +135,9 @@ const COLUMNS: readonly Column<ServerHealth>[] = [
   },
   { title: "Stable", width: "110px", align: "end", render: (row) => <Ago time={row.StableSince} />, wideOnly: true },
   {
-    title: "Address",
+    title: "Address, build",
     width: "minmax(136px, 1.2fr)",
-    render: (row) => <code class="muted">{row.Address}</code>,
+    render: (row) => <AgentCell address={row.Address} build={row.Version} />,
     wideOnly: true,
   },
 ];
@@ -157,18 +163,8 @@ function Transfer() {
   );
 }
 
-interface Member {
-  readonly Name: string;
-  readonly Status: string;
-  readonly Tags: Readonly<Record<string, string>>;
-}
-
-function Regions() {
+function Regions({ members }: { members: ServerMembers | undefined }) {
   const { region } = useStore(session);
-  const members = useLive<{ ServerRegion: string; Members: Member[] | null }>({
-    path: "/v1/agent/members",
-    topics: ["Node"],
-  }).value;
   const regions = [...new Set((members?.Members ?? []).map((member) => member.Tags["region"] ?? ""))].sort();
   const current = region === "" ? members?.ServerRegion : region;
   if (regions.length < 2) return null;

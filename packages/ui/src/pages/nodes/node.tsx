@@ -1,3 +1,4 @@
+import { nodeBuild } from "@steppe/shared/build-name";
 import type { Node as NodeData } from "@steppe/structs";
 import { useState } from "preact/hooks";
 
@@ -194,6 +195,7 @@ function About({ node }: { node: NodeData }) {
         ["Pool", node.NodePool],
         ["Class", node.NodeClass || "–"],
         ["Address", <code>{node.HTTPAddr}</code>],
+        ["Build", nodeBuild(node) || "–"],
         ["System", [node.Attributes["os.name"], node.Attributes["os.version"]].filter(Boolean).join(" ") || "–"],
         ["Kernel", node.Attributes["kernel.version"] ?? "–"],
         ["Cores", node.NodeResources.Cpu.TotalCpuCores],

@@ -1,6 +1,8 @@
 import { useMemo } from "preact/hooks";
 
+import { AgentCell } from "../../components/agent-cell.js";
 import { Filters } from "../../components/filters.js";
+import { MixedBuilds, useMembers } from "../../components/mixed-builds.js";
 import { Page } from "../../components/page.js";
 import { Empty, NoneYet } from "../../components/states.js";
 import { WhenLoaded } from "../../components/when-loaded.js";
@@ -16,8 +18,10 @@ import { nodesSpec } from "../../data/node-requests.js";
 
 export function Nodes() {
   const nodes = useLiveList<NodeRow>(nodesSpec);
+  const members = useMembers();
   return (
     <Page title="Nodes" fill aside={nodes.value && <span class="count">{number(nodes.value.length)}</span>}>
+      <MixedBuilds members={members.value} />
       <WhenLoaded live={nodes}>{(rows) => (rows.length === 0 ? <NoNodes /> : <NodeList rows={rows} />)}</WhenLoaded>
     </Page>
   );
@@ -45,7 +49,16 @@ function NodeList({ rows }: { rows: readonly NodeRow[] }) {
     () =>
       sorted
         .filter((row) =>
-          matchesQuery(text, row.Name, row.ID, row.Datacenter, row.NodeClass, row.NodePool, statusOf(row)),
+          matchesQuery(
+            text,
+            row.Name,
+            row.ID,
+            row.Datacenter,
+            row.NodeClass,
+            row.NodePool,
+            row.Build ?? "",
+            statusOf(row),
+          ),
         )
         .map((row): LoadedNode => ({ ...row, load: loads && (loads.get(row.ID) ?? noLoad()) })),
     [sorted, loads, text],
@@ -135,9 +148,9 @@ const COLUMNS: readonly Column<LoadedNode>[] = [
     wideOnly: true,
   },
   {
-    title: "Address",
+    title: "Address, build",
     width: "minmax(100px, 1fr)",
-    render: (row) => <code class="muted">{row.Address}</code>,
+    render: (row) => <AgentCell address={row.Address} build={row.Build} />,
     wideOnly: true,
   },
   {
