@@ -4,7 +4,6 @@ import TestSequencer from "@jest/test-sequencer";
 
 /** The files that take longest in their tiers. One of them would run alone for minutes if it started last. */
 const LONGEST = [
-  "test/quick/interactions.test.ts",
   "test/quick/replicated-cluster.test.ts",
   "packages/testing/test/cluster.test.ts",
   "packages/peers/test/raft/driver.test.ts",

@@ -1,8 +1,8 @@
 import { expect, test } from "@jest/globals";
 
-import { runRound } from "../interactions/round.js";
-import { SimulatedCluster } from "../interactions/simulated-cluster.js";
-import { byCell, REASONS, ROUNDS, ROWS } from "../interactions/table.js";
+import { runRound } from "./round.js";
+import { SimulatedCluster } from "./simulated-cluster.js";
+import { byCell, REASONS, ROUNDS, ROWS } from "./table.js";
 
 test.each(ROUNDS)("every kind of job, in every stage, meets the event: $event", async ({ event, rows }) => {
   const cluster = await SimulatedCluster.start();
