@@ -70,7 +70,7 @@ export interface Endpoint {
   readonly capability: string;
   /** The request's token is ignored: a client that logs in or bootstraps may still send another cluster's token. */
   readonly anonymous?: boolean;
-  /** Needs no token even with `acl.deny_anonymous`. Neither does an `anonymous` endpoint. */
+  /** Needs no token even with `acl.deny_anonymous`. */
   readonly public?: boolean;
   /** A task's workload identity is authorized in its own namespace, without any policy. */
   readonly tasks?: boolean;

@@ -4,9 +4,9 @@ import type { TLSSocketOptions } from "node:tls";
 
 import { readPem } from "@steppe/shared/pem";
 
-import { type Context, currentContextName, readContext } from "./contexts.js";
+import { type Context, currentContextName, readContext, readTokenFile } from "./contexts.js";
 import { setting, switchedOn } from "./environment.js";
-import { readFile, readText } from "./file.js";
+import { readFile } from "./file.js";
 import type { Flags } from "./flags.js";
 
 const DEFAULT_ADDRESS = "http://127.0.0.1:4646";
@@ -48,7 +48,7 @@ export function connectionSettings(flags: Flags): ConnectionSettings {
   const isForOtherCluster = chosen === undefined && address !== undefined && !context?.addresses.includes(address);
   if (context === undefined || isForOtherCluster) return { ...given, addresses: [address ?? DEFAULT_ADDRESS] };
   const values = { ...context.flags, ...given.values };
-  if (context.tokenFile !== undefined) values.token ??= readText(context.tokenFile).trim();
+  values.token ??= readTokenFile(context);
   const hasOwnAuthority = !given.skipVerify && !values["ca-path"] && values["ca-cert"] === context.flags["ca-cert"];
   const addresses = address === undefined ? context.addresses : [address];
   return { ...given, addresses, values, ...(hasOwnAuthority && { context }) };

@@ -13,7 +13,11 @@ export async function refreshContext(api: Connection): Promise<void> {
     const { Servers, RootCertificates } = await api.request("getClusterAuthority", request);
     // The user may have replaced the context while a long command ran.
     if (readContext(context.name).refresh?.lastMs !== context.refresh.lastMs) return;
-    const addresses = context.refresh.addresses ? Servers.map((server) => `https://${server}`) : context.addresses;
+    // A server that has just started knows only itself.
+    const addresses =
+      context.refresh.addresses && Servers.length > 1
+        ? Servers.map((server) => `https://${server}`)
+        : context.addresses;
     await writeContext(
       { ...context, addresses, refresh: { ...context.refresh, lastMs: Date.now() } },
       RootCertificates,

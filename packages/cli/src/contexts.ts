@@ -12,6 +12,10 @@ import { readText } from "./file.js";
 const errors = defineErrors({
   contextName: { message: "a context's name has at most 64 letters, digits, dots, hyphens and underscores" },
   noContext: { message: 'there is no context "{name}": `steppe context list` shows the stored ones' },
+  tokenFileMissing: {
+    message:
+      "the agent has not written {path} yet. If this machine is no longer a server, run `steppe context delete {name}`",
+  },
   contextDamaged: { message: "{path} is damaged: run `steppe context delete {name}`, and add the context again" },
 });
 
@@ -66,6 +70,13 @@ export function readContext(name: string): Context {
     // The parser's message could quote the token.
   }
   throw errors.contextDamaged({ path, name });
+}
+
+/** @throws `tokenFileMissing` */
+export function readTokenFile({ name, tokenFile }: Context): string | undefined {
+  if (tokenFile === undefined) return undefined;
+  if (!existsSync(tokenFile)) throw errors.tokenFileMissing({ name, path: tokenFile });
+  return readText(tokenFile).trim();
 }
 
 /** Stores a context, and a copy of its authority's certificates if they are given. */

@@ -173,7 +173,11 @@ export class ConsulApi {
   }
 
   async #createAuthority(): Promise<void> {
-    const response = await this.pipeline.handle(makeRequest({ method: "PUT", url: "/v1/connect/ca/create" }));
+    // The endpoint ignores tokens, so the server identifies itself as it would by its certificate.
+    const certifiedNames = [`server.${this.#options.context.config.region}.nomad`];
+    const response = await this.pipeline.handle(
+      makeRequest({ method: "PUT", url: "/v1/connect/ca/create", certifiedNames }),
+    );
     const reason = await bodyText(response, 4096);
     if (response.status !== 200) throw errors.authorityUnavailable({ reason });
   }

@@ -15,9 +15,10 @@ import { type Machine, MACHINE_ATTRIBUTE, MachineRole, type Node, TokenType } fr
 import { type LoopQueue, type Pace, type Reconciler, TICK } from "./loops/leader-loop.js";
 import { nodeEvaluations } from "./nodes/node-evaluations.js";
 
-const DAY_MS = 86_400_000;
+/** The time that a running ephemeral machine has to register again after its node was purged. */
+const ABSENCE_MS = 3_600_000;
 /** An expired token stays this long, so that its holder is told why it is refused. */
-const EXPIRED_TOKEN_MS = 7 * DAY_MS;
+const EXPIRED_TOKEN_MS = 7 * 86_400_000;
 const ROWS_PER_COMMAND = 1000;
 
 /**
@@ -28,6 +29,8 @@ export class MachineManager implements Reconciler {
   readonly name = "machines";
   readonly pace: Pace = { intervalMs: 5000 };
   readonly #context: ServerContext;
+  /** Since when each ephemeral machine has had no node, by the monotonic clock. */
+  #absentSinceMs = new Map<string, number>();
 
   constructor(context: ServerContext) {
     this.#context = context;
@@ -39,6 +42,10 @@ export class MachineManager implements Reconciler {
 
   start(queue: LoopQueue): void {
     queue.enqueue(TICK);
+  }
+
+  stop(): void {
+    this.#absentSinceMs.clear();
   }
 
   observe(changes: readonly Change[], queue: LoopQueue): void {
@@ -105,9 +112,12 @@ export class MachineManager implements Reconciler {
     const { state, clock, propose } = this.#context;
     const [nowMs, nodes] = [clock.nowMs(), nodesByMachine(state)];
     const idsOf = (rows: readonly { ID: string }[]): string[] => rows.slice(0, ROWS_PER_COMMAND).map(({ ID }) => ID);
-    const isGone = ({ ID, Ephemeral, Removed, JoinTimeMs }: Machine): boolean =>
-      Ephemeral && !Removed && !nodes.has(ID) && JoinTimeMs + DAY_MS < nowMs;
-    const machineIDs = idsOf([...state.scan("machines")].filter(isGone));
+    const absent = [...state.scan("machines")].filter(
+      ({ ID, Ephemeral, Removed }) => Ephemeral && !Removed && !nodes.has(ID),
+    );
+    const sinceMs = (id: string): number => this.#absentSinceMs.get(id) ?? clock.monotonicMs();
+    this.#absentSinceMs = new Map(absent.map(({ ID }) => [ID, sinceMs(ID)]));
+    const machineIDs = idsOf(absent.filter(({ ID }) => clock.monotonicMs() - sinceMs(ID) > ABSENCE_MS));
     const tokenIDs = idsOf([...state.scan("joinTokens")].filter((row) => row.ExpiryTimeMs + EXPIRED_TOKEN_MS < nowMs));
     if (machineIDs.length + tokenIDs.length > 0) await propose("machinesCollect", { machineIDs, tokenIDs });
   }

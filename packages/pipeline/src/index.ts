@@ -25,6 +25,7 @@ export {
   TAKEN_OVER,
   toWireRequest,
   toWireResponse,
+  VIA_HEADER,
   withChanges,
 } from "./messages/api-message.js";
 export { Apis } from "./dispatch/apis.js";

@@ -139,6 +139,14 @@ describe("without a token or a certificate", () => {
     },
   );
 
+  test("only a server creates the mesh's authority", async () => {
+    expect((await server.send("/consul/v1/connect/ca/create", { method: "PUT" })).status).toBe(403);
+    expect(
+      (await server.send("/consul/v1/connect/ca/roots", { headers: { "x-consul-token": server.file("token").trim() } }))
+        .text,
+    ).toContain("BEGIN CERTIFICATE");
+  });
+
   test.each([1, 2])("the servers' port number %d ends the connection", async (offset) => {
     const socket = connect({ host: "127.0.0.1", port: server.port + offset, ca: server.file("ca.pem") });
     let received = "";

@@ -13,8 +13,8 @@ import { generateMachineKey, publicKeyText } from "./machine-key.js";
 const ROOT_LIFETIME_MS = 3650 * 86_400_000;
 /** Each earlier root adds a certificate to every handshake. */
 const ROOTS_MAX = 9;
-/** Allows for clock skew: on another machine, a certificate that starts now might not be valid yet. */
-export const BACKDATED_MS = 300_000;
+/** A root that was made under a fast clock must stay valid when the clock is corrected. */
+const ROOTS_VALID_FROM_MS = 0;
 
 /** The library takes long to load, and node agents never need it. */
 export const loadSigning = () => import("@steppe/peers/signing");
@@ -89,6 +89,6 @@ const rootName = (key: KeyObject): string =>
 
 async function signRoot(signer: Signer, key: KeyObject, nowMs: number): Promise<string> {
   const { sign } = await loadSigning();
-  const validity = { notBeforeMs: nowMs - BACKDATED_MS, notAfterMs: nowMs + ROOT_LIFETIME_MS };
+  const validity = { notBeforeMs: ROOTS_VALID_FROM_MS, notAfterMs: nowMs + ROOT_LIFETIME_MS };
   return (await sign(signer, { commonName: rootName(key), names: [], key, isAuthority: true, ...validity })).pem;
 }

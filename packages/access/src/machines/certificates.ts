@@ -4,14 +4,17 @@ import { importKey, type Member, type Members, originOf } from "@steppe/peers";
 import type { Clock } from "@steppe/shared";
 import type { ReadView } from "@steppe/state";
 import { type CertificateRequest, type Machine, type MachineCertificate, MachineRole } from "@steppe/structs";
+import { type ApiRequest, VIA_HEADER } from "@steppe/pipeline";
 
 import type { Keyring } from "../keyring/keyring.js";
-import { BACKDATED_MS, loadSigning, machineAuthorityOf, signerOf, trustedRoots } from "./authority.js";
+import { loadSigning, machineAuthorityOf, signerOf, trustedRoots } from "./authority.js";
 import { machineErrors } from "./errors.js";
 import { isSignedBy } from "./machine-key.js";
 
 /** A certificate names its machine as `ID.machine.steppe`, before any name that the machine has chosen. */
 const MACHINE_DOMAIN = ".machine.steppe";
+/** Allows for clock skew: on another machine, a certificate that starts now might not be valid yet. */
+const BACKDATED_MS = 300_000;
 const NAMES_MAX = 64;
 const HOST_NAME = /^(\*\.)?[\w.-]{1,253}$/;
 
@@ -63,12 +66,12 @@ export const regionServers = ({ members, config }: Pick<IssuerContext, "members"
 
 /**
  * Issues a certificate from this server's own copy of the state. That needs no leader, because servers whose
- * certificates have expired cannot elect one. `caller` is the address from which the request came.
+ * certificates have expired cannot elect one. A server that issues its own certificate has no `source`.
  */
 export async function issueCertificate(
   context: IssuerContext,
   request: CertificateRequest,
-  caller = "",
+  source?: Pick<ApiRequest, "header" | "remoteAddress">,
 ): Promise<MachineCertificate> {
   const { state, keyring, clock, config } = context;
   const { certificateTtlMs } = requireManagedTls(context);
@@ -78,7 +81,8 @@ export async function issueCertificate(
   if (machine === undefined) throw machineErrors.unknownMachine();
   const isServer = machine.Role === MachineRole.server;
   // A node could otherwise claim a server's name or address, and receive the tokens of that server's clients.
-  const own = isServer ? request.Names : request.Names.filter((name) => name === caller.replace(/^::ffff:/, ""));
+  const caller = source?.header(VIA_HEADER) === undefined ? source?.remoteAddress.replace(/^::ffff:/, "") : undefined;
+  const own = isServer ? request.Names : request.Names.filter((name) => name === caller);
   const roleName = `${isServer ? "server" : "client"}.${config.region}.nomad`;
   const names = new Set([machine.ID + MACHINE_DOMAIN, roleName, "localhost", "127.0.0.1", ...own]);
   const [{ sign }, signer] = [await loadSigning(), await signerOf(keyring, authority)];

@@ -30,6 +30,8 @@ const errors = defineErrors({
 const CHECK_INTERVAL_MS = 500;
 /** A node learns of a rotation when it renews. */
 const RENEWAL_INTERVAL_MS_MAX = 3_600_000;
+/** A node sends a heartbeat by half of its TTL. After this share it has missed one, and is not yet taken for down. */
+const MISSED_PER_TTL = 0.7;
 const REQUEST_TIMEOUT_MS = 3000;
 /** The status with which a server says that the machine was removed. */
 const GONE = 410;
@@ -60,6 +62,8 @@ export class CertificateRenewal {
   #renewedAtMs = -Infinity;
   /** A node renews when it learns of another server, so that it still knows that server after a restart. */
   #knownAtRenewal: readonly string[] = [];
+  /** What this agent has last read from the file, or written to it. */
+  #storedChain: string | undefined;
   #savedToken: string | undefined;
   #server: ServerContext | undefined;
   #client: Client | undefined;
@@ -79,12 +83,7 @@ export class CertificateRenewal {
     if (identity === undefined) throw errors.noMachineKey({ path: files.keyFile });
     const renewal = new CertificateRenewal(options, files, identity);
     options.tls.install({ ca: (await readIfExists(files.caFile)) ?? "" });
-    const stored = await files.readCertificate();
-    try {
-      if (stored !== undefined) renewal.#use(stored);
-    } catch (error) {
-      options.logger.warn(`tls: the stored certificate is damaged, and will be replaced: ${errorMessage(error)}`);
-    }
+    await renewal.#loadStored();
     return renewal;
   }
 
@@ -129,6 +128,22 @@ export class CertificateRenewal {
   async stop(): Promise<void> {
     this.#stop.abort();
     await Promise.all(this.#loops);
+  }
+
+  /** `cluster join` also writes the file while the agent runs, to lead it to a restored cluster. */
+  #loadStored(): Promise<void> {
+    return this.#installing.run(async () => {
+      const stored = await this.#files.readCertificate();
+      if (stored === undefined || stored.Chain === this.#storedChain) return;
+      this.#storedChain = stored.Chain;
+      try {
+        this.#use(stored);
+      } catch (error) {
+        this.#options.logger.warn(
+          `tls: the stored certificate is damaged, and will be replaced: ${errorMessage(error)}`,
+        );
+      }
+    });
   }
 
   /** Runs `step` whenever it is needed, with a back-off for as long as it stays needed. */
@@ -178,7 +193,7 @@ export class CertificateRenewal {
     const { lastContactMs = Infinity, heartbeatTtlMs } = this.#client.stats();
     if (this.#otherServers().some((address) => !this.#knownAtRenewal.includes(address))) return true;
     // The TTL grows with the fleet, which limits the requests that servers without a leader get.
-    return Math.min(lastContactMs, this.#options.clock.nowMs() - this.#renewedAtMs) > heartbeatTtlMs;
+    return Math.min(lastContactMs, this.#options.clock.nowMs() - this.#renewedAtMs) > heartbeatTtlMs * MISSED_PER_TTL;
   }
 
   async #issue(server: ServerContext): Promise<void> {
@@ -188,6 +203,7 @@ export class CertificateRenewal {
   /** A node takes the first certificate that it gets. A server asks all others, of which some may be outdated too. */
   async #requestFromServers(): Promise<void> {
     const { configuration, tls } = this.#options;
+    await this.#loadStored();
     const peer = { role: "server", region: configuration.region } as const;
     const transport = createJsonTransport({ tls: (address) => tls.optionsFor(address, peer) });
     const { method, path } = endpoints.renewCertificate;
@@ -231,6 +247,7 @@ export class CertificateRenewal {
       this.#renewedAtMs = nowMs;
       this.#knownAtRenewal = this.#otherServers();
       await this.#files.writeCertificate({ ...offered, Servers });
+      this.#storedChain = offered.Chain;
       return true;
     });
   }

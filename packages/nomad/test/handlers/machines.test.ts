@@ -10,9 +10,10 @@ import { checkIntroduction } from "../../src/handlers/nodes/node-introductions.j
 import { TestServer } from "./fixture.js";
 
 const DAY_MS = 86_400_000;
-let server, nowMs;
+const ownKey = generateMachineKey();
+let server, nowMs, manager;
 
-const reconcile = () => new MachineManager(server.context).reconcile();
+const reconcile = () => manager.reconcile();
 const put = (path, body = {}) => server.ask("PUT", `/v1/cluster/${path}`, body);
 const list = async (path) => (await server.get(`/v1/cluster/${path}`)).json;
 const newToken = async (fields = {}) => (await put("tokens", { Role: "node", ...fields })).json;
@@ -33,10 +34,14 @@ beforeEach(async () => {
   nowMs = Date.UTC(2030, 0);
   const managedTls = {
     certificateTtlMs: DAY_MS,
-    publicKey: publicKeyText(generateMachineKey()),
+    publicKey: publicKeyText(ownKey),
     gossipKey: () => "gossip",
   };
-  server = new TestServer({ ...systemClock, nowMs: () => nowMs }, { context: { managedTls } });
+  server = new TestServer(
+    { ...systemClock, nowMs: () => nowMs, monotonicMs: () => nowMs },
+    { context: { managedTls } },
+  );
+  manager = new MachineManager(server.context);
   await server.makeRootKey();
   await reconcile();
 });
@@ -77,7 +82,7 @@ test("a node registers with its machine's certificate, in its token's pool, unti
   const enter = (NodePool) =>
     checkIntroduction(
       { ...server.context, config },
-      { node: { NodePool } },
+      { node: { ID: "n", NodePool } },
       { IntroductionToken: "", Identity: "" },
       names,
     );
@@ -92,7 +97,9 @@ test("a node registers with its machine's certificate, in its token's pool, unti
 
 test("over the years the root is replaced, and only ephemeral machines and expired tokens are forgotten", async () => {
   for (const Ephemeral of [true, false]) await put("join", applicant(await newToken({ Ephemeral })));
+  nowMs += 2 * DAY_MS;
   await reconcile();
+  // Their nodes may have been purged a moment ago.
   expect(await list("machines")).toHaveLength(3);
   const { ActiveRootID } = await list("authority");
   nowMs += 4 * 365 * DAY_MS;
@@ -102,6 +109,10 @@ test("over the years the root is replaced, and only ephemeral machines and expir
   nowMs += 366 * DAY_MS;
   await reconcile();
   expect((await list("authority")).ActiveRootID).not.toBe(ActiveRootID);
+  // The years may have been a clock's mistake.
+  expect(Date.parse(new X509Certificate((await list("authority")).RootCertificates).validFrom)).toBeLessThan(
+    Date.UTC(2020, 0),
+  );
 });
 
 test("a root is known through eight rotations", async () => {
@@ -120,4 +131,10 @@ test("the root key that encrypts the authority cannot be removed, even by force"
   expect((await server.ask("DELETE", `/v1/operator/keyring/key/${KeyID}?force=true`)).text).toContain(
     "certificate authority",
   );
+});
+
+test("the replayed request of a running server does not get the gossip key", async () => {
+  const Request = signCertificateRequest(ownKey, server.context.config.id, []);
+  const body = { ...applicant({ Secret: "", Role: "server" }), PublicKey: publicKeyText(ownKey), Request };
+  expect((await put("join", body)).json.GossipKey).toBe("");
 });

@@ -85,8 +85,7 @@ function authorize(
 }
 
 function lacksCredentials({ identity, endpoint, source }: ParsedRequest): boolean {
-  if (identity.token?.AccessorID !== ANONYMOUS_ACCESSOR_ID || endpoint.public === true || endpoint.anonymous === true)
-    return false;
+  if (identity.token?.AccessorID !== ANONYMOUS_ACCESSOR_ID || endpoint.public === true) return false;
   // The certificate of an agent that forwards a request is not the caller's.
   return source.header(VIA_HEADER) !== undefined || (source.certifiedNames ?? []).length === 0;
 }

@@ -145,6 +145,7 @@ const tokenEndpoints = defineEndpoints({
     kind: "write",
     capability: "none",
     anonymous: true,
+    public: true,
     authoritative: true,
     body: "optional",
     bodySchema: AclBootstrapRequestSchema,

@@ -62,7 +62,8 @@ async function fromToken(invocation: Invocation): Promise<NewContext> {
 }
 
 async function fromFlags({ flags }: Invocation): Promise<NewContext> {
-  const settings = givenSettings(flags);
+  // With -address, the variables may be those of another cluster.
+  const settings = givenSettings(flags, !flags.has("address"));
   if (settings.addresses.length === 0)
     throw errors.invalid({ reason: "give a token from `steppe cluster invite`, or -address with -ca-cert and -token" });
   if (settings.skipVerify) throw errors.invalid({ reason: "a context always verifies the server: give -ca-cert" });

@@ -50,7 +50,7 @@ async function enroll(
   const [knownIdentity, stored] = [await files.readIdentity(), await files.readCertificate()];
   const isInUse = machine.hasData || stored !== undefined;
   if (isInUse && knownIdentity === undefined) throw setupErrors.otherData({ path: machine.dataDir });
-  const draft = isInUse && machine.earlier !== undefined ? undefined : await draftPlan(machine, token, cluster);
+  const draft = isInUse && machine.earlier?.tls !== undefined ? undefined : await draftPlan(machine, token, cluster);
   const configuration = draft === undefined ? machine.current() : machine.preview(draft);
   const applicant: Applicant = {
     Secret: token.secret,
@@ -81,8 +81,9 @@ async function enroll(
     invocation.note(`Writing ${machine.configFile}`);
     await machine.configure({ ...draft, ...clusterDefaults(machine, check, token), server });
   }
-  // The agent of a server that is in use keeps this file current.
-  if (!isInUse || !configuration.server || stored === undefined) await files.writeCertificate(Certificate);
+  // A running agent writes this file too. It reads the file again only while it reaches no server.
+  const isCurrent = stored?.AuthorityIndex === Certificate.AuthorityIndex && stored.Servers.includes(cluster.server);
+  if (!isCurrent) await files.writeCertificate(Certificate);
   return configuration;
 }
 

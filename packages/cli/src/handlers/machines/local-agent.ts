@@ -57,8 +57,7 @@ export async function startLocalAgent(
   if (await hasService(machine)) {
     invocation.note("Starting the service steppe");
     await systemctl("enable");
-    // A node that runs already has to read its new certificate and servers. Its tasks keep running.
-    await systemctl(server ? "start" : "restart");
+    await systemctl("start");
   } else if (!(await acceptsConnection(host, bind.http.port))) {
     invocation.out.line("No systemd service uses this configuration. Start the agent, and then repeat this command:");
     invocation.out.line(`\n  steppe agent -config=${machine.configDir}`);

@@ -136,7 +136,9 @@ export class LocalMachine {
 
   /** With the package's file, or one from before a reset, an agent would start a cluster of its own. */
   async removeConfiguration(): Promise<void> {
-    for (const file of [this.#packageFile, this.configFile]) if (file !== undefined) await rm(file, { force: true });
+    if (this.#packageFile !== undefined) await rm(this.#packageFile, { force: true });
+    // A second run must find the same data directory.
+    if (this.earlier !== undefined) await writeDurably(this.configFile, `data_dir = ${JSON.stringify(this.dataDir)}\n`);
   }
 
   async configure(plan: MachinePlan): Promise<void> {

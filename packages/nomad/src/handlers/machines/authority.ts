@@ -28,8 +28,8 @@ export const machineAuthorityHandlers = {
     return { data: { Region: context.config.region, Certificate: root.Certificate } };
   },
 
-  renewCertificate: async (context, { body, remoteAddress }) => ({
-    data: await issueCertificate(context, decode(CertificateRequestSchema, body ?? {}), remoteAddress),
+  renewCertificate: async (context, { body, source }) => ({
+    data: await issueCertificate(context, decode(CertificateRequestSchema, body ?? {}), source),
   }),
 } satisfies Partial<Handlers>;
 

@@ -56,7 +56,7 @@ export const joinHandlers = {
     return { data };
   },
 
-  joinCluster: async (context, { body, remoteAddress }) => {
+  joinCluster: async (context, { body, remoteAddress, source }) => {
     const managedTls = requireManagedTls(context);
     const applicant = decode(JoinRequestSchema, body ?? {});
     const { Secret, Role, Name, Address, PublicKey, Request } = applicant;
@@ -80,10 +80,13 @@ export const joinHandlers = {
       await context.propose("machineJoin", { machine, tokenID: joinTokenID(Secret) });
       context.logger.info(`the machine ${Name} has joined as a ${Role}`, { id: machine.ID, address: remoteAddress });
     }
-    const Certificate = await issueCertificate(context, Request, remoteAddress);
+    const Certificate = await issueCertificate(context, Request, source);
     // A concurrent request may have added the same key in another role.
     const isServer = context.state.get("machines", Request.MachineID)?.Role === MachineRole.server;
-    return { data: { Certificate, GossipKey: isServer ? managedTls.gossipKey() : "" }, index: context.state.index };
+    // A server that has started sends signed requests to its peers, which could replay them after their removal.
+    const hasStarted = context.members.members().some(({ id }) => id === Request.MachineID);
+    const GossipKey = isServer && !hasStarted ? managedTls.gossipKey() : "";
+    return { data: { Certificate, GossipKey }, index: context.state.index };
   },
 } satisfies Partial<Handlers>;
 
