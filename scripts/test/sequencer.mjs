@@ -5,12 +5,11 @@ import TestSequencer from "@jest/test-sequencer";
 /** The files that take longest in their tiers. One of them would run alone for minutes if it started last. */
 const LONGEST = [
   "test/quick/replicated-cluster.test.ts",
-  "packages/testing/test/cluster.test.ts",
-  "packages/peers/test/raft/driver.test.ts",
   "test/cluster/extremes.test.ts",
   "test/cluster/upgrade.test.ts",
   "test/cluster/going-back.test.ts",
   "test/cluster/nemesis.test.ts",
+  "test/cluster/machines/life.test.ts",
   "test/controller/fleet.test.ts",
   "test/manual/manual.test.ts",
   "test/machines/operations.test.ts",

@@ -7,7 +7,7 @@ import { installGuideImages, missingForImages } from "./guide-images.js";
 import type { Machine } from "./machine.js";
 import { missingForMachines } from "./prerequisite.js";
 import { ProductionCluster } from "./production-cluster.js";
-import { HEARTBEAT_GRACE } from "./timing.js";
+import { HEARTBEAT_GRACE, PATIENT_RAFT } from "./timing.js";
 
 const [PREPARATION = "", ...GUIDES] = PAGES.guides;
 /** The guides that need another guide's results. */
@@ -16,8 +16,6 @@ const BUILDS_ON: Readonly<Record<string, string>> = {
 };
 /** The only warning that a guide shows on purpose is that of a job that waits for its migration. */
 const UNEXPECTED_WARNING = /Job Warnings:(?!\s+1 warning:\s+\* waits for job)/;
-/** A command is typed only once, so a busy host must not cause an election in the middle of it. */
-const PATIENT_RAFT = "server {\n  raft_multiplier = 5\n}\n";
 
 unlessMissing(missingForMachines ?? missingForImages).describe("the guides, on one secured cluster", () => {
   let cluster: ProductionCluster;

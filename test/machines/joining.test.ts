@@ -9,12 +9,12 @@ import { IS_SOAK, SEED } from "../search.js";
 import { until } from "../until.js";
 import { missingForMachines } from "./prerequisite.js";
 import { ProductionCluster, tokenIn } from "./production-cluster.js";
+import { HEARTBEAT_GRACE, PATIENT_RAFT } from "./timing.js";
 
 const PRELOAD = `NODE_OPTIONS=--import=${join(ROOT, "test/machines/kill-at-step.mjs")}`;
 /** Fewer than either command has. */
 const STEPS_MIN = 20;
 const MOMENTS = IS_SOAK ? 10 : 2;
-const PATIENT = 'server {\n  raft_multiplier = 5\n  heartbeat_grace = "2m"\n}\n';
 
 const draw = (what, count) => 1 + (createHash("sha256").update(`${SEED} ${what}`).digest().readUInt32BE() % count);
 
@@ -35,7 +35,7 @@ unlessMissing(missingForMachines).describe("steppe cluster init and join, on mac
   const SERVERS = ["server-1 alive", "server-2 alive", "server-3 alive"];
 
   beforeAll(async () => {
-    cluster = await ProductionCluster.start({ setup: "none", configuration: PATIENT });
+    cluster = await ProductionCluster.start({ setup: "none", configuration: HEARTBEAT_GRACE + PATIENT_RAFT });
     [first, node] = [cluster.machine("server-1"), cluster.machine("node-1")];
   });
 
@@ -74,6 +74,16 @@ unlessMissing(missingForMachines).describe("steppe cluster init and join, on mac
     steps = Number(/steps: (\d+)/.exec(output)[1]);
     expect(await present()).toEqual(["node-1 ready", ...SERVERS]);
     await cluster.follow("machines.md", "Rotate the authority");
+  });
+
+  test("a server that has just stopped, and was reset, joins again under its name", async () => {
+    const leader = await cluster.leader();
+    const server = cluster.servers.findLast((one) => one !== leader);
+    const command = await first.type("steppe cluster token create server");
+    const output = await server.type(`exec 2>&1; systemctl stop steppe; mv /var/lib/steppe /var/lib/old; ${command}`);
+    await first.type(/`(steppe cluster remove \w+)`/.exec(output)[1]);
+    await cluster.waitUntilHealthy();
+    expect(await present()).toEqual(["node-1 ready", ...SERVERS]);
   });
 
   test.each(Array.from({ length: MOMENTS }, (_, index) => index))(

@@ -149,6 +149,7 @@ export class Connection {
   /** Advice for the errors whose text must be Nomad's, and therefore says little. */
   async #hint(text: string, method: string, path: string, { query }: HttpRequest): Promise<string | undefined> {
     if (text === "No cluster leader") return method === "GET" && !this.#stale ? STALE_HINT : undefined;
+    if (text.startsWith("Client sent an HTTP request")) return "use https://, a context, or sudo on a cluster's server";
     if (text !== "Permission denied") return undefined;
     if (!this.token) return "set -token or NOMAD_TOKEN to a token's secret ID";
     try {
@@ -207,7 +208,7 @@ export class Connection {
       );
       outgoing.on("error", (error: Error & { code?: unknown }) => {
         this.#choice = undefined;
-        reject(error.code === "timedOut" ? error : unreachable(this.address, error));
+        reject(error.code === "timedOut" ? error : unreachable(this.#origin(), error));
       });
       if (options.raw === undefined) outgoing.end(body);
       else {
@@ -220,6 +221,12 @@ export class Connection {
         raw.pipe(outgoing);
       }
     });
+  }
+
+  /** The address, for error messages. */
+  #origin(): string {
+    const { context } = this.settings;
+    return context === undefined ? this.address : `${this.address} of the context "${context.name}"`;
   }
 
   #headers(): Record<string, string> {

@@ -3,7 +3,6 @@ import {
   machineAuthorityOf,
   machineErrors,
   newToken,
-  regionServers,
   requireManagedTls,
   withNewRoot,
 } from "@steppe/access";
@@ -96,11 +95,12 @@ export class MachineManager implements Reconciler {
   }
 
   async #dropServer({ ID }: Machine): Promise<void> {
-    const { state, raft, operations, agent, propose } = this.#context;
+    const { state, raft, members, operations, agent, propose } = this.#context;
     if (state.get("aclTokens", ID) !== undefined) await propose("aclTokenDelete", { accessorIDs: [ID] });
     if (raft.configuration().some(({ id }) => id === ID)) await operations.removePeer(ID);
-    // This succeeds once the member has failed, which it does because the servers refuse its certificate.
-    for (const { id, name } of regionServers(this.#context)) if (id === ID) agent.forceLeave(name, false);
+    // The member fails soon, because the servers refuse its certificate.
+    for (const { id, name, status } of members.members())
+      if (id === ID && status === "failed") agent.forceLeave(name, false);
   }
 
   async #purge(node: Node): Promise<void> {

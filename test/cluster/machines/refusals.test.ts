@@ -113,7 +113,7 @@ describe("join is refused, and changes nothing, for", () => {
   test("a file that would make a node a server", async () => {
     const file = join(fresh.configDir, "old.hcl");
     writeFileSync(file, "server {\n  enabled = true\n}\n");
-    await refused(nodeToken, "sets server.enabled").finally(() => rmSync(file));
+    await refused(nodeToken, "old.hcl sets server.enabled").finally(() => rmSync(file));
   });
 });
 

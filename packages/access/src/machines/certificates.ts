@@ -61,8 +61,16 @@ export function requestingMachine(view: Pick<ReadView, "get">, request: Certific
 }
 
 /** The region's servers, with those that have failed, which may be the first to return. */
-export const regionServers = ({ members, config }: Pick<IssuerContext, "members" | "config">): Member[] =>
-  members.members().filter(({ region, status }) => region === config.region && status !== "left");
+export const regionServers = ({
+  members,
+  config,
+  state,
+}: Pick<IssuerContext, "members" | "config" | "state">): Member[] =>
+  members
+    .members()
+    .filter(
+      ({ id, region, status }) => region === config.region && status !== "left" && !state.get("machines", id)?.Removed,
+    );
 
 /**
  * Issues a certificate from this server's own copy of the state. That needs no leader, because servers whose

@@ -3,7 +3,7 @@
 import { X509Certificate } from "node:crypto";
 
 import { rootIdOf } from "@steppe/agent/machine-setup";
-import { defineErrors, errorMessage, NS_PER_MS } from "@steppe/shared";
+import { defineErrors, errorMessage, NS_PER_MS, sleep, systemClock } from "@steppe/shared";
 import { sendLimitedRequest } from "@steppe/api/limited-request";
 import type { ResponseOf } from "@steppe/api";
 
@@ -42,6 +42,9 @@ const TOKEN = /^steppe1\.(server|node|user)\.([\w-]{1,4096})\.([0-9a-f]{32})\.([
 const SERVER = /^([\w.-]+|\[[0-9a-f:.]+\]):\d{1,5}$/i;
 const SERVERS_MAX = 7;
 const TIMEOUT_MS = 5000;
+/** For a moment after a rotation, a server knows the new root, but still has a certificate from the old one. */
+const HANDSHAKES_MAX = 4;
+const RETRY_MS = 1000;
 const ROOT_BYTES_MAX = 16 * 1024;
 
 export function formatClusterToken({ role, servers, rootID, secret }: ClusterToken): string {
@@ -99,13 +102,17 @@ async function verifyServer(address: string, rootID: string, clockSkewMsMax: num
       values: { token, "tls-server-name": `server.${region}.nomad` },
       authority: root.toString(),
     });
-  // The root is public. Only this handshake shows that the server has a server's certificate from it.
-  await connect(address)
-    .request("getClusterRoot", { id: rootID, timeoutMs: TIMEOUT_MS })
-    .catch((error: Error) => {
-      throw errors.wrongServer({ address, reason: errorMessage(error.cause ?? error) }, error);
-    });
-  return { server: address, region, connect };
+  for (let attempt = 1; ; attempt++) {
+    try {
+      // The root is public. Only this handshake shows that the server has a server's certificate from it.
+      await connect(address).request("getClusterRoot", { id: rootID, timeoutMs: TIMEOUT_MS });
+      return { server: address, region, connect };
+    } catch (error) {
+      const reason = errorMessage((error as Error).cause ?? error);
+      if (attempt === HANDSHAKES_MAX) throw errors.wrongServer({ address, reason }, error);
+      await sleep(systemClock, RETRY_MS);
+    }
+  }
 }
 
 /** Nothing in the response is trusted yet. */

@@ -96,10 +96,12 @@ export async function claimedCSIVolume(stage: Stage): Promise<string> {
   return volume;
 }
 
-/** Commands that send their argument to the server as it is. The server accepts only a whole name or ID. */
+/** Commands that accept only a whole name, or an ID as their list shows it. */
 export const WITHOUT_PREFIXES = [
   ...["policy", "token", "role", "auth-method", "binding-rule"].map((kind) => `acl ${kind} delete`),
   ...["token", "role", "auth-method", "binding-rule"].map((kind) => `acl ${kind} update`),
+  ...["join", "invite", "remove", "token create", "token revoke"].map((verb) => `cluster ${verb}`),
+  ...["add", "use", "delete", "env"].map((verb) => `context ${verb}`),
   "acl policy apply",
   "acl token create",
   "namespace apply",

@@ -58,6 +58,8 @@ export const JoinCheckRequestSchema = struct("JoinCheckRequest", {
 
 export const JoinCheckSchema = struct("JoinCheck", {
   HasJoined: bool(),
+  /** Another machine with the same name and address that is not removed: usually this one before a reset. */
+  PredecessorID: str(),
   ClusterID: str(),
   Datacenter: str(),
   NodePool: str(),

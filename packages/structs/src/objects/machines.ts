@@ -15,7 +15,7 @@ export const MachineSchema = struct("Machine", {
   ID: str(),
   Name: str(),
   Role: word(Object.values(MachineRole)),
-  /** The address with which it joined. */
+  /** The address with which it joined. The list of machines shows the present one. */
   Address: str(),
   /** ECDSA on P-256: SPKI in DER, as base64. */
   PublicKey: str(),

@@ -49,7 +49,9 @@ export function SignInForm({ title }: { title?: string }) {
         </div>
         {!ON_CONSUL_PORT && <ProviderSignIn />}
         <p class="muted">
-          No token yet? The first one comes from <code>steppe acl bootstrap</code>; others are made under Tokens.
+          No token yet? The first one comes from <code>steppe acl bootstrap</code>, or after{" "}
+          <code>steppe cluster init</code> from <code>steppe acl token self</code> as root on a server; others are made
+          under Tokens.
         </p>
       </form>
     </Card>

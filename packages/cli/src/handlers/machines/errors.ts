@@ -1,15 +1,21 @@
 import { defineErrors } from "@steppe/shared";
 
-const RESET = "Stop the agent, and move that directory away: it also holds the files of jobs";
+const RESET = "To give up the data, stop the agent, and move that directory away: it also holds the files of jobs";
 
 /** Why a machine cannot be set up. */
 export const setupErrors = defineErrors({
   notWritable: { message: "{path} is not writable: run this command as root" },
   alreadyRunning: { message: "another `steppe cluster init` or `join` is running on this machine" },
-  otherData: { message: `this machine has other data in {path}, which is not of this cluster. ${RESET}` },
+  otherData: {
+    message: `this machine has other data in {path}, which is not of this cluster. If this cluster is to replace the machine's own, restore the snapshot first. ${RESET}`,
+  },
+  hasJoined: {
+    message:
+      "this machine has joined a cluster, so it cannot start a new cluster. `steppe cluster token create` prints the command for another machine",
+  },
   hasData: { message: `this machine already has data in {path}, so it cannot start a new cluster. ${RESET}` },
   conflictingSetting: {
-    message: "a file in {directory} sets {key} to another value than this command needs: remove that setting",
+    message: "{path} sets {key} to another value than this command needs: remove that setting",
   },
   alreadyConfigured: { message: "this machine is already set up with another -{flag}: change that in {path}" },
   noAddress: {

@@ -58,8 +58,8 @@ async function initMachine(invocation: Invocation, machine: LocalMachine): Promi
 
 async function configureFirstServer(invocation: Invocation, machine: LocalMachine): Promise<Configuration> {
   if (machine.hasData || (await machine.files.readCertificate()) !== undefined) {
-    const isFirstServer = machine.earlier?.server?.bootstrap_expect === 1 && existsSync(machine.files.keyFile);
-    if (!isFirstServer) throw setupErrors.hasData({ path: machine.dataDir });
+    if (!machine.earlier || !existsSync(machine.files.keyFile)) throw setupErrors.hasData({ path: machine.dataDir });
+    if (machine.earlier.server?.bootstrap_expect !== 1) throw setupErrors.hasJoined();
     return machine.current();
   }
   const certificateTtl = machine.choice("certificate-ttl") ?? "24h";

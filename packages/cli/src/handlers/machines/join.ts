@@ -1,10 +1,11 @@
 import { type Configuration, machineAddresses } from "@steppe/agent/configuration";
 import { certificateRequest, publicKeyText, sourceAddressFor } from "@steppe/agent/machine-setup";
 import { splitAddress } from "@steppe/api";
-import { formatDuration, NS_PER_MS, systemClock } from "@steppe/shared";
+import { formatDuration, NS_PER_MS, sleep, StatusError, SteppeError, systemClock } from "@steppe/shared";
 import { type JoinCheck, MachineRole } from "@steppe/structs";
 
 import type { Connection } from "../../connection.js";
+import { shortId } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { type ClusterToken, clusterTokenOf, type VerifiedCluster, verifyCluster } from "../../objects/cluster-token.js";
 import type { MachinePlan } from "./configuration-text.js";
@@ -14,6 +15,8 @@ import { startLocalAgent, stopService, waitFor } from "./local-agent.js";
 import { type LocalMachine, withLocalMachine } from "./local-machine.js";
 
 const CLOCK_SKEW_MS_MAX = 15_000;
+/** Longer than the servers need to notice that one of them has stopped, and to elect a leader. */
+const FAILURE_DETECTION_MS = 6000;
 
 /** Adds this machine to a cluster. All checks come before the first change, and every step can be repeated. */
 export const joinCluster = (invocation: Invocation): Promise<number> =>
@@ -26,13 +29,26 @@ async function joinMachine(invocation: Invocation, machine: LocalMachine): Promi
   for (const wanted of Object.values(MachineRole))
     if (flags.switch(wanted) && token.role !== wanted) throw setupErrors.wrongRole({ role: token.role, wanted });
   invocation.note(`Checking the cluster at ${token.servers.join(", ")}`);
-  const configuration = await enroll(invocation, machine, token, await verifyCluster(token, CLOCK_SKEW_MS_MAX));
+  const attempt = async (): Promise<Configuration> =>
+    enroll(invocation, machine, token, await verifyCluster(token, CLOCK_SKEW_MS_MAX));
+  const configuration = await attempt().catch(async (error: unknown) => {
+    if (!mayBeStoppedServer(error)) throw error;
+    invocation.note("Checking again in a few seconds, in case a server has just stopped");
+    await sleep(systemClock, FAILURE_DETECTION_MS);
+    return attempt();
+  });
   const api = await startLocalAgent(invocation, machine, configuration);
   if (api === undefined) return 0;
   const voters = configuration.server && (await waitForVote(invocation, api, machine));
   out.line(`\n${configuration.name} has joined the cluster as a ${token.role}.`);
   if (voters === 2) out.line("Two servers stop working when either fails: add a third one.");
   return 0;
+}
+
+/** A server that has just stopped still counts as alive, holds its name (409), and may have been the leader. */
+function mayBeStoppedServer(error: unknown): boolean {
+  if (error instanceof StatusError) return error.statusCode === 409 || error.statusCode >= 500;
+  return error instanceof SteppeError && ["outboundBlocked", "unreachable"].includes(error.code);
 }
 
 /**
@@ -65,6 +81,10 @@ async function enroll(
   if (isInUse && !check.HasJoined && !isOwnNode) throw setupErrors.otherData({ path: machine.dataDir });
   const warning = checkVersion(token.role === MachineRole.server, check);
   if (warning !== undefined) invocation.note(warning);
+  if (check.PredecessorID !== "")
+    invocation.note(
+      `Note: if this machine was reset, run \`steppe cluster remove ${shortId(check.PredecessorID)}\` for its earlier identity`,
+    );
   if (!isInUse) {
     invocation.note(`Checking the ports between ${applicant.Address} and the servers`);
     await checkPorts(cluster, check.Servers, applicant, configuration);

@@ -8,7 +8,7 @@ import { errorMessage, sleep, systemClock } from "@steppe/shared";
 
 import { connectionSettings } from "../../connection-settings.js";
 import { Connection } from "../../connection.js";
-import { selectContext, writeContext } from "../../contexts.js";
+import { currentContextName, selectContext, writeContext } from "../../contexts.js";
 import { Flags } from "../../flags.js";
 import type { Invocation } from "../../invocation.js";
 import { acceptsConnection } from "../../reachability.js";
@@ -53,6 +53,8 @@ export async function startLocalAgent(
     flags: { "ca-cert": machine.files.caFile, "tls-server-name": `${server ? "server" : "client"}.${region}.nomad` },
     ...(server && { tokenFile: machine.files.tokenFile }),
   });
+  if ((currentContextName() ?? LOCAL_CONTEXT) !== LOCAL_CONTEXT)
+    invocation.note(`Selecting the context "${LOCAL_CONTEXT}"`);
   await selectContext(LOCAL_CONTEXT);
   if (await hasService(machine)) {
     invocation.note("Starting the service steppe");

@@ -64,6 +64,7 @@ export class LocalMachine {
   /** The file that an earlier run has written. */
   readonly earlier: ConfigurationFile | undefined;
   readonly #flags: Flags;
+  readonly #operatorsFiles: readonly string[];
   readonly #operators: ConfigurationFile;
   readonly #packageFile: string | undefined;
 
@@ -77,8 +78,8 @@ export class LocalMachine {
     const isDefault = (path: string): boolean =>
       JSON.stringify(loadConfiguration(path)) === JSON.stringify(PACKAGE_DEFAULT);
     this.#packageFile = paths.find((path) => path.endsWith("/steppe.hcl") && isDefault(path));
-    const others = paths.filter((path) => path !== this.configFile && path !== this.#packageFile);
-    this.#operators = others.map(loadConfiguration).reduce(mergeConfiguration, {});
+    this.#operatorsFiles = paths.filter((path) => path !== this.configFile && path !== this.#packageFile);
+    this.#operators = this.#operatorsFiles.map(loadConfiguration).reduce(mergeConfiguration, {});
     this.earlier = paths.includes(this.configFile) ? loadConfiguration(this.configFile) : undefined;
     this.dataDir = resolve(this.choice("data-dir") ?? this.earlier?.data_dir ?? PACKAGE_DEFAULT.data_dir);
     checkWritable(this.dataDir);
@@ -94,8 +95,7 @@ export class LocalMachine {
   choice(flag: keyof typeof SETTING_OF_FLAG): string | undefined {
     const key = SETTING_OF_FLAG[flag];
     const [given, written] = [this.#flags.text(flag), valueAt(this.#operators, key) as string | undefined];
-    if (given !== undefined && written !== undefined && given !== written)
-      throw setupErrors.conflictingSetting({ directory: this.configDir, key });
+    if (given !== undefined && written !== undefined && given !== written) throw this.#conflict(key);
     return given ?? written;
   }
 
@@ -114,13 +114,17 @@ export class LocalMachine {
     }
     const own = parseConfiguration(configurationText(plan), this.configFile);
     const merged = mergeConfiguration(own, this.#operators);
-    const conflict = (key: string): Error => setupErrors.conflictingSetting({ directory: this.configDir, key });
     for (const key of REQUIRED)
-      if ((valueAt(merged, key) || false) !== (valueAt(own, key) || false)) throw conflict(key);
+      if ((valueAt(merged, key) || false) !== (valueAt(own, key) || false)) throw this.#conflict(key);
     const configuration = resolveConfiguration(merged, { dev: false });
     if (configuration.bind.http.host.startsWith("127.") && !plan.address.startsWith("127."))
-      throw conflict("bind_addr");
+      throw this.#conflict("bind_addr");
     return configuration;
+  }
+
+  #conflict(key: string): Error {
+    const path = this.#operatorsFiles.findLast((file) => valueAt(loadConfiguration(file), key) !== undefined);
+    return setupErrors.conflictingSetting({ path: path ?? this.configDir, key });
   }
 
   /** The configuration of a machine that is set up already. @throws if a flag asks for another one */

@@ -47,7 +47,8 @@ export async function removeMachine(invocation: Invocation): Promise<number> {
     error instanceof StatusError && error.statusCode === 503 ? remove() : Promise.reject(error),
   );
   out.line(`The ${Role} ${Name} was removed. Its agent stops, with its tasks, when it next reaches a server.`);
-  if (Role === "server") out.line("Its disk holds the cluster's keys and tokens: erase its data directory.");
+  if (Role === "server")
+    out.line(`The data directory with the node-id ${ID} holds the cluster's keys and tokens: erase it.`);
   return 0;
 }
 

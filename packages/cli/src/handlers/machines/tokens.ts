@@ -32,6 +32,9 @@ export async function createJoinToken(invocation: Invocation): Promise<number> {
     NodePool: flags.text("node-pool") ?? "",
     Ephemeral: flags.switch("ephemeral"),
   });
+  const pool = flags.text("node-pool");
+  if (pool && (await api.find("getNodePool", { name: pool })) === undefined)
+    invocation.note(`Warning: there is no node pool "${pool}" yet. The first machine creates it`);
   out.line(flags.switch("quiet") ? token : `steppe cluster join ${token}`);
   return 0;
 }
@@ -76,6 +79,8 @@ export async function invite(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
   const [Policies, isManagement] = [[...flags.list("policy")], flags.switch("management")];
   if (isManagement === Policies.length > 0) throw errors.invalid({ reason: "give either -policy NAME or -management" });
+  if (flags.switch("quiet") && flags.has("namespace"))
+    throw errors.invalid({ reason: "the token names no namespace: give -namespace to `steppe context add` instead" });
   for (const name of Policies)
     if ((await api.find("getAclPolicy", { name })) === undefined)
       throw errors.invalid({ reason: `there is no policy "${name}"` });

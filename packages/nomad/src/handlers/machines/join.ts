@@ -43,7 +43,12 @@ export const joinHandlers = {
       throw errors.invalidField({ field: "Ports", expected: `at most ${PORTS_MAX} ports, with a UUID as Nonce` });
     const reached = await Promise.all(Ports.map((port) => readsNonce(applicant.Address, port, Nonce)));
     const alive = regionServers(context).filter(({ status }) => status === "alive");
+    const predecessor = [...state.scan("machines")].find(
+      ({ ID, Name, Address, Removed }) =>
+        !Removed && Name === applicant.Name && Address === applicant.Address && ID !== applicant.Request?.MachineID,
+    );
     const data: JoinCheck = {
+      PredecessorID: predecessor?.ID ?? "",
       HasJoined: hasJoined,
       ClusterID: originOf(state),
       Datacenter: config.datacenter,

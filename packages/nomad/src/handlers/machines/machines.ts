@@ -2,6 +2,7 @@ import { certifiedMachine, machineErrors, regionServers, requireManagedTls } fro
 import { nodesByMachine } from "@steppe/leader";
 import type { ServerContext } from "@steppe/server-context";
 import { clientTerminal, type Machine, MACHINE_ATTRIBUTE, type Node, NodeStatus } from "@steppe/structs";
+import { splitAddress } from "@steppe/api";
 
 import type { Handlers } from "../nomad-context.js";
 import { errors } from "./errors.js";
@@ -9,10 +10,16 @@ import { errors } from "./errors.js";
 export const machineHandlers = {
   listMachines: (view, _request, context) => {
     const nodes = nodesByMachine(view);
-    const servers = new Map(regionServers(context).map(({ id, status }) => [id, status]));
-    const statusOf = ({ ID, Removed }: Machine): string =>
-      Removed ? "removed" : (servers.get(ID) ?? nodes.get(ID)?.[0]?.Status ?? "absent");
-    const data = [...view.scan("machines")].map((machine) => ({ ...machine, Status: statusOf(machine) }));
+    const servers = new Map(regionServers(context).map((member) => [member.id, member]));
+    const data = [...view.scan("machines")].map((machine) => {
+      const [server, node] = [servers.get(machine.ID), nodes.get(machine.ID)?.[0]];
+      const address = server?.httpAddress ?? node?.HTTPAddr;
+      return {
+        ...machine,
+        Address: address ? splitAddress(address).host : machine.Address,
+        Status: machine.Removed ? "removed" : (server?.status ?? node?.Status ?? "absent"),
+      };
+    });
     return { data, index: view.tableIndex("machines", "nodes") };
   },
 
