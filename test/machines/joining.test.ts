@@ -32,6 +32,14 @@ unlessMissing(missingForMachines).describe("steppe cluster init and join, on mac
       .filter(({ Removed }) => !Removed)
       .map(({ Name, Status }) => `${Name} ${Status}`)
       .sort();
+  /** On a busy host, a server can count as failed for a moment. */
+  async function expectMachines(expected) {
+    const listed = await until(async () => {
+      const all = await present();
+      return !all.some((line) => line.endsWith("failed")) && all;
+    });
+    expect(listed).toEqual(expected);
+  }
   const SERVERS = ["server-1 alive", "server-2 alive", "server-3 alive"];
 
   beforeAll(async () => {
@@ -50,7 +58,7 @@ unlessMissing(missingForMachines).describe("steppe cluster init and join, on mac
     await cluster.follow("first-cluster.md", "Check the cluster");
     await cluster.connectDesk();
     await cluster.waitUntilHealthy();
-    expect(await present()).toEqual(SERVERS);
+    await expectMachines(SERVERS);
     const inspect =
       'steppe operator snapshot inspect -key steppe-recovery.key "$(ls /var/lib/steppe/backups/*.snap | tail -1)"';
     expect(await first.type(inspect)).toContain("The key opens this snapshot");
@@ -72,7 +80,7 @@ unlessMissing(missingForMachines).describe("steppe cluster init and join, on mac
   test("a fourth command gives a node", async () => {
     const output = await node.type(`${PRELOAD} steppe cluster join ${tokenIn(printed, "node")}`);
     steps = Number(/steps: (\d+)/.exec(output)[1]);
-    expect(await present()).toEqual(["node-1 ready", ...SERVERS]);
+    await expectMachines(["node-1 ready", ...SERVERS]);
     await cluster.follow("machines.md", "Rotate the authority");
   });
 
@@ -83,7 +91,7 @@ unlessMissing(missingForMachines).describe("steppe cluster init and join, on mac
     const output = await server.type(`exec 2>&1; systemctl stop steppe; mv /var/lib/steppe /var/lib/old; ${command}`);
     await first.type(/`(steppe cluster remove \w+)`/.exec(output)[1]);
     await cluster.waitUntilHealthy();
-    expect(await present()).toEqual(["node-1 ready", ...SERVERS]);
+    await expectMachines(["node-1 ready", ...SERVERS]);
   });
 
   test.each(Array.from({ length: MOMENTS }, (_, index) => index))(
@@ -96,7 +104,7 @@ unlessMissing(missingForMachines).describe("steppe cluster init and join, on mac
       const part = (steps - 2) / MOMENTS;
       await interrupt(node, `join ${token}`, Math.floor(moment * part) + draw(moment, Math.floor(part)));
       await cluster.join([node], token);
-      expect(await present()).toEqual(["node-1 ready", ...SERVERS]);
+      await expectMachines(["node-1 ready", ...SERVERS]);
       await until(async () => (await cluster.request("/v1/nodes")).length === 4, "exactly four nodes");
     },
   );

@@ -4,7 +4,7 @@ import { readContext, writeContext } from "./contexts.js";
 const INTERVAL_MS = 3_600_000;
 const TIMEOUT_MS = 2000;
 
-/** Updates a context at most once an hour, so that it follows rotations of the authority and replacements of servers. */
+/** Updates a context at most once an hour, so that it follows rotations of the authority and changes of servers. */
 export async function refreshContext(api: Connection): Promise<void> {
   const { context } = api.settings;
   if (context?.refresh === undefined || Math.abs(Date.now() - context.refresh.lastMs) < INTERVAL_MS) return;

@@ -83,13 +83,15 @@ export function readTokenFile({ name, tokenFile }: Context): string | undefined 
 export async function writeContext({ name, ...context }: Context, authority?: string): Promise<void> {
   const caFile = contextFile(name, "pem");
   await mkdir(directory(), { recursive: true, mode: 0o700 });
-  if (authority !== undefined) await writeDurably(caFile, authority);
+  if (authority !== undefined) await writeDurably(caFile, authority, { isShared: true });
   const flags = { ...context.flags, ...(authority !== undefined && { "ca-cert": caFile }) };
-  await writeDurably(contextFile(name), `${JSON.stringify({ ...context, flags }, null, 2)}\n`);
+  await writeDurably(contextFile(name), `${JSON.stringify({ ...context, flags }, null, 2)}\n`, { isShared: true });
 }
 
 export const selectContext = (name: string | undefined): Promise<void> =>
-  name === undefined ? rm(currentFile(), { force: true }) : writeDurably(currentFile(), `${name}\n`);
+  name === undefined
+    ? rm(currentFile(), { force: true })
+    : writeDurably(currentFile(), `${name}\n`, { isShared: true });
 
 /** @throws `noContext` */
 export async function deleteContext(name: string): Promise<void> {

@@ -276,8 +276,7 @@ class NodeAgent implements Client {
     const allocations = new AllocationSet({ context, queue, keepTerminal: settings.gc_max_allocs, onDiskFull });
     const watch = followServers({ ...this.#options, ...contact, nodeId: identity.nodeId, allocations });
     const shared = { config, allocations, allocationsDirectory, clock, logger };
-    const records = { proof, instanceId: contact.instance.id, cluster: contact.cluster };
-    const http = makeNodeApi({ ...shared, ...records, node, metadata, volumes, hooks });
+    const http = makeNodeApi({ ...shared, ...contact, node, metadata, proof, volumes, hooks });
     const monitors = createMonitors({ ...nodeContext, ...shared, registration, hooks, node });
     return { ...contact, ...state, identity, node, consul, hooks, rotator, watch, allocations, ...http, ...monitors };
   }

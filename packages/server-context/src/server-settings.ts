@@ -48,10 +48,14 @@ export const SERVER_SETTINGS = block({
   num_schedulers: integer(undefined, "0: schedule nothing while this server leads", { minimum: 0, maximum: 1024 }),
   enabled_schedulers: texts(undefined, "Job types to schedule while this server leads", { otherwise: "all" }),
   raft_protocol: unused("integer", "there is one", { always: 3 }),
-  raft_multiplier: integer(1, "A factor for Raft's timeouts; raise it on slow machines", {
-    minimum: 1,
-    maximum: 10,
-  }),
+  raft_multiplier: integer(
+    1,
+    "A factor for Raft's timeouts; raise it on slow machines, with `last_contact_threshold`",
+    {
+      minimum: 1,
+      maximum: 10,
+    },
+  ),
   raft_snapshot_threshold: integer(24_576, "New log entries before the log is compacted", {
     minimum: 5,
   }),

@@ -13,9 +13,10 @@ export async function readIfExists(file: string): Promise<string | undefined> {
 
 /**
  * Atomically replaces a small file: after a crash it has either the old or the new content. Only its owner can read it.
+ * `isShared`: other processes may write the file at the same time.
  */
-export async function writeDurably(file: string, content: string): Promise<void> {
-  const temporary = `${file}.tmp`;
+export async function writeDurably(file: string, content: string, { isShared = false } = {}): Promise<void> {
+  const temporary = isShared ? `${file}.${process.pid}.tmp` : `${file}.tmp`;
   await writeFile(temporary, content, { mode: 0o600, flush: true });
   await rename(temporary, file);
   const directory = await open(dirname(file), "r");

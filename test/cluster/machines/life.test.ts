@@ -101,7 +101,7 @@ test("a node replaces a damaged certificate, and keeps its task", async () => {
 test("a removed leader stops, and neither a restart nor a restore brings it back", async () => {
   await desk.run("operator snapshot save state.snap");
   const leaders = async () => (await a.json("/v1/operator/raft/configuration")).Servers.filter(({ Leader }) => Leader);
-  await a.json(`/v1/operator/raft/transfer-leadership?address=127.0.0.1:${c.port + 1}`, "PUT");
+  await until(() => a.json(`/v1/operator/raft/transfer-leadership?address=127.0.0.1:${c.port + 1}`, "PUT"));
   await until(async () => (await leaders())[0]?.Node === "c.global");
   await healthyVoters(a, 3);
   await a.run("cluster remove c");

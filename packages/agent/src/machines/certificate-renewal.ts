@@ -58,7 +58,7 @@ export class CertificateRenewal {
   readonly #stop = new AbortController();
   readonly #installing = new Mutex();
   #certificate: MachineCertificate | undefined;
-  /** By the wall clock, like a certificate's validity. A start always renews, because the addresses may have changed. */
+  /** By the wall clock, like a certificate's validity. A start always renews, because addresses may have changed. */
   #renewedAtMs = -Infinity;
   /** A node renews when it learns of another server, so that it still knows that server after a restart. */
   #knownAtRenewal: readonly string[] = [];

@@ -74,7 +74,7 @@ export class MachineFiles {
   }
 
   async writeCertificate(certificate: MachineCertificate): Promise<void> {
-    await writeDurably(this.caFile, certificate.RootCertificates);
-    await writeDurably(this.#certificateFile, JSON.stringify(certificate));
+    await writeDurably(this.caFile, certificate.RootCertificates, { isShared: true });
+    await writeDurably(this.#certificateFile, JSON.stringify(certificate), { isShared: true });
   }
 }

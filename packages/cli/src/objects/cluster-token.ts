@@ -41,7 +41,7 @@ export interface ClusterToken {
 const TOKEN = /^steppe1\.(server|node|user)\.([\w-]{1,4096})\.([0-9a-f]{32})\.([0-9a-f-]{36})$/;
 const SERVER = /^([\w.-]+|\[[0-9a-f:.]+\]):\d{1,5}$/i;
 const SERVERS_MAX = 7;
-const TIMEOUT_MS = 5000;
+const TIMEOUT_MS = 10_000;
 /** For a moment after a rotation, a server knows the new root, but still has a certificate from the old one. */
 const HANDSHAKES_MAX = 4;
 const RETRY_MS = 1000;

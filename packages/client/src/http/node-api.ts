@@ -38,7 +38,7 @@ export interface NodeApiOptions {
   readonly allocations: AllocationSet;
   readonly metadata: NodeMetadata;
   readonly proof: NodeProof;
-  readonly instanceId: string;
+  readonly instance: { readonly id: string };
   readonly cluster: Pick<ClusterBinding, "isFormer">;
   readonly host: HostStatistics;
   readonly volumes: HostVolumes;
@@ -105,7 +105,7 @@ export class NodeApi {
         options.proof.renew();
         return jsonResponse({});
       },
-      getAgentInstance: () => jsonResponse(options.instanceId),
+      getAgentInstance: () => jsonResponse(options.instance.id),
       getNodeMetadata: () => jsonResponse(options.metadata.show()),
       setNodeMetadata: async (request) => {
         const { metadata } = options;

@@ -82,7 +82,7 @@ async function configureFirstServer(invocation: Invocation, machine: LocalMachin
   return configuration;
 }
 
-/** Without a choice of the operator: the machine's only private address, or else its only address. IPv4 is preferred. */
+/** Unless the operator chooses: the machine's only private address, or else its only address. IPv4 is preferred. */
 function chooseAddress({ flags }: Invocation, machine: LocalMachine): string {
   const all = advertisableAddresses({ allowsIPv6: true, ownBridge: "nomad" }).map(({ address }) => address);
   const addresses = all.join(", ") || "127.0.0.1";

@@ -42,9 +42,9 @@ export async function removeMachine(invocation: Invocation): Promise<number> {
   if (!(await askForConfirmation(invocation, `Remove the ${Role} ${Name} for good?`)))
     throw errors.declined({ id: Name });
   const remove = () => api.request("removeMachine", { id: ID, query: { force: flags.switch("force") } });
-  // The leader first transfers leadership, and its successor removes it.
+  // The leader first transfers leadership, and its successor removes it. A second removal changes nothing.
   await remove().catch((error: Error) =>
-    error instanceof StatusError && error.statusCode === 503 ? remove() : Promise.reject(error),
+    error instanceof StatusError && error.statusCode >= 500 ? remove() : Promise.reject(error),
   );
   out.line(`The ${Role} ${Name} was removed. Its agent stops, with its tasks, when it next reaches a server.`);
   if (Role === "server")

@@ -95,7 +95,7 @@ export const joinHandlers = {
   },
 } satisfies Partial<Handlers>;
 
-/** A machine that has joined is admitted by its key, so that it can repeat a join whose token is used up. @throws 4xx */
+/** A machine that has joined is admitted by its key, so it can repeat a join whose token is used up. @throws 4xx */
 function admit(
   context: ServerContext,
   { Secret, Role, Name, Address, Request }: Omit<JoinRequest, "PublicKey">,

@@ -1,11 +1,15 @@
 import { certifiedMachine, machineErrors, regionServers, requireManagedTls } from "@steppe/access";
 import { nodesByMachine } from "@steppe/leader";
 import type { ServerContext } from "@steppe/server-context";
-import { clientTerminal, type Machine, MACHINE_ATTRIBUTE, type Node, NodeStatus } from "@steppe/structs";
+import { clientTerminal, type Machine, MACHINE_ATTRIBUTE, MachineRole, type Node, NodeStatus } from "@steppe/structs";
 import { splitAddress } from "@steppe/api";
+import { sleep } from "@steppe/shared";
 
 import type { Handlers } from "../nomad-context.js";
 import { errors } from "./errors.js";
+
+const SETTLE_MS_MAX = 5000;
+const POLL_MS = 100;
 
 export const machineHandlers = {
   listMachines: (view, _request, context) => {
@@ -29,7 +33,7 @@ export const machineHandlers = {
     if (machine === undefined) throw errors.machineNotFound();
     requireManagedTls(context);
     if (query.bool("force") !== true) checkDrained(context, machine);
-    await removeFromRaft(context, machine);
+    if (machine.Role === MachineRole.server) await removeFromRaft(context, machine);
     const { index } = await context.propose("machineSet", { machine: { ...machine, Removed: true } });
     context.logger.warn(`the machine ${machine.Name} was removed by an operator`, { id: machine.ID });
     return { data: { Index: index }, index };
@@ -44,8 +48,12 @@ function checkDrained({ state }: ServerContext, { ID, Name }: Machine): void {
   }
 }
 
-/** This comes first: a server that is marked as removed stops, and the change of the configuration may need its vote. */
-async function removeFromRaft({ operations }: ServerContext, { ID, Name }: Machine): Promise<void> {
+/** This comes first: a server that is marked as removed stops, and the configuration change may need its vote. */
+async function removeFromRaft({ operations, clock }: ServerContext, { ID, Name }: Machine): Promise<void> {
+  // A new leader needs a moment to hear from all its followers.
+  const isSettled = (): boolean =>
+    operations.serverHealth().every(({ healthy, memberStatus }) => healthy || memberStatus !== "alive");
+  for (let waitedMs = 0; waitedMs < SETTLE_MS_MAX && !isSettled(); waitedMs += POLL_MS) await sleep(clock, POLL_MS);
   const servers = operations.serverHealth();
   const server = servers.find(({ id }) => id === ID);
   if (server === undefined) return;
