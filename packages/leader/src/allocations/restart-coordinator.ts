@@ -3,9 +3,11 @@ import { type Change, jobKey, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   type DesiredTransition,
+  EvalStatus,
   EvalTrigger,
   type Evaluation,
   type Job,
+  JobType,
   nodeReady,
   RollingRestartStatus,
   terminalStatus,
@@ -62,6 +64,10 @@ export class RestartCoordinator implements Reconciler {
   observe(changes: readonly Change[], queue: LoopQueue): void {
     for (const change of changes) {
       if (change.table === "jobs" && this.#provenGroupsByJob.has(change.key)) queue.enqueue(change.key);
+      if (change.table === "evaluations" && change.before && isPendingForSystemJob(change.before)) {
+        const key = jobKey(change.before.Namespace, change.before.JobID);
+        if (this.#provenGroupsByJob.has(key)) queue.enqueue(key);
+      }
       if (change.table === "nodes" && stopsBeingReady(change))
         for (const key of this.#provenGroupsByJob.keys()) queue.enqueue(key);
       if (change.table !== "allocations" || change.after === undefined) continue;
@@ -106,9 +112,10 @@ export class RestartCoordinator implements Reconciler {
       this.#provenGroupsByJob.delete(key);
       return [];
     }
+    const isBeingScheduled = state.byIndex("evaluations", "byJob", key).some(isPendingForSystemJob);
     return job.TaskGroups.flatMap((group) => {
       const isProven = this.#provenGroupsByJob.get(key)?.has(group.Name) === true;
-      return nextRestarts(job, group, allocs, { isProven, isNodeReady: this.#isNodeReady }).granted;
+      return nextRestarts(job, group, allocs, { isProven, isBeingScheduled, isNodeReady: this.#isNodeReady }).granted;
     });
   }
 
@@ -133,7 +140,7 @@ export class RestartCoordinator implements Reconciler {
           nodesLackingCopy(
             one,
             allocs.filter(({ TaskGroup }) => TaskGroup === Name),
-            this.#isNodeReady,
+            { isNodeReady: this.#isNodeReady },
           ) > 0,
       );
     const isNeeded = job !== undefined && (lacksCopies(job) || this.#abandonedOf(key).length > 0);
@@ -163,3 +170,6 @@ function becameHealthy(before: Allocation | undefined, after: Allocation): boole
 /** A system job does not wait for its allocation on a node that is no longer ready. */
 const stopsBeingReady = ({ before, after }: Change<"nodes">): boolean =>
   before !== undefined && nodeReady(before) && !(after && nodeReady(after));
+
+const isPendingForSystemJob = ({ Type, Status }: Evaluation): boolean =>
+  Type === JobType.system && Status === EvalStatus.pending;

@@ -38,6 +38,8 @@ export interface RestartRound {
 interface Knowledge {
   /** An allocation has become healthy with the new value. */
   readonly isProven: boolean;
+  /** The scheduler has yet to decide on which nodes the present version replaces failed copies of earlier ones. */
+  readonly isBeingScheduled?: boolean;
   /** Whether a node takes new allocations. */
   readonly isNodeReady: (nodeID: string) => boolean;
 }
@@ -49,10 +51,12 @@ export const awaitsReplacement = (alloc: Allocation): boolean =>
 export function nodesLackingCopy(
   job: Job,
   allocs: readonly Allocation[],
-  isNodeReady: Knowledge["isNodeReady"],
+  { isNodeReady, isBeingScheduled = false }: Omit<Knowledge, "isProven">,
 ): number {
   if (job.Type !== JobType.system) return 0;
-  const failedOn = allocs.filter((alloc) => awaitsReplacement(alloc) && alloc.Job.Version === job.Version);
+  const failedOn = allocs.filter(
+    (alloc) => awaitsReplacement(alloc) && (isBeingScheduled || alloc.Job.Version === job.Version),
+  );
   const supplied = new Set(allocs.filter((alloc) => !terminalStatus(alloc)).map(({ NodeID }) => NodeID));
   return new Set(failedOn.map(({ NodeID }) => NodeID).filter((id) => !supplied.has(id) && isNodeReady(id))).size;
 }
@@ -65,12 +69,12 @@ export function nextRestarts(
   job: Job,
   group: TaskGroup,
   all: readonly Allocation[],
-  { isProven, isNodeReady }: Knowledge,
+  { isProven, ...knowledge }: Knowledge,
 ): RestartRound {
   const allocs = all.filter((one) => one.TaskGroup === group.Name && one.Job.CreateIndex === job.CreateIndex);
   const live = allocs.filter((alloc) => !terminalStatus(alloc));
   const asking = live.filter(hasOpenRequest).sort((a, b) => a.CreateIndex - b.CreateIndex);
-  const budget = new DisruptionBudget(job, group.Name, live, { lacking: nodesLackingCopy(job, allocs, isNodeReady) });
+  const budget = new DisruptionBudget(job, group.Name, live, { lacking: nodesLackingCopy(job, allocs, knowledge) });
   const down = budget.unavailable;
   const busy = live.filter(isRestarting);
   const crashed = down > 0 ? allocs.findLast((one) => one.ClientStatus === "failed" && isRestarting(one)) : undefined;
