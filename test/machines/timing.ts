@@ -10,6 +10,7 @@ export const HEARTBEAT_GRACE = IS_SOAK ? "" : 'server {\n  heartbeat_grace = "2m
 /** A command is typed only once, so a busy host must not cause an election in the middle of it. */
 export const PATIENT_RAFT = `server {
   raft_multiplier = 5
+  leader_wait     = "30s"
 }
 autopilot {
   last_contact_threshold    = "10s"

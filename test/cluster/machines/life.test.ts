@@ -59,12 +59,12 @@ test("machines that have missed two rotations, and whose certificates have expir
   const leader = (await a.json("/v1/operator/raft/configuration")).Servers.find((server) => server.Leader);
   const [outdated, current] = leader.Node === "c.global" ? [b, c] : [c, b];
   await Promise.all([outdated.kill(), node.kill()]);
-  await a.json("/v1/cluster/authority/rotate", "PUT");
-  const { RootCertificates } = await a.json("/v1/cluster/authority/rotate", "PUT");
+  await until(() => a.json("/v1/cluster/authority/rotate", "PUT"));
+  const { RootCertificates } = await until(() => a.json("/v1/cluster/authority/rotate", "PUT"));
   await until(
     () => new X509Certificate(current.file("ca.pem")).subject === new X509Certificate(RootCertificates).subject,
   );
-  await a.json("/v1/operator/keyring/rotate?full=true", "PUT");
+  await until(() => a.json("/v1/operator/keyring/rotate?full=true", "PUT"));
   await Promise.all([a.kill(), current.kill()]);
   await until(() => [a, b, c, node].every(({ certificate }) => certificate.ExpiryTimeMs < Date.now()), "the expiry");
   // The first server stays off, so the election needs the outdated one.

@@ -12,6 +12,8 @@ import { freePorts } from "../../ports.js";
 import { NotYet, statusError, until, witnesses } from "../../until.js";
 
 const STEPPE = fileURLToPath(new URL("../../../packages/cli/bin/steppe.js", import.meta.url));
+/** A stalled disk of the host can cause an election at any time. All commands of these tests can be repeated. */
+const ELECTION = /No cluster leader|may or may not/;
 
 /** Directories and ports on loopback that stand for a machine without systemd. */
 export class LocalMachine {
@@ -33,7 +35,7 @@ export class LocalMachine {
       ports: { http: port, rpc: port + 1, serf: port + 2 },
       consul_api: { address: "127.0.0.1", port: port + 3, dns: { enabled: false } },
       // A busy host must not cause an election, or make a node look dead.
-      server: { heartbeat_grace: "5m", min_heartbeat_ttl: "3s", raft_multiplier: 3 },
+      server: { heartbeat_grace: "5m", min_heartbeat_ttl: "3s", raft_multiplier: 4, leader_wait: "30s" },
       autopilot: { server_stabilization_time: "0s", last_contact_threshold: "10s" },
       plugin: { raw_exec: { config: { enabled: true } } },
     };
@@ -49,7 +51,17 @@ export class LocalMachine {
   }
 
   /** Runs `steppe` as this machine's user, and resolves with its output. The error of a failure has the output too. */
-  run(line: string, variables = {}): Promise<string> {
+  async run(line: string, variables = {}): Promise<string> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await this.#runOnce(line, variables);
+      } catch (error) {
+        if (attempt === 3 || !ELECTION.test(error.message)) throw error;
+      }
+    }
+  }
+
+  #runOnce(line: string, variables): Promise<string> {
     const options = { cwd: this.home, env: { PATH: process.env.PATH, HOME: this.home, ...variables } };
     return new Promise((resolve, reject) =>
       execFile(process.execPath, [STEPPE, ...line.split(" ")], options, (error, out, err) =>
