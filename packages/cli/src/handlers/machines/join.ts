@@ -15,8 +15,9 @@ import { startLocalAgent, stopService, waitFor } from "./local-agent.js";
 import { type LocalMachine, withLocalMachine } from "./local-machine.js";
 
 const CLOCK_SKEW_MS_MAX = 15_000;
-/** Longer than the servers need to notice that one of them has stopped, and to elect a leader. */
+/** Longer than the servers need to notice that one of them has stopped. */
 const FAILURE_DETECTION_MS = 6000;
+const ELECTION_RETRIES = 10;
 
 /** Adds this machine to a cluster. All checks come before the first change, and every step can be repeated. */
 export const joinCluster = (invocation: Invocation): Promise<number> =>
@@ -29,14 +30,9 @@ async function joinMachine(invocation: Invocation, machine: LocalMachine): Promi
   for (const wanted of Object.values(MachineRole))
     if (flags.switch(wanted) && token.role !== wanted) throw setupErrors.wrongRole({ role: token.role, wanted });
   invocation.note(`Checking the cluster at ${token.servers.join(", ")}`);
-  const attempt = async (): Promise<Configuration> =>
-    enroll(invocation, machine, token, await verifyCluster(token, CLOCK_SKEW_MS_MAX));
-  const configuration = await attempt().catch(async (error: unknown) => {
-    if (!mayBeStoppedServer(error)) throw error;
-    invocation.note("Checking again in a few seconds, in case a server has just stopped");
-    await sleep(systemClock, FAILURE_DETECTION_MS);
-    return attempt();
-  });
+  const configuration = await withRetries(invocation, async () =>
+    enroll(invocation, machine, token, await verifyCluster(token, CLOCK_SKEW_MS_MAX)),
+  );
   const api = await startLocalAgent(invocation, machine, configuration);
   if (api === undefined) return 0;
   const voters = configuration.server && (await waitForVote(invocation, api, machine));
@@ -45,10 +41,23 @@ async function joinMachine(invocation: Invocation, machine: LocalMachine): Promi
   return 0;
 }
 
+async function withRetries<T>(invocation: Invocation, attempt: () => Promise<T>): Promise<T> {
+  for (let retries = 0; ; retries++) {
+    try {
+      return await attempt();
+    } catch (error) {
+      if (retries >= retriesFor(error)) throw error;
+      invocation.note("Checking again in a few seconds, in case a server has just stopped");
+      await sleep(systemClock, FAILURE_DETECTION_MS);
+    }
+  }
+}
+
 /** A server that has just stopped still counts as alive, holds its name (409), and may have been the leader. */
-function mayBeStoppedServer(error: unknown): boolean {
-  if (error instanceof StatusError) return error.statusCode === 409 || error.statusCode >= 500;
-  return error instanceof SteppeError && ["outboundBlocked", "unreachable"].includes(error.code);
+function retriesFor(error: unknown): number {
+  if (error instanceof StatusError && error.statusCode >= 500) return ELECTION_RETRIES;
+  if (error instanceof StatusError) return error.statusCode === 409 ? 1 : 0;
+  return error instanceof SteppeError && ["outboundBlocked", "unreachable"].includes(error.code) ? 1 : 0;
 }
 
 /**
