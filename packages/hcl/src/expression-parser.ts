@@ -25,7 +25,11 @@ const KEYWORDS = new Map<string, boolean | null>([
 
 /** Recursive descent over HCL's expression grammar. */
 export class ExpressionParser {
-  constructor(readonly stream: TokenStream) {}
+  constructor(
+    readonly stream: TokenStream,
+    /** Whether an object may be written like the body of a block, as in HCL 1. */
+    readonly isHcl1 = false,
+  ) {}
 
   /** Parses one expression that must span the whole input. Newlines are ignored. */
   whole(): Expression {
@@ -174,14 +178,44 @@ export class ExpressionParser {
         items.push(this.#objectItem());
         const separated = this.stream.peek().kind === "newline" || this.stream.accept(",") !== undefined;
         this.stream.skipNewlines();
-        if (!separated) break;
+        if (!separated && !(this.isHcl1 && this.#startsHcl1Key())) break;
       }
       const close = this.stream.expect("}", 'Expected a newline, "," or "}" after an entry of an object');
       return { kind: "object", items, range: rangeBetween(open, this.stream.range(close)) };
     });
   }
 
+  /** Takes a bare name. In HCL 1 it may contain dots, as in `docker.volumes.enabled`. */
+  name(): { text: string; range: Range } {
+    const first = this.stream.take();
+    let last = first;
+    const continues = ({ start, kind, text }: Token): boolean =>
+      start === last.end && (kind === "identifier" || kind === "number" || text === "." || text === "-");
+    while (this.isHcl1 && continues(this.stream.peek())) last = this.stream.take();
+    const range = rangeBetween(this.stream.range(first), this.stream.range(last));
+    return { text: this.stream.source.text.slice(first.start, last.end), range };
+  }
+
+  #startsHcl1Key(): boolean {
+    return ["identifier", "quoted"].includes(this.stream.peek().kind);
+  }
+
+  /** `KEY = VALUE`, or `KEY LABEL... { ... }`, which is an object for each label. */
+  #hcl1Item(): ObjectItem {
+    const name = this.stream.peek().kind === "identifier" ? this.name() : undefined;
+    const key: Expression = name ? { kind: "literal", value: name.text, range: name.range } : this.expression();
+    if (this.stream.accept("=") ?? this.stream.accept(":")) {
+      this.stream.skipNewlines();
+      return { key, value: this.expression() };
+    }
+    if (this.stream.is("{")) return { key, value: this.expression() };
+    if (!this.#startsHcl1Key()) this.stream.unexpected('Expected "=" after the key of an object');
+    const item = this.stream.nested(true, () => this.#hcl1Item());
+    return { key, value: { kind: "object", items: [item], range: rangeBetween(item.key.range, item.value.range) } };
+  }
+
   #objectItem(): ObjectItem {
+    if (this.isHcl1 && this.#startsHcl1Key()) return this.#hcl1Item();
     const word = this.stream.peek();
     const key = this.expression();
     if (key.kind === "attribute" || key.kind === "index")

@@ -9,7 +9,7 @@ import { describeToken, TokenStream } from "./token-stream.js";
 const OPERATIONS_MAX = 1000;
 
 export interface ParseOptions {
-  /** Accepts HCL 1 syntax, for agent configurations and policies: `"name" = value`, and several settings per line. */
+  /** Accepts HCL 1 syntax, for agent configurations and policies: quoted and dotted names, and free line breaks. */
   readonly hcl1?: boolean;
 }
 
@@ -27,7 +27,7 @@ class BodyParser {
     readonly stream: TokenStream,
     readonly options: ParseOptions,
   ) {
-    this.#expressions = new ExpressionParser(stream);
+    this.#expressions = new ExpressionParser(stream, options.hcl1);
   }
 
   /** Parses a block's body without consuming its closing brace, or a whole file if `opening` is undefined. */
@@ -78,13 +78,13 @@ class BodyParser {
           ? 'Argument names must not be quoted. Put a name that needs quotes in a map, as in meta = { "a.b" = "c" }.'
           : `Expected a name (of an argument or of a block), not ${describeToken(token)}.`,
       );
-    const nameRange = this.stream.range(token);
-    const name = quoted ? this.#label().text : this.stream.take().text;
+    const { text: name, range: nameRange } = this.#label();
     return this.stream.is("=") ? this.#attribute(name, nameRange) : this.#block(name, nameRange);
   }
 
   #attribute(name: string, nameRange: Range): Attribute {
     this.stream.take();
+    if (this.options.hcl1 === true) this.stream.skipNewlines();
     const value = this.#expressions.expression();
     for (const { expression, depth } of descendantsOf(value))
       if (depth > OPERATIONS_MAX)
@@ -97,6 +97,10 @@ class BodyParser {
     const labels: { text: string; range: Range }[] = [];
     while (!this.stream.is("{")) {
       const { kind } = this.stream.peek();
+      if (this.options.hcl1 === true && kind === "newline" && this.stream.nested(false, () => this.stream.is("{"))) {
+        this.stream.skipNewlines();
+        break;
+      }
       if (kind !== "identifier" && kind !== "quoted") this.#noBlock(type);
       labels.push(this.#label());
     }
@@ -127,7 +131,7 @@ class BodyParser {
   #label(): { text: string; range: Range } {
     const token = this.stream.peek();
     const range = this.stream.range(token);
-    if (token.kind === "identifier") return { text: this.stream.take().text, range };
+    if (token.kind === "identifier") return this.#expressions.name();
     this.stream.take();
     const inner = new TokenStream(this.stream.source, token.start, token.end, 0);
     const value = new ExpressionParser(inner).whole();

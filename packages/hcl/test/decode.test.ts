@@ -1,4 +1,5 @@
 import { describe, expect, test } from "@jest/globals";
+import fc from "fast-check";
 
 import { decodeHcl, HclError, parseJobFile } from "../src/index.js";
 
@@ -117,4 +118,17 @@ describe("errors", () => {
       "too many steps",
     );
   });
+});
+
+test("in HCL 1, dotted names and blocks mean the same in a body and in an object", () => {
+  const name = fc.stringMatching(/^[a-e][a-z_]{0,3}(\.[a-z0-9][a-z0-9_-]{0,3}){0,3}$/);
+  fc.assert(
+    fc.property(name, fc.array(name, { maxLength: 3 }), name, (type, labels, key) => {
+      const block = `${[type, ...labels].join(" ")} { ${key} = 1 }`;
+      const wanted = [type, ...labels, key].reduceRight((inner: unknown, outer) => ({ [outer]: inner }), 1);
+      expect(decodeHcl(block, "x.hcl")).toEqual(wanted);
+      expect(decodeHcl(`x = { ${block} }`, "x.hcl")).toEqual({ x: wanted });
+    }),
+    { seed: 1 },
+  );
 });

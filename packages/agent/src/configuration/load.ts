@@ -69,15 +69,26 @@ export function validateConfiguration(
   throw configurationErrors.invalid({ path: placeOf(first.path.split("/").slice(1)), reason: describe(first) });
 }
 
+const BOOLEANS = new Map([
+  ["true", true],
+  ["1", true],
+  ["false", false],
+  ["0", false],
+]);
+
 const LOG_LEVELS = new Set(["TRACE", "DEBUG", "INFO", "WARN", "ERROR", "OFF"]);
 
 /**
  * Normalizes the variants that HCL 1, and therefore Nomad, accepts: blocks as lists of objects, quoted numbers and
- * upper-case keys. Repeated blocks are merged, and later values win.
+ * booleans, numbers for texts, and upper-case keys. Repeated blocks are merged, and later values win.
  */
 function normalize(schema: TSchema, value: unknown): unknown {
   if (schema["type"] === "integer" || schema["type"] === "number")
     return typeof value === "string" && /^-?\d+(\.\d+)?$/.test(value) ? Number(value) : value;
+  if (schema["type"] === "boolean" && (typeof value === "string" || typeof value === "number"))
+    return BOOLEANS.get(String(value).toLowerCase()) ?? value;
+  // A number is no duration and no log level, and the error should show it as it was written.
+  if (schema["type"] === "string" && typeof value === "number" && schema["format"] === undefined) return String(value);
   if (schema["type"] !== "object") return value;
   const block = Array.isArray(value) && value.length > 0 && value.every(isRecord) ? value.reduce(mergeMaps, {}) : value;
   if (!isRecord(block)) return block;
