@@ -7,6 +7,7 @@ import type { Logger } from "winston";
 
 import { withAdvertisedAddress } from "./advertised-address.js";
 import { makeListener, openTls, watchCertificate } from "./apis/listener.js";
+import { NodeDiscovery } from "./discovery/discovery.js";
 import { externalConsul } from "./configuration/external-consul.js";
 import { awaitingRestart, type Configuration, renderAddressExpression } from "./configuration/index.js";
 import { CertificateRenewal } from "./machines/certificate-renewal.js";
@@ -79,7 +80,9 @@ export async function startAgent(resolved: Configuration, options: AgentOptions)
       stops.push((options) => must(server, "it has just been started").stop(options));
     }
     if (configuration.client !== undefined) {
-      client = makeClient(parts, () => gateway?.syncCatalog());
+      const discovery = new NodeDiscovery(parts, configuration.client.discovery);
+      stops.push(() => discovery.stop());
+      client = makeClient(parts, discovery, () => gateway?.syncCatalog());
       renewal?.attachClient(client);
       if (server === undefined) {
         gateway = await ClientGateway.start(parts, client);
@@ -159,6 +162,7 @@ async function openAudit({ audit, advertise }: Configuration, logger: Logger): P
 
 function makeClient(
   { configuration, logger, clock, random, chosenServers, tls, renewal }: AgentParts,
+  discovery: NodeDiscovery,
   onReconnect: () => void,
 ): Client {
   const client = must(configuration.client, "the caller has checked");
@@ -172,7 +176,8 @@ function makeClient(
       meta: { ...client.meta },
       vault: configuration.settings.vault,
     },
-    servers: () => [...chosenServers.current, ...client.servers, ...(renewal?.servers ?? [])],
+    servers: () => [...chosenServers.current, ...client.servers, ...discovery.servers, ...(renewal?.servers ?? [])],
+    onServersUnreachable: () => discovery.refresh(),
     preferredServers: () => (own.length > 0 ? own : chosenServers.current),
     onReconnect,
     dataDir: configuration.dataDir,

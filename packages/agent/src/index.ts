@@ -3,6 +3,7 @@ export {
   type Configuration,
   type ConfigurationFile,
   configurationWarnings,
+  loneServerWarning,
   loadConfiguration,
   mergeConfiguration,
   resolveConfiguration,

@@ -13,6 +13,7 @@ import {
   loadConfiguration,
   mergeConfiguration,
   exposureWarning,
+  loneServerWarning,
   resolveConfiguration,
 } from "./configuration/index.js";
 import { checkAgentHealth } from "./health-check.js";
@@ -42,7 +43,11 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
     const configuration = resolveConfiguration(file, mode);
     const logger = createLogger(configuration);
     const serviceManager = new ServiceManager(process.env, logger);
-    const warnings = [...configurationWarnings(file), exposureWarning(configuration)];
+    const warnings = [
+      loneServerWarning(file, configuration.server?.bootstrapExpect),
+      ...configurationWarnings(file),
+      exposureWarning(configuration),
+    ];
     for (const warning of warnings) if (warning !== undefined) logger.warn(warning);
     let resolveFailed: ((exitCode: number) => void) | undefined;
     const failed = new Promise<number>((resolve) => (resolveFailed = resolve));

@@ -15,6 +15,8 @@ export interface ClientOptions {
   servers: () => string[];
   /** Addresses that go before `servers`, such as that of a server in the same process. */
   preferredServers?: () => readonly string[];
+  /** Called when a request has found no server that answers. */
+  onServersUnreachable?: () => void;
   /** The agent's data directory: the client uses `client/` and `alloc/` in it. */
   dataDir: string;
   clock: Clock;

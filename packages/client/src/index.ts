@@ -1,6 +1,7 @@
 export type { Client, ClientStats } from "./client-interface.js";
 export { createClient } from "./client.js";
 export { CONSUL, type ConsulSettings } from "./config/consul-settings.js";
+export { ConsulConnection } from "./consul/connection.js";
 export { UPGRADED } from "./http/message.js";
 export { ALLOCATION_ENDPOINTS, matchNodePath, NODE_ENDPOINTS } from "./http/node-endpoints.js";
 export { CLIENT } from "./config/settings.js";

@@ -4,7 +4,11 @@ const NO_SUCH_SETTING = "there is no such setting here";
 const ALL_VOTE = "every server votes, and is replaced as docs/operating/cluster.md says";
 
 const joinSettings = () => ({
-  retry_join: texts([], "Addresses of servers to join", { addresses: true }),
+  retry_join: texts(
+    [],
+    "Addresses of servers to join, or [`exec=COMMAND`](../operating/cluster.md#finding-the-servers)",
+    { addresses: true },
+  ),
   start_join: texts([], "The same as `retry_join`", { addresses: true }),
   retry_interval: duration(undefined, "Time between attempts to join", { otherwise: "30s" }),
   retry_max: unused("integer", NO_SUCH_SETTING),
@@ -47,6 +51,7 @@ export const SERVER_SETTINGS = block({
   authoritative_region: text("", "The region that all regions copy ACLs and namespaces from"),
   num_schedulers: integer(undefined, "0: schedule nothing while this server leads", { minimum: 0, maximum: 1024 }),
   enabled_schedulers: texts(undefined, "Job types to schedule while this server leads", { otherwise: "all" }),
+  data_dir: unused("anything", "a server keeps its state below the agent's data_dir"),
   raft_protocol: unused("integer", "there is one", { always: 3 }),
   raft_multiplier: integer(
     1,

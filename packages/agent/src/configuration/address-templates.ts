@@ -12,9 +12,10 @@ const errors = defineErrors({
   nothing: { message: '"{key}": {template} gives no address. This machine has {addresses}' },
   noAddress: { message: '"{key}": {template} gives "{text}", which is not an address: end it with | attr "address"' },
   several: { message: '"{key}" takes one address, and {given} gives {text}: put | limit 1 before | attr "address"' },
+  noCommand: { message: '"{key}": exec= needs a command that prints the addresses of the servers' },
   cloud: {
     message:
-      '"{key}": cloud auto-join and exec= discovery are not supported ({value}): list the addresses or DNS names of the servers',
+      '"{key}": cloud auto-join ({value}) is not built in: list the servers, or write exec= and a command of your cloud that prints their addresses',
   },
 });
 
@@ -47,7 +48,10 @@ function renderOne(value: string, key: string, machine: () => InterfaceAddress[]
 }
 
 function renderMember(value: string, key: string, machine: () => InterfaceAddress[]): string[] {
-  if (/^(provider|exec)=/.test(value)) throw errors.cloud({ key, value: value.split(/\s/)[0] ?? value });
+  if (value.startsWith("provider=")) throw errors.cloud({ key, value: value.split(/\s/)[0] ?? value });
+  if (value.trim() === "exec=") throw errors.noCommand({ key });
+  // A command's arguments may be templates of its own.
+  if (value.startsWith("exec=")) return [value];
   return render(value, key, machine);
 }
 

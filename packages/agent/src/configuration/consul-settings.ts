@@ -1,4 +1,4 @@
-import { block, duration, named, port, text, toggle } from "@steppe/structs/setting";
+import { block, duration, named, port, text, texts, toggle } from "@steppe/structs/setting";
 
 /** The `consul_api` block: the Consul-compatible API and its DNS interface. */
 export const CONSUL_API = block({
@@ -21,5 +21,7 @@ export const CONSUL_API = block({
     node_ttl: duration("0s", "How long clients may cache nodes"),
     service_ttl: named(duration("0s", ""), "The same for each service; `*` is any"),
     only_passing: toggle(false, "Leave out services with warnings"),
+    recursors: texts([], "Name servers for names outside the domain, tried in this order", { addresses: true }),
+    recursor_timeout: duration("2s", "How long to wait for each of them"),
   }),
 });

@@ -13,10 +13,11 @@ export function ignoredConsulSettings(file: ConfigurationFile): [name: string, r
   if (file.consul?.enabled === false) return [];
   const rows: Readonly<Record<string, { instead?: string }>> = CONSUL.properties;
   const isServerOnly = file.server?.enabled === true && file.client?.enabled !== true;
-  const ofBlock = isServerOnly ? "only nodes contact Consul" : reasonToIgnore(file);
+  const ofBlock = reasonToIgnore(file);
   return Object.keys(file.consul ?? {}).flatMap((key): [string, string][] => {
     if (!Object.hasOwn(rows, key)) return [[`consul.${key}`, "there is no such setting"]];
-    return ofBlock === undefined || rows[key]?.instead !== undefined ? [] : [[`consul.${key}`, ofBlock]];
+    const reason = ofBlock ?? (isServerOnly && key === "max_watches" ? "only nodes render templates" : undefined);
+    return reason === undefined || rows[key]?.instead !== undefined ? [] : [[`consul.${key}`, reason]];
   });
 }
 

@@ -18,4 +18,5 @@ export {
 } from "./resolve.js";
 export { type ConfigurationFile, SETTINGS, type Settings } from "./settings.js";
 export { exposureWarning } from "./exposure-warning.js";
+export { loneServerWarning } from "./server-sources.js";
 export { awaitingRestart, configurationWarnings } from "./warnings.js";

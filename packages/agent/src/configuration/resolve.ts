@@ -11,6 +11,7 @@ import type { CompactionLimits, TlsSettings } from "@steppe/peers";
 import { renderAddresses } from "./address-templates.js";
 import { type AddressLimits, advertisableAddresses } from "./default-address.js";
 import { type LimitsConfiguration, resolveAudit, resolveLimits, resolveTls } from "./security.js";
+import { canFindServers, clientSources, type Discovery, serverSources } from "./server-sources.js";
 import { type ConfigurationFile, SETTINGS, type Settings } from "./settings.js";
 
 const errors = defineErrors({
@@ -19,7 +20,10 @@ const errors = defineErrors({
       'The agent is neither server nor client: set "server": {"enabled": true} or "client": {"enabled": true}, or use -dev',
   },
   noDataDirectory: { message: 'Set "data_dir" to the directory where the agent keeps its state (or use -dev)' },
-  noServers: { message: 'A client needs servers to talk to: set "client": {"servers": ["HOST:4646"]}' },
+  noServers: {
+    message:
+      'A client needs servers to talk to: set "client": {"servers": ["HOST:4646"]}, or consul.address to find them there',
+  },
   noAddress: {
     message:
       'The address to advertise is unknown: "bind_addr" is {host}, and this machine has no address besides those of loopback and container bridges, so set "advertise"',
@@ -100,6 +104,9 @@ export interface DnsConfiguration extends ApiListener {
   readonly nodeTtlMs: number;
   readonly serviceTtlMs: Readonly<Record<string, number>>;
   readonly onlyPassing: boolean;
+  /** `host:port` of the name servers for other domains. */
+  readonly recursors: readonly string[];
+  readonly recursorTimeoutMs: number;
 }
 
 export type Listener = "http" | "rpc" | "serf";
@@ -107,6 +114,7 @@ export type Listener = "http" | "rpc" | "serf";
 export interface ServerConfiguration {
   readonly bootstrapExpect: number;
   readonly retryJoin: readonly string[];
+  readonly discovery: Discovery;
   readonly retryIntervalMs: number;
   /** When the Raft log is compacted, and how many entries are kept. */
   readonly compaction: Partial<CompactionLimits>;
@@ -116,6 +124,7 @@ export interface ServerConfiguration {
 export interface ClientConfiguration {
   /** The servers' `host:port`, with their HTTP or RPC port. May be empty if this process is also a server. */
   readonly servers: readonly string[];
+  readonly discovery: Discovery;
   readonly nodeClass: string;
   readonly nodePool: string;
   /** The drivers' `plugin` blocks by name. */
@@ -125,7 +134,7 @@ export interface ClientConfiguration {
   readonly file: NonNullable<ConfigurationFile["client"]>;
 }
 
-const DEFAULTS = SETTINGS.settle({});
+export const DEFAULT_HTTP_PORT = SETTINGS.settle({}).ports.http;
 
 /** Applies the defaults. `mode.dataDir` is the data directory of a development agent. */
 export function resolveConfiguration(
@@ -139,7 +148,7 @@ export function resolveConfiguration(
   if (!isServer && !isClient) throw errors.noRole();
   const dataDir = settings.data_dir ?? mode.dataDir;
   if (dataDir === undefined) throw errors.noDataDirectory();
-  if (isClient && !isServer && clientServers(settings).length === 0) throw errors.noServers();
+  if (isClient && !isServer && !canFindServers(clientSources(file))) throw errors.noServers();
   const bindHost = settings.bind_addr ?? (mode.dev ? "127.0.0.1" : "0.0.0.0");
   const bind = forEachListener((listener) => ({
     host: settings.addresses[listener] ?? bindHost,
@@ -165,7 +174,7 @@ export function resolveConfiguration(
     leaveOnInterrupt: settings.leave_on_interrupt,
     leaveOnTerminate: settings.leave_on_terminate,
     enableDebug: settings.enable_debug ?? mode.dev,
-    server: isServer ? resolveServer(settings, mode.dev) : undefined,
+    server: isServer ? resolveServer(settings, file, mode.dev) : undefined,
     client: isClient ? resolveClient(settings, file, mode.dev) : undefined,
     consulApi: resolveConsulApi(settings, mode.dev, bindHost),
     controllerApi: isServer ? resolveControllerApi(settings, file, mode.dev, bindHost) : undefined,
@@ -214,6 +223,8 @@ function resolveConsulApi({ consul_api: api }: Settings, dev: boolean, bindHost:
       nodeTtlMs,
       serviceTtlMs,
       onlyPassing,
+      recursors: api.dns.recursors.map((address) => withPort(address, 53)),
+      recursorTimeoutMs: api.dns.recursor_timeout,
     },
   };
 }
@@ -255,13 +266,14 @@ function resolveAdvertise(
   return { advertise, automaticAddress };
 }
 
-function resolveServer({ server, ports, acl }: Settings, dev: boolean): ServerConfiguration {
+function resolveServer({ server, ports, acl }: Settings, file: ConfigurationFile, dev: boolean): ServerConfiguration {
   const { server_join: join, client_introduction: introduction, raft_trailing_logs: keepEntries } = server;
-  const retryJoin = [join.retry_join, join.start_join, server.retry_join, server.start_join].flat();
+  const { addresses, ...discovery } = serverSources(file);
   const intervalMs = server.raft_snapshot_interval;
   return {
     bootstrapExpect: dev ? 1 : server.bootstrap_expect,
-    retryJoin: retryJoin.map((address) => withPort(address, ports.serf)),
+    retryJoin: addresses.map((address) => withPort(address, ports.serf)),
+    discovery,
     retryIntervalMs: join.retry_interval ?? server.retry_interval ?? 30_000,
     compaction: {
       keepEntries,
@@ -277,16 +289,13 @@ function resolveServer({ server, ports, acl }: Settings, dev: boolean): ServerCo
   };
 }
 
-function clientServers({ client }: Settings): string[] {
-  const servers = [client.servers, client.server_join.retry_join, client.server_join.start_join].flat();
-  // Drop any scheme: `tls.http` decides whether HTTPS is used.
-  return servers.map((address) => withPort(address.replace(/^https?:\/\/|\/$/g, ""), DEFAULTS.ports.http));
-}
-
 function resolveClient(settings: Settings, file: ConfigurationFile, dev: boolean): ClientConfiguration {
   const { node_class: nodeClass, node_pool: nodePool, meta, options } = settings.client;
+  const { addresses, ...discovery } = clientSources(file);
   return {
-    servers: clientServers(settings),
+    // Drop any scheme: `tls.http` decides whether HTTPS is used.
+    servers: addresses.map((address) => withPort(address.replace(/^https?:\/\/|\/$/g, ""), DEFAULT_HTTP_PORT)),
+    discovery,
     nodeClass,
     nodePool,
     meta,

@@ -43,6 +43,7 @@ import { warmRequestChecks } from "@steppe/structs";
 import { CONTROLLER_PREFIX } from "@steppe/controller";
 import { ProgressState } from "raft-ts";
 
+import { startServerDiscovery } from "../discovery/discovery.js";
 import { registerCertificateGauge } from "../apis/certificate-metric.js";
 import { makeConsulApi, startConsulApi } from "../apis/consul.js";
 import { makeControllerApi, startControllerApi } from "../apis/controller.js";
@@ -120,7 +121,9 @@ export async function startServer(given: AgentParts, client: () => Client | unde
     await membership.start();
     stops.push(({ leave }) => membership.stop(leave));
     const { region } = configuration;
-    const expect = must(configuration.server, "the caller has checked").bootstrapExpect;
+    const settings = must(configuration.server, "the caller has checked");
+    const expect = settings.bootstrapExpect;
+    stops.push(startServerDiscovery(parts, settings, membership));
     const bootstrap = new Bootstrap({ raft, membership, region, expect, logger });
     stops.push(() => {
       bootstrap.stop();

@@ -82,13 +82,13 @@ test.each([
   expect(() => bindAddress(template)).toThrow(text);
 });
 
-test.each(["provider=aws tag_key=x tag_value=secret", "exec=list-servers --all"])(
-  "cloud auto-join is refused instead of being looked up as a name: %s",
-  (value) => {
-    const file = { server: { server_join: { retry_join: ["10.0.0.1", value] } } };
-    expect(() => renderAddresses(file, () => MACHINE)).toThrow(
-      /"server\.server_join\.retry_join": cloud auto-join and exec= discovery are not supported/,
-    );
-    expect(() => renderAddresses(file, () => MACHINE)).not.toThrow(/secret|--all/);
-  },
-);
+test("cloud auto-join is refused instead of being looked up as a name, and a command is left as it is", () => {
+  const withEntry = (value: string) => ({ server: { server_join: { retry_join: ["10.0.0.1", value] } } });
+  const render = (value: string) => () => renderAddresses(withEntry(value), () => MACHINE);
+  expect(render("provider=aws tag_value=secret")).toThrow(
+    /"server\.server_join\.retry_join": cloud auto-join .* exec=/,
+  );
+  expect(render("provider=aws tag_value=secret")).not.toThrow(/secret/);
+  expect(render("exec= ")).toThrow(/exec= needs a command/);
+  expect(render("exec=list --format {{.IP}}")()).toEqual(withEntry("exec=list --format {{.IP}}"));
+});

@@ -1,6 +1,6 @@
 import { block, duration, integer, text, toggle, unused } from "@steppe/structs/setting";
 
-const NO_ADVERTISING = "agents do not register themselves in Consul, and find each other by server_join";
+const NO_ADVERTISING = "only servers register themselves in Consul, without tags and checks";
 const NO_MESH = "the mesh does not use Consul's proxies";
 const NODE_TOKEN = "a node uses consul.token for all services and templates";
 
@@ -31,12 +31,15 @@ const ROWS = block(
     ),
     name: text("default", "The Consul cluster. A block with another name is not used"),
     namespace: unused("anything", "only Consul's default namespace is used", { always: "default" }),
-    auto_advertise: unused("anything", NO_ADVERTISING),
+    auto_advertise: toggle(
+      true,
+      "Register a server in Consul, so that [agents find it](../operating/cluster.md#finding-the-servers)",
+    ),
     checks_use_advertise: unused("anything", NO_ADVERTISING),
-    client_auto_join: unused("anything", NO_ADVERTISING),
+    client_auto_join: toggle(true, "A node without `servers` looks for them in Consul"),
     client_service_name: unused("anything", NO_ADVERTISING),
-    server_auto_join: unused("anything", NO_ADVERTISING),
-    server_service_name: unused("anything", NO_ADVERTISING),
+    server_auto_join: toggle(true, "A server without `retry_join` looks for the others in Consul"),
+    server_service_name: text("nomad", "Servers register under this name with `-steppe` appended"),
     tags: unused("anything", NO_ADVERTISING),
     grpc_address: unused("anything", NO_MESH),
     grpc_ca_file: unused("anything", NO_MESH),

@@ -31,6 +31,7 @@ export interface Connection extends Pick<OwnRecords, "cluster" | "instance"> {
 interface ConnectionSettings {
   readonly servers: () => string[];
   readonly preferredServers?: () => readonly string[];
+  readonly onServersUnreachable?: () => void;
   readonly tls?: JsonTransportOptions["tls"];
   readonly clock: Clock;
   readonly random: Random;
@@ -77,6 +78,7 @@ export function connectOver(settings: ConnectionSettings, parts: OpenParts): Con
   const pool = new ServerPool({
     configured,
     favored,
+    onUnreachable: settings.onServersUnreachable,
     isEncrypted: (address) => tls?.(address) !== undefined,
     transport,
     queries,

@@ -72,6 +72,7 @@ export class ServerPool {
   readonly #silent = new Set<string>();
   readonly #pending = new Set<Pending>();
   readonly #moveDelayMs: () => number;
+  readonly #onUnreachable: (() => void) | undefined;
 
   constructor(options: {
     transport: JsonTransport;
@@ -81,6 +82,8 @@ export class ServerPool {
     configured: () => readonly string[];
     /** Addresses that go before the configured ones. */
     favored?: (() => readonly string[]) | undefined;
+    /** Called when a request has found no server that answers. */
+    onUnreachable?: (() => void) | undefined;
     isEncrypted?: (address: string) => boolean;
     secretId: string;
     agentHeaders?: () => Readonly<Record<string, string>>;
@@ -98,6 +101,7 @@ export class ServerPool {
     this.#secretId = options.secretId;
     this.#agentHeaders = options.agentHeaders ?? (() => ({}));
     this.#moveDelayMs = options.moveDelayMs ?? (() => 0);
+    this.#onUnreachable = options.onUnreachable;
     this.#clock = options.clock ?? systemClock;
     this.#logger = options.logger;
   }
@@ -226,6 +230,7 @@ export class ServerPool {
         } else this.#fail(address, errorMessage(error), error instanceof SteppeError && error.code === "timedOut");
       }
     }
+    this.#onUnreachable?.();
     if (tried.size === 0) throw errors.noServers();
     throw errors.noServerAnswers({ path: request.path, reason: errorMessage(last) }, last);
   }

@@ -7,6 +7,7 @@ import type { Answer } from "dns-packet";
 import { errors } from "../errors.js";
 import { type DnsAnswer, type DnsQuery, readQuery, writeAnswer } from "./messages.js";
 import { parseName } from "./names.js";
+import { type Protocol, Recursors } from "./recursors.js";
 import { type GetJson, DnsResolution } from "./resolution.js";
 import type { DnsSettings } from "./settings.js";
 import { UdpListener } from "./udp-listener.js";
@@ -31,12 +32,13 @@ const PIPELINED_MAX = 16;
 const TCP_BYTES_MAX = 65_535;
 
 /**
- * Serves the catalog over DNS, on UDP and TCP. It is authoritative for its domain and does no recursion. Sources: RFC
- * 1035, RFC 2782, RFC 6891; Consul's documentation, "Discover services with DNS".
+ * Serves the catalog over DNS, on UDP and TCP. It is authoritative for its domain, and forwards other names to its
+ * recursors. Sources: RFC 1035, RFC 2782, RFC 6891; Consul's documentation, "Discover services with DNS".
  */
 export class DnsServer {
   readonly #options: DnsServerOptions;
   readonly #resolution: DnsResolution;
+  readonly #recursors: Recursors | undefined;
   readonly #connections = new Set<net.Socket>();
   #udp: UdpListener | undefined;
   #tcp: net.Server | undefined;
@@ -44,7 +46,8 @@ export class DnsServer {
 
   constructor(options: DnsServerOptions) {
     this.#options = options;
-    this.#resolution = new DnsResolution(options);
+    this.#recursors = options.settings.recursors.length > 0 ? new Recursors(options) : undefined;
+    this.#resolution = new DnsResolution({ ...options, recursors: this.#recursors });
   }
 
   /** Listens; resolves with the port. Rejects with `dnsPortInUse` or `dnsListenFailed`. */
@@ -69,6 +72,7 @@ export class DnsServer {
   }
 
   async stop(): Promise<void> {
+    this.#recursors?.stop();
     for (const connection of this.#connections) connection.destroy();
     const [udp, tcp] = [this.#udp, this.#tcp];
     this.#udp = undefined;
@@ -80,7 +84,7 @@ export class DnsServer {
   async #serveDatagram(message: Buffer): Promise<Buffer | undefined> {
     const query = readQuery(message);
     if (query === undefined || this.#inFlight >= IN_FLIGHT_MAX) return undefined;
-    return this.#respond(query, query.udpBytesMax).catch((error: unknown) => void this.#failed(error));
+    return this.#respond(query, message, "udp").catch((error: unknown) => void this.#failed(error));
   }
 
   #serveConnection(connection: net.Socket): void {
@@ -114,20 +118,25 @@ export class DnsServer {
   async #serveMessage(connection: net.Socket, message: Buffer): Promise<void> {
     const query = readQuery(message);
     if (query === undefined || connection.destroyed) return void connection.destroy();
-    const bytes = await this.#respond(query, TCP_BYTES_MAX);
+    const bytes = await this.#respond(query, message, "tcp");
     const length = Buffer.alloc(2);
     length.writeUInt16BE(bytes.length);
     await new Promise((resolve) => connection.write(Buffer.concat([length, bytes]), resolve));
   }
 
   /** Clients can register any data in the catalog, so encoding an answer can fail as well as looking it up. */
-  async #respond(query: DnsQuery, bytesMax: number): Promise<Buffer> {
+  async #respond(query: DnsQuery, message: Buffer, protocol: Protocol): Promise<Buffer> {
+    const bytesMax = protocol === "udp" ? query.udpBytesMax : TCP_BYTES_MAX;
+    const write = (answer: DnsAnswer): Buffer =>
+      writeAnswer(query, { ...answer, offersRecursion: this.#recursors !== undefined }, bytesMax);
     this.#inFlight++;
     try {
-      return writeAnswer(query, await this.#answer(query), bytesMax);
+      const answer = await this.#answer(query);
+      if (this.#recursors === undefined || !answer.isForeign) return write(answer);
+      return (await this.#recursors.forward(message, protocol)) ?? write({ code: "SERVFAIL" });
     } catch (error) {
       this.#options.logger.warn(`dns: ${query.question?.name} cannot be answered: ${errorMessage(error)}`);
-      return writeAnswer(query, { code: "SERVFAIL" }, bytesMax);
+      return write({ code: "SERVFAIL" });
     } finally {
       this.#inFlight--;
     }
@@ -137,18 +146,19 @@ export class DnsServer {
     this.#options.logger.warn(`dns: a query failed: ${errorMessage(error)}`);
   }
 
-  async #answer(query: DnsQuery): Promise<DnsAnswer> {
+  /** `isForeign` marks a question for the recursors. */
+  async #answer(query: DnsQuery): Promise<DnsAnswer & { isForeign?: boolean }> {
     const { question, refusal } = query;
     if (refusal !== undefined || question === undefined) return { code: refusal ?? "FORMERR" };
     const lookup = parseName(question.name, this.#options.settings.domain);
-    if (lookup === undefined || (question.class ?? "IN") !== "IN") return { code: "REFUSED" };
+    if (lookup === undefined || (question.class ?? "IN") !== "IN")
+      return { code: "REFUSED", isForeign: lookup === undefined };
     const resolved = await this.#resolution.resolve(question.name, question.type, lookup);
     if (lookup.kind === "apex" && isStartOfAuthority(question.type))
       return { ...resolved, answers: [this.#startOfAuthority(), ...resolved.answers] };
     // A negative answer carries the SOA record, which sets its TTL. This server is no authority for reverse zones.
-    return resolved.answers.length > 0 || lookup.kind === "reverse"
-      ? resolved
-      : { ...resolved, authorities: [this.#startOfAuthority()] };
+    if (lookup.kind === "reverse") return { ...resolved, isForeign: resolved.code === "NXDOMAIN" };
+    return resolved.answers.length > 0 ? resolved : { ...resolved, authorities: [this.#startOfAuthority()] };
   }
 
   #startOfAuthority(): Answer {

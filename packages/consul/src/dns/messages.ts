@@ -5,6 +5,7 @@ import {
   encode,
   type Packet,
   type Question,
+  RECURSION_AVAILABLE,
   TRUNCATED_RESPONSE,
 } from "dns-packet";
 
@@ -61,6 +62,7 @@ export interface DnsAnswer {
   readonly answers?: readonly Answer[];
   readonly authorities?: readonly Answer[];
   readonly additionals?: readonly Answer[];
+  readonly offersRecursion?: boolean;
 }
 
 /**
@@ -86,11 +88,12 @@ export function writeAnswer(query: DnsQuery, answer: DnsAnswer, bytesMax: number
 
 function encoded(
   query: DnsQuery,
-  { code, answers = [], authorities = [], additionals = [] }: DnsAnswer,
+  { code, answers = [], authorities = [], additionals = [], offersRecursion }: DnsAnswer,
   extra: number,
 ) {
   const { id, question, recursionDesired, extended } = query;
   const authority = code === "NOERROR" || code === "NXDOMAIN" || code === "SERVFAIL" ? AUTHORITATIVE_ANSWER : 0;
+  const recursion = (recursionDesired ? RECURSION_DESIRED : 0) | (offersRecursion ? RECURSION_AVAILABLE : 0);
   const option: Answer = {
     type: "OPT",
     name: ".",
@@ -105,7 +108,7 @@ function encoded(
     type: "response",
     id,
     questions: question === undefined ? [] : [question],
-    flags: authority | extra | (recursionDesired ? RECURSION_DESIRED : 0) | (CODES[code] & 0xf),
+    flags: authority | extra | recursion | (CODES[code] & 0xf),
     answers: [...answers],
     authorities: [...authorities],
     additionals: [...additionals, ...(extended ? [option] : [])],

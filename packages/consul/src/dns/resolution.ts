@@ -7,6 +7,7 @@ import type { Answer, RecordType } from "dns-packet";
 import { CONSUL_SERVICE } from "../catalog-names.js";
 import type { ExecutedQuery, InstanceView } from "../handlers/services/prepared-queries.js";
 import { addressName, datacenterOfParent, type DnsLookup, isDnsName, parseName } from "./names.js";
+import type { Recursors } from "./recursors.js";
 import { type DnsSettings, wholeSeconds } from "./settings.js";
 
 /** Sends a GET request to this agent's HTTP API, with its default token. */
@@ -37,15 +38,23 @@ export class DnsResolution {
   readonly #settings: DnsSettings;
   readonly #region: string;
   readonly #random: Random;
+  readonly #recursors: Recursors | undefined;
 
-  constructor(options: { getJson: GetJson; settings: DnsSettings; region: string; random: Random }) {
+  constructor(options: {
+    getJson: GetJson;
+    settings: DnsSettings;
+    region: string;
+    random: Random;
+    recursors?: Recursors | undefined;
+  }) {
+    this.#recursors = options.recursors;
     this.#getJson = options.getJson;
     this.#settings = options.settings;
     this.#region = options.region;
     this.#random = options.random;
   }
 
-  /** Stub resolvers do not follow aliases, so a server follows those into its own domain (RFC 1034 4.3.2). */
+  /** Stub resolvers do not follow aliases, so a server follows them (RFC 1034 4.3.2). */
   async resolve(name: string, type: RecordType | "ANY", lookup: DnsLookup): Promise<Resolution> {
     const { code, answers, additionals } = await this.#resolveName(name, type, lookup);
     const visited = new Set([canonicalName(name)]);
@@ -60,12 +69,13 @@ export class DnsResolution {
     return { code, answers, additionals };
   }
 
-  /** The address records of a name in this domain, preceded by the aliases that lead to them. */
+  /** The address records of a name, preceded by the aliases that lead to them. */
   async #follow(alias: string | undefined, type: "A" | "AAAA" | "ANY", visited: Set<string>): Promise<Answer[]> {
     if (alias === undefined || visited.has(canonicalName(alias)) || visited.size > ALIASES_MAX) return [];
     const lookup = parseName(alias, this.#settings.domain);
-    if (lookup === undefined) return [];
+    if (lookup === undefined && this.#recursors === undefined) return [];
     visited.add(canonicalName(alias));
+    if (lookup === undefined) return (await this.#recursors?.addressesOf(alias, type === "ANY" ? "A" : type)) ?? [];
     const { answers } = await this.#resolveName(alias, type, lookup);
     const records = answers.filter((one) => one.type === "A" || one.type === "AAAA" || one.type === "CNAME");
     return [...records, ...(await this.#follow(aliasIn(records), type, visited))];

@@ -6,6 +6,9 @@ export interface DnsOptions {
   readonly serviceTtlMs?: Readonly<Record<string, number>>;
   /** Also omit instances with a warning. */
   readonly onlyPassing?: boolean;
+  /** `host:port` of the name servers for other domains. */
+  readonly recursors?: readonly string[];
+  readonly recursorTimeoutMs?: number;
 }
 
 export interface DnsSettings {
@@ -16,6 +19,8 @@ export interface DnsSettings {
   /** Seconds by service, in lower case; `*` for all others. */
   readonly serviceTtl: ReadonlyMap<string, number>;
   readonly onlyPassing: boolean;
+  readonly recursors: readonly string[];
+  readonly recursorTimeoutMs: number;
 }
 
 /** RFC 2181 8. */
@@ -32,5 +37,7 @@ export function dnsSettings(options: DnsOptions): DnsSettings {
     nodeTtl: wholeSeconds(nodeTtlMs),
     serviceTtl: new Map(Object.entries(serviceTtlMs).map(([name, ms]) => [name.toLowerCase(), wholeSeconds(ms)])),
     onlyPassing,
+    recursors: options.recursors ?? [],
+    recursorTimeoutMs: options.recursorTimeoutMs ?? 2000,
   };
 }

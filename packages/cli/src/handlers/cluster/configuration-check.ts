@@ -4,12 +4,13 @@ import type { Invocation } from "../../invocation.js";
 
 /** `config validate FILE_OR_DIR...` loads the configuration as the agent would, without starting an agent. */
 export async function validateAgentConfiguration(invocation: Invocation): Promise<number> {
-  const { configurationWarnings, loadConfiguration, mergeConfiguration, resolveConfiguration } =
+  const { configurationWarnings, loadConfiguration, loneServerWarning, mergeConfiguration, resolveConfiguration } =
     await import("@steppe/agent");
   try {
     const file = invocation.args.map(loadConfiguration).reduce(mergeConfiguration, {});
-    resolveConfiguration(file, { dev: false });
-    for (const warning of configurationWarnings(file)) invocation.note(`Warning: ${warning}`);
+    const { server } = resolveConfiguration(file, { dev: false });
+    for (const warning of [loneServerWarning(file, server?.bootstrapExpect), ...configurationWarnings(file)])
+      if (warning !== undefined) invocation.note(`Warning: ${warning}`);
   } catch (error) {
     invocation.note(`The configuration is not valid: ${errorMessage(error)}`);
     return 1;
