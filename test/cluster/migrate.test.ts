@@ -120,7 +120,10 @@ test("a job that fails here is left running there, also if it was stopped first"
   await run();
   for (const flags of [[], ["-stop-first"]]) {
     const failure = /picky.g\[0\] has failed in Steppe: .* It is left running in Nomad/;
-    expect(await run("switch", ...flags, "picky")).toEqual({ code: 1, text: expect.stringMatching(failure) });
+    expect(await run("switch", "-use-version", "latest", ...flags, "picky")).toEqual({
+      code: 1,
+      text: expect.stringMatching(failure),
+    });
     expect(await places()).toEqual(["picky: running, held"]);
   }
   await write(nomad, "DELETE /v1/job/picky?purge=true");
@@ -154,7 +157,13 @@ test("a namespace is switched, a change made here goes back too, and the migrati
   await write(here, "PUT /v1/jobs", { Job: { ...web, Meta: { changed: "here" } } });
   expect(await run("switch", "-back", "-drain", "1ms", "web")).toMatchObject({ code: 0 });
   expect(await nomad.json("GET /v1/job/web")).toMatchObject({ Stop: false, Meta: { changed: "here" } });
-  expect(await run("finish")).toMatchObject({ code: 0 });
+  expect(await run("finish")).toEqual({
+    code: 1,
+    text: expect.stringMatching(
+      /Consul was not compared[^]*once: it is not stopped in Nomad[^]*web: it is not stopped/,
+    ),
+  });
+  expect(await run("finish", "-force")).toEqual({ code: 0, text: expect.stringContaining("Left behind") });
   expect([await here.json("GET /v1/imports"), await nomad.text("GET /v1/job/steppe-mirror")]).toEqual([
     { Records: [], Next: "" },
     "404 job not found",

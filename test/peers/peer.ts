@@ -80,11 +80,12 @@ const PROGRAMS = {
  * `options.port` is the first of three free ports, and `options.token` a token that `config` defines or, for Nomad,
  * the secret with which its ACLs are bootstrapped. A Consul with ACLs needs it, whatever its default policy.
  * `options.without` leaves out a block of the settings above, and `options.executable` takes the place of the program.
+ * With `options.isReady` false it does not wait, as for a server whose peers are yet to start.
  */
 export async function startPeer(
   name: keyof typeof PROGRAMS,
   config: object = {},
-  options: { port?: number; token?: string; without?: "server" | "client"; executable?: string } = {},
+  options: { port?: number; token?: string; without?: "server" | "client"; executable?: string; isReady?: false } = {},
 ): Promise<Target> {
   const program: Program = PROGRAMS[name];
   const directory = mkdtempSync(join(tmpdir(), `${name}-`));
@@ -97,14 +98,17 @@ export async function startPeer(
   });
   // The environment is not inherited: NOMAD_ADDR, CONSUL_HTTP_ADDR or a proxy would lead to other machines.
   const env = { PATH: process.env["PATH"], HOME: directory, TMPDIR: directory, CHECKPOINT_DISABLE: "1" };
-  const child = spawn(options.executable ?? name, [...program.command, ...flags], {
-    env,
-    stdio: ["ignore", "pipe", "pipe"],
-  });
-  const closed = once(child, "close");
   let log = "";
-  for (const output of [child.stdout, child.stderr])
-    output.on("data", (chunk) => (log = `${log}${chunk}`.slice(-4000)));
+  const start = () => {
+    const child = spawn(options.executable ?? name, [...program.command, ...flags], {
+      env,
+      stdio: ["ignore", "pipe", "pipe"],
+    });
+    for (const output of [child.stdout, child.stderr])
+      output.on("data", (chunk) => (log = `${log}${chunk}`.slice(-4000)));
+    return { child, closed: once(child, "close") };
+  };
+  let { child, closed } = start();
   const witness = (): string => `--- the end of the log of ${name}:\n${log}`;
   witnesses.add(witness);
 
@@ -118,13 +122,19 @@ export async function startPeer(
     rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
   });
   target.signal = (signal) => void child.kill(signal);
+  target.killAndRestart = async (whileDown) => {
+    child.kill("SIGKILL");
+    await closed;
+    await whileDown();
+    ({ child, closed } = start());
+  };
   target.token = options.token ?? "";
   try {
     if (options.token && name === "nomad")
       await until(() => target.json("PUT /v1/acl/bootstrap", { BootstrapSecret: options.token }), "the ACL bootstrap");
     // A new leader of Consul denies every request, anonymous ones too, until it has created its first tokens.
     if (options.token) await until(() => target.json("GET /v1/acl/token/self").catch(notYet), "a valid token");
-    await program.waitUntilReady(target);
+    if (options.isReady !== false) await program.waitUntilReady(target);
   } catch (error) {
     await target.stop();
     throw error;

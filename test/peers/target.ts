@@ -11,6 +11,8 @@ export class Target {
   token = "";
   /** Sends a signal to the program, if it is a process of its own. */
   signal: ((signal: NodeJS.Signals) => void) | undefined;
+  /** Kills a program that is a process of its own, and starts it again with its data after `whileDown`. */
+  killAndRestart: ((whileDown: () => Promise<unknown>) => Promise<void>) | undefined;
 
   constructor(address: string, stop: () => Promise<void>) {
     this.address = address;

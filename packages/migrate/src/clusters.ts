@@ -1,14 +1,17 @@
 import type { IncomingHttpHeaders } from "node:http";
 
-import { errorMessage, sleep, StatusError, systemClock } from "@steppe/shared";
+import { Backoff, sleep, StatusError, systemClock } from "@steppe/shared";
 import type { Job } from "@steppe/structs";
 
 import { errors } from "./errors.js";
 
-/** The delays before the retries of a read. Together they outlast an election. */
-const RETRY_DELAYS_MS = [250, 1000, 3000];
+/** How long a request is retried by default. It outlasts an election, and the restart of a single server. */
+const PATIENCE_MS = 60_000;
 /** Well below the 100 connections that Nomad allows each client. */
 const CONCURRENCY = 8;
+/** What Nomad's and Consul's agents answer, with status 500, while their leader is gone. */
+const SERVER_GONE =
+  /leader|failed to get conn|connection re(fused|set)|\bEOF\b|i\/o (timeout|deadline)|no (known )?servers|shutdown|stream closed|broken pipe|not ready|no path to region/i;
 
 export interface TextResponse {
   readonly text: string;
@@ -18,9 +21,21 @@ export interface TextResponse {
 /** Sends one request. Throws `StatusError` unless the status is 2xx. */
 type Transport = (method: string, path: string, body: unknown) => Promise<TextResponse>;
 
-/** One API of one cluster. Old and new clusters have the same APIs, so most code takes either. */
+interface RetryOptions {
+  readonly patienceMs?: number;
+  /** Once it has aborted, no further request is sent. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * One API of one cluster. Old and new clusters have the same APIs, so most code takes either. A request is retried
+ * after a failure that may pass, so every write must be safe to repeat.
+ */
 export class ClusterApi {
   readonly #transport: Transport;
+  #retry: RetryOptions = {};
+  /** Until the cluster has answered once, a connection that fails means a wrong address, and is not retried. */
+  #contact = { hasAnswered: false };
 
   constructor(
     /** `Nomad`, `Consul` or `Steppe`, for messages. */
@@ -31,17 +46,35 @@ export class ClusterApi {
     this.#transport = transport;
   }
 
-  /** A GET request. It is retried after a failure that may pass. */
-  async read(path: string): Promise<TextResponse> {
-    for (let attempt = 0; ; attempt++) {
+  /** The same API with other options for its retries. */
+  with(options: RetryOptions): ClusterApi {
+    const other = new ClusterApi(this.name, this.address, this.#transport);
+    other.#retry = { ...this.#retry, ...options };
+    other.#contact = this.#contact;
+    return other;
+  }
+
+  async #request(method: string, path: string, body?: unknown): Promise<TextResponse> {
+    const { patienceMs = PATIENCE_MS, signal } = this.#retry;
+    const deadlineMs = performance.now() + patienceMs;
+    const backoff = new Backoff({ minMs: 250, maxMs: 1000, random: { next: () => 1 } });
+    for (;;) {
+      signal?.throwIfAborted();
       try {
-        return await this.#transport("GET", path, undefined);
+        const response = await this.#transport(method, path, body);
+        this.#contact.hasAnswered = true;
+        return response;
       } catch (error) {
-        const delayMs = RETRY_DELAYS_MS[attempt];
-        if (delayMs === undefined || !isTransient(error)) throw this.#named(error, path);
-        await sleep(systemClock, delayMs);
+        const mayPass = error instanceof StatusError ? isTransient(error) : this.#contact.hasAnswered;
+        if (error instanceof StatusError) this.#contact.hasAnswered = true;
+        if (!mayPass || performance.now() >= deadlineMs) throw this.#named(error, path);
+        await sleep(systemClock, backoff.nextMs());
       }
     }
+  }
+
+  read(path: string): Promise<TextResponse> {
+    return this.#request("GET", path);
   }
 
   async get<T>(path: string): Promise<T> {
@@ -60,11 +93,8 @@ export class ClusterApi {
     return this.get<T>(path).catch(ignoring(404));
   }
 
-  /** A write. It is never retried. */
   async send<T = unknown>(method: "PUT" | "DELETE", path: string, body?: unknown): Promise<T> {
-    const { text } = await this.#transport(method, path, body).catch((error: unknown) => {
-      throw this.#named(error, path);
-    });
+    const { text } = await this.#request(method, path, body);
     return this.parse<T>(text === "" ? "null" : text, path);
   }
 
@@ -87,10 +117,8 @@ export class ClusterApi {
   }
 }
 
-function isTransient(error: unknown): boolean {
-  if (!(error instanceof StatusError)) return /ECONNRESET|socket hang up|EPIPE/.test(errorMessage(error));
-  return [429, 502, 503, 504].includes(error.statusCode) || /leader/i.test(error.message);
-}
+const isTransient = ({ statusCode, message }: StatusError): boolean =>
+  [429, 502, 503, 504].includes(statusCode) || (statusCode === 500 && SERVER_GONE.test(message));
 
 /** A `catch` handler that turns these statuses into undefined. */
 export const ignoring =
@@ -134,3 +162,15 @@ export type NamespacedId = Pick<Job, "ID" | "Namespace">;
 /** The path of a job, or of something below it: `jobPath(job, "/versions")`. */
 export const jobPath = ({ ID, Namespace }: NamespacedId, below = ""): string =>
   `/v1/job/${encodeURIComponent(ID)}${below}?namespace=${encodeURIComponent(Namespace)}`;
+
+/** A job's key in the records of copies, and its name in messages. */
+export const keyOf = ({ ID, Namespace }: NamespacedId): string => `${Namespace}/${ID}`;
+
+export type Side = "Nomad" | "Steppe";
+
+export const SIDES = ["Nomad", "Steppe"] as const;
+
+export const otherSide = (side: Side): Side => (side === "Nomad" ? "Steppe" : "Nomad");
+
+/** The job APIs of both clusters. */
+export type Sides = Readonly<Record<Side, ClusterApi>>;

@@ -6,7 +6,10 @@ import { StatusError } from "@steppe/shared";
 import { type ClusterApi, type Clusters, ignoring, mapConcurrently } from "./clusters.js";
 import { consulKinds, type ConsulSettings, consulSettings } from "./consul-objects.js";
 import { errors } from "./errors.js";
+import { type JobNote, reviewJobs } from "./job-review.js";
+import { servicesOfAgents } from "./mirror-consul.js";
 import { managementToken, nomadKinds } from "./nomad-objects.js";
+import { readFeatures } from "./nomad-version.js";
 import { type ObjectKind, type Original, readRecords } from "./originals.js";
 import { type Output, Report } from "./report.js";
 
@@ -15,6 +18,8 @@ const BATCH_ITEMS = 128;
 const BATCH_BYTES = 256 * 1024;
 /** Kinds in which an object with the same key and revision can only be from the same cluster. */
 const IDENTIFYING_KINDS = ["token", "variable", "job", "consulToken", "key"];
+/** Kinds without which a job would not run. */
+const PLANNED_KINDS = ["volume", "csiVolume", "consulRole"];
 
 /** One kind of object in both clusters. */
 interface Listing extends ObjectKind {
@@ -36,12 +41,32 @@ interface CopyRun {
   readonly out: Output;
   readonly report: Report;
   readonly isDryRun: boolean;
+  /** What differs between the clusters. After a run that is not dry, some of it no longer does. */
+  readonly differences: string[];
+  /** For a dry run: `Planned` of the import requests. */
+  readonly planned: string[];
 }
 
-/** Resolves with 0 if everything is copied, and with 2 if the report names losses. */
-export async function copy(clusters: Clusters, out: Output, { isDryRun }: { isDryRun: boolean }): Promise<number> {
-  const run: CopyRun = { out, report: new Report(), isDryRun };
-  const { here } = clusters;
+/** By the jobs' keys. Empty for the other kinds. */
+type JobNotes = ReadonlyMap<string, JobNote>;
+
+const startRun = (out: Output, isDryRun: boolean): CopyRun => ({
+  out,
+  report: new Report(),
+  isDryRun,
+  differences: [],
+  planned: [],
+});
+
+/** What the old cluster has, and the new one lacks or has in another version. It changes nothing. */
+export async function listDifferences(clusters: Clusters, out: Output): Promise<string[]> {
+  const run = startRun(out, true);
+  await carry(run, clusters);
+  return run.differences;
+}
+
+async function carry(run: CopyRun, clusters: Clusters): Promise<void> {
+  const { here, nomad, consul } = clusters;
   const sources = await openSources(run, clusters);
   const records = await readRecords(here.nomad).catch(ignoring(404));
   if (records === undefined)
@@ -49,11 +74,23 @@ export async function copy(clusters: Clusters, out: Output, { isDryRun }: { isDr
   // Everything is listed before anything is written, so a list that fails is never taken for deletions.
   const listings: Listing[] = [];
   for (const source of sources) for (const listing of await listSource(run, source, records)) listings.push(listing);
+  const jobs = listings.find(({ kind }) => kind === "job");
+  const notes: JobNotes = nomad && jobs ? await reviewJobs({ Nomad: nomad, Steppe: here.nomad }, jobs) : new Map();
   for (const { title } of listings) run.report.addKind(title);
   // Deletions come first, because a new object may have a deleted one's name.
-  for (const listing of listings.toReversed()) await carryDeletions(run, listing);
-  for (const { consul } of sources) if (consul) await keepDatacenterName(run, here.nomad, consul.datacenter);
-  for (const listing of listings) await carryChanges(run, listing);
+  for (const listing of listings.toReversed()) await carryDeletions(run, listing, listing === jobs ? notes : new Map());
+  for (const source of sources) if (source.consul) await keepDatacenterName(run, here.nomad, source.consul.datacenter);
+  // Jobs come last, because a dry run must know which volumes and roles the copy brings.
+  for (const listing of listings) if (listing !== jobs) await carryChanges(run, listing, new Map());
+  if (jobs) await carryChanges(run, jobs, notes);
+  for (const name of consul ? await servicesOfAgents(consul, here.consul) : [])
+    noteLoss(run, "services of Consul's agents", name, "it has no instance here: register it with an agent of Steppe");
+}
+
+/** Resolves with 0 if everything is copied, and with 2 if the report names losses. */
+export async function copy(clusters: Clusters, out: Output, { isDryRun }: { isDryRun: boolean }): Promise<number> {
+  const run = startRun(out, isDryRun);
+  await carry(run, clusters);
   run.report.print(out);
   const { lossCount } = run.report;
   const summary = lossCount === 0 ? "Everything is copied" : `Finished with ${lossCount} losses, named above`;
@@ -75,7 +112,12 @@ async function openSources({ report, isDryRun }: CopyRun, { here, nomad, consul 
   const sources: Source[] = [];
   if (nomad) {
     const hasAcls = (await managementToken(nomad, "-token")) !== undefined;
-    sources.push({ from: nomad, to: here.nomad, hasAcls, kinds: nomadKinds(hasAcls, ownToken) });
+    sources.push({
+      from: nomad,
+      to: here.nomad,
+      hasAcls,
+      kinds: nomadKinds(await readFeatures(nomad), hasAcls, ownToken),
+    });
   }
   if (consul) {
     const settings = await consulSettings(consul);
@@ -134,41 +176,41 @@ async function keepDatacenterName({ report, isDryRun }: CopyRun, here: ClusterAp
   }
 }
 
-async function carryDeletions(run: CopyRun, listing: Listing): Promise<void> {
+async function carryDeletions(run: CopyRun, listing: Listing, notes: JobNotes): Promise<void> {
   const { title, originals, records } = listing;
   const present = new Set(originals.filter(({ omitted }) => !omitted).map(({ key }) => key));
   const items = [...records.keys()]
-    .filter((key) => !present.has(key))
+    .filter((key) => !present.has(key) && !notes.get(key)?.isSwitched)
     .map((Key) => ({ Key, Revision: "", Value: null }));
   for (const batch of batchesOf(items))
     for (const [at, result] of (await importBatch(run, listing, batch)).entries()) {
       const key = batch[at]?.Key ?? "";
       // Nomad collects a switched job after a few hours.
       if (listing.kind === "job" && result.Outcome === "kept") run.report.count(title, "unchanged");
-      else record(run, title, listing.kind === "query" ? key.slice(0, 8) : key, result);
+      else record(run, listing, listing.kind === "query" ? key.slice(0, 8) : key, result);
     }
 }
 
-async function carryChanges(run: CopyRun, listing: Listing): Promise<void> {
+async function carryChanges(run: CopyRun, listing: Listing, notes: JobNotes): Promise<void> {
   const { kind, title, originals, records } = listing;
   const { report, out, isDryRun } = run;
   const changed: Original[] = [];
   for (const original of originals) {
-    const { key, name = key, revision, omitted, isStopped } = original;
-    for (const text of original.warnings ?? []) report.note("warning", title, name, text);
+    const { key, name = key, revision, omitted, decisions = [] } = original;
+    const { isSwitched, loss, refusals = [] } = notes.get(key) ?? {};
+    for (const text of [...refusals, ...decisions]) report.note("decision", title, name, text);
     const known = records.get(key);
-    const isSwitched = isStopped === true && known?.ChangedHere === true;
-    if (omitted) {
+    if (omitted || loss) {
       report.count(title, "omitted");
-      report.note(omitted.type, title, name, omitted.text);
+      if (omitted?.type === "warning") report.note("warning", title, name, omitted.text);
+      else noteLoss(run, title, name, omitted?.text ?? loss ?? "");
     } else if (
       known &&
-      (known.Revision === revision || isSwitched) &&
-      !(isDryRun && kind === "job" && !known.ChangedHere)
+      (isSwitched || (known.Revision === revision && !(isDryRun && kind === "job" && !known.ChangedHere)))
     ) {
       // A user who has changed the copy has taken over what its notes say, except for its rights.
       const Notes = known.Notes.filter(({ Type }) => !known.ChangedHere || (Type === "right" && kind !== "job"));
-      record(run, title, name, { Outcome: "unchanged", Reason: "", Notes });
+      record(run, listing, name, { Outcome: "unchanged", Reason: "", Notes });
     } else changed.push(original);
   }
   for (let start = 0; start < changed.length; start += BATCH_ITEMS) {
@@ -177,20 +219,32 @@ async function carryChanges(run: CopyRun, listing: Listing): Promise<void> {
       return { Key: key, Revision: revision, Value: await load(), name };
     });
     for (const batch of batchesOf(loaded.filter(({ Value }) => Value !== undefined)))
-      for (const [at, result] of (await importBatch(run, listing, batch)).entries())
-        record(run, title, batch[at]?.name ?? "", result);
+      for (const [at, result] of (await importBatch(run, listing, batch)).entries()) {
+        const { Key = "", name = "" } = batch[at] ?? {};
+        record(run, listing, name, result);
+        const { Obstacle } = result;
+        const needsDecision = notes.get(Key)?.refusals?.length ? "it needs the decision above" : "";
+        if (Obstacle !== undefined) report.obstacle(name, Obstacle || needsDecision);
+      }
     const done = start + part.length;
     if (done === changed.length || done % (8 * BATCH_ITEMS) === 0) out.note(`${title}: ${done} of ${changed.length}`);
   }
 }
 
-function record({ report }: CopyRun, title: string, name: string, result: ImportResult): void {
-  const { Outcome: outcome, Reason, Notes, Obstacle } = result;
+function record(run: CopyRun, { kind, title }: Listing, name: string, result: ImportResult): void {
+  const { Outcome: outcome, Reason, Notes } = result;
   const isLoss = outcome === "kept" || outcome === "refused";
-  report.count(title, isLoss ? "omitted" : outcome);
-  if (isLoss) report.note("loss", title, name, Reason);
-  for (const { Type, Text } of Notes) report.note(Type, title, name, Text);
-  if (Obstacle !== undefined) report.obstacle(name, Obstacle);
+  run.report.count(title, isLoss ? "omitted" : outcome);
+  if (isLoss) noteLoss(run, title, name, Reason);
+  else if (outcome !== "unchanged")
+    run.differences.push(`${title}, ${name}: it was ${outcome} there since the last copy: run \`steppe migrate\``);
+  if (outcome === "created" && PLANNED_KINDS.includes(kind)) run.planned.push(`${kind}/${name}`);
+  for (const { Type, Text } of Notes) run.report.note(Type, title, name, Text);
+}
+
+function noteLoss({ report, differences }: CopyRun, title: string, name: string, reason: string): void {
+  report.note("loss", title, name, reason);
+  differences.push(`${title}, ${name}: ${reason}`);
 }
 
 function* batchesOf<T extends ImportItem>(items: readonly T[]): Generator<T[]> {
@@ -214,7 +268,13 @@ async function importBatch(
   batch: readonly ImportItem[],
 ): Promise<ImportResult[]> {
   const Items = batch.map(({ Key, Revision, Value }) => ({ Key, Revision, Value }));
-  const body = { Source: from.address, Kind: kind, DryRun: run.isDryRun, Items };
+  const body = {
+    Source: from.address,
+    Kind: kind,
+    DryRun: run.isDryRun,
+    Items,
+    ...(run.isDryRun && kind === "job" && { Planned: run.planned }),
+  };
   try {
     return (await to.send<{ Results: ImportResult[] }>("PUT", "/v1/imports", body)).Results;
   } catch (error) {

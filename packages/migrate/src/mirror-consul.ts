@@ -8,7 +8,7 @@ import { hashRevision } from "./originals.js";
 /** A node needs an address, but every mirrored instance has its own. This one is reserved for documentation. */
 const NODE = { Node: MIRROR_CATALOG_NODE, Address: "192.0.2.1" };
 /** The agents of each side register themselves under these names, and must not find those of the other side. */
-const AGENT_SERVICES = ["consul", "nomad", "nomad-client"];
+const AGENT_SERVICE = /^(consul|nomad|nomad-client|.+-steppe)$/;
 
 interface Service {
   readonly ID: string;
@@ -27,6 +27,9 @@ interface Instance {
   readonly Checks: readonly { readonly CheckID: string; readonly Status: string }[];
 }
 
+const instancesOf = (api: ClusterApi, name: string): Promise<Instance[]> =>
+  api.list(`/v1/health/service/${encodeURIComponent(name)}`);
+
 /** One catalog's instances, read again only when its indexes have changed. */
 class Catalog {
   #indexes = "";
@@ -41,9 +44,8 @@ class Catalog {
     const indexes = responses.map(({ headers }) => headers["x-consul-index"]).join();
     if (indexes === this.#indexes) return;
     const names = Object.keys(api.parse<object>(responses[0]?.text ?? "", "/v1/catalog/services"));
-    const wanted = names.filter((name) => !AGENT_SERVICES.includes(name));
-    const read = (name: string): Promise<Instance[]> => api.list(`/v1/health/service/${encodeURIComponent(name)}`);
-    this.instances = (await mapConcurrently(wanted, read)).flat();
+    const wanted = names.filter((name) => !AGENT_SERVICE.test(name));
+    this.instances = (await mapConcurrently(wanted, (name) => instancesOf(api, name))).flat();
     this.#indexes = indexes;
   }
 }
@@ -68,7 +70,10 @@ export class CatalogMirror {
     const stillListed = here.instances.map(({ Service }) => Service.ID).filter((id) => this.#nomadIds.has(id));
     this.#nomadIds = new Set([...stillListed, ...(await this.#nomadServices()).map(({ ID }) => ID)]);
     const ofConsul = here.instances.filter(({ Service }) => !this.#nomadIds.has(Service.ID));
-    return (await publish(old.instances, here)) + (await publish(ofConsul, old));
+    // A catalog that refuses a write must not keep the other from being updated.
+    const counts = [publish(old.instances, here), publish(ofConsul, old)] as const;
+    await Promise.allSettled(counts);
+    return (await counts[0]) + (await counts[1]);
   }
 }
 
@@ -84,24 +89,46 @@ const isHealthyOwn = ({ Service, Checks }: Instance): boolean =>
 
 async function publish(instances: readonly Instance[], to: Catalog): Promise<number> {
   const present = new Set(to.instances.filter((one) => !isMirrored(one)).map(endpointOf));
-  const wanted = new Map<string, Service>();
+  const wanted = new Map<string, { Service: Service; Check: object }>();
   for (const instance of instances.filter((one) => isHealthyOwn(one) && !present.has(endpointOf(one)))) {
     const { Service, Port, Tags, Meta, Weights } = instance.Service;
     const fields = { Service, Address: addressOf(instance), Port, Tags, Meta, ...(Weights && { Weights }) };
     // The ID covers the content, so a changed instance is registered anew and the old entry is removed.
-    const ID = `mirror-${hashRevision(fields)}`;
-    wanted.set(ID, { ID, ...fields });
+    const Status = instance.Checks.some((check) => check.Status === "warning") ? "warning" : "passing";
+    const ID = `mirror-${hashRevision([fields, Status])}`;
+    // Some load balancers, such as Fabio, route only to instances that have a check.
+    const Check = { CheckID: `service:${ID}`, Name: "Health in the other cluster", ServiceID: ID, Status };
+    wanted.set(ID, { Service: { ID, ...fields }, Check });
   }
   const listed = new Set(to.instances.filter(isMirrored).map(({ Service }) => Service.ID));
   await mapConcurrently(
-    [...wanted.values()].filter(({ ID }) => !listed.has(ID)),
-    (Service) => to.api.send("PUT", "/v1/catalog/register", { ...NODE, Service }),
+    [...wanted.values()].filter(({ Service }) => !listed.has(Service.ID)),
+    (entry) => to.api.send("PUT", "/v1/catalog/register", { ...NODE, ...entry }),
   );
   await mapConcurrently(
     [...listed].filter((id) => !wanted.has(id)),
     (ServiceID) => to.api.send("PUT", "/v1/catalog/deregister", { Node: MIRROR_CATALOG_NODE, ServiceID }),
   );
   return wanted.size;
+}
+
+/** Whether `to` lists every healthy instance that `from` has of this service. */
+export async function isServiceMirrored(from: ClusterApi, to: ClusterApi, name: string): Promise<boolean> {
+  const listed = new Set((await instancesOf(to, name)).map(endpointOf));
+  return (await instancesOf(from, name)).filter(isHealthyOwn).every((one) => listed.has(endpointOf(one)));
+}
+
+/** The services that programs have registered with the old Consul's agents, and that have no instance of their own here. */
+export async function servicesOfAgents(old: ClusterApi, here: ClusterApi): Promise<string[]> {
+  const catalog = new Catalog(old);
+  await catalog.read();
+  // Nomad's tasks register again when their jobs are switched.
+  const ofAgents = catalog.instances.filter(
+    ({ Service, Checks }) => !Service.ID.startsWith("_nomad-") && Checks.some(({ CheckID }) => CheckID === AGENT_CHECK),
+  );
+  const names = [...new Set(ofAgents.map(({ Service }) => Service.Service))].sort();
+  const isMissing = await mapConcurrently(names, async (name) => (await instancesOf(here, name)).every(isMirrored));
+  return names.filter((_, at) => isMissing[at]);
 }
 
 /** Removes all mirrored instances from a catalog. */

@@ -1,5 +1,14 @@
 // The mirror of services with `provider = "nomad"`.
-import { type Allocation, type Job, MIRROR_NODE_ID, type Service, type ServiceRegistration } from "@steppe/structs";
+import { errorMessage } from "@steppe/shared";
+import {
+  type Allocation,
+  EVERY_NODE_POOL,
+  type Job,
+  MIRROR_NODE_ID,
+  namespaceAllows,
+  type Service,
+  type ServiceRegistration,
+} from "@steppe/structs";
 
 import { type ClusterApi, jobPath, mapConcurrently } from "./clusters.js";
 import { errors } from "./errors.js";
@@ -88,22 +97,35 @@ export async function publishInNomad(nomad: ClusterApi, instances: readonly Serv
   const stubs = await nomad.list<JobStub>(`/v1/jobs?namespace=*&prefix=${STAND_IN_JOB}`);
   const withStandIn = new Set(stubs.filter(({ ID }) => ID === STAND_IN_JOB).map(({ Namespace }) => Namespace));
   // No caller in Nomad can ask for a namespace that only Steppe has.
-  const namespaces = instances.length === 0 ? [] : await nomad.list<{ Name: string }>("/v1/namespaces");
+  const namespaces = instances.length === 0 ? [] : await nomad.list<NamespaceRules>("/v1/namespaces");
+  const rules = new Map<string, NamespaceRules>([...withStandIn].map((Name) => [Name, { Name }]));
+  for (const namespace of namespaces) rules.set(namespace.Name, namespace);
   let count = 0;
-  for (const Namespace of new Set([...withStandIn, ...namespaces.map(({ Name }) => Name)])) {
-    const groups = serviceGroups(instances.filter((instance) => instance.Namespace === Namespace));
-    const name = { ID: STAND_IN_JOB, Namespace };
-    const existing = withStandIn.has(Namespace) ? await nomad.find<Job>(jobPath(name)) : undefined;
-    // The services themselves are compared. A revision in the job's meta would replace the allocation at each change.
-    const isCurrent =
-      existing?.Stop === false && textOf(existing.TaskGroups.map(({ Services }) => Services ?? [])) === textOf(groups);
-    count += groups.flat().length;
-    if (groups.length === 0) {
-      if (existing) await nomad.send("DELETE", `${jobPath(name)}&purge=true`);
-    } else if (!isCurrent)
-      await nomad.send("PUT", jobPath(name), { Job: { ...name, ...(await standInJob(nomad, existing, groups)) } });
+  const failures: string[] = [];
+  for (const namespace of rules.values()) {
+    const groups = serviceGroups(instances.filter(({ Namespace }) => Namespace === namespace.Name));
+    if (groups.length === 0 && !withStandIn.has(namespace.Name)) continue;
+    try {
+      await publishInNamespace(nomad, namespace, groups);
+      count += groups.flat().length;
+    } catch (error) {
+      failures.push(`namespace ${namespace.Name}: ${errorMessage(error)}`);
+    }
   }
-  return count;
+  if (failures.length === 0) return count;
+  throw errors.invalid({ reason: `${failures.join("; ")}. Instances listed in other namespaces: ${count}` });
+}
+
+async function publishInNamespace(nomad: ClusterApi, rules: NamespaceRules, groups: StandInService[][]): Promise<void> {
+  const name = { ID: STAND_IN_JOB, Namespace: rules.Name };
+  const existing = await nomad.find<Job>(jobPath(name));
+  // The services themselves are compared. A revision in the job's meta would replace the allocation at each change.
+  const isCurrent =
+    existing?.Stop === false && textOf(existing.TaskGroups.map(({ Services }) => Services ?? [])) === textOf(groups);
+  if (groups.length === 0) {
+    if (existing) await nomad.send("DELETE", `${jobPath(name)}&purge=true`);
+  } else if (!isCurrent)
+    await nomad.send("PUT", jobPath(name), { Job: { ...name, ...(await standInJob(nomad, rules, existing, groups)) } });
 }
 
 type StandInService = Pick<Service, "Name" | "Provider" | "Address" | "PortLabel" | "Tags">;
@@ -132,11 +154,28 @@ const SLEEPERS: Readonly<Record<string, object>> = {
   docker: { ...SLEEP, image: "busybox:1" },
 };
 
-async function standInJob(nomad: ClusterApi, existing: Job | undefined, groups: StandInService[][]): Promise<object> {
-  // An existing job keeps its placement, because a change would replace its allocations.
-  const { Datacenters, NodePool, Driver } = existing
-    ? { ...existing, Driver: existing.TaskGroups[0]?.Tasks[0]?.Driver ?? "" }
-    : await placementOf(nomad);
+interface NamespaceRules {
+  readonly Name: string;
+  readonly Capabilities?: { EnabledTaskDrivers: string[] | null; DisabledTaskDrivers: string[] | null } | null;
+  readonly NodePoolConfiguration?: { Default: string; Allowed: string[] | null; Denied: string[] | null } | null;
+}
+
+const allowsDriver = ({ Capabilities }: NamespaceRules, driver: string): boolean =>
+  namespaceAllows(driver, Capabilities?.EnabledTaskDrivers, Capabilities?.DisabledTaskDrivers);
+
+const allowsPool = ({ NodePoolConfiguration: pools }: NamespaceRules, pool: string): boolean =>
+  pool === pools?.Default || namespaceAllows(pool, pools?.Allowed, pools?.Denied);
+
+async function standInJob(
+  nomad: ClusterApi,
+  rules: NamespaceRules,
+  existing: Job | undefined,
+  groups: StandInService[][],
+): Promise<object> {
+  // An existing job keeps its placement while that is allowed, because a change would replace its allocations.
+  const kept = existing && { ...existing, Driver: existing.TaskGroups[0]?.Tasks[0]?.Driver ?? "" };
+  const isKept = kept && allowsDriver(rules, kept.Driver) && allowsPool(rules, kept.NodePool);
+  const { Datacenters, NodePool, Driver } = isKept ? kept : await placementOf(nomad, rules);
   const Tasks = [{ Name: "sleep", Driver, Config: SLEEPERS[Driver], Resources: { CPU: 1, MemoryMB: 16 } }];
   const TaskGroups = groups.map((Services, position) => ({
     Name: `instances-${position}`,
@@ -148,7 +187,10 @@ async function standInJob(nomad: ClusterApi, existing: Job | undefined, groups: 
   return { Type: "service", Datacenters, NodePool, TaskGroups };
 }
 
-async function placementOf(nomad: ClusterApi): Promise<{ Datacenters: string[]; NodePool: string; Driver: string }> {
+async function placementOf(
+  nomad: ClusterApi,
+  rules: NamespaceRules,
+): Promise<{ Datacenters: string[]; NodePool: string; Driver: string }> {
   type Drivers = Record<string, { Healthy: boolean } | undefined> | null;
   type NodeStub = {
     Status: string;
@@ -160,9 +202,19 @@ async function placementOf(nomad: ClusterApi): Promise<{ Datacenters: string[]; 
   const nodes = (await nomad.list<NodeStub>("/v1/nodes")).filter(
     ({ Status, SchedulingEligibility }) => Status === "ready" && SchedulingEligibility === "eligible",
   );
-  const Driver = Object.keys(SLEEPERS).find((name) => nodes.some(({ Drivers }) => Drivers?.[name]?.Healthy));
-  if (Driver === undefined)
-    throw errors.invalid({ reason: `no node of Nomad can run "${STAND_IN_JOB}": it needs raw_exec, exec or docker` });
+  const usesAnyPool = allowsPool(rules, EVERY_NODE_POOL);
+  const drivers = Object.keys(SLEEPERS).filter((name) => allowsDriver(rules, name));
   const Datacenters = [...new Set(nodes.map(({ Datacenter }) => Datacenter))];
-  return { Datacenters, NodePool: nodes.some(({ NodePool }) => NodePool) ? "all" : "", Driver };
+  for (const Driver of drivers) {
+    const node = nodes.find(
+      ({ Drivers, NodePool = "" }) => Drivers?.[Driver]?.Healthy && (usesAnyPool || allowsPool(rules, NodePool)),
+    );
+    // A Nomad without node pools reports none.
+    if (node)
+      return { Datacenters, Driver, NodePool: node.NodePool && usesAnyPool ? EVERY_NODE_POOL : (node.NodePool ?? "") };
+  }
+  const wanted = Object.keys(SLEEPERS).join(", ");
+  throw errors.invalid({
+    reason: `no node of Nomad can run "${STAND_IN_JOB}": it needs one of ${wanted} that the namespace allows`,
+  });
 }

@@ -8,9 +8,10 @@ import {
 } from "@steppe/structs";
 import { StatusError } from "@steppe/shared";
 
-import { type ClusterApi, ignoring, jobPath, mapConcurrently, type NamespacedId } from "./clusters.js";
+import { type ClusterApi, jobPath, keyOf, mapConcurrently, type NamespacedId } from "./clusters.js";
 import { listCSIVolumes } from "./csi.js";
 import { errors } from "./errors.js";
+import type { NomadFeatures } from "./nomad-version.js";
 import {
   hasExpired,
   hashRevision,
@@ -37,6 +38,9 @@ export interface JobStub extends NamespacedId {
   readonly StatusDescription: string;
   readonly Periodic: boolean;
   readonly ParameterizedJob: boolean;
+  readonly JobSummary: {
+    readonly Summary: Readonly<Record<string, { Running: number; Starting: number }>> | null;
+  } | null;
 }
 
 /** The caller's own token, or undefined if ACLs are off. @throws unless it is a management token */
@@ -52,31 +56,25 @@ export async function managementToken(api: ClusterApi, setting: string): Promise
   return token;
 }
 
-/** A list that older versions of Nomad lack. */
-const listIfKnown = async <T>(api: ClusterApi, path: string): Promise<T[]> =>
-  (await api.list<T>(path).catch(ignoring(404, 501))) ?? [];
-
 const byName = (path: string, single: string) => async (api: ClusterApi) =>
-  (await listIfKnown<Named>(api, path)).map((row) =>
-    readFrom(api, `${single}/${encodeURIComponent(row.Name)}`, row.Name, row),
-  );
+  (await api.list<Named>(path)).map((row) => readFrom(api, `${single}/${encodeURIComponent(row.Name)}`, row.Name, row));
 
 const byID = (path: string, single: string) => async (api: ClusterApi) =>
-  (await listIfKnown<Identified>(api, path)).map((row) => ({
+  (await api.list<Identified>(path)).map((row) => ({
     ...readFrom(api, `${single}/${row.ID}`, row.ID, row),
     name: row.Name ?? row.ID,
   }));
 
 /** Nomad's objects, each after those that it refers to. `ownToken` is the caller's token in the new cluster. */
-export function nomadKinds(hasAcls: boolean, ownToken: AclToken | undefined): ObjectKind[] {
+export function nomadKinds(has: NomadFeatures, hasAcls: boolean, ownToken: AclToken | undefined): ObjectKind[] {
   const acls: ObjectKind[] = [
     { kind: "policy", title: "policies", list: byName("/v1/acl/policies", "/v1/acl/policy") },
     { kind: "role", title: "roles", list: byID("/v1/acl/roles", "/v1/acl/role") },
-    { kind: "token", title: "tokens", list: (api) => listTokens(api, ownToken) },
+    { kind: "token", title: "tokens", list: (api) => listTokens(api, has, ownToken) },
     { kind: "authMethod", title: "auth methods", list: byName("/v1/acl/auth-methods", "/v1/acl/auth-method") },
     { kind: "bindingRule", title: "binding rules", list: byID("/v1/acl/binding-rules", "/v1/acl/binding-rule") },
   ];
-  return [
+  const kinds: ObjectKind[] = [
     { kind: "pool", title: "node pools", list: listPools },
     {
       kind: "namespace",
@@ -90,10 +88,11 @@ export function nomadKinds(hasAcls: boolean, ownToken: AclToken | undefined): Ob
     { kind: "csiVolume", title: "CSI volumes", list: listCSIVolumes },
     { kind: "job", title: "jobs", list: listJobs },
   ];
+  return kinds.map((kind) => (has(kind.kind) ? kind : { ...kind, list: () => Promise.resolve([]) }));
 }
 
 async function listPools(api: ClusterApi): Promise<Original[]> {
-  const pools = await listIfKnown<Named>(api, "/v1/node/pools");
+  const pools = await api.list<Named>("/v1/node/pools");
   return pools.filter(({ Name }) => Name !== "all" && Name !== "default").map((row) => listed(row.Name, row));
 }
 
@@ -102,9 +101,9 @@ async function listScheduler(api: ClusterApi): Promise<Original[]> {
   return [listed("configuration", SchedulerConfig)];
 }
 
-async function listTokens(api: ClusterApi, ownToken: AclToken | undefined): Promise<Original[]> {
+async function listTokens(api: ClusterApi, has: NomadFeatures, ownToken: AclToken | undefined): Promise<Original[]> {
   const stubs = (await api.list<AclToken>("/v1/acl/tokens")).filter((stub) => !hasExpired(stub.ExpirationTime));
-  const roles = new Set((await listIfKnown<Identified>(api, "/v1/acl/roles")).map(({ ID }) => ID));
+  const roles = new Set((has("role") ? await api.list<Identified>("/v1/acl/roles") : []).map(({ ID }) => ID));
   return mapConcurrently(stubs, async (stub) => {
     const { AccessorID, Name, Type, Policies, Roles } = stub;
     const path = `/v1/acl/token/${AccessorID}`;
@@ -122,8 +121,9 @@ export const SAME_SECRET = "it is not copied, because your management token here
 export const isOwnSecret = (token: Pick<AclToken, "AccessorID" | "SecretID"> | undefined, own: AclToken | undefined) =>
   token !== undefined && token.SecretID === own?.SecretID && token.AccessorID !== own.AccessorID;
 
-async function listVariables(api: ClusterApi): Promise<Original[]> {
-  return (await listIfKnown<VariableMetadata>(api, "/v1/vars?namespace=*")).map((stub) => ({
+export async function listVariables(api: ClusterApi, namespace = "*", prefix = ""): Promise<Original[]> {
+  const path = `/v1/vars?namespace=${encodeURIComponent(namespace)}&prefix=${encodeURIComponent(prefix)}`;
+  return (await api.list<VariableMetadata>(path)).map((stub) => ({
     key: `${stub.Namespace}/${stub.Path}`,
     revision: `${indexRevision(stub)}.${stub.ModifyTime}`,
     load: () => api.find(`/v1/var/${stub.Path}?namespace=${encodeURIComponent(stub.Namespace)}`),
@@ -131,8 +131,7 @@ async function listVariables(api: ClusterApi): Promise<Original[]> {
 }
 
 async function listVolumes(api: ClusterApi): Promise<Original[]> {
-  const path = "/v1/volumes?type=host&namespace=*";
-  const hosts = (await api.list<DynamicHostVolume>(path).catch(ignoring(400, 404, 501))) ?? [];
+  const hosts = await api.list<DynamicHostVolume>("/v1/volumes?type=host&namespace=*");
   const nodes = hosts.length === 0 ? [] : await api.list<{ ID: string; Name: string }>("/v1/nodes");
   const originalOf = (stub: DynamicHostVolume): Original => ({
     key: stub.ID,
@@ -146,11 +145,14 @@ async function listVolumes(api: ClusterApi): Promise<Original[]> {
   return hosts.map(originalOf);
 }
 
-/** The jobs that users have registered: no launched or dispatched ones, and not the mirror's job. */
+/** All jobs but the mirror's. */
 export async function listJobStubs(api: ClusterApi, namespace = "*"): Promise<JobStub[]> {
   const stubs = await api.list<JobStub>(`/v1/jobs?namespace=${encodeURIComponent(namespace)}`);
-  return stubs.filter(({ ID, ParentID }) => ParentID === "" && ID !== STAND_IN_JOB);
+  return stubs.filter(({ ID }) => ID !== STAND_IN_JOB);
 }
+
+/** Whether a user has registered the job. The others were launched or dispatched. */
+export const isRegistered = ({ ParentID }: JobStub): boolean => ParentID === "";
 
 /** A job's versions, newest first. Empty if there is no such job. */
 export async function readVersions(api: ClusterApi, name: NamespacedId): Promise<Job[]> {
@@ -167,11 +169,12 @@ export async function readSubmission(api: ClusterApi, job: Job): Promise<JobSubm
 
 /** Tags do not change a job's index in the list, so the versions of every job are read. */
 async function listJobs(api: ClusterApi): Promise<Original[]> {
-  const histories = await mapConcurrently(await listJobStubs(api), (stub) => readVersions(api, stub));
-  const warningsOf = serviceCollisions(histories.flatMap((versions) => versions.slice(0, 1)));
+  const stubs = (await listJobStubs(api)).filter(isRegistered);
+  const histories = await mapConcurrently(stubs, (stub) => readVersions(api, stub));
+  const collisionsOf = serviceCollisions(histories.flatMap((versions) => versions.slice(0, 1)));
   return histories.flatMap((versions) => {
     const original = jobOriginal(api, versions);
-    return original && versions[0] ? { ...original, warnings: warningsOf(versions[0]) } : [];
+    return original && versions[0] ? { ...original, decisions: collisionsOf(versions[0]) } : [];
   });
 }
 
@@ -196,9 +199,9 @@ export function jobOriginal(api: ClusterApi, versions: readonly Job[]): Original
   const [current] = versions;
   if (current === undefined) return undefined;
   return {
-    key: `${current.Namespace}/${current.ID}`,
+    key: keyOf(current),
     revision: hashRevision(versions.map((job) => [job.Version, job.SubmitTime, job.Stop, job.Stable, job.VersionTag])),
-    isStopped: current.Stop,
+    versions,
     load: async () => {
       const Submissions: JobSubmission[] = [];
       for (const job of versions) {

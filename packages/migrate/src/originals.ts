@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 
-import type { ImportStatus } from "@steppe/structs";
+import type { ImportStatus, Job } from "@steppe/structs";
 
 import type { ClusterApi } from "./clusters.js";
 
@@ -14,10 +14,10 @@ export interface Original {
   readonly load: () => Promise<unknown>;
   /** Why it is not copied. `loss` if a user would miss it. An earlier copy is deleted. */
   readonly omitted?: { readonly type: "loss" | "warning"; readonly text: string };
-  /** What only a comparison with other objects of the old cluster shows. */
-  readonly warnings?: readonly string[];
-  /** For a job: it is stopped there. */
-  readonly isStopped?: boolean;
+  /** What the operator must decide, and only a comparison with other objects of the old cluster shows. */
+  readonly decisions?: readonly string[];
+  /** For a job: its versions, newest first. */
+  readonly versions?: readonly Job[];
 }
 
 /** One kind of object, and how the old cluster lists it. */
@@ -64,12 +64,12 @@ export function hasExpired(time: string | null | undefined): boolean {
   return endMs > 0 && endMs <= Date.now();
 }
 
-/** The new cluster's records of its copies, of one kind or of all. */
-export async function readRecords(here: ClusterApi, kind = ""): Promise<ImportStatus[]> {
+/** The new cluster's records of its copies, of one kind or of all. `prefix` narrows the keys of a kind. */
+export async function readRecords(here: ClusterApi, kind = "", prefix = ""): Promise<ImportStatus[]> {
   const records: ImportStatus[] = [];
   let from = "";
   do {
-    const path = `/v1/imports?kind=${kind}&from=${encodeURIComponent(from)}`;
+    const path = `/v1/imports?kind=${kind}&prefix=${encodeURIComponent(prefix)}&from=${encodeURIComponent(from)}`;
     const page = await here.get<{ Records: ImportStatus[]; Next: string }>(path);
     for (const record of page.Records) records.push(record);
     from = page.Next;

@@ -1,3 +1,5 @@
+import { groupBy } from "@steppe/shared";
+
 /** Where a migration shows its results and its progress. */
 export interface Output {
   line(text?: string): void;
@@ -17,14 +19,19 @@ const COLUMNS: Readonly<Record<Column, string>> = {
   omitted: "Not copied",
 };
 
+/** What needs the operator comes first. */
 const SECTIONS = [
+  ["decision", "To decide before a switch"],
   ["loss", "Not copied"],
   ["right", "Rights that the copy adds"],
   ["warning", "Warnings"],
 ] as const;
 
-/** How many objects are named for a warning that many have. Losses and rights name all. */
+/** How many objects are named for a warning that many have. The other sections name all. */
 const NAMES_SHOWN = 5;
+
+/** Warnings that differ only in quoted names are one kind. */
+const kindOfWarning = (text: string): string => text.replaceAll(/"[^"]*"/g, '"..."');
 
 /** Collects what a copy did, and prints it. It gets only names and reasons, never values. */
 export class Report {
@@ -54,37 +61,38 @@ export class Report {
     return this.#notes.filter(({ type }) => type === "loss").length;
   }
 
+  /** The lines of one section. */
+  linesOf(type: string): string[] {
+    const notes = this.#notes.filter((note) => note.type === type);
+    if (type !== "warning") return notes.map(({ title, name, text }) => `${title}, ${name}: ${text}`);
+    return [...groupBy(notes, ({ title, text }) => title + kindOfWarning(text)).values()].flatMap((group) => {
+      const [first] = group;
+      if (first === undefined) return [];
+      const names = [...new Set(group.map(({ name }) => name))];
+      const more = names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} more` : "";
+      const text = group.every((note) => note.text === first.text) ? first.text : kindOfWarning(first.text);
+      return `${first.title}, ${names.slice(0, NAMES_SHOWN).join(", ")}${more}: ${text}`;
+    });
+  }
+
   print(out: Output): void {
+    const answers = this.#obstacles.toSorted(([, a], [, b]) => Number(a === "yes") - Number(b === "yes"));
+    for (const [type, heading] of SECTIONS) {
+      const lines = this.linesOf(type);
+      if (lines.length === 0) continue;
+      out.heading(heading);
+      for (const line of lines) out.line(`- ${line}`);
+      out.line();
+    }
+    if (answers.length > 0) {
+      out.table(["Job", "Would run here"], answers);
+      out.line();
+    }
     const columns = Object.keys(COLUMNS) as Column[];
     const rows = [...this.#counts].map(([title, counts]) => [title, ...columns.map((one) => counts.get(one) ?? 0)]);
     out.table(["Kind", ...Object.values(COLUMNS)], rows);
-    for (const [type, heading] of SECTIONS) {
-      const lines = this.#linesOf(type);
-      if (lines.length === 0) continue;
-      out.line();
-      out.heading(heading);
-      for (const line of lines) out.line(`- ${line}`);
-    }
-    if (this.#obstacles.length === 0) return;
-    out.line();
-    out.table(["Job", "Would run here"], this.#obstacles);
-  }
-
-  #linesOf(type: string): string[] {
-    const notes = this.#notes.filter((note) => note.type === type);
-    if (type !== "warning") return notes.map(({ title, name, text }) => `${title}, ${name}: ${text}`);
-    const groups = new Map<string, { title: string; text: string; names: string[] }>();
-    for (const { title, name, text } of notes) {
-      const group = groups.get(title + text) ?? { title, text, names: [] };
-      group.names.push(name);
-      groups.set(title + text, group);
-    }
-    return [...groups.values()].map(({ title, text, names }) => {
-      const more = names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} more` : "";
-      return `${title}, ${names.slice(0, NAMES_SHOWN).join(", ")}${more}: ${text}`;
-    });
   }
 }
 
 /** Names come from the old cluster's users, and must not control the terminal or forge a line. */
-const printable = (text: string): string => text.replaceAll(/\p{Cc}+/gu, " ").trim();
+export const printable = (text: string): string => text.replaceAll(/\p{Cc}+/gu, " ").trim();

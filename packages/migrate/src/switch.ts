@@ -1,289 +1,161 @@
-// A switch records nothing: each step follows from what both clusters show. After an interruption, the same command
-// continues it, and the command with the opposite direction undoes it.
-import { errorMessage, must, sleep, systemClock } from "@steppe/shared";
-import { type ImportResult, type ImportStatus, isHeld, type Job, type ServiceRegistration } from "@steppe/structs";
+// `steppe migrate switch`: which jobs are switched, in which order, and what the command says when it ends early.
+import { errorMessage } from "@steppe/shared";
+import type { Job } from "@steppe/structs";
 
-import { type ClusterApi, jobPath, mapConcurrently, type NamespacedId } from "./clusters.js";
-import { claimedVolumes, pluginsOf, volumeServedBy } from "./csi.js";
-import { errors } from "./errors.js";
 import {
-  childrenOf,
-  delist,
-  type JobSource,
-  placesNothing,
-  requirePlacement,
-  startJob,
-  stopJob,
-  waitFor,
-  waitUntilHealthy,
-  waitUntilStopped,
-} from "./job-runs.js";
-import { isMirrorRunning } from "./mirror.js";
-import { jobOriginal, readSubmission, readVersions } from "./nomad-objects.js";
+  type ClusterApi,
+  type Clusters,
+  jobPath,
+  keyOf,
+  mapConcurrently,
+  type NamespacedId,
+  otherSide,
+  type Sides,
+} from "./clusters.js";
+import { pluginsOf } from "./csi.js";
+import { errors } from "./errors.js";
+import { isStarted } from "./job-runs.js";
+import { readFeatures } from "./nomad-version.js";
 import { readRecords } from "./originals.js";
-import type { Output } from "./report.js";
-import { listPlaces } from "./status.js";
+import { type Output, printable } from "./report.js";
+import { isRunning, listPlaces } from "./status.js";
+import { JobSwitch, type JobSwitchOptions, type JobSwitchScope, type Outcome } from "./switch-job.js";
+import { isUnfinished, listSwitches, LockedRecord, type SwitchRecord } from "./switch-record.js";
 
 const DRAIN_MS = 5000;
 const TIMEOUT_MS = 600_000;
+/** How long an interrupted command tries to read the job's state for its last message. */
+const LAST_READ_MS = 2000;
+const INTERRUPTED = 130;
 
-export interface SwitchOptions {
+export interface SwitchOptions extends Omit<JobSwitchOptions, "drainMs" | "timeoutMs"> {
   /** Empty for all copied jobs of the namespace. */
   readonly jobIDs: readonly string[];
   readonly namespace: string;
-  /** From Steppe to Nomad. */
-  readonly isBack: boolean;
-  readonly stopsFirst: boolean;
   readonly drainMs: number | undefined;
   readonly timeoutMs: number | undefined;
 }
 
-/** The switch of one job, from the cluster in which it runs to the other. */
-interface Move {
-  readonly name: NamespacedId;
-  readonly here: ClusterApi;
-  readonly there: ClusterApi;
-  readonly from: ClusterApi;
-  readonly to: ClusterApi;
-  readonly drainMs: number;
-  readonly timeoutMs: number;
-  readonly say: (text: string) => void;
-}
-
-const refuse = (reason: string): Error => errors.invalid({ reason });
-
+/** Goes on after a job that was refused, and ends at the first one whose switch has failed. */
 export async function switchJobs(
-  here: ClusterApi,
-  there: ClusterApi,
+  { here, nomad, consul }: Clusters & { nomad: ClusterApi },
   out: Output,
   options: SwitchOptions,
+  interruption: AbortSignal,
 ): Promise<number> {
-  const { jobIDs, namespace, isBack, drainMs = DRAIN_MS, timeoutMs = TIMEOUT_MS } = options;
-  if (namespace === "*" && jobIDs.length > 0) throw refuse("name the jobs' namespace with -namespace");
-  const [from, to] = isBack ? [here, there] : [there, here];
-  const records = new Map((await readRecords(here, "job")).map((record) => [record.Key, record]));
-  const names = await aroundPlugins(
-    from,
-    jobIDs.length > 0
-      ? jobIDs.map((ID) => ({ ID, Namespace: namespace }))
-      : await switchable(out, here, there, options, records),
-  );
-  for (const name of names) {
-    const key = `${name.Namespace}/${name.ID}`;
-    const move = {
+  const { jobIDs, namespace, to, drainMs = DRAIN_MS, timeoutMs = TIMEOUT_MS } = options;
+  if (namespace === "*" && jobIDs.length > 0)
+    throw errors.invalid({ reason: "name the jobs' namespace with -namespace" });
+  const sides = { Nomad: nomad, Steppe: here.nomad };
+  const reading = { Nomad: nomad.with({ signal: interruption }), Steppe: here.nomad.with({ signal: interruption }) };
+  const scope = {
+    sides,
+    consuls: consul && { Nomad: consul, Steppe: here.consul },
+    nomadHas: await readFeatures(reading.Nomad),
+  };
+  const named = [...new Set(jobIDs)].map((ID) => ({ ID, Namespace: namespace }));
+  const names = named.length > 0 ? named : await switchable(out, reading, options);
+  const keys = new Set(names.map(keyOf));
+  for (const record of (await listSwitches(reading.Steppe)).values())
+    if (isUnfinished(record) && !record.isLocked && !keys.has(keyOf(record)))
+      out.note(`${printable(keyOf(record))} has an unfinished switch to ${record.To}: ${adviceFor(record)}`);
+  const { supporting, others } = await bySupport(reading[otherSide(to)], names);
+  const refusals = new Map<string, string>();
+  const switched = new Set<NamespacedId>();
+  for (const name of [...supporting, ...others, ...(others.length > 0 ? supporting : [])]) {
+    if (switched.has(name)) continue;
+    const key = printable(keyOf(name));
+    const say = (text: string): void => out.line(`${key}: ${printable(text)}`);
+    const outcome = await switchLocked(
       name,
-      here,
-      there,
-      from,
-      to,
-      drainMs,
-      timeoutMs,
-      say: (text: string) => out.line(`${key}: ${text}`),
-    };
-    await switchJob(move, records.get(key), options.stopsFirst).catch((error: unknown) => {
-      throw errors.invalid({ reason: `${key}: ${errorMessage(error)}` }, error);
-    });
+      { ...scope, signal: interruption, say },
+      { ...options, drainMs, timeoutMs },
+    );
+    if (outcome === undefined) return interruption.aborted ? INTERRUPTED : 1;
+    const { type, text } = outcome;
+    refusals.delete(key);
+    if (type === "failed" || (type === "refused" && names.length === 1))
+      throw errors.invalid({ reason: `${key}: ${printable(text)}` });
+    if (type === "refused") refusals.set(key, text);
+    if (type === "switched") switched.add(name);
+    say(type === "refused" ? `not switched: ${text}` : text);
   }
-  if (names.length === 0) out.line(`No job is left to switch to ${to.name}.`);
-  return 0;
+  if (names.length === 0) out.line(`No job is left to switch to ${to}.`);
+  if (refusals.size === 0) return 0;
+  throw errors.invalid({ reason: `not switched, for the reasons above: ${[...refusals.keys()].join(", ")}` });
 }
 
-/** CSI plugins come first, for the other jobs, and again last, when they can stop on the side that is left. */
-async function aroundPlugins(from: ClusterApi, names: readonly NamespacedId[]): Promise<NamespacedId[]> {
-  const jobs = await mapConcurrently(names, (name) => from.find<Job>(jobPath(name)));
-  const plugins = names.filter((_, at) => jobs[at] && pluginsOf(jobs[at]).length > 0);
-  const others = names.filter((name) => !plugins.includes(name));
-  return [...plugins, ...others, ...(others.length > 0 ? plugins : [])];
-}
-
-/** The copied jobs that run on the side that is left. */
-async function switchable(
-  out: Output,
-  here: ClusterApi,
-  there: ClusterApi,
-  { namespace, isBack }: SwitchOptions,
-  records: ReadonlyMap<string, ImportStatus>,
-): Promise<NamespacedId[]> {
-  return (await listPlaces(here, there, namespace)).filter(({ ID, Namespace, Nomad, Steppe, isBatch }) => {
-    const key = `${Namespace}/${ID}`;
-    const runs = (isBack ? Steppe : Nomad) === "running" && !isBatch;
-    if (runs && !records.has(key)) out.note(`${key} is left out, because it was not copied`);
-    if (!isBack && Steppe === "held" && Nomad !== "running")
-      out.note(`${key} is left out, because it is stopped in Nomad: name it to start it here`);
-    return runs && records.has(key);
-  });
-}
-
-async function switchJob(move: Move, record: ImportStatus | undefined, forcesStopFirst: boolean): Promise<void> {
-  const { name, here, from, to, say, timeoutMs } = move;
-  const [old, target] = [await readVersions(from, name), await readVersions(to, name)];
-  if (old.length + target.length === 0) throw refuse("neither cluster has this job: check its ID and -namespace");
-  if (record === undefined) throw refuse("it was not copied: `steppe migrate` copies it, or says why not");
-  const [runsOnOld, runsOnTarget] = [old, target].map(([job]) => job?.Stop === false) as [boolean, boolean];
-  if (!runsOnOld && runsOnTarget) return say(`it runs in ${to.name} already`);
-  // An interrupted switch leaves the job stopped on both sides.
-  const canResume = to === here ? target[0] !== undefined && isHeld(target[0]) : record.ChangedHere;
-  const [latest] = [...old, ...target] as [Job];
-  if (/batch/.test(latest.Type) && !placesNothing(latest))
-    throw refuse(`a batch job would run a second time: let it finish in ${from.name}`);
-  if (!runsOnOld && !canResume) throw refuse("it is stopped in both clusters: `steppe job start` starts it here");
-  const source = await chooseSource(move, old, target);
-  const { job } = source;
-  if (runsOnOld && !runsOnTarget && to === here) await refreshCopy(move, false);
-  await requirePlacement(to, job);
-  const [shared] = (await claimedVolumes(from, job)).others;
-  if (shared) throw refuse(`another job in ${from.name} uses its CSI volume ${shared}: stop that job first`);
-  const reason = forcesStopFirst ? "-stop-first" : await reasonToStopFirst(from, job);
+/** Undefined if the command must end: it was interrupted, or has lost the lock. */
+async function switchLocked(
+  name: NamespacedId,
+  scope: JobSwitchScope,
+  options: JobSwitchOptions,
+): Promise<Outcome | undefined> {
+  const { sides, signal, say } = scope;
+  let record: LockedRecord;
   try {
-    if (reason !== undefined) {
-      say(`stopping it in ${from.name} first (${reason})`);
-      await stopExclusively(move, from, job);
-    }
-    say(`starting it in ${to.name}`);
-    if (!runsOnTarget) await startJob(to, source);
-    await waitUntilHealthy(to, name, timeoutMs);
-    if (reason === undefined) await waitUntilMirrored(move, job);
+    record = await LockedRecord.acquire(sides.Steppe.with({ signal }), name, say);
   } catch (error) {
-    await undo(move, job, old, reason !== undefined).catch((cause: unknown) => {
-      const advice = "see `steppe migrate status`, and run the switch again";
-      throw refuse(`${errorMessage(error)}. Undoing the switch failed too: ${errorMessage(cause)}: ${advice}`);
-    });
-    throw refuse(`${errorMessage(error)}. It is left ${runsOnOld ? "running" : "started again"} in ${from.name}`);
-  }
-  if (reason === undefined) {
-    const served = await volumeServedBy(from, job);
-    if (served)
-      return say(`it runs in both clusters while ${from.name} uses CSI volume ${served}: then switch it again`);
-    say(`it is healthy; stopping it in ${from.name}`);
-    await drainAndStop(move, from, job);
-  }
-  if (from === here && !hasOwnChanges(old)) await refreshCopy(move, true);
-  say(`it runs in ${to.name}`);
-}
-
-/** Whether a version other than the switch's own was started in this cluster. */
-function hasOwnChanges(versions: readonly Job[]): boolean {
-  const held = versions.findIndex(isHeld);
-  return held === -1 || versions.slice(0, held).filter(({ Stop }) => !Stop).length > 1;
-}
-
-/**
- * The version to start: the last one that ran. A stopped version will not do, because its scaling policies are off.
- * On the way back Nomad gets its own version again, unless the job was changed in Steppe.
- */
-async function chooseSource({ here, from, to }: Move, old: Job[], target: Job[]): Promise<JobSource> {
-  const usesTarget = old.length === 0 || (from === here && target.length > 0 && !hasOwnChanges(old));
-  const [api, versions] = usesTarget ? [to, target] : [from, old];
-  const job = must(versions.find((one) => !one.Stop || isHeld(one)) ?? versions[0], "one side has the job");
-  return { job, submission: await readSubmission(api, job) };
-}
-
-/** Copies the job's history again. With `Reclaim` it replaces the stopped job here, so that it is held again. */
-async function refreshCopy({ name, here, there }: Move, Reclaim: boolean): Promise<void> {
-  const original = jobOriginal(there, await readVersions(there, name));
-  if (original === undefined) return;
-  const Items = [{ Key: original.key, Revision: original.revision, Value: await original.load(), Reclaim }];
-  const body = { Source: there.address, Kind: "job", Items };
-  const [result] = (await here.send<{ Results: ImportResult[] }>("PUT", "/v1/imports", body)).Results;
-  if (result?.Outcome === "refused") throw refuse(`it cannot be copied: ${result.Reason}`);
-}
-
-/** Why the job must not run on both sides at once, if it must not. */
-async function reasonToStopFirst(api: ClusterApi, job: Job): Promise<string | undefined> {
-  if (job.Periodic) return "it has a schedule";
-  if (pluginsOf(job).length > 0) return undefined;
-  const tasks = job.TaskGroups.flatMap(({ Tasks }) => Tasks);
-  const configs = tasks.map(({ Config }) => Config ?? {});
-  // A relative source is in the task's own directory.
-  const mounts = configs.flatMap((config) =>
-    [config["volumes"] ?? [], config["mount"] ?? [], config["mounts"] ?? []].flat(),
-  );
-  const hasHostMount = mounts.some((mount) => /^"\/|"source":"\/|"type":"volume"/.test(JSON.stringify(mount)));
-  if (hasHostMount || configs.some((config) => config["volume_driver"])) return "it mounts a volume";
-  if (job.TaskGroups.some(({ Volumes }) => Object.keys(Volumes ?? {}).length > 0)) return "it has a volume";
-  const networks = [...job.TaskGroups, ...tasks.map(({ Resources }) => Resources)].flatMap(
-    (one) => one?.Networks ?? [],
-  );
-  if (networks.some(({ ReservedPorts }) => ReservedPorts?.length)) return "it has a static port";
-  const commands = JSON.stringify([configs, tasks.map(({ Templates }) => Templates)]);
-  if (/\b(var|consul)\W{1,12}lock\b/.test(commands)) return "it takes a lock";
-  const own = `nomad/jobs/${job.ID}`;
-  const path = `/v1/vars?namespace=${encodeURIComponent(job.Namespace)}&prefix=${encodeURIComponent(own)}`;
-  const variables = (await api.find<{ Path: string; Lock?: object | null }[] | null>(path)) ?? [];
-  return variables.some(({ Path, Lock }) => Lock && `${Path}/`.startsWith(`${own}/`)) ? "it holds a lock" : undefined;
-}
-
-/** Stops the job, and waits until nothing of it can overlap with the other side. */
-async function stopExclusively({ name, from, to, timeoutMs }: Move, api: ClusterApi, job: Job): Promise<void> {
-  await stopJob(api, name);
-  await waitUntilStopped(api, name, timeoutMs);
-  await waitFor(timeoutMs, async () => {
-    const { own, others } = await claimedVolumes(api, job);
-    const [volume] = [...own, ...others];
-    return volume && `CSI volume ${volume} is still attached in ${api.name}`;
-  });
-  if (!placesNothing(job)) return;
-  const other = api === from ? to : from;
-  const mayOverlap =
-    job.Periodic?.ProhibitOverlap === false && (await reasonToStopFirst(api, { ...job, Periodic: null })) === undefined;
-  await waitFor(timeoutMs, async () => {
-    const children = await childrenOf(api, name);
-    const running = mayOverlap ? undefined : children.find(({ Status }) => Status !== "dead");
-    if (running) return `${running.ID} still runs in ${api.name}`;
-    // If the other side's clock is behind, it would repeat this side's last launch.
-    const launches = children.map(({ ID }) => Number(/\/periodic-(\d+)$/.exec(ID)?.[1] ?? 0) * 1000);
-    const otherNowMs = Date.parse((await other.read("/v1/status/leader")).headers.date ?? "");
-    return launches.some((atMs) => atMs > otherNowMs) ? `the clock of ${other.name} is behind` : undefined;
-  });
-}
-
-const hasServices = (job: Job): boolean =>
-  job.TaskGroups.some((group) => [group, ...group.Tasks].some(({ Services }) => Services?.length));
-
-/** Waits until the side that is left lists the new instances, so that its callers lose nothing. */
-async function waitUntilMirrored({ name, here, from, to, timeoutMs, say }: Move, job: Job): Promise<void> {
-  if (!hasServices(job) || placesNothing(job)) return;
-  if (!(await isMirrorRunning(here)))
-    return say(`no mirror runs, so callers in ${from.name} find it only through a Consul that both clusters use`);
-  await waitFor(timeoutMs, async () => {
-    if (!(await isMirrorRunning(here))) throw refuse("the mirror has stopped");
-    const instances = await to.list<ServiceRegistration>(jobPath(name, "/services"));
-    for (const service of new Set(instances.map(({ ServiceName }) => ServiceName))) {
-      const path = `/v1/service/${encodeURIComponent(service)}?namespace=${encodeURIComponent(name.Namespace)}`;
-      const listed = new Set(
-        (await from.list<ServiceRegistration>(path)).map(({ Address, Port }) => `${Address} ${Port}`),
-      );
-      if (
-        instances.some(({ ServiceName, Address, Port }) => ServiceName === service && !listed.has(`${Address} ${Port}`))
-      )
-        return `the mirror has not listed the service "${service}" in ${from.name}: see its output`;
-    }
+    if (!signal.aborted) return { type: "refused", text: errorMessage(error) };
+    say("interrupted: nothing of it was changed");
     return undefined;
+  }
+  try {
+    return await new JobSwitch(
+      name,
+      record,
+      { ...scope, signal: AbortSignal.any([signal, record.lost]) },
+      options,
+    ).run();
+  } catch (error) {
+    say(`${signal.aborted ? "interrupted" : errorMessage(error)}: ${await describeState(sides, name, record.value)}`);
+    return undefined;
+  } finally {
+    await record.release();
+  }
+}
+
+async function describeState(sides: Sides, name: NamespacedId, record: SwitchRecord | undefined): Promise<string> {
+  const stateIn = (api: ClusterApi): Promise<string> =>
+    isStarted(api.with({ patienceMs: LAST_READ_MS }), name).then(
+      (runs) => `${runs ? "runs" : "is stopped"} in ${api.name}`,
+      () => `cannot be read in ${api.name}`,
+    );
+  const state = `it ${(await Promise.all([stateIn(sides.Nomad), stateIn(sides.Steppe)])).join(" and ")}`;
+  return isUnfinished(record) ? `${state}, and its switch is unfinished (${record.Step}): ${adviceFor(record)}` : state;
+}
+
+function adviceFor({ To, ID, Namespace }: SwitchRecord): string {
+  const command = (flag: string): string =>
+    `\`steppe migrate switch${flag}${Namespace === "default" ? "" : ` -namespace ${Namespace}`} ${printable(ID)}\``;
+  const [onward, back] = To === "Steppe" ? ["", " -back"] : [" -back", ""];
+  return `${command(onward)} continues it, and ${command(back)} undoes it`;
+}
+
+/** CSI plugins and system jobs support the others. They are switched first, and again last, when they can be stopped. */
+async function bySupport(from: ClusterApi, names: readonly NamespacedId[]) {
+  const jobs = await mapConcurrently(names, (name) => from.find<Job>(jobPath(name)));
+  const supports = jobs.map((job) => job !== undefined && (job.Type === "system" || pluginsOf(job).length > 0));
+  return { supporting: names.filter((_, at) => supports[at]), others: names.filter((_, at) => !supports[at]) };
+}
+
+/** The jobs that run or have changed on the side that is left, after those whose switch is unfinished. */
+async function switchable(out: Output, sides: Sides, { namespace, to }: SwitchOptions): Promise<NamespacedId[]> {
+  const copied = new Set((await readRecords(sides.Steppe, "job")).map(({ Key }) => Key));
+  const places = (await listPlaces(sides, namespace)).filter((place) => {
+    const leaveOut = (reason: string): false => {
+      out.note(`${printable(keyOf(place))} is left out, because ${reason}`);
+      return false;
+    };
+    if (place.unfinished) return true;
+    if (place.isBatch) return false;
+    if (!isRunning(place[otherSide(to)])) {
+      if (to === "Nomad") return false;
+      if (place.Steppe === "held") return leaveOut("it is stopped in Nomad: name it to start it here");
+      return place.isChangedInNomad && isRunning(place.Steppe);
+    }
+    if (to === "Nomad") return copied.has(keyOf(place)) || leaveOut("it was not copied");
+    return place.Steppe !== "absent" || !copied.has(keyOf(place)) || leaveOut("it was purged in Steppe");
   });
-}
-
-/** Callers that have just looked up an instance get time to finish before it stops. */
-async function drainAndStop({ name, drainMs, timeoutMs }: Move, api: ClusterApi, job: Job): Promise<void> {
-  if (hasServices(job) && !placesNothing(job)) {
-    await delist(api, name);
-    await sleep(systemClock, drainMs);
-  }
-  await stopJob(api, name);
-  await waitUntilStopped(api, name, timeoutMs);
-}
-
-/** Stops the job on the new side before it is started again on the old one. */
-async function undo(move: Move, job: Job, old: readonly Job[], wasStoppedFirst: boolean): Promise<void> {
-  const { name, here, from, to, say } = move;
-  say(`undoing the switch`);
-  // The timeout that has just expired may be too short for stopping.
-  const patient = { ...move, timeoutMs: Math.max(move.timeoutMs, TIMEOUT_MS) };
-  const target = await readVersions(to, name);
-  if (target[0]?.Stop === false)
-    await (wasStoppedFirst ? stopExclusively(patient, to, job) : drainAndStop(patient, to, job));
-  if ((await from.find<Job>(jobPath(name)))?.Stop !== false) {
-    const own = old.find(({ Stop }) => !Stop) ?? job;
-    await startJob(from, { job: own, submission: await readSubmission(from, own) });
-  }
-  if (to === here && !hasOwnChanges(target)) await refreshCopy(move, true);
+  return places.sort((a, b) => Number(Boolean(b.unfinished)) - Number(Boolean(a.unfinished)));
 }

@@ -39,6 +39,7 @@ export * from "./api/jobs/rebalance.js";
 export * from "./metrics.js";
 export * from "./rules/mesh.js";
 export * from "./rules/jobs/job-features.js";
+export * from "./rules/placement-problems.js";
 export * from "./rules/jobs/multiregion.js";
 export * from "./objects/namespaces/namespace.js";
 export * from "./objects/cluster.js";

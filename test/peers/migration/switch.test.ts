@@ -18,6 +18,13 @@ import { deployed, migrate, startMirror, write } from "./clusters.js";
 let nomad: Target, consul: Target, here: Target;
 const listed = async (target: Target) => (await target.json("GET /v1/service/web")).map(({ JobID }) => JobID);
 
+function oldApi() {
+  const flags = new Flags();
+  flags.add("from", nomad.address);
+  flags.add("token", nomad.token);
+  return oldNomad(flags);
+}
+
 unlessMissing(missingPrograms("nomad", "consul", "perl")).describe("a switch between Nomad and Steppe", () => {
   beforeAll(async () => {
     here = await move.startNewCluster();
@@ -55,10 +62,31 @@ unlessMissing(missingPrograms("nomad", "consul", "perl")).describe("a switch bet
     expect((await migrate({ here, nomad }, "status")).text).toMatch(/^default +web +Nomad +running +held$/m);
   });
 
+  test("after Ctrl-C while it drains, the way back lists the instances again", async () => {
+    const command = move.startMigrate({ here, nomad }, "switch", "-drain", "1h", "web");
+    await until(async () => command.text().includes("it is healthy") && !(await listed(nomad)).includes("web"));
+    expect(await command.stop("SIGINT")).toEqual({
+      code: 130,
+      text: expect.stringContaining("it runs in Nomad and runs in Steppe, and its switch is unfinished (draining)"),
+    });
+    expect(await migrate({ here, nomad }, "switch", "-back", "-drain", "1ms", "web")).toMatchObject({ code: 0 });
+    expect((await listed(nomad)).filter((job) => job === "web")).toHaveLength(2);
+  });
+
+  test("a namespace that allows none of the stand-in's drivers does not keep the others from being mirrored", async () => {
+    await write(nomad, "PUT /v1/namespace", { Name: "a-team", Capabilities: { EnabledTaskDrivers: ["docker"] } });
+    const instances = ["a-team", "default"].map((Namespace) => ({
+      Namespace,
+      ServiceName: "api",
+      Address: "10.0.0.1",
+      Port: 1,
+    }));
+    await expect(publishInNomad(oldApi(), instances)).rejects.toThrow(/^namespace a-team: .* other namespaces: 1$/);
+    await until(async () => (await nomad.json("GET /v1/service/api")).length === 1);
+    await publishInNomad(oldApi(), []);
+  });
+
   test("a change of the mirrored instances keeps the stand-in's allocation, so that the others stay listed", async () => {
-    const flags = new Flags();
-    flags.add("from", nomad.address);
-    flags.add("token", nomad.token);
     const instance = (Port: number) => ({
       Namespace: "default",
       ServiceName: "many",
@@ -68,7 +96,7 @@ unlessMissing(missingPrograms("nomad", "consul", "perl")).describe("a switch bet
     });
     const allocations = new Set<string>();
     for (const ports of [[1], [1, 2], [1, 2, 3], [1, 3]]) {
-      await publishInNomad(oldNomad(flags), ports.map(instance));
+      await publishInNomad(oldApi(), ports.map(instance));
       await until(async () => {
         const instances = await nomad.json("GET /v1/service/many");
         if (allocations.size > 0) expect(instances.map(({ Port }) => Port)).toContain(1);
@@ -82,7 +110,7 @@ unlessMissing(missingPrograms("nomad", "consul", "perl")).describe("a switch bet
       });
     }
     expect(allocations.size).toBe(1);
-    await publishInNomad(oldNomad(flags), []);
+    await publishInNomad(oldApi(), []);
   });
 
   test("Consul's healthy instances are listed here, and no longer when they fail", async () => {
@@ -96,6 +124,13 @@ unlessMissing(missingPrograms("nomad", "consul", "perl")).describe("a switch bet
       (await here.json("GET /consul/v1/health/service/cache")).map(({ Service }) => Service.Port);
     await until(async () => (await cache()).join() === "6379", "Consul's instance here");
     await until(async () => (await consul.json("GET /v1/catalog/service/api"))[0]?.ServiceAddress === "10.0.0.1");
+    // Fabio routes only to instances that have a passing check.
+    expect(await consul.json("GET /v1/health/checks/api")).toMatchObject([{ Status: "passing" }]);
+    expect(await here.json("GET /consul/v1/health/checks/cache")).toMatchObject([{ Status: "passing" }]);
+    expect(await migrate({ here, nomad, consul }, "-dry-run")).toEqual({
+      code: 2,
+      text: expect.stringContaining("services of Consul's agents, cache: it has no instance here"),
+    });
     await write(consul, "PUT /v1/agent/check/fail/service:cache");
     await until(async () => (await cache()).length === 0, "the failed instance to go");
   });

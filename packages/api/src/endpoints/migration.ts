@@ -16,7 +16,8 @@ export const importEndpoints = defineEndpoints({
     kind: "read",
     capability: "management",
     responseSchema: ImportListSchema,
-    summary: "Lists the objects that were copied from another cluster, by `kind`. `from` selects a page.",
+    summary:
+      "Lists the objects that were copied from another cluster, by `kind` and a `prefix` of their keys. `from` selects a page.",
   },
   importObjects: {
     method: "PUT",

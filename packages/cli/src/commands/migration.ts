@@ -34,9 +34,14 @@ export const migrateCommands: readonly Command[] = [
     summary: "starts copied jobs here, waits until they are healthy, and stops them in Nomad",
     flags: {
       ...NOMAD,
+      ...CONSUL,
       all: flag.switch("every job of the namespace, one after the other"),
       back: flag.switch("the other way: start in Nomad, and stop here"),
       "stop-first": flag.switch("never run the job on both sides, as for one that holds a lock"),
+      "use-version": flag.text("stable or latest, for a job whose deployment is open, paused or failed"),
+      prefer: flag.text("nomad or steppe: whose version to run, if both sides have changed the job"),
+      "discard-disks": flag.switch("switch a job although its sticky disks arrive empty"),
+      "split-mesh": flag.switch("switch a job although its calls through the mesh fail until its peers follow"),
       drain: flag.duration("the time between delisting the old instances and stopping them (5s)"),
       timeout: flag.duration("how long a job may take to stop, or to become healthy (10m)"),
     },
@@ -56,8 +61,8 @@ export const migrateCommands: readonly Command[] = [
   },
   {
     name: "migrate finish",
-    summary: "removes mirrored service instances, and forgets which objects are copies",
-    flags: { ...NOMAD, ...CONSUL },
+    summary: "compares both sides once more, removes mirrored instances, and forgets which objects are copies",
+    flags: { ...NOMAD, ...CONSUL, force: flag.switch("finish although something is left in the old cluster") },
     run: async (invocation) => (await import("../handlers/migration/migrate.js")).finishMigration(invocation),
   },
 ];

@@ -10,6 +10,7 @@ import { withTlsProxy } from "./local.js";
 const JOB = `job "moved" {
   group "g" {
     update { min_healthy_time = "0s" }
+    ephemeral_disk { sticky = true }
     task "t" {
       driver = "mock_driver"
       config { run_for = "1h" }
@@ -46,12 +47,15 @@ async function moveIn(steppe: Caller, old: Cluster, address: string): Promise<vo
   expect((await steppe.run(`migrate ${both} -dry-run`)).out).toContain("nothing was changed");
   expect(await places()).toMatchObject([{ Nomad: "running", Steppe: "absent" }]);
   expect((await steppe.run(`migrate ${both}`)).out).toContain("Copied jobs are held");
+  await steppe.fails(`migrate switch ${nomad} -use-version=newest moved`, "must be stable or latest");
+  await steppe.fails(`migrate switch ${nomad} -prefer=both moved`, "must be nomad or steppe");
+  await steppe.fails(`migrate switch ${both} -use-version=stable -prefer=nomad -split-mesh moved`, "-discard-disks");
   await steppe.shows(
-    `migrate switch ${nomad} -all -stop-first -timeout=5m`,
+    `migrate switch ${nomad} -all -stop-first -discard-disks -timeout=5m`,
     "stopping it in Nomad first (-stop-first)",
   );
   expect(await places()).toMatchObject([{ RunsIn: "Steppe" }]);
-  await steppe.shows(`migrate switch ${nomad} -back -drain=1ms moved`, "it runs in Nomad");
+  await steppe.shows(`migrate switch ${nomad} -back -discard-disks -drain=1ms moved`, "it runs in Nomad");
   await steppe.ok("job stop -purge -detach moved");
 
   const written = { out: "", err: "" };
@@ -60,7 +64,8 @@ async function moveIn(steppe: Caller, old: Cluster, address: string): Promise<vo
   await until(() => ended || (written.out + written.err).includes("Consul catalogs"), "the mirror's first round");
   if (!ended) process.listeners("SIGINT").at(-1)!("SIGINT");
   expect(await mirror).toMatchObject({ code: 0, out: expect.stringContaining("stay listed") });
-  await steppe.shows(`migrate finish ${both}`, "The migration is finished");
+  await steppe.fails(`migrate finish ${both}`, "-force");
+  await steppe.shows(`migrate finish ${both} -force`, "The migration is finished");
 }
 
 export const migrationAreas = [migration];

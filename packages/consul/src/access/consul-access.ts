@@ -3,7 +3,7 @@ import { type AccessControl, type ApiRequest, type Identity, makeRequest } from 
 import { withToken } from "@steppe/access";
 import { must, SteppeError } from "@steppe/shared";
 import type { Change, StateStore } from "@steppe/state";
-import type { ConsulRole } from "@steppe/structs";
+import { type ConsulRole, taskRoleName } from "@steppe/structs";
 
 import { errors } from "../errors.js";
 import { roleOf } from "./admission.js";
@@ -18,7 +18,6 @@ import {
   policiesOf,
   rulesOf,
   sharedPolicies,
-  taskRoleName,
 } from "./grants.js";
 import { type ConsulIdentity, consulIdentity, isAuthenticated, assertAllowed } from "./identity.js";
 import { nativeServicesOf } from "./mesh.js";

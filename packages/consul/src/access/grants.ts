@@ -56,12 +56,6 @@ export function policiesOf(view: ReadView, grants: ConsulTokenGrants, region: st
   return [grants, ...roles].flatMap((one) => directPolicies(view, one, region));
 }
 
-/**
- * The role that the tasks of a namespace have. Source of the name: Nomad's tutorial "Configure Consul ACL with Nomad
- * Workload Identities".
- */
-export const taskRoleName = (namespace: string): string => `nomad-tasks-${namespace}`;
-
 /** The policies that `grants` links directly, and the synthetic policies of its identities. */
 export function directPolicies(view: ReadView, grants: ConsulGrants, region: string): GrantingPolicy[] {
   const secondName = consulDatacenterOf(view);

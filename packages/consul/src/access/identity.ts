@@ -1,7 +1,8 @@
 import { type Identity, openAccess, type ParsedRequest } from "@steppe/pipeline";
+import { taskRoleName } from "@steppe/structs";
 
 import { errors } from "../errors.js";
-import { type GrantingPolicy, nativeServicePolicy, taskRoleName } from "./grants.js";
+import { type GrantingPolicy, nativeServicePolicy } from "./grants.js";
 import type { Permissions } from "./permissions.js";
 import type { Access, Resource } from "./rules.js";
 

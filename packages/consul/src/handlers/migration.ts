@@ -11,11 +11,11 @@ import {
   type ServerContext,
 } from "@steppe/server-context";
 import { caselessName, type ImportValue, type ReadView } from "@steppe/state";
-import { type ConsulGrants, type KeyValue, TokenType } from "@steppe/structs";
+import { type ConsulGrants, type KeyValue, taskRoleName, TokenType } from "@steppe/structs";
 
 import { admitGrants, admitPolicy, admitRole } from "../access/admission.js";
 import { admitBindingRule, methodRequest } from "../access/auth-methods.js";
-import { ANONYMOUS_ACCESSOR, GLOBAL_MANAGEMENT_ID, taskRoleName } from "../access/grants.js";
+import { ANONYMOUS_ACCESSOR, GLOBAL_MANAGEMENT_ID } from "../access/grants.js";
 import { parseRules, type Resource } from "../access/rules.js";
 import { isManaged } from "../catalog-names.js";
 import { checkRow, limitChecks, nodeRow, serviceRow } from "../catalog-rows.js";

@@ -43,8 +43,8 @@ export interface Importer<K extends ImportKind> {
   admit(value: unknown, scope: ImportScope): ImportValue<K> | Promise<ImportValue<K>>;
   /** Work outside the state that must succeed before the object is written, or deleted if `value` is null. */
   prepare?(context: ServerContext, key: string, value: ImportValue<K> | null): Promise<void>;
-  /** For a dry run: `Obstacle` of the result. */
-  obstacle?(context: ServerContext, value: ImportValue<K>): Promise<string | undefined>;
+  /** For a dry run: `Obstacle` of the result. `planned` is the request's `Planned`. */
+  obstacle?(context: ServerContext, value: ImportValue<K>, planned: ReadonlySet<string>): Promise<string | undefined>;
   /** Whether it needs ACLs. */
   readonly acl?: true;
   /** Whether all regions replicate it from the authoritative one. */
@@ -65,7 +65,13 @@ export async function importObjects(
   request: ParsedRequest,
   importers: Importers,
 ): Promise<WriteResult> {
-  const { Source: source, Kind, DryRun: isDryRun, Items: items } = decode(ImportRequestSchema, request.body ?? {});
+  const {
+    Source: source,
+    Kind,
+    DryRun: isDryRun,
+    Planned,
+    Items: items,
+  } = decode(ImportRequestSchema, request.body ?? {});
   const invalid = (reason: string): Error => importErrors.importInvalid({ reason });
   if (!Object.hasOwn(importers, Kind)) throw invalid(`Kind must be one of ${Object.keys(importers).join(", ")}`);
   if (items.length > IMPORT_ITEMS_MAX) throw invalid(`a request has at most ${IMPORT_ITEMS_MAX} items`);
@@ -75,8 +81,9 @@ export async function importObjects(
   const importer = importers[kind] as Importer<ImportKind>;
   const results: ImportResult[] = [];
   const writes: { object: ImportedObject; result: ImportResult }[] = [];
+  const planned = new Set(Planned ?? []);
   for (const item of items) {
-    const { result, object } = await admitItem({ context, kind, importer, isDryRun }, item);
+    const { result, object } = await admitItem({ context, kind, importer, isDryRun, planned }, item);
     results.push(result);
     if (object) writes.push({ object, result });
     await yieldToEventLoop(context.clock);
@@ -101,6 +108,7 @@ interface ImportRun {
   readonly kind: ImportKind;
   readonly importer: Importer<ImportKind>;
   readonly isDryRun: boolean;
+  readonly planned: ReadonlySet<string>;
 }
 
 /** Returns the expected result, and the object if it has to be proposed. */
@@ -125,7 +133,7 @@ async function admitItem(run: ImportRun, item: ImportItem): Promise<{ result: Im
       const isSame = value !== null && hasSameContent(context.state.get(table, rowKey), value.row);
       return { result: isSame ? { Outcome: "unchanged", Reason: "", Notes: [] } : { ...result, Notes: [] } };
     }
-    const Obstacle = isDryRun && value ? await importer.obstacle?.(context, value) : undefined;
+    const Obstacle = isDryRun && value ? await importer.obstacle?.(context, value, run.planned) : undefined;
     if (isDryRun || outcome === "unchanged")
       return { result: { ...result, ...(Obstacle !== undefined && { Obstacle }) } };
     await importer.prepare?.(context, key, value);

@@ -7,7 +7,7 @@ import { BUILT_IN_POLICIES, builtInPolicy } from "../../access/grants.js";
 import type { aclEndpoints } from "../../endpoints/access.js";
 import { errors } from "../../errors.js";
 import { Fields } from "../../fields.js";
-import { link, requireAcl } from "./acl-tokens.js";
+import { link, requireAcl, serviceIdentityView } from "./acl-tokens.js";
 
 type Names =
   | ("listConsulPolicies" | "createConsulPolicy" | "readConsulPolicyByName" | "readConsulPolicy")
@@ -119,5 +119,6 @@ function policyStub({ Rules: _rules, ...rest }: ConsulPolicy): Omit<ConsulPolicy
 
 function roleView(view: ReadView, role: ConsulRole): Record<string, unknown> {
   const { Policies, ...rest } = role;
-  return { ...rest, Policies: Policies.flatMap((id) => link(policyOf(view, id))) };
+  const ServiceIdentities = role.ServiceIdentities.map(serviceIdentityView);
+  return { ...rest, ServiceIdentities, Policies: Policies.flatMap((id) => link(policyOf(view, id))) };
 }

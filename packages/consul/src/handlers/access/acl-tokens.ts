@@ -282,7 +282,7 @@ export function tokenView(view: ReadView, token: AclToken, withSecret: boolean):
       "Roles",
       grants.Roles.flatMap((id) => link(view.get("consulRoles", id))),
     ),
-    ...ifAny("ServiceIdentities", grants.ServiceIdentities),
+    ...ifAny("ServiceIdentities", grants.ServiceIdentities.map(serviceIdentityView)),
     ...ifAny("NodeIdentities", grants.NodeIdentities),
     ...ifAny("TemplatedPolicies", grants.TemplatedPolicies ?? []),
     ...(grants.AuthMethod === undefined ? {} : { AuthMethod: grants.AuthMethod }),
@@ -297,3 +297,10 @@ export function tokenView(view: ReadView, token: AclToken, withSecret: boolean):
 
 export const link = (row: { readonly ID: string; readonly Name: string } | undefined): object[] =>
   row === undefined ? [] : [{ ID: row.ID, Name: row.Name }];
+
+/** Consul omits an empty list of datacenters, and Ansible compares identities whole. */
+export const serviceIdentityView = ({
+  ServiceName,
+  Datacenters,
+}: ConsulTokenGrants["ServiceIdentities"][number]): object =>
+  Datacenters?.length ? { ServiceName, Datacenters } : { ServiceName };

@@ -175,7 +175,7 @@ describe("a login", () => {
     expect([token.Policies, token.Roles, token.ServiceIdentities, token.NodeIdentities]).toEqual([
       [expect.objectContaining({ Name: "app-keys" })],
       [expect.objectContaining({ Name: "core-readers" })],
-      [{ ServiceName: "web", Datacenters: null }],
+      [{ ServiceName: "web" }],
       undefined,
     ]);
     expect(token.ExpirationTime).toBeDefined();

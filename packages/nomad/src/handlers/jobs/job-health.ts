@@ -3,7 +3,6 @@ import { NS_PER_MS } from "@steppe/shared";
 import {
   type Allocation,
   type AllocationProblem,
-  type AllocMetric,
   clientTerminal,
   deploymentActive,
   DeploymentStatus,
@@ -15,6 +14,7 @@ import {
   JobHealthState,
   JobType,
   needsEvaluation,
+  placementFailureReason,
   wasInterrupted,
 } from "@steppe/structs";
 import { isFullyRunning } from "@steppe/scheduler";
@@ -197,15 +197,9 @@ function blocked(evaluations: readonly Evaluation[]): string | undefined {
   if (newest === undefined) return undefined;
   const [awaited] = newest.AwaitedJobs ?? [];
   if (awaited !== undefined) return `waits ${describeAwaited(awaited)}`;
-  return group === undefined ? "waits for resources" : `cannot place group ${group[0]}: ${reasonOf(group[1])}`;
-}
-
-export function reasonOf(metric: AllocMetric): string {
-  const reasons = { ...metric.ConstraintFiltered, ...metric.ClassFiltered, ...metric.DimensionExhausted };
-  const [most] = Object.entries(reasons).sort(([, a], [, b]) => b - a);
-  if ((metric.QuotaExhausted ?? []).length > 0) return "the quota of the namespace is used up";
-  if (most === undefined) return "no node is ready in the job's datacenters and node pool";
-  return `${most[0]} on ${most[1] === 1 ? "1 node" : `${most[1]} nodes`}`;
+  return group === undefined
+    ? "waits for resources"
+    : `cannot place group ${group[0]}: ${placementFailureReason(group[1])}`;
 }
 
 const times = (count: number): string => (count === 1 ? "once" : `${count} times`);

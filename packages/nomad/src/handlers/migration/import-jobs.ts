@@ -17,14 +17,16 @@ import {
   JobSubmissionSchema,
   JobType,
   list,
+  placementProblems,
   struct,
+  taskRoleName,
   validateJob,
 } from "@steppe/structs";
 import { templateProblems } from "@steppe/template";
 
-import { reasonOf } from "../jobs/job-health.js";
 import { dryRun } from "../jobs/plans.js";
 import { checkedInput } from "../jobs/registration.js";
+import { consulObstacles } from "../services/consul-checks.js";
 import { checkVaultUse } from "../vault.js";
 
 const VERSIONS_MAX = 256;
@@ -41,16 +43,28 @@ const refuse = (reason: string): Error => importErrors.importRefused({ reason })
 export const jobImporter: Importer<"job"> = {
   admit: admitJob,
 
-  obstacle: async (context, { row }) => {
+  obstacle: async (context, { row }, planned) => {
     if (!isHeld(row)) return undefined;
     // A periodic or parameterized job places nothing itself, so its child is planned.
-    const job = { ...row, Stop: false, Periodic: null, ParameterizedJob: null };
-    const { evaluation } = await dryRun(context, context.state.snapshotView(), job);
-    const failures = Object.entries(evaluation?.FailedTGAllocs ?? {});
-    const vault = checkVaultUse(context, job).errors;
-    return [...failures.map(([group, metric]) => `group ${group}: ${reasonOf(metric)}`), ...vault].join("; ");
+    const job = { ...withoutPlannedVolumes(row, planned), Stop: false, Periodic: null, ParameterizedJob: null };
+    const { evaluation, plan } = await dryRun(context, context.state.snapshotView(), job);
+    const annotations = plan?.annotations ?? evaluation?.PlanAnnotations;
+    const placement = placementProblems(job, { FailedTGAllocs: evaluation?.FailedTGAllocs, Annotations: annotations });
+    const hasRole = planned.has(`consulRole/${taskRoleName(job.Namespace)}`);
+    return [...placement, ...checkVaultUse(context, job).errors, ...consulObstacles(context, job, hasRole)].join("; ");
   },
 };
+
+function withoutPlannedVolumes(job: Job, planned: ReadonlySet<string>): Job {
+  const TaskGroups = job.TaskGroups.map((group) => {
+    const others = Object.entries(group.Volumes ?? {}).filter(([, { Type, Source, PerAlloc }]) => {
+      const name = `${Type === "csi" ? "csiVolume" : "volume"}/${job.Namespace}/${Source}`;
+      return !planned.has(PerAlloc ? `${name}[0]` : name);
+    });
+    return { ...group, Volumes: Object.fromEntries(others) };
+  });
+  return { ...job, TaskGroups };
+}
 
 async function admitJob(value: unknown, { context, note }: ImportScope): Promise<ImportValue<"job">> {
   const { Versions: given, Submissions: files } = decode(JobImportSchema, value);

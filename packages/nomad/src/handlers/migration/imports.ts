@@ -25,7 +25,10 @@ const IMPORTERS = { ...clusterImporters, ...aclImporters, job: jobImporter };
 export const importHandlers = {
   listImports: (view, { query }) => {
     const kind = query.get("kind");
-    const range = { prefix: kind ? importKey(kind, "") : "", from: query.get("from") || undefined };
+    const range = {
+      prefix: kind ? importKey(kind, query.get("prefix") ?? "") : "",
+      from: query.get("from") || undefined,
+    };
     const page = { Records: [] as ImportStatus[], Next: "" };
     for (const { Kind, Key, Source, Revision, Notes } of view.scan("imports", range)) {
       if (page.Records.length === BATCH) {

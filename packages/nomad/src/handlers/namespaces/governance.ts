@@ -2,6 +2,7 @@ import {
   type Job,
   MESH_DRIVER,
   type Namespace,
+  namespaceAllows,
   type NodePool,
   poolServes,
   runsContainers,
@@ -31,7 +32,7 @@ export function governanceErrors(job: Job, namespace: Namespace, pool: NodePool 
   else if (!poolServes(pool, namespace.Name))
     found.push(`node pool "${pool.Name}" runs no jobs of namespace "${namespace.Name}"`);
   const check = (what: string, value: string, enabled?: string[] | null, disabled?: string[] | null): void => {
-    if (allows(value, enabled, disabled)) return;
+    if (namespaceAllows(value, enabled, disabled)) return;
     found.push(`used ${what} "${value}" is not allowed in namespace "${namespace.Name}"`);
   };
   const drivers = new Set(job.TaskGroups.flatMap((group) => (group.Tasks ?? []).map((task) => task.Driver)));
@@ -59,7 +60,7 @@ function unwrittenNetworkErrors(job: Job, { Name, Capabilities }: Namespace): st
   if (enabled.length + disabled.length === 0) return [];
   const found: string[] = [];
   for (const group of job.TaskGroups) {
-    if (defaultsToHostNetwork(group) && !allows("host", enabled, disabled))
+    if (defaultsToHostNetwork(group) && !namespaceAllows("host", enabled, disabled))
       found.push(
         `used network mode "host" is not allowed in namespace "${Name}": ` +
           `group "${group.Name}" runs in the node's network unless it has a network block with another mode`,
@@ -79,12 +80,4 @@ const defaultsToHostNetwork = ({ Networks, Tasks }: TaskGroup): boolean =>
 function ownNetwork({ Driver: driver, Config: config }: Task): string[] {
   const mode = runsContainers(driver) ? config?.["network_mode"] : undefined;
   return typeof mode === "string" && mode !== "" && !mode.startsWith("task:") ? [mode] : [];
-}
-
-/** Patterns may end with `*`. If `enabled` is not empty, only its matches are allowed. */
-function allows(value: string, enabled: string[] | null | undefined, disabled: string[] | null | undefined): boolean {
-  const matches = (pattern: string): boolean =>
-    pattern.endsWith("*") ? value.startsWith(pattern.slice(0, -1)) : value === pattern;
-  if (disabled?.some(matches)) return false;
-  return !enabled || enabled.length === 0 || enabled.some(matches);
 }

@@ -85,3 +85,9 @@ export const CONSUL_MANAGEMENT_POLICY = {
 } as const;
 /** The accessor ID of the token that the Consul-compatible API uses for requests without one. */
 export const CONSUL_ANONYMOUS_ACCESSOR = "00000000-0000-0000-0000-000000000002";
+
+/**
+ * The role that the tasks of a namespace have. Source of the name: Nomad's tutorial "Configure Consul ACL with Nomad
+ * Workload Identities".
+ */
+export const taskRoleName = (namespace: string): string => `nomad-tasks-${namespace}`;

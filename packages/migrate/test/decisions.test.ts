@@ -1,0 +1,52 @@
+import { expect, test } from "@jest/globals";
+import { canonicalizeJob, decodeJob } from "@steppe/structs";
+
+import { ClusterApi } from "../src/clusters.js";
+import { startJob } from "../src/job-runs.js";
+import { Report } from "../src/report.js";
+import { meshSplit } from "../src/switch-checks.js";
+
+function meshJob(ID: string, Proxy: object = {}) {
+  const Services = [{ Name: ID, PortLabel: "80", Connect: { SidecarService: { Proxy } } }];
+  const Tasks = [{ Name: "t", Driver: "docker", Config: { image: "a" } }];
+  const TaskGroups = [{ Name: "g", Networks: [{ Mode: "bridge" }], Services, Tasks }];
+  return canonicalizeJob(decodeJob({ ID, TaskGroups }), { namespace: "default", uuid: () => "id" });
+}
+
+test("a job in the mesh is tied to its callers and its upstreams, and to no other", () => {
+  const [api, other] = [meshJob("api"), meshJob("other")];
+  const web = meshJob("web", { Upstreams: [{ DestinationName: "api", LocalBindPort: 1 }] });
+  const all = [api, other, web];
+  expect(meshSplit(api, all)).toContain("with default/web fail");
+  expect(meshSplit(web, all)).toContain("with default/api fail");
+  expect(meshSplit(other, all)).toBeUndefined();
+  expect(meshSplit(meshJob("any", { TransparentProxy: {} }), all)).toContain("default/api, default/other, default/web");
+});
+
+test("Nomad gets a job without the sidecar and the constraints that Steppe has added", async () => {
+  const job = meshJob("api");
+  const bodies = [];
+  const nomad = new ClusterApi("Nomad", "", (_method, _path, body) => {
+    bodies.push(body);
+    return Promise.resolve({ text: "{}", headers: {} });
+  });
+  await startJob(nomad, { job, submission: undefined }, undefined);
+  expect(JSON.stringify(job)).toMatch(/steppe\.features.*mesh_proxy|mesh_proxy.*steppe\.features/);
+  expect(JSON.stringify(bodies[0])).not.toMatch(/steppe\.features|mesh_proxy/);
+  expect(bodies[0].Job.TaskGroups[0].Tasks).toMatchObject([{ Name: "t" }]);
+});
+
+test("the report begins with decisions, and has one line for warnings that differ only in names", () => {
+  const report = new Report();
+  for (let n = 0; n < 85; n++) report.note("warning", "jobs", `j${n}`, `group "g${n}" has no shutdown_delay`);
+  report.note("decision", "jobs", "shop", "its deployment has failed");
+  const lines = [];
+  const line = (text = "") => lines.push(text);
+  report.print({ line, heading: line, note: line, table: () => undefined });
+  expect(lines.filter(Boolean)).toEqual([
+    "To decide before a switch",
+    "- jobs, shop: its deployment has failed",
+    "Warnings",
+    '- jobs, j0, j1, j2, j3, j4 and 80 more: group "..." has no shutdown_delay',
+  ]);
+});
