@@ -28,8 +28,9 @@ function canonical(value: unknown): unknown {
 }
 
 /**
- * Identifies a version by its content, as `SPECIFICATION.COUNTS`. Version numbers will not do: a stop takes one, and they
- * start again after a purge. Each cluster completes a job in its own way, so it compares only versions of one cluster.
+ * Identifies a version by its content, as `SPECIFICATION.COUNTS`. Version numbers will not do: a stop takes one, and
+ * they start again after a purge. Each cluster completes a job in its own way, so it compares only versions of one
+ * cluster.
  */
 export function fingerprintOf(job: Job | undefined): string {
   if (job === undefined) return "";

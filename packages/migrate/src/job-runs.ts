@@ -126,7 +126,9 @@ export async function childrenOf(api: ClusterApi, { ID, Namespace }: NamespacedI
   return (await api.list<JobStub>(`/v1/jobs?${query}`)).filter(({ ParentID }) => ParentID === ID);
 }
 
-/** Waits until no allocation of a stopped job runs, or somebody has started it again. An `unknown` one may still run. */
+/**
+ * Waits until no allocation of a stopped job runs, or somebody has started it again. An `unknown` one may still run.
+ */
 export function waitUntilStopped(api: ClusterApi, name: NamespacedId, timeoutMs: number): Promise<void> {
   return waitFor(timeoutMs, async () => {
     const allocations = await api.list<AllocationStub>(`${jobPath(name, "/allocations")}&all=true`);
@@ -163,7 +165,8 @@ export async function isServing(api: ClusterApi, job: Job): Promise<boolean> {
 }
 
 /**
- * Waits until this version is healthy, or until another has replaced it. With `promotes`, healthy canaries are promoted.
+ * Waits until this version is healthy, or until another has replaced it. With `promotes`, healthy canaries are
+ * promoted.
  * @throws as soon as an allocation or the deployment has failed
  */
 export async function waitUntilHealthy(

@@ -118,7 +118,9 @@ export async function isServiceMirrored(from: ClusterApi, to: ClusterApi, name: 
   return (await instancesOf(from, name)).filter(isHealthyOwn).every((one) => listed.has(endpointOf(one)));
 }
 
-/** The services that programs have registered with the old Consul's agents, and that have no instance of their own here. */
+/**
+ * The services that programs have registered with the old Consul's agents, and that have no instance of their own here.
+ */
 export async function servicesOfAgents(old: ClusterApi, here: ClusterApi): Promise<string[]> {
   const catalog = new Catalog(old);
   await catalog.read();

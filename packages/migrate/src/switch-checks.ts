@@ -41,7 +41,9 @@ function mayCall(caller: Job, callee: Job): boolean {
   });
 }
 
-/** The calls that a switch would cut, because each cluster has a mesh of its own. `others` run on the side that is left. */
+/**
+ * The calls that a switch would cut, because each cluster has a mesh of its own. `others` run on the side that is left.
+ */
 export function meshSplit(job: Job, others: readonly Job[]): string | undefined {
   const peers = others.filter((other) => keyOf(other) !== keyOf(job) && (mayCall(job, other) || mayCall(other, job)));
   if (peers.length === 0) return undefined;
@@ -118,7 +120,9 @@ export async function reasonToStopFirst(
   return variables.some(({ Path, Lock }) => Lock && `${Path}/`.startsWith(`${own}/`)) ? "it holds a lock" : undefined;
 }
 
-/** What a stopped job still holds in `api`'s cluster that its copy in the other cluster must not have at the same time. */
+/**
+ * What a stopped job still holds in `api`'s cluster that its copy in the other cluster must not have at the same time.
+ */
 export async function unreleased(
   api: ClusterApi,
   other: ClusterApi,

@@ -256,11 +256,11 @@ export class JobSwitch {
 
   /** Records the comparison with which a round begins. */
   async #save(histories: Histories, fields: Comparison & Pick<SwitchRecord, "Step">): Promise<void> {
-    const { Seen, Ahead, Chosen, Started, HasOwnVersions, Step } = fields;
     const begun = this.#isUnderWay ? this.#saved : undefined;
     await this.#record.save(this.#sides.Steppe, {
       ...this.#name,
-      ...{ To: this.#to, Step, Seen, Ahead, Chosen, Started, HasOwnVersions },
+      ...fields,
+      To: this.#to,
       Versions: { Nomad: histories.Nomad.latest?.Version ?? null, Steppe: histories.Steppe.latest?.Version ?? null },
       StopsFirst: this.#options.stopsFirst || begun?.StopsFirst === true,
       HasRun: histories[this.#from].runs || (begun?.To === this.#to && begun.HasRun),

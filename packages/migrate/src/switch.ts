@@ -132,7 +132,9 @@ function adviceFor({ To, ID, Namespace }: SwitchRecord): string {
   return `${command(onward)} continues it, and ${command(back)} undoes it`;
 }
 
-/** CSI plugins and system jobs support the others. They are switched first, and again last, when they can be stopped. */
+/**
+ * CSI plugins and system jobs support the others. They are switched first, and again last, when they can be stopped.
+ */
 async function bySupport(from: ClusterApi, names: readonly NamespacedId[]) {
   const jobs = await mapConcurrently(names, (name) => from.find<Job>(jobPath(name)));
   const supports = jobs.map((job) => job !== undefined && (job.Type === "system" || pluginsOf(job).length > 0));

@@ -137,7 +137,9 @@ export async function chooseVersion(
   throw errors.invalid({ reason: `${objection.text}, and no version is stable: -use-version=latest takes that one` });
 }
 
-/** The side whose version counts, or null if both are equivalent. `isMerged` says that both had news, and one has all. */
+/**
+ * The side whose version counts, or null if both are equivalent. `isMerged` says that both had news, and one has all.
+ */
 async function sideAhead(
   histories: Histories,
   known: Comparison,
@@ -163,7 +165,8 @@ async function sideAhead(
       for (const [position, job] of histories[side].candidates.entries()) {
         if (!(await isCurrentVersion(other.api, job))) continue;
         if (position === 0) return { Ahead: null, isMerged: true };
-        // The chosen version may be an older one. Any other that is older than the last seen one is a deliberate revert.
+        // The chosen version may be an older one. Any other that is older than the last seen one is a deliberate
+        // revert.
         const seenAt = histories[side].candidates.findIndex((one) => fingerprintOf(one) === known.Seen[side]);
         const isCarried = fingerprintOf(job) === known.Chosen || known.Ahead === otherSide(side);
         if (isCarried || seenAt === -1 || position <= seenAt) return { Ahead: side, isMerged: true };

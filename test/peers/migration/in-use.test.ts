@@ -1,13 +1,11 @@
 // Switches of a real Nomad that others keep using. search.test.ts has the kills and the elections.
-import { once } from "node:events";
-import { createServer, request } from "node:http";
-
 import { afterAll, afterEach, beforeAll, expect, test } from "@jest/globals";
 
 import { missingPrograms, unlessMissing } from "../../prerequisite.js";
 import { until } from "../../until.js";
 import type { Target } from "../target.js";
 import { migrate, mockJob, SECOND_NS, startMigrate, startNewCluster, startNomad, write } from "./clusters.js";
+import { startProxy } from "./proxy.js";
 
 let nomad: Target, here: Target;
 const run = (...words: string[]) => migrate({ here, nomad }, ...words);
@@ -34,25 +32,6 @@ async function versionsIn(target: Target, id: string) {
 /** Waits until Nomad and Steppe run these versions. */
 const runs = (id: string, inNomad: string, inSteppe: string) =>
   until(async () => (await versionsIn(nomad, id)) === inNomad && (await versionsIn(here, id)) === inSteppe);
-
-/** Nomad behind a proxy. `intercept` runs before each request, and may answer it with the text of a status 500. */
-async function startProxy(intercept: (method: string, url: string) => Promise<string | void> | string | void) {
-  const server = createServer(async (incoming, outgoing) => {
-    const { url, method, headers } = incoming;
-    const failure = await intercept(method, url);
-    if (failure) return outgoing.writeHead(500).end(failure);
-    incoming.pipe(
-      request(nomad.address + url, { method, headers }, (one) =>
-        one.pipe(outgoing.writeHead(one.statusCode, one.headers)),
-      ),
-    );
-  });
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  return {
-    url: `http://127.0.0.1:${server.address().port}`,
-    [Symbol.dispose]: () => server.close().closeAllConnections(),
-  };
-}
 
 unlessMissing(missingPrograms("nomad")).describe("a cluster that is in use", () => {
   beforeAll(async () => {
@@ -115,7 +94,7 @@ unlessMissing(missingPrograms("nomad")).describe("a cluster that is in use", () 
     await deploy(nomad, release("late", "1"));
     await run();
     let failures = -1;
-    using proxy = await startProxy(async (method) => {
+    await using proxy = await startProxy(nomad, async (method) => {
       if (failures > 0 && failures--)
         return "rpc error: failed to get conn: dial tcp 127.0.0.1:1: connect: connection refused";
       if (method !== "DELETE") return undefined;
@@ -124,7 +103,7 @@ unlessMissing(missingPrograms("nomad")).describe("a cluster that is in use", () 
       });
       failures = 3;
     });
-    expect(await run("switch", "-from", proxy.url, "late")).toEqual(
+    expect(await run("switch", "-from", proxy.address, "late")).toEqual(
       says(1, /runs in Steppe, but version 1 reached Nomad/),
     );
     await runs("late", "", "1");
@@ -134,37 +113,40 @@ unlessMissing(missingPrograms("nomad")).describe("a cluster that is in use", () 
   test("a stop in Nomad during a switch is named", async () => {
     await deploy(nomad, release("old", "1"));
     await run();
-    using proxy = await startProxy(async () => {
+    await using proxy = await startProxy(nomad, async () => {
       if (!(await here.json("GET /v1/job/old")).Stop) await write(nomad, "DELETE /v1/job/old");
     });
-    expect(await run("switch", "-from", proxy.url, "old")).toEqual(says(0, /somebody else has stopped it in Nomad/));
+    expect(await run("switch", "-from", proxy.address, "old")).toEqual(
+      says(0, /somebody else has stopped it in Nomad/),
+    );
   });
 
   test("a switch that was interrupted after the stop survives a copy, and a second operator waits for the lock", async () => {
     await deploy(nomad, release("edge", "1", STATIC_PORT));
     await run();
-    let second;
-    using proxy = await startProxy(async (method) => {
+    let second, during;
+    await using proxy = await startProxy(nomad, async (method) => {
       if (method !== "DELETE") return;
-      expect(await run("status")).toEqual(says(0, /running on .*: to Steppe, stopping/));
+      during = await run("status");
       void first.stop("SIGINT");
     });
-    const first = startMigrate({ here, nomad }, "switch", "-from", proxy.url, "-all");
+    const first = startMigrate({ here, nomad }, "switch", "-from", proxy.address, "-all");
     expect(await first.ended).toEqual(
       says(130, /stopped in Nomad and is stopped in Steppe.*switch edge` continues it/),
     );
+    expect(during).toEqual(says(0, /running on .*: to Steppe, stopping/));
     await until(async () => {
       await write(nomad, "PUT /v1/system/gc");
       return (await nomad.text("GET /v1/job/edge")).startsWith("404");
     });
     await run();
     expect(await run("status")).toEqual(says(0, /edge +neither +absent +held +unfinished: to Steppe/));
-    using holding = await startProxy(async (_method, url) => {
+    await using holding = await startProxy(nomad, async (_method, url) => {
       if (second || !url.startsWith("/v1/vars")) return;
       second = startMigrate({ here, nomad }, "switch", "-back", "edge");
       await until(() => second.text().includes("waiting for its lock"));
     });
-    expect(await run("switch", "-from", holding.url, "-all")).toEqual(says(0, /continuing[^]*it runs in Steppe/));
+    expect(await run("switch", "-from", holding.address, "-all")).toEqual(says(0, /continuing[^]*it runs in Steppe/));
     await second.ended;
     // On a slow machine the second operator has given up waiting.
     expect(await run("switch", "-back", "edge")).toEqual(says(0, /it runs in Nomad/));

@@ -1,14 +1,13 @@
 // One seed of the search over switches: a job of some kind is switched back and forth while things go wrong. Each event
-// happens at a write of the command, which a proxy holds meanwhile, so that every step and every gap between two is hit.
-import { once } from "node:events";
-import { createServer, request } from "node:http";
-
+// happens at a write of the command, which a proxy holds meanwhile, so that every step and every gap between two is
+// hit.
 import { expect } from "@jest/globals";
 import { seededRandom } from "@steppe/shared";
 
 import { notYet, until } from "../../until.js";
-import { Target } from "../target.js";
+import type { Target } from "../target.js";
 import { migrate, SECOND_NS, startMigrate } from "./clusters.js";
+import { startProxy } from "./proxy.js";
 import type { SearchedCluster } from "./search-clusters.js";
 
 const KINDS = ["plain", "listed", "static", "canary", "periodic", "parameterized", "system"] as const;
@@ -53,7 +52,10 @@ function jobOf(kind: Kind, Namespace: string, port: number, { version, count }: 
     ...(hasService(kind) && { Services: [{ Name: Namespace, Provider: "nomad" }] }),
   };
   return {
-    ...{ ID: "job", Namespace, Datacenters: ["*"], TaskGroups: [group] },
+    ID: "job",
+    Namespace,
+    Datacenters: ["*"],
+    TaskGroups: [group],
     Type: isParent ? "batch" : kind === "system" ? "system" : "service",
     ...(kind === "periodic" && { Periodic: { Spec: "0 0 1 1 *" } }),
     ...(kind === "parameterized" && { ParameterizedJob: {} }),
@@ -61,24 +63,6 @@ function jobOf(kind: Kind, Namespace: string, port: number, { version, count }: 
 }
 
 const hasService = (kind: Kind) => kind === "listed" || kind === "canary";
-
-/** Forwards to a cluster, and awaits `onWrite` before each write and again before its response. */
-async function startProxy(target: Target, onWrite: () => Promise<void>) {
-  const server = createServer(async (incoming, outgoing) => {
-    const { url, method, headers } = incoming;
-    const body = Buffer.concat(await incoming.toArray().catch(() => []));
-    const isWrite = method !== "GET" && !/lock-renew|\/plan/.test(url);
-    if (isWrite) await onWrite();
-    const forwarded = request(target.address + url, { method, headers }, async (response) => {
-      if (isWrite) await onWrite();
-      response.pipe(outgoing.writeHead(response.statusCode, response.headers));
-    });
-    forwarded.on("error", () => outgoing.destroy()).end(body);
-  });
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  const stop = async () => void server.close().closeAllConnections();
-  return Object.assign(new Target(`http://127.0.0.1:${server.address().port}`, stop), { [Symbol.asyncDispose]: stop });
-}
 
 /** A team's pipeline. It knows the newest release that was approved, which is the one that must run in the end. */
 class Pipeline {
@@ -229,7 +213,8 @@ export async function searchSwitches(seed: number, old: SearchedCluster, own: Se
       steppe: () => own.killLeader(),
     };
     let writes = 0;
-    const onWrite = async () => {
+    const onWrite = async (method: string, url: string) => {
+      if (method === "GET" || /lock-renew|\/plan/.test(url)) return;
       const now = writes++;
       for (const { event, coin } of plan.filter(({ at }) => at === now)) {
         log.push(`event at ${now}: ${event}`);
@@ -239,8 +224,8 @@ export async function searchSwitches(seed: number, old: SearchedCluster, own: Se
         await acting.catch(() => undefined);
       }
     };
-    await using oldProxy = await startProxy(nomad, onWrite);
-    await using ownProxy = await startProxy(here, onWrite);
+    await using oldProxy = await startProxy(nomad, onWrite, onWrite);
+    await using ownProxy = await startProxy(here, onWrite, onWrite);
     const words = wordsOf(isBack, ...(kind === "system" && below(2) === 0 ? ["-stop-first"] : []));
     const command = startMigrate({ here: ownProxy, nomad: oldProxy }, ...words);
     await logged(words, command.ended);

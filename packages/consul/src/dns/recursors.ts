@@ -13,7 +13,9 @@ export type Protocol = "udp" | "tcp";
 const HEADER_BYTES = 12;
 /** NOERROR and NXDOMAIN. With any other code the next recursor is asked. */
 const FINAL_CODES = [0, 3];
-/** Each question has a socket of its own. The limit also ends a loop in which a recursor forwards back to this server. */
+/**
+ * Each question has a socket of its own. The limit also ends a loop in which a recursor forwards back to this server.
+ */
 const PENDING_MAX = 256;
 
 /** Calls `receive` with each message from the recursor, and returns a function that closes the socket. */

@@ -66,7 +66,10 @@ export const ImportRequestSchema = struct("ImportRequest", {
   Source: str(),
   Kind: str(),
   DryRun: bool(),
-  /** For a dry run: what the same copy would bring first, as `volume/NAMESPACE/NAME`, `csiVolume/NAMESPACE/ID` or `consulRole/NAME`. */
+  /**
+   * For a dry run: what the same copy would bring first, as `volume/NAMESPACE/NAME`, `csiVolume/NAMESPACE/ID` or
+   * `consulRole/NAME`.
+   */
   Planned: omit(list(str())),
   Items: always(list(ImportItemSchema), []),
 });

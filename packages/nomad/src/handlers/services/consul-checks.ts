@@ -22,7 +22,10 @@ export function consulWarnings({ state, config }: Pick<ServerContext, "state" | 
   return [NO_CONSUL];
 }
 
-/** Why a task of the job would wait for ever for its template. With `assumesRole` the namespace's role counts as present. */
+/**
+ * Why a task of the job would wait for ever for its template. With `assumesRole` the namespace's role counts as
+ * present.
+ */
 export function consulObstacles({ state, config, acl }: ServerContext, job: Job, assumesRole: boolean): string[] {
   const readers = consulReadersOf(job);
   if (readers.length === 0 || consulSourcesOf(state).has(true)) return [];

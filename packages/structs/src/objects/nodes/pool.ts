@@ -20,7 +20,10 @@ export interface NodePool extends Static<typeof NodePoolSchema> {}
 export const poolServes = (pool: NodePool | undefined, namespace: string): boolean =>
   (pool?.Namespaces?.length ?? 0) === 0 || pool?.Namespaces?.includes(namespace) === true;
 
-/** A namespace's rule for drivers, network modes or pools. Patterns may end with `*`. If `enabled` is not empty, only its matches are allowed. */
+/**
+ * A namespace's rule for drivers, network modes or pools. Patterns may end with `*`. If `enabled` is not empty, only
+ * its matches are allowed.
+ */
 export function namespaceAllows(
   value: string,
   enabled: string[] | null | undefined,
