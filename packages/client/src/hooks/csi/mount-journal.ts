@@ -6,8 +6,10 @@ import { readState, writeState } from "../../state/state-file.js";
 /** An allocation's volume that may be staged or published on this node. It has no secrets. */
 export interface MountRecord {
   readonly use: CSIVolumeUse;
-  /** Relative to the plugin's directory of mounts. All users of a volume on a node share the first user's path. */
+  /** Relative to the plugin's directory of mounts. The users of a volume in the same mode share the path. */
   readonly staging: string;
+  /** Paths at which earlier users have staged the volume. Its last user on the node unstages them. */
+  readonly inherited?: readonly string[];
   /** `published`: the plugin has reported success without making a mount that this agent can see. */
   readonly step: "publishing" | "published" | "mounted";
 }

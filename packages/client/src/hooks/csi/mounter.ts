@@ -55,8 +55,10 @@ export class Mounter {
       // The servers free a lost allocation's claim on `volume detach`, and only its node knows when it has exited.
       if (writer) throw errors.csiVolumeBusy({ allocation: writer.use.AllocID });
       const { options, stages, inPlugin } = this.#plugin(use);
-      const staging = this.#staging(use);
-      await journal.put({ use, staging, step: "publishing" });
+      // Drivers stage read-only for a reader, and skip a path that is mounted, so each mode needs its own path.
+      const staging = stagingPath({ ...use, ReadOnly: use.ReadOnly || hasReadOnlyFlag(mount) });
+      const record = withStagingPaths({ use, staging, step: "publishing" }, this.#stagingPaths(use));
+      await journal.put(record);
       const request = {
         volume_id: use.ExternalID,
         publish_context: mount.PublishContext,
@@ -75,7 +77,7 @@ export class Mounter {
       const publication = { target_path: inPlugin(targetPath(use)), readonly: use.ReadOnly };
       await callPlugin("NodePublishVolume", { ...request, ...publication }, options);
       if (!(await isRealPath(target))) throw errors.csiTargetMissing({ path: target });
-      await journal.put({ use, staging, step: (await isMounted(target)) ? "mounted" : "published" });
+      await journal.put({ ...record, step: (await isMounted(target)) ? "mounted" : "published" });
     });
   }
 
@@ -87,16 +89,15 @@ export class Mounter {
       // The mount table still shows the use if the journal was lost.
       if (!journal.get(use.AllocID, use.VolumeID) && !(await isMounted(target))) return;
       const { options, stages, inPlugin } = this.#plugin(use);
-      const volume = { volume_id: use.ExternalID };
-      const unpublish = { ...volume, target_path: inPlugin(targetPath(use)) };
+      const unpublish = { volume_id: use.ExternalID, target_path: inPlugin(targetPath(use)) };
       await callPlugin("NodeUnpublishVolume", unpublish, options).catch(ignoreNotFound);
       await this.#removeMountPoint(use, targetPath(use));
-      if (stages && this.#otherUsers(use).length === 0) {
-        const staging = this.#staging(use);
-        const unstage = { ...volume, staging_target_path: inPlugin(staging) };
-        await callPlugin("NodeUnstageVolume", unstage, options).catch(ignoreNotFound);
-        await this.#removeMountPoint(use, staging);
-      }
+      const recorded = this.#stagingPaths(use);
+      const paths = recorded.length > 0 ? recorded : [stagingPath(use)];
+      // Unstaging can disconnect the device, which the volume's other users need whatever their path is.
+      const [other] = this.#otherUsers(use);
+      if (stages && other) await journal.put(withStagingPaths(other, paths));
+      else if (stages) await this.#unstage(use, paths);
       await journal.remove(use);
     });
   }
@@ -107,7 +108,7 @@ export class Mounter {
       const request = {
         volume_id: expansion.ExternalID,
         volume_path: inPlugin(targetPath(expansion)),
-        staging_target_path: stages ? inPlugin(this.#staging(expansion)) : "",
+        staging_target_path: stages ? inPlugin(this.#stagingPaths(expansion)[0] ?? stagingPath(expansion)) : "",
         capacity_range: expansion.CapacityRange,
         volume_capability: expansion.Capability,
         secrets: expansion.Secrets,
@@ -130,19 +131,36 @@ export class Mounter {
     return path.join(this.#options.directories.mounts(use.PluginID), relative);
   }
 
-  #users({ Namespace, VolumeID, PluginID }: CSIVolumeUse): MountRecord[] {
+  #otherUsers({ Namespace, VolumeID, PluginID, AllocID }: CSIVolumeUse): MountRecord[] {
     return this.#options.journal.records.filter(
-      ({ use }) => use.VolumeID === VolumeID && use.Namespace === Namespace && use.PluginID === PluginID,
+      ({ use }) =>
+        use.VolumeID === VolumeID &&
+        use.Namespace === Namespace &&
+        use.PluginID === PluginID &&
+        use.AllocID !== AllocID,
     );
   }
 
-  #otherUsers(use: CSIVolumeUse): MountRecord[] {
-    return this.#users(use).filter((record) => record.use.AllocID !== use.AllocID);
+  /** The allocation's own staging path first, and then those that it has inherited. Empty without a record. */
+  #stagingPaths({ AllocID, VolumeID }: CSIVolumeUse): string[] {
+    const record = this.#options.journal.get(AllocID, VolumeID);
+    return record ? [record.staging, ...(record.inherited ?? [])] : [];
   }
 
-  /** The specification allows one staging path for each volume. */
-  #staging(use: CSIVolumeUse): string {
-    return this.#users(use)[0]?.staging ?? stagingPath(use);
+  /** Tries every path before it throws, because a driver may be unable to free a device that another path holds. */
+  async #unstage(use: CSIVolumeUse, paths: readonly string[]): Promise<void> {
+    const { options, inPlugin } = this.#plugin(use);
+    const failures: unknown[] = [];
+    for (const staging of paths) {
+      const request = { volume_id: use.ExternalID, staging_target_path: inPlugin(staging) };
+      try {
+        await callPlugin("NodeUnstageVolume", request, options).catch(ignoreNotFound);
+        await this.#removeMountPoint(use, staging);
+      } catch (error) {
+        failures.push(error);
+      }
+    }
+    if (failures.length > 0) throw failures[0];
   }
 
   /** Removes only empty directories, and so never a volume's data. @throws `csiStillMounted` */
@@ -159,6 +177,14 @@ function withoutSecrets(mount: CSIVolumeUse): CSIVolumeUse {
   const { AllocID, Namespace, VolumeID, PluginID, ExternalID, AccessMode, AttachmentMode, ReadOnly } = mount;
   return { AllocID, Namespace, VolumeID, PluginID, ExternalID, AccessMode, AttachmentMode, ReadOnly };
 }
+
+function withStagingPaths(record: MountRecord, paths: readonly string[]): MountRecord {
+  const inherited = [...new Set([...(record.inherited ?? []), ...paths])].filter((one) => one !== record.staging);
+  return inherited.length > 0 ? { ...record, inherited } : record;
+}
+
+const hasReadOnlyFlag = ({ Capability }: CSIMount): boolean =>
+  (Capability.mount?.mount_flags ?? []).some((flag) => flag.split(",").includes("ro"));
 
 const writesAlone = (use: CSIVolumeUse): boolean => !use.ReadOnly && !isMultiWriter(use);
 

@@ -7,7 +7,10 @@ import type { Allocation, Task } from "@steppe/structs";
 import { until } from "../../../../../test/until.js";
 import type { NodeResponse } from "../../../src/http/message.js";
 import type { ClientConfig } from "../../../src/config/config.js";
+import { MountJournal } from "../../../src/hooks/csi/mount-journal.js";
+import { Mounter } from "../../../src/hooks/csi/mounter.js";
 import { CsiDirectories } from "../../../src/hooks/csi/paths.js";
+import { VolumeLocks } from "../../../src/hooks/csi/volume-locks.js";
 import { startClient, startServer, stopAgents } from "../../agents.js";
 import { allocation, mockTask, recordingLogger, temporaryDirectory } from "../../fixtures.js";
 import { ScriptedPlugin } from "./scripted-plugin.js";
@@ -169,6 +172,59 @@ test("a second writer waits for the first, even if the servers have granted both
   expect(await release()).toEqual({ Response: {} });
   const calls = plugin.calls.filter((name) => name !== "release");
   expect(calls).toEqual(["NodePublishVolume", "NodeUnpublishVolume", "NodePublishVolume"]);
+});
+
+test("a writer does not get a reader's staging path, and the last user unstages both", async () => {
+  const { server, plugin, runPlugin, run } = await startNode();
+  const staged = new Set<unknown>();
+  let unstagings = 0;
+  plugin.handlers.NodeGetCapabilities = () => ({ capabilities: [{ rpc: { type: "STAGE_UNSTAGE_VOLUME" } }] });
+  plugin.handlers.NodeStageVolume = (request) => void staged.add(request["staging_target_path"]);
+  // Like Ceph's driver for block devices, it cannot free the device while another path has it mounted.
+  plugin.handlers.NodeUnstageVolume = (request) => {
+    unstagings++;
+    staged.delete(request["staging_target_path"]);
+    return staged.size > 0 ? Promise.reject(failure(13, "device busy")) : {};
+  };
+  await runPlugin();
+  const released = new Set<unknown>();
+  const runWith = (mount_flags: string[]): Promise<Allocation> => {
+    const Capability = { ...ARGUMENTS.Capability, mount: { fs_type: "", mount_flags } };
+    server.csi = (action, { AllocID }) => {
+      if (action === "release") released.add(AllocID);
+      const Mount = { ...USE, ...ARGUMENTS, AllocID, Capability, AccessMode: "multi-node-multi-writer" };
+      return { Status: "ready", Mount };
+    };
+    return run();
+  };
+  const reader = await runWith(["noatime,ro"]);
+  const writer = await runWith([]);
+  expect([...staged].map((staging) => path.basename(String(staging)).slice(0, 2))).toEqual(["ro", "rw"]);
+  server.stop(reader.ID);
+  await until(() => released.has(reader.ID));
+  expect(unstagings).toBe(0);
+  server.stop(writer.ID);
+  await until(() => released.has(writer.ID));
+  expect(staged.size).toBe(0);
+});
+
+test("a volume is unstaged at the path in the journal, where an older agent has put a writer on a reader's", async () => {
+  const root = await temporaryDirectory();
+  const plugin = new ScriptedPlugin();
+  plugins.push(plugin);
+  await plugin.listen(path.join(root, "csi.sock"));
+  const unstaged: unknown[] = [];
+  plugin.handlers.NodeUnstageVolume = (request) => void unstaged.push(request["staging_target_path"]);
+  const journal = await MountJournal.open(path.join(root, "journal.json"));
+  const use = { ...USE, AllocID: "writer", AccessMode: "multi-node-multi-writer" };
+  const staging = "staging/default/data/ro-file-system-multi-node-reader-only";
+  await journal.put({ use, staging, step: "mounted" });
+  const fingerprint = { NodeInfo: { RequiresNodeStageVolume: true } };
+  const running = { find: () => ({ socketDirectory: root, mountsDirectory: "/csi", fingerprint }) } as never;
+  const { signal } = new AbortController();
+  const directories = new CsiDirectories(root);
+  await new Mounter({ directories, journal, plugins: running, locks: new VolumeLocks(), signal }).unpublish(use);
+  expect([unstaged, journal.records]).toEqual([[`/csi/${staging}`], []]);
 });
 
 test("a failed publish is undone before the claim is released, and its message has no secret", async () => {
