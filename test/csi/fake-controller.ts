@@ -3,10 +3,10 @@ import type { CSICallResult, CSIInfo, Node } from "@steppe/structs";
 const ABILITIES = ["AttachDetach", "Clone", "CreateDelete", "CreateDeleteSnapshot", "Expand"];
 const MORE_ABILITIES = ["ListSnapshots", "ListVolumes", "ReadOnlyAttach"];
 
-/** What a node reports that runs the plugin `disks` as a monolith. */
+/** What a node reports that runs the plugin `disks` as a monolith, or in one role. */
 export function pluginReports(
   name: string,
-  { Healthy = true, MaxVolumes = 100, zone = "a" } = {},
+  { Healthy = true, MaxVolumes = 100, zone = "a", type = "monolith" } = {},
 ): Pick<Node, "CSIControllerPlugins" | "CSINodePlugins"> {
   const common = {
     AllocID: "a110c000-1111-4111-8111-111111111111",
@@ -20,8 +20,8 @@ export function pluginReports(
   const ControllerInfo = Object.fromEntries([...ABILITIES, ...MORE_ABILITIES].map((one) => [`Supports${one}`, true]));
   const NodeInfo = { ID: `vm-${name}`, MaxVolumes, SupportsExpand: true, AccessibleTopology: { Segments: { zone } } };
   return {
-    CSIControllerPlugins: { disks: { ...common, ControllerInfo } as unknown as CSIInfo },
-    CSINodePlugins: { disks: { ...common, NodeInfo } as unknown as CSIInfo },
+    CSIControllerPlugins: type === "node" ? {} : { disks: { ...common, ControllerInfo } as unknown as CSIInfo },
+    CSINodePlugins: type === "controller" ? {} : { disks: { ...common, NodeInfo } as unknown as CSIInfo },
   };
 }
 
@@ -37,11 +37,14 @@ const snapshot = (snapshot_id: string): object => ({
 
 /** Stands in for a node agent and its plugin, towards the servers. */
 export class FakeController {
-  readonly calls: { method: string; request: Message }[] = [];
+  readonly calls: { method: string; request: Message; node: string }[] = [];
   /** The gRPC status with which each method fails. */
   readonly failures = new Map<string, string>();
   /** `VOLUME on NODE`, by their external IDs. */
   readonly attachments = new Set<string>();
+
+  /** Fields that replace those of each method's usual response, given the name of the node that is called. */
+  readonly traits = new Map<string, (node: string, usual: Message) => object>();
 
   /** The calls since the last `take`, as `METHOD VOLUME NODE`. */
   take(): string[] {
@@ -50,13 +53,14 @@ export class FakeController {
       .map(({ method, request }) => [method, request["volume_id"], request["node_id"]].filter(Boolean).join(" "));
   }
 
-  respond(path: string, body: unknown): CSICallResult {
+  respond(path: string, body: unknown, node = ""): CSICallResult {
     const { Method: method = path.replace("/v1/client/", ""), Request: request = body } = body as Message;
-    this.calls.push({ method, request });
+    this.calls.push({ method, request, node });
     const Code = this.failures.get(method);
     // Like some real plugins, it quotes its arguments.
     if (Code) return { Error: { Code, Message: `cannot do ${JSON.stringify(request)}` } };
-    return { Response: this.#perform(method, request) };
+    const usual = this.#perform(method, request);
+    return { Response: { ...usual, ...this.traits.get(method)?.(node, usual) } };
   }
 
   #perform(method: string, request: Message): object {
@@ -68,6 +72,8 @@ export class FakeController {
         const volume_context = { made: "here" };
         return { volume: { volume_id: `ext-${request["name"]}`, capacity_bytes, volume_context, accessible_topology } };
       }
+      case "ValidateVolumeCapabilities":
+        return { confirmed: {} };
       case "ControllerPublishVolume":
         this.attachments.add(attachment);
         return { publish_context: { device: "/dev/xvdf" } };

@@ -17,9 +17,15 @@ describe("a whole simulated cluster keeps the manual's promises", () => {
   test.each([3, 15, 43, 111, 131, 133, 207, 350, 538, 6124, 20122, 41480, 42353, 42477, 52477, 81782, 81839, 92238])(
     "with seed %i",
     async (seed) => {
-      expect((await run(scriptOf(seed))).taskStarts).toBeGreaterThan(3);
+      expect((await run({ ...scriptOf(seed), hasController: true })).taskStarts).toBeGreaterThan(3);
     },
   );
+
+  test("with a CSI plugin that has no controller", async () => {
+    const { commands, story } = await run({ ...scriptOf(3, { jobs: ["db"], seconds: 10 }), hasController: false });
+    expect([...commands]).toEqual(expect.arrayContaining(["csiClaimAttach", "csiClaimRelease"]));
+    expect(story.join("\n")).toContain("volume register data (CSI, no controller)");
+  });
 
   if (IS_SOAK)
     test(

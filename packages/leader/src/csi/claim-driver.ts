@@ -14,10 +14,12 @@ import {
 import {
   capabilityMessage,
   clientTerminal,
+  CSIAccessMode,
   type CSIClaim,
   CSIClaimStep,
   csiUses,
   type CSIVolume,
+  hasCapability,
   isMultiWriter,
   NodeStatus,
   terminalStatus,
@@ -178,13 +180,17 @@ export class CSIClaimDriver implements Reconciler {
     if (shared && ReadOnly)
       return await this.#update(claim, { ...attached, PublishContext: shared.PublishContext ?? {} });
     const volume = this.#volumeOf(claim);
+    // A writer may join a reader on its node, and can only use an attachment that was made for writing.
+    const forWriters = { AccessMode: CSIAccessMode.multiNodeMultiWriter, AttachmentMode: claim.AttachmentMode };
+    const isReader = claim.AccessMode === CSIAccessMode.multiNodeReader;
+    const modes = isReader && volume && hasCapability(volume, forWriters) ? forWriters : claim;
     let published;
     try {
       published = await callController(this.#context, PluginID, "ControllerPublishVolume", {
         volume_id: ExternalID,
         node_id: ExternalNodeID,
-        volume_capability: capabilityMessage(claim, volume?.MountOptions ?? null),
-        readonly: ReadOnly && !isMultiWriter(claim) && can.SupportsReadOnlyAttach === true,
+        volume_capability: capabilityMessage(modes, volume?.MountOptions ?? null),
+        readonly: ReadOnly && !isMultiWriter(modes) && can.SupportsReadOnlyAttach === true,
         secrets: volume?.Secrets ?? {},
         volume_context: volume?.Context ?? {},
       });

@@ -1,7 +1,7 @@
 import { bodyText, makeRequest } from "@steppe/pipeline";
 import type { ServerContext } from "@steppe/server-context";
 import { defineErrors, errorMessage, pause, SteppeError } from "@steppe/shared";
-import { healthyControllers } from "@steppe/state";
+import { controllersFor, type CSIPlace, healthyControllers } from "@steppe/state";
 import {
   CSI_NODE_PATHS,
   type CSICallError,
@@ -13,6 +13,7 @@ import {
   type CSINodeExpansion,
   type CSIVolumeUse,
   type Node,
+  topologiesText,
 } from "@steppe/structs";
 import { clusterOf } from "@steppe/peers";
 
@@ -20,6 +21,10 @@ export type PluginCallContext = Pick<ServerContext, "state" | "clock" | "nodeAge
 
 const errors = defineErrors({
   noController: { message: 'CSI plugin "{plugin}" has no healthy controller: see plugin status', status: 503 },
+  noControllerThere: {
+    message: 'CSI plugin "{plugin}" has no healthy controller in {place}: see plugin status',
+    status: 503,
+  },
   /** The plugin has answered, and has done nothing. */
   pluginRefused: { message: '{call} of CSI plugin "{plugin}" failed: {code}: {reason}', status: 400 },
   pluginFailed: { message: '{call} of CSI plugin "{plugin}" failed: {code}: {reason}', status: 502 },
@@ -52,7 +57,7 @@ export const isTransient = (error: unknown): boolean => TRANSIENT.includes(statu
 
 /** Whether the call is known to have had no effect. */
 export const wasRefused = (error: unknown): boolean =>
-  error instanceof SteppeError && ["noController", "pluginRefused"].includes(error.code);
+  error instanceof SteppeError && ["noController", "noControllerThere", "pluginRefused"].includes(error.code);
 
 /** For calls that undo something: what does not exist needs no undoing. */
 export function ignoreNotFound(error: unknown): void {
@@ -67,7 +72,7 @@ export function controllerAbilities({ state }: PluginCallContext, plugin: string
 }
 
 /**
- * Calls the plugin's first controller that can be reached. Every leader chooses the same one, whose node agent runs the
+ * Calls the plugin's first controller for that place that can be reached. Every leader chooses the same one, whose node agent runs the
  * calls for a volume in order, so that a call of a former leader cannot overtake one of its successor.
  */
 export async function callController<M extends CSIControllerMethod>(
@@ -75,9 +80,12 @@ export async function callController<M extends CSIControllerMethod>(
   plugin: string,
   call: M,
   request: CSIControllerCalls[M]["request"],
+  place: CSIPlace = {},
 ): Promise<CSIControllerCalls[M]["response"]> {
-  let failure: SteppeError = errors.noController({ plugin });
-  for (const { node } of healthyControllers(context.state, plugin)) {
+  let failure: SteppeError = place.required?.length
+    ? errors.noControllerThere({ plugin, place: topologiesText(place.required) })
+    : errors.noController({ plugin });
+  for (const { node } of controllersFor(context.state, plugin, place)) {
     const body = { PluginID: plugin, Method: call, Request: request };
     const result = await send(context, node, CSI_NODE_PATHS.controller, body);
     if ("Response" in result) return result.Response;

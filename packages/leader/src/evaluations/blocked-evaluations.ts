@@ -6,6 +6,7 @@ import {
   EvalStatus,
   EvalTrigger,
   type Evaluation,
+  type Job,
   hasShrunk,
   HostVolumeState,
   type Node,
@@ -109,7 +110,7 @@ export class BlockedEvaluations implements Reconciler {
       if (change.table === "evaluations") this.#evaluationChanged(change);
       else if (change.table === "nodes") this.#nodeChanged(change, index);
       else if (change.table === "allocations") this.#allocationChanged(change, index);
-      else if (change.table === "jobs") this.#jobChanged(change);
+      else if (change.table === "jobs") this.#jobChanged(change, index);
       else if (change.table === "quotas") this.#quotaChanged(change.key);
       else if (change.table === "quotaUsages") this.#usageChanged(change);
       else if (change.table === "namespaces") this.#quotaChanged(change.before?.Quota ?? "");
@@ -198,7 +199,9 @@ export class BlockedEvaluations implements Reconciler {
     this.#jobProgressed(awaited);
   }
 
-  #jobChanged({ key, before, after }: Change<"jobs">): void {
+  #jobChanged({ key, before, after }: Change<"jobs">, index: number): void {
+    // Without its controller's job, a plugin's volumes are mounted without a controller.
+    if (before && pluginsText(before) !== pluginsText(after)) this.#capacityGained(ANY_CLASS, index);
     const { Namespace = "", ParentID = "" } = after ?? before ?? {};
     this.#jobProgressed(key);
     if (ParentID !== "") this.#jobProgressed(jobKey(Namespace, ParentID));
@@ -212,8 +215,9 @@ export class BlockedEvaluations implements Reconciler {
   }
 
   #nodeChanged({ before, after }: Change<"nodes">, index: number): void {
-    // A CSI controller serves all nodes, even if its own is not eligible.
-    if (after && pluginIDsOf(after).some((id) => pluginStateOn(before, id) !== pluginStateOn(after, id)))
+    // A CSI controller serves all nodes, even if its own is not eligible. Once it is gone, none may be needed.
+    const plugins = [before, after].flatMap((node) => (node ? pluginIDsOf(node) : []));
+    if (plugins.some((id) => pluginStateOn(before, id) !== pluginStateOn(after, id)))
       this.#capacityGained(ANY_CLASS, index);
     if (!after || !nodeReady(after)) return;
     const gained = !before || !nodeReady(before) || changedForPlacement(before, after);
@@ -314,6 +318,11 @@ function freesVolume(change: Change): boolean {
   if (change.table === "csiVolumes") return change.after !== undefined && !(change.before && onlyCountsClaims(change));
   return change.table === "hostVolumes" && change.after?.State === HostVolumeState.ready;
 }
+
+const pluginsText = (job: Job | undefined): string =>
+  (job && !job.Stop ? job.TaskGroups : [])
+    .flatMap(({ Tasks }) => Tasks.flatMap(({ CSIPluginConfig: plugin }) => (plugin ? [plugin.ID, plugin.Type] : [])))
+    .join();
 
 const onlyCountsClaims = ({ before, after }: Change<"csiVolumes">): boolean =>
   before?.CurrentReaders !== after?.CurrentReaders || before?.CurrentWriters !== after?.CurrentWriters;

@@ -3,7 +3,6 @@ import { allowsRescheduling, availability, DisruptionBudget, parseTimestampMs, s
 import { type Change, jobKey } from "@steppe/state";
 import {
   type Allocation,
-  CSIPluginType,
   type DesiredTransition,
   EvalTrigger,
   findGroup,
@@ -11,10 +10,10 @@ import {
   nameIndex,
   type Node,
   nodeReady,
-  type TaskGroup,
   terminalStatus,
 } from "@steppe/structs";
 import { moveAllocations, NO_MOVE, withoutDelay } from "../allocations/move-allocations.js";
+import { PluginDrainOrder } from "../csi/drain-order.js";
 import type { DisruptionTurns } from "../evaluations/disruption-turns.js";
 import { hasDueEvaluation } from "../evaluations/due-evaluation.js";
 import type { PlanApplier } from "../evaluations/plan-applier.js";
@@ -23,8 +22,6 @@ import { type LoopQueue, type LoopRun, type Pace, type Reconciler, TICK } from "
 
 const CHECK_MS = 1000;
 const COALESCE_MS = 50;
-/** How long CSI plugins stay after the deadline, for volumes that are not detached yet. */
-const RELEASE_GRACE_MS = 120_000;
 
 /** What one run decides, in a single step of the event loop. */
 interface Round {
@@ -36,7 +33,7 @@ interface Round {
 
 /**
  * Empties draining nodes. Service allocations migrate a few at a time, as the group's `migrate` block allows; batch
- * allocations are left to finish; system allocations stop next, and CSI node plugins last. At the deadline, the
+ * allocations are left to finish; system allocations stop next, and CSI plugins in use last. At the deadline, the
  * remaining services migrate and batch work stops. The drain is complete when the node is empty.
  *
  * The moves of a rebalance share that pace. With `start_first`, an allocation stops when its replacement is healthy.
@@ -54,8 +51,7 @@ export class Drainer implements Reconciler {
   readonly #draining = new Map<string, MonotonicDeadline>();
   /** The allocations that a rebalance moves, or that wait for their replacements. */
   readonly #marked = new Set<string>();
-  /** Since when each overdue node has only waited for its CSI volumes to be detached. */
-  readonly #releasingSinceMs = new Map<string, number>();
+  readonly #pluginOrders = new Map<string, PluginDrainOrder>();
 
   constructor(context: LeaderContext, applier: Pick<PlanApplier, "isPlacingOn">, turns: DisruptionTurns) {
     this.#turns = turns;
@@ -76,7 +72,7 @@ export class Drainer implements Reconciler {
   stop(): void {
     this.#draining.clear();
     this.#marked.clear();
-    this.#releasingSinceMs.clear();
+    this.#pluginOrders.clear();
   }
 
   observe(changes: readonly Change[], queue: LoopQueue): void {
@@ -94,8 +90,8 @@ export class Drainer implements Reconciler {
   }
 
   #track(nodeID: string, strategy: Node["DrainStrategy"] | undefined): void {
-    if (!strategy) this.#releasingSinceMs.delete(nodeID);
     if (!strategy) {
+      this.#pluginOrders.delete(nodeID);
       this.#draining.delete(nodeID);
       return;
     }
@@ -180,10 +176,12 @@ export class Drainer implements Reconciler {
     const leaving = node.DrainStrategy?.IgnoreSystemJobs ? left.filter((alloc) => !isSystem(alloc)) : left;
     // A plan that was accepted before the drain began could still place an allocation on this node.
     if (leaving.length === 0) return this.#applier.isPlacingOn(node.ID) ? "busy" : "empty";
-    const remaining = this.#withoutNeededPlugins(node, leaving);
+    const isOverdue = this.#draining.get(node.ID)?.hasPassed === true;
+    const order = this.#pluginOrders.get(node.ID) ?? new PluginDrainOrder(this.#context, node.ID);
+    this.#pluginOrders.set(node.ID, order);
+    const remaining = order.withoutNeededPlugins(leaving, isOverdue);
     const others = remaining.filter((alloc) => !isSystem(alloc));
-    if (this.#draining.get(node.ID)?.hasPassed || others.length === 0)
-      for (const alloc of remaining) this.#choose(alloc, round);
+    if (isOverdue || others.length === 0) for (const alloc of remaining) this.#choose(alloc, round);
     else this.#chooseWithinMaxParallel(others, round);
     return "busy";
   }
@@ -192,22 +190,6 @@ export class Drainer implements Reconciler {
     const { state, clock, propose } = this.#context;
     const end = { drainStrategy: null, markEligible: false, complete: true };
     return propose("nodeDrain", { nodeID, ...end, nowMs: clock.nowMs(), decidedAt: state.index });
-  }
-
-  /** CSI node plugins leave last, when the volumes of the allocations that have left are detached. */
-  #withoutNeededPlugins({ ID }: Node, leaving: readonly Allocation[]): readonly Allocation[] {
-    const { state, clock } = this.#context;
-    const others = leaving.filter((alloc) => !runsNodePlugin(findGroup(alloc.Job, alloc.TaskGroup)));
-    if (others.length > 0) return others;
-    const isReleasing = state.byIndex("csiClaims", "byNode", ID).some(({ AllocID }) => {
-      const alloc = state.get("allocations", AllocID);
-      return !alloc || terminalStatus(alloc);
-    });
-    if (!isReleasing) return leaving;
-    if (!this.#draining.get(ID)?.hasPassed) return [];
-    const sinceMs = this.#releasingSinceMs.get(ID) ?? clock.monotonicMs();
-    this.#releasingSinceMs.set(ID, sinceMs);
-    return clock.monotonicMs() - sinceMs < RELEASE_GRACE_MS ? [] : leaving;
   }
 
   /** Chooses service allocations up to each group's `max_parallel`. Batch allocations are left to finish. */
@@ -263,7 +245,3 @@ function deadlineMs(strategy: NonNullable<Node["DrainStrategy"]>): number {
   if (strategy.Deadline === 0) return Infinity;
   return strategy.Deadline < 0 ? 0 : (parseTimestampMs(strategy.ForceDeadline) ?? Infinity);
 }
-
-/** Whether a task of the group is a plugin that mounts volumes on its node. */
-const runsNodePlugin = (group: TaskGroup | undefined): boolean =>
-  group?.Tasks.some(({ CSIPluginConfig: plugin }) => plugin && plugin.Type !== CSIPluginType.controller) ?? false;

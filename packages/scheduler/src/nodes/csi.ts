@@ -15,16 +15,17 @@ import {
   type CSIAccess,
   CSIAccessMode,
   type CSIClaim,
-  type CSIInfo,
   csiUses,
   type CSIVolume,
   groupCSIUses,
   hasCapability,
+  isInTopology,
   nameIndex,
   type Node,
   nodePluginOf,
   type TaskGroup,
   terminalStatus,
+  topologiesText,
   type VolumeUse,
 } from "@steppe/structs";
 
@@ -107,22 +108,23 @@ export class CSIUsage {
     const plugin = nodePluginOf(node, PluginID);
     if (!plugin) return { reason: `CSI plugin ${PluginID} is missing from the node` };
     if (!plugin.Healthy) return { reason: `CSI plugin ${PluginID} is unhealthy`, detail: plugin.HealthDescription };
-    if (this.#lacksController(plugin, PluginID))
+    if (this.#lacksController(PluginID))
       return { reason: `CSI volume ${ID} is unschedulable`, detail: `plugin ${PluginID} has no healthy controller` };
-    if (reachesVolume(plugin, volume)) return undefined;
-    const places = (volume.Topologies ?? []).map(({ Segments }) => segmentsText(Segments)).join(" or ");
-    const own = segmentsText(plugin.NodeInfo?.AccessibleTopology?.Segments) || "no topology";
+    const topology = plugin.NodeInfo?.AccessibleTopology;
+    if (isInTopology(topology, volume.Topologies)) return undefined;
+    const places = topologiesText(volume.Topologies ?? []);
+    const own = topologiesText(topology ? [topology] : []) || "no topology";
     return {
       reason: "did not meet topology requirement",
       detail: `CSI volume ${ID} is in ${places}, the node in ${own}`,
     };
   }
 
-  #lacksController({ RequiresControllerPlugin }: CSIInfo, id: string): boolean {
+  #lacksController(id: string): boolean {
     let known = this.#controllers.get(id);
     known ??= { needed: needsController(this.#view, id), healthy: healthyControllers(this.#view, id).length > 0 };
     this.#controllers.set(id, known);
-    return (RequiresControllerPlugin || known.needed) && !known.healthy;
+    return known.needed && !known.healthy;
   }
 
   #contention(volume: CSIVolume, requester: Requester, access: CSIAccess): CSIObstacle | undefined {
@@ -173,15 +175,3 @@ export class CSIUsage {
 /** Claims of one kind can share a volume with the same others. */
 const kindOf = ({ AccessMode, AttachmentMode, ReadOnly, NodeID }: CSIAccess): string =>
   [AccessMode, AttachmentMode, ReadOnly, AccessMode === CSIAccessMode.singleNodeMultiWriter ? NodeID : ""].join();
-
-const segmentsText = (segments: Readonly<Record<string, string>> | null | undefined): string =>
-  Object.entries(segments ?? {})
-    .map(([key, value]) => `${key}=${value}`)
-    .join(",");
-
-/** Whether the node has every segment of one of the volume's topologies. */
-function reachesVolume({ NodeInfo }: CSIInfo, { Topologies }: CSIVolume): boolean {
-  const own = NodeInfo?.AccessibleTopology?.Segments ?? {};
-  if (!Topologies?.length) return true;
-  return Topologies.some(({ Segments }) => Object.entries(Segments ?? {}).every(([key, value]) => own[key] === value));
-}

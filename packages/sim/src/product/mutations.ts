@@ -128,6 +128,13 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     after: "",
   },
   {
+    name: "a claim waits for a controller that its plugin does not have",
+    needs: ["db"],
+    file: "packages/nomad/src/handlers/csi/claims.ts",
+    before: "needsAttachment(state, volume) ?",
+    after: "plugin.RequiresControllerPlugin ?",
+  },
+  {
     name: "a deployment ignores copies that are down",
     file: AVAILABILITY,
     before: "counted.take(alloc, limit)",

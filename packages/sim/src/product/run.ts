@@ -78,7 +78,14 @@ function assemble(world: World, script: Script): Scenario {
     onTerminate: (application, machine) => promises.onTerminate(application, machine),
     beforeChange: () => promises.beforeChange(),
   };
-  const nodes = new Nodes({ count: script.nodes, world, story, observer, servers: () => servers });
+  const nodes = new Nodes({
+    count: script.nodes,
+    hasController: script.hasController,
+    world,
+    story,
+    observer,
+    servers: () => servers,
+  });
   const promises: Promises = new Promises(state, nodes, story);
   const servers: Servers = new Servers({
     world,

@@ -1,7 +1,7 @@
 // Rules for the use of CSI volumes, shared by the state machine, the scheduler, the leader and the API.
 import type { CSIVolumeCapabilityMessage } from "../api/csi/calls.js";
 import type { Allocation } from "../objects/allocations/allocation.js";
-import type { CSIInfo } from "../objects/csi/plugin.js";
+import type { CSIInfo, CSITopology } from "../objects/csi/plugin.js";
 import type { CSICapability, CSIClaim, CSIMountOptions, CSIVolume } from "../objects/csi/volume.js";
 import { findGroup } from "../objects/jobs/find-group.js";
 import type { TaskGroup } from "../objects/jobs/task-group.js";
@@ -43,6 +43,26 @@ export const nodePluginOf = ({ CSINodePlugins: plugins }: Node, id: string): CSI
 
 export const controllerPluginOf = ({ CSIControllerPlugins: plugins }: Node, id: string): CSIInfo | undefined =>
   Object.hasOwn(plugins, id) ? plugins[id] : undefined;
+
+/** The value of a topology's key. The specification makes keys case-insensitive. */
+export const segmentOf = (topology: CSITopology | null | undefined, key: string): string | undefined =>
+  Object.entries(topology?.Segments ?? {}).find(([own]) => own === key || own.toLowerCase() === key.toLowerCase())?.[1];
+
+/** Whether `own` has every segment of one of the topologies. An empty list stands for everywhere. */
+export const isInTopology = (own: CSITopology | null | undefined, topologies: readonly CSITopology[] | null): boolean =>
+  !topologies?.length ||
+  topologies.some(({ Segments }) =>
+    Object.entries(Segments ?? {}).every(([key, value]) => segmentOf(own, key) === value),
+  );
+
+export const topologiesText = (topologies: readonly CSITopology[]): string =>
+  topologies
+    .map(({ Segments }) =>
+      Object.entries(Segments ?? {})
+        .map(([key, value]) => `${key}=${value}`)
+        .join(","),
+    )
+    .join(" or ");
 
 export type CSIAccess = Pick<CSIClaim, "AccessMode" | "AttachmentMode" | "ReadOnly" | "NodeID">;
 

@@ -10,7 +10,7 @@ import {
   describeHolder,
   isActiveClaim,
   jobKey,
-  needsController,
+  needsAttachment,
   newCSIClaim,
   tableWatch,
 } from "@steppe/state";
@@ -107,7 +107,7 @@ function claimToDetach(
   use: Pick<CSIClaim, "Namespace" | "VolumeID" | "PluginID" | "ExternalID" | "AllocID">,
 ): CSIClaim | undefined {
   const plugin = nodePluginOf(node, use.PluginID);
-  if (!plugin?.NodeInfo || !(plugin.RequiresControllerPlugin || needsController(state, use.PluginID))) return undefined;
+  if (!plugin?.NodeInfo || !needsAttachment(state, use)) return undefined;
   const { Name: AllocName = use.AllocID, JobID = "" } = state.get("allocations", use.AllocID) ?? {};
   // Without an access mode, no other claim shares the volume until it is detached.
   const modes = { AccessMode: "", AttachmentMode: "", ReadOnly: false };
@@ -163,9 +163,8 @@ async function advanceClaim(
   const node = state.get("nodes", nodeID);
   const plugin = node && nodePluginOf(node, volume.PluginID);
   if (!plugin?.Healthy || !plugin.NodeInfo) return waiting(`CSI plugin ${volume.PluginID} is not healthy on this node`);
-  // A node plugin that runs apart from its controller does not always say that it needs one.
-  const hasController = plugin.RequiresControllerPlugin || needsController(state, volume.PluginID);
-  await propose("csiClaimAttach", { allocID, volumeID, externalNodeID: hasController ? plugin.NodeInfo.ID : "" });
+  const externalNodeID = needsAttachment(state, volume) ? plugin.NodeInfo.ID : "";
+  await propose("csiClaimAttach", { allocID, volumeID, externalNodeID });
   return waiting(`CSI volume ${volumeID} is ${CSIClaimStep.attaching}`);
 }
 

@@ -41,6 +41,11 @@ export const csiErrors = defineErrors({
   unable: { message: 'CSI plugin "{plugin}" cannot {action}', status: 400 },
   emptyResponse: { message: 'CSI plugin "{plugin}" has responded to {call} without an ID', status: 502 },
   notConfirmed: { message: "the plugin does not confirm the capabilities of volume {id}: {reason}", status: 400 },
+  outsideTopology: {
+    message:
+      'volume {id} is required in {required}, but the plugin has its disk "{externalID}" in {actual}. Run the plugin in the required topology, or correct topology_request. The disk is kept: to use or delete it, register it with that external_id',
+    status: 409,
+  },
   deletionUnknown: {
     message: "{reason}. Volume {id} may be gone, and takes no allocations: delete it again, or register it to keep it",
     status: 502,

@@ -7,7 +7,7 @@ import { callController, controllerAbilities, ignoreNotFound } from "@steppe/lea
 import type { Identity } from "@steppe/pipeline";
 import type { ServerContext } from "@steppe/server-context";
 import { errorMessage, SteppeError } from "@steppe/shared";
-import { type ReadView, storageKey } from "@steppe/state";
+import { type CSIPlace, type ReadView, storageKey } from "@steppe/state";
 import type { CSISnapshotMessage, CSISnapshotRecord, CSIVolume } from "@steppe/structs";
 
 import { csiErrors } from "./errors.js";
@@ -79,7 +79,8 @@ export async function recordSnapshotsOf(context: ServerContext, volume: CSIVolum
   if (!context.acl.enabled) return;
   try {
     const secrets = { ...decryptVolume(context.keyring, volume).Secrets, ...given };
-    const found = await findSnapshots(context, volume.PluginID, "source_volume_id", volume.ExternalID, secrets);
+    const place = { required: volume.Topologies };
+    const found = await findSnapshots(context, volume.PluginID, "source_volume_id", volume.ExternalID, secrets, place);
     const owners = namespacesOn(context.state, volume);
     await record(
       context,
@@ -120,13 +121,14 @@ async function findSnapshots(
   field: "snapshot_id" | "source_volume_id",
   value: string,
   secrets: Secrets,
+  place?: CSIPlace,
 ): Promise<CSISnapshotMessage[]> {
   if (!controllerAbilities(context, plugin).SupportsListSnapshots) return [];
   const found: CSISnapshotMessage[] = [];
   let starting_token = "";
   for (let pages = 0; pages < PAGES_MAX; pages++) {
     const request = { [field]: value, secrets, max_entries: 0, starting_token };
-    const page = await callController(context, plugin, "ListSnapshots", request).catch(ignoreNotFound);
+    const page = await callController(context, plugin, "ListSnapshots", request, place).catch(ignoreNotFound);
     for (const { snapshot } of page?.entries ?? []) if (snapshot?.[field] === value) found.push(snapshot);
     if (!page?.next_token) break;
     starting_token = page.next_token;

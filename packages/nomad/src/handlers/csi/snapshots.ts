@@ -11,6 +11,7 @@ import { csiErrors } from "./errors.js";
 import { CSI_LIST_CAPABILITY } from "./ownership.js";
 import { ITEMS_PER_REQUEST_MAX, pageOf, parameter, requireAbility, secretsOf } from "./plugins.js";
 import { allowsSnapshot, forgetSnapshot, recordTakenSnapshot, requireSnapshot } from "./snapshot-owners.js";
+import { snapshotTopologies } from "./topologies.js";
 
 export const csiSnapshotHandlers = {
   listVolumeSnapshots: async (context, request) => {
@@ -39,7 +40,8 @@ export const csiSnapshotHandlers = {
     const wanted = { snapshot_id: parameter(request, "snapshot_id"), secrets: secretsOf(request) };
     requireAbility(context, plugin, "SupportsCreateDeleteSnapshot", "delete snapshots");
     await requireSnapshot(context, request.identity, plugin, wanted);
-    await callController(context, plugin, "DeleteSnapshot", wanted).catch(ignoreNotFound);
+    const place = { required: snapshotTopologies(context.state, plugin, wanted.snapshot_id) };
+    await callController(context, plugin, "DeleteSnapshot", wanted, place).catch(ignoreNotFound);
     await forgetSnapshot(context, plugin, wanted.snapshot_id);
     return {};
   },
@@ -56,12 +58,13 @@ async function createSnapshot(
   // The volume's own plugin, whatever the request names: no other may get its secrets.
   const plugin = volume.PluginID;
   requireAbility(context, plugin, "SupportsCreateDeleteSnapshot", "create snapshots");
-  const { snapshot } = await callController(context, plugin, "CreateSnapshot", {
+  const wanted = {
     source_volume_id: volume.ExternalID,
     name: Name || `snapshot-${context.random.uuid()}`,
     secrets: { ...decryptVolume(context.keyring, volume).Secrets, ...secretsOf(request), ...given.Secrets },
     parameters: given.Parameters ?? {},
-  });
+  };
+  const { snapshot } = await callController(context, plugin, "CreateSnapshot", wanted, { required: volume.Topologies });
   if (!snapshot?.snapshot_id) throw csiErrors.emptyResponse({ plugin, call: "CreateSnapshot" });
   await recordTakenSnapshot(context, volume, Name, snapshot);
   return { ...snapshotOf(snapshot, plugin), Name, SourceVolumeID };

@@ -47,7 +47,7 @@ function* problemsOf(volume: CSIVolume, verb: CSIVerb): Generator<string> {
  * The stored volume with the changes of a request. A volume that a client has read lacks its secrets and mount flags,
  * so sending it back keeps them. @throws 409
  */
-export function updatedVolume(view: ReadView, existing: CSIVolume, given: CSIVolume): CSIVolume {
+export function updatedVolume(view: ReadView, existing: CSIVolume, given: CSIVolume, verb: CSIVerb): CSIVolume {
   const flags = given.MountOptions?.MountFlags;
   const MountFlags = flags?.length === 1 && flags[0] === CSI_REDACTED ? existing.MountOptions?.MountFlags : flags;
   const updated: CSIVolume = {
@@ -58,11 +58,27 @@ export function updatedVolume(view: ReadView, existing: CSIVolume, given: CSIVol
     RequestedCapacityMax: given.RequestedCapacityMax,
     MountOptions: { FSType: given.MountOptions?.FSType ?? "", MountFlags: MountFlags?.length ? MountFlags : null },
     Secrets: given.Secrets ?? existing.Secrets,
-    Context: isEmpty(given.Context) ? existing.Context : given.Context,
+    Context: updatedContext(existing, given, verb),
   };
   const [reason] = conflictsOf(view, existing, given, updated);
   if (reason !== undefined) throw csiErrors.update({ id: existing.ID, reason });
   return updated;
+}
+
+/**
+ * A request replaces the keys that requests have set. The plugin needs its own keys to mount the volume, so they stay,
+ * and only `register` can change their values.
+ */
+function updatedContext(
+  { Context, PluginContextKeys }: CSIVolume,
+  given: CSIVolume,
+  verb: CSIVerb,
+): CSIVolume["Context"] {
+  if (isEmpty(given.Context)) return Context;
+  // Any key of a volume that an earlier release has created may be the plugin's.
+  if (!PluginContextKeys) return { ...(verb === "create" && Context), ...given.Context };
+  const ofPlugin = Object.fromEntries(Object.entries(Context ?? {}).filter(([key]) => PluginContextKeys.includes(key)));
+  return { ...ofPlugin, ...given.Context, ...(verb === "create" && ofPlugin) };
 }
 
 /**
@@ -87,10 +103,10 @@ function* conflictsOf(view: ReadView, existing: CSIVolume, given: CSIVolume, upd
     if (given[field] !== "" && given[field] !== existing[field]) yield `volume ${fixed[field]} cannot be updated`;
   if (!isEmpty(given.Parameters) && !deepEqual(given.Parameters, existing.Parameters))
     yield "volume parameters cannot be updated";
-  if (given.RequestedTopologies && topologiesText(given) !== topologiesText(existing))
+  if (given.RequestedTopologies && topologyRequestText(given) !== topologyRequestText(existing))
     yield "volume topology request cannot be updated";
   const { RequestedCapacityMax: max } = given;
-  if (max > 0 && max < existing.Capacity)
+  if (max > 0 && max < existing.Capacity && max !== existing.RequestedCapacityMax)
     yield `max requested capacity (${max} bytes) is less than the current (${existing.Capacity} bytes)`;
   const claims = claimsOf(view, existing);
   const excluded = claims.find((claim) => !hasCapability(updated, claim));
@@ -99,7 +115,7 @@ function* conflictsOf(view: ReadView, existing: CSIVolume, given: CSIVolume, upd
     yield "mount options cannot be updated while the volume is in use";
 }
 
-const topologiesText = ({ RequestedTopologies: topologies }: CSIVolume): string =>
+const topologyRequestText = ({ RequestedTopologies: topologies }: CSIVolume): string =>
   JSON.stringify(
     [topologies?.Required, topologies?.Preferred].map((list) =>
       (list ?? []).map(({ Segments }) => JSON.stringify(Object.entries(Segments ?? {}).sort())).sort(),

@@ -45,6 +45,7 @@ import { csiErrors } from "./errors.js";
 import { checkObtainedStorage, checkRequestedStorage, CSI_LIST_CAPABILITY } from "./ownership.js";
 import { hasController, ITEMS_PER_REQUEST_MAX, requireAbility, secretsOf } from "./plugins.js";
 import { recordSnapshotsOf, requireSnapshot } from "./snapshot-owners.js";
+import { checkCreatedTopology, requiredTopologies } from "./topologies.js";
 import { claimsOf, healthOf, volumeResponse, volumeStub } from "./views.js";
 import { checkCSIVolume, type CSIVerb, newVolume, updatedVolume, volumeToUpdate } from "./volume-rules.js";
 
@@ -127,7 +128,8 @@ async function deleteVolume(context: ServerContext, volume: CSIVolume, given: Re
   await recordSnapshotsOf(context, volume, given);
   try {
     const secrets = { ...volume.Secrets, ...given };
-    await callController(context, PluginID, "DeleteVolume", { volume_id, secrets }).catch(ignoreNotFound);
+    const place = { required: volume.Topologies };
+    await callController(context, PluginID, "DeleteVolume", { volume_id, secrets }, place).catch(ignoreNotFound);
   } catch (error) {
     if (!wasRefused(error)) throw csiErrors.deletionUnknown({ id, reason: errorMessage(error) });
     await context.propose("csiVolumeUpsert", { volume: await volumeToStore(context, volume) });
@@ -154,8 +156,10 @@ async function putVolumes(context: ServerContext, request: ParsedRequest, verb: 
     const { Namespace, ID } = volume;
     const stored = await exclusively(context, Namespace, ID, async () => {
       const existing = state.get("csiVolumes", csiVolumeKey(Namespace, ID));
-      if (existing) return await update(context, volumeToUpdate(context.keyring, existing, volume), volume, verb);
-      for (const warning of await add(context, request.identity, volume, verb)) warnings.push(warning);
+      const noted = existing
+        ? await update(context, volumeToUpdate(context.keyring, existing, volume), volume, verb)
+        : await add(context, request.identity, volume, verb);
+      for (const warning of noted) warnings.push(warning);
       return existingVolume(state, Namespace, ID);
     });
     Volumes.push(volumeResponse(state, stored));
@@ -170,30 +174,45 @@ async function add(context: ServerContext, identity: Identity, given: CSIVolume,
   const { PluginID, SnapshotID: snapshot_id, Secrets } = requested;
   if (verb === "create" && snapshot_id !== "" && hasController(context, PluginID))
     await requireSnapshot(context, identity, PluginID, { snapshot_id, secrets: Secrets ?? {} });
-  const volume = await (verb === "create" ? created(context, requested) : validated(context, requested));
+  const volume = verb === "create" ? await created(context, requested) : requested;
+  const doubts = verb === "create" ? [] : await validate(context, volume);
   // Without the mutex, two namespaces could both find that the storage has no owner yet.
   return await mutexesOf(context.state).run(`csi-storage/${storageKey(volume)}`, async () => {
     const warnings = checkObtainedStorage(context, identity, volume, verb);
+    const misplaced = verb === "create" ? checkCreatedTopology(context.state, volume) : [];
     await store(context, volume);
-    return warnings;
+    return [...warnings, ...doubts, ...misplaced];
   });
 }
 
-async function update(
-  context: ServerContext,
-  existing: CSIVolume,
-  given: CSIVolume,
-  verb: CSIVerb,
-): Promise<CSIVolume> {
+/** Changes a stored volume, and returns warnings. */
+async function update(context: ServerContext, existing: CSIVolume, given: CSIVolume, verb: CSIVerb): Promise<string[]> {
   if (existing.Deleting && verb === "create") throw stateErrors.csiVolumeDeleting({ id: given.ID });
-  const { Deleting, Encrypted: _, ...updated } = updatedVolume(context.state, existing, given);
-  if (verb === "register" || !deepEqual(updated.RequestedCapabilities, existing.RequestedCapabilities))
-    await validated(context, updated);
-  // A registered volume's capacity is unknown. It is expanded only when more is requested than before.
-  const grows = updated.RequestedCapacityMin > (existing.Capacity || existing.RequestedCapacityMin);
-  const changed = grows ? await expanded(context, updated) : updated;
+  const { Deleting, Encrypted: _, ...updated } = updatedVolume(context.state, existing, given, verb);
+  const validates = verb === "register" || !deepEqual(updated.RequestedCapabilities, existing.RequestedCapabilities);
+  const doubts = validates ? await validate(context, updated) : [];
+  const { volume: changed, warnings } = await resized(context, existing, updated);
   const stored = Deleting || !deepEqual(changed, existing) ? await store(context, changed) : existing;
-  return stored.NodeExpansionPending ? await expandOnNodes(context, stored) : stored;
+  if (stored.NodeExpansionPending) await expandOnNodes(context, stored);
+  return [...doubts, ...warnings];
+}
+
+/** Expands the volume if more is requested than it has. If its capacity is unknown, the earlier request counts. */
+async function resized(
+  context: ServerContext,
+  { Capacity, RequestedCapacityMin: before }: CSIVolume,
+  volume: CSIVolume,
+): Promise<{ volume: CSIVolume; warnings: string[] }> {
+  const { ID, PluginID, RequestedCapacityMin: wanted } = volume;
+  if (wanted <= (Capacity || before)) {
+    const shrinks = wanted > 0 && wanted < before;
+    return { volume, warnings: shrinks ? [`volume ${ID} keeps its size: a volume cannot shrink`] : [] };
+  }
+  if (Capacity > 0 || (hasController(context, PluginID) && controllerAbilities(context, PluginID).SupportsExpand))
+    return { volume: await expanded(context, volume), warnings: [] };
+  // The earlier request stays, so that the same file expands the volume once the plugin can.
+  const warning = `capacity_min has no effect on volume ${ID}: CSI plugin "${PluginID}" cannot expand volumes`;
+  return { volume: { ...volume, RequestedCapacityMin: before }, warnings: [warning] };
 }
 
 async function store(context: ServerContext, volume: CSIVolume): Promise<CSIVolume> {
@@ -210,7 +229,7 @@ export const rangeOf = (volume: CSIVolume): CSICapacityRangeMessage => ({
   limit_bytes: volume.RequestedCapacityMax,
 });
 
-const topologyMessages = (topologies: readonly CSITopology[] | null): CSITopologyMessage[] =>
+const topologyMessages = (topologies: readonly CSITopology[] | null | undefined): CSITopologyMessage[] =>
   (topologies ?? []).map(({ Segments }) => ({ segments: Segments ?? {} }));
 
 async function created(context: ServerContext, volume: CSIVolume): Promise<CSIVolume> {
@@ -218,7 +237,8 @@ async function created(context: ServerContext, volume: CSIVolume): Promise<CSIVo
   requireAbility(context, plugin, "SupportsCreateDelete", "create volumes: register an existing one");
   if (volume_id !== "") requireAbility(context, plugin, "SupportsClone", "clone volumes");
   const hasRange = volume.RequestedCapacityMin + volume.RequestedCapacityMax > 0;
-  const { volume: made } = await callController(context, plugin, "CreateVolume", {
+  const [requisite, preferred] = [topologyMessages(topologies?.Required), topologyMessages(topologies?.Preferred)];
+  const request = {
     name: volume.Name,
     volume_capabilities: capabilitiesOf(volume),
     parameters: volume.Parameters ?? {},
@@ -226,65 +246,65 @@ async function created(context: ServerContext, volume: CSIVolume): Promise<CSIVo
     ...(hasRange && { capacity_range: rangeOf(volume) }),
     ...(snapshot_id !== "" && { volume_content_source: { snapshot: { snapshot_id } } }),
     ...(volume_id !== "" && { volume_content_source: { volume: { volume_id } } }),
-    ...(topologies && {
-      accessibility_requirements: {
-        requisite: topologyMessages(topologies.Required),
-        preferred: topologyMessages(topologies.Preferred),
-      },
-    }),
-  });
+    ...(requisite.length + preferred.length > 0 && { accessibility_requirements: { requisite, preferred } }),
+  };
+  const place = { required: requiredTopologies(context.state, volume), preferred: topologies?.Preferred ?? [] };
+  const { volume: made } = await callController(context, plugin, "CreateVolume", request, place);
   if (!made?.volume_id) throw csiErrors.emptyResponse({ plugin, call: "CreateVolume" });
   return {
     ...volume,
     ExternalID: made.volume_id,
     Capacity: made.capacity_bytes ?? 0,
     Context: { ...volume.Context, ...made.volume_context },
+    PluginContextKeys: Object.keys(made.volume_context ?? {}),
     Topologies: (made.accessible_topology ?? []).map(({ segments }) => ({ Segments: { ...segments } })),
   };
 }
 
-/** A plugin without a controller has no way to validate a volume. */
-async function validated(context: ServerContext, volume: CSIVolume): Promise<CSIVolume> {
-  if (!hasController(context, volume.PluginID)) return volume;
-  const { confirmed, message } = await callController(context, volume.PluginID, "ValidateVolumeCapabilities", {
+/** Returns warnings. A plugin without a controller has no way to validate a volume. */
+async function validate(context: ServerContext, volume: CSIVolume): Promise<string[]> {
+  const { ID: id, PluginID: plugin, Topologies: required } = volume;
+  if (!hasController(context, plugin)) return [];
+  const request = {
     volume_id: volume.ExternalID,
     volume_context: volume.Context ?? {},
     volume_capabilities: capabilitiesOf(volume),
     parameters: volume.Parameters ?? {},
     secrets: volume.Secrets ?? {},
+  };
+  const { confirmed, message } = await callController(context, plugin, "ValidateVolumeCapabilities", request, {
+    required,
   });
-  // Some plugins validate nothing, and respond with neither field.
-  if (!confirmed && message) throw csiErrors.notConfirmed({ id: volume.ID, reason: message.slice(0, 500) });
-  return volume;
+  if (confirmed) return [];
+  if (message) throw csiErrors.notConfirmed({ id, reason: message.slice(0, 500) });
+  // Several drivers refuse a mode in this way, but Ceph's responds the same for modes that it does support.
+  return [`CSI plugin "${plugin}" does not confirm the capabilities of volume ${id}, so it may refuse to mount it`];
 }
 
 async function expanded(context: ServerContext, volume: CSIVolume): Promise<CSIVolume> {
   const { PluginID, ExternalID, AccessMode, MountOptions } = volume;
-  if (
-    volume.Capacity === 0 &&
-    !(hasController(context, PluginID) && controllerAbilities(context, PluginID).SupportsExpand)
-  )
-    return volume;
   requireAbility(context, PluginID, "SupportsExpand", "expand volumes");
   const modes = AccessMode === "" ? must(volume.RequestedCapabilities?.[0], "A volume has a capability.") : volume;
-  const response = await callController(context, PluginID, "ControllerExpandVolume", {
+  const request = {
     volume_id: ExternalID,
     capacity_range: rangeOf(volume),
     secrets: volume.Secrets ?? {},
     volume_capability: capabilityMessage(modes, MountOptions),
-  });
+  };
+  const place = { required: volume.Topologies };
+  const response = await callController(context, PluginID, "ControllerExpandVolume", request, place);
   const Capacity = response.capacity_bytes || volume.RequestedCapacityMin;
   return { ...volume, Capacity, ...(response.node_expansion_required && { NodeExpansionPending: true }) };
 }
 
 /** Grows the file system on each node that writes to it. Without one, or after a failure, the mark stays. */
-async function expandOnNodes(context: ServerContext, volume: CSIVolume): Promise<CSIVolume> {
+async function expandOnNodes(context: ServerContext, volume: CSIVolume): Promise<void> {
   const { state } = context;
   const mounted = claimsOf(state, volume).filter(({ Step, AllocID, ReadOnly }) => {
     const alloc = state.get("allocations", AllocID);
     return Step === CSIClaimStep.attached && !ReadOnly && alloc && !terminalStatus(alloc);
   });
-  if (mounted.length === 0) return volume;
+  if (mounted.length === 0) return;
   for (const claim of new Map(mounted.map((each) => [each.NodeID, each])).values()) {
     const node = state.get("nodes", claim.NodeID);
     if (node?.Status !== NodeStatus.ready || !nodePluginOf(node, claim.PluginID)?.NodeInfo?.SupportsExpand) continue;
@@ -300,5 +320,5 @@ async function expandOnNodes(context: ServerContext, volume: CSIVolume): Promise
     }
   }
   const { NodeExpansionPending: _, ...done } = volume;
-  return await store(context, done);
+  await store(context, done);
 }

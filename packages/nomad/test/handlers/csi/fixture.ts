@@ -36,8 +36,8 @@ export class StorageCluster {
   hold: Promise<void> | undefined;
 
   constructor(options: { acl?: boolean } = {}) {
-    const serve = async (_node: Node, request: ApiRequest) => {
-      const result = this.controller.respond(request.path, JSON.parse(String(request.body)));
+    const serve = async (node: Node, request: ApiRequest) => {
+      const result = this.controller.respond(request.path, JSON.parse(String(request.body)), node.Name);
       await this.hold;
       return textResponse(200, JSON.stringify(result));
     };

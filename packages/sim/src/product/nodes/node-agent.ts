@@ -42,6 +42,7 @@ export class SimulatedNodeAgent {
   readonly csi: VolumeContext["csi"];
   readonly instanceId: string;
   readonly #machine: Machine;
+  readonly #storage: StorageSystem;
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #journal: SimulatedJournal;
@@ -54,9 +55,10 @@ export class SimulatedNodeAgent {
     const clock = (this.#clock = process.clock());
     const logger = (this.#logger = loggerOf(machine, servers));
     this.#machine = machine;
+    this.#storage = storage;
     const [location, unique] = [settings.id.slice(0, 8), random.uuid().slice(0, 8)];
     this.instanceId = nodeInstance({ startedMs: clock.nowMs(), location, random: unique });
-    this.#row = describeNode(machine.name, machine.address, settings);
+    this.#row = describeNode(machine.name, machine.address, settings, storage.hasController);
     this.#journal = new SimulatedJournal(machine, process);
     this.csi = simulatedMounts(machine, process, storage);
     const common = { node: () => this.#row, clock, random, logger };
@@ -108,7 +110,12 @@ export class SimulatedNodeAgent {
 
   /** Call this after a change of the machine's settings. */
   fingerprintAgain(): void {
-    this.#row = describeNode(this.#machine.name, this.#machine.address, this.#machine.settings);
+    this.#row = describeNode(
+      this.#machine.name,
+      this.#machine.address,
+      this.#machine.settings,
+      this.#storage.hasController,
+    );
     this.#connection.registration.renew();
   }
 

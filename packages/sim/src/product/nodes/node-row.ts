@@ -12,8 +12,13 @@ export interface NodeSettings {
   readonly hostVolumes: Map<string, string>;
 }
 
-/** The row that an agent's fingerprint would give. Every node runs the CSI plugin in both of its roles. */
-export function describeNode(name: string, address: string, { id, secret, meta, hostVolumes }: NodeSettings): Node {
+/** The row that an agent's fingerprint would give. Every node runs the CSI plugin in each role that it has. */
+export function describeNode(
+  name: string,
+  address: string,
+  { id, secret, meta, hostVolumes }: NodeSettings,
+  hasController: boolean,
+): Node {
   const plugin = { PluginID: CSI_PLUGIN, Healthy: true, RequiresControllerPlugin: true };
   const ControllerInfo = { SupportsAttachDetach: true, SupportsCreateDelete: true };
   const volumes = [...hostVolumes].map(([ID, Name]) => [Name, { ID, Name, Path: `/volumes/${ID}` }] as const);
@@ -45,7 +50,7 @@ export function describeNode(name: string, address: string, { id, secret, meta, 
       MaxDynamicPort: 32_000,
     },
     HostVolumes: Object.fromEntries(volumes),
-    CSIControllerPlugins: { [CSI_PLUGIN]: { ...plugin, ControllerInfo } },
+    CSIControllerPlugins: hasController ? { [CSI_PLUGIN]: { ...plugin, ControllerInfo } } : {},
     CSINodePlugins: { [CSI_PLUGIN]: { ...plugin, NodeInfo: { ID: name, MaxVolumes: CSI_NO_VOLUME_LIMIT } } },
   });
   return { ...row, ComputedClass: computedClass(row) };

@@ -16,6 +16,7 @@ const CALL_MS = 200;
 
 interface NodesOptions {
   readonly count: number;
+  readonly hasController: boolean;
   readonly world: World;
   readonly story: Story;
   readonly observer: ApplicationObserver;
@@ -33,7 +34,7 @@ export class Nodes implements NodeAgents {
     const { count, world, story, observer } = options;
     this.#options = options;
     this.machines = Array.from({ length: count }, (_, index) => new Machine(index + 1, world, story, observer));
-    this.storage = new StorageSystem(story, () => this.running);
+    this.storage = new StorageSystem(story, () => this.running, options.hasController);
   }
 
   get running(): Application[] {

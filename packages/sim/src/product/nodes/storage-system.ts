@@ -9,17 +9,20 @@ export const CSI_PLUGIN = "disks";
 export class StorageSystem {
   /** Each is `DISK on NODE`. */
   readonly attachments = new Set<string>();
+  /** Without a controller the disks are file shares, which every node reaches. */
+  readonly hasController: boolean;
   isAvailable = true;
   readonly #story: Story;
   readonly #applications: () => readonly Application[];
 
-  constructor(story: Story, applications: () => readonly Application[]) {
+  constructor(story: Story, applications: () => readonly Application[], hasController: boolean) {
+    this.hasController = hasController;
     this.#story = story;
     this.#applications = applications;
   }
 
   isAttached(disk: string, node: string): boolean {
-    return this.attachments.has(`${disk} on ${node}`);
+    return !this.hasController || this.attachments.has(`${disk} on ${node}`);
   }
 
   call({ Method, Request }: CSIControllerCall): CSICallResult {

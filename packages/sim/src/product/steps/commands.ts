@@ -2,7 +2,7 @@
 import { NS_PER_SECOND } from "@steppe/shared";
 
 import type { Machine } from "../nodes/machine.js";
-import { CSI_PLUGIN } from "../nodes/storage-system.js";
+import { CSI_PLUGIN, type StorageSystem } from "../nodes/storage-system.js";
 import { MEMORY_MB, type Release, type SimulatedJob } from "./jobs.js";
 import type { Command, Scenario } from "./scenario.js";
 
@@ -47,9 +47,19 @@ export function cancelDrain({ name, settings }: Machine): Command {
   return { text: `node drain -disable ${name}`, path: `/v1/node/${settings.id}/drain`, body };
 }
 
-export function createDisk(id: string): Command {
-  const body = { Volumes: [{ ID: id, Name: id, PluginID: CSI_PLUGIN, RequestedCapabilities: CAPABILITIES }] };
-  return { text: `volume create ${id} (CSI)`, path: `/v1/volume/csi/${id}/create`, body, job: "db" };
+/** Without a controller, the disk has to exist already. */
+export function addDisk(id: string, { hasController }: StorageSystem): Command {
+  const volume = { ID: id, Name: id, PluginID: CSI_PLUGIN, RequestedCapabilities: CAPABILITIES };
+  const path = `/v1/volume/csi/${id}`;
+  if (hasController)
+    return { text: `volume create ${id} (CSI)`, path: `${path}/create`, body: { Volumes: [volume] }, job: "db" };
+  const body = { Volumes: [{ ...volume, ExternalID: id }] };
+  return { text: `volume register ${id} (CSI, no controller)`, path, body, job: "db" };
+}
+
+export function removeDisk(id: string, { hasController }: StorageSystem): Command {
+  const [verb, rest] = hasController ? ["delete", "/delete"] : ["deregister", ""];
+  return { text: `volume ${verb} ${id}`, method: "DELETE", path: `/v1/volume/csi/${id}${rest}`, job: "db" };
 }
 
 export function detachDisk(id: string, nodeID: string, nodeName: string): Command {

@@ -100,7 +100,7 @@ export const OPERATOR_STEPS: Readonly<Record<string, Step>> = {
     const { nodes } = scenario.parts;
     // The operator must know that the machine is off, as the manual says.
     const claim = [...scenario.view.scan("csiClaims")].find(({ NodeID }) => !nodes.machineOf(NodeID));
-    return claim && scenario.send(commands.detachDisk(DISK, claim.NodeID, claim.ExternalNodeID));
+    return claim && scenario.send(commands.detachDisk(DISK, claim.NodeID, claim.ExternalNodeID || claim.NodeID));
   },
   releaseStickyVolume: (scenario) => {
     const [claim] = scenario.view.scan("volumeClaims");
@@ -108,8 +108,8 @@ export const OPERATOR_STEPS: Readonly<Record<string, Step>> = {
   },
   trySpareDisk: (scenario, _random, number) =>
     sendAll(scenario, [
-      commands.createDisk(`spare-${number}`),
-      remove(`volume delete spare-${number}`, `/v1/volume/csi/spare-${number}/delete`, "db"),
+      commands.addDisk(`spare-${number}`, scenario.parts.nodes.storage),
+      commands.removeDisk(`spare-${number}`, scenario.parts.nodes.storage),
     ]),
   trySpareHostVolume: onMachine(async (scenario, machine) => {
     const made = await scenario.send<{ Volume: { ID: string } }>(commands.createHostVolume("spare", machine));

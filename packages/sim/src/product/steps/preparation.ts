@@ -8,7 +8,7 @@ export function missingPrerequisites({ view, parts }: Scenario, job: SimulatedJo
   if (job.namespace === QUOTA_NAMESPACE && !view.get("namespaces", QUOTA_NAMESPACE))
     return commands.createNamespace(QUOTA_NAMESPACE);
   if (job.id === "db" && ![...view.scan("csiVolumes")].some(({ ID }) => ID === DISK))
-    return [commands.createDisk(DISK)];
+    return [commands.addDisk(DISK, parts.nodes.storage)];
   if (job.id !== "cache") return [];
   const has = (nodeID: string): boolean =>
     view.byIndex("hostVolumes", "byNode", nodeID).some(({ Name }) => Name === HOST_VOLUME);

@@ -99,7 +99,7 @@ function assist(scenario: Scenario): void {
   }
   for (const { NodeID, ExternalNodeID, Step } of view.scan("csiClaims"))
     if (!parts.nodes.machineOf(NodeID) && Step === "attached")
-      inBackground(scenario.send(commands.detachDisk(DISK, NodeID, ExternalNodeID)));
+      inBackground(scenario.send(commands.detachDisk(DISK, NodeID, ExternalNodeID || NodeID)));
   for (const { ID, NodeID, Released } of view.scan("volumeClaims"))
     if (!parts.nodes.machineOf(NodeID) && !Released) inBackground(scenario.send(commands.deleteVolumeClaim(ID)));
 }

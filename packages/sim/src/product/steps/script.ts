@@ -51,6 +51,8 @@ export interface Script {
   /** The log version that the servers begin with. */
   readonly logVersion: number;
   readonly jobs: readonly string[];
+  /** False if the CSI plugin runs only as a node plugin, as drivers for file shares can. */
+  readonly hasController: boolean;
   /** How long the steps last. */
   readonly seconds: number;
   /** `number` names a step in a shrunk run, and seeds its choices. */
@@ -74,7 +76,7 @@ export function drawScript(seed: number, seconds = 30): Script {
   const steps: Script["steps"][number][] = [];
   for (let atMs = exponential(random, meanMs); atMs < seconds * 1000; atMs += exponential(random, meanMs))
     steps.push({ number: steps.length + 1, atMs, name: pickWeighted(random, enabled) });
-  return { seed, ...shape, logVersion, jobs, seconds, steps };
+  return { seed, ...shape, logVersion, jobs, seconds, steps, hasController: chance(random, 0.75) };
 }
 
 function pickWeighted(random: Random, names: readonly string[]): string {

@@ -5,6 +5,9 @@ import {
   type CSIInfo,
   type CSIPlugin,
   CSIPluginType,
+  type CSITopology,
+  type CSIVolume,
+  isInTopology,
   type Job,
   JobType,
   type Node,
@@ -14,13 +17,19 @@ import {
   terminalStatus,
 } from "@steppe/structs";
 import type { ReadView } from "../../schema/read-view.js";
-import { CSI_INDEX_VALUE, jobKey } from "../../schema/rows.js";
+import { CSI_INDEX_VALUE, jobKey, storageKey } from "../../schema/rows.js";
 
 type Rows = Pick<ReadView, "byIndex">;
 
 export interface CSIController {
   readonly node: Node;
   readonly info: CSIInfo;
+}
+
+/** Where the storage is that a call concerns, or where it is to be created. */
+export interface CSIPlace {
+  readonly required?: readonly CSITopology[] | null;
+  readonly preferred?: readonly CSITopology[] | null;
 }
 
 /** The controllers of a plugin that can be called, in the order of their nodes' IDs. */
@@ -31,13 +40,54 @@ export function healthyControllers(view: Rows, pluginID: string): CSIController[
   });
 }
 
-/** Whether a node reports a controller of the plugin, or a job is to run one apart from the node plugins. */
-export const needsController = (view: Rows, pluginID: string): boolean =>
-  view.byIndex("nodes", "withCSIController", CSI_INDEX_VALUE).some((node) => controllerPluginOf(node, pluginID)) ||
-  view
+/**
+ * Whether a node reports a controller of the plugin, or a job is to run one. A node plugin's `RequiresControllerPlugin`
+ * alone says nothing: most drivers list their controller service in every role, and mount shares without it.
+ */
+export function needsController(view: Rows, pluginID: string): boolean {
+  if (view.byIndex("nodes", "withCSIController", CSI_INDEX_VALUE).some((node) => controllerPluginOf(node, pluginID)))
+    return true;
+  const types = view
     .byIndex("jobs", "withCSIPlugin", CSI_INDEX_VALUE)
     .flatMap(({ TaskGroups }) => TaskGroups.flatMap(({ Tasks }) => Tasks))
-    .some(({ CSIPluginConfig: config }) => config?.ID === pluginID && config.Type === CSIPluginType.controller);
+    .flatMap(({ CSIPluginConfig: config }) => (config?.ID === pluginID ? config.Type : []));
+  if (types.includes(CSIPluginType.controller)) return true;
+  return (
+    types.includes(CSIPluginType.monolith) &&
+    view
+      .byIndex("nodes", "withCSINodePlugin", CSI_INDEX_VALUE)
+      .some((node) => nodePluginOf(node, pluginID)?.RequiresControllerPlugin)
+  );
+}
+
+/**
+ * Whether a new claim on the volume has to go through a controller. An existing attachment proves that it does, even
+ * while the controller's job is stopped.
+ */
+export const needsAttachment = (view: Rows, volume: Pick<CSIVolume, "PluginID" | "ExternalID">): boolean =>
+  needsController(view, volume.PluginID) ||
+  view.byIndex("csiClaims", "byStorage", storageKey(volume)).some(({ ExternalNodeID }) => ExternalNodeID !== "");
+
+/**
+ * The healthy controllers that may be called about storage in the `required` topologies, the nearest first. A driver
+ * for the disks of single nodes acts on its own node whatever a request says, and runs as a monolith. So if a monolith
+ * is known in those topologies, no controller outside them stands in for it.
+ */
+export function controllersFor(view: Rows, pluginID: string, { required, preferred }: CSIPlace): CSIController[] {
+  const isIn = (node: Node, topologies: readonly CSITopology[]): boolean =>
+    isInTopology(nodePluginOf(node, pluginID)?.NodeInfo?.AccessibleTopology, topologies);
+  const isMonolith = (node: Node): boolean => {
+    const controller = controllerPluginOf(node, pluginID);
+    return controller !== undefined && controller.AllocID === nodePluginOf(node, pluginID)?.AllocID;
+  };
+  const healthy = healthyControllers(view, pluginID);
+  const inside = healthy.filter(({ node }) => isIn(node, required ?? []));
+  const first = (preferred ?? []).flatMap((topology) => inside.filter(({ node }) => isIn(node, [topology])));
+  const isBound = view
+    .byIndex("nodes", "withCSIController", CSI_INDEX_VALUE)
+    .some((node) => isMonolith(node) && isIn(node, required ?? []));
+  return [...new Set([...first, ...inside, ...(isBound ? [] : healthy)])];
+}
 
 /** The IDs of the plugins that a job runs. */
 export const pluginIDsOfJob = ({ TaskGroups }: Job): string[] => [
@@ -76,6 +126,7 @@ export function csiPlugins(view: Rows): Map<string, CSIPlugin> {
       addReport(pluginFor(id, node), "Controllers", node, info);
   for (const node of view.byIndex("nodes", "withCSINodePlugin", CSI_INDEX_VALUE))
     for (const [id, info] of reports(node, node.CSINodePlugins)) addReport(pluginFor(id, node), "Nodes", node, info);
+  for (const plugin of plugins.values()) plugin.ControllerRequired = needsController(view, plugin.ID);
   return new Map([...plugins].sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
@@ -106,7 +157,6 @@ function addJob(plugin: CSIPlugin, type: string, { Namespace, ID, SubmitTime }: 
     others.set(ID, { ID, Namespace, Expected: (others.get(ID)?.Expected ?? 0) + count });
     return { ...jobs, [Namespace]: Object.fromEntries(others) };
   };
-  plugin.ControllerRequired ||= type === CSIPluginType.controller;
   plugin.CreateTime ||= SubmitTime;
   plugin.ModifyTime = Math.max(plugin.ModifyTime, SubmitTime);
   if (type !== CSIPluginType.node) {
@@ -123,7 +173,6 @@ function addReport(plugin: CSIPlugin, role: "Controllers" | "Nodes", node: Node,
   const isReachable = node.Status === NodeStatus.ready;
   plugin[role][node.ID] = isReachable ? info : { ...info, Healthy: false, HealthDescription: `node is ${node.Status}` };
   if (info.Healthy && isReachable) plugin[`${role}Healthy`]++;
-  plugin.ControllerRequired ||= info.RequiresControllerPlugin || role === "Controllers";
   plugin.Provider ||= info.Provider;
   plugin.Version ||= info.ProviderVersion;
 }

@@ -53,6 +53,8 @@ export const CSIVolumeSchema = struct("CSIVolume", {
 export interface CSIVolume extends Static<typeof CSIVolumeSchema> {
   /** The ciphertext of `Secrets` and `MountOptions`, whose secret values are then placeholders. Only stored. */
   Encrypted?: { KeyID: string; Data: string };
+  /** The keys of `Context` that `CreateVolume` returned. Only stored, and missing in the rows of earlier releases. */
+  PluginContextKeys?: string[];
 }
 
 export const hasVolumeSecrets = ({ Secrets, MountOptions }: CSIVolume): boolean =>
@@ -61,7 +63,7 @@ export const hasVolumeSecrets = ({ Secrets, MountOptions }: CSIVolume): boolean 
 export const CSI_REDACTED = "[REDACTED]";
 
 /** The volume without its secrets and mount flags. As in Nomad, their names and number are hidden too. */
-export function redactedVolume({ Encrypted: _, ...volume }: CSIVolume): CSIVolume {
+export function redactedVolume({ Encrypted: _, PluginContextKeys: __, ...volume }: CSIVolume): CSIVolume {
   const shown = redacted(CSIVolumeSchema, volume, CSI_REDACTED);
   const { FSType = "", MountFlags } = shown.MountOptions ?? {};
   return { ...shown, Secrets: null, MountOptions: { FSType, MountFlags: MountFlags?.length ? [CSI_REDACTED] : null } };
