@@ -38,6 +38,7 @@ export type * from "./api/web-interface.js";
 export * from "./api/jobs/rebalance.js";
 export * from "./metrics.js";
 export * from "./rules/mesh.js";
+export * from "./rules/jobs/dropped-fields.js";
 export * from "./rules/jobs/job-features.js";
 export * from "./rules/jobs/multiregion.js";
 export * from "./objects/namespaces/namespace.js";

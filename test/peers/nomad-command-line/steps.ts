@@ -7,6 +7,7 @@ import { expect } from "@jest/globals";
 import { FAKE_NODE, type FakeNode, withFakeNode } from "../../csi/fake-node.js";
 import { until } from "../../until.js";
 import type { NomadCommand } from "./nomad-command.js";
+import { ownFields } from "./own-fields.js";
 
 const WEB = `variables {
   release = "one"
@@ -395,6 +396,7 @@ export const AREAS = [
   jobs,
   allocations,
   deployments,
+  ownFields,
   objects,
   volumes,
   nodes,

@@ -43,28 +43,15 @@ export function hasPortRange({ ReservedPorts, DynamicPorts }: NetworkResource): 
   return [...(ReservedPorts ?? []), ...(DynamicPorts ?? [])].some(({ Count = 1 }) => Count !== 1);
 }
 
+export const usesFeature = (job: Job, name: string): boolean =>
+  job.TaskGroups.some((group) => JOB_FEATURES[name]?.isUsedBy(group, job));
+
 /** The newest feature that the job uses, if any, with the log version that knows it. */
 export const newestFeatureOf = (job: Job): { name: string; since: number } | undefined =>
   Object.entries(JOB_FEATURES)
     .filter(([, { isUsedBy }]) => job.TaskGroups.some((group) => isUsedBy(group, job)))
     .map(([name, { since = JOB_FEATURES_LOG_VERSION }]) => ({ name, since }))
     .sort((a, b) => b.since - a.since)[0];
-
-/** The features whose fields Nomad does not have, so that its tools drop them. */
-const OWN_FIELDS = ["max_running", "start_first", "resource", "pre_stop", "port_count"];
-
-/** A warning if a new version has none of the fields of Steppe's own that the version before it has. */
-export function droppedFieldWarnings(before: Job, after: Job): string[] {
-  const usedBy = (job: Job): string[] =>
-    OWN_FIELDS.filter((name) => job.TaskGroups.some((group) => JOB_FEATURES[name]?.isUsedBy(group, job)));
-  const dropped = usedBy(after).length === 0 ? usedBy(before) : [];
-  if (dropped.length === 0) return [];
-  const names = dropped.join(", ").replace("port_count", "a port's count");
-  return [
-    `this version removes ${names}. Nomad's tools drop such fields from a job that they read: ` +
-      `if that is not meant, run \`steppe job revert ${before.ID} ${before.Version}\``,
-  ];
-}
 
 /** The features that a node needs for a group. */
 export const nodeFeaturesOf = (group: TaskGroup, job: Job): string[] =>
