@@ -15,12 +15,14 @@ export interface PluginJob {
   readonly plugin: string;
   readonly type: "controller" | "node" | "monolith";
   readonly nodes: readonly string[];
+  /** driver/main.go describes the kinds. */
+  readonly kind?: "attached" | "shares" | "local";
   /** `raw_exec` by default. */
   readonly runtime?: Runtime;
 }
 
 /** The mock driver, whose program and state are in `storage`. */
-export function pluginJob({ id, plugin, type, nodes, runtime }: PluginJob, storage: string): string {
+export function pluginJob({ id, plugin, type, nodes, runtime, kind = "attached" }: PluginJob, storage: string): string {
   const directory = runtime ? "/storage" : storage;
   return `job "${id}" {
   type = "system"
@@ -36,7 +38,7 @@ export function pluginJob({ id, plugin, type, nodes, runtime }: PluginJob, stora
       kill_signal = "SIGKILL"
       config {
         command = "${directory}/csi-mock"
-        args    = ["-dir", "${directory}", "-node", "\${node.unique.name}"]
+        args    = ["-dir", "${directory}", "-kind", "${kind}", "-node", "\${node.unique.name}"]
         ${runtime ? `${runtime.config}\n cap_add = ["sys_admin"]\n volumes = ["${storage}:/storage"]` : ""}
       }
       csi_plugin {

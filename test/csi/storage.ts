@@ -11,6 +11,7 @@ export const STATUS = { NotFound: 5, Internal: 13, Unavailable: 14 } as const;
 
 export interface Call {
   readonly node: string;
+  readonly kind: string;
   readonly pid: number;
   readonly method: string;
   readonly request: Readonly<Record<string, unknown>> & {
@@ -98,7 +99,7 @@ export class Storage {
     const staged = new Set<string>();
     const published = new Map<string, string>();
     const violations: string[] = [];
-    for (const [i, { method, node, request, outcome }] of this.calls().entries()) {
+    for (const [i, { method, node, kind, request, outcome }] of this.calls().entries()) {
       if (outcome !== "OK") continue;
       const here = `${request.volume_id} on ${request.node_id?.replace("storage-", "") ?? node}`;
       const target = `${node}:${request.target_path}`;
@@ -106,6 +107,7 @@ export class Storage {
         if (!holds) violations.push(`call ${i}, ${method} of ${here}: ${what}`);
       };
       const isPublished = [...published.values()].includes(here);
+      const isAttached = kind !== "attached" || attached.has(here);
       const attachments = [...attached].filter((each) => each.startsWith(`${request.volume_id} on `));
       switch (method) {
         case "ControllerPublishVolume":
@@ -114,11 +116,11 @@ export class Storage {
           attached.add(here);
           break;
         case "NodeStageVolume":
-          need(attached.has(here), "it is not attached");
+          need(isAttached, "it is not attached");
           staged.add(here);
           break;
         case "NodePublishVolume":
-          need(attached.has(here) && staged.has(here), "it is not attached and staged");
+          need(isAttached && staged.has(here), "it is not attached and staged");
           published.set(target, here);
           break;
         case "NodeExpandVolume":

@@ -228,6 +228,40 @@ unlessMissing(missingForCsi ?? missingForEngines).describe("CSI, with the Kubern
     await cluster.expectReleased("shared");
   });
 
+  test("a node plugin alone mounts a share, for a writer after a reader that has staged it read-only", async () => {
+    await cluster.runPlugin({ id: "shares", plugin: "shares", type: "node", kind: "shares", nodes: ["n1"] });
+    const modes = ["multi-node-reader-only", "multi-node-multi-writer"];
+    const RequestedCapabilities = modes.map((AccessMode) => ({ AccessMode, AttachmentMode: "file-system" }));
+    const volume = volumeRequest("site", "shares", { ExternalID: "3", RequestedCapabilities });
+    await cluster.succeed("PUT", "/v1/volume/csi/site", volume);
+    const job = { volume: "site", nodes: ["n1"] };
+    const script = "exec busybox sleep 3600";
+    await cluster.submit(userJob({ ...job, id: "visitor", accessMode: modes[0], readOnly: true, script }));
+    await cluster.awaitAllocation("visitor", "running");
+    await cluster.runUser({ ...job, id: "editor", accessMode: modes[1] }, "3");
+    for (const id of ["visitor", "editor"]) await cluster.stop(id);
+    await cluster.expectReleased("site");
+    expect(cluster.storage.take().filter(({ method }) => !method.startsWith("Node"))).toEqual([]);
+  });
+
+  test("a local disk is created on the required node, and mounts after its file is sent again", async () => {
+    const nodes = ["n1", "n2"];
+    await cluster.runPlugin({ id: "local", plugin: "local", type: "monolith", kind: "local", nodes });
+    // One of the two is not the first controller.
+    for (const host of nodes) {
+      const id = `disk-of-${host}`;
+      const RequestedTopologies = { Required: [{ Segments: { host } }] };
+      const volume = volumeRequest(id, "local", { RequestedTopologies, Context: { note: "x" } });
+      for (const _ of [1, 2]) await cluster.succeed("PUT", `/v1/volume/csi/${id}/create`, volume);
+      const { NodeName } = await cluster.runUser({ id, volume: id, nodes }, (await cluster.volume(id)).ExternalID);
+      await cluster.stop(id);
+      await cluster.expectReleased(id);
+      await cluster.succeed("DELETE", `/v1/volume/csi/${id}/delete`);
+      const calls = cluster.storage.take().filter(({ method }) => /^(Create|Delete)Volume/.test(method));
+      expect([NodeName, ...summary(calls)]).toEqual([host, ...on(host, "CreateVolume", "DeleteVolume")]);
+    }
+  });
+
   test("the samples run with the manual's commands", async () => {
     const { storage, agents } = cluster;
     const steppe = async (...words: string[]): Promise<string> => {

@@ -7,6 +7,14 @@
 //	fail-METHOD        the method fails with the gRPC status number in this file, and has no effect
 //	hold-before-METHOD the call waits, before it has its effect, until this file is removed
 //	hold-after-METHOD  the same after its effect, before the response
+//
+// It also has traits of drivers that people use. Like ceph-csi, it stages read-only for a reader, and skips a path that is
+// mounted. Like csi-driver-nfs, it lists its controller service in every role. The flag -kind chooses the others:
+//
+//	attached  a controller must attach a volume before a node mounts it, as with the disks of Amazon and Hetzner
+//	shares    a node mounts a volume without a controller, as with csi-driver-nfs
+//	local     the same, but a volume is created on the controller's own node whatever the request says, and is mounted
+//	          only with the context that CreateVolume returned, as with local-hostpath of democratic-csi
 package main
 
 import (
@@ -18,6 +26,7 @@ import (
 	"net"
 	"os"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -36,6 +45,7 @@ import (
 var (
 	directory = flag.String("dir", "/storage", "the directory that all instances share")
 	node      = flag.String("node", "", "the name of the node")
+	kind      = flag.String("kind", "attached", "attached, shares or local")
 	// The volumes that have a call in progress.
 	busy sync.Map
 )
@@ -46,7 +56,9 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	driver := service.New(service.Config{DriverName: service.Name, NodeExpansionRequired: true})
+	driver := service.New(service.Config{
+		DriverName: service.Name, NodeExpansionRequired: true, DisableAttach: *kind != "attached", EnableTopology: *kind == "local",
+	})
 	server := grpc.NewServer(grpc.UnaryInterceptor(intercept))
 	csi.RegisterIdentityServer(server, driver)
 	csi.RegisterControllerServer(server, driver)
@@ -64,7 +76,7 @@ func intercept(ctx context.Context, request any, info *grpc.UnaryServerInfo, dri
 		}
 		defer file.Close()
 		json.NewEncoder(file).Encode(map[string]any{
-			"node": *node, "pid": os.Getpid(), "method": method, "request": json.RawMessage(arguments), "outcome": outcome,
+			"node": *node, "kind": *kind, "pid": os.Getpid(), "method": method, "request": json.RawMessage(arguments), "outcome": outcome,
 		})
 	}
 	hold := func(when string) {
@@ -105,6 +117,10 @@ func perform(ctx context.Context, request any, driver grpc.UnaryHandler) (respon
 		call.NodeId = service.Name
 	case *csi.ControllerUnpublishVolumeRequest:
 		call.NodeId = service.Name
+	case *csi.NodeStageVolumeRequest:
+		if *kind == "local" && call.VolumeContext["host"] != *node {
+			err = status.Error(codes.InvalidArgument, "the volume's context does not name this node")
+		}
 	case *csi.NodeUnpublishVolumeRequest:
 		err = unmount(call.TargetPath)
 	case *csi.NodeUnstageVolumeRequest:
@@ -119,10 +135,19 @@ func perform(ctx context.Context, request any, driver grpc.UnaryHandler) (respon
 	switch call := request.(type) {
 	case *csi.NodeGetInfoRequest:
 		response.(*csi.NodeGetInfoResponse).NodeId = "storage-" + *node
+		if *kind == "local" {
+			response.(*csi.NodeGetInfoResponse).AccessibleTopology = ownTopology()
+		}
+	case *csi.CreateVolumeRequest:
+		if *kind == "local" {
+			volume := response.(*csi.CreateVolumeResponse).Volume
+			volume.AccessibleTopology = []*csi.Topology{ownTopology()}
+			volume.VolumeContext["host"] = *node
+		}
 	case *csi.NodeStageVolumeRequest:
 		if call.VolumeCapability.GetBlock() == nil {
 			data := path.Join(*directory, "data", call.VolumeId)
-			err = errors.Join(os.MkdirAll(data, 0o777), os.Chmod(data, 0o777), bind(data, call.StagingTargetPath))
+			err = errors.Join(os.MkdirAll(data, 0o777), os.Chmod(data, 0o777), stage(data, call))
 		}
 	case *csi.NodePublishVolumeRequest:
 		if call.VolumeCapability.GetBlock() == nil {
@@ -134,6 +159,22 @@ func perform(ctx context.Context, request any, driver grpc.UnaryHandler) (respon
 		}
 	}
 	return response, err
+}
+
+func ownTopology() *csi.Topology {
+	return &csi.Topology{Segments: map[string]string{"host": *node}}
+}
+
+func stage(data string, call *csi.NodeStageVolumeRequest) error {
+	if isMounted(call.StagingTargetPath) {
+		return nil
+	}
+	capability := call.VolumeCapability
+	isReader := strings.HasSuffix(capability.AccessMode.Mode.String(), "READER_ONLY") || slices.Contains(capability.GetMount().MountFlags, "ro")
+	if err := bind(data, call.StagingTargetPath); err != nil || !isReader {
+		return err
+	}
+	return syscall.Mount("", call.StagingTargetPath, "", syscall.MS_BIND|syscall.MS_REMOUNT|syscall.MS_RDONLY, "")
 }
 
 func exists(file string) bool {

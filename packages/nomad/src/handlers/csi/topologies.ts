@@ -28,11 +28,17 @@ export function requiredTopologies(view: ReadView, volume: CSIVolume): readonly 
  */
 export function checkCreatedTopology(view: ReadView, volume: CSIVolume): string[] {
   const [required, actual] = [volume.RequestedTopologies?.Required ?? [], volume.Topologies ?? []];
-  if (required.length === 0 || actual.length === 0) return [];
+  if (required.length === 0) return [];
+  const plugin = csiPlugins(view).get(volume.PluginID);
+  // A volume without topologies is accessible from every node.
+  if (actual.length === 0)
+    return Object.values(plugin?.Controllers ?? {}).some(({ RequiresTopologies }) => RequiresTopologies)
+      ? []
+      : [`topology_request has no effect on volume ${volume.ID}: CSI plugin "${volume.PluginID}" has no topologies`];
   const texts = { required: topologiesText(required), actual: topologiesText(actual) };
   if (required.every((wanted) => actual.every((given) => contradicts(wanted, given))))
     throw csiErrors.outsideTopology({ id: volume.ID, externalID: volume.ExternalID, ...texts });
-  const reports = Object.values(csiPlugins(view).get(volume.PluginID)?.Nodes ?? {});
+  const reports = Object.values(plugin?.Nodes ?? {});
   const ofNodes = reports.map(({ NodeInfo }) => NodeInfo?.AccessibleTopology);
   if ([...actual, ...ofNodes].some((own) => isInTopology(own, required) && isInTopology(own, actual))) return [];
   return [`volume ${volume.ID} is in ${texts.actual}, which is not known to be in ${texts.required}: check the keys`];

@@ -99,6 +99,11 @@ describe("topologies", () => {
     expect([calls(), cluster.server.state.count("csiVolumes")]).toEqual([["CreateVolume node-a"], 0]);
   });
 
+  test("a request to a plugin without topologies gets a warning", async () => {
+    cluster.controller.traits.set("CreateVolume", () => ({ volume: { volume_id: "ext-data" } }));
+    expect(await cluster.putVolume("create", "data", inZones("b"))).toMatchObject(warning("has no topologies"));
+  });
+
   test("a response may have further keys, and one with other keys gets a warning", async () => {
     answerWith(() => ({ Zone: "c", "provided-by": "cloud" }));
     expect((await cluster.putVolume("create", "data", inZones("c"))).json).toMatchObject({ Warnings: "" });
