@@ -16,6 +16,7 @@ import { until } from "../until.js";
 import { startPeer } from "./peer.js";
 import { startSteppe, Target } from "./target.js";
 import { addressOf, PASSWORD, sealUnderTasks, startCluster, template, TestJob, TestVault } from "./vault-fixture.js";
+import { SECRET_JSON } from "./vault-values.js";
 
 const STEPPE = fileURLToPath(new URL("../../packages/cli/bin/steppe.js", import.meta.url));
 const SAMPLE = readFileSync(new URL("../../cluster/jobs/vault-secret.nomad.hcl", import.meta.url), "utf8");
@@ -229,6 +230,41 @@ unlessMissing(missingPrograms("vault", "nomad", "consul")).describe("with the re
     const job = await run("batch", { Vault: { Role: "batch" } });
     await job.file("local/starts", (text) => new Set(lines(text)).size > 1);
     await job.stop();
+  });
+
+  test("an event names a renewal that the token's policies deny", async () => {
+    await vault.role("bare", { token_no_default_policy: true, token_period: "2s" });
+    const job = await run("bare", { Vault: { Role: "bare", ChangeMode: "noop" } });
+    expect(await job.event(/Cannot renew the Vault token/)).toMatch(/403: permission denied.*auth\/token\/renew-self/);
+    await job.stop();
+  });
+
+  test("templates and secret blocks get the digits of Vault's numbers", async () => {
+    const request = { method: "PUT", headers: { "X-Vault-Token": vault.api.token! }, body: SECRET_JSON };
+    await fetch(`${vault.api.address}/v1/kv.one/values`, request);
+    const text = '{{ with secret "kv.one/values" }}{{ printf "%s %s" .Data.port .Data.long }}{{ end }}';
+    const Secrets = [{ Name: "a", Provider: "vault", Path: "kv.one/values" }];
+    const job = await run("digits", { Templates: [template(text)], Secrets, Env: { A: "${secret.a.long}" } });
+    await job.file("local/starts");
+    expect(await job.file("local/out")).toBe("5432 1234567890123456789");
+    expect(await job.file("local/env")).toContain("A=1234567890123456789\n");
+    await job.stop();
+  });
+
+  test("steppe setup vault prints the TLS settings with which it has reached Vault", async () => {
+    const env = {
+      VAULT_ADDR: tls.address,
+      VAULT_TOKEN: vault.api.token,
+      VAULT_CACERT: tls.ca_file,
+      VAULT_CLIENT_CERT: tls.cert_file,
+      VAULT_CLIENT_KEY: tls.key_file,
+      VAULT_TLS_SERVER_NAME: tls.tls_server_name,
+      NOMAD_ADDR: addressOf(cluster),
+    };
+    const words = [STEPPE, "setup", "vault", "-auth-path=tls", "-y"];
+    const { stdout } = await promisify(execFile)(process.execPath, words, { env });
+    expect(stdout).toContain(`  ca_file = "${tls.ca_file}"\n  tls_server_name = "vault.test"\n`);
+    expect(stdout).not.toContain(tls.key_file);
   });
 
   test("the first event says why a task waits or fails", async () => {

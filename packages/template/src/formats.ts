@@ -3,7 +3,7 @@ import { parse, type Tags } from "yaml";
 import { isRawByte } from "./bytes.js";
 import { floatOf, formatFloat, integerOf, asNumber } from "./numbers.js";
 import { quoted } from "./printf.js";
-import { dataEntries, isNil, Mapping, plainText } from "./values.js";
+import { dataEntries, isNil, JsonNumber, Mapping, numericValue, plainText } from "./values.js";
 
 /** Parses JSON as Go does: objects become `Mapping`s, and every number is a float64. */
 export function parseJson(text: string): unknown {
@@ -35,7 +35,7 @@ export function parseYaml(text: string): unknown {
 }
 
 /** Converts parsed JSON or YAML: objects become `Mapping`s. */
-export function toTemplateValue(value: unknown, numberOf: (number: number | bigint) => unknown): unknown {
+function toTemplateValue(value: unknown, numberOf: (number: number | bigint) => unknown): unknown {
   if (typeof value === "number" || typeof value === "bigint") return numberOf(value);
   if (Array.isArray(value)) return value.map((item) => toTemplateValue(item, numberOf));
   if (typeof value !== "object" || value === null) return value;
@@ -51,7 +51,7 @@ export interface JsonStyle {
 /** Encodes a value as Go's encoding/json does: sorted map keys and no extra whitespace. */
 export function writeJson(value: unknown, style: JsonStyle, margin = ""): string {
   if (isNil(value)) return "null";
-  if (typeof value === "boolean") return String(value);
+  if (typeof value === "boolean" || value instanceof JsonNumber) return String(value);
   const number = asNumber(value);
   if (number) return String(number.value);
   const list = Array.isArray(value) ? value.map((item: unknown) => ["", item] as const) : undefined;
@@ -112,7 +112,7 @@ function tomlFloat(value: number): string {
 }
 
 function tomlValue(value: unknown): string {
-  const number = asNumber(value);
+  const number = asNumber(numericValue(value));
   if (number?.kind === "float64") return tomlFloat(number.value);
   if (number) return String(number.value);
   if (typeof value === "boolean") return String(value);

@@ -10,7 +10,7 @@ import { printf } from "./printf.js";
 import { spewDump } from "./spew.js";
 import { SPRIG_FUNCTIONS } from "./sprig/index.js";
 import * as texts from "./texts.js";
-import { isNil, isTrue, mapEntries, Mapping, Stringer, requireString, textOf, typeOf } from "./values.js";
+import { isNil, isTrue, mapEntries, Mapping, numericValue, Stringer, requireString, textOf, typeOf } from "./values.js";
 import { writeYaml } from "./yaml-writer.js";
 
 const LOOPS_MAX = 100_000;
@@ -35,7 +35,7 @@ function isIn(list: unknown, item: unknown): boolean {
 }
 
 function integerIn(value: unknown): bigint {
-  const number = asNumber(value);
+  const number = asNumber(numericValue(value));
   if (number?.kind === "int") return number.value;
   if (typeOf(value) !== "string") throw new Error(`${requireString(value)} is not an integer`);
   return parseInteger(requireString(value), -(2n ** 63n), 2n ** 63n - 1n, "ParseInt");
@@ -78,7 +78,7 @@ function arithmetic(
   ofFloats: ((a: number, b: number) => number) | undefined,
 ): TemplateFunction {
   const known = (value: unknown): GoNumber => {
-    const number = asNumber(value);
+    const number = asNumber(numericValue(value));
     if (!number) throw new Error(`unknown type for ${JSON.stringify(requireString(value))} (${typeOf(value)})`);
     return number;
   };
@@ -99,7 +99,7 @@ const nonZero = (value: bigint): bigint => {
 const selectNumber =
   (isFirst: (a: bigint | number, b: bigint | number) => boolean): TemplateFunction =>
   (second, first) => {
-    const [a, b] = [asNumber(first), asNumber(second)];
+    const [a, b] = [asNumber(numericValue(first)), asNumber(numericValue(second))];
     if (!a || !b) throw new Error(`unknown type for ${JSON.stringify(requireString(a ? second : first))}`);
     return isFirst(a.value, b.value) ? first : second;
   };
@@ -166,7 +166,7 @@ const HELPERS: Readonly<Record<string, TemplateFunction>> = {
   containsNone: (items, list) => !listOrEmpty(items).some((item) => isIn(list, item)),
   containsNotAll: (items, list) => !listOrEmpty(items).every((item) => isIn(list, item)),
   indent: (count, value) => {
-    const size = asNumber(count);
+    const size = asNumber(numericValue(count));
     if (!size || !Number.isInteger(Number(size.value))) throw new Error(`expected integer; found ${textOf(count)}`);
     if (size.value < 0) throw new Error("indent value must be a positive integer");
     return texts.indented(requireString(value), Number(size.value));

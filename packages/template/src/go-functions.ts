@@ -9,6 +9,7 @@ import {
   isTrue,
   mapEntries,
   MISSING,
+  numericValue,
   Stringer,
   formatGoValue,
   textOf,
@@ -27,11 +28,15 @@ function basicOf(value: unknown): Basic | undefined {
   return asNumber(value);
 }
 
+/** A number of Vault is compared as a string, unless the other operand is a number. */
+const operandsOf = (first: unknown, second: unknown): (Basic | undefined)[] =>
+  [first, second].map((value) => basicOf(asNumber(first) || asNumber(second) ? numericValue(value) : value));
+
 function equal(first: unknown, others: readonly unknown[]): boolean {
   if (others.length === 0) throw new Error("missing argument for comparison");
   return others.some((other) => {
     if (isNil(first) || isNil(other)) return isNil(first) && isNil(other);
-    const [a, b] = [basicOf(first), basicOf(other)];
+    const [a, b] = operandsOf(first, other);
     if (a?.kind !== b?.kind) throw incompatible(first, other);
     if (!a || !b) throw new Error(`non-comparable type ${formatGoValue(first)}: ${typeOf(first)}`);
     return a.value === b.value;
@@ -42,7 +47,7 @@ const incompatible = (a: unknown, b: unknown): Error =>
   new Error(`incompatible types for comparison: ${typeOf(a)} and ${typeOf(b)}`);
 
 function compare(first: unknown, second: unknown): number {
-  const [a, b] = [basicOf(first), basicOf(second)];
+  const [a, b] = operandsOf(first, second);
   if (!a || !b || a.kind === "bool") throw new Error("invalid type for comparison");
   if (a.kind !== b.kind) throw incompatible(first, second);
   if (a.kind === "string") return Buffer.compare(bytesOf(String(a.value)), bytesOf(String(b.value)));
@@ -51,7 +56,7 @@ function compare(first: unknown, second: unknown): number {
 
 /** Validates an index against a length. A slice bound (`isEnd`) may equal the length. */
 function checkIndex(key: unknown, length: number, isEnd = false): number {
-  const number = asNumber(key);
+  const number = asNumber(numericValue(key));
   if (number?.kind !== "int") throw new Error(`cannot index slice/array with type ${typeOf(key)}`);
   const at = Number(number.value);
   if (at < 0 || at > length || (at === length && !isEnd)) throw new Error(`index out of range: ${at}`);

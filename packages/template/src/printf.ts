@@ -1,6 +1,6 @@
 import { bytesOf, isRawByte } from "./bytes.js";
 import { formatFloat, type GoNumber, asNumber } from "./numbers.js";
-import { isNil, mapEntries, formatGoValue, textOf, typeOf } from "./values.js";
+import { isNil, isText, mapEntries, numericValue, formatGoValue, textOf, typeOf } from "./values.js";
 
 const WIDTH_MAX = 1_000;
 
@@ -25,7 +25,6 @@ export function printf(format: string, values: readonly unknown[]): string {
 
 /** Go's fmt.Sprint: it adds a space between two operands if neither is a string. */
 export function print(values: readonly unknown[]): string {
-  const isText = (value: unknown): boolean => typeOf(value) === "string";
   return values
     .map((value, i) => (i > 0 && !isText(value) && !isText(values[i - 1]) ? " " : "") + formatGoValue(value))
     .join("");
@@ -132,21 +131,26 @@ function formatValue(verb: string, value: unknown, flags: Flags): string {
   // In `%+v` the plus requests field names, not a sign.
   if (verb === "v" && flags.plus) return formatValue(verb, value, { ...flags, plus: false });
   const number = asNumber(value);
-  if (number)
-    return (
-      (number.kind === "int" ? integer(verb, number.value, flags) : float(verb, number.value, flags)) ??
-      badVerb(verb, value)
-    );
+  if (number) return formatNumber(verb, number, flags) ?? badVerb(verb, value, flags);
   if (typeof value === "boolean")
-    return verb === "t" || verb === "v" ? padded(String(value), flags) : badVerb(verb, value);
+    return verb === "t" || verb === "v" ? padded(String(value), flags) : badVerb(verb, value, flags);
   if (Array.isArray(value)) return `[${value.map((item) => formatValue(verb, item, flags)).join(" ")}]`;
   const entries = mapEntries(value);
   if (entries)
     return `map[${entries.map(([key, item]) => `${formatValue(verb, key, flags)}:${formatValue(verb, item, flags)}`).join(" ")}]`;
-  return text(verb, textOf(value), flags) ?? badVerb(verb, value);
+  // For a Vault number with `%d`, Go would put an error text into the file.
+  const ofVault = asNumber(numericValue(value));
+  return (
+    text(verb, textOf(value), flags) ?? (ofVault && formatNumber(verb, ofVault, flags)) ?? badVerb(verb, value, flags)
+  );
 }
 
-const badVerb = (verb: string, value: unknown): string => `%!${verb}(${typeOf(value)}=${formatGoValue(value)})`;
+const formatNumber = (verb: string, { kind, value }: GoNumber, flags: Flags): string | undefined =>
+  kind === "int" ? integer(verb, value, flags) : float(verb, value, flags);
+
+/** Go applies the width and the precision to the value inside its error text. */
+const badVerb = (verb: string, value: unknown, flags: Flags): string =>
+  `%!${verb}(${typeOf(value)}=${formatValue("v", value, { ...flags, sharp: false })})`;
 
 const BASES: Readonly<Record<string, readonly [number, string]>> = {
   d: [10, ""],

@@ -1,4 +1,4 @@
-import { Float, formatFloat, asNumber } from "./numbers.js";
+import { Float, floatOf, formatFloat, asNumber, integerOf } from "./numbers.js";
 
 /** A value that prints as a string and also has fields, like a Go fmt.Stringer. An item of a Nomad variable is one. */
 export class Stringer {
@@ -17,6 +17,25 @@ export class Stringer {
     return this.#text;
   }
 }
+
+/**
+ * Go's json.Number, as Vault's client decodes numbers: a kind of string with the digits of the JSON text. Where Go
+ * would fail for want of a number, as in `add`, it counts as one.
+ */
+export class JsonNumber extends Stringer {
+  readonly number: unknown;
+
+  constructor(digits: string) {
+    const float = floatOf(Number(digits));
+    const fits = /^-?\d+$/.test(digits) && BigInt.asIntN(64, BigInt(digits)) === BigInt(digits);
+    const number = fits ? integerOf(BigInt(digits)) : float;
+    super(digits, { String: digits, Float64: float, ...(fits && { Int64: number }) });
+    this.number = number;
+  }
+}
+
+/** The number that a `JsonNumber` stands for. Any other value is returned as it is. */
+export const numericValue = (value: unknown): unknown => (value instanceof JsonNumber ? value.number : value);
 
 /** A Go map with methods, which are stored apart from its keys: `.Keys` works unless a key has that name. */
 export class Mapping {
@@ -54,7 +73,7 @@ const RANGE_MAX = 1_000_001;
 /** Returns keys and values in Go's range order, which is sorted by key. Undefined if the value is not iterable. */
 export function entriesOf(value: unknown): [unknown, unknown][] | undefined {
   if (Array.isArray(value)) return value.map((item, i) => [i, item as unknown]);
-  const number = asNumber(value);
+  const number = asNumber(numericValue(value));
   if (number?.kind === "int")
     return Array.from({ length: Math.min(RANGE_MAX, Math.max(0, Number(number.value))) }, (_, i) => [i, i]);
   return mapEntries(value);
@@ -92,9 +111,11 @@ export function isTrue(value: unknown): boolean {
 /** Formats a value as an action prints it. */
 export const textOf = (value: unknown): string => (isNil(value) ? "<no value>" : formatGoValue(value));
 
+export const isText = (value: unknown): boolean => typeof value === "string" || value instanceof Stringer;
+
 /** Returns an argument that must be a string, or throws Go's type error. */
 export function requireString(value: unknown): string {
-  if (typeOf(value) !== "string") throw new Error(`wrong type for value; expected string; got ${typeOf(value)}`);
+  if (!isText(value)) throw new Error(`wrong type for value; expected string; got ${typeOf(value)}`);
   return textOf(value);
 }
 
@@ -114,7 +135,8 @@ export function formatGoValue(value: unknown): string {
 /** Returns Go's name for the value's type. */
 export function typeOf(value: unknown): string {
   if (isNil(value)) return "<nil>";
-  if (typeof value === "string" || value instanceof Stringer) return "string";
+  if (value instanceof JsonNumber) return "json.Number";
+  if (isText(value)) return "string";
   if (typeof value === "boolean") return "bool";
   const number = asNumber(value);
   if (number) return number.kind;

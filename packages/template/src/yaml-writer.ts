@@ -1,6 +1,6 @@
 import { bytesOf, isRawByte } from "./bytes.js";
 import { formatFloat, asNumber } from "./numbers.js";
-import { dataEntries, isNil, isStruct, plainText } from "./values.js";
+import { dataEntries, isNil, isStruct, numericValue, plainText } from "./values.js";
 
 /** Spaces per nesting level. */
 const INDENT = 2;
@@ -97,7 +97,7 @@ const nestedPosition = (indent: number, column: number): Position => ({
 function scalar(value: unknown, position: Position): string {
   if (isNil(value)) return "null";
   if (typeof value === "boolean") return String(value);
-  const number = asNumber(value);
+  const number = asNumber(numericValue(value));
   if (number?.kind === "int") return String(number.value);
   if (number) return floatText(number.value);
   if (Array.isArray(value)) return "[]";

@@ -30,6 +30,8 @@ export interface VaultRequest {
   readonly token?: string;
   /** Sent as JSON. */
   readonly body?: object | undefined;
+  /** The result also has `responseText`, for a caller that needs the digits of numbers. */
+  readonly includesText?: boolean;
   readonly signal?: AbortSignal;
 }
 
@@ -59,7 +61,7 @@ export async function requestVault<T>(connection: VaultConnection, request: Vaul
   const json = parseObject(body);
   if (status >= 200 && status < 300) {
     if (json === undefined) throw new VaultError(status, `the response of ${connection.address} is not JSON`);
-    return json as T;
+    return (request.includesText ? { ...json, responseText: body } : json) as T;
   }
   const { errors } = (json ?? {}) as { errors?: unknown };
   const reason = (Array.isArray(errors) ? errors.join("; ") : "").replace(/^\d+ errors? occurred:\s*\* /, "");

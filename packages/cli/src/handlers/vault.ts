@@ -1,3 +1,5 @@
+import { resolve } from "node:path";
+
 import { requestVault, type VaultConnection, VaultError, type VaultRequest } from "@steppe/api/vault";
 import { parseBool } from "@steppe/shared";
 
@@ -43,16 +45,16 @@ export async function setUpVault(invocation: Invocation): Promise<number> {
     }
     return 0;
   }
-  const { vault, address } = connect();
+  const { vault, connection } = connect();
   await assertNotForOtherCluster(vault, setup);
-  const question = `${destroys ? "Delete" : "Create"} ${steps.map(({ what }) => what).join(", ")} in ${address}?`;
+  const question = `${destroys ? "Delete" : "Create"} ${steps.map(({ what }) => what).join(", ")} in ${connection.address}?`;
   if (!hasYesFlag(invocation) && !(await prompt(question)))
     throw errors.invalid({ reason: "nothing was changed: answer yes, or use -y" });
   for (const step of steps) {
     if (destroys) await vault({ method: "DELETE", path: step.path });
     out.line(`${destroys ? "Deleted" : await create(vault, setup, step)} ${step.what}`);
   }
-  if (!destroys) out.line(nextSteps(setup, address));
+  if (!destroys) out.line(nextSteps(setup, connection));
   return 0;
 }
 
@@ -116,7 +118,7 @@ function stepsOf({ authPath, kvPath, name, jwksUrl, jwksCa }: Setup): Step[] {
 }
 
 /** Uses the environment variables of Vault's own command line. */
-function connect(): { vault: Vault; address: string } {
+function connect(): { vault: Vault; connection: VaultConnection } {
   const variable = (name: string): string => process.env[`VAULT_${name}`]?.trim() ?? "";
   const [address, token] = [variable("ADDR"), variable("TOKEN")];
   if (!/^https?:\/\//.test(address) || token === "")
@@ -141,7 +143,7 @@ function connect(): { vault: Vault; address: string } {
       throw errors.invalid({ reason: `${request.method} /v1/${request.path}: ${error.message}${hint}` });
     }
   };
-  return { vault, address };
+  return { vault, connection };
 }
 
 async function accessorOf(vault: Vault, { authPath }: Setup): Promise<string | undefined> {
@@ -172,11 +174,23 @@ async function create(vault: Vault, setup: Setup, { path, body }: Step): Promise
   return "Created";
 }
 
-function nextSteps({ authPath, kvPath }: Setup, address: string): string {
-  const pathSetting = authPath === DEFAULT_AUTH_PATH ? "" : `  jwt_auth_backend_path = "${authPath}"\n`;
+function nextSteps({ authPath, kvPath }: Setup, connection: VaultConnection): string {
+  const { address, namespace, caFile, caPath, certFile, serverName, skipVerify } = connection;
+  const settings = Object.entries({
+    enabled: true,
+    address,
+    namespace,
+    ca_file: caFile && resolve(caFile),
+    ca_path: caPath && !caFile && resolve(caPath),
+    tls_server_name: serverName,
+    tls_skip_verify: skipVerify,
+    jwt_auth_backend_path: authPath !== DEFAULT_AUTH_PATH && authPath,
+  }).flatMap(([name, value]) => (value ? `  ${name} = ${JSON.stringify(value)}\n` : []));
   return (
     `\nA job with a vault block can read ${kvPath}/NAMESPACE/JOB and the paths below it.\n` +
-    `Add this to the configuration of servers and nodes, and restart them:\n\n` +
-    `vault {\n  enabled = true\n  address = "${address}"\n${pathSetting}}`
+    (caFile || caPath ? "Copy Vault's CA certificate to every agent's machine, at the path below.\n" : "") +
+    // The administrator's own certificate is not for the agents.
+    (certFile ? "If Vault demands client certificates, also give each agent a cert_file and a key_file.\n" : "") +
+    `Add this to the configuration of servers and nodes, and restart them:\n\nvault {\n${settings.join("")}}`
   );
 }

@@ -1,6 +1,6 @@
 import type { TemplateFunction } from "../evaluator.js";
 import { parseJson, writeJson } from "../formats.js";
-import { isNil, isTrue, mapEntries, MISSING, formatGoValue, typeOf } from "../values.js";
+import { isNil, isText, isTrue, mapEntries, MISSING, formatGoValue, typeOf } from "../values.js";
 import { dictOf, entriesFrom, identityOf, listFrom, sizeFrom } from "./conversions.js";
 
 const text = formatGoValue;
@@ -78,6 +78,7 @@ const WITH_MUST_VARIANT: Readonly<Record<string, TemplateFunction>> = {
 function kindOf(value: unknown): string {
   if (isNil(value)) return "invalid";
   if (Array.isArray(value)) return "slice";
+  if (isText(value)) return "string";
   return mapEntries(value) ? "map" : typeOf(value);
 }
 

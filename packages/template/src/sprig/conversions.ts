@@ -10,7 +10,8 @@ export function integerFrom(value: unknown): bigint {
   const [, sign = "", digits = ""] = /^([+-]?)(\d\w*)(?:\.0*)?$/.exec(formatGoValue(value)) ?? [];
   try {
     const size = BigInt(/^0\d/.test(digits) ? `0o${digits.slice(1)}` : digits);
-    return sign === "-" ? -size : size;
+    const integer = sign === "-" ? -size : size;
+    return BigInt.asIntN(64, integer) === integer ? integer : 0n;
   } catch {
     return 0n;
   }

@@ -2,7 +2,7 @@ import { formatDuration, NS_PER_MS, NS_PER_SECOND, parseDuration } from "@steppe
 
 import type { TemplateFunction } from "../evaluator.js";
 import { formatTime, parseTime } from "../time-format.js";
-import { Stringer, formatGoValue, textOf } from "../values.js";
+import { numericValue, Stringer, formatGoValue, textOf } from "../values.js";
 import { integerFrom } from "./conversions.js";
 
 /** Go's zero time. */
@@ -31,7 +31,8 @@ function goTime(timeMs: number, zone = "Local"): Stringer {
 function timeOf(value: unknown): number {
   const known = value instanceof Stringer ? value.fields["UnixMilli"] : undefined;
   if (typeof known === "number") return known;
-  return typeof value === "number" || typeof value === "bigint" ? Number(value) * 1000 : Date.now();
+  const seconds = numericValue(value);
+  return typeof seconds === "number" || typeof seconds === "bigint" ? Number(seconds) * 1000 : Date.now();
 }
 
 const dateInZone: TemplateFunction = (layout, date, zone) => {
@@ -76,7 +77,7 @@ const UNITS: readonly (readonly [string, number])[] = [
 ];
 
 function durationRound(value: unknown): string {
-  const isTime = value instanceof Stringer;
+  const isTime = numericValue(value) instanceof Stringer;
   const ns = isTime
     ? (Date.now() - timeOf(value)) * NS_PER_MS
     : (parseDuration(formatGoValue(value)) ?? Number(integerFrom(value)));

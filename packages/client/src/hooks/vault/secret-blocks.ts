@@ -3,6 +3,7 @@ import { errorMessage } from "@steppe/shared";
 import type { RecordPart } from "../../state/task-records.js";
 import { NotReady, type TaskContext } from "../hook.js";
 import { vaultEvent } from "./events.js";
+import { exactJson } from "./exact-numbers.js";
 
 /** Returns the keys and values of the secret at a path. */
 export type ReadItems = (path: string) => Promise<Readonly<Record<string, unknown>>>;
@@ -24,7 +25,7 @@ export async function ensureSecretBlocks(context: TaskContext, read: ReadItems):
       throw new NotReady(vaultEvent(`Waiting for secret "${name}": ${errorMessage(error)}`));
     });
     for (const [key, value] of Object.entries(items))
-      values[`secret.${name}.${key}`] = typeof value === "string" ? value : JSON.stringify(value);
+      values[`secret.${name}.${key}`] = typeof value === "string" ? value : exactJson(value);
   }
   secretBlockValues(context).set(values);
 }

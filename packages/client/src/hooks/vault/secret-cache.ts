@@ -2,7 +2,7 @@ import { VaultError } from "@steppe/api/vault";
 import { Backoff, errorMessage, inBackground, pause } from "@steppe/shared";
 
 import { fetchSecret, type SecretQuery, type VaultSecret } from "./secret-request.js";
-import { RETRY_MS, SHORTEST_RENEWAL_SHARE, type VaultSession } from "./session.js";
+import { reportDeniedRenewal, RETRY_MS, SHORTEST_RENEWAL_SHARE, type VaultSession } from "./session.js";
 
 /** Vault has no blocking queries, so a stored secret is read again after this time. */
 const POLL_MS = 5 * 60_000;
@@ -176,6 +176,7 @@ export class SecretCache {
         delayMs = grantedMs * 0.6;
         if (grantedMs < leaseMs * SHORTEST_RENEWAL_SHARE) return await pause(clock, grantedMs / 2, signal);
       } catch (error) {
+        reportDeniedRenewal(session, error, "the lease of a secret", "sys/leases/renew");
         if (error instanceof VaultError && !error.isTemporary) return;
         delayMs = retry.nextMs();
       }

@@ -2,6 +2,7 @@ import { VaultError } from "@steppe/api/vault";
 import { splitVaultPath } from "@steppe/template";
 
 import { encodePath } from "../../servers/variables.js";
+import { exactData } from "./exact-numbers.js";
 import type { VaultSession } from "./session.js";
 import type { VaultAuth } from "./task-token.js";
 
@@ -23,6 +24,8 @@ export interface VaultSecret {
   readonly lease_duration?: number;
   readonly renewable?: boolean;
   readonly data?: Readonly<Record<string, unknown>> | null;
+  /** `data` with markers, if it has numbers whose digits it has lost. */
+  readonly exactData?: Readonly<Record<string, unknown>>;
   readonly warnings?: readonly string[] | null;
   readonly auth?: (VaultAuth & { readonly accessor?: string; readonly policies?: readonly string[] }) | null;
 }
@@ -39,12 +42,15 @@ export async function fetchSecret(session: VaultSession, token: string, query: S
   const target = mount === undefined ? path : version2Path(mount, path, kind === "list" ? "metadata" : "data");
   const search = kind === "list" ? "list=true" : parameters;
   try {
-    return await session.request<VaultSecret>({
+    const { responseText, ...secret } = await session.request<VaultSecret & { responseText?: string }>({
       method: data ? "PUT" : "GET",
       path: encodePath(target) + (search && `?${search}`),
       token,
       body: data && (mount === undefined ? data : { data }),
+      includesText: true,
     });
+    const exact = exactData(responseText ?? "");
+    return exact ? { ...secret, exactData: exact } : secret;
   } catch (error) {
     if (!(error instanceof VaultError) || error.status !== 404) throw error;
     if (kind === "list") return { data: { keys: [] } };

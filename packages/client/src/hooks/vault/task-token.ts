@@ -1,7 +1,7 @@
 import { VaultError } from "@steppe/api/vault";
 import { Backoff, errorMessage, pause } from "@steppe/shared";
 
-import { RETRY_MS, SHORTEST_RENEWAL_SHARE, type VaultSession } from "./session.js";
+import { reportDeniedRenewal, RETRY_MS, SHORTEST_RENEWAL_SHARE, type VaultSession } from "./session.js";
 
 /** A policy can deny a read again and again, so denials trigger a renewal at most this often. */
 const CHECK_INTERVAL_MS = 10_000;
@@ -71,6 +71,7 @@ export class TokenRenewal {
         delayMs = seconds * 500;
         if (!(seconds >= increment * SHORTEST_RENEWAL_SHARE)) return await pause(clock, delayMs, signal);
       } catch (error) {
+        reportDeniedRenewal(this.#session, error, "the Vault token", "auth/token/renew-self");
         if (signal.aborted || (error instanceof VaultError && !error.isTemporary)) return;
         const reason = errorMessage(error);
         if (retry.isNewReason(reason)) notify(`Cannot renew the Vault token, retrying: ${reason}`);

@@ -1,11 +1,21 @@
-import { Mapping, toTemplateValue } from "@steppe/template";
+import { JsonNumber, Mapping } from "@steppe/template";
 
+import { digitsOf } from "./exact-numbers.js";
 import type { VaultSecret } from "./secret-request.js";
 
-const fromJson = (value: unknown): unknown => toTemplateValue(value, (number) => number);
+function fromJson(value: unknown): unknown {
+  const digits = digitsOf(value);
+  if (digits !== undefined) return new JsonNumber(digits);
+  if (Array.isArray(value)) return value.map(fromJson);
+  if (typeof value !== "object" || value === null) return value;
+  return new Mapping(new Map(Object.entries(value).map(([key, item]) => [key, fromJson(item)])));
+}
 
 /** The result of the template function `secret`. */
-export function secretValue(secret: VaultSecret, data: unknown = fromJson(secret.data ?? {})): object {
+export function secretValue(
+  secret: VaultSecret,
+  data: unknown = fromJson(secret.exactData ?? secret.data ?? {}),
+): object {
   const { auth } = secret;
   return {
     RequestID: secret.request_id ?? "",

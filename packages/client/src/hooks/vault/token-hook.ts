@@ -197,7 +197,8 @@ export class TokenHook implements TaskHook {
   /** The response shows the version of the key/value store, so the block's `engine` is not needed. */
   async #readItems(path: string): Promise<Readonly<Record<string, unknown>>> {
     try {
-      const data = (await fetchSecret(this.#session, this.#token, { kind: "read", path })).data ?? {};
+      const secret = await fetchSecret(this.#session, this.#token, { kind: "read", path });
+      const data = secret.exactData ?? secret.data ?? {};
       const isVersion2 = [data["data"], data["metadata"]].every((part) => typeof part === "object" && part !== null);
       return isVersion2 ? (data["data"] as Record<string, unknown>) : data;
     } catch (error) {

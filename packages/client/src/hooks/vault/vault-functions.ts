@@ -18,10 +18,10 @@ export function vaultFunctions(
     const path = keyOf(query);
     const { secret, failure } = cache.read(query);
     // The other fields differ with every response.
-    pass.use(path, [secret?.data, secret?.lease_id, secret?.auth?.client_token]);
+    pass.use(path, [secret?.exactData ?? secret?.data, secret?.lease_id, secret?.auth?.client_token]);
     if (secret === undefined)
       pass.lack({ path, label: redactor.redact(`vault.${query.kind}(${query.path})`) }, redactor.redact(failure));
-    else if (query.kind !== "list") redactor.add([secret.data, secret.auth?.client_token]);
+    else if (query.kind !== "list") redactor.add([secret.exactData ?? secret.data, secret.auth?.client_token]);
     return secret;
   };
   return {
