@@ -163,6 +163,7 @@ unlessMissing(missingPrograms("vault", "nomad", "consul")).describe("with the re
       }),
     );
     await restarted.event(/Vault: new Vault token acquired/);
+    expect(JSON.stringify(await restarted.state())).not.toContain("in a policy of the role");
     await restarted.file("local/starts", (text) => new Set(lines(text)).size > 1);
     await signaled.file("local/signals");
     await quiet.file("local/out", (text) => text.startsWith("hvs.") && text !== revoked);
@@ -237,6 +238,25 @@ unlessMissing(missingPrograms("vault", "nomad", "consul")).describe("with the re
     const job = await run("bare", { Vault: { Role: "bare", ChangeMode: "noop" } });
     expect(await job.event(/Cannot renew the Vault token/)).toMatch(/403: permission denied.*auth\/token\/renew-self/);
     await job.stop();
+  });
+
+  test("an event names a lease's renewal that the token's policies deny", async () => {
+    await vault.put("sys/mounts/leased", { type: "consul" });
+    const acl = { enabled: true, default_policy: "allow", tokens: { master: "management" } };
+    const consul = await startPeer("consul", { primary_datacenter: "dc1", acl }, { token: "management" });
+    try {
+      await until(async () => (await consul.request("PUT /v1/acl/policy", { Name: "app" })).ok);
+      await vault.put("leased/config/access", { address: new URL(consul.address).host, token: consul.token });
+      await vault.put("leased/roles/app", { consul_policies: ["app"], ttl: "2s" });
+      await vault.put("sys/policy/leased", { policy: 'path "leased/creds/app" { capabilities = ["read"] }' });
+      await vault.role("leased", { token_no_default_policy: true, token_policies: ["leased"] });
+      const Templates = [template('{{ (secret "leased/creds/app").LeaseID }}')];
+      const job = await run("leased", { Vault: { Role: "leased" }, Templates });
+      expect(await job.event(/Cannot renew the lease/)).toMatch(/403: permission denied.*sys\/leases\/renew/);
+      await job.stop();
+    } finally {
+      await consul.stop();
+    }
   });
 
   test("templates and secret blocks get the digits of Vault's numbers", async () => {

@@ -20,7 +20,7 @@ export class Stringer {
 
 /**
  * Go's json.Number, as Vault's client decodes numbers: a kind of string with the digits of the JSON text. Where Go
- * would fail for want of a number, as in `add`, it counts as one.
+ * would fail for want of a number, as in `add`, it counts as one, because earlier releases accept such templates.
  */
 export class JsonNumber extends Stringer {
   readonly number: unknown;
