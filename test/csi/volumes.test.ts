@@ -241,7 +241,9 @@ unlessMissing(missingForCsi ?? missingForEngines).describe("CSI, with the Kubern
     await cluster.runUser({ ...job, id: "editor", accessMode: modes[1] }, "3");
     for (const id of ["visitor", "editor"]) await cluster.stop(id);
     await cluster.expectReleased("site");
-    expect(cluster.storage.take().filter(({ method }) => !method.startsWith("Node"))).toEqual([]);
+    const calls = cluster.storage.take().filter(({ kind }) => kind === "shares");
+    expect(calls.filter(({ method }) => method === "NodeStageVolume")).toHaveLength(2);
+    expect(calls.filter(({ method }) => !method.startsWith("Node"))).toEqual([]);
   });
 
   test("a local disk is created on the required node, and mounts after its file is sent again", async () => {
