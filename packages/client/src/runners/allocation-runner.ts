@@ -37,6 +37,7 @@ import { DeploymentHealth } from "./deployment-health.js";
 import { HealthMonitor } from "./health-monitor.js";
 import { RollingRestarts } from "./rolling-restart.js";
 import { RunLimit } from "./run-limit.js";
+import { shutdownDelayNs } from "./shutdown-delay.js";
 import { TaskRunner } from "./task-runner.js";
 
 /** What all allocation runners of a node share. */
@@ -427,9 +428,11 @@ export class AllocationRunner implements AllocationContext {
     this.#hooks.update({ kind: "taskStopping", task: task.name });
     if (this.#allocation.DesiredTransition?.NoShutdownDelay === true) return 0;
     const definition = this.#tasks.definitionOf(task.name);
-    // The group's delay has already passed if a sidecar is stopped after the main tasks.
-    const ofGroup = definition?.Lifecycle && this.#tasks.intention === "stop" ? 0 : (this.#group?.ShutdownDelay ?? 0);
-    return (definition?.ShutdownDelay ?? 0) || ofGroup;
+    if (!definition) return 0;
+    return shutdownDelayNs(this.group, definition, {
+      isAllocationStopped: this.#tasks.intention === "stop",
+      haveMainTasksExited: this.group.Tasks.every(({ Name, Lifecycle }) => Lifecycle || this.tasks.get(Name)?.dead),
+    });
   }
 
   #watchHealth(): void {

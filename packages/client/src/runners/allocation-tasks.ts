@@ -1,5 +1,5 @@
 import { must } from "@steppe/shared";
-import { type Task, type TaskGroup, type TaskState, TaskStateName } from "@steppe/structs";
+import { isMeshSidecar, type Task, type TaskGroup, type TaskState, TaskStateName } from "@steppe/structs";
 
 import { errors } from "../errors/index.js";
 import type { StoredProgress, StoredTask } from "../state/state-store.js";
@@ -118,7 +118,7 @@ export class AllocationTasks {
     this.#isEnding = end !== undefined;
     if (this.#intention === "restart") {
       const reason = events.restartSignaled("User requested all tasks to restart");
-      for (const task of all) if (!this.#outlivesMainTasks(task)) task.kill(task.hasRun ? reason : undefined);
+      for (const task of all) if (!this.#isStillNeeded(task)) task.kill(task.hasRun ? reason : undefined);
     } else if (this.#intention === "stop") {
       const leader = all.find((task) => this.definitionOf(task.name)?.Leader && !task.dead);
       if (leader && !end) leader.kill();
@@ -156,15 +156,16 @@ export class AllocationTasks {
       if (definition && taskPhase(definition) === "poststop") continue;
       // A poststart task that is not a sidecar may start and finish after the main tasks.
       if (reason?.kind === "mainDead" && definition?.Lifecycle && !definition.Lifecycle.Sidecar) continue;
-      if (!this.#outlivesMainTasks(task)) task.kill(reason && events.siblingExited(reason));
+      if (!this.#isStillNeeded(task)) task.kill(reason && events.siblingExited(reason));
     }
   }
 
-  /** Main tasks need their sidecars, such as proxies and log shippers, until they have exited. */
-  #outlivesMainTasks(task: TaskRunner): boolean {
-    const isMain = ({ name }: TaskRunner): boolean => !this.definitionOf(name)?.Lifecycle;
-    const isSidecar = this.definitionOf(task.name)?.Lifecycle?.Sidecar === true;
-    return isSidecar && this.all.some((other) => isMain(other) && !other.dead);
+  /** Main tasks need their sidecars, such as log shippers, until they have exited. All tasks need the mesh's proxies. */
+  #isStillNeeded({ name }: TaskRunner): boolean {
+    const task = this.definitionOf(name);
+    if (!task?.Lifecycle?.Sidecar) return false;
+    const needsIt = (other: Task): boolean => (isMeshSidecar(task) ? !isMeshSidecar(other) : !other.Lifecycle);
+    return (this.#options.group()?.Tasks ?? []).some((other) => needsIt(other) && !this.runners.get(other.Name)?.dead);
   }
 }
 

@@ -1,4 +1,4 @@
-import { type Task, type TaskState, TaskStateName } from "@steppe/structs";
+import { isMeshSidecar, type Task, type TaskState, TaskStateName } from "@steppe/structs";
 
 /** When a task runs, relative to the group's main tasks. */
 export type TaskPhase = "prestart" | "main" | "poststart" | "poststop";
@@ -34,8 +34,8 @@ export function taskOrder(tasks: readonly Task[], states: ReadonlyMap<string, Ta
   // A group without main tasks needs its sidecars only while prestart tasks run.
   const prestarts = tasks.filter((task) => taskPhase(task) === "prestart" && !task.Lifecycle?.Sidecar);
   const mainsDead = (mains.length > 0 ? mains : prestarts).every(dead);
-  // Poststop tasks start after all other tasks have exited, including the sidecars.
-  if (tasks.filter((task) => taskPhase(task) !== "poststop").every(dead)) open.add("poststop");
+  // Poststop tasks start after all other tasks have exited, including the sidecars. Only the mesh's proxies stay.
+  if (tasks.filter((task) => taskPhase(task) !== "poststop" && !isMeshSidecar(task)).every(dead)) open.add("poststop");
   return { open, end: endReason(tasks, stateOf, dead, mainsDead) };
 }
 

@@ -8,6 +8,9 @@ import type { Port } from "../objects/network.js";
 /** The driver of the tasks that registration adds for sidecars and gateways. */
 export const MESH_DRIVER = "mesh_proxy";
 
+/** Whether the task is the proxy beside a service. A gateway is a main task. */
+export const isMeshSidecar = ({ Driver, Lifecycle }: Task): boolean => Driver === MESH_DRIVER && Lifecycle !== null;
+
 /** Whether the service has a task that runs a proxy. */
 export const hasProxyTask = ({ Connect }: Service): boolean => Boolean(Connect?.SidecarService ?? Connect?.Gateway);
 

@@ -1,4 +1,4 @@
-import { connectKind, connectTaskOf, hasProxyTask, MESH_DRIVER, type Service } from "@steppe/structs";
+import { connectKind, connectTaskOf, hasProxyTask, isMeshSidecar, MESH_DRIVER, type Service } from "@steppe/structs";
 
 import { taskPhase } from "../../tasks/task-order.js";
 import type { AllocationContext, AllocationHook, HookProvider, TaskContext, TaskHook } from "../hook.js";
@@ -65,7 +65,7 @@ class MeshHook implements AllocationHook {
 
   /** A task can call its upstreams from its first moment. If a sidecar fails for good, the task is killed. */
   async #awaitSidecars({ task, signal, running }: TaskContext): Promise<void> {
-    const sidecars = this.#context.group.Tasks.filter(({ Driver, Lifecycle }) => Driver === MESH_DRIVER && Lifecycle);
+    const sidecars = this.#context.group.Tasks.filter(isMeshSidecar);
     const areReady = (): boolean => sidecars.every(({ Name }) => this.#proxies.get(Name)?.ready);
     if (running || taskPhase(task) === "poststop") return;
     while (!areReady()) {
