@@ -13,16 +13,22 @@ interface Needs {
   licence?: number;
   cores?: number[];
   port?: object;
+  task?: object;
 }
 
-function local(ID: string, { memory = 10, licence, cores, port }: Needs, state?: "stopping" | "terminal") {
+function local(ID: string, { memory = 10, licence, cores, port, task }: Needs, state?: "stopping" | "terminal") {
   const AllocatedResources = {
-    Tasks: { t: { Cpu: { CpuShares: 1e6, ReservedCores: cores }, Memory: { MemoryMB: memory, MemoryMaxMB: 0 } } },
+    Tasks: {
+      t: { Cpu: { CpuShares: 1e6, ReservedCores: cores }, Memory: { MemoryMB: memory, MemoryMaxMB: 0 }, ...task },
+    },
     Shared: { Ports: port && [{ HostIP: "10.0.0.1", ...port }], Custom: licence && { licence } },
   };
   const allocation = { ID, AllocatedResources } as unknown as Allocation;
   return { allocation, stopping: state === "stopping", terminal: state === "terminal" };
 }
+
+const gpu = (id: string) => ({ task: { Devices: [{ Vendor: "nvidia", Type: "gpu", DeviceIDs: [id] }] } });
+const dongle = (id: string) => ({ task: { CustomIDs: { dongle: [id] } } });
 
 function waitsFor(id: string, all: ReturnType<typeof local>[]): string | undefined {
   const held = findHolder(all.find(({ allocation }) => allocation.ID === id)!.allocation, NODE, all);
@@ -35,6 +41,9 @@ test.each<[Needs, Needs, string | undefined]>([
   [{ port: { Value: 80, Count: 5 } }, { port: { Value: 85 } }, undefined],
   [{ port: { Value: 80 } }, { port: { Value: 80, HostIP: "10.0.0.2" } }, undefined],
   [{ cores: [0, 1] }, { cores: [1] }, "old: core 1"],
+  [gpu("a"), gpu("a"), "old: device a (nvidia/gpu)"],
+  [gpu("a"), gpu("b"), undefined],
+  [dongle("a"), dongle("a"), 'old: instance a of the resource "dongle"'],
   [{ licence: 2 }, { licence: 2 }, 'old: the resource "licence"'],
   [{ licence: 2 }, { licence: 1 }, undefined],
   [{ memory: 600 }, { memory: 401 }, "old: memory"],

@@ -31,6 +31,27 @@ test("a custom resource is counted over all jobs, and is free again when an allo
   expect(failureOf(state, second)).toBeUndefined();
 });
 
+test("each instance of a resource with IDs goes to one task, and is given out again when that has ended", () => {
+  const state = cluster({ Custom: { dongle: 4, licence: 9 }, CustomIDs: { dongle: ["a", "b", "c", "d"] } });
+  const idsOf = (job) => state.liveAllocs(job).map(({ AllocatedResources }) => AllocatedResources.Tasks["t"].CustomIDs);
+  const [first, second, counted] = [
+    needing("1", "dongle", 2, 2),
+    needing("2", "dongle", 1),
+    needing("3", "licence", 1),
+  ];
+  expect(failureOf(state, first)).toBeUndefined();
+  expect(
+    idsOf(first)
+      .map(({ dongle }) => dongle.join())
+      .sort(),
+  ).toEqual(["a,b", "c,d"]);
+  expect(failureOf(state, second)?.DimensionExhausted).toEqual({ "resource: dongle": 1 });
+  const [freed] = idsOf(first)[0].dongle;
+  state.report(state.liveAllocs(first)[0], "complete");
+  expect([failureOf(state, second), failureOf(state, counted)]).toEqual([undefined, undefined]);
+  expect([...idsOf(second), ...idsOf(counted)]).toEqual([{ dongle: [freed] }, undefined]);
+});
+
 test.each(["dongle", "constructor"])("no node has the resource %s", (name) => {
   const failure = failureOf(cluster({ Custom: { licence: 5 } }), needing("job", name, 1));
   expect(failure?.DimensionExhausted).toEqual({ [`resource: ${name}`]: 1 });

@@ -87,6 +87,23 @@ describe("devices", () => {
     expect(live[0]?.Metrics?.ScoreMetaData?.[0]?.Scores).toMatchObject({ devices: 1 });
   });
 
+  test.each([
+    [{ Constraints: [{ LTarget: "${device.ids}", Operand: "set_contains", RTarget: "b2" }] }, ["b2"]],
+    [{ Constraints: [{ LTarget: "${device.ids}", Operand: "set_contains", RTarget: "broken" }] }, undefined],
+    [{ Constraints: [{ LTarget: "${device.ids}", Operand: "regexp", RTarget: "2$" }] }, ["b2"]],
+    [{ Affinities: [{ LTarget: "${device.ids}", Operand: "set_contains", RTarget: "b2,c", Weight: 50 }] }, ["b2"]],
+  ])("are selected by their IDs: %j", (conditions, ids) => {
+    expect(given(place(withDevices(), asking({ Name: "gpu", ...conditions })).live)?.[0]?.DeviceIDs).toEqual(ids);
+  });
+
+  test("stay in use when a new driver renames their model", () => {
+    const state = new TestState();
+    const node = state.addNode({ NodeResources: resources(state, { Devices: [gpu("GeForce", "8 GiB", ["a"])] }) });
+    expect(place(state, asking({ Name: "gpu" })).live).toHaveLength(1);
+    state.addNode({ ...node, NodeResources: resources(state, { Devices: [gpu("NVIDIA GeForce", "8 GiB", ["a"])] }) });
+    expect(place(state, { id: "more", ...asking({ Name: "gpu" }) }).live).toEqual([]);
+  });
+
   test("are given to one at a time, and broken ones to nobody", () => {
     const state = withDevices();
     const { live } = place(state, { count: 4, ...asking({ Name: "gpu" }) });

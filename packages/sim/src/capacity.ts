@@ -55,6 +55,10 @@ export function overcommitments(
       "device",
       tasks.flatMap(({ Devices }) => Devices ?? []).flatMap(({ DeviceIDs }) => DeviceIDs ?? []),
     );
+    once(
+      "instance of a resource",
+      tasks.flatMap(({ CustomIDs }) => Object.values(CustomIDs ?? {}).flatMap((ids) => ids ?? [])),
+    );
   }
   return found;
 }

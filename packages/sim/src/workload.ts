@@ -23,7 +23,7 @@ const BURST_MS = 1000;
 const DEMANDS: readonly { task?: object; group?: object }[] = [
   { task: { CPU: 2500 } },
   { task: { MemoryMB: 3000 } },
-  { task: { CPU: 0, Cores: 1 } },
+  { task: { CPU: 0, Cores: 1, Custom: [{ Name: "slot", Count: 1 }] } },
   { task: { Devices: [{ Name: "gpu", Count: 1 }] } },
   { group: { EphemeralDisk: { SizeMB: 6000 } } },
   { group: { Networks: [{ ReservedPorts: [{ Label: "http", Value: 8080 }] }] } },
@@ -112,6 +112,8 @@ function makeNode(ID: string): Node {
       Memory: { MemoryMB: 4096 },
       Disk: { DiskMB: 10_000 },
       Devices: [{ Vendor: "acme", Type: "gpu", Name: "one", Instances: [{ ID: "gpu-0", Healthy: true }] }],
+      Custom: { slot: 2 },
+      CustomIDs: { slot: ["a", "b"] },
       NodeNetworks: [{ Mode: "host", Addresses: [{ Family: "ipv4", Alias: "default", Address: "10.0.0.1" }] }],
     },
   });

@@ -37,6 +37,7 @@ export * from "./api/list-stubs.js";
 export type * from "./api/web-interface.js";
 export * from "./api/jobs/rebalance.js";
 export * from "./metrics.js";
+export * from "./rules/devices.js";
 export * from "./rules/mesh.js";
 export * from "./rules/jobs/job-features.js";
 export * from "./rules/jobs/multiregion.js";

@@ -214,6 +214,12 @@ function resourceVariables(allocation: Allocation, task: Task): Record<string, s
     ...(cores.length > 0 && { NOMAD_CPU_CORES: cores.join(",") }),
     NOMAD_MEMORY_LIMIT: String(memoryMB),
     ...(memoryMaxMB > 0 && { NOMAD_MEMORY_MAX_LIMIT: String(memoryMaxMB) }),
+    ...Object.fromEntries(
+      Object.entries(resources.CustomIDs ?? {}).map(([name, ids]) => [
+        `NOMAD_RESOURCE_${name.replace(/\W/g, "_")}`,
+        (ids ?? []).join(","),
+      ]),
+    ),
   };
 }
 

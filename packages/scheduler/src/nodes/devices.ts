@@ -1,4 +1,12 @@
-import type { AllocatedDevice, Constraint, Node, NodeDevice, RequestedDevice } from "@steppe/structs";
+import {
+  type AllocatedDevice,
+  type Constraint,
+  deviceKey,
+  type Node,
+  type NodeDevice,
+  type RequestedDevice,
+  requestsKind,
+} from "@steppe/structs";
 import { operandHolds } from "./constraints.js";
 import { attributeText, compareAttributes } from "./device-attributes.js";
 
@@ -10,16 +18,15 @@ export interface DeviceGrants {
 
 type Request = { readonly task: string; readonly request: RequestedDevice };
 
-/** Identifies one instance of a device on a node. */
-export function deviceKey({ Vendor, Type, Name }: Pick<NodeDevice, "Vendor" | "Type" | "Name">, id: string): string {
-  return `${Vendor}/${Type}/${Name}/${id}`;
-}
+type Condition = Pick<Constraint, "LTarget" | "RTarget" | "Operand">;
+
+const IDS_TARGET = "${device.ids}";
 
 /** Whether a node has the requested devices, in use or not. */
 export function hasDevices(requests: readonly RequestedDevice[], node: Node): boolean {
   return requests.every((request) =>
     (node.NodeResources?.Devices ?? []).some(
-      (device) => matches(request, device) && healthyIDs(device).length >= request.Count,
+      (device) => matches(request, device) && usableIDs(request, device).length >= request.Count,
     ),
   );
 }
@@ -40,14 +47,15 @@ export function assignDevices(
   for (const { task, request } of requests) {
     const offers = (node.NodeResources?.Devices ?? [])
       .filter((device) => matches(request, device))
-      .map((device) => ({ device, ids: freeIDs(device, used, taken), score: affinityScore(request, device) }))
-      .filter(({ ids }) => ids.length >= request.Count);
+      .map((device) => ({ device, ids: freeIDs(request, device, used, taken).slice(0, request.Count) }))
+      .filter(({ ids }) => ids.length === request.Count)
+      .map((offer) => ({ ...offer, score: affinityScore(request, offer.device, offer.ids) }));
     const best = offers.reduce<(typeof offers)[number] | undefined>(
       (found, offer) => (!found || offer.score > found.score ? offer : found),
       undefined,
     );
     if (!best) return undefined;
-    const ids = best.ids.slice(0, request.Count);
+    const { ids } = best;
     for (const id of ids) taken.add(deviceKey(best.device, id));
     const { Vendor, Type, Name } = best.device;
     byTask.set(task, [...(byTask.get(task) ?? []), { Vendor, Type, Name, DeviceIDs: ids }]);
@@ -61,43 +69,50 @@ export function assignDevices(
 export function missingDevices(request: RequestedDevice, node: Node, used: ReadonlySet<string>): number {
   const free = (node.NodeResources?.Devices ?? [])
     .filter((device) => matches(request, device))
-    .map((device) => freeIDs(device, used, new Set()).length);
+    .map((device) => freeIDs(request, device, used).length);
   return Math.max(request.Count - free.reduce((most, each) => Math.max(most, each), 0), 0);
 }
 
-function healthyIDs(device: NodeDevice): string[] {
-  return (device.Instances ?? []).filter(({ Healthy }) => Healthy).map(({ ID }) => ID);
+/** The healthy instances that the request's constraints allow. */
+function usableIDs({ Constraints }: RequestedDevice, device: NodeDevice): string[] {
+  const onIDs = (Constraints ?? []).filter(selectsIDs);
+  return (device.Instances ?? [])
+    .filter(({ ID, Healthy }) => Healthy && onIDs.every((constraint) => holdsOnID(constraint, ID)))
+    .map(({ ID }) => ID);
 }
 
-function freeIDs(device: NodeDevice, used: ReadonlySet<string>, taken: ReadonlySet<string>): string[] {
-  return healthyIDs(device).filter((id) => {
-    const key = deviceKey(device, id);
-    return !used.has(key) && !taken.has(key);
-  });
+/** Those that the request's affinities prefer come first. */
+function freeIDs(request: RequestedDevice, device: NodeDevice, ...inUse: ReadonlySet<string>[]): string[] {
+  return usableIDs(request, device)
+    .filter((id) => !inUse.some((keys) => keys.has(deviceKey(device, id))))
+    .sort((a, b) => affinityScore(request, device, [b]) - affinityScore(request, device, [a]));
 }
 
 function matches(request: RequestedDevice, device: NodeDevice): boolean {
-  return (
-    nameMatches(request.Name, device) && (request.Constraints ?? []).every((constraint) => holdsOn(constraint, device))
-  );
+  const holds = (constraint: Condition): boolean => selectsIDs(constraint) || holdsOn(constraint, device);
+  return nameMatches(request.Name, device) && (request.Constraints ?? []).every(holds);
 }
 
 /** `gpu`, `nvidia/gpu` or `nvidia/gpu/1080ti`. */
-function nameMatches(name: string, { Vendor, Type, Name }: NodeDevice): boolean {
-  const parts = name.split("/");
-  if (parts.length === 1) return parts[0] === Type;
-  if (parts.length === 2) return parts[0] === Vendor && parts[1] === Type;
-  return parts[0] === Vendor && parts[1] === Type && parts.slice(2).join("/") === Name;
+function nameMatches(name: string, device: NodeDevice): boolean {
+  const model = name.split("/").slice(2);
+  return requestsKind(name, device) && (model.length === 0 || model.join("/") === device.Name);
 }
 
-function affinityScore(request: RequestedDevice, device: NodeDevice): number {
-  return (request.Affinities ?? []).reduce(
-    (sum, affinity) => sum + (holdsOn(affinity, device) ? affinity.Weight : 0),
-    0,
-  );
+function affinityScore({ Affinities }: RequestedDevice, device: NodeDevice, ids: readonly string[]): number {
+  const holds = (affinity: Condition): boolean =>
+    selectsIDs(affinity) ? ids.some((id) => holdsOnID(affinity, id)) : holdsOn(affinity, device);
+  return (Affinities ?? []).reduce((sum, affinity) => sum + (holds(affinity) ? affinity.Weight : 0), 0);
 }
 
-function holdsOn(constraint: Pick<Constraint, "LTarget" | "RTarget" | "Operand">, device: NodeDevice): boolean {
+const selectsIDs = ({ LTarget }: Condition): boolean => LTarget === IDS_TARGET;
+
+/** A condition on the IDs selects single instances: with a set, those that it lists. */
+function holdsOnID({ Operand, RTarget }: Condition, id: string): boolean {
+  return operandHolds(Operand.startsWith("set_contains") ? "set_contains_any" : Operand, id, RTarget);
+}
+
+function holdsOn(constraint: Condition, device: NodeDevice): boolean {
   const left = resolve(constraint.LTarget, device);
   const right = resolve(constraint.RTarget, device);
   const order = compareAttributes(left, right);

@@ -4,6 +4,7 @@ import {
   type Job,
   type Node,
   nodeVolume,
+  deviceName,
   type RequestedDevice,
   type TaskGroup,
   volumeName,
@@ -211,5 +212,5 @@ function deviceFilters(group: TaskGroup): NodeFilter[] {
 }
 
 function deviceNames(node: Node): string[] {
-  return (node.NodeResources?.Devices ?? []).map(({ Vendor, Type, Name }) => `${Vendor}/${Type}/${Name}`);
+  return (node.NodeResources?.Devices ?? []).map(deviceName);
 }

@@ -4,11 +4,12 @@ import {
   type AllocatedResources,
   type Allocation,
   comparableResources,
+  instanceKeys,
   type Node,
   type RequestedDevice,
   type TaskGroup,
 } from "@steppe/structs";
-import { assignDevices, deviceKey, missingDevices } from "./devices.js";
+import { assignDevices, missingDevices } from "./devices.js";
 import {
   assignPorts,
   type NodePorts,
@@ -18,6 +19,7 @@ import {
   portRequests,
   UsedPorts,
 } from "./ports.js";
+import { assignResourceIDs, type ResourceIDs, type ResourceRequest } from "./resource-ids.js";
 
 /** Amounts of the resources that the operator has defined, with their names. */
 type CustomAmounts = readonly (readonly [name: string, count: number])[];
@@ -33,6 +35,7 @@ export interface Demand {
   readonly devices: readonly { readonly task: string; readonly request: RequestedDevice }[];
   readonly ports: readonly PortRequest[];
   readonly custom: CustomAmounts;
+  readonly customByTask: readonly ResourceRequest[];
 }
 
 /** A node's resources, less its own reservations. */
@@ -55,6 +58,7 @@ export interface Grant {
   readonly devices: ReadonlyMap<string, readonly AllocatedDevice[]>;
   /** How well the devices match the requests' affinities, -1..1; undefined without affinities. */
   readonly deviceScore: number | undefined;
+  readonly resourceIDs?: ResourceIDs;
 }
 
 /** The demand of one allocation of a group. Tasks that never run at the same time share resources. */
@@ -86,6 +90,9 @@ export function groupDemand(group: TaskGroup): Demand {
     ),
     ports: portRequests(group),
     custom: Object.entries(customResourcesOf(group) ?? {}),
+    customByTask: group.Tasks.flatMap(({ Name: task, Resources }) =>
+      (Resources.Custom ?? []).map(({ Name: name, Count: count }) => ({ task, name, count })),
+    ),
   };
 }
 
@@ -111,7 +118,7 @@ export interface HeldResources {
   readonly memoryMB: number;
   readonly diskMB: number;
   readonly cores: readonly number[];
-  /** Keys of device instances. */
+  /** The keys of devices, and of the instances of custom resources that have IDs. */
   readonly devices: readonly string[];
   readonly ports: readonly { readonly value: number; readonly address: string; readonly shared: boolean }[];
   readonly custom: CustomAmounts;
@@ -143,9 +150,7 @@ export function heldResources(alloc: Pick<Allocation, "AllocatedResources">): He
 
 function readHeldResources(resources: AllocatedResources): HeldResources {
   const { cpuShares, memoryMB, diskMB, cores, ports } = comparableResources({ AllocatedResources: resources });
-  const devices = Object.values(resources.Tasks ?? {}).flatMap((task) =>
-    (task.Devices ?? []).flatMap((device) => (device.DeviceIDs ?? []).map((id) => deviceKey(device, id))),
-  );
+  const devices = instanceKeys(resources);
   const heldPorts = ports
     .filter(({ Value }) => Value > 0)
     .flatMap(({ Value, Count, HostIP, IgnoreCollision }) =>
@@ -271,14 +276,16 @@ export class NodeUsage {
     if (capacity.maxAllocs > 0 && this.allocs >= capacity.maxAllocs) return EXHAUSTED.maxAllocs;
     const short = demand.custom.length === 0 ? undefined : this.#customShortages(demand.custom)[0];
     if (short) return { ok: false, dimension: short.dimension };
-    if (demand.ports.length + demand.cores.length + demand.devices.length === 0) return FITS;
+    if (demand.ports.length + demand.cores.length + demand.devices.length + demand.custom.length === 0) return FITS;
+    const resourceIDs = assignResourceIDs(demand.customByTask, this.node, this.#devices);
+    if (typeof resourceIDs === "string") return { ok: false, dimension: `resource: ${resourceIDs}` };
     const cores = this.#assignCores(demand);
     if (!cores) return EXHAUSTED.cores;
     const devices = assignDevices(demand.devices, this.node, this.#devices);
     if (!devices) return EXHAUSTED.devices;
     const ports = assignPorts(demand.ports, this.#portConfiguration(), this.#ports, random);
     if (typeof ports === "string") return { ok: false, dimension: ports };
-    return { ok: true, grant: { ports, cores, devices: devices.byTask, deviceScore: devices.score } };
+    return { ok: true, grant: { ports, cores, devices: devices.byTask, deviceScore: devices.score, resourceIDs } };
   }
 
   /** Every shortage for a demand, in the order in which `fits` checks; empty if it fits. */

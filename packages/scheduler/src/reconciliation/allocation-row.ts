@@ -22,7 +22,7 @@ export interface ResourceRows {
 
 /**
  * Builds the resource fields of a group's allocations. Rows are frozen, so all allocations share the same objects
- * unless they get ports, cores or devices.
+ * unless they get ports, cores, devices or IDs of resources.
  */
 export class ResourceTemplate {
   readonly #group: TaskGroup;
@@ -43,7 +43,8 @@ export class ResourceTemplate {
   }
 
   rows(node: Node, grant: Grant): ResourceRows {
-    return this.#shared ?? buildRows(this.#group, grant, nodeCapacity(node).sharesPerCore, this.#oversubscription);
+    if (this.#shared && !grant.resourceIDs?.size) return this.#shared;
+    return buildRows(this.#group, grant, nodeCapacity(node).sharesPerCore, this.#oversubscription);
   }
 }
 
@@ -77,6 +78,7 @@ function buildRows(group: TaskGroup, grant: Grant, sharesPerCore: number, oversu
       ports.filter(({ request }) => request.task === Name),
     );
     const cores = grant.cores.get(Name);
+    const CustomIDs = grant.resourceIDs?.get(Name);
     const CpuShares = cores ? cores.length * sharesPerCore : Resources.CPU;
     sum.CPU += CpuShares;
     sum.Cores += cores?.length ?? 0;
@@ -88,6 +90,7 @@ function buildRows(group: TaskGroup, grant: Grant, sharesPerCore: number, oversu
       Memory: { MemoryMB: Resources.MemoryMB, MemoryMaxMB: oversubscription ? Resources.MemoryMaxMB : 0 },
       Networks: own,
       Devices: grant.devices.has(Name) ? [...(grant.devices.get(Name) ?? [])] : null,
+      ...(CustomIDs && { CustomIDs }),
     };
   }
   const Custom = customResourcesOf(group);

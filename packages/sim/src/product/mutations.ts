@@ -64,6 +64,13 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     after: "if (!held || held.holder) break;",
   },
   {
+    name: "an ID is given out while its holder stops",
+    needs: ["web", "api"],
+    file: `${CLIENT}/hooks/previous-allocation/held-resources.ts`,
+    before: "all.set(key, 1);",
+    after: "all.set(key, 0);",
+  },
+  {
     name: "a quota counts the copy that start_first replaces",
     file: `${RECONCILIATION}/start-first.ts`,
     before: "placedNames.has(leaving.Name) ||",

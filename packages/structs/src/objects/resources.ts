@@ -45,6 +45,8 @@ export const AllocatedTaskResourcesSchema = struct("AllocatedTaskResources", {
   Memory: struct("AllocatedMemoryResources", { MemoryMB: int(), MemoryMaxMB: int() }),
   Networks: list(NetworkResourceSchema),
   Devices: list(AllocatedDeviceSchema),
+  /** The task's instances of those custom resources that have IDs on its node, by name. */
+  CustomIDs: extension(map(list(str()))),
 });
 export interface AllocatedTaskResources extends Static<typeof AllocatedTaskResourcesSchema> {}
 

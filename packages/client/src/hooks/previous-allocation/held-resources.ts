@@ -1,4 +1,4 @@
-import { type Allocation, comparableResources, type Node } from "@steppe/structs";
+import { type Allocation, comparableResources, instanceKeys, type Node } from "@steppe/structs";
 
 import type { LocalAllocation } from "../hook.js";
 
@@ -23,7 +23,7 @@ export function findHolder<T extends Holder>(
   for (const [resource, needed] of amountsOf(allocation)) {
     const holders = stopping.filter((other) => amountOf(resource, other) > 0);
     if (holders.length === 0) continue;
-    // Each port and each core exists once.
+    // Each port, core and device exists once.
     let lacking = needed - (capacity.get(resource) ?? 1);
     for (const other of [...earlier, ...holders]) lacking += amountOf(resource, other);
     if (lacking <= 0) continue;
@@ -45,6 +45,7 @@ function amountsOf(allocation: Allocation): ReadonlyMap<string, number> {
   for (const { HostIP, Value, Count = 1 } of ports)
     for (let port = Value; port < Value + Count; port++) all.set(`port ${port} of ${HostIP}`, 1);
   for (const core of cores) all.set(`core ${core}`, 1);
+  for (const key of instanceKeys(allocation.AllocatedResources)) all.set(key, 1);
   for (const [name, count] of customOf(allocation.AllocatedResources.Shared.Custom)) all.set(name, count);
   amounts.set(allocation, all.set("memory", memoryMB));
   return all;

@@ -3,6 +3,9 @@ import { CSI_NO_VOLUME_LIMIT, decode, type Node, NODE_FEATURES, NodeSchema } fro
 
 import { CSI_PLUGIN } from "./storage-system.js";
 
+/** Enough for all copies that can meet on one node. */
+const SLOTS = Array.from({ length: 24 }, (_, at) => `s${at}`);
+
 /** What a machine's data directory says about its node. */
 export interface NodeSettings {
   readonly id: string;
@@ -43,6 +46,8 @@ export function describeNode(name: string, address: string, { id, secret, meta, 
       NodeNetworks: [{ Mode: "host", Addresses: [{ Family: "ipv4", Alias: "default", Address: address }] }],
       MinDynamicPort: 20_000,
       MaxDynamicPort: 32_000,
+      Custom: { slot: SLOTS.length },
+      CustomIDs: { slot: SLOTS },
     },
     HostVolumes: Object.fromEntries(volumes),
     CSIControllerPlugins: { [CSI_PLUGIN]: { ...plugin, ControllerInfo } },

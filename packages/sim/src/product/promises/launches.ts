@@ -16,6 +16,10 @@ export function launchProblem(
     return { rule: "work runs once", text: `${name} has finished, and starts again` };
   const listener = machine.running.find((other) => other.ports.some((port) => ports.includes(port)));
   if (listener) return { rule: "a port has one listener", text: `${name} starts while ${listener.name} has its port` };
+  const slot = application.env["NOMAD_RESOURCE_slot"];
+  const holder =
+    slot === undefined ? undefined : machine.running.find(({ env }) => env["NOMAD_RESOURCE_slot"] === slot);
+  if (holder) return { rule: "an ID has one holder", text: `${name} starts while ${holder.name} has its slot` };
   const writer = nodes.running.find((other) => other.volumes.some((disk) => volumes.includes(disk)));
   if (writer)
     return {

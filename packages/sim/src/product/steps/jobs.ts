@@ -126,6 +126,7 @@ const batch = (given: Partial<SimulatedJob> & { id: string; summary: string }, r
   define({ ...given, type: "batch" }, { job, env: { RUN_MS: String(runMs), STOP_MS: "10" } });
 
 const STATIC_PORT = { Networks: [{ ReservedPorts: [{ Label: "http", Value: 80 }] }] };
+const WITH_SLOT = { Resources: { CPU: 100, MemoryMB: MEMORY_MB, Custom: [{ Name: "slot", Count: 1 }] } };
 const mounting = (request: object): Parts => ({
   group: { Volumes: { data: { Name: "data", ...request } } },
   task: { VolumeMounts: "Sticky" in request ? null : [{ Volume: "data", Destination: "/data" }] },
@@ -135,7 +136,11 @@ const SINGLE_WRITER = { AccessMode: "single-node-writer", AttachmentMode: "file-
 /** The kinds of jobs. Each run has a few of them. */
 export const JOB_KINDS: Readonly<Record<string, (random: Random) => SimulatedJob>> = {
   web: (random) =>
-    service(random, { id: "web", count: oneOf(random, 3, 4), countMax: 5, hasTemplate: true, mayHaveCanaries: true }),
+    service(
+      random,
+      { id: "web", count: oneOf(random, 3, 4), countMax: 5, hasTemplate: true, mayHaveCanaries: true },
+      { task: WITH_SLOT },
+    ),
   edge: (random) =>
     service(random, { id: "edge", countMax: 2, startFirst: true, summary: "a static port" }, { group: STATIC_PORT }),
   db: (random) =>
@@ -170,7 +175,7 @@ export const JOB_KINDS: Readonly<Record<string, (random: Random) => SimulatedJob
     return service(
       random,
       { id: "api", count: 2, countMax: 3, needs, mayHaveCanaries: true, summary: "depends_on api-migration" },
-      { job: { DependsOn: [{ Job: needs.id, Condition: "complete" }] } },
+      { job: { DependsOn: [{ Job: needs.id, Condition: "complete" }] }, task: WITH_SLOT },
     );
   },
   shipper: () =>

@@ -103,6 +103,8 @@ export const NodeResourcesSchema = struct("NodeResources", {
   MaxDynamicPort: int(32000),
   /** The resources that the operator has defined, by name. */
   Custom: extension(map(int())),
+  /** The IDs of the instances of those that have some. */
+  CustomIDs: extension(map(list(str()))),
 });
 export interface NodeResources extends Static<typeof NodeResourcesSchema> {}
 
