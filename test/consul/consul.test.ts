@@ -325,5 +325,5 @@ describe("sessions", () => {
 test("routing in the mesh is refused in so many words", async () => {
   const answer = await ask("one", "/v1/discovery-chain/web");
   expect(answer.status).toBe(501);
-  expect(answer.text).toContain("no routers, splitters or resolvers");
+  expect(answer.text).toContain("read resolvers and splitters themselves");
 });

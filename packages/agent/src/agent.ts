@@ -187,6 +187,7 @@ function makeClient(
     sockaddr: renderAddressExpression,
     ...(tls && { tls: (address) => tls.optionsFor(address, { role: "server", region: configuration.region }) }),
     consul: externalConsul(configuration.file),
+    catalogDns: configuration.consulApi?.dns,
     tlsEnabled: tls?.settings.http === true,
     // Report a Consul version, so that jobs with Consul services can be placed here. The servers provide the catalog.
     versions: { nomad: NOMAD_VERSION, consul: CONSUL_API_VERSION, steppe: version() },

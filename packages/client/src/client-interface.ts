@@ -4,7 +4,7 @@ import type { Node } from "@steppe/structs";
 
 import type { ClientConfig } from "./config/config.js";
 import type { ConsulSettings } from "./config/consul-settings.js";
-import type { HookFactory } from "./hooks/node-context.js";
+import type { HookFactory, NodeContext } from "./hooks/node-context.js";
 import type { NodeRequest, NodeResponse, UPGRADED } from "./http/message.js";
 import type { AllocationRunner } from "./runners/allocation-runner.js";
 import type { Gauge } from "./usage/node-gauges.js";
@@ -39,6 +39,8 @@ export interface ClientOptions {
   revision?: string;
   /** An external Consul for services and templates. Without it they use the built-in catalog. */
   consul?: ConsulSettings | undefined;
+  /** The agent's DNS listener, which answers for the tasks behind a transparent proxy. */
+  catalogDns?: NodeContext["catalogDns"];
   /** Called when the servers may have lost what this node has reported, as after a restore. */
   onReconnect?: () => void;
   /** Replaces the built-in hook list. */

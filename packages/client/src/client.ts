@@ -260,6 +260,7 @@ class NodeAgent implements Client {
       signer: new IdentitySigner(pool, identity.nodeId, clock),
       registerServices: (id, rows, stale) => services.set(id, rows, stale),
       sockaddr,
+      catalogDns: this.#options.catalogDns,
     };
     const hooks = await createHooks(this.#options.hooks ?? HOOKS, nodeContext);
     const context = {

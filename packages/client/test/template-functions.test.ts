@@ -102,8 +102,8 @@ describe("functions of a node agent", () => {
     expect(render("{{ range nomadServices }}{{ .Name }} {{ .Tags }}{{ end }}")).toBe("db [primary]");
   });
 
-  test("what reads from Consul's service mesh or Vault says what to use instead", () => {
-    expect(() => render('{{ with caLeaf "db" }}{{ end }}')).toThrow("service mesh");
+  test("what reads from Consul's peering or Vault says what to use instead", () => {
+    expect(() => render("{{ range peerings }}{{ end }}")).toThrow("peering");
     expect(() => render('{{ with secret "a" }}{{ end }}')).toThrow("Vault");
     expect(render('{{ if false }}{{ secret "a/b" }}{{ end }}')).toBe("");
   });

@@ -2,7 +2,9 @@ import { X509Certificate } from "node:crypto";
 import { EventEmitter } from "node:events";
 import { createSecureContext, type SecureContext } from "node:tls";
 
-import type { Address, Identity, IntentionRule, SidecarUpdate } from "./messages.js";
+import { systemClock } from "@steppe/shared";
+
+import type { Identity, IntentionRule, SidecarUpdate, Split } from "./messages.js";
 import { contextOptions } from "./peer-identity.js";
 
 export interface Credentials {
@@ -15,10 +17,13 @@ export interface Credentials {
 export class MeshView extends EventEmitter {
   credentials: Credentials | undefined;
   intentions: readonly IntentionRule[] | undefined;
-  readonly instances = new Map<string, readonly Address[]>();
+  /** By upstream. One without a splitter has a single split. */
+  readonly splits = new Map<string, readonly Split[]>();
   /** By the service's name in lower case, as DNS needs it. */
   virtualAddresses: ReadonlyMap<string, string> | undefined;
   servicesByAddress: ReadonlyMap<string, string> = new Map();
+  /** When each upstream last lost its only remaining instance, on the monotonic clock. */
+  readonly #emptiedMs = new Map<string, number>();
 
   constructor() {
     super();
@@ -27,9 +32,14 @@ export class MeshView extends EventEmitter {
   }
 
   /** @throws if the identity is unusable. The previous one then stays. */
-  apply({ identity, intentions, instances = [], virtualAddresses }: SidecarUpdate): void {
+  apply({ identity, intentions, instances = [], splits, virtualAddresses }: SidecarUpdate): void {
     this.intentions = intentions ?? this.intentions;
-    for (const [service, addresses] of instances) this.instances.set(service, addresses);
+    const directed = new Map(splits);
+    for (const [service, addresses] of instances) {
+      const hadInstances = this.instanceCount(service) > 0;
+      this.splits.set(service, directed.get(service) ?? [{ weight: 1, service, addresses }]);
+      if (hadInstances && this.instanceCount(service) === 0) this.#emptiedMs.set(service, systemClock.monotonicMs());
+    }
     if (virtualAddresses) {
       this.virtualAddresses = new Map(virtualAddresses.map(([service, address]) => [service.toLowerCase(), address]));
       this.servicesByAddress = new Map(virtualAddresses.map(([service, address]) => [address, service]));
@@ -39,6 +49,15 @@ export class MeshView extends EventEmitter {
       this.credentials = { identity, context: createSecureContext(contextOptions(identity)), expiryMs };
     }
     this.emit("update");
+  }
+
+  instanceCount(upstream: string): number {
+    return (this.splits.get(upstream) ?? []).reduce((sum, { addresses }) => sum + addresses.length, 0);
+  }
+
+  /** Infinite if the upstream has never lost its last instance. */
+  msSinceLastInstance(upstream: string): number {
+    return systemClock.monotonicMs() - (this.#emptiedMs.get(upstream) ?? -Infinity);
   }
 
   allows(caller: string): boolean {

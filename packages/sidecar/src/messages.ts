@@ -40,8 +40,29 @@ export interface TransparentSettings {
   /** The port to which the firewall sends connections to virtual addresses. */
   readonly port: number;
   readonly connectTimeoutMs: number;
-  /** The sidecar's name server, and those that answer all names but the virtual ones. */
-  readonly dns?: { readonly listen: Address; readonly forwarders: readonly Address[] } | undefined;
+  /** The sidecar's name server. */
+  readonly dns?: NameServerSettings | undefined;
+}
+
+export interface NameServerSettings {
+  readonly listen: Address;
+  readonly forwarders: readonly Address[];
+  /** The node agent answers the names in this domain. Undefined if it serves no DNS. */
+  readonly agentDomain?: string | undefined;
+}
+
+/** A DNS query or its response, in base64. A response has the `id` of its query. */
+export interface DnsMessage {
+  readonly id: number;
+  readonly data: string;
+}
+
+/** A share of the connections to an upstream, and the instances that take it. */
+export interface Split {
+  readonly weight: number;
+  /** The name that the instances' certificates must have. */
+  readonly service: string;
+  readonly addresses: readonly Address[];
 }
 
 /** Certificates and the key are in PEM. */
@@ -67,15 +88,19 @@ export interface SidecarUpdate {
   readonly intentions?: readonly IntentionRule[];
   /** The healthy instances of each service. */
   readonly instances?: readonly (readonly [service: string, addresses: readonly Address[]])[];
+  /** Sent with `instances`, which it overrides, for the services whose calls a resolver or a splitter directs. */
+  readonly splits?: readonly (readonly [service: string, splits: readonly Split[]])[];
   readonly virtualAddresses?: readonly (readonly [service: string, address: string])[];
+  readonly dnsResponse?: DnsMessage;
 }
 
-/** From the sidecar. It repeats both after each reconnection. */
+/** From the sidecar. It repeats `ready` and `watch` after each reconnection. */
 export interface SidecarReport {
   /** All listeners are open. */
   readonly ready?: true;
   /** Requests the instances of services that the application has called by their virtual addresses. */
   readonly watch?: readonly string[];
+  readonly dnsQuery?: DnsMessage;
 }
 
 export function sendMessage(stream: Writable, message: SidecarUpdate | SidecarReport): void {

@@ -1,20 +1,22 @@
 import { once } from "node:events";
 import { createServer, type Server, type Socket } from "node:net";
-import { connect, type TLSSocket } from "node:tls";
 
-import { BACKGROUND, errorMessage, inBackground, must, systemClock, systemRandom } from "@steppe/shared";
+import { BACKGROUND, errorMessage, inBackground, must, sleep, systemClock, systemRandom } from "@steppe/shared";
 
+import { connectToInstance, type Instance } from "./instance-connection.js";
 import { log } from "./log.js";
 import type { MeshView } from "./mesh-view.js";
-import type { Address } from "./messages.js";
+import type { Address, Split } from "./messages.js";
 import type { Metrics } from "./metrics.js";
-import { serviceOf } from "./peer-identity.js";
 import { ignoreError, relay, SOCKET_OPTIONS } from "./relay.js";
 
 /** The number of instances that one connection tries. */
 const ATTEMPTS_MAX = 5;
 /** For this long after a failure an instance is tried last. By then its health check has noticed. */
 const AVOID_MS = 15_000;
+/** After a service has lost its last instance, calls wait for a replacement for this many connect timeouts. */
+const REPLACEMENT_TIMEOUTS = 3;
+const REPLACEMENT_POLL_MS = 200;
 
 const textOf = ({ host, port }: Address): string => `${host}:${port}`;
 
@@ -23,7 +25,7 @@ export class Outbound {
   readonly #view: MeshView;
   readonly #metrics: Metrics;
   readonly #watch: (service: string) => void;
-  /** The position of the next instance, by service. */
+  /** The position of the next instance, by split and service. */
   readonly #positions = new Map<string, number>();
   /** A new list of instances has new objects, so an instance that becomes healthy again is used at once. */
   readonly #avoided = new WeakSet<Address>();
@@ -46,37 +48,74 @@ export class Outbound {
   }
 
   async #forward(application: Socket, service: string, timeoutMs: number): Promise<void> {
-    if (!this.#view.instances.has(service)) await this.#awaitInstances(service, timeoutMs);
+    if (!this.#view.splits.has(service)) await this.#awaitInstances(service, timeoutMs);
+    while (!(await this.#tryInstances(application, service, timeoutMs))) {
+      if (!application.destroyed && this.#view.msSinceLastInstance(service) < REPLACEMENT_TIMEOUTS * timeoutMs) {
+        await sleep(systemClock, REPLACEMENT_POLL_MS);
+        continue;
+      }
+      this.#metrics.count("outbound", service, "failed");
+      application.destroy();
+      return;
+    }
+  }
+
+  /** Resolves with true if an instance has accepted or denied the connection. */
+  async #tryInstances(application: Socket, service: string, timeoutMs: number): Promise<boolean> {
     const candidates = this.#candidates(service);
     if (candidates.length === 0) log(`cannot connect to ${JSON.stringify(service)}: it has no healthy instance`);
-    for (const address of candidates) {
+    for (const instance of candidates) {
+      const credentials = must(this.#view.credentials, "listeners open after the identity has arrived");
+      const name = JSON.stringify(instance.service);
       try {
-        relay(application, await this.#connect(service, address, timeoutMs));
-        return this.#metrics.track("outbound", service, application);
+        const peer = await connectToInstance(instance, credentials, timeoutMs);
+        if (peer === "denied") {
+          log(`cannot connect to ${name}: intentions deny it`);
+          this.#metrics.count("outbound", service, "denied");
+          application.destroy();
+        } else {
+          relay(application, peer);
+          this.#metrics.track("outbound", service, application);
+        }
+        return true;
       } catch (error) {
-        log(`cannot connect to ${JSON.stringify(service)} at ${textOf(address)}: ${errorMessage(error)}`);
-        this.#avoid(address);
+        log(`cannot connect to ${name} at ${textOf(instance.address)}: ${errorMessage(error)}`);
+        this.#avoid(instance.address);
       }
     }
-    this.#metrics.count("outbound", service, "failed");
-    application.destroy();
+    return false;
   }
 
   async #awaitInstances(service: string, timeoutMs: number): Promise<void> {
     this.#watch(service);
     const signal = AbortSignal.timeout(timeoutMs);
-    while (!this.#view.instances.has(service) && !signal.aborted)
+    while (!this.#view.splits.has(service) && !signal.aborted)
       await once(this.#view, "update", { signal }).catch(() => undefined);
   }
 
-  #candidates(service: string): Address[] {
-    const all = this.#view.instances.get(service) ?? [];
-    const isAvoided = (address: Address): boolean => this.#avoided.has(address);
-    const preferred = all.filter((address) => !isAvoided(address));
-    // A random start keeps short-lived callers from all using the first instance.
-    const position = this.#positions.get(service) ?? Math.floor(systemRandom.next() * all.length);
-    this.#positions.set(service, position + 1);
-    return [...rotate(preferred, position), ...rotate(all.filter(isAvoided), position)].slice(0, ATTEMPTS_MAX);
+  /** The instances of a split that is drawn by weight, then those of the other splits, and the avoided ones last. */
+  #candidates(upstream: string): Instance[] {
+    const splits = this.#view.splits.get(upstream) ?? [];
+    const drawn = drawSplit(splits);
+    const turn = (at: number): number => {
+      const key = `${at} ${upstream}`;
+      // A random start keeps short-lived callers from all using the first instance.
+      const position = this.#positions.get(key) ?? Math.floor(systemRandom.next() * 1_000);
+      if (at === drawn) this.#positions.set(key, position + 1);
+      return position;
+    };
+    const positioned = rotate(
+      splits.map((split, at) => ({ ...split, position: turn(at) })),
+      drawn,
+    );
+    const instances = (areAvoided: boolean): Instance[] =>
+      positioned.flatMap(({ service, addresses, position }) => {
+        const chosen = addresses.filter((address) => this.#avoided.has(address) === areAvoided);
+        return rotate(chosen, position)
+          .slice(0, ATTEMPTS_MAX)
+          .map((address) => ({ service, address }));
+      });
+    return [...instances(false), ...instances(true)].slice(0, ATTEMPTS_MAX);
   }
 
   #avoid(address: Address): void {
@@ -84,34 +123,15 @@ export class Outbound {
     this.#avoided.add(address);
     systemClock.after(AVOID_MS, () => this.#avoided.delete(address), BACKGROUND);
   }
+}
 
-  /** No byte of the application is sent before this resolves, so trying another instance is always safe. */
-  #connect(service: string, address: Address, timeoutMs: number): Promise<TLSSocket> {
-    const { identity, context } = must(this.#view.credentials, "listeners open after the identity has arrived");
-    return new Promise((resolve, reject) => {
-      const peer = connect({
-        ...address,
-        secureContext: context,
-        rejectUnauthorized: true,
-        // The port may belong to another service by now.
-        checkServerIdentity: (_host, { subjectaltname }) =>
-          serviceOf(subjectaltname, identity.trustDomain) === service
-            ? undefined
-            : new Error(`its certificate is not that of this service in the trust domain ${identity.trustDomain}`),
-      });
-      // `tls.connect` ignores these among its options.
-      peer.setNoDelay(true).setKeepAlive(true, SOCKET_OPTIONS.keepAliveInitialDelay);
-      const timer = systemClock.after(timeoutMs, () => peer.destroy(new Error(`no answer within ${timeoutMs} ms`)));
-      peer.on("error", (error: Error) => {
-        timer.clear();
-        reject(error);
-      });
-      peer.once("secureConnect", () => {
-        timer.clear();
-        resolve(peer);
-      });
-    });
-  }
+/** The index of a split, chosen at random by weight. */
+function drawSplit(splits: readonly Split[]): number {
+  let rest = systemRandom.next() * splits.reduce((sum, { weight }) => sum + weight, 0);
+  return Math.max(
+    0,
+    splits.findIndex(({ weight }) => (rest -= weight) < 0),
+  );
 }
 
 function rotate<T>(items: readonly T[], position: number): T[] {

@@ -3,8 +3,9 @@ import { connect, type Server, type Socket } from "node:net";
 
 import { errorMessage, inBackground, systemClock } from "@steppe/shared";
 
+import { AgentQueries } from "./agent-queries.js";
 import { exposedServer } from "./exposed-paths.js";
-import { inboundServer } from "./inbound.js";
+import { Inbound } from "./inbound.js";
 import { log } from "./log.js";
 import { MeshView } from "./mesh-view.js";
 import {
@@ -31,6 +32,7 @@ export class Sidecar {
   readonly #view = new MeshView();
   readonly #servers: Server[] = [];
   readonly #watched = new Set<string>();
+  readonly #agentQueries = new AgentQueries((dnsQuery) => this.#report({ dnsQuery }));
   readonly #onListening: () => void;
   readonly #onFailure: (reason: string) => void;
   #agent: Socket | undefined;
@@ -78,6 +80,7 @@ export class Sidecar {
   }
 
   #apply(update: SidecarUpdate): void {
+    if (update.dnsResponse) return this.#agentQueries.receive(update.dnsResponse);
     this.#settings ??= update.settings;
     try {
       this.#view.apply(update);
@@ -90,9 +93,9 @@ export class Sidecar {
   }
 
   #isInformed({ inbound, upstreams, transparent }: SidecarSettings): boolean {
-    const { credentials, intentions, instances, virtualAddresses } = this.#view;
+    const { credentials, intentions, splits, virtualAddresses } = this.#view;
     if (!credentials || (inbound && !intentions) || (transparent && !virtualAddresses)) return false;
-    return upstreams.every(({ service }) => instances.has(service));
+    return upstreams.every(({ service }) => splits.has(service));
   }
 
   async #open(settings: SidecarSettings, metrics: Metrics): Promise<void> {
@@ -112,14 +115,15 @@ export class Sidecar {
     }
     if (settings.metrics) {
       const server = metrics.createServer(() => ({
-        instances: [...view.instances].map(([service, { length }]) => [service, length]),
+        instances: [...view.splits.keys()].map((service) => [service, view.instanceCount(service)]),
         expiryMs: view.credentials?.expiryMs ?? 0,
       }));
       await this.#listen(server, settings.metrics, "metrics");
     }
     if (transparent) await this.#openTransparent(transparent, outbound);
     // The health check probes this listener, so it opens last.
-    if (inbound) await this.#listen(inboundServer(inbound.target, view, metrics), inbound.listen, "other services");
+    if (inbound)
+      await this.#listen(new Inbound(inbound.target, view, metrics).createServer(), inbound.listen, "other services");
     this.#onListening();
     this.#ready = true;
     this.#report({ ready: true });
@@ -132,7 +136,7 @@ export class Sidecar {
     const server = outbound.createServer(destination, connectTimeoutMs);
     await this.#listen(server, { host: "0.0.0.0", port }, "virtual addresses");
     if (!dns) return;
-    const socket = nameServer(dns.forwarders, this.#view).bind(dns.listen.port, dns.listen.host);
+    const socket = nameServer(dns, this.#view, this.#agentQueries).bind(dns.listen.port, dns.listen.host);
     await opened(socket, dns.listen, "DNS");
   }
 

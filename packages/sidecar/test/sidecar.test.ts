@@ -19,7 +19,14 @@ import dns from "dns-packet";
 import { freePorts } from "../../../test/ports.js";
 import { missingRoot, unlessMissing } from "../../../test/prerequisite.js";
 import { until } from "../../../test/until.js";
-import { AGENT_SOCKET, type Identity, readMessages, sendMessage, type SidecarUpdate } from "../src/messages.js";
+import {
+  AGENT_SOCKET,
+  type Identity,
+  readMessages,
+  sendMessage,
+  type SidecarReport,
+  type SidecarUpdate,
+} from "../src/messages.js";
 import { makeAuthority } from "./authority.js";
 
 const DOMAIN = "11111111.consul";
@@ -27,9 +34,9 @@ const NOBODY = "65534";
 const ALLOW_ALL = [{ source: "*", allow: true }];
 const at = (port: number) => ({ host: "127.0.0.1", port });
 const authority = await makeAuthority(DOMAIN);
-const first = await freePorts(9);
-const [API, UPSTREAM, METRICS, EXPOSED, EXPOSED_2, OTHER, VIRTUAL, DNS, CLOSED] = Array.from(
-  { length: 9 },
+const first = await freePorts(10);
+const [API, UPSTREAM, METRICS, EXPOSED, EXPOSED_2, OTHER, VIRTUAL, DNS, CLOSED, DOWN] = Array.from(
+  { length: 10 },
   (_, i) => first + i,
 );
 const cleanUps: (() => unknown)[] = [];
@@ -91,6 +98,20 @@ let web: typeof api;
 /** Replaces what the application does with its next connection. */
 let nextConnection: ((socket: net.Socket) => void) | undefined;
 
+/** Looks a name up at the sidecar of `web`, and gives the answer of its node agent. */
+async function resolveThroughAgent(name: string): Promise<string[]> {
+  const resolver = new Resolver({ timeout: 30_000 });
+  resolver.setServers([`127.0.0.1:${DNS}`]);
+  const seen = web.state.reports.length;
+  const addresses = resolver.resolve4(name);
+  const asked = () => (web.state.reports.slice(seen) as SidecarReport[]).find(({ dnsQuery }) => dnsQuery)?.dnsQuery;
+  const query = await until(asked, "a query to the agent");
+  const { id, questions } = dns.decode(Buffer.from(query.data, "base64"));
+  const response = dns.encode({ id, type: "response", questions, answers: [{ type: "A", name, data: "192.0.2.2" }] });
+  web.send({ dnsResponse: { id: query.id, data: response.toString("base64") } });
+  return await addresses;
+}
+
 beforeAll(async () => {
   // The application answers only after the caller has ended its direction, so every call tests half-close.
   const target = await listen(
@@ -137,7 +158,7 @@ beforeAll(async () => {
         transparent: {
           port: VIRTUAL,
           connectTimeoutMs: 60_000,
-          dns: { listen: at(DNS), forwarders: [at(CLOSED), at(forwarder.address().port)] },
+          dns: { listen: at(DNS), forwarders: [at(CLOSED), at(forwarder.address().port)], agentDomain: "consul" },
         },
       },
       identity: await authority.issue("web"),
@@ -222,6 +243,41 @@ test("an upstream skips instances that are down or have a bad certificate, and u
   expect(new Set(answers)).toEqual(new Set(["1", "2"]));
 });
 
+test("a call whose instance has no listening application goes to the next instance", async () => {
+  const down = await startSidecar({
+    settings: { service: "db", inbound: { listen: at(DOWN), target: at(CLOSED) }, upstreams: [], exposed: [] },
+    identity: await authority.issue("db"),
+    intentions: ALLOW_ALL,
+  });
+  web.send({ instances: [["db", [at(DOWN), await impostor(await authority.issue("db"), "up")]]] });
+  await until(async () => (await call(OTHER)) === "up", "the new instances");
+  for (let i = 0; i < 4; i++) expect(await call(OTHER)).toBe("up");
+  await web.logs(`:${DOWN}: its application does not accept connections`);
+  await down.logs("cannot pass a connection on");
+  // A caller that is no sidecar can only tell from a failed handshake.
+  const { certificate: cert, key } = await authority.issue("web");
+  const other = tls.connect({ ...at(DOWN), cert, key, rejectUnauthorized: false });
+  await expect(once(other, "secureConnect")).rejects.toThrow();
+});
+
+test("calls follow the splits, and wait for the replacement of a last instance", async () => {
+  const split = async (service: string, weight: number) => ({
+    service,
+    weight,
+    addresses: [await impostor(await authority.issue(service), service)],
+  });
+  const splits = [await split("blue", 0.5), await split("green", 0.5)];
+  web.send({ instances: [["db", []]], splits: [["db", splits]] });
+  for (const { service } of splits) await until(async () => (await call(OTHER)) === service, service);
+  web.send({ instances: [["db", []]] });
+  // The sidecar answers queries in the order of the agent's messages, so it has seen the update after this one.
+  expect(await resolveThroughAgent("db.service.consul")).toEqual(["192.0.2.2"]);
+  const waiting = call(OTHER);
+  expect(await call()).toBe(ANSWER);
+  web.send({ instances: [["db", [await impostor(await authority.issue("db"), "replacement")]]] });
+  expect(await waiting).toBe("replacement");
+});
+
 test("the first matching intention decides new connections, and open ones continue", async () => {
   const accepted = new Promise<net.Socket>((resolve) => (nextConnection = resolve));
   const open = net.connect(at(UPSTREAM));
@@ -268,6 +324,7 @@ test("a transparent proxy resolves virtual names, and requests the instances of 
   expect(await resolver.resolve4("cache.virtual.consul")).toEqual(["127.0.0.1"]);
   expect(await resolver.resolve4("example.test")).toEqual(["192.0.2.1"]);
   await expect(resolver.resolve4("nothing.virtual.consul")).rejects.toThrow("ENOTFOUND");
+  expect(await resolveThroughAgent("cache.virtual.dc1.consul")).toEqual(["192.0.2.2"]);
   const answer = call(VIRTUAL);
   await until(() => JSON.stringify(web.state.reports).includes('"watch":["Cache"]'), "the request");
   web.send({ instances: [["Cache", [await impostor(await authority.issue("Cache"), "cached")]]] });

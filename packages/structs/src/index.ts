@@ -38,6 +38,7 @@ export type * from "./api/web-interface.js";
 export * from "./api/jobs/rebalance.js";
 export * from "./metrics.js";
 export * from "./rules/devices.js";
+export * from "./rules/mesh-routing.js";
 export * from "./rules/mesh.js";
 export * from "./rules/jobs/job-features.js";
 export * from "./rules/jobs/multiregion.js";

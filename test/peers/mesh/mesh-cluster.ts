@@ -10,6 +10,7 @@ import type { Allocation, Job } from "@steppe/structs";
 import { findNodeNetworks } from "../../../packages/client/src/network/node-networks.js";
 import { quietLogger } from "../../../packages/client/test/fixtures.js";
 import { Processes } from "../../cluster/processes.js";
+import { freePorts } from "../../ports.js";
 import { until } from "../../until.js";
 import { Target } from "../target.js";
 
@@ -25,11 +26,15 @@ export const NODE_ADDRESS = `198.19.${NUMBER}.1`;
 
 const ip = (...args: string[]) => execFileSync("ip", args);
 
-/** Answers with its allocation. `?call=URL` fetches that on a new connection, and `?env` shows its variables. */
+/**
+ * Answers with its allocation. `?call=URL` fetches that on a new connection, and `?env` shows its variables.
+ * `?health=STATUS` sets the answer of `/health`, and after `?deaf` it no longer listens.
+ */
 const APPLICATION = `http.createServer((request, response) => {
   const query = new URL(request.url, "http://x").searchParams;
-  if (query.has("sick")) globalThis.sick = true;
-  if (request.url === "/health") return response.writeHead(globalThis.sick ? 500 : 200).end();
+  if (query.has("health")) globalThis.health = Number(query.get("health"));
+  if (request.url === "/health") return response.writeHead(globalThis.health ?? 200).end();
+  if (query.has("deaf")) setTimeout(() => {}, 1e9), request.socket.server.close();
   if (query.has("env")) return response.end(JSON.stringify(process.env));
   if (!query.has("call")) return response.end(process.env.NOMAD_ALLOC_ID);
   const options = { agent: false, socketPath: query.get("socket") ?? undefined };
@@ -84,11 +89,14 @@ export async function startMeshCluster(more: { config?: object; client?: object 
   for (const [at, name] of NODES.entries()) {
     const { file, config } = cluster.agent(name) as { file: string; config: { client: object } };
     const bridge = { bridge_network_name: INTERFACE + name, bridge_network_subnet: `10.${217 + at}.${NUMBER}.0/24` };
-    writeFileSync(file, JSON.stringify({ ...config, client: { ...config.client, ...bridge } }));
+    const consul_api = { enabled: true, port: await freePorts(), dns: { port: await freePorts() } };
+    writeFileSync(file, JSON.stringify({ ...config, consul_api, client: { ...config.client, ...bridge } }));
   }
   const consul = new Target(`http://${cluster.agent("s").consul}`, () => Promise.resolve());
   const allocations = async (id: string) =>
-    (await cluster.json<Allocation[]>("s", `/v1/job/${id}/allocations`)).filter((one) => one.DesiredStatus === "run");
+    (await cluster.json<(Allocation & { JobVersion: number })[]>("s", `/v1/job/${id}/allocations`)).filter(
+      (one) => one.DesiredStatus === "run",
+    );
   return {
     cluster,
     consul,
@@ -105,8 +113,11 @@ export async function startMeshCluster(more: { config?: object; client?: object 
       for (const group of Job.TaskGroups) group.Update!.MinHealthyTime = 1e8;
       await cluster.json("s", "/v1/jobs", { method: "PUT", body: { Job } });
       const count = Job.TaskGroups.reduce((sum, { Count }) => sum + Count, 0);
+      const { Version } = await cluster.json<Job>("s", `/v1/job/${Job.ID}`);
       const healthy = await until(async () => {
-        const found = (await allocations(Job.ID)).filter(({ DeploymentStatus }) => DeploymentStatus?.Healthy);
+        const found = (await allocations(Job.ID)).filter(
+          (one) => one.DeploymentStatus?.Healthy && one.JobVersion === Version,
+        );
         return found.length === count && found;
       }, `healthy allocations of ${Job.ID}`);
       const full = await Promise.all(healthy.map(({ ID }) => cluster.json<Allocation>("s", `/v1/allocation/${ID}`)));

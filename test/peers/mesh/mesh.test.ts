@@ -3,13 +3,16 @@
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
-import { createServer } from "node:http";
+import { createServer, get } from "node:http";
 import type { AddressInfo } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
+import { connect } from "node:tls";
 
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
+import { parseJobFile } from "@steppe/hcl";
 import type { Allocation, MeshRoots } from "@steppe/structs";
 
+import { NAME_SERVER } from "../../../packages/client/src/hooks/mesh/transparent-proxy.js";
 import { freePorts } from "../../ports.js";
 import { missingPrograms, unlessMissing } from "../../prerequisite.js";
 import { IS_SOAK } from "../../search.js";
@@ -26,6 +29,66 @@ import {
 const on = (node: string) => `constraint {
   attribute = "\${node.unique.name}"
   value     = "${node}"
+}`;
+
+const CERTIFICATES = Object.entries({
+  cert: '{{ with caLeaf "native" }}{{ .CertPEM }}{{ end }}',
+  key: '{{ with caLeaf "native" }}{{ .PrivateKeyPEM }}{{ end }}',
+  ca: "{{ range caRoots }}{{ .RootCertPEM }}{{ end }}",
+})
+  .map(
+    ([name, data]) =>
+      `template {\ndata = ${JSON.stringify(data)}\ndestination = "secrets/${name}"\nchange_mode = "noop"\n}`,
+  )
+  .join("\n");
+
+/** The manual's example, with a task in each group. It has no check, and no setting for updates. */
+function manualJob(count: number, revision: number): string {
+  const page = readFileSync(new URL("../../../docs/running-jobs/service-mesh.md", import.meta.url), "utf8");
+  const counter = applicationTask("127.0.0.1")
+    .replace("8080", "9001")
+    .replace("driver", `meta { revision = ${revision} }\ndriver`);
+  const groups = /```hcl\n(.*?)```/s
+    .exec(page)![1]
+    .replace('group "counter" {', () => `group "counter" {\ncount = ${count}\n${counter}`)
+    .replace(
+      /group "front" {\s+network {/,
+      (start) =>
+        `${start.replace("network", () => `${applicationTask("0.0.0.0")}\nnetwork`)}\nport "http" { to = 8080 }`,
+    );
+  return `job "manual" {\n${groups}}`;
+}
+
+const LAST_CALL = `job "last-call" {
+  type = "batch"
+  group "g" {
+    network { mode = "bridge" }
+    service {
+      name = "last-call"
+      connect {
+        sidecar_service {
+          proxy {
+            upstreams {
+              destination_name = "shop-api"
+              local_bind_port  = 9000
+            }
+          }
+        }
+      }
+    }
+    task "main" {
+      driver = "raw_exec"
+      config { command = "true" }
+    }
+    task "after" {
+      driver = "raw_exec"
+      lifecycle { hook = "poststop" }
+      config {
+        command = "curl"
+        args    = ["-sf", "--noproxy", "*", "http://127.0.0.1:9000"]
+      }
+    }
+  }
 }`;
 
 const SHOP = `job "shop" {
@@ -83,7 +146,7 @@ const SHOP = `job "shop" {
       port = "http"
       connect { native = true }
     }
-    ${applicationTask("0.0.0.0")}
+    ${applicationTask("0.0.0.0").replace("driver", `${CERTIFICATES}\ndriver`)}
   }
   group "transparent" {
     network {
@@ -274,6 +337,96 @@ unlessMissing(missingBridge ?? missingPrograms("consul", "traefik", "curl")).des
     expect(await fetchText(addressOf(transparent, "http"))).toBe("failed: ECONNREFUSED");
   });
 
+  test("a transparent proxy's tasks get the catalog's other names from their node", async () => {
+    const Rules = 'service_prefix "" { policy = "read" }\nnode_prefix "" { policy = "read" }';
+    await mesh.consul.json("PUT /v1/acl/policy", { Name: "dns", Rules });
+    await mesh.consul.json("PUT /v1/acl/token/00000000-0000-0000-0000-000000000002", { Policies: [{ Name: "dns" }] });
+    const script = `const r = new dns.Resolver(); r.setServers([process.argv[2]]); r.resolve4(process.argv[1], (e, a) => console.log(a?.[0]))`;
+    const lookUp = (name: string) =>
+      execFileSync("nsenter", [
+        `--net=/run/netns/${transparent.ID}`,
+        process.execPath,
+        "-e",
+        script,
+        name,
+        NAME_SERVER.host,
+      ])
+        .toString()
+        .trim();
+    await until(() => lookUp("web.service.consul") === NODE_ADDRESS, "the address of a service");
+    expect(lookUp("shop-api.virtual.global.consul")).toMatch(/^240\./);
+  });
+
+  /** Calls an instance's sidecar with the files that the templates of the native task have rendered. */
+  async function callWithRenderedCertificates(): Promise<{ answer: string; cert: string; ca: string }> {
+    const { NOMAD_SECRETS_DIR } = JSON.parse(await fetchText(addressOf(native, "http"), "/?env"));
+    const [cert, key, ca] = ["cert", "key", "ca"].map((name) => readFileSync(`${NOMAD_SECRETS_DIR}/${name}`, "utf8"));
+    const [host, port] = addressOf(apis[0], "connect-proxy-shop-api").split(":");
+    const createConnection = () =>
+      connect({ host, port: Number(port), cert, key, ca, checkServerIdentity: () => undefined });
+    const [response] = await once(get({ createConnection }), "response");
+    return { answer: (await response.toArray()).join(""), cert, ca };
+  }
+
+  test("caLeaf and caRoots render certificates with which a program calls a sidecar", async () => {
+    expect((await callWithRenderedCertificates()).answer).toBe(apis[0].ID);
+  });
+
+  test("a poststop task reaches its upstream, and the sidecar ends after it", async () => {
+    const Job = parseJobFile(LAST_CALL, { filename: "job.nomad.hcl", canonicalize: true, nowMs: () => 0 });
+    await mesh.cluster.json("s", "/v1/jobs", { method: "PUT", body: { Job } });
+    const ended = await until(async () => {
+      const all = await mesh.cluster.json<Allocation[]>("s", "/v1/job/last-call/allocations");
+      return all.find(({ ClientStatus }) => ClientStatus === "complete");
+    }, "the allocation's end");
+    expect(isApi(await logOf(ended, "after", "stdout"))).toBe(true);
+  });
+
+  const untilInstances = (count: number) =>
+    until(
+      async () =>
+        (await fetchText(addressOf(web, "metrics"))).includes(`instances{service="web",peer="shop-api"} ${count}\n`),
+      `${count} instances`,
+    );
+  const setHealth = (status: number) => untilBothAnswer(() => callFromWeb(9000, `/?health=${status}`));
+
+  test("instances whose check is warning get calls, unless a resolver's subset has OnlyPassing", async () => {
+    await setHealth(429);
+    await until(
+      async () => (await mesh.consul.json<object[]>("GET /v1/health/connect/shop-api?passing")).length === 0,
+      "two warnings",
+    );
+    await expectNoFailedCall(async () => undefined);
+    const resolver = { Kind: "service-resolver", Name: "shop-api", DefaultSubset: "calm" };
+    await mesh.consul.json("PUT /v1/config", { ...resolver, Subsets: { calm: { OnlyPassing: true } } });
+    await untilInstances(0);
+    await mesh.consul.request("DELETE /v1/config/service-resolver/shop-api");
+    await setHealth(200);
+  });
+
+  test("calls follow a resolver's subsets and a splitter's weights", async () => {
+    const subsets = apis.map(({ ID }, at) => [`v${at}`, { Filter: `Service.ID contains "${ID}"` }]);
+    const Subsets = { ...Object.fromEntries(subsets), live: { Filter: "live in Service.Tags" } };
+    await mesh.consul.json("PUT /v1/config", {
+      Kind: "service-resolver",
+      Name: "shop-api",
+      Subsets,
+      DefaultSubset: "live",
+    });
+    await untilInstances(0);
+    const Splits = [
+      { Weight: 0, ServiceSubset: "v0" },
+      { Weight: 100, ServiceSubset: "v1" },
+    ];
+    await mesh.consul.json("PUT /v1/config", { Kind: "service-splitter", Name: "shop-api", Splits });
+    await untilInstances(1);
+    for (let i = 0; i < 4; i++) expect(await callFromWeb()).toBe(apis[1].ID);
+    for (const kind of ["splitter", "resolver"])
+      await mesh.consul.request(`DELETE /v1/config/service-${kind}/shop-api`);
+    await untilInstances(2);
+    await untilBothAnswer(() => fetchText(addressOf(gate, "in")));
+  });
+
   test("Consul's own proxy and a sidecar call each other, and Traefik reaches a service", async () => {
     const application = createServer((_request, response) => response.end("outside"));
     await once(application.listen(0, "127.0.0.1"), "listening");
@@ -318,12 +471,17 @@ unlessMissing(missingBridge ?? missingPrograms("consul", "traefik", "curl")).des
   test("no call fails while the roots rotate", async () => {
     const expiry = async () =>
       /expiry_timestamp_seconds\S+ (\d+)/.exec(await fetchText(addressOf(web, "metrics")))?.[1];
-    const before = await expiry();
+    const [before, rendered] = [await expiry(), await callWithRenderedCertificates()];
     const count = await expectNoFailedCall(async () => {
       await mesh.consul.request("PUT /v1/connect/ca/rotate");
       await until(async () => (await expiry()) !== before, "a new certificate in the sidecar");
     });
     expect((await mesh.consul.json<MeshRoots>("GET /v1/connect/ca/roots")).Roots).toHaveLength(2);
+    await until(async () => {
+      // The three files are not replaced at the same instant.
+      const now = await callWithRenderedCertificates().catch(() => rendered);
+      return now.cert !== rendered.cert && now.ca !== rendered.ca && isApi(now.answer);
+    }, "new certificates from the templates");
     if (IS_SOAK) console.log(`${count} calls during a rotation`);
   });
 
@@ -362,14 +520,45 @@ unlessMissing(missingBridge ?? missingPrograms("consul", "traefik", "curl")).des
     await until(() => proxyPids(apis[0].ID).length === 0, "the sidecar's end");
     await expectNoFailedCall(async () => undefined);
     await untilBothAnswer(callFromWeb);
-    const sick = await callFromWeb(9000, "/?sick");
-    await until(
-      async () => (await fetchText(addressOf(web, "metrics"))).includes('instances{service="web",peer="shop-api"} 1\n'),
-      "one instance",
-    );
+    const sick = await callFromWeb(9000, "/?health=500");
+    await untilInstances(1);
     const others = new Set([await callFromWeb(), await callFromWeb(), await callFromWeb()]);
     expect([...others]).toEqual(apis.map(({ ID }) => ID).filter((ID) => ID !== sick));
   });
+
+  test.each([1, 2])(
+    "no call fails during rolling updates of the manual's example, with count = %i",
+    async (count) => {
+      await mesh.intend("front", "counter", "allow");
+      const front = (await mesh.run(manualJob(count, 0))).at(-1)!;
+      const call = (path = "/") => fetchText(addressOf(front, "http"), `/?call=http://127.0.0.1:9001${path}`);
+      await until(async () => !(await call()).startsWith("failed"), "the first call");
+      const calls: Promise<string>[] = [];
+      let slowestMs = 0;
+      const timer = setInterval(() => {
+        const startedMs = performance.now();
+        calls.push(call().finally(() => (slowestMs = Math.max(slowestMs, performance.now() - startedMs))));
+      }, 50);
+      const updates = IS_SOAK ? 10 : 1;
+      try {
+        for (let revision = 1; revision <= updates; revision++) {
+          const counters = (await mesh.run(manualJob(count, revision))).slice(0, -1);
+          for (const { ID } of counters) await until(async () => (await call()) === ID, "a call to each new instance");
+        }
+      } finally {
+        clearInterval(timer);
+      }
+      expect((await Promise.all(calls)).filter((answer) => answer.startsWith("failed"))).toEqual([]);
+      if (IS_SOAK)
+        console.log(
+          `${calls.length} calls during ${updates} updates of ${count}, the slowest ${Math.round(slowestMs)} ms`,
+        );
+      // One of two applications stops listening, and no check notices it.
+      if (count > 1) for (const path of ["/?deaf", "/", "/", "/", "/"]) expect(await call(path)).not.toMatch(/^failed/);
+      await mesh.cluster.json("s", "/v1/job/manual?no_shutdown_delay=true", { method: "DELETE" });
+    },
+    600_000,
+  );
 
   test("the sample job works", async () => {
     await mesh.intend("front", "counter", "allow");

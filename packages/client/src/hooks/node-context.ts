@@ -43,6 +43,8 @@ export interface NodeContext {
   ) => void;
   /** Undefined if services and templates use the built-in catalog. */
   readonly consul: ExternalConsul | undefined;
+  /** The agent's DNS listener. */
+  readonly catalogDns?: { readonly host: string; readonly port: number; readonly domain: string } | undefined;
   /** Evaluates a go-sockaddr template, such as `GetPrivateIP`, on this machine. */
   readonly sockaddr: ((expression: string) => string) | undefined;
   readonly clock: Clock;

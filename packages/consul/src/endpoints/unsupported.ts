@@ -1,6 +1,6 @@
 import { defineEndpoints, type Endpoint } from "@steppe/api";
 
-const NO_ROUTING = "Steppe's mesh has no routers, splitters or resolvers";
+const NO_ROUTING = "Steppe's sidecars read resolvers and splitters themselves: see /v1/config";
 export const NO_PEERING = "Steppe has no cluster peering. Join regions instead";
 const ENTERPRISE = "it is a feature of Consul Enterprise";
 const KEYRING = "the gossip key is the setting server.encrypt";

@@ -22,6 +22,9 @@ const CATALOG_SCHEMA: RowSchema = {
   },
 };
 
+export const compileCatalogFilter = (text: string): ReturnType<typeof compileFilter> =>
+  compileFilter(text, CATALOG_SCHEMA);
+
 /** Applies `?filter=` to the client's view of each row. @throws `invalidFilter` */
 export function applyQueryFilter<T extends object>(
   query: Query,
@@ -31,7 +34,7 @@ export function applyQueryFilter<T extends object>(
   const text = query.get("filter");
   if (text === undefined || text === "") return rows;
   try {
-    const filter = compileFilter(text, CATALOG_SCHEMA);
+    const filter = compileCatalogFilter(text);
     return rows.filter((row) => filter.matches(viewOf(row)));
   } catch (error) {
     throw errors.invalidFilter({ reason: filterProblem(error) }, error);

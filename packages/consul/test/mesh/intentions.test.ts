@@ -106,14 +106,30 @@ test("HTTP intentions are refused by name, and those that were stored or are mig
   expect([reported, await list()]).toEqual([["web"], ["api db allow", "web db deny"]]);
 });
 
-test("routers and splitters are stored with a warning, and gateways other than for TCP are refused", async () => {
-  for (const Kind of ["service-router", "service-splitter"]) {
-    const { text, headers } = await consul.ask("PUT", "/v1/config", { Kind, Name: "web" });
-    expect([text, headers["X-Steppe-Warning"]]).toEqual([
-      "true",
-      expect.stringContaining(`${Kind} entry is stored, but has no effect`),
-    ]);
-  }
+test("a resolver or a splitter is stored only if the mesh follows it", async () => {
+  const write = (Kind: string, fields: object) => consul.ask("PUT", "/v1/config", { Kind, Name: "web", ...fields });
+  const Subsets = { live: { Filter: "live in Service.Tags" } };
+  const followed = await write("service-resolver", { Subsets, DefaultSubset: "live" });
+  expect([followed.text, followed.headers["X-Steppe-Warning"]]).toEqual(["true", undefined]);
+  const cases: [string, object, string][] = [
+    ["service-resolver", { Redirect: { Datacenter: "eu" } }, "does not follow Redirect with a datacenter"],
+    ["service-resolver", { Failover: { "*": { Targets: [{ Peer: "p" }] } } }, "does not follow Failover with"],
+    ["service-resolver", { LoadBalancer: { Policy: "maglev" } }, "does not follow the LoadBalancer policy maglev"],
+    ["service-resolver", { Subsets, DefaultSubset: "old" }, 'the subset "old" is not among Subsets'],
+    ["service-resolver", { Subsets: { live: { Filter: "live in" } } }, 'the Filter of the subset "live" is invalid'],
+    ["service-splitter", { Splits: [{ Weight: 90 }] }, "must add up to 100, not 90"],
+    ["service-splitter", { Splits: [{ Weight: 110 }, { Weight: -10, Service: "b" }] }, "is negative"],
+  ];
+  for (const [kind, fields, reason] of cases) expect((await write(kind, fields)).text).toContain(reason);
+  expect(await consul.json("GET", "/v1/config/service-resolver/web")).toMatchObject({ DefaultSubset: "live" });
+});
+
+test("routers are stored with a warning, and gateways other than for TCP are refused", async () => {
+  const { text, headers } = await consul.ask("PUT", "/v1/config", { Kind: "service-router", Name: "web" });
+  expect([text, headers["X-Steppe-Warning"]]).toEqual([
+    "true",
+    expect.stringContaining("service-router entry is stored, but has no effect"),
+  ]);
   const Services = [{ Name: "web" }];
   const ingress = (...Listeners: object[]) => ({ Kind: "ingress-gateway", Name: "edge", Listeners });
   const cases: [object, string][] = [

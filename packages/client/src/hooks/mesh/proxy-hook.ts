@@ -1,12 +1,20 @@
 import { createServer, type Socket } from "node:net";
 
-import { BACKGROUND, type Timer } from "@steppe/shared";
-import { AGENT_SOCKET, readMessages, sendMessage, type SidecarReport, type SidecarSettings } from "@steppe/sidecar";
+import { BACKGROUND, inBackground, type Timer } from "@steppe/shared";
+import {
+  AGENT_SOCKET,
+  type DnsMessage,
+  readMessages,
+  sendMessage,
+  type SidecarReport,
+  type SidecarSettings,
+} from "@steppe/sidecar";
 import { type Service, sidecarProxyOf } from "@steppe/structs";
 
 import { listenInDirectory } from "../../directory/task-socket.js";
 import type { AllocationContext, TaskContext, TaskHook } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
+import { queryCatalog } from "./catalog-dns.js";
 import type { Delivered, MeshWatch, Subscriber } from "./mesh-watch.js";
 import { proxySettings } from "./proxy-settings.js";
 import { redirectTraffic, transparentSettings } from "./transparent-proxy.js";
@@ -15,7 +23,9 @@ const REPORT_CHARACTERS_MAX = 1024 * 1024;
 const SERVICE_NAME = /^[\w.-]{1,256}$/;
 /** How many services a transparent proxy may follow. */
 const UPSTREAMS_MAX = 1_024;
-/** How often a proxy that is not ready is checked for something to tell the user. */
+/** How many DNS queries of one proxy may be pending. */
+const DNS_QUERIES_MAX = 256;
+/** How often a proxy is checked for something to tell the user. */
 const EXPLAIN_INTERVAL_MS = 5_000;
 
 /** Serves the socket of one sidecar or gateway, and pushes to it what the servers say about its service. */
@@ -39,6 +49,7 @@ export class ProxyHook implements TaskHook, Subscriber {
   #closeListener: (() => void) | undefined;
   #explainTimer: Timer | undefined;
   #explained = "";
+  #dnsQueries = 0;
 
   constructor(
     node: NodeContext,
@@ -65,7 +76,9 @@ export class ProxyHook implements TaskHook, Subscriber {
     const transparent = sidecarProxyOf(this.#definition)?.TransparentProxy;
     this.#settings = {
       ...proxySettings(allocation, this.#definition, (text) => environment.interpolate(text)),
-      transparent: transparent ? await transparentSettings(transparent, directory.resolverFile) : undefined,
+      transparent: transparent
+        ? await transparentSettings(transparent, directory.resolverFile, this.#node.catalogDns?.domain)
+        : undefined,
     };
     if (!this.#isListening) await this.#listen(this.#settings);
     if (transparent && !running) await redirectTraffic(transparent, this.#allocation, environment, this.#node.networks);
@@ -117,13 +130,24 @@ export class ProxyHook implements TaskHook, Subscriber {
     this.onChange();
   }
 
-  #receive({ ready, watch = [] }: SidecarReport): void {
+  #receive({ ready, watch = [], dnsQuery }: SidecarReport): void {
+    if (dnsQuery) return inBackground(this.#resolve(dnsQuery));
     if (ready) this.#setReady(true);
     if (!this.needsVirtualAddresses || !this.#isListening) return;
     for (const service of watch)
       if (this.upstreams.size < UPSTREAMS_MAX && SERVICE_NAME.test(service)) this.upstreams.add(String(service));
     this.#watch.subscribe(this);
     this.onChange();
+  }
+
+  async #resolve({ id, data }: DnsMessage): Promise<void> {
+    const { catalogDns, clock } = this.#node;
+    const socket = this.#proxy?.socket;
+    if (!catalogDns || !socket || socket.writableNeedDrain || this.#dnsQueries >= DNS_QUERIES_MAX) return;
+    const query = Buffer.from(data, "base64");
+    this.#dnsQueries++;
+    const response = await queryCatalog(catalogDns, query, clock).finally(() => this.#dnsQueries--);
+    if (response) sendMessage(socket, { dnsResponse: { id, data: response.toString("base64") } });
   }
 
   #setReady(ready: boolean): void {
@@ -134,7 +158,7 @@ export class ProxyHook implements TaskHook, Subscriber {
 
   #explain(): void {
     const missing = this.ready ? undefined : this.#watch.missing(this);
-    const message = missing === undefined ? "" : `The proxy waits for ${missing}`;
+    const message = missing === undefined ? this.#watch.warnings(this).join("; ") : `The proxy waits for ${missing}`;
     if (message !== "" && message !== this.#explained)
       this.#task.emit({ Type: "Mesh", Message: message, DisplayMessage: message, Details: { message } });
     this.#explained = message;

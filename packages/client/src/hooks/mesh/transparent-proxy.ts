@@ -19,7 +19,7 @@ import { CONNECT_TIMEOUT_MS, proxySettings } from "./proxy-settings.js";
 const VIRTUAL_NETWORK = "240.0.0.0/4";
 const DEFAULT_PORT = 15001;
 /** Not 127.0.0.1, where an application may have a name server of its own. */
-const NAME_SERVER = { host: "127.0.0.153", port: 53 };
+export const NAME_SERVER = { host: "127.0.0.153", port: 53 };
 const TIMEOUT_MS = 20_000;
 
 const portOf = ({ OutboundPort }: TransparentProxy): number => OutboundPort || DEFAULT_PORT;
@@ -27,13 +27,15 @@ const portOf = ({ OutboundPort }: TransparentProxy): number => OutboundPort || D
 export async function transparentSettings(
   block: TransparentProxy,
   resolverFile: string,
+  catalogDomain: string | undefined,
 ): Promise<SidecarSettings["transparent"]> {
   const listener = { port: portOf(block), connectTimeoutMs: CONNECT_TIMEOUT_MS };
   if (block.NoDNS) return listener;
   const forwarders = [...(await readFile(resolverFile, "utf8")).matchAll(/^nameserver\s+(\S+)/gm)]
     .map(([, host = ""]) => ({ host, port: NAME_SERVER.port }))
     .filter(({ host }) => host !== NAME_SERVER.host && isIP(host) !== 0);
-  return { ...listener, dns: { listen: NAME_SERVER, forwarders } };
+  const agentDomain = catalogDomain?.toLowerCase().replace(/^\.|\.$/g, "");
+  return { ...listener, dns: { listen: NAME_SERVER, forwarders, agentDomain } };
 }
 
 /** Sets the route, the firewall and the tasks' first name server. It can be repeated. @throws `proxyFailed` */

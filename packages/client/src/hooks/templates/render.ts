@@ -72,7 +72,8 @@ export function render(template: Template, parsed: ParsedTemplate, sources: Rend
         throw new Error(`a task can make ${TASK_QUERIES_MAX} queries: read many keys with one ls or tree`);
       const { known, value } = queries.read(input);
       pass.use(input.path, value);
-      sensitive.push((value as { Items?: unknown } | null | undefined)?.Items);
+      const { Items, PrivateKeyPEM } = (value ?? {}) as { Items?: unknown; PrivateKeyPEM?: unknown };
+      sensitive.push(Items, PrivateKeyPEM);
       if (!known) pass.lack(input, queries.failureOf(input));
       return known ? value : undefined;
     },

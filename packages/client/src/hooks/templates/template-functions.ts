@@ -15,6 +15,7 @@ import {
 import { encodePath, type VariableResponse } from "../../servers/variables.js";
 import type { Dependency } from "../../servers/watched-queries.js";
 import { consulFunctions } from "./consul-functions.js";
+import { meshFunctions } from "./mesh-functions.js";
 import type { ClusterData, ServiceResponse, VariableStub } from "./template-data.js";
 
 /** The function `file` reads synchronously, and a task controls the size of its files. */
@@ -52,6 +53,7 @@ export function clusterFunctions(options: ClusterFunctionsOptions): Record<strin
     ...variableFunctions(options),
     ...serviceFunctions(options),
     ...consulFunctions(options),
+    ...meshFunctions(options),
     ...scratchFunctions(),
     ...REFUSED,
     env: (name) => env[textOf(name)] ?? "",
@@ -180,10 +182,6 @@ function serviceOf(row: ServiceResponse): Stringer {
 
 /** Unsupported functions of consul-template. They fail with an explanation instead of rendering an empty file. */
 const REFUSED: Record<string, TemplateFunction> = Object.fromEntries([
-  ...["caRoots", "caLeaf"].map((name) => [
-    name,
-    refuse(name, "the service mesh's authority", "give the service a sidecar, or make it native"),
-  ]),
   ...["peerings", "partitions", "exportedServices"].map((name) => [
     name,
     refuse(name, "Consul's peering or its Enterprise edition", "find the service itself with service or nomadService"),

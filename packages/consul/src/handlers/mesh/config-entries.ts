@@ -1,7 +1,15 @@
 import type { HandlersOf } from "@steppe/server-context";
 import type { ParsedRequest } from "@steppe/pipeline";
 import { caselessName, type ReadView } from "@steppe/state";
-import { type ConfigEntry, isJobService, ServiceKind } from "@steppe/structs";
+import {
+  type ConfigEntry,
+  isJobService,
+  RESOLVER_KIND,
+  ROUTING_KINDS,
+  routingWarning,
+  ServiceKind,
+  SPLITTER_KIND,
+} from "@steppe/structs";
 
 import { filterByAcl, permissionsOf, requireIntentions, requirePermission } from "../../access/identity.js";
 import type { Access, Resource } from "../../access/rules.js";
@@ -11,6 +19,7 @@ import { Fields } from "../../fields.js";
 import { canonicalEntry, CONFIG_ENTRY_SHAPES, defaultsOfKind } from "../../mesh/config-entry-kinds.js";
 import { checkIngressEntry } from "../../mesh/ingress.js";
 import { checkIntentionsEntry, denyHttpRules, INTENTIONS_KIND } from "../../mesh/intentions.js";
+import { checkRoutingEntry } from "../../mesh/routing-entries.js";
 
 type Names = "setConfigEntry" | "listConfigEntries" | "readConfigEntry" | "deleteConfigEntry";
 
@@ -20,6 +29,7 @@ export const configEntryHandlers: Pick<HandlersOf<typeof clusterEndpoints>, Name
     const entry = parseConfigEntry(request.body);
     requireEntry(request, "write", entry.Kind, entry.Name);
     refuseJobGateway(context.state, entry.Kind, entry.Name);
+    if (entry.Kind === RESOLVER_KIND || entry.Kind === SPLITTER_KIND) checkRoutingEntry(entry.Entry);
     const { result } = await context.propose("configEntrySet", {
       entry,
       ...(cas === undefined ? {} : { index: cas }),
@@ -88,10 +98,12 @@ function refuseJobGateway(view: ReadView, kind: string, name: string): void {
 }
 
 /** Earlier versions accepted these kinds, and ignoring them gives nobody access, so they are not refused. */
-export function warningOf({ Kind }: ConfigEntry): string | undefined {
+export function warningOf(entry: ConfigEntry): string | undefined {
+  const { Kind } = entry;
+  if (ROUTING_KINDS.includes(Kind)) return routingWarning(entry);
   if (Kind === INTENTIONS_KIND || Kind === ServiceKind.ingress) return undefined;
   const effect = Kind.endsWith("-defaults") ? "has no effect on Steppe's sidecars" : "has no effect";
-  return `a ${Kind} entry is stored, but ${effect}: the mesh forwards TCP to all healthy instances of a service`;
+  return `a ${Kind} entry is stored, but ${effect}: the mesh forwards TCP, and takes its settings from the job`;
 }
 
 /** With `onHttpRules`, a source of intentions that has HTTP rules is denied and reported, instead of being refused. */

@@ -7,6 +7,9 @@ import {
   hasCapability,
   type Job,
   nodeVolume,
+  ROUTING_KINDS,
+  routingWarning,
+  sidecarProxyOf,
   type VolumeUse,
   writesAlone,
 } from "@steppe/structs";
@@ -15,6 +18,7 @@ import {
 const VOLUMES_CHECKED = 16;
 /** The same for constraints, whose regular expressions must be compiled. */
 const CONSTRAINTS_CHECKED = 32;
+const SERVICES_CHECKED = 64;
 const PATTERN_CHARACTERS_CHECKED = 512;
 
 /** Warnings about parts of a job that have no effect, or prevent placement, in this cluster's configuration. */
@@ -24,6 +28,7 @@ export function clusterWarnings(state: ReadView, job: Job): string[] {
   return [
     ...constraintWarnings(job),
     ...oversubscriptionWarnings(state, job),
+    ...routingWarnings(state, job),
     ...uses.flatMap((use) => accessWarnings(state, job, use)),
     ...csiUses.flatMap((use) => csiWarnings(state, job, use)),
   ];
@@ -42,6 +47,20 @@ function constraintWarnings(job: Job): string[] {
     .map(
       ({ Operand, RTarget }) => `the ${Operand} "${RTarget}" is malformed, and matches no node (Nomad refuses this)`,
     );
+}
+
+/** For the services that the job has in the mesh, and those that it calls. */
+function routingWarnings(state: ReadView, job: Job): string[] {
+  const names = job.TaskGroups.flatMap(({ Services }) => Services ?? [])
+    .filter(({ Connect }) => Connect)
+    .flatMap((service) => [
+      service.Name,
+      ...(sidecarProxyOf(service)?.Upstreams ?? []).map((one) => one.DestinationName),
+    ]);
+  return [...new Set(names)]
+    .slice(0, SERVICES_CHECKED)
+    .flatMap((name) => ROUTING_KINDS.flatMap((kind) => state.get("configEntries", `${kind}\0${name}`) ?? []))
+    .flatMap((entry) => routingWarning(entry) ?? []);
 }
 
 function accessWarnings(state: ReadView, { Namespace }: Job, { name, request }: VolumeUse): string[] {
