@@ -35,6 +35,9 @@ default_ulimits = ["nofile=1024:1024", "nproc=1024:1024"]
 runtime = "runc"
 `;
 
+/** Stands in for NVIDIA's runtime, which is runc with a hook. */
+const NVIDIA_RUNTIME = "--add-runtime=nvidia=runc";
+
 /** Container engines and a private registry, on sockets and files of their own. */
 export class Engines {
   readonly credentials = { username: "anna", password: "se:cret" };
@@ -62,7 +65,7 @@ export class Engines {
     const places = { "--data-root": "root", "--exec-root": "exec", "--pidfile": "pid" };
     const own = Object.entries(places).map(([option, name]) => `${option}=${join(this.#directory, name)}`);
     const network = ["--bridge=none", "--iptables=false", "--ip-forward=false"];
-    this.#run("dockerd", [`--host=${this.endpoint("docker")}`, ...own, ...network], registries);
+    this.#run("dockerd", [`--host=${this.endpoint("docker")}`, ...own, ...network, NVIDIA_RUNTIME], registries);
     for (const name of ["docker", "podman"] as const)
       await until(() => new Engine(this.endpoint(name)).version(), `an answer of ${name}`);
   }

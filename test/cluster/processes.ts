@@ -10,7 +10,7 @@ import { type ReservedPorts, reservePorts } from "../../packages/testing/src/por
 import { killProcessesOf, unmountSecretsIn } from "../../scripts/test/leaks.mjs";
 import { statusError, until, witnesses } from "../until.js";
 
-const steppe = fileURLToPath(new URL("../../packages/cli/bin/steppe.js", import.meta.url));
+export const steppe = fileURLToPath(new URL("../../packages/cli/bin/steppe.js", import.meta.url));
 
 /** `layOut` gives each agent so many ports of its own. */
 const AGENT_PORTS = 10;

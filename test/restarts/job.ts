@@ -9,6 +9,8 @@ export interface JobOptions {
   readonly mesh: boolean;
   /** Uses what earlier releases did not keep: an ended task's value, a template's source, and its time of rendering. */
   readonly needsRecords: boolean;
+  /** Earlier releases find no GPU. */
+  readonly gpu: boolean;
   /** Another value is an update in place. */
   readonly tag: string;
   /** Another value replaces the allocation. */
@@ -24,7 +26,7 @@ const template = (destination: string, data: string, more = ""): string => `temp
   ${more}
 }`;
 
-const shell = (script: string): string => `config {
+const shell = (script: string, device = ""): string => `config {
   command = "/bin/sh"
   args    = ["-c", ${JSON.stringify(script)}]
 }
@@ -32,13 +34,14 @@ kill_signal = "SIGTERM"
 resources {
   cpu    = 10
   memory = 32
+  ${device}
 }`;
 
 const IDLE = "while :; do sleep 1 & wait $!; done";
 const digest = (text: string): string => `$(echo ${text} | md5sum | cut -c1-8)`;
 
 /** A job without restart attempts that uses every hook, each in the ways that a restart of the agent could disturb. */
-export function everyHookJob({ notes, artifacts, mesh, needsRecords, tag, generation }: JobOptions): string {
+export function everyHookJob({ notes, artifacts, mesh, needsRecords, gpu, tag, generation }: JobOptions): string {
   const main = [
     "trap 'cat /local/backend >>/notes/signals' HUP",
     "echo edited >>/local/edited",
@@ -92,7 +95,7 @@ export function everyHookJob({ notes, artifacts, mesh, needsRecords, tag, genera
         hook    = "prestart"
         sidecar = true
       }
-      ${shell(`echo side >>${notes}/starts; ${IDLE}`)}
+      ${shell(`echo side >>${notes}/starts; ${IDLE}`, gpu ? 'device "gpu" {}' : "")}
       identity {
         env  = true
         file = true

@@ -12,6 +12,7 @@ import { startPeer } from "../peers/peer.js";
 import { Target } from "../peers/target.js";
 import { TestVault } from "../peers/vault-fixture.js";
 import { missingPrograms } from "../prerequisite.js";
+import { installSmi, smiReport } from "../nvidia-smi.js";
 import { SEED } from "../search.js";
 import { until, witnesses } from "../until.js";
 import { everyHookJob, type JobOptions, MARKER } from "./job.js";
@@ -88,7 +89,13 @@ export class RestartedNode {
   submit(options: Pick<JobOptions, "tag" | "generation">): Promise<void> {
     const places = { notes: this.#path("notes"), artifacts: this.#path("artifacts") };
     return this.cluster.submit(
-      everyHookJob({ ...options, ...places, needsRecords: !this.#isUpgraded, mesh: !this.hasExternalConsul }),
+      everyHookJob({
+        ...options,
+        ...places,
+        needsRecords: !this.#isUpgraded,
+        gpu: !this.#isUpgraded,
+        mesh: !this.hasExternalConsul,
+      }),
     );
   }
 
@@ -184,7 +191,8 @@ export class RestartedNode {
       description: `without ${unreachable.join(", ") || "nothing"}`,
     };
     // Tasks inherit the agent's environment, which differs each time, as systemd's INVOCATION_ID does.
-    const env = { CRASH_POINTS: JSON.stringify(settings), AGENT_START: String(agents.startsOf("n")) };
+    const PATH = installSmi(this.#path("bin"), smiReport([0, 1].map((minor) => ({ id: `GPU-${minor}`, minor }))));
+    const env = { PATH, CRASH_POINTS: JSON.stringify(settings), AGENT_START: String(agents.startsOf("n")) };
     agents.start("n", { program: this.#program, env });
   }
 

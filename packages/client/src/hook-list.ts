@@ -2,6 +2,7 @@ import { artifactsHook } from "./hooks/artifacts/hook.js";
 import { csiHooks, csiVolumeHook } from "./hooks/csi/hook.js";
 import { CSI_ENDPOINTS } from "./hooks/csi/server-calls.js";
 import { directoryHook } from "./hooks/directory/hook.js";
+import { gpusHook } from "./hooks/gpus/hook.js";
 import { identityHook } from "./hooks/identity/hook.js";
 import { meshHook } from "./hooks/mesh/hook.js";
 import { networkHook } from "./hooks/network/hook.js";
@@ -24,6 +25,7 @@ export const HOOKS: readonly HookFactory[] = [
   networkHook,
   volumesHook,
   csiHooks,
+  gpusHook,
   directoryHook,
   taskApiHook,
   identityHook,

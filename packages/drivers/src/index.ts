@@ -6,11 +6,13 @@ export {
   isRecoverable,
   type TaskConfig,
   type TaskDirectories,
+  type TaskGpus,
   type TaskHandle,
   type TaskMount,
   type TaskNetwork,
   type TaskUsage,
 } from "./contract/driver.js";
+export { nvidiaSettings } from "./config/nvidia-settings.js";
 export { createDrivers } from "./create-drivers.js";
 export { DRIVER_FIELDS } from "./driver-fields.js";
 export { describeDrivers } from "./availability.js";

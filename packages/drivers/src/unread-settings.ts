@@ -1,5 +1,6 @@
 import { driverSetting, type DriverSettings, isTrue, PLUGIN_PREFIX } from "./config/driver-settings.js";
 import type { Fields } from "./config/fields.js";
+import { NVIDIA_PLUGIN_NAMES } from "./config/nvidia-settings.js";
 import { DRIVER_FIELDS } from "./driver-fields.js";
 
 const GENERAL_OPTIONS = [
@@ -52,6 +53,7 @@ export function unreadDriverSettings(
   for (const key of Object.keys(config.options ?? {}))
     if (!known.includes(key)) unread.push([`client.options."${key}"`, "there is no such option here"]);
   for (const block of Object.keys(config.plugin ?? {})) {
+    if (NVIDIA_PLUGIN_NAMES.includes(block)) continue;
     const driver = block.startsWith(PLUGIN_PREFIX) ? block.slice(PLUGIN_PREFIX.length) : block;
     if (!Object.hasOwn(DRIVER_FIELDS, driver))
       unread.push([`plugin "${block}"`, `the drivers are ${Object.keys(DRIVER_FIELDS).join(", ")}`]);

@@ -69,6 +69,18 @@ unlessMissing(offered.detected ? undefined : offered.description).describe("exec
     expect(await stat(path.join(task.taskDirectory, "usr", "bin")).catch(() => undefined)).toBeUndefined();
   });
 
+  test("has the device files of its own GPU, and no others", async () => {
+    const cards = await temporaryDirectory();
+    for (const name of ["nvidia0", "nvidia1", "nvidiactl"]) await writeFile(path.join(cards, name), `${name}\n`);
+    const deviceFiles = ["nvidia1", "nvidiactl"].map((name) => path.join(cards, name));
+    const task = await prepare("cat /dev/nvidia*", { gpus: { ids: ["GPU-b"], deviceFiles } });
+    await (await start(task)).wait();
+    expect(await output(task)).toBe("nvidia1\nnvidiactl\n");
+    await expect(start(await prepare("true", { gpus: { ids: ["MIG-x"], deviceFiles } }))).rejects.toThrow(
+      "MIG instance",
+    );
+  });
+
   test("sees what the node mounts later below a host-to-task volume, and not below a private one", async () => {
     const run = promisify(execFile);
     const volume = path.join(path.dirname((await prepare("")).taskDirectory), "volume");

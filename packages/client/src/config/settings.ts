@@ -124,7 +124,10 @@ export const CLIENT = block({
     "Directories that jobs can mount, by name",
   ),
   resource: named(
-    block({ count: integer(0, "How many this node has") }, "", ["count"]),
+    block({
+      count: integer(undefined, "How many this node has", { otherwise: "the number of `ids`" }),
+      ids: texts(undefined, "An ID for each instance. A task finds its own in `NOMAD_RESOURCE_NAME`"),
+    }),
     "Licences, slots and other things that the scheduler counts, by name",
   ),
   host_volumes_dir: text("", "The directory for volumes created through the API", {

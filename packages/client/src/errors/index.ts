@@ -5,6 +5,7 @@ export const errors = defineErrors({
   noServers: { message: "No server is known: set client.servers to the HTTP address of at least one" },
   consulAbsent: { message: "the servers have no Consul API: set consul_api.enabled in the configuration of each" },
   consulSetting: { message: "The consul block is not valid: {reason}" },
+  resourceSetting: { message: 'client.resource "{name}" is not valid: {reason}' },
   consulUnavailable: { message: "Consul at {address} is unavailable: {reason}" },
   consulRefused: { message: "Consul at {address} refused the request: {reason}" },
   noServerAnswers: { message: "No server answers {path}: {reason}", status: 502 },

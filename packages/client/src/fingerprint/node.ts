@@ -6,6 +6,7 @@ import { CLIENT, type ClientSettings } from "../config/settings.js";
 import type { NodeNetworks } from "../network/node-networks.js";
 import type { NodeIdentity } from "../servers/node-identity.js";
 import { computedClass } from "./computed-class.js";
+import { customResources } from "./custom-resources.js";
 import { fingerprintHost, type HostFingerprint } from "./host.js";
 import { fingerprintNetwork } from "./network.js";
 import { parseRanges } from "./processors.js";
@@ -148,9 +149,8 @@ function nodeResources(
 ): Node["NodeResources"] {
   const { processors } = host;
   const coreIds = processors.map(({ id }) => id);
-  const custom = Object.entries(settings.resource).map(([name, { count }]) => [name, count] as const);
   return {
-    ...(custom.length > 0 && { Custom: Object.fromEntries(custom) }),
+    ...customResources(settings.resource),
     Cpu: { CpuShares: totalMHz, TotalCpuCores: processors.length, ReservableCpuCores: coreIds },
     Processors: {
       Topology: {

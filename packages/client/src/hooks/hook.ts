@@ -1,5 +1,5 @@
 // The contract between the runners and the hooks. `hook-list.ts` in the package's root lists the hooks in their order.
-import type { Driver, TaskDirectories, TaskHandle, TaskMount, TaskNetwork } from "@steppe/drivers";
+import type { Driver, TaskDirectories, TaskGpus, TaskHandle, TaskMount, TaskNetwork } from "@steppe/drivers";
 import type { TaskOwner } from "@steppe/linux";
 import type { Allocation, AllocNetworkStatus, Node, Task, TaskGroup, TaskState } from "@steppe/structs";
 
@@ -113,6 +113,7 @@ export interface TaskHook extends Hook {
   /** Values for `${...}` in the job that are not environment variables. */
   readonly attributes?: Readonly<Record<string, string>> | undefined;
   readonly mounts?: readonly TaskMount[];
+  readonly gpus?: TaskGpus | undefined;
   /** The network namespace that the task joins. */
   readonly network?: TaskNetwork | undefined;
   /** The resolv.conf of a task in the host's network. */

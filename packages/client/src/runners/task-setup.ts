@@ -278,6 +278,7 @@ export class TaskSetup implements TaskContext {
       ports: taskPorts(allocation, task),
       network: this.#hooks.all.find((hook) => hook.network)?.network,
       resolverFile: this.#hooks.all.find((hook) => hook.resolverFile)?.resolverFile,
+      gpus: this.#hooks.all.find((hook) => hook.gpus)?.gpus,
       dns: taskDns(this.group, task, (text) => environment.interpolate(text)),
       mounts: [],
       namespace: allocation.Namespace,

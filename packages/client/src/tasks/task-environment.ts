@@ -1,5 +1,13 @@
 import type { TaskDirectories } from "@steppe/drivers";
-import type { Allocation, AllocNetworkStatus, NetworkResource, Node, Task, TaskGroup } from "@steppe/structs";
+import {
+  type Allocation,
+  type AllocNetworkStatus,
+  type NetworkResource,
+  type Node,
+  type Task,
+  type TaskGroup,
+  gpuIdsOf,
+} from "@steppe/structs";
 
 import { ANY_HOST, LOOPBACK_HOST, upstreamListeners } from "./mesh.js";
 
@@ -121,7 +129,18 @@ function taskVariables(options: EnvironmentOptions, attributes: ReadonlyMap<stri
     variables[resolver.interpolate(key)] = resolver.interpolate(value);
   }
   // As in Nomad, an upstream's variables also exist with the dashes of its name.
-  return { ...upstreams, ...cleanNames({ ...variables, ...options.added }) };
+  return { ...upstreams, ...cleanNames({ ...variables, ...options.added }), ...gpuVariables(allocation, task) };
+}
+
+/**
+ * These select the task's cards, so neither the job nor a template can change them. NVIDIA's container runtime reads the
+ * first. Outside a container, CUDA's library reads the second.
+ */
+function gpuVariables({ AllocatedResources }: Allocation, { Name, Driver }: Task): Record<string, string> {
+  const ids = gpuIdsOf(AllocatedResources.Tasks?.[Name]).join(",");
+  if (ids === "") return {};
+  const isContainer = Driver === "docker" || Driver === "podman";
+  return { NVIDIA_VISIBLE_DEVICES: ids, ...(!isContainer && { CUDA_VISIBLE_DEVICES: ids }) };
 }
 
 /** NOMAD_UPSTREAM_{ADDR,IP,PORT}_name: where the group's sidecars listen for calls to other services. */
@@ -214,6 +233,7 @@ function resourceVariables(allocation: Allocation, task: Task): Record<string, s
     ...(cores.length > 0 && { NOMAD_CPU_CORES: cores.join(",") }),
     NOMAD_MEMORY_LIMIT: String(memoryMB),
     ...(memoryMaxMB > 0 && { NOMAD_MEMORY_MAX_LIMIT: String(memoryMaxMB) }),
+    ...gpuVariables(allocation, task),
     ...Object.fromEntries(
       Object.entries(resources.CustomIDs ?? {}).map(([name, ids]) => [
         `NOMAD_RESOURCE_${name.replace(/\W/g, "_")}`,

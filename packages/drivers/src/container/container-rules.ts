@@ -10,6 +10,8 @@ export interface ContainerRules {
   readonly capabilities: readonly string[];
   /** The allowed runtimes. `DEFAULT_RUNTIMES` if not set. */
   readonly runtimes?: readonly string[];
+  /** The runtime of tasks that have a GPU, if it is not the default. */
+  readonly nvidiaRuntime?: string | undefined;
   /** The namespaces that may be shared with the host or other containers, by the keys of `MODES`. None by default. */
   readonly modes?: Readonly<Record<string, readonly string[]>>;
   /** The maximum number of processes in a container. 0 means unlimited. */
@@ -37,6 +39,7 @@ export function containerRules(setting: Setting): ContainerRules {
     volumes: isTrue(setting("volumes.enabled")),
     capabilities: listOf(setting("allow_caps") ?? setting("caps.allowlist")) ?? DEFAULT_CAPABILITIES,
     ...(runtimes && { runtimes }),
+    nvidiaRuntime: textOf(setting("nvidia_runtime")) || undefined,
     modes: Object.fromEntries(modes) as Record<string, string[]>,
     pidsLimit: Number(setting("pids_limit") ?? 0),
     selinuxLabel: textOf(setting("volumes.selinuxlabel")),

@@ -54,6 +54,8 @@ export interface TaskConfig {
   resolverFile?: string | undefined;
   /** The volumes to mount into the task. */
   mounts: readonly TaskMount[];
+  /** Undefined if the task has none. */
+  gpus?: TaskGpus | undefined;
   namespace: string;
   jobID: string;
   jobName: string;
@@ -66,6 +68,14 @@ export interface TaskConfig {
   notify: (message: string) => void;
   /** Aborted if the task is killed, or the agent exits, during the start. */
   abort: AbortSignal;
+}
+
+/** The NVIDIA cards of a task. */
+export interface TaskGpus {
+  /** The UUIDs of cards, or of MIG instances. */
+  readonly ids: readonly string[];
+  /** The files in /dev of these cards, and those of the driver that all cards share. */
+  readonly deviceFiles: readonly string[];
 }
 
 /** The network namespace that the tasks of an allocation share. */

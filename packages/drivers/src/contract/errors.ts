@@ -13,6 +13,7 @@ export const errors = defineErrors({
   unknownField: { message: "config: {field} is not a field of the {driver} driver" },
   fieldRefused: { message: "config: {field} has no effect with the {driver} driver: {reason}" },
   notAllowed: { message: "{what} are not allowed on this node: see its option {option}" },
+  migUnsupported: { message: "This driver cannot use a MIG instance of a GPU: use docker, podman or raw_exec" },
   badEndpoint: { message: "{endpoint} is not a container engine address: unix:///PATH or tcp://HOST:PORT is expected" },
   engineAbsent: { message: "No container engine answers: {reason}" },
   engineUnreachable: { message: "The container engine at {endpoint} cannot be reached: {reason}" },

@@ -3,6 +3,7 @@ import { errorMessage } from "@steppe/shared";
 
 import { ConfigReader } from "../config/config-reader.js";
 import { assertFields } from "../config/fields.js";
+import { withGpus } from "../container/container-gpus.js";
 import {
   ContainerHost,
   type ContainerHostOptions,
@@ -113,7 +114,7 @@ export class DockerDriver implements Driver {
     const { rules, owner } = this.#options;
     // Validate the job before its image is pulled.
     assertEngineSupports(version, reader);
-    const spec = containerSpec(image, reader, task, rules, owner);
+    const spec = withGpus(containerSpec(image, reader, task, rules, owner), task, version, rules);
     const loaded = await imageFromArchive(engine, reader, task);
     const used = loaded ?? image;
     this.#cleaner?.acquire(used);

@@ -129,8 +129,7 @@ export const DOCKER_PLUGIN_FIELDS: Fields = {
   nvidia_runtime: {
     kind: "string",
     byDefault: "nvidia",
-    about: "Of graphics cards.",
-    refused: "graphics cards are not supported",
+    about: "The runtime of tasks that have a GPU.",
   },
   windows_allow_insecure_container_admin: {
     kind: "boolean",

@@ -2,6 +2,7 @@ import { errorMessage } from "@steppe/shared";
 
 import { ConfigReader } from "../config/config-reader.js";
 import { assertFields } from "../config/fields.js";
+import { withGpus } from "../container/container-gpus.js";
 import { ContainerHost, type ContainerHostOptions } from "../container/container-host.js";
 import type { ContainerRules } from "../container/container-rules.js";
 import type { ContainerSpec } from "../container/container-spec.js";
@@ -93,7 +94,7 @@ export class PodmanDriver implements Driver {
     const spec = podmanSpec(task, rules, owner);
     const archive = archiveFile(image, task, rules);
     const host = this.#hostOf(reader);
-    const { engine, images } = await host.connect().catch((error: Error) => {
+    const { engine, version, images } = await host.connect().catch((error: Error) => {
       // The scheduler does not know which of several services is down, and this one may be restarting.
       throw Object.assign(error, { recoverable: true });
     });
@@ -105,7 +106,7 @@ export class PodmanDriver implements Driver {
     });
     const complete = { ...(initPath(reader) === "" ? spec : withOwnInit(spec, config)), Image: id };
     await admitServiceUser(engine.endpoint, task.directories);
-    return await host.run(engine, complete, task, {});
+    return await host.run(engine, withGpus(complete, task, version, rules), task, {});
   }
 
   async recover(state: HandleState | undefined, task: TaskConfig): Promise<TaskHandle | undefined> {

@@ -7,7 +7,7 @@ import type { TaskConfig } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import { joinLines } from "./launch.js";
 
-const DEVICES = ["null", "zero", "full", "random", "urandom", "tty"];
+const DEVICES = ["null", "zero", "full", "random", "urandom", "tty"].map((name) => `/dev/${name}`);
 /** The GID of the `tty` group on every distribution. */
 const TERMINAL_GROUP = 5;
 /** What the programs between `unshare` and `chroot` need of the host, apart from their own files. */
@@ -40,13 +40,14 @@ interface Mount {
 export async function isolationScript(isolated: IsolatedTask): Promise<(group: Cgroup) => string> {
   const { task, programs, privatePid, privateIpc } = isolated;
   const root = task.directories.task;
+  const devices = [...DEVICES, ...gpuDevices(task)];
   const mounts = await createMountPoints(isolated);
   const own = [task.directories.secrets, path.join(root, "private")];
   const unused = await unusedHostMounts([...own, task.stateDirectory, ...Object.values(programs), ...HOST_NEEDS]);
   const table = quoted(path.join(task.stateDirectory, "mounts"));
   const rows = (group: Cgroup): string[] => [
     ...mounts.map(bindRow),
-    ...deviceRows(path.join(root, "dev"), privateIpc),
+    ...deviceRows(path.join(root, "dev"), devices, privateIpc),
     ...systemRows(path.join(root, "sys"), group),
     // /proc is mounted only inside the chroot, so this shell still reads the host's /proc.
     privatePid
@@ -61,7 +62,7 @@ export async function isolationScript(isolated: IsolatedTask): Promise<(group: C
     [
       "set -e",
       ...joinLines({ files: group.joinFiles, required: true }),
-      ...deviceLines(path.join(root, "dev"), programs),
+      ...deviceLines(path.join(root, "dev"), devices, programs),
       // One `mount` process makes all mounts, because a node can start hundreds of tasks at once.
       `printf '%s\\n' ${quoted(rows(group).join("\n"))} >${table}`,
       `${programs.mount} --all --fstab ${table}`,
@@ -139,12 +140,18 @@ async function lacksMountPoint({ mounts }: TaskConfig, host: string, inside: str
   return false;
 }
 
+/** The files of other cards do not exist in the task. @throws `migUnsupported` */
+function gpuDevices({ gpus }: TaskConfig): readonly string[] {
+  if (gpus?.ids.some((id) => id.startsWith("MIG-"))) throw errors.migUnsupported();
+  return gpus?.deviceFiles ?? [];
+}
+
 /** The script lines that create /dev, including /dev/mqueue (mq_overview(7)). */
-function deviceLines(dev: string, { mount, ln }: IsolatedTask["programs"]): string[] {
+function deviceLines(dev: string, devices: readonly string[], { mount, ln }: IsolatedTask["programs"]): string[] {
   const at = (name: string): string => quoted(path.join(dev, name));
   return [
     `${mount} -t tmpfs -o mode=755,size=1m tmpfs ${quoted(dev)}`,
-    ...DEVICES.map((name) => `: >${at(name)}`),
+    ...devices.map((file) => `: >${at(path.basename(file))}`),
     `${ln} -s /proc/self/fd pts/ptmx ${quoted(dev)}`,
     ...["stdin", "stdout", "stderr"].map((name, i) => `${ln} -s /proc/self/fd/${i} ${at(name)}`),
     // Not every kernel has message queues.
@@ -167,11 +174,11 @@ function bindRow({ from, to, readOnly, propagates, overlay }: Mount): string {
 }
 
 /** The fstab rows for devices, terminals and shared memory (pts(4), shm_overview(7)). */
-function deviceRows(dev: string, privateIpc: boolean): string[] {
+function deviceRows(dev: string, devices: readonly string[], privateIpc: boolean): string[] {
   const shm = path.join(dev, "shm");
   const terminals = `newinstance,ptmxmode=0666,mode=0620,gid=${TERMINAL_GROUP}`;
   return [
-    ...DEVICES.map((name) => bindRow({ from: `/dev/${name}`, to: path.join(dev, name), readOnly: false })),
+    ...devices.map((from) => bindRow({ from, to: path.join(dev, path.basename(from)), readOnly: false })),
     row("devpts", path.join(dev, "pts"), "devpts", terminals),
     // Data in this tmpfs counts against the task's memory limit.
     privateIpc

@@ -95,6 +95,20 @@ unlessMissing(missingForEngines).describe("what a task's fields do", () => {
     expect(output.trim().split("\n")).toEqual(effects.map(([, , shown]) => shown));
   });
 
+  test("docker: a task with a GPU gets NVIDIA's runtime, and cannot choose another", async () => {
+    const gpus = { ids: ["GPU-a"], deviceFiles: [] };
+    const task = { ...(await taskOf({ command: "true" })), gpus };
+    const handle = await driverOf("docker").start(task);
+    await handle.wait();
+    const path = `/containers/${task.taskName}-${task.allocationId}/json`;
+    expect(await new Engine(engines.endpoint("docker")).json({ path })).toMatchObject({
+      HostConfig: { Runtime: "nvidia" },
+    });
+    await handle.dispose?.();
+    const other = { ...(await taskOf({ runtime: "runc" })), gpus };
+    await expect(driverOf("docker").start(other)).rejects.toThrow("in a task with a GPU");
+  });
+
   test.each(["docker", "podman"] as const)(
     "%s: a volume of another kind is not taken for the wanted one",
     async (engine) => {

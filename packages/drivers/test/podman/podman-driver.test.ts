@@ -8,6 +8,7 @@ import { systemClock } from "@steppe/shared";
 import { Engines, missingForEngines } from "../../../../test/engines.js";
 import { unlessMissing } from "../../../../test/prerequisite.js";
 import { until } from "../../../../test/until.js";
+import { withGpus } from "../../src/container/container-gpus.js";
 import { createDockerDriver } from "../../src/docker/index.js";
 import { Engine } from "../../src/engine/engine.js";
 import { createPodmanDriver } from "../../src/podman/index.js";
@@ -84,6 +85,21 @@ unlessMissing(missingForEngines).describe("the podman driver", () => {
     const task = await taskOf(fields, { dns: { servers: ["192.0.2.53"], searches: [], options: [] } });
     const podman = driver({ allow_privileged: true, allow_caps: ["all"], volumes: [{ enabled: true }] });
     expect((await outputOf(podman, task)).split("\n")).toEqual(EFFECTS.map(([, , shown]) => shown));
+  });
+
+  test("passes a GPU as its device files, and from version 5.4 as a CDI device", async () => {
+    // Any device that a container does not have by default stands in for a card.
+    const gpus = { ids: ["GPU-a"], deviceFiles: ["/dev/kmsg"] };
+    const task = await taskOf({ command: "stat", args: ["-c", "%F", "/dev/kmsg"] }, { gpus });
+    const version = await new Engine(engines.endpoint("podman")).version();
+    const spec = { Tty: false, HostConfig: { Binds: [], Devices: [] } };
+    expect(withGpus(spec, task, { ...version, Version: "5.4.0" }, {}).HostConfig).toEqual({
+      ...spec.HostConfig,
+      DeviceRequests: [{ Driver: "cdi", DeviceIDs: ["nvidia.com/gpu=GPU-a"] }],
+    });
+    if (withGpus(spec, task, version, {}).HostConfig.DeviceRequests)
+      await expect(driver().start(task)).rejects.toThrow("nvidia.com/gpu=GPU-a");
+    else expect(await outputOf(driver(), task)).toBe("character special file");
   });
 
   test("finds an image by its short name, and loads one from an archive of the task", async () => {

@@ -2,6 +2,7 @@
  * Compares device attributes: plain values, strings with a unit (`11 GiB`), or Nomad's structured form (`{ "Int": 11,
  * "Unit": "GiB" }`).
  */
+import { attributeText } from "@steppe/structs";
 
 interface Quantity {
   readonly amount: number;
@@ -51,16 +52,4 @@ function quantity(value: unknown): Quantity | undefined {
   const match = QUANTITY.exec(attributeText(value));
   const unit = match && UNITS[match[2] ?? ""];
   return unit ? { amount: Number(match[1]) * unit.factor, kind: unit.kind } : undefined;
-}
-
-/** A value as it would be written in a job. */
-export function attributeText(value: unknown): string {
-  if (typeof value !== "object" || value === null) return String(value);
-  const fields = value as Record<string, unknown>;
-  const unit = typeof fields["Unit"] === "string" && fields["Unit"] !== "" ? ` ${fields["Unit"]}` : "";
-  for (const key of ["Int", "Float", "FloatVal", "IntVal", "String", "StringVal", "Bool", "BoolVal"]) {
-    const field = fields[key];
-    if (typeof field === "number" || typeof field === "string" || typeof field === "boolean") return `${field}${unit}`;
-  }
-  return JSON.stringify(value);
 }

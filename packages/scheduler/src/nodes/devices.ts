@@ -1,5 +1,6 @@
 import {
   type AllocatedDevice,
+  attributeText,
   type Constraint,
   deviceKey,
   type Node,
@@ -8,7 +9,7 @@ import {
   requestsKind,
 } from "@steppe/structs";
 import { operandHolds } from "./constraints.js";
-import { attributeText, compareAttributes } from "./device-attributes.js";
+import { compareAttributes } from "./device-attributes.js";
 
 /** The devices assigned to each task, and how well they match the requests' affinities, -1..1. */
 export interface DeviceGrants {

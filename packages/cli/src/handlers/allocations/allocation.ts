@@ -1,5 +1,6 @@
 import type { ResponseOf } from "@steppe/api";
 import { NS_PER_SECOND, SteppeError } from "@steppe/shared";
+import { heldInstances } from "@steppe/structs/devices";
 
 import { errors } from "../../errors.js";
 import { ageText, idText, sizeText, timeText } from "../../formatting.js";
@@ -128,6 +129,11 @@ function printTasks({ out }: Invocation, alloc: Allocation, usage: ReadonlyMap<s
         ["CPU", "Memory", "Disk"],
         [[`${cpu}${resources.Cpu.CpuShares} MHz`, `${memory}${resources.Memory.MemoryMB} MiB`, disk]],
       );
+      const held = heldInstances(resources).map((one) => [one.name, one.id]);
+      if (held.length > 0) {
+        out.line();
+        out.table(["Device or Resource", "ID"], held);
+      }
     }
     out.line();
     out.pairs([

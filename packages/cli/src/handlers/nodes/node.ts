@@ -2,6 +2,7 @@ import type { BodyOf, ListResponse, RowOf } from "@steppe/api";
 import { formatDuration, NS_PER_SECOND } from "@steppe/shared";
 import { nodeBuild } from "@steppe/shared/build-name";
 import type { Allocation, Node } from "@steppe/structs";
+import { attributeText, deviceName } from "@steppe/structs/devices";
 
 import type { ApiResponse, Connection } from "../../connection.js";
 import { errors } from "../../errors.js";
@@ -161,6 +162,14 @@ async function printDetails(invocation: Invocation, node: Node, allocations: rea
   const plugins = (role: string, byID: Node["CSINodePlugins"] | null): string[][] =>
     Object.entries(byID ?? {}).map(([id, info]) => [id, role, info.HealthDescription]);
   const all = [...plugins("controller", node.CSIControllerPlugins), ...plugins("node", node.CSINodePlugins)];
+  const devices = (node.NodeResources.Devices ?? []).flatMap((device) =>
+    (device.Instances ?? []).map((one) => [
+      deviceName(device),
+      one.ID,
+      one.Healthy ? "healthy" : one.HealthDescription,
+    ]),
+  );
+  printSection(invocation, "Devices", ["Device", "ID", "Health"], devices);
   printSection(invocation, "CSI Plugins", ["ID", "Role", "Health"], all);
   out.line();
   out.heading("Node Events");
@@ -176,7 +185,15 @@ async function printDetails(invocation: Invocation, node: Node, allocations: rea
 }
 
 function printMaps({ out }: Invocation, node: Node): void {
-  for (const [title, values] of [["Attributes", node.Attributes] as const, ["Meta", node.Meta] as const]) {
+  const ofDevices = (node.NodeResources.Devices ?? []).map((device) => {
+    const texts = Object.entries(device.Attributes ?? {}).map(([name, value]) => [name, attributeText(value)] as const);
+    return [`Attributes of ${deviceName(device)}`, Object.fromEntries(texts)] as const;
+  });
+  for (const [title, values] of [
+    ...ofDevices,
+    ["Attributes", node.Attributes] as const,
+    ["Meta", node.Meta] as const,
+  ]) {
     out.line();
     out.heading(title);
     out.pairs(Object.entries(values ?? {}).sort(([left], [right]) => (left < right ? -1 : 1)));

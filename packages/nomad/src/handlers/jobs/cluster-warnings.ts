@@ -7,6 +7,8 @@ import {
   hasCapability,
   type Job,
   nodeVolume,
+  NVIDIA_GPU,
+  requestsKind,
   ROUTING_KINDS,
   routingWarning,
   sidecarProxyOf,
@@ -28,6 +30,7 @@ export function clusterWarnings(state: ReadView, job: Job): string[] {
   return [
     ...constraintWarnings(job),
     ...oversubscriptionWarnings(state, job),
+    ...deviceWarnings(job),
     ...routingWarnings(state, job),
     ...uses.flatMap((use) => accessWarnings(state, job, use)),
     ...csiUses.flatMap((use) => csiWarnings(state, job, use)),
@@ -46,6 +49,17 @@ function constraintWarnings(job: Job): string[] {
     .filter(isMalformedConstraint)
     .map(
       ({ Operand, RTarget }) => `the ${Operand} "${RTarget}" is malformed, and matches no node (Nomad refuses this)`,
+    );
+}
+
+function deviceWarnings(job: Job): string[] {
+  const tasks = job.TaskGroups.flatMap(({ Tasks }) => Tasks);
+  const names = new Set(tasks.flatMap(({ Resources }) => (Resources.Devices ?? []).map(({ Name }) => Name)));
+  return [...names]
+    .filter((name) => !requestsKind(name, NVIDIA_GPU))
+    .map(
+      (name) =>
+        `device "${name}" is never placed: nodes find only "nvidia/gpu". Define a "resource" with ids on the nodes instead`,
     );
 }
 

@@ -1,5 +1,6 @@
 import { NS_PER_MS } from "@steppe/shared/clock";
 import type { Allocation, TaskState } from "@steppe/structs";
+import { heldInstances } from "@steppe/structs/devices";
 
 import { Checks, hasChecks } from "../../components/checks.js";
 import { Card, Facts } from "../../components/page.js";
@@ -47,6 +48,15 @@ function About({ allocation }: { allocation: Allocation }) {
         ...Object.entries(allocation.AllocatedResources?.Shared?.Custom ?? {}).map(
           ([name, count]) => [`Resource ${name}`, count] as const,
         ),
+        ...Object.entries(allocation.AllocatedResources?.Tasks ?? {}).flatMap(([name, task]) => {
+          const held = task ? heldInstances(task) : [];
+          const lines = held.map(({ name: kind, id }) => (
+            <div key={`${kind} ${id}`}>
+              {kind} <code>{id}</code>
+            </div>
+          ));
+          return held.length > 0 ? [[`Held by ${name}`, <>{lines}</>] as const] : [];
+        }),
         ...ports.map(
           ({ Label, HostIP, Value, Count }) =>
             [`Port ${Label}`, `${HostIP}:${Value}${Count ? `–${Value + Count - 1}` : ""}`] as const,

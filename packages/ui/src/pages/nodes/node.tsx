@@ -1,5 +1,6 @@
 import { nodeBuild } from "@steppe/shared/build-name";
 import type { Node as NodeData } from "@steppe/structs";
+import { attributeText, deviceName } from "@steppe/structs/devices";
 import { useState } from "preact/hooks";
 
 import { Allocations } from "../../components/allocations.js";
@@ -142,6 +143,7 @@ function Details({ node }: { node: NodeData }) {
           <About node={node} />
         </div>
       </Card>
+      <Devices node={node} />
       <div class="columns">
         <NodeEvents node={node} />
         <Drivers node={node} />
@@ -204,6 +206,29 @@ function About({ node }: { node: NodeData }) {
       ]}
     />
   );
+}
+
+function Devices({ node }: { node: NodeData }) {
+  return (node.NodeResources.Devices ?? []).map((device, at) => (
+    <Card key={at} title={deviceName(device)}>
+      <div class="inside">
+        <Facts
+          facts={[
+            ...(device.Instances ?? []).map(
+              ({ ID, Healthy, HealthDescription }, index) =>
+                [
+                  `Device ${index + 1}`,
+                  <>
+                    <code>{ID}</code> <Status value={Healthy ? "healthy" : "unhealthy"} /> {HealthDescription}
+                  </>,
+                ] as const,
+            ),
+            ...Object.entries(device.Attributes ?? {}).map(([name, value]) => [name, attributeText(value)] as const),
+          ]}
+        />
+      </div>
+    </Card>
+  ));
 }
 
 function NodeEvents({ node }: { node: NodeData }) {

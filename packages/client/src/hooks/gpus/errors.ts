@@ -1,0 +1,5 @@
+import { defineErrors } from "@steppe/shared";
+
+export const errors = defineErrors({
+  gpuUnavailable: { message: "The task's GPU {id} cannot be used: {reason}" },
+});
