@@ -530,7 +530,8 @@ unlessMissing(missingBridge ?? missingPrograms("consul", "traefik", "curl")).des
     "no call fails during rolling updates of the manual's example, with count = %i",
     async (count) => {
       await mesh.intend("front", "counter", "allow");
-      const front = (await mesh.run(manualJob(count, 0))).at(-1)!;
+      const first = await mesh.run(manualJob(count, 0));
+      const [front, replaced] = [first.at(-1)!, new Set(first.map(({ ID }) => ID))];
       const call = (path = "/") => fetchText(addressOf(front, "http"), `/?call=http://127.0.0.1:9001${path}`);
       await until(async () => !(await call()).startsWith("failed"), "the first call");
       const calls: Promise<string>[] = [];
@@ -543,6 +544,8 @@ unlessMissing(missingBridge ?? missingPrograms("consul", "traefik", "curl")).des
       try {
         for (let revision = 1; revision <= updates; revision++) {
           const counters = (await mesh.run(manualJob(count, revision))).slice(0, -1);
+          expect(counters.filter(({ ID }) => replaced.has(ID))).toEqual([]);
+          for (const { ID } of counters) replaced.add(ID);
           for (const { ID } of counters) await until(async () => (await call()) === ID, "a call to each new instance");
         }
       } finally {

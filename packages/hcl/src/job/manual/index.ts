@@ -370,7 +370,8 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
   ...VOLUME_BLOCKS_MANUAL,
   device: {
     parentBlocks: "`resources`",
-    about: "A device of the node. The label is `type`, `vendor/type` or `vendor/type/name`.",
+    about:
+      "[NVIDIA GPUs](../running-jobs/gpus.md) of the node. The label is `gpu`, `nvidia/gpu` or `nvidia/gpu/MODEL`.",
     fields: { count: ["`1`", "How many."] },
   },
   scaling: {

@@ -53,3 +53,14 @@ test("job validate says why no node can run a sidecar", async () => {
     "no node can run the proxy of a connect block: its agent is too old; it uses an outside Consul",
   );
 });
+
+test("a job is warned of a stored resolver of its upstream that the mesh does not follow", async () => {
+  const server = new TestServer();
+  const entry = { Kind: "service-resolver", Name: "api", Entry: { Redirect: { Datacenter: "eu" } } };
+  server.apply("configEntrySet", { entry: { ...entry, CreateIndex: 0, ModifyIndex: 0 } });
+  const Connect = { SidecarService: { Proxy: { Upstreams: [{ DestinationName: "api", LocalBindPort: 9000 }] } } };
+  const group = { Name: "g", Networks: [{ Mode: "bridge" }], Services: [{ Name: "s", Connect }] };
+  const Job = jobInput("web", { TaskGroups: [{ ...group, ...withDriver("mock_driver") }] });
+  const { json } = await server.ask("PUT", "/v1/jobs", { Job });
+  expect(json.Warnings).toContain('entry "api" is stored, but the mesh does not follow Redirect with a datacenter');
+});
