@@ -15,7 +15,7 @@ const ATTEMPTS_MAX = 5;
 /** For this long after a failure an instance is tried last. By then its health check has noticed. */
 const AVOID_MS = 15_000;
 /** After a service has lost its last instance, calls wait for a replacement for this many connect timeouts. */
-const REPLACEMENT_TIMEOUTS = 3;
+const REPLACEMENT_TIMEOUTS = 6;
 const REPLACEMENT_POLL_MS = 200;
 
 const textOf = ({ host, port }: Address): string => `${host}:${port}`;
