@@ -70,7 +70,10 @@ export async function findCgroupTree(clock: Clock, root = ROOT): Promise<CgroupT
   }
   for (const controller of ["memory", "cpu"])
     if (!(await isWritable(path.join(root, controller)))) return `no cgroup hierarchy for ${controller} can be written`;
-  return new CgroupV1Tree(root, clock);
+  const further: Controller[] = [];
+  for (const controller of ["cpuacct", "cpuset"] as const)
+    if (await isWritable(path.join(root, controller))) further.push(controller);
+  return new CgroupV1Tree(root, clock, further);
 }
 
 /**
@@ -197,17 +200,20 @@ class CgroupV2Tree implements CgroupTree {
 class CgroupV1Tree implements CgroupTree {
   readonly #root: string;
   readonly #clock: Clock;
+  /** Controllers that need limit nothing. Java ignores its memory limit unless it finds these too. */
+  readonly #further: readonly Controller[];
 
-  constructor(root: string, clock: Clock) {
+  constructor(root: string, clock: Clock, further: readonly Controller[]) {
     this.#root = root;
     this.#clock = clock;
+    this.#further = further;
   }
 
   async create(name: string, limits: TaskLimits): Promise<Cgroup> {
     const { memory, cpu, cpuset } = this.#groups(name);
+    const created = this.open(name, limits);
     return await wrapErrors(async () => {
-      await mkdir(memory, { recursive: true });
-      await mkdir(cpu, { recursive: true });
+      for (const group of Object.values(created.directories)) await mkdir(group, { recursive: true });
       await writeFile(path.join(cpu, "cpu.shares"), String(Math.max(2, limits.cpuShares)));
       const limitMB = hardMB(limits);
       if (limitMB > 0) {
@@ -217,13 +223,14 @@ class CgroupV1Tree implements CgroupTree {
         // Not every kernel accounts for swap.
         await writeFile(path.join(memory, "memory.memsw.limit_in_bytes"), megabytes(limitMB)).catch(() => undefined);
       }
-      if (limits.cores.length > 0) await this.#pin(cpuset, limits.cores);
-      return this.open(name, limits);
+      if ("cpuset" in created.directories) await this.#pin(cpuset, limits.cores);
+      return created;
     });
   }
 
   open(name: string, limits: TaskLimits): Cgroup {
-    const controllers: Controller[] = limits.cores.length > 0 ? ["memory", "cpu", "cpuset"] : ["memory", "cpu"];
+    const needed: Controller[] = limits.cores.length > 0 ? ["memory", "cpu", "cpuset"] : ["memory", "cpu"];
+    const controllers = [...new Set([...needed, ...this.#further])];
     const groups = this.#groups(name);
     return {
       directory: groups.memory,
@@ -236,23 +243,24 @@ class CgroupV1Tree implements CgroupTree {
 
   #groups(name: string): Readonly<Record<Controller, string>> {
     const at = (controller: Controller): string => path.join(this.#root, controller, PARENT, name);
-    return { memory: at("memory"), cpu: at("cpu"), cpuset: at("cpuset") };
+    return { memory: at("memory"), cpu: at("cpu"), cpuacct: at("cpuacct"), cpuset: at("cpuset") };
   }
 
   /**
    * A v1 cpuset starts with no CPUs or memory nodes, and can only get those of its parent, so fill the parent first.
+   * Without `cores` it gets all of them.
    */
   async #pin(group: string, cores: readonly number[]): Promise<void> {
     const parent = path.dirname(group);
-    await mkdir(group, { recursive: true });
-    for (const file of ["cpuset.cpus", "cpuset.mems"])
-      await writeFile(path.join(parent, file), await readFile(path.join(path.dirname(parent), file)));
-    await writeFile(path.join(group, "cpuset.mems"), await readFile(path.join(parent, "cpuset.mems")));
-    await writeFile(path.join(group, "cpuset.cpus"), cores.join(","));
+    for (const file of ["cpuset.cpus", "cpuset.mems"]) {
+      const all = await readFile(path.join(path.dirname(parent), file));
+      await writeFile(path.join(parent, file), all);
+      await writeFile(path.join(group, file), file === "cpuset.cpus" && cores.length > 0 ? cores.join(",") : all);
+    }
   }
 }
 
-type Controller = "memory" | "cpu" | "cpuset";
+type Controller = "memory" | "cpu" | "cpuacct" | "cpuset";
 
 /** Converts CPU shares (2 to 262,144) to a weight (1 to 10,000), as Docker and Kubernetes do. */
 function weightOf(shares: number): number {
