@@ -138,3 +138,19 @@ test.each([
 ])("a volume that cannot work as written: %j", (parts, warning) => {
   expect(warnings(parts)).toEqual([expect.stringContaining(warning)]);
 });
+
+test("a pre_stop timeout above the nodes' usual limit gives a warning", () => {
+  const withTimeout = (Timeout: number) => warnings({ task: { PreStop: { Command: "true", Timeout } } });
+  expect(withTimeout(300e9)).toEqual([expect.stringMatching(/^pre_stop of task "t" .*max_kill_timeout/)]);
+  expect(withTimeout(30e9)).toEqual([]);
+});
+
+test.each([
+  ["bridge", "bridge", 1],
+  ["cni/own", "host", 1],
+  ["bridge", "container:db-${NOMAD_ALLOC_ID}", 0],
+  ["host", "bridge", 0],
+])("in a group's %s network, network_mode %s gives %d warnings", (Mode, network_mode, count) => {
+  const found = warnings({ ...network({ Mode }), task: { Driver: "docker", Config: { network_mode } } });
+  expect(found).toEqual(Array(count).fill(expect.stringMatching(/^network_mode takes task "t" out of/)));
+});

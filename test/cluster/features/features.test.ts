@@ -154,7 +154,7 @@ test("rebalance: shows its plan, and moves as few as it can, one at a time", asy
 
 test("pre_stop: runs after the services are gone and before the signal, also after a restart of the agent", async () => {
   const script = "trap 'echo \"stop signal\" >>$JOURNAL; exit' INT; echo 'stop started' >>$JOURNAL; sleep 600 & wait";
-  const wait = `echo "stop $NOMAD_TASK_NAME" >>$JOURNAL; until [ -e ${gate("go")} ]; do sleep 0.1; done; exit 3`;
+  const wait = `echo "stop $NOMAD_TASK_NAME" >>$JOURNAL; until [ -e ${gate("go")} ]; do sleep 0.1; done; echo said; echo why >&2; exit 3`;
   await cluster.run("stop", script, {
     group: web("stop"),
     task: { PreStop: { Command: "/bin/sh", Args: ["-c", wait] } },
@@ -171,6 +171,8 @@ test("pre_stop: runs after the services are gone and before the signal, also aft
   expect(cluster.journal("stop")).toEqual(["started", "t", "signal"]);
   const { TaskStates } = await cluster.json(`/v1/allocation/${ID}`);
   expect(TaskStates.t.Events.map(({ DisplayMessage }) => DisplayMessage)).toContain("/bin/sh exited with 3");
+  expect(steppe("alloc", "logs", ID)).toMatch(/^said$/m);
+  expect(steppe("alloc", "logs", "-stderr", ID)).toMatch(/^why$/m);
 });
 
 test("pre_stop: a command that hangs is killed at its timeout", async () => {
@@ -194,4 +196,6 @@ test("each node's licence goes to one allocation, and its task gets a range of p
   expect(steppe("job", "why", "licence")).toMatch("resource: licence");
   expect(cluster.journal("licence")).toEqual(["20", "20"]);
   expect(await cluster.json("/v1/job/licence/allocations")).toHaveLength(2);
+  const [{ ID }] = await cluster.running("licence");
+  expect(steppe("alloc", "status", ID)).toMatch(/^Resource licence += 1$/m);
 });

@@ -13,7 +13,7 @@ import { copyFile, type FileHandle, lstat, readdir, rm } from "node:fs/promises"
 import * as path from "node:path";
 import { pipeline } from "node:stream/promises";
 
-import { openDirectory, openFileNoFollow, descriptorPath } from "@steppe/linux";
+import { openDirectory, openFileNoFollow, openLog, descriptorPath } from "@steppe/linux";
 import { BACKGROUND, type Clock, errorMessage, type Logger, type Timer } from "@steppe/shared";
 
 export type LogStream = "stdout" | "stderr";
@@ -43,6 +43,12 @@ export function logFile(directory: string, task: string, stream: LogStream, inde
 export async function currentLogFile(directory: string, task: string, stream: LogStream): Promise<string> {
   const indexes = await logFileIndexes(directory, task, stream);
   return logFile(directory, task, stream, indexes.at(-1) ?? 0);
+}
+
+/** Adds to a task's log, beside its own output. @throws `replacedByTask` */
+export async function appendToLog(directory: string, task: string, stream: LogStream, data: Buffer): Promise<void> {
+  const log = await openLog(await currentLogFile(directory, task, stream));
+  await log.appendFile(data).finally(() => log.close());
 }
 
 interface RotatedTask {

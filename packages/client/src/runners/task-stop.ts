@@ -2,6 +2,7 @@ import type { TaskHandle } from "@steppe/drivers";
 import { BACKGROUND, type Clock, formatDuration, type Logger, NS_PER_MS, pause } from "@steppe/shared";
 import type { PreStop, Task } from "@steppe/structs";
 
+import { appendToLog } from "../directory/log-files.js";
 import { waitUnlessAborted } from "../tasks/abortable-wait.js";
 import { type Deadline, deadlineIn, remainingMs } from "../tasks/deadline.js";
 import { execInTask } from "../tasks/exec-in-task.js";
@@ -10,6 +11,8 @@ import type { TaskSetup } from "./task-setup.js";
 
 /** After this time, a driver has delivered the kill signal. */
 const DELIVERY_MS = 1000;
+/** How much of the end of each stream of a `pre_stop` command goes to the logs. Rotation does not count it. */
+const PRE_STOP_LOG_BYTES = 64 * 1024;
 
 export interface TaskStopOptions {
   readonly handle: TaskHandle;
@@ -65,7 +68,16 @@ async function runPreStop({ Command, Args, Timeout }: PreStop, options: TaskStop
   const timeoutMs = Math.min(Timeout / NS_PER_MS, options.maxKillTimeoutMs);
   emit(`Running ${Command} for at most ${formatDuration(timeoutMs * NS_PER_MS)}`);
   const command = [Command, ...(Args ?? [])].map((word) => setup.environment.interpolate(word));
-  const { code, output } = await execInTask(handle, command, timeoutMs);
+  const written = { stdout: Buffer.alloc(0), stderr: Buffer.alloc(0) };
+  const { code, output } = await execInTask(handle, command, timeoutMs, (stream, chunk) => {
+    written[stream] = Buffer.concat([written[stream], chunk]).subarray(-PRE_STOP_LOG_BYTES);
+  });
+  const { Name: task, LogConfig: logs } = setup.task;
+  for (const stream of ["stdout", "stderr"] as const)
+    if (written[stream].length > 0 && !logs.Disabled)
+      await appendToLog(setup.directory.logs, task, stream, written[stream]).catch((error: unknown) =>
+        options.logger.warn("cannot log the output of pre_stop", { allocation: setup.allocation.ID, task, error }),
+      );
   // The command's output can have secrets, and every reader of the job sees events.
   if (code !== 0) emit(code === undefined ? `${Command} failed: ${output}` : `${Command} exited with ${code}`);
 }

@@ -9,16 +9,17 @@ export async function execInTask(
   handle: TaskHandle,
   command: readonly string[],
   timeoutMs: number,
+  onOutput?: (stream: "stdout" | "stderr", chunk: Buffer) => void,
 ): Promise<{ output: string; code: number | undefined }> {
   const started = await handle.exec?.({ command, tty: false }).catch((error: unknown) => errorMessage(error));
   if (started === undefined || typeof started === "string") return { output: started ?? "", code: undefined };
   let output = "";
-  const collect = (chunk: Buffer): void => {
-    if (output.length < OUTPUT_BYTES) output += chunk.toString();
-  };
   started.stdin.end();
-  started.stdout.on("data", collect);
-  started.stderr?.on("data", collect);
+  for (const stream of ["stdout", "stderr"] as const)
+    started[stream]?.on("data", (chunk: Buffer) => {
+      if (output.length < OUTPUT_BYTES) output += chunk.toString();
+      onOutput?.(stream, chunk);
+    });
   let timedOut = false;
   const timer = systemClock.after(timeoutMs, () => {
     timedOut = true;

@@ -2,9 +2,11 @@ import { formatDuration } from "@steppe/shared";
 import type { Job } from "../objects/jobs/job.js";
 import type { Service } from "../objects/jobs/service.js";
 import type { TaskGroup } from "../objects/jobs/task-group.js";
+import type { Task } from "../objects/jobs/task.js";
 import { isReservedName } from "../objects/names.js";
 import type { NetworkResource, Port } from "../objects/network.js";
 import { JobType } from "../objects/status.js";
+import { runsContainers } from "../rules/nodes.js";
 import { validateConstraints } from "./constraint.js";
 import { validateCSI } from "./csi.js";
 import { validateFeatures } from "./features.js";
@@ -240,8 +242,28 @@ export function groupWarnings(job: Job, group: TaskGroup): string[] {
   for (const { Name } of group.Tasks)
     if (Name.length > TASK_NAME_RUNNABLE_MAX)
       warnings.push(`the name of task ${quote(Name)} is too long for the names of its log files: shorten it`);
+  for (const warning of group.Tasks.flatMap((task) => taskWarnings(group, task))) warnings.push(warning);
   for (const warning of connectWarnings(group)) warnings.push(warning);
   for (const warning of volumeWarnings(job, group)) warnings.push(warning);
   for (const warning of group.Tasks.flatMap(vaultWarnings)) warnings.push(warning);
+  return warnings;
+}
+
+/** The default of a node's `max_kill_timeout`. Servers do not know that setting. */
+const USUAL_KILL_LIMIT_NS = 30e9;
+
+function taskWarnings({ Networks }: TaskGroup, { Name, Driver, Config, PreStop }: Task): string[] {
+  const warnings: string[] = [];
+  if (PreStop && PreStop.Timeout > USUAL_KILL_LIMIT_NS)
+    warnings.push(
+      `pre_stop of task ${quote(Name)} is killed before its timeout, unless the node raises max_kill_timeout from 30s`,
+    );
+  const [groupMode, ownMode] = [Networks?.[0]?.Mode ?? "", Config?.["network_mode"]];
+  const leaves = runsContainers(Driver) && typeof ownMode === "string" && !/^$|^(container|task):/.test(ownMode);
+  if (leaves && !["", "host"].includes(groupMode))
+    warnings.push(
+      `network_mode takes task ${quote(Name)} out of its group's ${groupMode} network, ` +
+        "so the group's ports and its other tasks do not reach it: remove network_mode to join that network",
+    );
   return warnings;
 }

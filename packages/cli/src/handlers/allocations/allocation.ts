@@ -1,5 +1,6 @@
 import type { ResponseOf } from "@steppe/api";
 import { NS_PER_SECOND, SteppeError } from "@steppe/shared";
+import { findGroup } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
 import { ageText, idText, sizeText, timeText } from "../../formatting.js";
@@ -128,6 +129,9 @@ function printTasks({ out }: Invocation, alloc: Allocation, usage: ReadonlyMap<s
         ["CPU", "Memory", "Disk"],
         [[`${cpu}${resources.Cpu.CpuShares} MHz`, `${memory}${resources.Memory.MemoryMB} MiB`, disk]],
       );
+      const task = findGroup(alloc.Job, alloc.TaskGroup)?.Tasks.find(({ Name }) => Name === name);
+      const counted = task?.Resources.Custom ?? [];
+      if (counted.length > 0) out.pairs(counted.map(({ Name, Count }) => [`Resource ${Name}`, Count]));
     }
     out.line();
     out.pairs([
