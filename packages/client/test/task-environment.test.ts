@@ -90,6 +90,8 @@ describe("variables", () => {
       HOME: "/root",
       my_var: "linux",
       _1st: "x",
+      "my-var": "linux",
+      "1st": "x",
       ADDR: "http://127.0.0.1:24980//root",
     });
   });

@@ -18,6 +18,8 @@ const DENIED_HOST_VARIABLES = new Set([
   "GITHUB_TOKEN",
 ]);
 
+const KEEPS_ITS_LABEL = /^NOMAD_(UPSTREAM|HOST_(IP|ADDR)|ALLOC_(INTERFACE|IP|PORT|ADDR))_/;
+
 /** A task's environment variables, and the values for `${...}` in its job. */
 export class TaskEnvironment {
   readonly #build: () => Readonly<Record<string, string>>;
@@ -117,11 +119,16 @@ function taskVariables(options: EnvironmentOptions, attributes: ReadonlyMap<stri
   // References in the `env` block are resolved against the environment without that block.
   const inherited = { ...variables };
   const resolver = new TaskEnvironment(() => inherited, attributes);
-  for (const [key, value] of Object.entries(task.Env ?? {})) {
-    variables[resolver.interpolate(key)] = resolver.interpolate(value);
-  }
-  // As in Nomad, an upstream's variables also exist with the dashes of its name.
-  return { ...upstreams, ...cleanNames({ ...variables, ...options.added }) };
+  const ofJob: Record<string, string> = {};
+  for (const [key, value] of Object.entries(task.Env ?? {}))
+    ofJob[resolver.interpolate(key)] = resolver.interpolate(value);
+  Object.assign(ofJob, options.added);
+  // These also exist under their names as written, because Nomad does not change them.
+  const asWritten = [...Object.entries(own).filter(([name]) => KEEPS_ITS_LABEL.test(name)), ...Object.entries(ofJob)];
+  return {
+    ...Object.fromEntries(asWritten.filter(([name]) => /^[^=\0]+$/.test(name))),
+    ...cleanNames({ ...variables, ...ofJob }),
+  };
 }
 
 /** NOMAD_UPSTREAM_{ADDR,IP,PORT}_name: where the group's sidecars listen for calls to other services. */
@@ -217,7 +224,7 @@ function resourceVariables(allocation: Allocation, task: Task): Record<string, s
   };
 }
 
-/** NOMAD_ALLOC_{INTERFACE,IP,PORT,ADDR}_label: the group's ports inside its network namespace. */
+/** NOMAD_ALLOC_{INTERFACE,IP,ADDR}_label: the group's ports inside its network namespace. */
 function innerPortVariables(
   allocation: Allocation,
   { InterfaceName: name, Address: ip }: AllocNetworkStatus,
@@ -228,7 +235,6 @@ function innerPortVariables(
     const port = to > 0 ? to : hostPort;
     variables[`NOMAD_ALLOC_INTERFACE_${label}`] = name;
     variables[`NOMAD_ALLOC_IP_${label}`] = ip;
-    variables[`NOMAD_ALLOC_PORT_${label}`] = String(port);
     variables[`NOMAD_ALLOC_ADDR_${label}`] = joinHostPort(ip, port);
   }
   return variables;
@@ -256,7 +262,10 @@ function portVariables(allocation: Allocation, task: Task): Record<string, strin
     }
   }
   for (const port of shared.Ports ?? []) add(port.Label, port.HostIP, port.Value, port.To);
-  for (const { Label, Count } of shared.Ports ?? []) if (Count) variables[`NOMAD_PORT_COUNT_${Label}`] = String(Count);
+  for (const { Label, Count, Value, To = 0 } of shared.Ports ?? []) {
+    variables[`NOMAD_ALLOC_PORT_${Label}`] = String(To > 0 ? To : Value);
+    if (Count) variables[`NOMAD_PORT_COUNT_${Label}`] = String(Count);
+  }
   return variables;
 }
 
