@@ -11,6 +11,7 @@ export {
   type TaskNetwork,
   type TaskUsage,
 } from "./contract/driver.js";
+export { boundPaths } from "./container/container-mounts.js";
 export { createDrivers } from "./create-drivers.js";
 export { DRIVER_FIELDS } from "./driver-fields.js";
 export { describeDrivers } from "./availability.js";

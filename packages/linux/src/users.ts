@@ -8,6 +8,7 @@ import { errors } from "./errors.js";
 /** The user that a task runs as. */
 export interface TaskUser {
   readonly name: string;
+  readonly home: string;
   readonly uid: number;
   readonly gid: number;
   /** All of the user's groups, including the primary one. */
@@ -41,9 +42,9 @@ async function lookUp(user: string): Promise<TaskUser> {
   // A user that is not in /etc/passwd may be in a directory service.
   const line = known ?? findLine(await outputOf("getent", ["passwd", user]), user);
   if (line === undefined) throw errors.unknownUser({ user });
-  const [name = "", , uid, gid] = line;
+  const [name = "", , uid, gid, , home = ""] = line;
   const groups = (await outputOf("id", ["-G", name])).split(/\s+/).filter(Boolean).map(Number);
-  return { name, uid: Number(uid), gid: Number(gid), groups: groups.length > 0 ? groups : [Number(gid)] };
+  return { name, home, uid: Number(uid), gid: Number(gid), groups: groups.length > 0 ? groups : [Number(gid)] };
 }
 
 /** Requires an exact match of name or UID, because `getent` also accepts other spellings of a number. */

@@ -5,8 +5,10 @@ import { type Clock, errorMessage, type Logger, sleep } from "@steppe/shared";
 
 import type { HandleState, TaskConfig, TaskHandle } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
+import { handOverNewVolumes } from "../contract/new-volumes.js";
 import { Engine, type EngineTls, type EngineVersion } from "../engine/engine.js";
 import { ContainerHandle } from "./container-handle.js";
+import { containerUser } from "./container-user.js";
 import {
   addressOf,
   ALLOCATION_LABEL,
@@ -130,6 +132,7 @@ export class ContainerHost {
   async run(engine: Engine, spec: { Tty: boolean }, task: TaskConfig, options: ContainerOptions): Promise<TaskHandle> {
     const id = await this.#create(engine, spec, task, options.createAttempts || CREATE_ATTEMPTS);
     try {
+      await handOverNewVolumes(task.mounts, () => containerUser(engine, id));
       await engine.json({ method: "POST", path: `/containers/${id}/start` });
     } catch (error) {
       await this.#remove(engine, id);

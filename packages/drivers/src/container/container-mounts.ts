@@ -2,10 +2,11 @@ import * as path from "node:path";
 
 import { isWithin, resolveInside } from "@steppe/linux";
 
-import type { ConfigReader } from "../config/config-reader.js";
+import { ConfigReader } from "../config/config-reader.js";
 import type { TaskConfig } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import type { ContainerRules } from "./container-rules.js";
+import { hostsFile } from "./hosts-file.js";
 
 const MOUNT_TYPES = ["volume", "bind", "tmpfs"];
 const PROPAGATION = { "host-to-task": "rslave", bidirectional: "rshared" } as const;
@@ -13,7 +14,7 @@ const PROPAGATION = { "host-to-task": "rslave", bidirectional: "rshared" } as co
 /**
  * Builds the binds for the allocation's directories, the group's volumes, and `volumes = ["SOURCE:TARGET[:OPTIONS]"]`.
  * A source is a path below the task's directory or, if the node allows it, any path or volume name. `joined`: the
- * container uses the group's network, and so gets its resolv.conf.
+ * container uses the group's network, and so gets its resolv.conf and a hosts file, unless the job mounts its own.
  */
 export function binds(reader: ConfigReader, task: TaskConfig, rules: ContainerRules, joined: boolean): string[] {
   const { shared, local, secrets } = task.directories;
@@ -21,7 +22,10 @@ export function binds(reader: ConfigReader, task: TaskConfig, rules: ContainerRu
     [source, target, options.filter(Boolean).join(",")].filter(Boolean).join(":");
   const label = rules.selinuxLabel;
   const own = [bind(shared, "/alloc", label), bind(local, "/local", label), bind(secrets, "/secrets", label)];
-  if (joined) own.push(bind(task.network?.resolverFile ?? "", "/etc/resolv.conf", "ro", label));
+  const lacks = (target: string): boolean => joined && !mountTargets(reader, task).includes(target);
+  if (lacks("/etc/resolv.conf"))
+    own.push(bind(task.network?.resolverFile ?? "", "/etc/resolv.conf", task.dns && "ro", label));
+  if (lacks("/etc/hosts")) own.push(bind(hostsFile(task), "/etc/hosts", label));
   for (const { hostPath, taskPath, readOnly, propagation, selinuxLabel } of task.mounts.filter(
     (each) => !each.isDevice,
   ))
@@ -43,6 +47,28 @@ export function binds(reader: ConfigReader, task: TaskConfig, rules: ContainerRu
     own.push(bind(mount.string("source"), mount.string("target"), "nocopy", mount.boolean("readonly") && "ro"));
   }
   return own;
+}
+
+function mountTargets(reader: ConfigReader, task: TaskConfig): string[] {
+  return [
+    ...task.mounts.map(({ taskPath }) => taskPath),
+    ...reader.strings("volumes").map((volume) => volume.split(":")[1] ?? ""),
+    ...mountBlocks(reader).map((mount) => mount.string("target")),
+  ].map((target) => path.normalize(target));
+}
+
+/** The paths on this machine that a container's `config` mounts. Empty if it is invalid, which its start reports. */
+export function boundPaths(config: TaskConfig["config"], taskDirectory: string): string[] {
+  const reader = new ConfigReader(config);
+  try {
+    const bindMounts = mountBlocks(reader).filter((mount) => typeOf(mount) === "bind");
+    return [
+      ...reader.strings("volumes").map((volume) => volume.split(":")[0] ?? ""),
+      ...bindMounts.map((mount) => mount.string("source")),
+    ].map((source) => path.resolve(taskDirectory, source));
+  } catch {
+    return [];
+  }
 }
 
 const mountBlocks = (reader: ConfigReader): ConfigReader[] => [...reader.blocks("mount"), ...reader.blocks("mounts")];

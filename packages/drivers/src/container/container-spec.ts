@@ -17,6 +17,7 @@ const BOUNDED_LOG = { "max-size": "25m", "max-file": "2" };
 export interface ContainerSpec extends Readonly<Record<string, unknown>> {
   readonly Cmd?: readonly string[] | null;
   readonly Entrypoint?: readonly string[] | null;
+  readonly Hostname: string;
   readonly Tty: boolean;
   readonly HostConfig: Readonly<Record<string, unknown>> & { readonly Binds: readonly string[] };
 }
@@ -64,6 +65,7 @@ export function containerSpec(
       Devices: [...devices(reader, rules), ...volumeDevices(task)],
       ...limits(reader, task, rules),
       ...otherHostConfig(reader, rules),
+      ExtraHosts: joined === undefined ? reader.strings("extra_hosts") : [],
       ...dns(reader, task, rules, /^(container:|ns:|none$)/.test(networkMode)),
     },
     NetworkingConfig: networking(reader, networkMode || "bridge"),
@@ -255,7 +257,6 @@ function pidsLimit(reader: ConfigReader, { pidsLimit: limit = 0 }: ContainerRule
 function otherHostConfig(reader: ConfigReader, rules: ContainerRules): Record<string, unknown> {
   return {
     LogConfig: logging(reader, rules),
-    ExtraHosts: reader.strings("extra_hosts"),
     GroupAdd: reader.strings("group_add"),
     Sysctls: reader.map("sysctl"),
     StorageOpt: reader.map("storage_opt"),

@@ -29,7 +29,8 @@ export interface ContainerState {
     readonly Pid?: number;
   };
   readonly NetworkSettings?: Addresses & { readonly Networks?: Readonly<Record<string, Addresses>> | null };
-  readonly Config: { readonly Tty?: boolean; readonly Labels?: Record<string, string> | null };
+  readonly Config: { readonly Tty?: boolean; readonly User?: string; readonly Labels?: Record<string, string> | null };
+  readonly HostConfig?: { readonly UsernsMode?: string };
 }
 
 /** The container's address in the default network, or else in its first network. Empty if it has none. */

@@ -76,6 +76,8 @@ export interface TaskNetwork {
   readonly file: string;
   /** The host name for containers. Empty for the engine's default. */
   readonly hostname: string;
+  /** The allocation's IPv4 and IPv6 address, as far as it has them. */
+  readonly addresses: readonly string[];
   /** The pause container that owns the namespace. Undefined if the group has no docker tasks. */
   readonly container: string | undefined;
   /** The file to mount at /etc/resolv.conf in isolated tasks. */
@@ -219,6 +221,8 @@ export interface TaskMount {
   readonly propagation?: "host-to-task" | "bidirectional" | undefined;
   /** The path is a block device, which a container may open only if its engine is told so. */
   readonly isDevice?: boolean;
+  /** The agent has created this volume. While nobody has used it, the driver gives it to the task's user. */
+  readonly isCreated?: boolean;
   /** `z` or `Z`, as in Docker. */
   readonly selinuxLabel?: string | undefined;
 }

@@ -11,8 +11,9 @@ import {
   PING_TIMEOUT_MS,
 } from "../container/container-host.js";
 import type { ContainerRules } from "../container/container-rules.js";
-import { containerSpec } from "../container/container-spec.js";
+import { type ContainerSpec, containerSpec } from "../container/container-spec.js";
 import { ALLOCATION_LABEL, inspectContainer, OWNER_LABEL, removeContainer } from "../container/containers.js";
+import { groupHostname, writeHostsFile } from "../container/hosts-file.js";
 import { type CredentialSources, findCredentials, type Images } from "../container/images.js";
 import { findLoadedImage, loadArchive, loadedImageId } from "../container/loaded-images.js";
 import type {
@@ -24,7 +25,7 @@ import type {
   TaskHandle,
 } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
-import type { Engine, EngineVersion } from "../engine/engine.js";
+import { type Engine, type EngineVersion, isPodman } from "../engine/engine.js";
 import { ImageCleaner } from "./image-cleaner.js";
 import { assertEngineSupports } from "./podman-service.js";
 import { createSandbox } from "./sandbox.js";
@@ -113,7 +114,8 @@ export class DockerDriver implements Driver {
     const { rules, owner } = this.#options;
     // Validate the job before its image is pulled.
     assertEngineSupports(version, reader);
-    const spec = containerSpec(image, reader, task, rules, owner);
+    const spec = forEngine(containerSpec(image, reader, task, rules, owner), version, task);
+    await writeHostsFile(reader, task, groupHostname(task));
     const loaded = await imageFromArchive(engine, reader, task);
     const used = loaded ?? image;
     this.#cleaner?.acquire(used);
@@ -199,6 +201,15 @@ export class DockerDriver implements Driver {
       signal: task.abort,
     });
   }
+}
+
+/** Adds what only one of the two engines takes. */
+function forEngine(spec: ContainerSpec, version: EngineVersion, task: TaskConfig): ContainerSpec {
+  // A kernel that does not account for swap ignores `MemorySwap`. With cgroups v2 Docker drops the swappiness.
+  if (!isPodman(version)) return { ...spec, HostConfig: { ...spec.HostConfig, MemorySwappiness: 0 } };
+  // Only Docker passes the host name of the pause container on.
+  const joins = task.network && spec.HostConfig["NetworkMode"] === `container:${task.network.container}`;
+  return joins ? { ...spec, Hostname: groupHostname(task) } : spec;
 }
 
 /** The ID of the task's image, if it is in the archive of `load` or in one that its allocation has loaded before. */

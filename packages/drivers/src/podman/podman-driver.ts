@@ -5,6 +5,7 @@ import { assertFields } from "../config/fields.js";
 import { ContainerHost, type ContainerHostOptions } from "../container/container-host.js";
 import type { ContainerRules } from "../container/container-rules.js";
 import type { ContainerSpec } from "../container/container-spec.js";
+import { writeHostsFile } from "../container/hosts-file.js";
 import { type CredentialSources, DEFAULT_PULL_TIMEOUT_MS, findCredentials, type Images } from "../container/images.js";
 import { findLoadedImage, loadArchive } from "../container/loaded-images.js";
 import type { Driver, DriverFingerprint, HandleState, TaskConfig, TaskHandle } from "../contract/driver.js";
@@ -91,6 +92,7 @@ export class PodmanDriver implements Driver {
     if (image === "") throw errors.imageMissing({ driver: this.name });
     // Validate the job before its image is pulled.
     const spec = podmanSpec(task, rules, owner);
+    await writeHostsFile(reader, task, spec.Hostname);
     const archive = archiveFile(image, task, rules);
     const host = this.#hostOf(reader);
     const { engine, images } = await host.connect().catch((error: Error) => {

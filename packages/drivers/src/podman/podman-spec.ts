@@ -3,6 +3,7 @@ import { assertVolumes } from "../container/container-mounts.js";
 import type { ContainerRules } from "../container/container-rules.js";
 import { type ContainerSpec, containerSpec } from "../container/container-spec.js";
 import { containerName } from "../container/containers.js";
+import { groupHostname } from "../container/hosts-file.js";
 import type { TaskConfig } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import { AS_FOR_DOCKER } from "./podman-fields.js";
@@ -27,7 +28,7 @@ export function podmanSpec(task: TaskConfig, rules: ContainerRules, owner: strin
   if (init !== "") assertVolumes(rules, `mounts of the node's ${init}`);
   return {
     ...spec,
-    ...(joinsGroup && { Hostname: reader.string("hostname") || network.hostname }),
+    ...(joinsGroup && { Hostname: reader.string("hostname") || groupHostname(task) }),
     HostConfig: {
       ...spec.HostConfig,
       ...memoryLimits(reader),

@@ -1,3 +1,4 @@
+import { existsSync } from "node:fs";
 import { chmod, chown, lstat, mkdir, readlink, realpath, stat, symlink, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
@@ -12,6 +13,9 @@ const DEVICES = ["null", "zero", "full", "random", "urandom", "tty"];
 const TERMINAL_GROUP = 5;
 /** What the programs between `unshare` and `chroot` need of the host, apart from their own files. */
 const HOST_NEEDS = ["/bin/sh", "/usr/bin/env", "/lib", "/lib64", "/usr/lib", "/etc", "/proc", "/dev"];
+
+/** These are read-only, because a task that runs as root could change the whole machine through them. */
+const KERNEL_SETTINGS = ["/proc/sys", "/proc/irq", "/proc/bus"];
 
 export interface IsolatedTask {
   readonly task: TaskConfig;
@@ -43,8 +47,11 @@ export async function isolationScript(isolated: IsolatedTask): Promise<(group: C
   const mounts = await createMountPoints(isolated);
   const own = [task.directories.secrets, path.join(root, "private")];
   const unused = await unusedHostMounts([...own, task.stateDirectory, ...Object.values(programs), ...HOST_NEEDS]);
+  const kernelSettings = KERNEL_SETTINGS.filter((name) => existsSync(name)).map((name) => path.join(root, name));
   const table = quoted(path.join(task.stateDirectory, "mounts"));
   const rows = (group: Cgroup): string[] => [
+    // Programs that look up the file system of a path, as `df` and Java do, need the root in their table of mounts.
+    row(root, root, "none", "rbind"),
     ...mounts.map(bindRow),
     ...deviceRows(path.join(root, "dev"), privateIpc),
     ...systemRows(path.join(root, "sys"), group),
@@ -52,6 +59,7 @@ export async function isolationScript(isolated: IsolatedTask): Promise<(group: C
     privatePid
       ? row("proc", path.join(root, "proc"), "proc", "nosuid,nodev,noexec")
       : bindRow({ from: "/proc", to: path.join(root, "proc"), readOnly: false }),
+    ...kernelSettings.map((to) => bindRow({ from: to, to, readOnly: true })),
     // `umount` parses /proc/self/mountinfo again for each argument, which takes 15 s on a host with 1,500 mounts. These
     // two rows cover /proc, so that it finds an empty file there. Its last argument removes them.
     ...["/proc", "/proc/self"].map((directory) => row("tmpfs", directory, "tmpfs", "size=4k")),

@@ -19,6 +19,7 @@ import { DEFAULT_CAPABILITIES } from "../config/capabilities.js";
 import { ConfigReader } from "../config/config-reader.js";
 import type { ExecProcess, ExecRequest, TaskConfig, TaskHandle } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
+import { handOverNewVolumes } from "../contract/new-volumes.js";
 import { isolationScript } from "./isolation-mounts.js";
 import { canCloseDescriptors, splitLoaderVariables } from "./launch.js";
 import { startExec } from "./process-exec.js";
@@ -104,6 +105,7 @@ export class Isolation {
     const pids = privatePid ? ["--pid", "--fork", "--kill-child=SIGKILL"] : [];
     const ipc = privateIpc ? ["--ipc"] : [];
     const hostPaths = this.#rules.chrootEnv ?? DEFAULT_CHROOT;
+    await handOverNewVolumes(task.mounts, () => Promise.resolve(user));
     const scriptFor = await isolationScript({
       task,
       user,
@@ -156,7 +158,8 @@ export class Isolation {
 
   /** The task's environment, and the command prefix that leads from the agent's privileges to the task's program. */
   async #entry(task: TaskConfig, user: TaskUser): Promise<{ env: Record<string, string>; entry: string[] }> {
-    const { env, loader } = splitLoaderVariables({ PATH: DEFAULT_PATH, ...task.env });
+    const defaults = { PATH: DEFAULT_PATH, USER: user.name, LOGNAME: user.name, HOME: user.home };
+    const { env, loader } = splitLoaderVariables({ ...defaults, ...task.env });
     const entry = await this.#enter(task, new ConfigReader(task.config), user);
     if (loader.length > 0) entry.push(await this.#findInside("env", { ...task, env: {} }), ...loader);
     return { env, entry };

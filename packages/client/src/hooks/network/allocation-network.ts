@@ -67,7 +67,8 @@ export class AllocationNetwork {
     const { namespace, sandbox } = this.#stored;
     const enter = [programs.nsenter, `--net=${namespace}`];
     const { resolverFile } = this.#options;
-    return { enter, file: namespace, hostname: this.#hostname, container: sandbox?.id, resolverFile };
+    const addresses = [this.status.Address, this.status.AddressIPv6].filter(Boolean);
+    return { enter, file: namespace, hostname: this.#hostname, addresses, container: sandbox?.id, resolverFile };
   }
 
   /** The addresses and DNS settings, for the tasks' environment and for the servers. */

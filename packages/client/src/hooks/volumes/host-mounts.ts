@@ -1,3 +1,5 @@
+import * as path from "node:path";
+
 import type { TaskConfig } from "@steppe/drivers";
 import {
   type Allocation,
@@ -26,6 +28,9 @@ export function hostMounts(
     if (request?.Type === "csi") return [];
     const volume = request && nodeVolume(node, volumeName(request, nameIndex(allocation)));
     if (request?.Type !== "host" || volume === undefined) throw errors.volumeMissing({ volume: mount.Volume });
-    return volumeMount(mount, { hostPath: volume.Path, readOnly: request.ReadOnly || volume.ReadOnly }, environment);
+    const source = { hostPath: volume.Path, readOnly: request.ReadOnly || volume.ReadOnly };
+    // Only the directories of the `mkdir` plugin are named after their volume's ID.
+    const isCreated = path.basename(volume.Path) === volume.ID;
+    return { ...volumeMount(mount, source, environment), ...(isCreated && { isCreated }) };
   });
 }
