@@ -9,6 +9,7 @@ import { AllocationDirectory } from "../src/directory/allocation-directory.js";
 import { fetchArtifact } from "../src/hooks/artifacts/fetch-artifact.js";
 import { artifactSettings } from "../src/hooks/artifacts/settings.js";
 import { removeTemporaryDirectories, shellTask, temporaryDirectory } from "./fixtures.js";
+import { layoutOf } from "./task-layout.js";
 
 afterEach(removeTemporaryDirectories);
 
@@ -39,7 +40,7 @@ unlessMissing(missingRoot).test("an artifact with chown belongs to the task's us
   const owners: number[] = [];
   for (const Chown of [false, true]) {
     const artifact = { GetterSource: `file://${source}/file`, GetterMode: "any", RelativeDest: "secrets", Chown };
-    await fetchArtifact(artifact as Artifact, task, settings, { uid: 4321, gid: 4321 });
+    await fetchArtifact(artifact as Artifact, layoutOf(task), settings, { uid: 4321, gid: 4321 });
     owners.push((await stat(path.join(task, "secrets", "file"))).uid);
   }
   expect(owners).toEqual([0, 4321]);

@@ -26,6 +26,7 @@ import { type Download, downloadText } from "../src/hooks/artifacts/download.js"
 import { artifactSettings } from "../src/hooks/artifacts/settings.js";
 import { readSource, type Source } from "../src/hooks/artifacts/source.js";
 import { removeTemporaryDirectories, temporaryDirectory } from "./fixtures.js";
+import { layoutOf } from "./task-layout.js";
 
 let server: http.Server;
 let base: string;
@@ -101,7 +102,11 @@ async function fetched(source: string, more: Partial<Artifact> = {}): Promise<(f
     RelativeDest: "local/",
   };
   const settings = artifactSettings({ artifact: { allowed_directories: allowed } });
-  await fetchArtifact({ ...artifact, GetterInsecure: false, Chown: false, ...more } as Artifact, task, settings);
+  await fetchArtifact(
+    { ...artifact, GetterInsecure: false, Chown: false, ...more } as Artifact,
+    layoutOf(task),
+    settings,
+  );
   return (file) => readFileSync(path.join(task, file), "utf8");
 }
 
@@ -253,7 +258,23 @@ describe("an artifact", () => {
     symlinkSync(outside, path.join(own, "local/out"));
     const artifact = { GetterSource: `${base}/a.txt`, GetterOptions: null, GetterHeaders: null } as Artifact;
     for (const [RelativeDest, GetterMode] of Object.entries({ "local/out": "any", "local/out/x": "file" }))
-      await expect(fetchArtifact({ ...artifact, RelativeDest, GetterMode }, own)).rejects.toThrow("escapes");
+      await expect(fetchArtifact({ ...artifact, RelativeDest, GetterMode }, layoutOf(own))).rejects.toThrow("escapes");
+    expect(readdirSync(outside)).toEqual([]);
+  });
+
+  test("can go to the shared directory, but not through a link that another task has left there", async () => {
+    const [outside, root] = [await temporaryDirectory(), await temporaryDirectory()];
+    const layout = layoutOf(path.join(root, "task"));
+    const { shared } = layout.directories;
+    mkdirSync(shared);
+    symlinkSync(outside, path.join(shared, "out"));
+    const fetchTo = (RelativeDest: string) =>
+      fetchArtifact({ GetterSource: `${base}/a.txt`, GetterMode: "any", RelativeDest } as Artifact, layout);
+    await fetchTo(`${shared}/data`);
+    await fetchTo("../alloc/more/deep");
+    for (const directory of ["data", "more/deep"]) expect(readdirSync(path.join(shared, directory))).toEqual(["a.txt"]);
+    for (const destination of ["../alloc/out", "../alloc/out/x", "../alloc/../other"])
+      await expect(fetchTo(destination)).rejects.toThrow("escapes");
     expect(readdirSync(outside)).toEqual([]);
   });
 

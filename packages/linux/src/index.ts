@@ -22,7 +22,9 @@ export { quoted } from "./shell-words.js";
 export {
   assertResolvesInside,
   assertRealPathInside,
+  emptyDirectory,
   joinInside,
+  makeDirectoryInside,
   isWithin,
   resolveInside,
   openDirectory,

@@ -75,6 +75,35 @@ export async function openDirectoryInside(root: string, directory: string): Prom
   throw errors.escapesDirectory({ path: directory });
 }
 
+/**
+ * Opens a directory below `root`, and creates what is missing of it. Each part is checked after it is opened, so a
+ * running task cannot lead the agent out with a symlink. @throws `escapesDirectory`
+ */
+export async function makeDirectoryInside(root: string, directory: string): Promise<FileHandle> {
+  assertResolvesInside(root, directory);
+  const realRoot = await realpath(root);
+  let current = await openDirectory(realRoot);
+  for (const name of path.relative(root, directory).split(path.sep).filter(Boolean)) {
+    const parent = current;
+    try {
+      const next = path.join(descriptorPath(parent), name);
+      await mkdir(next).catch((error: NodeJS.ErrnoException) => {
+        if (error.code !== "EEXIST") throw error;
+      });
+      current = await open(next, constants.O_RDONLY | constants.O_DIRECTORY);
+    } catch (error) {
+      const { message } = error as Error;
+      throw Object.assign(error as Error, { message: message.replace(/'\/proc\/self\/fd\/.*'/, `'${directory}'`) });
+    } finally {
+      await parent.close();
+    }
+    if (isWithin(realRoot, await readlink(descriptorPath(current)))) continue;
+    await current.close();
+    throw errors.escapesDirectory({ path: directory });
+  }
+  return current;
+}
+
 /** Removes the contents of an open directory. Unlike `rm`, it follows no symlink that a task swaps in meanwhile. */
 export async function emptyDirectory(directory: FileHandle): Promise<void> {
   // A task may have made it read-only.
@@ -167,18 +196,20 @@ export interface TaskFile {
   readonly content: string | Uint8Array;
   readonly mode: number;
   readonly owner?: TaskOwner | undefined;
+  /** Keeps the inode of an existing file, because a bind mount does not follow a rename. This is not atomic. */
+  readonly inPlace?: boolean;
 }
 
 /** Writes a file for a task atomically, because the task may read it at any moment. @throws `escapesDirectory` */
-export async function writeTaskFile({ root, path: file, content, mode, owner }: TaskFile): Promise<void> {
-  assertResolvesInside(root, path.dirname(file));
-  await mkdir(path.dirname(file), { recursive: true });
-  const directory = await open(path.dirname(file), constants.O_RDONLY | constants.O_DIRECTORY);
+export async function writeTaskFile(file: TaskFile): Promise<void> {
+  const { root, content, mode, owner } = file;
+  const directory = await makeDirectoryInside(root, path.dirname(file.path));
   try {
-    const [realRoot, real] = await Promise.all([realpath(root), readlink(descriptorPath(directory))]);
-    if (!real.startsWith(realRoot + path.sep)) throw errors.escapesDirectory({ path: file });
-    const target = path.join(descriptorPath(directory), path.basename(file));
-    const temporary = path.join(descriptorPath(directory), `.${path.basename(file)}.unfinished`);
+    if ((await realpath(root)) === (await readlink(descriptorPath(directory))))
+      throw errors.escapesDirectory({ path: file.path });
+    const target = path.join(descriptorPath(directory), path.basename(file.path));
+    if (file.inPlace && (await overwrite(target, file))) return;
+    const temporary = path.join(descriptorPath(directory), `.${path.basename(file.path)}.unfinished`);
     await rm(temporary, { force: true });
     const handle = await open(temporary, "wx", 0o600);
     try {
@@ -191,5 +222,29 @@ export async function writeTaskFile({ root, path: file, content, mode, owner }: 
     await rename(temporary, target);
   } finally {
     await directory.close();
+  }
+}
+
+/** Returns false unless the target is a regular file without other names. */
+async function overwrite(target: string, { content, mode, owner }: TaskFile): Promise<boolean> {
+  const found = await openFileNoFollow(target, constants.O_RDONLY).catch(() => undefined);
+  if (!found) return false;
+  try {
+    if ((await found.stat()).nlink !== 1) return false;
+    // An agent that is not root cannot write to its own read-only file.
+    await found.chmod(mode | 0o200);
+    if (owner) await found.chown(owner.uid, owner.gid);
+    const writer = await open(descriptorPath(found), constants.O_WRONLY);
+    try {
+      // Truncating comes last, so that a reader never finds the file empty.
+      await writer.writeFile(content);
+      await writer.truncate(Buffer.byteLength(content));
+    } finally {
+      await writer.close();
+    }
+    await found.chmod(mode);
+    return true;
+  } finally {
+    await found.close();
   }
 }

@@ -1,4 +1,17 @@
-import { chmod, cp, lstat, mkdir, mkdtemp, readdir, realpath, rename, rm } from "node:fs/promises";
+import {
+  chmod,
+  cp,
+  type FileHandle,
+  lstat,
+  mkdir,
+  mkdtemp,
+  readdir,
+  realpath,
+  rename,
+  rm,
+  rmdir,
+  unlink,
+} from "node:fs/promises";
 import * as path from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -7,13 +20,17 @@ import {
   assertRealPathInside,
   chownTree,
   isWithin,
-  joinInside,
+  descriptorPath,
+  emptyDirectory,
+  makeDirectoryInside,
+  openDirectory,
   type TaskOwner,
 } from "@steppe/linux";
 import { errorMessage, Glob } from "@steppe/shared";
 import type { Artifact } from "@steppe/structs";
 
 import { exists } from "../../directory/allocation-directory.js";
+import { resolveJobPath, type TaskLayout } from "../../directory/job-path.js";
 import { errors } from "../../errors/index.js";
 import { archiveKind, decompress, unpack } from "./archives.js";
 import { fetchFromGcs, fetchFromS3 } from "./buckets.js";
@@ -35,21 +52,25 @@ interface Fetched {
 }
 
 /**
- * Downloads an artifact with a go-getter address into the task's directory. Its fields must be interpolated already.
+ * Downloads an artifact with a go-getter address into the task's or the shared directory. Its fields must be interpolated already.
  * @throws `artifactFailed`, which is recoverable, and `escapesDirectory`
  */
 export async function fetchArtifact(
   artifact: Artifact,
-  taskDirectory: string,
+  layout: TaskLayout,
   settings: ArtifactSettings = artifactSettings({}),
   owner?: TaskOwner,
 ): Promise<void> {
-  const target = joinInside(taskDirectory, artifact.RelativeDest || "local/");
+  const { task: taskDirectory, shared, secrets } = layout.directories;
+  const destination = artifact.RelativeDest || "local/";
+  // Without isolation `/alloc` is not the shared directory, and jobs expect such an artifact in their own.
+  const isOwn = !layout.isolated && isWithin("/alloc", destination) && !isWithin(path.dirname(shared), destination);
+  const target = resolveJobPath(layout, isOwn ? `.${destination}` : destination);
+  const root = isWithin(shared, target) ? shared : taskDirectory;
   await mkdir(taskDirectory, { recursive: true });
   // An earlier artifact, or the migrated disk of an earlier allocation, may have put a symlink there.
-  assertResolvesInside(taskDirectory, artifact.GetterMode === "file" ? path.dirname(target) : target);
+  assertResolvesInside(root, artifact.GetterMode === "file" ? path.dirname(target) : target);
   // Download to the same file system and then rename, so that the task never sees a partial file.
-  const secrets = path.join(taskDirectory, "secrets");
   const parent = isWithin(secrets, target) && (await exists(secrets)) ? secrets : taskDirectory;
   const workDirectory = await mkdtemp(path.join(parent, ".artifact-"));
   try {
@@ -57,7 +78,7 @@ export async function fetchArtifact(
     const fetched = await selectPart(source, await fetchSource(source, artifact, settings, workDirectory));
     // Only the downloaded files change their owner, not those already in the destination.
     if (artifact.Chown && owner) await chownTree(owner, fetched.path);
-    await install(fetched, target, artifact.GetterMode);
+    await install(fetched, root, target, artifact.GetterMode);
   } catch (error) {
     const { code } = error as { code?: string };
     if (code === "escapesDirectory") throw error;
@@ -163,32 +184,36 @@ async function selectPart({ subdirectory }: Source, whole: Fetched): Promise<Fet
   };
 }
 
+/** Other tasks may be running, and can swap symlinks into the shared directory. So it is reached through descriptors. */
 async function install(
   { path: from, isDirectory, name, isWholeDownload }: Fetched,
+  root: string,
   target: string,
   mode: string,
 ): Promise<void> {
-  if (isDirectory) {
-    if (mode === "file") throw new Error('it is a directory, and mode = "file" takes a file');
-    return await moveInto(from, target);
+  if (isDirectory && mode === "file") throw new Error('it is a directory, and mode = "file" takes a file');
+  const directory = await makeDirectoryInside(root, mode === "file" ? path.dirname(target) : target);
+  try {
+    if (isDirectory) return await moveInto(from, directory);
+    if (isWholeDownload && (await lstat(from)).isFile()) await chmod(from, 0o755);
+    await rename(from, path.join(descriptorPath(directory), path.basename(mode === "file" ? target : name)));
+  } finally {
+    await directory.close();
   }
-  const file = mode === "file" ? target : path.join(target, name);
-  if (isWholeDownload && (await lstat(from)).isFile()) await chmod(from, 0o755);
-  await mkdir(path.dirname(file), { recursive: true });
-  await rename(from, file);
 }
 
 /** Merges a directory into the target. Existing files that are not in the artifact are kept. */
-async function moveInto(from: string, target: string): Promise<void> {
-  await mkdir(target, { recursive: true });
+async function moveInto(from: string, target: FileHandle): Promise<void> {
   for (const entry of await readdir(from, { withFileTypes: true })) {
-    const [source, destination] = [path.join(from, entry.name), path.join(target, entry.name)];
+    const [source, destination] = [path.join(from, entry.name), path.join(descriptorPath(target), entry.name)];
     const known = await lstat(destination).catch(() => undefined);
-    if (entry.isDirectory() && known?.isDirectory() && entry.name !== ".git") {
-      await moveInto(source, destination);
-      continue;
+    if (known?.isDirectory()) {
+      const merges = entry.isDirectory() && entry.name !== ".git";
+      const inner = await openDirectory(destination);
+      await (merges ? moveInto(source, inner) : emptyDirectory(inner)).finally(() => inner.close());
+      if (merges) continue;
     }
-    if (known) await rm(destination, { recursive: true, force: true });
+    if (known) await (known.isDirectory() ? rmdir : unlink)(destination);
     await rename(source, destination);
   }
 }

@@ -1,10 +1,11 @@
 import { mkdir, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
-import { chownTree, isWithin, joinInside } from "@steppe/linux";
+import { chownTree, isWithin } from "@steppe/linux";
 import type { Artifact } from "@steppe/structs";
 
 import { exists } from "../../directory/allocation-directory.js";
+import { resolveJobPath } from "../../directory/job-path.js";
 import * as events from "../../tasks/task-events.js";
 import type { HookProvider, TaskContext } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
@@ -35,11 +36,11 @@ async function fetchAll(context: TaskContext, settings: ArtifactSettings): Promi
   const marker = `${directory.stateDirectory(task.Name)}.artifacts`;
   const isFirst = !(await exists(marker));
   const artifacts = (environment.interpolateValue(task.Artifacts) as Artifact[]).filter(
-    ({ RelativeDest }) => isFirst || isWithin(directories.secrets, joinInside(directories.task, RelativeDest)),
+    ({ RelativeDest }) => isFirst || isWithin(directories.secrets, resolveJobPath(context, RelativeDest)),
   );
   if (artifacts.length > 0) context.emit(events.downloadingArtifacts());
   const owner = await context.owner();
-  for (const artifact of artifacts) await fetchArtifact(artifact, directories.task, settings, owner);
+  for (const artifact of artifacts) await fetchArtifact(artifact, context, settings, owner);
   if (owner && isFirst) await chownTree(owner, directories.local);
   await mkdir(path.dirname(marker), { recursive: true, mode: 0o700 });
   await writeFile(marker, "");

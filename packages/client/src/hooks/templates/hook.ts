@@ -1,6 +1,5 @@
 import { createHash } from "node:crypto";
 
-import type { TaskDirectories } from "@steppe/drivers";
 import { BACKGROUND, errorMessage, inBackground, NS_PER_MS, type Timer } from "@steppe/shared";
 import type { Template } from "@steppe/structs";
 import { bytesOf, parseTemplate, type Template as ParsedTemplate } from "@steppe/template";
@@ -57,14 +56,14 @@ interface Update {
 /** Renders a task's templates before it starts, and again whenever their data changes. */
 export function templatesHook(
   node: PortableContext,
-  filesOf = (directories: TaskDirectories): TemplateStorage => new TemplateFiles(directories),
+  filesOf = (context: TaskContext): TemplateStorage => new TemplateFiles(context),
 ): HookProvider {
   const settings = templateSettings(node.config, node.sockaddr);
   const budget = new QueryBudget(SERVER_LIMITS, node.clock);
   return {
     forTask: (context) =>
       context.task.Templates?.length
-        ? new TemplatesHook(node, { settings, budget }, context, filesOf(context.directories))
+        ? new TemplatesHook(node, { settings, budget }, context, filesOf(context))
         : undefined,
   };
 }

@@ -2,29 +2,33 @@ import { existsSync } from "node:fs";
 import { lstat, mkdir, readFile, realpath } from "node:fs/promises";
 import * as path from "node:path";
 
-import type { TaskDirectories } from "@steppe/drivers";
+import { boundPaths } from "@steppe/drivers";
 import { assertResolvesInside, assertRealPathInside, joinInside, readRegularFile, writeTaskFile } from "@steppe/linux";
 import { writeDurably } from "@steppe/shared/small-file";
 import { decodeText } from "@steppe/shared/text";
-import type { Template } from "@steppe/structs";
+import { runsContainers, type Template } from "@steppe/structs";
 import { bytesOf, textOfBytes } from "@steppe/template";
 
 import { SECRET_DIRECTORIES } from "../../directory/allocation-directory.js";
+import { resolveJobPath } from "../../directory/job-path.js";
 import { errors } from "../../errors/index.js";
+import type { TaskContext } from "../hook.js";
 
 const SOURCE_BYTES_MAX = 4 * 1024 * 1024;
 const RENDERED_BYTES_MAX = 64 * 1024 * 1024;
+
+type FileContext = Pick<TaskContext, "directories" | "directory" | "isolated" | "task" | "group" | "environment">;
 
 export type TemplateStorage = Pick<TemplateFiles, "source" | "current" | "exists" | "write" | "readable">;
 
 /** The files that a task's templates read and write. The templates' paths are interpolated already. */
 export class TemplateFiles {
-  readonly #directories: TaskDirectories;
+  readonly #context: FileContext;
   readonly #root: string;
 
-  constructor(directories: TaskDirectories) {
-    this.#directories = directories;
-    this.#root = path.dirname(directories.shared);
+  constructor(context: FileContext) {
+    this.#context = context;
+    this.#root = path.dirname(context.directories.shared);
   }
 
   /** The file `copy` stands in for a source that the task has deleted, or that the template has rendered over. */
@@ -61,6 +65,7 @@ export class TemplateFiles {
     return writeTaskFile({
       root: this.#root,
       path: this.#resolve(DestPath),
+      inPlace: this.#isMounted(this.#resolve(DestPath)),
       content: bytesOf(text),
       mode: Number.parseInt(Perms || "0644", 8) & 0o7777,
       owner: isOwned ? { uid: Math.max(0, uid ?? 0), gid: Math.max(0, gid ?? 0) } : undefined,
@@ -69,7 +74,7 @@ export class TemplateFiles {
 
   /** Resolves a path for the synchronous function `file`. A task's symlink must not lead outside its allocation. */
   readable(name: string): string {
-    const file = joinInside(this.#directories.task, name);
+    const file = joinInside(this.#context.directories.task, name);
     assertResolvesInside(this.#root, file);
     return file;
   }
@@ -89,14 +94,19 @@ export class TemplateFiles {
     return SECRET_DIRECTORIES.includes(directory);
   }
 
-  /** A path from the job is either absolute as the task sees it, or relative to its directory. */
+  /** Whether a container of the group mounts this single file. */
+  #isMounted(file: string): boolean {
+    const { group, directory, environment } = this.#context;
+    return group.Tasks.filter(({ Driver }) => runsContainers(Driver)).some(({ Name, Config }) =>
+      boundPaths(
+        environment.interpolateValue(Config ?? {}) as Record<string, unknown>,
+        directory.task(Name).task,
+      ).includes(file),
+    );
+  }
+
   #resolve(name: string): string {
-    const { task, shared } = this.#directories;
-    if (name === shared || name.startsWith(`${shared}/`)) return joinInside(shared, name.slice(shared.length));
-    if (name.startsWith(`${task}/`)) return joinInside(task, name.slice(task.length));
-    if (name === "/alloc" || name.startsWith("/alloc/")) return joinInside(shared, name.slice("/alloc".length));
-    if (name.startsWith("../alloc/")) return joinInside(shared, name.slice("../alloc".length));
-    return joinInside(this.#root, path.relative(this.#root, joinInside(task, name)));
+    return resolveJobPath(this.#context, name);
   }
 }
 

@@ -1,5 +1,3 @@
-import * as path from "node:path";
-
 import { nodeInstance } from "@steppe/api";
 import {
   AllocationDirectory,
@@ -78,7 +76,7 @@ export class SimulatedNodeAgent {
       hooks: [
         previousAllocationHook(hookContext),
         csiVolumeHook(hookContext),
-        templatesHook(hookContext, ({ task }) => this.#templateStorage(path.basename(path.dirname(task)))),
+        templatesHook(hookContext, ({ allocation }) => this.#templateStorage(allocation.ID)),
         servicesHook(hookContext),
       ],
       maxKillTimeoutMs: 30_000,
