@@ -72,8 +72,27 @@ export async function findCgroupTree(clock: Clock, root = ROOT): Promise<CgroupT
     if (!(await isWritable(path.join(root, controller)))) return `no cgroup hierarchy for ${controller} can be written`;
   const further: Controller[] = [];
   for (const controller of ["cpuacct", "cpuset"] as const)
-    if (await isWritable(path.join(root, controller))) further.push(controller);
+    if (await canHoldTasks(root, controller)) further.push(controller);
   return new CgroupV1Tree(root, clock, further);
+}
+
+/** Whether every task can join this v1 hierarchy. Another program's exclusive cpuset, for one, prevents that. */
+async function canHoldTasks(root: string, controller: Controller): Promise<boolean> {
+  const hierarchy = path.join(root, controller);
+  if (!(await isWritable(hierarchy))) return false;
+  try {
+    if (controller === "cpuset") await inheritCpuset(path.join(hierarchy, PARENT));
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** A v1 cpuset starts with no CPUs or memory nodes, and can only get those of its parent. */
+async function inheritCpuset(group: string): Promise<void> {
+  await mkdir(group, { recursive: true });
+  for (const file of ["cpuset.cpus", "cpuset.mems"])
+    await writeFile(path.join(group, file), await readFile(path.join(path.dirname(group), file)));
 }
 
 /**
@@ -200,7 +219,7 @@ class CgroupV2Tree implements CgroupTree {
 class CgroupV1Tree implements CgroupTree {
   readonly #root: string;
   readonly #clock: Clock;
-  /** Controllers that need limit nothing. Java ignores its memory limit unless it finds these too. */
+  /** Tasks join these although they set no limit, because Java ignores its memory limit unless it finds them. */
   readonly #further: readonly Controller[];
 
   constructor(root: string, clock: Clock, further: readonly Controller[]) {
@@ -246,17 +265,11 @@ class CgroupV1Tree implements CgroupTree {
     return { memory: at("memory"), cpu: at("cpu"), cpuacct: at("cpuacct"), cpuset: at("cpuset") };
   }
 
-  /**
-   * A v1 cpuset starts with no CPUs or memory nodes, and can only get those of its parent, so fill the parent first.
-   * Without `cores` it gets all of them.
-   */
+  /** Without `cores` the group gets all of them. */
   async #pin(group: string, cores: readonly number[]): Promise<void> {
-    const parent = path.dirname(group);
-    for (const file of ["cpuset.cpus", "cpuset.mems"]) {
-      const all = await readFile(path.join(path.dirname(parent), file));
-      await writeFile(path.join(parent, file), all);
-      await writeFile(path.join(group, file), file === "cpuset.cpus" && cores.length > 0 ? cores.join(",") : all);
-    }
+    await inheritCpuset(path.dirname(group));
+    await inheritCpuset(group);
+    if (cores.length > 0) await writeFile(path.join(group, "cpuset.cpus"), cores.join(","));
   }
 }
 
