@@ -50,6 +50,7 @@ describe("variables", () => {
     const { row, result } = environment();
     expect(result.variables).toEqual({
       NOMAD_ALLOC_ID: row.ID,
+      NOMAD_ALLOC_PORT_http: "24980",
       NOMAD_SHORT_ALLOC_ID: row.ID.slice(0, 8),
       NOMAD_ALLOC_NAME: "web.g[2]",
       NOMAD_ALLOC_INDEX: "2",

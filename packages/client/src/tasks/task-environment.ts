@@ -257,7 +257,9 @@ function portVariables(allocation: Allocation, task: Task): Record<string, strin
     for (const network of resources.Networks ?? []) {
       for (const port of networkPorts(network)) {
         add(`${name}_${port.Label}`, network.IP ?? "", port.Value ?? 0, port.To);
-        if (name === task.Name) add(port.Label, network.IP ?? "", port.Value ?? 0, port.To);
+        if (name !== task.Name) continue;
+        add(port.Label, network.IP ?? "", port.Value ?? 0, port.To);
+        if (network.IP) variables[`NOMAD_${network.IP.includes(":") ? "IPv6" : "IPv4"}_${port.Label}`] = network.IP;
       }
     }
   }

@@ -27,6 +27,7 @@ export function taskPorts(allocation: Allocation, task: Task): TaskConfig["ports
       hostIP: network.IP ?? "",
       hostPort: port.Value ?? 0,
       to: port.To ?? 0,
+      isOwn: true,
     })),
   );
   const common = singlePorts(allocation).map((port) => ({

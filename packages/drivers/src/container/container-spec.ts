@@ -9,6 +9,7 @@ import { ALLOCATION_LABEL, OWNER_LABEL } from "./containers.js";
 
 /** The capabilities that engines give a container by default. */
 const ENGINE_CAPABILITIES = [...DEFAULT_CAPABILITIES, "net_raw"];
+const NO_OWN_NETWORK = /^(container:|ns:|none$)/;
 const DEFAULT_RUNTIMES = ["runc", "nvidia"];
 /** By default a json-file log grows without limit. This size covers the output during a short outage of the agent. */
 const BOUNDED_LOG = { "max-size": "25m", "max-file": "2" };
@@ -44,7 +45,7 @@ export function containerSpec(
     Image: image,
     ...(command.length > 0 && { Cmd: command }),
     ...(entrypoint.length > 0 && { Entrypoint: entrypoint }),
-    Env: Object.entries(task.env).map(([name, value]) => `${name}=${value}`),
+    Env: Object.entries(withMappedPorts(reader, task)).map(([name, value]) => `${name}=${value}`),
     User: task.user,
     Hostname: networkMode === "host" || joined !== undefined ? "" : reader.string("hostname"),
     ...(reader.string("mac_address") !== "" && { MacAddress: reader.string("mac_address") }),
@@ -66,7 +67,7 @@ export function containerSpec(
       ...limits(reader, task, rules),
       ...otherHostConfig(reader, rules),
       ExtraHosts: joined === undefined ? reader.strings("extra_hosts") : [],
-      ...dns(reader, task, rules, /^(container:|ns:|none$)/.test(networkMode)),
+      ...dns(reader, task, rules, NO_OWN_NETWORK.test(networkMode)),
     },
     NetworkingConfig: networking(reader, networkMode || "bridge"),
   };
@@ -102,7 +103,21 @@ function publishedPorts(
   };
   for (const label of reader.strings("ports")) publish(label, 0);
   for (const [label, to] of Object.entries(reader.map("port_map"))) publish(label, Number(to));
+  // The ports of a task's own network block are published without being listed.
+  const listed = [...reader.strings("ports"), ...Object.keys(reader.map("port_map"))];
+  if (!NO_OWN_NETWORK.test(reader.string("network_mode")))
+    for (const { label, isOwn } of task.ports) if (isOwn && !listed.includes(label)) publish(label, 0);
   return published;
+}
+
+/** `NOMAD_PORT_label` is the port to listen on, which `port_map` changes. A value that the job has set stays. */
+function withMappedPorts(reader: ConfigReader, { env, ports }: TaskConfig): Record<string, string> {
+  const mapped = { ...env };
+  for (const [label, to] of Object.entries(reader.map("port_map"))) {
+    const name = `NOMAD_PORT_${label.replace(/[^\w.]/g, "_")}`;
+    if (ports.some((port) => port.label === label && String(port.hostPort) === env[name])) mapped[name] = to;
+  }
+  return mapped;
 }
 
 function labels(reader: ConfigReader, task: TaskConfig, rules: ContainerRules, owner: string): Record<string, string> {

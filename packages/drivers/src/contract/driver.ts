@@ -44,8 +44,8 @@ export interface TaskConfig {
   /** Where the task's directories are on this machine. */
   directories: TaskDirectories;
   resources: TaskLimits;
-  /** The group's ports. `to` is 0 if the port inside the task equals the host port. */
-  ports: readonly { label: string; hostIP: string; hostPort: number; to: number }[];
+  /** The group's ports. `to` is 0 if the port inside the task equals the host port. `isOwn`: in `resources.network`. */
+  ports: readonly { label: string; hostIP: string; hostPort: number; to: number; isOwn?: boolean }[];
   /** The group's network namespace. Undefined if tasks use the host's network. */
   network?: TaskNetwork | undefined;
   /** The group's `dns` block, for tasks that are not in a network namespace of the group. */

@@ -120,7 +120,9 @@ export class DockerDriver implements Driver {
     const used = loaded ?? image;
     this.#cleaner?.acquire(used);
     try {
-      const withImage = { ...spec, Image: loaded ?? (await this.#ensureImage(images, image, reader, task)) };
+      const id = loaded ?? (await this.#ensureImage(images, image, reader, task));
+      // `docker ps` and monitoring show the image as it is named here. Podman could resolve a short name differently.
+      const withImage = { ...spec, Image: loaded === undefined && !isPodman(version) ? image : id };
       await createVolumes(engine, reader);
       return await this.#host.run(engine, withImage, task, this.#containerOptions(engine, reader, used));
     } catch (error) {

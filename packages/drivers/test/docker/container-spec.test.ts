@@ -165,3 +165,18 @@ test.each([
 ])("%j is refused by name", (config, message) => {
   expect(() => specOf(config)).toThrow(message);
 });
+
+test("a task's own ports are published, and NOMAD_PORT follows port_map", () => {
+  const ports = [
+    { label: "my-db", hostPort: 20001, isOwn: true },
+    { label: "admin", hostPort: 20002, isOwn: true },
+    { label: "of-group", hostPort: 20003 },
+  ].map((port) => ({ hostIP: "127.0.0.1", to: 0, ...port }));
+  const env = { NOMAD_PORT_my_db: "20001", NOMAD_PORT_admin: "20002" };
+  const specWith = (config: Record<string, unknown>) =>
+    containerSpec("x", new ConfigReader(config), taskConfig("/srv", { config, ports, env }), CLOSED, "o");
+  const { Env, HostConfig } = specWith({ port_map: [{ "my-db": 6379 }] });
+  expect(Env).toEqual(["NOMAD_PORT_my_db=6379", "NOMAD_PORT_admin=20002"]);
+  expect(Object.keys(HostConfig.PortBindings)).toEqual(["6379/tcp", "6379/udp", "20002/tcp", "20002/udp"]);
+  expect(specWith({ network_mode: "none" }).HostConfig.PortBindings).toEqual({});
+});
