@@ -52,7 +52,8 @@ export class Engines {
     return `unix://${this.#directory}/${name}.sock`;
   }
 
-  async start(): Promise<void> {
+  /** `bridge`: an existing interface for Docker's default network. Without it containers have none. */
+  async start({ bridge = "none" } = {}): Promise<void> {
     const port = await this.#startRegistry();
     this.#image = `127.0.0.1:${port}/team/app:1`;
     const registries = join(this.#directory, "registries.conf");
@@ -61,7 +62,7 @@ export class Engines {
     this.#run("podman", ["system", "service", "--time=0", this.endpoint("podman")], registries);
     const places = { "--data-root": "root", "--exec-root": "exec", "--pidfile": "pid" };
     const own = Object.entries(places).map(([option, name]) => `${option}=${join(this.#directory, name)}`);
-    const network = ["--bridge=none", "--iptables=false", "--ip-forward=false"];
+    const network = [`--bridge=${bridge}`, "--iptables=false", "--ip-forward=false"];
     this.#run("dockerd", [`--host=${this.endpoint("docker")}`, ...own, ...network], registries);
     for (const name of ["docker", "podman"] as const)
       await until(() => new Engine(this.endpoint(name)).version(), `an answer of ${name}`);

@@ -93,6 +93,7 @@ export const TIERS = {
       "test/restarts/",
       "test/security/teams.test.ts",
       "test/security/two-namespaces.test.ts",
+      "test/task-view/",
       "test/ui/",
     ],
   },

@@ -226,7 +226,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     about: "Downloads a file before the task starts.",
     fields: {
       source: ["", "`https://`, `git::`, `s3::` or `gcs::`. `?checksum=sha256:...` is verified."],
-      destination: ["`local/`", "Where to put it. Archives are unpacked."],
+      destination: ["`local/`", "Where to put it, in the task's or the shared directory. Archives are unpacked."],
       mode: ["`any`", "`file`, `dir` or `any`."],
       options: ["", "Options, such as `checksum`, `sshkey` or `depth`."],
       headers: ["", "HTTP headers."],
