@@ -44,8 +44,8 @@ export interface TaskConfig {
   /** Where the task's directories are on this machine. */
   directories: TaskDirectories;
   resources: TaskLimits;
-  /** The group's ports. `to` is 0 if the port inside the task equals the host port. */
-  ports: readonly { label: string; hostIP: string; hostPort: number; to: number }[];
+  /** The group's ports. `to` is 0 if the port inside the task equals the host port. `isOwn`: in `resources.network`. */
+  ports: readonly { label: string; hostIP: string; hostPort: number; to: number; isOwn?: boolean }[];
   /** The group's network namespace. Undefined if tasks use the host's network. */
   network?: TaskNetwork | undefined;
   /** The group's `dns` block, for tasks that are not in a network namespace of the group. */
@@ -86,6 +86,8 @@ export interface TaskNetwork {
   readonly file: string;
   /** The host name for containers. Empty for the engine's default. */
   readonly hostname: string;
+  /** The allocation's IPv4 and IPv6 address, as far as it has them. */
+  readonly addresses: readonly string[];
   /** The pause container that owns the namespace. Undefined if the group has no docker tasks. */
   readonly container: string | undefined;
   /** The file to mount at /etc/resolv.conf in isolated tasks. */
@@ -229,6 +231,8 @@ export interface TaskMount {
   readonly propagation?: "host-to-task" | "bidirectional" | undefined;
   /** The path is a block device, which a container may open only if its engine is told so. */
   readonly isDevice?: boolean;
+  /** The agent has created this volume. While nobody has used it, the driver gives it to the task's user. */
+  readonly isCreated?: boolean;
   /** `z` or `Z`, as in Docker. */
   readonly selinuxLabel?: string | undefined;
 }
