@@ -50,6 +50,7 @@ describe("variables", () => {
     const { row, result } = environment();
     expect(result.variables).toEqual({
       NOMAD_ALLOC_ID: row.ID,
+      NOMAD_ALLOC_PORT_http: "24980",
       NOMAD_SHORT_ALLOC_ID: row.ID.slice(0, 8),
       NOMAD_ALLOC_NAME: "web.g[2]",
       NOMAD_ALLOC_INDEX: "2",
@@ -90,6 +91,8 @@ describe("variables", () => {
       HOME: "/root",
       my_var: "linux",
       _1st: "x",
+      "my-var": "linux",
+      "1st": "x",
       ADDR: "http://127.0.0.1:24980//root",
     });
   });

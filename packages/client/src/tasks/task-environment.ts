@@ -1,5 +1,13 @@
 import type { TaskDirectories } from "@steppe/drivers";
-import type { Allocation, AllocNetworkStatus, NetworkResource, Node, Task, TaskGroup } from "@steppe/structs";
+import {
+  type Allocation,
+  type AllocNetworkStatus,
+  type NetworkResource,
+  type Node,
+  type Task,
+  type TaskGroup,
+  gpuIdsOf,
+} from "@steppe/structs";
 
 import { ANY_HOST, LOOPBACK_HOST, upstreamListeners } from "./mesh.js";
 
@@ -17,6 +25,8 @@ const DENIED_HOST_VARIABLES = new Set([
   "GOOGLE_APPLICATION_CREDENTIALS",
   "GITHUB_TOKEN",
 ]);
+
+const KEEPS_ITS_LABEL = /^NOMAD_(UPSTREAM|HOST_(IP|ADDR)|ALLOC_(INTERFACE|IP|PORT|ADDR))_/;
 
 /** A task's environment variables, and the values for `${...}` in its job. */
 export class TaskEnvironment {
@@ -117,11 +127,28 @@ function taskVariables(options: EnvironmentOptions, attributes: ReadonlyMap<stri
   // References in the `env` block are resolved against the environment without that block.
   const inherited = { ...variables };
   const resolver = new TaskEnvironment(() => inherited, attributes);
-  for (const [key, value] of Object.entries(task.Env ?? {})) {
-    variables[resolver.interpolate(key)] = resolver.interpolate(value);
-  }
-  // As in Nomad, an upstream's variables also exist with the dashes of its name.
-  return { ...upstreams, ...cleanNames({ ...variables, ...options.added }) };
+  const ofJob: Record<string, string> = {};
+  for (const [key, value] of Object.entries(task.Env ?? {}))
+    ofJob[resolver.interpolate(key)] = resolver.interpolate(value);
+  Object.assign(ofJob, options.added);
+  // These also exist under their names as written, because Nomad does not change them.
+  const asWritten = [...Object.entries(own).filter(([name]) => KEEPS_ITS_LABEL.test(name)), ...Object.entries(ofJob)];
+  return {
+    ...Object.fromEntries(asWritten.filter(([name]) => /^[^=\0]+$/.test(name))),
+    ...cleanNames({ ...variables, ...ofJob }),
+    ...gpuVariables(allocation, task),
+  };
+}
+
+/**
+ * These select the task's cards, so neither the job nor a template can change them. NVIDIA's container runtime reads the
+ * first. Outside a container, CUDA's library reads the second.
+ */
+function gpuVariables({ AllocatedResources }: Allocation, { Name, Driver }: Task): Record<string, string> {
+  const ids = gpuIdsOf(AllocatedResources.Tasks?.[Name]).join(",");
+  if (ids === "") return {};
+  const isContainer = Driver === "docker" || Driver === "podman";
+  return { NVIDIA_VISIBLE_DEVICES: ids, ...(!isContainer && { CUDA_VISIBLE_DEVICES: ids }) };
 }
 
 /** NOMAD_UPSTREAM_{ADDR,IP,PORT}_name: where the group's sidecars listen for calls to other services. */
@@ -214,10 +241,17 @@ function resourceVariables(allocation: Allocation, task: Task): Record<string, s
     ...(cores.length > 0 && { NOMAD_CPU_CORES: cores.join(",") }),
     NOMAD_MEMORY_LIMIT: String(memoryMB),
     ...(memoryMaxMB > 0 && { NOMAD_MEMORY_MAX_LIMIT: String(memoryMaxMB) }),
+    ...gpuVariables(allocation, task),
+    ...Object.fromEntries(
+      Object.entries(resources.CustomIDs ?? {}).map(([name, ids]) => [
+        `NOMAD_RESOURCE_${name.replace(/\W/g, "_")}`,
+        (ids ?? []).join(","),
+      ]),
+    ),
   };
 }
 
-/** NOMAD_ALLOC_{INTERFACE,IP,PORT,ADDR}_label: the group's ports inside its network namespace. */
+/** NOMAD_ALLOC_{INTERFACE,IP,ADDR}_label: the group's ports inside its network namespace. */
 function innerPortVariables(
   allocation: Allocation,
   { InterfaceName: name, Address: ip }: AllocNetworkStatus,
@@ -228,7 +262,6 @@ function innerPortVariables(
     const port = to > 0 ? to : hostPort;
     variables[`NOMAD_ALLOC_INTERFACE_${label}`] = name;
     variables[`NOMAD_ALLOC_IP_${label}`] = ip;
-    variables[`NOMAD_ALLOC_PORT_${label}`] = String(port);
     variables[`NOMAD_ALLOC_ADDR_${label}`] = joinHostPort(ip, port);
   }
   return variables;
@@ -251,12 +284,17 @@ function portVariables(allocation: Allocation, task: Task): Record<string, strin
     for (const network of resources.Networks ?? []) {
       for (const port of networkPorts(network)) {
         add(`${name}_${port.Label}`, network.IP ?? "", port.Value ?? 0, port.To);
-        if (name === task.Name) add(port.Label, network.IP ?? "", port.Value ?? 0, port.To);
+        if (name !== task.Name) continue;
+        add(port.Label, network.IP ?? "", port.Value ?? 0, port.To);
+        if (network.IP) variables[`NOMAD_${network.IP.includes(":") ? "IPv6" : "IPv4"}_${port.Label}`] = network.IP;
       }
     }
   }
   for (const port of shared.Ports ?? []) add(port.Label, port.HostIP, port.Value, port.To);
-  for (const { Label, Count } of shared.Ports ?? []) if (Count) variables[`NOMAD_PORT_COUNT_${Label}`] = String(Count);
+  for (const { Label, Count, Value, To = 0 } of shared.Ports ?? []) {
+    variables[`NOMAD_ALLOC_PORT_${Label}`] = String(To > 0 ? To : Value);
+    if (Count) variables[`NOMAD_PORT_COUNT_${Label}`] = String(Count);
+  }
   return variables;
 }
 

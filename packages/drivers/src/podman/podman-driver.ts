@@ -2,9 +2,11 @@ import { errorMessage } from "@steppe/shared";
 
 import { ConfigReader } from "../config/config-reader.js";
 import { assertFields } from "../config/fields.js";
+import { withGpus } from "../container/container-gpus.js";
 import { ContainerHost, type ContainerHostOptions } from "../container/container-host.js";
 import type { ContainerRules } from "../container/container-rules.js";
 import type { ContainerSpec } from "../container/container-spec.js";
+import { writeHostsFile } from "../container/hosts-file.js";
 import { type CredentialSources, DEFAULT_PULL_TIMEOUT_MS, findCredentials, type Images } from "../container/images.js";
 import { findLoadedImage, loadArchive } from "../container/loaded-images.js";
 import type { Driver, DriverFingerprint, HandleState, TaskConfig, TaskHandle } from "../contract/driver.js";
@@ -91,9 +93,10 @@ export class PodmanDriver implements Driver {
     if (image === "") throw errors.imageMissing({ driver: this.name });
     // Validate the job before its image is pulled.
     const spec = podmanSpec(task, rules, owner);
+    await writeHostsFile(reader, task, spec.Hostname);
     const archive = archiveFile(image, task, rules);
     const host = this.#hostOf(reader);
-    const { engine, images } = await host.connect().catch((error: Error) => {
+    const { engine, version, images } = await host.connect().catch((error: Error) => {
       // The scheduler does not know which of several services is down, and this one may be restarting.
       throw Object.assign(error, { recoverable: true });
     });
@@ -105,7 +108,7 @@ export class PodmanDriver implements Driver {
     });
     const complete = { ...(initPath(reader) === "" ? spec : withOwnInit(spec, config)), Image: id };
     await admitServiceUser(engine.endpoint, task.directories);
-    return await host.run(engine, complete, task, {});
+    return await host.run(engine, withGpus(complete, task, version, rules), task, {});
   }
 
   async recover(state: HandleState | undefined, task: TaskConfig): Promise<TaskHandle | undefined> {

@@ -226,7 +226,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     about: "Downloads a file before the task starts.",
     fields: {
       source: ["", "`https://`, `git::`, `s3::` or `gcs::`. `?checksum=sha256:...` is verified."],
-      destination: ["`local/`", "Where to put it. Archives are unpacked."],
+      destination: ["`local/`", "Where to put it, in the task's or the shared directory. Archives are unpacked."],
       mode: ["`any`", "`file`, `dir` or `any`."],
       options: ["", "Options, such as `checksum`, `sshkey` or `depth`."],
       headers: ["", "HTTP headers."],
@@ -370,7 +370,8 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
   ...VOLUME_BLOCKS_MANUAL,
   device: {
     parentBlocks: "`resources`",
-    about: "A device of the node. The label is `type`, `vendor/type` or `vendor/type/name`.",
+    about:
+      "[NVIDIA GPUs](../running-jobs/gpus.md) of the node. The label is `gpu`, `nvidia/gpu` or `nvidia/gpu/MODEL`.",
     fields: { count: ["`1`", "How many."] },
   },
   scaling: {

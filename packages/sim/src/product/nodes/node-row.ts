@@ -3,6 +3,9 @@ import { CSI_NO_VOLUME_LIMIT, decode, type Node, NODE_FEATURES, NodeSchema } fro
 
 import { CSI_PLUGIN } from "./storage-system.js";
 
+/** Enough for all copies that can meet on one node. */
+const SLOTS = Array.from({ length: 24 }, (_, at) => `s${at}`);
+
 /** What a machine's data directory says about its node. */
 export interface NodeSettings {
   readonly id: string;
@@ -12,8 +15,13 @@ export interface NodeSettings {
   readonly hostVolumes: Map<string, string>;
 }
 
-/** The row that an agent's fingerprint would give. Every node runs the CSI plugin in both of its roles. */
-export function describeNode(name: string, address: string, { id, secret, meta, hostVolumes }: NodeSettings): Node {
+/** The row that an agent's fingerprint would give. Every node runs the CSI plugin in each role that it has. */
+export function describeNode(
+  name: string,
+  address: string,
+  { id, secret, meta, hostVolumes }: NodeSettings,
+  hasController: boolean,
+): Node {
   const plugin = { PluginID: CSI_PLUGIN, Healthy: true, RequiresControllerPlugin: true };
   const ControllerInfo = { SupportsAttachDetach: true, SupportsCreateDelete: true };
   const volumes = [...hostVolumes].map(([ID, Name]) => [Name, { ID, Name, Path: `/volumes/${ID}` }] as const);
@@ -43,9 +51,11 @@ export function describeNode(name: string, address: string, { id, secret, meta, 
       NodeNetworks: [{ Mode: "host", Addresses: [{ Family: "ipv4", Alias: "default", Address: address }] }],
       MinDynamicPort: 20_000,
       MaxDynamicPort: 32_000,
+      Custom: { slot: SLOTS.length },
+      CustomIDs: { slot: SLOTS },
     },
     HostVolumes: Object.fromEntries(volumes),
-    CSIControllerPlugins: { [CSI_PLUGIN]: { ...plugin, ControllerInfo } },
+    CSIControllerPlugins: hasController ? { [CSI_PLUGIN]: { ...plugin, ControllerInfo } } : {},
     CSINodePlugins: { [CSI_PLUGIN]: { ...plugin, NodeInfo: { ID: name, MaxVolumes: CSI_NO_VOLUME_LIMIT } } },
   });
   return { ...row, ComputedClass: computedClass(row) };
