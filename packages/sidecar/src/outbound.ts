@@ -1,7 +1,16 @@
 import { once } from "node:events";
 import { createServer, type Server, type Socket } from "node:net";
 
-import { BACKGROUND, errorMessage, inBackground, must, sleep, systemClock, systemRandom } from "@steppe/shared";
+import {
+  BACKGROUND,
+  errorMessage,
+  inBackground,
+  KeyedSemaphore,
+  must,
+  sleep,
+  systemClock,
+  systemRandom,
+} from "@steppe/shared";
 
 import { connectToInstance, type Instance } from "./instance-connection.js";
 import { log } from "./log.js";
@@ -17,6 +26,8 @@ const AVOID_MS = 15_000;
 /** After a service has lost its last instance, calls wait for a replacement for this many connect timeouts. */
 const REPLACEMENT_TIMEOUTS = 6;
 const REPLACEMENT_POLL_MS = 200;
+/** How many waiting calls of one service try at a time. Hundreds of handshakes at once would all exceed their timeout. */
+const RETRIES_AT_ONCE = 4;
 
 const textOf = ({ host, port }: Address): string => `${host}:${port}`;
 
@@ -29,6 +40,7 @@ export class Outbound {
   readonly #positions = new Map<string, number>();
   /** A new list of instances has new objects, so an instance that becomes healthy again is used at once. */
   readonly #avoided = new WeakSet<Address>();
+  readonly #retries = new KeyedSemaphore(RETRIES_AT_ONCE);
 
   /** `watch` requests the instances of a service from the agent. */
   constructor(view: MeshView, metrics: Metrics, watch: (service: string) => void) {
@@ -49,15 +61,23 @@ export class Outbound {
 
   async #forward(application: Socket, service: string, timeoutMs: number): Promise<void> {
     if (!this.#view.splits.has(service)) await this.#awaitInstances(service, timeoutMs);
-    while (!(await this.#tryInstances(application, service, timeoutMs))) {
-      if (!application.destroyed && this.#view.msSinceLastInstance(service) < REPLACEMENT_TIMEOUTS * timeoutMs) {
-        await sleep(systemClock, REPLACEMENT_POLL_MS);
-        continue;
-      }
-      this.#metrics.count("outbound", service, "failed");
-      application.destroy();
-      return;
+    if (await this.#tryInstances(application, service, timeoutMs)) return;
+    const retry = (): Promise<boolean> => this.#awaitReplacement(application, service, timeoutMs);
+    const isExpected = this.#view.msSinceLastInstance(service) < REPLACEMENT_TIMEOUTS * timeoutMs;
+    if (isExpected && (await this.#retries.run(service, retry))) return;
+    this.#metrics.count("outbound", service, "failed");
+    application.destroy();
+  }
+
+  /** A call that has waited for its turn gets one attempt even if the time is up, unless it is up twice over. */
+  async #awaitReplacement(application: Socket, service: string, timeoutMs: number): Promise<boolean> {
+    const isWithin = (timeouts: number): boolean => this.#view.msSinceLastInstance(service) < timeouts * timeoutMs;
+    while (!application.destroyed && isWithin(2 * REPLACEMENT_TIMEOUTS)) {
+      if (await this.#tryInstances(application, service, timeoutMs)) return true;
+      if (!isWithin(REPLACEMENT_TIMEOUTS)) break;
+      await sleep(systemClock, REPLACEMENT_POLL_MS);
     }
+    return false;
   }
 
   /** Resolves with true if an instance has accepted or denied the connection. */

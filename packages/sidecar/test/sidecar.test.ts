@@ -272,10 +272,10 @@ test("calls follow the splits, and wait for the replacement of a last instance",
   web.send({ instances: [["db", []]] });
   // The sidecar answers queries in the order of the agent's messages, so it has seen the update after this one.
   expect(await resolveThroughAgent("db.service.consul")).toEqual(["192.0.2.2"]);
-  const waiting = call(OTHER);
+  const waiting = Array.from({ length: 10 }, () => call(OTHER));
   expect(await call()).toBe(ANSWER);
   web.send({ instances: [["db", [await impostor(await authority.issue("db"), "replacement")]]] });
-  expect(await waiting).toBe("replacement");
+  expect(new Set(await Promise.all(waiting))).toEqual(new Set(["replacement"]));
 });
 
 test("the first matching intention decides new connections, and open ones continue", async () => {

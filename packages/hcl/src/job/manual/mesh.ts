@@ -78,9 +78,9 @@ export const MESH_BLOCKS_MANUAL = {
     fields: {
       name: ["`connect-proxy-SERVICE`", "The task's name."],
       meta: ["", "As in `task`."],
-      kill_timeout: ["`5s`", "The delay of the main tasks, if neither they nor the group have one."],
+      kill_timeout: ["`5s`", "As in `task`."],
       kill_signal: ["`SIGTERM`", "As in `task`."],
-      shutdown_delay: ["`5s`", "As in `task`."],
+      shutdown_delay: ["`5s`", "The delay of the main tasks, if neither they nor the group have one."],
       config: ["", "An image or a command is refused. Other keys have no effect."],
       driver: NO_EFFECT,
       user: NO_EFFECT,
