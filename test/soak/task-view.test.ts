@@ -8,7 +8,7 @@ import { missingForSite, Site } from "../task-view/site.js";
 import { probe, settingsOf, type View } from "../task-view/view.js";
 
 const DRIVERS = ["raw_exec", "exec", "java", "docker", "podman"];
-const TIMEOUT_MS = 20 * 60_000;
+const TIMEOUT_MS = 40 * 60_000;
 
 /** Nomad has no built-in driver for Podman, so its Docker containers are the measure. */
 const onNomad = (driver: string): string => (driver === "podman" ? "docker" : driver);

@@ -64,7 +64,7 @@ export const DIFFERENCES: Readonly<Record<string, readonly Rule[]>> = {
     ["java .*", "java.heap fits its memory", "true"],
   ],
   Mounts: [
-    [CHROOT, "mount./(etc(/resolv.conf)?|usr/.*)", "ro"],
+    [CHROOT, "mount./(etc(/resolv.conf)?|bin|lib(64)?|usr/lib/jvm)", "ro"],
     [CHROOT, "mount./dev/(null|zero|full|u?random|tty)", "rw"],
     [CHROOT, "mount./(private|sys/firmware)", "-"],
     ["(docker|podman) host-dns", "mount./etc/resolv.conf", "rw"],

@@ -35,9 +35,11 @@ const NUMBER = process.pid % 250;
 const network = (name: string, second: number) => ({ name: `${name}${NUMBER}`, prefix: `10.${second}.${NUMBER}` });
 export const BRIDGES = { group: network("view", 214), cni: network("viewc", 215), engine: network("viewd", 216) };
 
-const LIBRARIES = `/usr/lib/${process.arch === "x64" ? "x86_64" : "aarch64"}-linux-gnu`;
-/** Nomad copies these for each task, so the list has only what BusyBox and Java need. */
-const CHROOT = ["/bin", "/etc", "/lib", "/lib64", "/usr/bin", "/usr/lib64", "/usr/lib/jvm", LIBRARIES];
+/** Nomad copies the chroot for each task, so this one has only BusyBox, Java and the libraries that Java needs. */
+const MAKE_CHROOT = `mkdir -p bin lib lib64; cp /bin/busybox bin; java=$(realpath "$(command -v java)"); ln -s "$java" bin/java
+  for library in $(ldd "$java" "\${java%/bin/java}/lib/server/libjvm.so" | grep -o '[[:space:]]/lib[^ ]*' | sort -u); do
+    cp --parents --dereference "$library" .
+  done`;
 
 /** A `raw_exec` task of another user has to reach its directory. The temporary directory is the test file's own. */
 function openTemporaryDirectories(): void {
@@ -69,7 +71,8 @@ export class Site {
     const own = (file: string): string => fileURLToPath(new URL(file, import.meta.url));
     copyFileSync(own("probe.sh"), join(this.directory, "probe.sh"));
     execFileSync("javac", ["-d", this.directory, own("Probe.java")]);
-    mkdirSync(join(this.directory, "volume"));
+    for (const name of ["volume", "chroot"]) mkdirSync(join(this.directory, name));
+    execFileSync("sh", ["-e", "-c", MAKE_CHROOT], { cwd: join(this.directory, "chroot") });
     this.#writeCniList();
     this.#makeImages();
   }
@@ -118,7 +121,11 @@ export class Site {
       cni_config_dir: this.directory,
       bridge_network_name: BRIDGES.group.name,
       bridge_network_subnet: `${BRIDGES.group.prefix}.0/24`,
-      chroot_env: Object.fromEntries(CHROOT.map((path) => [path, path])),
+      chroot_env: {
+        ...Object.fromEntries(["/bin", "/lib", "/lib64"].map((path) => [join(this.directory, "chroot", path), path])),
+        "/etc": "/etc",
+        "/usr/lib/jvm": "/usr/lib/jvm",
+      },
       host_volume: [{ shared: { path: join(this.directory, "volume") } }],
     };
   }

@@ -18,8 +18,6 @@ const IN_PLACE = {
   "file.placed-artifact-alloc-dir": expect.stringMatching(/^(ALLOC_ROOT)?\/alloc\/data /),
   "file.placed-artifact-up": expect.stringMatching(/^(ALLOC_ROOT)?\/alloc\/data /),
   "env.with-dash": expect.stringMatching(/\/local$/),
-  "env.NOMAD_HOST_IP_my-http": "127.0.0.1",
-  "env.NOMAD_ALLOC_PORT_my-http": "8080",
 };
 const IN_GROUP = {
   "name.hostname": "CONTAINER_ID",
@@ -65,6 +63,8 @@ unlessMissing(missingForSite).describe("a task", () => {
       "host",
       {
         "env.USER": "nobody",
+        "env.NOMAD_HOST_IP_my-http": "127.0.0.1",
+        "env.NOMAD_ALLOC_PORT_my-http": "8080",
         "mount./": "rw",
         "mount./proc/sys": "ro",
         "directory.SECRETS_DIR file system": "tmpfs",
