@@ -1,4 +1,5 @@
-// Runs one probe under every driver and network mode, on Steppe and on the Nomad on the PATH, and compares what it sees.
+// Runs one probe under every driver and network mode, on Steppe and on the Nomad on the PATH, and compares the two.
+// No other Nomad may run on the machine: all of them write to the same cpuset.
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
 import type { Target } from "../peers/target.js";

@@ -78,7 +78,10 @@ function jobFile(site: Site, driver: string, { network = {}, dns, config, task, 
     `env = ${JSON.stringify({ PLAIN: "text", "with-dash": "${NOMAD_TASK_DIR}", "with.dot": "a", "9 odd/name": "b" })}\n`,
     block("template", { data: "from/template=text", destination: "local/env", env: true }),
     block("meta", { "my-key": "${node.datacenter}" }),
-    ...[artifact("probe.sh"), artifact("Probe.class"), ...placed, mount],
+    artifact("probe.sh"),
+    artifact("Probe.class"),
+    ...placed,
+    mount,
   ];
   const ports = "mode" in network && network.mode === "none" ? "" : block('port "my-http"', { to: 8080 });
   const servers = dns

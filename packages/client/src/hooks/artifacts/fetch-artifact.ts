@@ -52,7 +52,8 @@ interface Fetched {
 }
 
 /**
- * Downloads an artifact with a go-getter address into the task's or the shared directory. Its fields must be interpolated already.
+ * Downloads an artifact with a go-getter address into the task's or the shared directory. Its fields must be
+ * interpolated already.
  * @throws `artifactFailed`, which is recoverable, and `escapesDirectory`
  */
 export async function fetchArtifact(
@@ -184,7 +185,7 @@ async function selectPart({ subdirectory }: Source, whole: Fetched): Promise<Fet
   };
 }
 
-/** Other tasks may be running, and can swap symlinks into the shared directory. So it is reached through descriptors. */
+/** Running tasks can swap symlinks into the shared directory, so the target is reached through descriptors. */
 async function install(
   { path: from, isDirectory, name, isWholeDownload }: Fetched,
   root: string,
