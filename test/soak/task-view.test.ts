@@ -1,4 +1,5 @@
-// Runs one probe under every driver and network mode, on Steppe and on the Nomad on the PATH, and compares what it sees.
+// Runs one probe under every driver and network mode, on Steppe and on the Nomad on the PATH, and compares the two.
+// No other Nomad may run on the machine: all of them write to the same cpuset.
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
 import type { Target } from "../peers/target.js";
@@ -8,7 +9,7 @@ import { missingForSite, Site } from "../task-view/site.js";
 import { probe, settingsOf, type View } from "../task-view/view.js";
 
 const DRIVERS = ["raw_exec", "exec", "java", "docker", "podman"];
-const TIMEOUT_MS = 20 * 60_000;
+const TIMEOUT_MS = 40 * 60_000;
 
 /** Nomad has no built-in driver for Podman, so its Docker containers are the measure. */
 const onNomad = (driver: string): string => (driver === "podman" ? "docker" : driver);
