@@ -1,4 +1,4 @@
-// A stand-in for nvidia-smi. Its output has the elements that nvidia-smi(1) describes, in the order of the real program.
+// A stand-in for nvidia-smi. Its output has the elements that nvidia-smi(1) describes, in the real program's order.
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 

@@ -210,7 +210,7 @@ class NodeAgent implements Client {
   }
 
   async #assemble(): Promise<Parts> {
-    const { dataDir, region, tls, sockaddr, clock, random, logger, devMode = false } = this.#options;
+    const { dataDir, region, tls, sockaddr, catalogDns, clock, random, logger, devMode = false } = this.#options;
     const config = { ...(devMode && { network_interface: "lo" }), ...this.#options.config };
     const settings = CLIENT.settle(config);
     const clientDirectory = settings.state_dir || path.join(dataDir, "client");
@@ -251,16 +251,14 @@ class NodeAgent implements Client {
     const nodeContext: NodeContext = {
       ...common,
       ...machine,
+      ...{ tls, sockaddr, catalogDns },
       config,
       changeNode,
       networks: await machine.networks,
       pool,
-      tls,
       consulToken: nodeToken(identity.nodeId, identity.secretId),
       signer: new IdentitySigner(pool, identity.nodeId, clock),
       registerServices: (id, rows, stale) => services.set(id, rows, stale),
-      sockaddr,
-      catalogDns: this.#options.catalogDns,
     };
     const hooks = await createHooks(this.#options.hooks ?? HOOKS, nodeContext);
     const context = {

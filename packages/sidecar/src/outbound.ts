@@ -26,7 +26,7 @@ const AVOID_MS = 15_000;
 /** After a service has lost its last instance, calls wait for a replacement for this many connect timeouts. */
 const REPLACEMENT_TIMEOUTS = 6;
 const REPLACEMENT_POLL_MS = 200;
-/** How many waiting calls of one service try at a time. Hundreds of handshakes at once would all exceed their timeout. */
+/** How many waiting calls of one service try at a time. Hundreds of handshakes at once would all time out. */
 const RETRIES_AT_ONCE = 4;
 
 const textOf = ({ host, port }: Address): string => `${host}:${port}`;

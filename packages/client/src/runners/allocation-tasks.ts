@@ -160,7 +160,7 @@ export class AllocationTasks {
     }
   }
 
-  /** Main tasks need their sidecars, such as log shippers, until they have exited. All tasks need the mesh's proxies. */
+  /** Main tasks need their sidecars, such as log shippers, until they have exited. All tasks need mesh proxies. */
   #isStillNeeded({ name }: TaskRunner): boolean {
     const task = this.definitionOf(name);
     if (!task?.Lifecycle?.Sidecar) return false;

@@ -133,8 +133,8 @@ function taskVariables(options: EnvironmentOptions, attributes: ReadonlyMap<stri
 }
 
 /**
- * These select the task's cards, so neither the job nor a template can change them. NVIDIA's container runtime reads the
- * first. Outside a container, CUDA's library reads the second.
+ * These select the task's cards, so neither the job nor a template can change them. NVIDIA's container runtime reads
+ * the first. Outside a container, CUDA's library reads the second.
  */
 function gpuVariables({ AllocatedResources }: Allocation, { Name, Driver }: Task): Record<string, string> {
   const ids = gpuIdsOf(AllocatedResources.Tasks?.[Name]).join(",");

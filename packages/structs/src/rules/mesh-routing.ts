@@ -4,7 +4,7 @@ export const RESOLVER_KIND = "service-resolver";
 export const SPLITTER_KIND = "service-splitter";
 export const ROUTER_KIND = "service-router";
 export const ROUTING_KINDS: readonly string[] = [RESOLVER_KIND, SPLITTER_KIND, ROUTER_KIND];
-/** For the splits of one service, and for the failover targets of one subset. Each costs every caller's node a watch. */
+/** For the splits of one service, and for the failover targets of one subset. Each costs a caller's node a watch. */
 export const ROUTING_TARGETS_MAX = 16;
 
 export interface RoutingTarget {

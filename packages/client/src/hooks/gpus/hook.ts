@@ -59,7 +59,7 @@ async function reserve(ids: readonly string[], inventory: GpuInventory): Promise
   return { ids, deviceFiles: [...new Set(files), ...SHARED_FILES].filter((file) => existsSync(file)) };
 }
 
-/** The first CUDA program after a boot creates this file, which an isolated task has no right to (nvidia-modprobe(1)). */
+/** The first CUDA program after a boot creates this file, but an isolated task may not (nvidia-modprobe(1)). */
 function createUnifiedMemoryFile(): Promise<void> {
   if (existsSync(UNIFIED_MEMORY_FILE)) return Promise.resolve();
   return new Promise((resolve) => {

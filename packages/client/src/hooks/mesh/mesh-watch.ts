@@ -161,7 +161,7 @@ export class MeshWatch {
     this.#queries.retain(new Set(needed.map(({ path }) => path)));
   }
 
-  /** Sidecars of earlier releases follow no routes, so the service's own instances are always among the dependencies. */
+  /** Sidecars of earlier releases follow no routes, so the service's own instances are always watched. */
   #upstreamOf(service: string): Upstream {
     const known = this.#upstreams.get(service);
     if (known) return known;

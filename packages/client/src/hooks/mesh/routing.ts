@@ -63,7 +63,7 @@ function subsetsOf(service: string, subset: string, read: ReadEntry): Subset[] {
   });
 }
 
-/** Earlier releases stored any filter. The servers refuse a query with an invalid one, and the proxy would never start. */
+/** Earlier releases stored any filter. The servers refuse an invalid one, and the proxy would never start. */
 function isValidFilter(text: string): boolean {
   try {
     if (text !== "") compileFilter(text);
