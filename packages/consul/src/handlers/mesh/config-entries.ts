@@ -19,7 +19,7 @@ import { Fields } from "../../fields.js";
 import { canonicalEntry, CONFIG_ENTRY_SHAPES, defaultsOfKind } from "../../mesh/config-entry-kinds.js";
 import { checkIngressEntry } from "../../mesh/ingress.js";
 import { checkIntentionsEntry, denyHttpRules, INTENTIONS_KIND } from "../../mesh/intentions.js";
-import { checkRoutingEntry } from "../../mesh/routing-entries.js";
+import { checkRoutingEntry } from "./routing-entries.js";
 
 type Names = "setConfigEntry" | "listConfigEntries" | "readConfigEntry" | "deleteConfigEntry";
 

@@ -1,8 +1,8 @@
 import { filterProblem } from "@steppe/api";
 import { type ResolverEntry, type SplitterEntry, unfollowedRouting } from "@steppe/structs";
 
-import { errors } from "../errors.js";
-import { compileCatalogFilter } from "../handlers/query-filters.js";
+import { errors } from "../../errors.js";
+import { compileCatalogFilter } from "../query-filters.js";
 
 /** Consul's weights have two decimals. */
 const WEIGHT_PRECISION = 0.01;
