@@ -1,5 +1,5 @@
 // Agents whose configuration lists no server.
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { expect, test } from "@jest/globals";
@@ -42,6 +42,10 @@ test("agents ask a command for their servers until it knows them", async () => {
     cluster.agent("a").rpc,
     cluster.agent("b").rpc,
   ]);
+  await cluster.kill("node", "SIGKILL");
+  rmSync(join(cluster.directory, "http"));
+  cluster.start("node");
+  await until(async () => (await cluster.json("node", "/v1/agent/health")).client.ok, "the remembered servers");
 });
 
 unlessMissing(missingPrograms("consul")).describe("with a real Consul", () => {
@@ -52,5 +56,10 @@ unlessMissing(missingPrograms("consul")).describe("with a real Consul", () => {
     cluster.startAll();
     await cluster.waitForNodes("a", 1);
     expect(Object.keys(await consul.json("GET /v1/catalog/services")).sort()).toEqual(["consul", "nomad-steppe"]);
+    const passing = async () =>
+      (await consul.json("GET /v1/health/checks/nomad-steppe")).filter((one) => one.Status === "passing");
+    await until(async () => (await passing()).length === 2);
+    await cluster.kill("b", "SIGTERM");
+    expect(await passing()).toHaveLength(1);
   });
 });

@@ -251,7 +251,9 @@ class NodeAgent implements Client {
     const nodeContext: NodeContext = {
       ...common,
       ...machine,
-      ...{ tls, sockaddr, catalogDns },
+      tls,
+      sockaddr,
+      catalogDns,
       config,
       changeNode,
       networks: await machine.networks,

@@ -53,3 +53,9 @@ export async function claimedVolumes(api: ClusterApi, job: Job): Promise<{ own: 
 }
 
 const SHARED_MODES = ["multi-node-multi-writer", "multi-node-reader-only"];
+
+/** The sources of the CSI volumes that the job cannot share with another machine. */
+export const exclusiveVolumesOf = ({ TaskGroups }: Job): string[] =>
+  TaskGroups.flatMap(({ Volumes }) => Object.values(Volumes ?? {}))
+    .filter(({ Type, AccessMode }) => Type === "csi" && !SHARED_MODES.includes(AccessMode))
+    .map(({ Source }) => Source);

@@ -6,7 +6,7 @@ import { keyOf, mapConcurrently, type Sides } from "./clusters.js";
 import { JobHistory } from "./job-history.js";
 import { placesNothing } from "./job-runs.js";
 import type { Original } from "./originals.js";
-import { isInMesh, meshSplit, stickyDiskLoss } from "./switch-checks.js";
+import { isInMesh, MESH_ADVICE, meshSplit, sharedVolume, stickyDiskLoss } from "./switch-checks.js";
 import { isUnfinished, listSwitches } from "./switch-record.js";
 import { baseline, hasChanged, VERSION_ADVICE } from "./version-choice.js";
 
@@ -27,7 +27,9 @@ export async function reviewJobs(
   const switches = await listSwitches(sides.Steppe);
   const notes = new Map<string, JobNote>();
   for (const record of switches.values()) if (isUnfinished(record)) notes.set(keyOf(record), { isSwitched: true });
-  const inMesh = originals.flatMap(({ versions: [job] = [] }) => (job && !job.Stop && isInMesh(job) ? job : []));
+  const tied = originals.flatMap(({ versions: [job] = [] }) =>
+    job && !job.Stop && (isInMesh(job) || job.TaskGroups.some(({ Volumes }) => Volumes)) ? job : [],
+  );
   await mapConcurrently(originals, async ({ key, revision, versions = [] }) => {
     const Nomad = new JobHistory(sides.Nomad, versions);
     const { latest: job } = Nomad;
@@ -39,15 +41,18 @@ export async function reviewJobs(
       const isChanged =
         histories.Steppe.latest !== undefined &&
         revision !== copy.Revision &&
-        hasChanged(histories, baseline(histories, record, false), "Nomad");
+        (hasChanged(histories, baseline(histories, record, false), "Nomad") ||
+          (record?.Ahead === "Nomad" && histories.Steppe.runs));
       const loss = "it was changed there after it was started or changed here: `steppe migrate switch` settles it";
       notes.set(key, { isSwitched: true, loss: isChanged ? loss : undefined });
     } else if (Nomad.runs && (!/batch/.test(job.Type) || placesNothing(job))) {
+      const split = isInMesh(job) ? meshSplit(job, tied) : undefined;
       const objection = await Nomad.objection();
       const refusals = [
         objection && `${objection.text}: ${VERSION_ADVICE}`,
         stickyDiskLoss(job),
-        meshSplit(job, inMesh),
+        sharedVolume(job, tied),
+        split && `${split}: ${MESH_ADVICE}`,
       ];
       notes.set(key, { refusals: refusals.filter((text) => text !== undefined) });
     }

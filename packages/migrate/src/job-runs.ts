@@ -15,7 +15,7 @@ import { errors } from "./errors.js";
 import type { JobStub } from "./nomad-objects.js";
 
 const POLL_MS = 250;
-/** How long the allocations of a job without a deployment must run undisturbed, unless its `update` block says. */
+/** How long the allocations of a job without a deployment must run undisturbed. */
 const MIN_HEALTHY_MS = 10_000;
 
 export interface AllocationStub {
@@ -164,6 +164,27 @@ export async function isServing(api: ClusterApi, job: Job): Promise<boolean> {
   return healthy.length >= wantedOf(job);
 }
 
+export const hasRunningAllocation = async (api: ClusterApi, job: Job): Promise<boolean> =>
+  placesNothing(job) || (await listAllocations(api, job)).some((one) => isLive(one) && one.ClientStatus === "running");
+
+const restartsOf = ({ TaskStates }: AllocationStub): number =>
+  Object.values(TaskStates ?? {}).reduce((sum, { Restarts }) => sum + Restarts, 0);
+
+/**
+ * Returns a function that throws if the job has been stopped, or an allocation that runs now has failed or restarted.
+ */
+export async function watchForFailure(api: ClusterApi, name: NamespacedId): Promise<() => Promise<void>> {
+  const before = new Map((await listAllocations(api, name)).filter(isLive).map((one) => [one.ID, restartsOf(one)]));
+  return async () => {
+    if (!(await isStarted(api, name))) throw errors.invalid({ reason: `somebody has stopped it in ${api.name}` });
+    const failed = (await listAllocations(api, name)).find(
+      (one) =>
+        before.has(one.ID) && (["failed", "lost"].includes(one.ClientStatus) || restartsOf(one) !== before.get(one.ID)),
+    );
+    if (failed) throw errors.invalid({ reason: `${failed.Name} has failed in ${api.name}: ${lastEventOf(failed)}` });
+  };
+}
+
 /**
  * Waits until this version is healthy, or until another has replaced it. With `promotes`, healthy canaries are
  * promoted.
@@ -176,8 +197,8 @@ export async function waitUntilHealthy(
 ): Promise<void> {
   if (placesNothing(job)) return;
   const wanted = wantedOf(job);
-  const minHealthyMs = job.TaskGroups.map(
-    ({ Update }) => (Update?.MinHealthyTime ?? MIN_HEALTHY_MS * NS_PER_MS) / NS_PER_MS,
+  const minHealthyMs = job.TaskGroups.map(({ Update }) =>
+    Update?.MaxParallel ? Update.MinHealthyTime / NS_PER_MS : MIN_HEALTHY_MS,
   ).reduce((longestMs, timeMs) => Math.max(longestMs, timeMs), 0);
   let steady = { state: "", sinceMs: 0 };
   await waitFor(timeoutMs, async () => {
@@ -240,6 +261,7 @@ async function promoteCanaries(api: ClusterApi, { ID, Namespace, Status, TaskGro
 
 function lastEventOf({ TaskStates, ClientDescription }: AllocationStub): string {
   const events = Object.values(TaskStates ?? {}).flatMap((task) => task.Events ?? []);
-  const telling = events.findLast(({ Type }) => /Fail|Terminated|Unhealthy/.test(Type)) ?? events.at(-1);
+  const last = (pattern: RegExp) => events.findLast(({ Type }) => pattern.test(Type));
+  const telling = last(/Fail|Terminated/) ?? last(/Unhealthy/) ?? events.at(-1);
   return telling?.DisplayMessage || ClientDescription || "no task has reported";
 }

@@ -56,7 +56,8 @@ export async function listPlaces({ Nomad, Steppe }: Sides, namespace: string): P
       Steppe: stateOf(steppeJobs.get(key)),
       isBatch: runsOnce(job),
       unfinished: isUnfinished(record) ? record : undefined,
-      isChangedInNomad: old?.latest !== undefined && old.fingerprint !== record?.Seen.Nomad,
+      isChangedInNomad:
+        old?.latest !== undefined && (old.fingerprint !== record?.Seen.Nomad || record.Ahead === "Nomad"),
     };
   });
 }

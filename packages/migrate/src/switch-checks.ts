@@ -2,7 +2,7 @@
 import { connectKind, type Job, sidecarProxyOf } from "@steppe/structs";
 
 import { type ClusterApi, jobPath, keyOf, mapConcurrently } from "./clusters.js";
-import { claimedVolumes, pluginsOf } from "./csi.js";
+import { claimedVolumes, exclusiveVolumesOf, pluginsOf } from "./csi.js";
 import { type AllocationStub, childrenOf, isLive, listAllocations, placesNothing } from "./job-runs.js";
 import { isRegistered, listJobStubs, STAND_IN_JOB } from "./nomad-objects.js";
 import type { NomadFeatures } from "./nomad-version.js";
@@ -47,16 +47,27 @@ function mayCall(caller: Job, callee: Job): boolean {
 export function meshSplit(job: Job, others: readonly Job[]): string | undefined {
   const peers = others.filter((other) => keyOf(other) !== keyOf(job) && (mayCall(job, other) || mayCall(other, job)));
   if (peers.length === 0) return undefined;
-  return (
-    `its calls through the mesh with ${some(peers.map(keyOf))} fail while they run in different clusters: ` +
-    "switch them in one command, with -split-mesh"
-  );
+  return `its calls through the mesh with ${some(peers.map(keyOf))} fail while they run in different clusters`;
 }
 
-export async function listMeshJobs(api: ClusterApi): Promise<Job[]> {
+export const MESH_ADVICE = "switch them in one command, with -split-mesh";
+
+/** Only their cluster keeps two jobs from attaching one volume at once, also if one of them is launched later. */
+export function sharedVolume(job: Job, others: readonly Job[]): string | undefined {
+  const own = exclusiveVolumesOf(job);
+  for (const other of own.length === 0 ? [] : others) {
+    const requests = other.TaskGroups.flatMap(({ Volumes }) => Object.values(Volumes ?? {}));
+    const shared = requests.find(({ Type, Source }) => Type === "csi" && own.includes(Source));
+    if (shared && other.Namespace === job.Namespace && other.ID !== job.ID)
+      return `${keyOf(other)} may attach its CSI volume ${shared.Source} too: stop that job first, and then switch both by name`;
+  }
+  return undefined;
+}
+
+export async function listStartedJobs(api: ClusterApi): Promise<Job[]> {
   const stubs = (await listJobStubs(api)).filter((stub) => isRegistered(stub) && !stub.Stop && stub.Status !== "dead");
   const jobs = await mapConcurrently(stubs, (stub) => api.find<Job>(jobPath(stub)));
-  return jobs.flatMap((job) => (job && isInMesh(job) ? job : []));
+  return jobs.flatMap((job) => job ?? []);
 }
 
 /** Why a system job must stay in this cluster for now: other jobs on its nodes may need it. */

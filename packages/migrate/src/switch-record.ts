@@ -26,6 +26,8 @@ export interface Comparison {
   readonly Seen: Readonly<Record<Side, string>>;
   /** The side whose version the other has not got. Null if both versions of `Seen` are equivalent. */
   readonly Ahead: Side | null;
+  /** The side on which a finished switch has left the job stopped. Starting it there is a change, in any version. */
+  readonly Idle: Side | null;
   /** The version that this switch has accepted, so that it needs no approval again. */
   readonly Chosen: string;
   /** The side on which this switch has started a version that is not known to be healthy yet. */
@@ -43,6 +45,8 @@ export interface SwitchRecord extends NamespacedId, Comparison {
   /** Whether the job has run on the side that it leaves during this switch, and whether this switch has stopped it. */
   readonly HasRun: boolean;
   readonly HasStopped: boolean;
+  /** The version that ran on the side that the job goes to, before this switch updated it there. */
+  readonly Replaced: string;
   /** The sides whose catalog may lack instances that still run. */
   readonly Delisted: readonly Side[];
   /** The machine on which the command ran. */

@@ -19,8 +19,10 @@ import { readFeatures } from "./nomad-version.js";
 import { readRecords } from "./originals.js";
 import { type Output, printable } from "./report.js";
 import { isRunning, listPlaces } from "./status.js";
-import { JobSwitch, type JobSwitchOptions, type JobSwitchScope, type Outcome } from "./switch-job.js";
+import { isInMesh } from "./switch-checks.js";
+import { JobSwitch, type Outcome } from "./switch-job.js";
 import { isUnfinished, listSwitches, LockedRecord, type SwitchRecord } from "./switch-record.js";
+import { type JobSwitchOptions, type JobSwitchScope, SwitchSteps } from "./switch-steps.js";
 
 const DRAIN_MS = 5000;
 const TIMEOUT_MS = 600_000;
@@ -59,30 +61,40 @@ export async function switchJobs(
   for (const record of (await listSwitches(reading.Steppe)).values())
     if (isUnfinished(record) && !record.isLocked && !keys.has(keyOf(record)))
       out.note(`${printable(keyOf(record))} has an unfinished switch to ${record.To}: ${adviceFor(record)}`);
-  const { supporting, others } = await bySupport(reading[otherSide(to)], names);
-  const refusals = new Map<string, string>();
-  const switched = new Set<NamespacedId>();
-  for (const name of [...supporting, ...others, ...(others.length > 0 ? supporting : [])]) {
-    if (switched.has(name)) continue;
-    const key = printable(keyOf(name));
-    const say = (text: string): void => out.line(`${key}: ${printable(text)}`);
-    const outcome = await switchLocked(
+  const { supporting, inMesh, others } = await byOrder(reading[otherSide(to)], names);
+  const sayAbout = (name: NamespacedId) => (text: string) => out.line(printable(`${keyOf(name)}: ${text}`));
+  const run = (name: NamespacedId, onlyChecks: boolean): Promise<Outcome | undefined> =>
+    switchLocked(
       name,
-      { ...scope, signal: interruption, say },
-      { ...options, drainMs, timeoutMs },
+      { ...scope, signal: interruption, say: sayAbout(name) },
+      { ...options, drainMs, timeoutMs, onlyChecks },
     );
+  const refusals = new Set<string>();
+  const switched = new Set<NamespacedId>();
+  /** The first job in the mesh that would be refused. The others then stay with it. */
+  let obstacle: NamespacedId | undefined;
+  const rest = [...others, ...inMesh];
+  for (const name of [...supporting, ...rest, ...(rest.length > 0 ? supporting : [])]) {
+    if (switched.has(name)) continue;
+    const [key, say] = [printable(keyOf(name)), sayAbout(name)];
+    if (name === inMesh[0] && options.splitsMesh && inMesh.length > 1)
+      for (const peer of inMesh) if (!obstacle && (await run(peer, true))?.type === "refused") obstacle = peer;
+    const outcome: Outcome | undefined =
+      obstacle && obstacle !== name && inMesh.includes(name)
+        ? { type: "refused", text: `it stays in one mesh with ${keyOf(obstacle)}, which is refused` }
+        : await run(name, false);
     if (outcome === undefined) return interruption.aborted ? INTERRUPTED : 1;
     const { type, text } = outcome;
     refusals.delete(key);
     if (type === "failed" || (type === "refused" && names.length === 1))
       throw errors.invalid({ reason: `${key}: ${printable(text)}` });
-    if (type === "refused") refusals.set(key, text);
+    if (type === "refused") refusals.add(key);
     if (type === "switched") switched.add(name);
     say(type === "refused" ? `not switched: ${text}` : text);
   }
   if (names.length === 0) out.line(`No job is left to switch to ${to}.`);
   if (refusals.size === 0) return 0;
-  throw errors.invalid({ reason: `not switched, for the reasons above: ${[...refusals.keys()].join(", ")}` });
+  throw errors.invalid({ reason: `not switched, for the reasons above: ${[...refusals].join(", ")}` });
 }
 
 /** Undefined if the command must end: it was interrupted, or has lost the lock. */
@@ -101,14 +113,12 @@ async function switchLocked(
     return undefined;
   }
   try {
-    return await new JobSwitch(
-      name,
-      record,
-      { ...scope, signal: AbortSignal.any([signal, record.lost]) },
-      options,
-    ).run();
+    const stopping = AbortSignal.any([signal, record.lost]);
+    return await new JobSwitch(new SwitchSteps(name, record, { ...scope, signal: stopping }, options)).run();
   } catch (error) {
-    say(`${signal.aborted ? "interrupted" : errorMessage(error)}: ${await describeState(sides, name, record.value)}`);
+    say(
+      `${signal.aborted ? "interrupted" : errorMessage(error)}: ${await describeState(sides, name, record.lost.aborted ? undefined : record.value)}`,
+    );
     return undefined;
   } finally {
     await record.release();
@@ -134,11 +144,16 @@ function adviceFor({ To, ID, Namespace }: SwitchRecord): string {
 
 /**
  * CSI plugins and system jobs support the others. They are switched first, and again last, when they can be stopped.
+ * Jobs in the mesh follow each other directly, because their calls fail meanwhile.
  */
-async function bySupport(from: ClusterApi, names: readonly NamespacedId[]) {
+async function byOrder(from: ClusterApi, names: readonly NamespacedId[]) {
   const jobs = await mapConcurrently(names, (name) => from.find<Job>(jobPath(name)));
-  const supports = jobs.map((job) => job !== undefined && (job.Type === "system" || pluginsOf(job).length > 0));
-  return { supporting: names.filter((_, at) => supports[at]), others: names.filter((_, at) => !supports[at]) };
+  const kinds = jobs.map((job) => {
+    if (job && (job.Type === "system" || pluginsOf(job).length > 0)) return "supporting";
+    return job && isInMesh(job) ? "inMesh" : "other";
+  });
+  const of = (kind: (typeof kinds)[number]): NamespacedId[] => names.filter((_, at) => kinds[at] === kind);
+  return { supporting: of("supporting"), inMesh: of("inMesh"), others: of("other") };
 }
 
 /** The jobs that run or have changed on the side that is left, after those whose switch is unfinished. */

@@ -15,7 +15,7 @@ export type Histories = Readonly<Record<Side, JobHistory>>;
 export interface Decisions {
   /** For a job whose latest version is not approved. */
   readonly version: "stable" | "latest" | undefined;
-  /** For a job that both sides have changed. */
+  /** For a job that differs between the sides. */
   readonly preferred: Side | undefined;
 }
 
@@ -44,7 +44,7 @@ export function baseline(
   record: SwitchRecord | undefined,
   isIntact: boolean,
 ): Comparison {
-  const none = { Chosen: "", Started: null, HasOwnVersions: false };
+  const none = { Idle: null, Chosen: "", Started: null, HasOwnVersions: false };
   if (isIntact) {
     const begun = isUnfinished(record) ? record : undefined;
     const Seen = { Nomad: begun?.Seen.Nomad ?? Nomad.fingerprint, Steppe: Steppe.fingerprint };
@@ -59,8 +59,12 @@ export function baseline(
 }
 
 /** A job that is gone from a side was collected or purged there, which is no change to carry. */
-export const hasChanged = (histories: Histories, { Seen }: Comparison, side: Side): boolean =>
-  histories[side].latest !== undefined && histories[side].fingerprint !== Seen[side];
+export const hasChanged = (histories: Histories, known: Comparison, side: Side): boolean =>
+  histories[side].latest !== undefined &&
+  (histories[side].fingerprint !== known.Seen[side] || isRestarted(histories, known, side));
+
+const isRestarted = (histories: Histories, { Idle }: Comparison, side: Side): boolean =>
+  Idle === side && histories[side].runs;
 
 /** Takes account of an `auto_revert` after the version that the switch has started. It is nobody's change. */
 export function withoutRollback(histories: Histories, known: Comparison): Comparison {
@@ -109,6 +113,7 @@ export async function chooseVersion(
   const comparison = {
     Seen,
     Ahead,
+    Idle: null,
     Chosen: "",
     Started: known.Started && isOwnChange(known.Started) ? null : known.Started,
     HasOwnVersions: known.HasOwnVersions || isOwnChange("Steppe"),
@@ -150,6 +155,8 @@ async function sideAhead(
   if (present.length === 1) return { Ahead: present[0] ?? null };
   const [first, second] = SIDES.filter((side) => changed.includes(side) || known.Ahead === side);
   if (first === undefined) return { Ahead: null };
+  // Later changes have not been seen by whoever chose, so only a conflict among them follows the choice.
+  if (preferred && !isUnderWay && changed.length > 0) return { Ahead: preferred };
   if (second === undefined) {
     // Somebody has deployed a version there and stopped it again, so it may not be wanted.
     const isWithdrawn =
@@ -169,7 +176,8 @@ async function sideAhead(
         // revert.
         const seenAt = histories[side].candidates.findIndex((one) => fingerprintOf(one) === known.Seen[side]);
         const isCarried = fingerprintOf(job) === known.Chosen || known.Ahead === otherSide(side);
-        if (isCarried || seenAt === -1 || position <= seenAt) return { Ahead: side, isMerged: true };
+        const isRollback = isRestarted(histories, known, otherSide(side));
+        if (isCarried || (!isRollback && (seenAt === -1 || position <= seenAt))) return { Ahead: side, isMerged: true };
       }
     }
   }

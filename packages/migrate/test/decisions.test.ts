@@ -4,7 +4,7 @@ import { canonicalizeJob, decodeJob } from "@steppe/structs";
 import { ClusterApi } from "../src/clusters.js";
 import { startJob } from "../src/job-runs.js";
 import { Report } from "../src/report.js";
-import { meshSplit } from "../src/switch-checks.js";
+import { meshSplit, sharedVolume } from "../src/switch-checks.js";
 
 function meshJob(ID: string, Proxy: object = {}) {
   const Services = [{ Name: ID, PortLabel: "80", Connect: { SidecarService: { Proxy } } }];
@@ -49,4 +49,16 @@ test("the report begins with decisions, and has one line for warnings that diffe
     "Warnings",
     '- jobs, j0, j1, j2, j3, j4 and 80 more: group "..." has no shutdown_delay',
   ]);
+});
+
+test("a job is tied to another that may attach its CSI volume, unless the mode is for many nodes", () => {
+  const using = (ID: string, AccessMode: string, Source = "disk") => ({
+    ID,
+    Namespace: "default",
+    TaskGroups: [{ Volumes: { data: { Type: "csi", Source, AccessMode } } }],
+  });
+  const [alone, many] = ["single-node-writer", "multi-node-multi-writer"];
+  expect(sharedVolume(using("db", alone), [using("db", alone), using("backup", alone)])).toContain("default/backup");
+  expect(sharedVolume(using("db", alone), [using("other", alone, "second")])).toBeUndefined();
+  expect(sharedVolume(using("a", many), [using("b", many)])).toBeUndefined();
 });

@@ -88,6 +88,23 @@ unlessMissing(missingPrograms("nomad")).describe("a cluster that is in use", () 
     await Promise.all([deploy(nomad, release("api", "5")), deploy(here, release("api", "5"))]);
     expect(await run("switch", "api")).toMatchObject({ code: 0 });
     await runs("api", "", "5");
+    // A rollback in Nomad is a change, although Nomad has had this version.
+    await deploy(here, release("api", "6"));
+    await deploy(nomad, release("api", "5"));
+    expect(await run("switch", "api")).toEqual(says(1, /both sides have changed/));
+    expect(await run("switch", "-prefer", "nomad", "api")).toMatchObject({ code: 0 });
+    await runs("api", "", "5");
+    // A release that runs nowhere must not take the place of one that does.
+    const broken = { Config: { start_error: "no such image" } };
+    const once = { RestartPolicy: { Attempts: 0, Mode: "fail" }, ReschedulePolicy: { Attempts: 0, Unlimited: false } };
+    await write(nomad, "PUT /v1/jobs", { Job: release("api", "7", once, {}, broken) });
+    await until(async () =>
+      (await nomad.json("GET /v1/job/api/allocations")).some((one) => one.ClientStatus === "failed"),
+    );
+    expect(await run("switch", "-use-version", "latest", "api")).toEqual(
+      says(1, /no such image.*left running in Steppe/),
+    );
+    await runs("api", "", "5");
   });
 
   test("a release that arrives in the instant before the stop is named, and an election is outlasted", async () => {
@@ -108,6 +125,22 @@ unlessMissing(missingPrograms("nomad")).describe("a cluster that is in use", () 
     );
     await runs("late", "", "1");
     expect(await run("finish")).toEqual(says(1, /default\/late: it was changed there/));
+  });
+
+  test("an instance that restarts while the old ones drain undoes the switch", async () => {
+    await deploy(nomad, release("web", "1", { Services: [{ Name: "web", Provider: "nomad" }] }));
+    await run();
+    await using proxy = await startProxy(nomad, async (method, url) => {
+      if (method !== "DELETE" || !url.startsWith("/v1/service/")) return;
+      const [{ ID }] = await here.json("GET /v1/job/web/allocations");
+      await write(here, `PUT /v1/client/allocation/${ID}/restart`, {});
+      await until(async () => (await here.json(`GET /v1/allocation/${ID}`)).TaskStates.t.Restarts > 0);
+    });
+    expect(await run("switch", "-from", proxy.address, "-drain", "1ms", "web")).toEqual(
+      says(1, /has failed in Steppe.*left running in Nomad/),
+    );
+    await runs("web", "1", "");
+    expect(await nomad.json("GET /v1/service/web")).toHaveLength(1);
   });
 
   test("a stop in Nomad during a switch is named", async () => {

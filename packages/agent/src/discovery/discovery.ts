@@ -1,7 +1,10 @@
 // Agents whose configuration does not list their servers look for them for as long as they lack one.
+import { join } from "node:path";
+
 import type { ConsulSettings } from "@steppe/client";
 import type { Membership } from "@steppe/peers";
 import { Backoff, errorMessage, pause } from "@steppe/shared";
+import { readIfExists, writeDurably } from "@steppe/shared/small-file";
 
 import { externalConsul } from "../configuration/external-consul.js";
 import { DEFAULT_HTTP_PORT, type ServerConfiguration } from "../configuration/resolve.js";
@@ -9,10 +12,11 @@ import { type Discovery, needsDiscovery } from "../configuration/server-sources.
 import type { AgentParts } from "../parts.js";
 import { ConsulDirectory, runDiscoveryCommand } from "./sources.js";
 
+const SERVERS_FILE = "discovered-servers";
 const RETRY_MIN_MS = 1000;
 const RETRY_MAX_MS = 30_000;
 /** A Consul agent that has lost its data gets the registration again after this long. */
-const REGISTER_AGAIN_MS = 300_000;
+const REGISTER_AGAIN_MS = 30_000;
 
 type Parts = Pick<AgentParts, "configuration" | "logger" | "wireClock" | "random">;
 
@@ -76,10 +80,12 @@ class Finder {
 export class NodeDiscovery {
   servers: readonly string[] = [];
   readonly #finder: Finder | undefined;
+  readonly #file: string;
   #search: Promise<void> | undefined;
 
   constructor(parts: Parts, discovery: Discovery) {
     this.#finder = needsDiscovery(discovery) ? new Finder(parts, discovery, RETRY_MAX_MS) : undefined;
+    this.#file = join(parts.configuration.dataDir, SERVERS_FILE);
     this.refresh();
   }
 
@@ -87,12 +93,20 @@ export class NodeDiscovery {
   refresh(): void {
     const finder = this.#finder;
     if (finder === undefined || finder.isStopped) return;
-    this.#search ??= finder.find("rpc", DEFAULT_HTTP_PORT).then(async (found) => {
-      if (found.length > 0) this.servers = found;
-      else finder.warn("none is listed yet");
-      await finder.pause();
-      this.#search = undefined;
-    });
+    this.#search ??= this.#find(finder)
+      .catch((error: unknown) => finder.warn(errorMessage(error)))
+      .then(() => finder.pause())
+      .finally(() => (this.#search = undefined));
+  }
+
+  /** The last result is stored, so that a node that restarts while its source is away finds its servers. */
+  async #find(finder: Finder): Promise<void> {
+    const stored = (await readIfExists(this.#file)) ?? "";
+    if (this.servers.length === 0) this.servers = stored.split("\n").filter((line) => /^\S+:\d+$/.test(line));
+    const found = await finder.find("rpc", DEFAULT_HTTP_PORT);
+    if (found.length === 0) return finder.warn("none is listed yet");
+    this.servers = found;
+    if (found.join("\n") !== stored) await writeDurably(this.#file, found.join("\n"));
   }
 
   async stop(): Promise<void> {
@@ -106,7 +120,7 @@ export function startServerDiscovery(
   parts: Parts,
   settings: ServerConfiguration,
   members: Pick<Membership, "join" | "members">,
-): (options: { leave: boolean }) => Promise<void> {
+): () => Promise<void> {
   const consul = externalConsul(parts.configuration.file);
   const directory = consul?.auto_advertise ? openDirectory(parts, consul) : undefined;
   const finder = needsDiscovery(settings.discovery)
@@ -117,12 +131,12 @@ export function startServerDiscovery(
     directory && keepRegistered(parts, directory, stopping.signal),
     finder && joinFound(parts, settings, finder, members),
   ];
-  return async ({ leave }) => {
+  return async () => {
     stopping.abort();
     finder?.stop();
     for (const loop of loops) await loop;
     // An entry that stays behind costs the others only a failed attempt.
-    if (leave) await directory?.deregister().catch(() => undefined);
+    await directory?.deregister().catch(() => undefined);
     directory?.close();
   };
 }

@@ -11,11 +11,16 @@ import type { Configuration } from "../configuration/index.js";
 
 const COMMAND_TIMEOUT_MS = 30_000;
 const OUTPUT_BYTES_MAX = 64 * 1024;
+const WORD_CHARACTERS_MAX = 16;
+/** A server passes its check each time it registers. Consul removes the entry of one that has died. */
+const CHECK = { Name: "Steppe server", TTL: "90s", DeregisterCriticalServiceAfter: "1h" };
 const SHOWN_CHARACTERS_MAX = 200;
 
 const errors = defineErrors({
   failed: { message: "exec={program} has failed ({status}): {output}" },
-  noAddress: { message: "exec={program} must print IP addresses, with or without a port, and nothing else" },
+  noAddress: {
+    message: "exec={program} must print IP addresses, with or without a port, and nothing else, but prints {word}",
+  },
 });
 
 /** The addresses that a command prints. Messages name only its program, because an argument may be a secret. */
@@ -30,11 +35,13 @@ export async function runDiscoveryCommand(
     const status = code ?? (killed ? "timeout" : "signal");
     throw errors.failed({ program, status, output: stderr.trim().slice(0, SHOWN_CHARACTERS_MAX) });
   });
-  const addresses = stdout.split(/\s+/).flatMap((word) => (word === "" ? [] : withPort(word, defaultPort)));
+  const words = stdout.split(/\s+/).filter((word) => word !== "");
   const isValid = ({ host, port }: { host: string; port: number }): boolean =>
     isIP(host) !== 0 && port > 0 && port < 65_536;
-  if (!addresses.map(splitAddress).every(isValid)) throw errors.noAddress({ program });
-  return addresses;
+  const wrong = words.find((word) => !isValid(splitAddress(withPort(word, defaultPort))));
+  if (wrong !== undefined)
+    throw errors.noAddress({ program, word: JSON.stringify(wrong.slice(0, WORD_CHARACTERS_MAX)) });
+  return words.map((word) => withPort(word, defaultPort));
 }
 
 /**
@@ -74,9 +81,12 @@ export class ConsulDirectory {
       Name: this.#service,
       Address,
       Port,
+      Check: CHECK,
       Meta: { region, rpc: advertise.rpc, serf: advertise.serf },
     };
     await this.#connection.request({ method: "PUT", path: "/v1/agent/service/register", body, signal });
+    const path = `/v1/agent/check/pass/${encodeURIComponent(`service:${this.#ownID}`)}`;
+    await this.#connection.request({ method: "PUT", path, signal });
   }
 
   async deregister(): Promise<void> {

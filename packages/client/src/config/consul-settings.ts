@@ -1,6 +1,6 @@
 import { block, duration, integer, text, toggle, unused } from "@steppe/structs/setting";
 
-const NO_ADVERTISING = "only servers register themselves in Consul, without tags and checks";
+const NO_ADVERTISING = "only servers register themselves in Consul, with a check of their own and no tags";
 const NO_MESH = "the mesh does not use Consul's proxies";
 const NODE_TOKEN = "a node uses consul.token for all services and templates";
 
