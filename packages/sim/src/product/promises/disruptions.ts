@@ -133,6 +133,9 @@ export class DisruptionPromises {
     };
     const isSystem = job.Type === "system";
     const up = copies.filter((one) => isUp(one) && (isSystem || !one.DeploymentStatus?.Canary));
+    // With `start_first` the copy stays up, so those that a deployment has taken down meanwhile are not the move's.
+    const isReplaced = up.some(({ Name, CreateIndex }) => Name === alloc.Name && CreateIndex > alloc.CreateIndex);
+    if (cause === "a drain or a rebalance" && group.Migrate?.StartFirst === true && isReplaced) return;
     const upCount = isSystem ? new Set(up.map(({ NodeID }) => NodeID)).size : countCopies(up, copies, group.Count);
     const isNew = (one: Allocation): boolean =>
       !one.PreviousAllocation && this.#state.isRecent(one.CreateTime / NS_PER_MS - EPOCH_MS);
