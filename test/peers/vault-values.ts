@@ -26,7 +26,15 @@ export const SECRET_JSON = `{${Object.entries(VALUES)
 
 /** `V` stands for the value. */
 export const EXPRESSIONS = [
-  ...["V", "print V V", "len V", "not V", 'or V "d"', 'eq V "5432"', "eq V 5432", 'lt V "6"', "urlquery V"],
+  "V",
+  "print V V",
+  "len V",
+  "not V",
+  'or V "d"',
+  'eq V "5432"',
+  "eq V 5432",
+  'lt V "6"',
+  "urlquery V",
   ...["%s", "%v", "%q", "%d", "%.1f", "%T", "%8s"].map((format) => `printf "${format}" V`),
   ...["toJSON", "toJSONPretty", "toYAML", "toUpper", "base64Encode", "parseInt", "add 1"].map((name) => `V | ${name}`),
   ...["quote", "toString", "int", "float64", "add 1", 'default "d"', "empty", "kindOf", "toJson"].map(

@@ -211,6 +211,7 @@ class NodeAgent implements Client {
 
   async #assemble(): Promise<Parts> {
     const { dataDir, region, tls, sockaddr, catalogDns, clock, random, logger, devMode = false } = this.#options;
+    const given = { tls, sockaddr, catalogDns };
     const config = { ...(devMode && { network_interface: "lo" }), ...this.#options.config };
     const settings = CLIENT.settle(config);
     const clientDirectory = settings.state_dir || path.join(dataDir, "client");
@@ -251,9 +252,7 @@ class NodeAgent implements Client {
     const nodeContext: NodeContext = {
       ...common,
       ...machine,
-      tls,
-      sockaddr,
-      catalogDns,
+      ...given,
       config,
       changeNode,
       networks: await machine.networks,

@@ -28,7 +28,13 @@ test("a user whom only a directory such as LDAP knows is found, with all of his 
   await addProgram(directory, "getent", "[ \"$2\" = ann ] && echo 'ann:*:70001:70000:Ann:/home/ann:/bin/sh'");
   await addProgram(directory, "id", "echo 70000 4343");
   process.env["PATH"] = `${directory}:${before}`;
-  expect(await findUser("ann")).toEqual({ name: "ann", uid: 70001, gid: 70000, groups: [70000, 4343] });
+  expect(await findUser("ann")).toEqual({
+    name: "ann",
+    home: "/home/ann",
+    uid: 70001,
+    gid: 70000,
+    groups: [70000, 4343],
+  });
   await expect(findUser("nobody-knows")).rejects.toMatchObject({ code: "unknownUser" });
 });
 

@@ -22,8 +22,8 @@ export class MeshView extends EventEmitter {
   /** By the service's name in lower case, as DNS needs it. */
   virtualAddresses: ReadonlyMap<string, string> | undefined;
   servicesByAddress: ReadonlyMap<string, string> = new Map();
-  /** When each upstream last lost its only remaining instance, on the monotonic clock. */
-  readonly #emptiedMs = new Map<string, number>();
+  /** When each upstream last lost an instance, on the monotonic clock. */
+  readonly #lostMs = new Map<string, number>();
 
   constructor() {
     super();
@@ -36,9 +36,10 @@ export class MeshView extends EventEmitter {
     this.intentions = intentions ?? this.intentions;
     const directed = new Map(splits);
     for (const [service, addresses] of instances) {
-      const hadInstances = this.instanceCount(service) > 0;
+      const before = this.instanceCount(service);
       this.splits.set(service, directed.get(service) ?? [{ weight: 1, service, addresses }]);
-      if (hadInstances && this.instanceCount(service) === 0) this.#emptiedMs.set(service, systemClock.monotonicMs());
+      // Those that remain may be replacements whose application does not listen yet.
+      if (this.instanceCount(service) < before) this.#lostMs.set(service, systemClock.monotonicMs());
     }
     if (virtualAddresses) {
       this.virtualAddresses = new Map(virtualAddresses.map(([service, address]) => [service.toLowerCase(), address]));
@@ -55,9 +56,9 @@ export class MeshView extends EventEmitter {
     return (this.splits.get(upstream) ?? []).reduce((sum, { addresses }) => sum + addresses.length, 0);
   }
 
-  /** Infinite if the upstream has never lost its last instance. */
-  msSinceLastInstance(upstream: string): number {
-    return systemClock.monotonicMs() - (this.#emptiedMs.get(upstream) ?? -Infinity);
+  /** Infinite if the upstream has never lost an instance. */
+  msSinceLoss(upstream: string): number {
+    return systemClock.monotonicMs() - (this.#lostMs.get(upstream) ?? -Infinity);
   }
 
   allows(caller: string): boolean {

@@ -23,7 +23,7 @@ import { ignoreError, relay, SOCKET_OPTIONS } from "./relay.js";
 const ATTEMPTS_MAX = 5;
 /** For this long after a failure an instance is tried last. By then its health check has noticed. */
 const AVOID_MS = 15_000;
-/** After a service has lost its last instance, calls wait for a replacement for this many connect timeouts. */
+/** After a service has lost an instance, calls that no other takes wait for this many connect timeouts. */
 const REPLACEMENT_TIMEOUTS = 6;
 const REPLACEMENT_POLL_MS = 200;
 /** How many waiting calls of one service try at a time. Hundreds of handshakes at once would all time out. */
@@ -63,7 +63,7 @@ export class Outbound {
     if (!this.#view.splits.has(service)) await this.#awaitInstances(service, timeoutMs);
     if (await this.#tryInstances(application, service, timeoutMs)) return;
     const retry = (): Promise<boolean> => this.#awaitReplacement(application, service, timeoutMs);
-    const isExpected = this.#view.msSinceLastInstance(service) < REPLACEMENT_TIMEOUTS * timeoutMs;
+    const isExpected = this.#view.msSinceLoss(service) < REPLACEMENT_TIMEOUTS * timeoutMs;
     if (isExpected && (await this.#retries.run(service, retry))) return;
     this.#metrics.count("outbound", service, "failed");
     application.destroy();
@@ -71,7 +71,7 @@ export class Outbound {
 
   /** A call that has waited for its turn gets one attempt even if the time is up, unless it is up twice over. */
   async #awaitReplacement(application: Socket, service: string, timeoutMs: number): Promise<boolean> {
-    const isWithin = (timeouts: number): boolean => this.#view.msSinceLastInstance(service) < timeouts * timeoutMs;
+    const isWithin = (timeouts: number): boolean => this.#view.msSinceLoss(service) < timeouts * timeoutMs;
     while (!application.destroyed && isWithin(2 * REPLACEMENT_TIMEOUTS)) {
       if (await this.#tryInstances(application, service, timeoutMs)) return true;
       if (!isWithin(REPLACEMENT_TIMEOUTS)) break;

@@ -278,6 +278,19 @@ test("calls follow the splits, and wait for the replacement of a last instance",
   expect(new Set(await Promise.all(waiting))).toEqual(new Set(["replacement"]));
 });
 
+test("calls wait while the instance that remains of two does not take them yet", async () => {
+  const [old, starting] = await Promise.all(
+    ["db", "other"].map(async (name) => impostor(await authority.issue(name), name)),
+  );
+  web.send({ instances: [["db", [old, starting]]] });
+  web.send({ instances: [["db", [starting]]] });
+  expect(await resolveThroughAgent("db.service.consul")).toEqual(["192.0.2.2"]);
+  const waiting = call(OTHER);
+  await web.logs(`at ${starting.host}:${starting.port}`);
+  web.send({ instances: [["db", [await impostor(await authority.issue("db"), "replacement")]]] });
+  expect(await waiting).toBe("replacement");
+});
+
 test("the first matching intention decides new connections, and open ones continue", async () => {
   const accepted = new Promise<net.Socket>((resolve) => (nextConnection = resolve));
   const open = net.connect(at(UPSTREAM));

@@ -124,8 +124,15 @@ class Pipeline {
       if (own.some(({ Stable }) => Stable)) return "successful";
       if (Versions[0].Stop || !own.includes(Versions[0])) return "cancelled";
       const deployment = await this.read(api, "/deployment");
-      if (deployment?.JobVersion !== Versions[0].Version || deployment.JobCreateIndex !== Versions[0].CreateIndex)
-        return false;
+      if (deployment?.JobVersion !== Versions[0].Version || deployment.JobCreateIndex !== Versions[0].CreateIndex) {
+        if (this.kind !== "system") return false;
+        // A system job that is started again after a stop does not always get a deployment.
+        const allocations = await this.read(api, "/allocations");
+        const isRunning = allocations.some(
+          (one) => one.JobVersion === Versions[0].Version && one.ClientStatus === "running",
+        );
+        return isRunning && "successful";
+      }
       const { DesiredCanaries, HealthyAllocs, Promoted } = deployment.TaskGroups.g;
       if (deployment.Status === "running" && DesiredCanaries > 0 && HealthyAllocs > 0 && !Promoted) {
         const path = `/v1/deployment/${rejects ? "fail" : "promote"}/${deployment.ID}?namespace=${this.namespace}`;

@@ -111,6 +111,7 @@ test("a resolver or a splitter is stored only if the mesh follows it", async () 
   const Subsets = { live: { Filter: "live in Service.Tags" } };
   const followed = await write("service-resolver", { Subsets, DefaultSubset: "live" });
   expect([followed.text, followed.headers["X-Steppe-Warning"]]).toEqual(["true", undefined]);
+  expect((await write("service-resolver", { Name: "alias", Redirect: { Service: "web" } })).text).toBe("true");
   const cases: [string, object, string][] = [
     ["service-resolver", { Redirect: { Datacenter: "eu" } }, "does not follow Redirect with a datacenter"],
     ["service-resolver", { Failover: { "*": { Targets: [{ Peer: "p" }] } } }, "does not follow Failover with"],
@@ -119,8 +120,13 @@ test("a resolver or a splitter is stored only if the mesh follows it", async () 
     ["service-resolver", { Subsets: { live: { Filter: "live in" } } }, 'the Filter of the subset "live" is invalid'],
     ["service-splitter", { Splits: [{ Weight: 90 }] }, "must add up to 100, not 90"],
     ["service-splitter", { Splits: [{ Weight: 110 }, { Weight: -10, Service: "b" }] }, "is negative"],
+    ["service-splitter", { Splits: [{ Weight: 100, ServiceSubset: "typo" }] }, 'needs the subset "typo"'],
+    ["service-resolver", { Redirect: { Service: "b", ServiceSubset: "live" } }, 'in the resolver of "b"'],
+    ["service-resolver", { Redirect: { Service: "alias" } }, "the redirects of web, alias form a loop"],
   ];
   for (const [kind, fields, reason] of cases) expect((await write(kind, fields)).text).toContain(reason);
+  expect((await write("service-splitter", { Splits: [{ Weight: 100, ServiceSubset: "live" }] })).text).toBe("true");
+  expect((await consul.ask("DELETE", "/v1/config/service-resolver/web")).text).toContain("service-splitter/web needs");
   expect(await consul.json("GET", "/v1/config/service-resolver/web")).toMatchObject({ DefaultSubset: "live" });
 });
 

@@ -72,8 +72,8 @@ export function controllerAbilities({ state }: PluginCallContext, plugin: string
 }
 
 /**
- * Calls the plugin's first controller for that place that can be reached. Every leader chooses the same one, whose node agent runs the
- * calls for a volume in order, so that a call of a former leader cannot overtake one of its successor.
+ * Calls the plugin's first controller for that place that can be reached. Every leader chooses the same one, whose node
+ * agent runs the calls for a volume in order, so that a call of a former leader cannot overtake one of its successor.
  */
 export async function callController<M extends CSIControllerMethod>(
   context: PluginCallContext,

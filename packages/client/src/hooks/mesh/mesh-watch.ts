@@ -142,7 +142,17 @@ export class MeshWatch {
 
   /** Why calls of a proxy do not go where the stored resolvers and splitters say. */
   warnings({ upstreams }: Subscriber): string[] {
-    return [...new Set([...upstreams].flatMap((upstream) => this.#upstreamOf(upstream).warnings))];
+    const all = [...upstreams].map((upstream) => this.#upstreamOf(upstream));
+    // The servers can find a misspelt field only when they apply the filter to an instance.
+    const filters = all
+      .flatMap(({ routes }) => routes.flatMap(({ subsets }) => subsets))
+      .map((subset) => ({ subset, failure: subset.filter && this.#queries.failureOf(instancesOf(subset)) }))
+      .filter(({ failure }) => failure !== "")
+      .map(
+        ({ subset, failure }) =>
+          `the subset of "${subset.service}" with the Filter "${subset.filter}" cannot be read: ${failure}`,
+      );
+    return [...new Set([...all.flatMap(({ warnings }) => warnings), ...filters])];
   }
 
   #dependenciesOf(subscriber: Subscriber): Dependency[] {

@@ -19,7 +19,7 @@ import { Fields } from "../../fields.js";
 import { canonicalEntry, CONFIG_ENTRY_SHAPES, defaultsOfKind } from "../../mesh/config-entry-kinds.js";
 import { checkIngressEntry } from "../../mesh/ingress.js";
 import { checkIntentionsEntry, denyHttpRules, INTENTIONS_KIND } from "../../mesh/intentions.js";
-import { checkRoutingEntry } from "./routing-entries.js";
+import { checkRoutingEntry, checkRoutingTargets } from "./routing-entries.js";
 
 type Names = "setConfigEntry" | "listConfigEntries" | "readConfigEntry" | "deleteConfigEntry";
 
@@ -30,6 +30,7 @@ export const configEntryHandlers: Pick<HandlersOf<typeof clusterEndpoints>, Name
     requireEntry(request, "write", entry.Kind, entry.Name);
     refuseJobGateway(context.state, entry.Kind, entry.Name);
     if (entry.Kind === RESOLVER_KIND || entry.Kind === SPLITTER_KIND) checkRoutingEntry(entry.Entry);
+    checkRoutingTargets(context.state, entry);
     const { result } = await context.propose("configEntrySet", {
       entry,
       ...(cas === undefined ? {} : { index: cas }),
@@ -62,6 +63,7 @@ export const configEntryHandlers: Pick<HandlersOf<typeof clusterEndpoints>, Name
     const { kind, name } = request.params;
     requireEntry(request, "write", kind, name);
     refuseJobGateway(context.state, kind, name);
+    checkRoutingTargets(context.state, { Kind: kind, Name: name });
     const { result } = await context.propose("configEntryDelete", {
       kind,
       name,
