@@ -121,6 +121,8 @@ export class Site {
       cni_config_dir: this.directory,
       bridge_network_name: BRIDGES.group.name,
       bridge_network_subnet: `${BRIDGES.group.prefix}.0/24`,
+      // By default Steppe adds IPv6 addresses if the machine has any, and Nomad does not.
+      bridge_network_subnet_ipv6: "",
       chroot_env: {
         ...Object.fromEntries(["/bin", "/lib", "/lib64"].map((path) => [join(this.directory, "chroot", path), path])),
         "/etc": "/etc",

@@ -9,9 +9,9 @@ import { errors } from "./errors.js";
 const PATIENCE_MS = 60_000;
 /** Well below the 100 connections that Nomad allows each client. */
 const CONCURRENCY = 8;
-/** What Nomad's and Consul's agents answer, with status 500, while their leader is gone. */
+/** What agents of either cluster answer, with status 500, while their leader is gone. */
 const SERVER_GONE =
-  /leader|failed to get conn|connection re(fused|set)|\bEOF\b|i\/o (timeout|deadline)|no (known )?servers|shutdown|stream closed|broken pipe|not ready|no path to region/i;
+  /leader|failed to get conn|connection re(fused|set)|\bEOF\b|i\/o (timeout|deadline)|no (known )?servers|shutdown|stream closed|broken pipe|not ready|no path to region|does not answer/i;
 
 export interface TextResponse {
   readonly text: string;

@@ -1,4 +1,5 @@
 import { expect, test } from "@jest/globals";
+import { StatusError } from "@steppe/shared";
 import { canonicalizeJob, decodeJob } from "@steppe/structs";
 
 import { ClusterApi } from "../src/clusters.js";
@@ -61,4 +62,17 @@ test("a job is tied to another that may attach its CSI volume, unless the mode i
   expect(sharedVolume(using("db", alone), [using("db", alone), using("backup", alone)])).toContain("default/backup");
   expect(sharedVolume(using("db", alone), [using("other", alone, "second")])).toBeUndefined();
   expect(sharedVolume(using("a", many), [using("b", many)])).toBeUndefined();
+});
+
+test.each([
+  ["rpc error: failed to get conn: connection refused", 2],
+  ["10.0.0.1:4646 in region global has taken this request and does not answer", 2],
+  ["rpc error: 1 error occurred: Missing job ID", 1],
+])("after %j a write is sent %i times", async (message, wanted) => {
+  let count = 0;
+  const api = new ClusterApi("Steppe", "", () =>
+    count++ === 0 ? Promise.reject(new StatusError(500, message)) : Promise.resolve({ text: "{}", headers: {} }),
+  );
+  await api.send("PUT", "/v1/var/a").catch(() => undefined);
+  expect(count).toBe(wanted);
 });
