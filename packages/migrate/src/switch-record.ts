@@ -14,8 +14,8 @@ import { deleteVariable, readVariable, VariableLock } from "./variable-lock.js";
 const PREFIX = "steppe/migrate/jobs/";
 /** The shortest that variables allow. */
 const LOCK_TTL_MS = 10_000;
-/** Long enough for the lock of a command that was killed to expire, also if the leader changes meanwhile. */
-const LOCK_WAIT_MS = 30_000;
+/** Long enough for the lock of a command that was killed to expire, although each new leader starts its time again. */
+const LOCK_WAIT_MS = 90_000;
 
 /** `starting` is about the side that the job goes to. `draining` and `stopping` are about the side that it leaves. */
 type Step = "starting" | "draining" | "stopping" | "undoing" | "done";
