@@ -1,3 +1,6 @@
 import { defineErrors } from "@steppe/shared";
 
-export const errors = defineErrors({ invalid: { message: "{reason}" } });
+export const errors = defineErrors({
+  invalid: { message: "{reason}" },
+  stopped: { message: "somebody has stopped it in {cluster}" },
+});

@@ -63,8 +63,7 @@ export function waitUntilMirrored(
     `the mirror has not listed the service "${service}" in ${from.nomad.name}: see its output`;
   return waitFor(timeoutMs, async () => {
     if (!(await isMirrorRunning(here))) throw errors.invalid({ reason: "the mirror has stopped" });
-    if (!(await isStarted(to.nomad, job)))
-      throw errors.invalid({ reason: `somebody has stopped it in ${to.nomad.name}` });
+    if (!(await isStarted(to.nomad, job))) throw errors.stopped({ cluster: to.nomad.name });
     const instances = await instancesOf(to.nomad, job);
     const endpointOf = ({ Address, Port }: ServiceRegistration): string => `${Address} ${Port}`;
     for (const service of new Set(instances.map(({ ServiceName }) => ServiceName))) {

@@ -176,7 +176,7 @@ const restartsOf = ({ TaskStates }: AllocationStub): number =>
 export async function watchForFailure(api: ClusterApi, name: NamespacedId): Promise<() => Promise<void>> {
   const before = new Map((await listAllocations(api, name)).filter(isLive).map((one) => [one.ID, restartsOf(one)]));
   return async () => {
-    if (!(await isStarted(api, name))) throw errors.invalid({ reason: `somebody has stopped it in ${api.name}` });
+    if (!(await isStarted(api, name))) throw errors.stopped({ cluster: api.name });
     const failed = (await listAllocations(api, name)).find(
       (one) =>
         before.has(one.ID) && (["failed", "lost"].includes(one.ClientStatus) || restartsOf(one) !== before.get(one.ID)),
@@ -203,7 +203,7 @@ export async function waitUntilHealthy(
   let steady = { state: "", sinceMs: 0 };
   await waitFor(timeoutMs, async () => {
     const current = await api.find<Job>(jobPath(job));
-    if (current?.Stop !== false) throw errors.invalid({ reason: `somebody has stopped it in ${api.name}` });
+    if (current?.Stop !== false) throw errors.stopped({ cluster: api.name });
     const allocations = (await listAllocations(api, job)).filter(
       ({ JobVersion, DesiredStatus }) => JobVersion === job.Version && DesiredStatus === "run",
     );

@@ -69,9 +69,8 @@ export class Report {
       const [first] = group;
       if (first === undefined) return [];
       const names = [...new Set(group.map(({ name }) => name))];
-      const more = names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} more` : "";
       const text = group.every((note) => note.text === first.text) ? first.text : kindOfWarning(first.text);
-      return `${first.title}, ${names.slice(0, NAMES_SHOWN).join(", ")}${more}: ${text}`;
+      return `${first.title}, ${firstNames(names, NAMES_SHOWN)}: ${text}`;
     });
   }
 
@@ -96,3 +95,7 @@ export class Report {
 
 /** Names come from the old cluster's users, and must not control the terminal or forge a line. */
 export const printable = (text: string): string => text.replaceAll(/\p{Cc}+/gu, " ").trim();
+
+/** The first `count` names, and how many more there are. */
+export const firstNames = (names: readonly string[], count: number): string =>
+  names.slice(0, count).join(", ") + (names.length > count ? ` and ${names.length - count} more` : "");

@@ -6,12 +6,9 @@ import { claimedVolumes, exclusiveVolumesOf, pluginsOf } from "./csi.js";
 import { type AllocationStub, childrenOf, isLive, listAllocations, placesNothing } from "./job-runs.js";
 import { isRegistered, listJobStubs, STAND_IN_JOB } from "./nomad-objects.js";
 import type { NomadFeatures } from "./nomad-version.js";
+import { firstNames } from "./report.js";
 
 const NAMES_SHOWN = 3;
-
-const some = (names: readonly string[]): string =>
-  names.slice(0, NAMES_SHOWN).join(", ") +
-  (names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} more` : "");
 
 /** The data that a switch would lose, which the cluster keeps through deployments and drains. */
 export function stickyDiskLoss(job: Job): string | undefined {
@@ -20,8 +17,10 @@ export function stickyDiskLoss(job: Job): string | undefined {
   );
   if (groups.length === 0 || placesNothing(job)) return undefined;
   return (
-    `the sticky disk of group ${some(groups.map(({ Name }) => Name))} would arrive empty: ` +
-    "save what it holds, and add -discard-disks"
+    `the sticky disk of group ${firstNames(
+      groups.map(({ Name }) => Name),
+      NAMES_SHOWN,
+    )} would arrive empty: ` + "save what it holds, and add -discard-disks"
   );
 }
 
@@ -47,7 +46,7 @@ function mayCall(caller: Job, callee: Job): boolean {
 export function meshSplit(job: Job, others: readonly Job[]): string | undefined {
   const peers = others.filter((other) => keyOf(other) !== keyOf(job) && (mayCall(job, other) || mayCall(other, job)));
   if (peers.length === 0) return undefined;
-  return `its calls through the mesh with ${some(peers.map(keyOf))} fail while they run in different clusters`;
+  return `its calls through the mesh with ${firstNames(peers.map(keyOf), NAMES_SHOWN)} fail while they run in different clusters`;
 }
 
 export const MESH_ADVICE = "switch them in one command, with -split-mesh";
@@ -80,7 +79,7 @@ export async function otherWorkBeside(api: ClusterApi, job: Job): Promise<string
     (one) => isLive(one) && nodes.has(one.NodeID) && one.JobType !== "system" && one.JobID !== STAND_IN_JOB,
   );
   const names = [...new Set(others.map(({ Namespace, JobID }) => keyOf({ Namespace, ID: JobID })))].sort();
-  return names.length === 0 ? undefined : `its nodes in ${api.name} still run ${some(names)}`;
+  return names.length === 0 ? undefined : `its nodes in ${api.name} still run ${firstNames(names, NAMES_SHOWN)}`;
 }
 
 /** Whether a machine is a node of both clusters, by its name or its address. */

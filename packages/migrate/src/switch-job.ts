@@ -253,7 +253,7 @@ export class JobSwitch {
     const { timeoutMs } = steps.options;
     const history = await JobHistory.read(api, steps.name);
     const job = history.current;
-    if (job === undefined || job.Stop) throw refuse(`somebody has stopped it in ${to}`);
+    if (job === undefined || job.Stop) throw errors.stopped({ cluster: to });
     const isOwn = steps.saved.Started === to;
     if (isOwn && history.fingerprint !== steps.saved.Seen[to]) return false;
     await steps.relist(to, job);
