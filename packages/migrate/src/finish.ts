@@ -8,7 +8,7 @@ import { publishHere, publishInNomad } from "./mirror-nomad.js";
 import { deleteMirrorLock, isMirrorRunning } from "./mirror.js";
 import { listJobStubs } from "./nomad-objects.js";
 import { readRecords } from "./originals.js";
-import { type Output, printable } from "./report.js";
+import { firstNames, type Output, printable } from "./report.js";
 import { isRunning, listPlaces } from "./status.js";
 import { deleteSwitches, isAnySwitchRunning } from "./switch-record.js";
 
@@ -21,7 +21,9 @@ export async function finish(clusters: Clusters, out: Output, { isForced }: { is
   if (await isMirrorRunning(here.nomad)) throw errors.invalid({ reason: "stop `steppe migrate mirror` first" });
   if (await isAnySwitchRunning(here.nomad))
     throw errors.invalid({ reason: "a switch is running: wait until it has ended" });
-  const leftovers = await listLeftovers(clusters, out);
+  const kinds = [...new Set((await readRecords(here.nomad)).map(({ Kind }) => Kind))];
+  // Without records every object would look different. What a killed mirror has left is still removed.
+  const leftovers = kinds.length > 0 ? await listLeftovers(clusters, out, kinds) : [];
   if (leftovers.length > 0) {
     out.heading(isForced ? "Left behind" : "Not ready to finish");
     for (const line of leftovers) out.line(`- ${printable(line)}`);
@@ -36,16 +38,17 @@ export async function finish(clusters: Clusters, out: Output, { isForced }: { is
   await deleteMirrorLock(here.nomad);
   await deleteSwitches(here.nomad);
   await here.nomad.send("DELETE", "/v1/imports");
-  out.line("The migration is finished: the copies are now this cluster's own objects.");
+  out.line(
+    kinds.length > 0
+      ? "The migration is finished: the copies are now this cluster's own objects."
+      : "There is nothing to finish: no migration to this cluster has begun, or it is finished already.",
+  );
   return 0;
 }
 
 /** What exists or runs only in the old cluster, each with the way out. */
-async function listLeftovers(clusters: Clusters, out: Output): Promise<string[]> {
+async function listLeftovers(clusters: Clusters, out: Output, kinds: readonly string[]): Promise<string[]> {
   const { here, nomad, consul } = clusters;
-  const kinds = [...new Set((await readRecords(here.nomad)).map(({ Kind }) => Kind))];
-  // Without records the migration is finished already, and every object would look different.
-  if (kinds.length === 0) return [];
   const leftovers: string[] = [];
   if (!nomad && kinds.some((kind) => !CONSUL_KIND.test(kind)))
     leftovers.push("Nomad was not compared: name it with -from");
@@ -53,10 +56,10 @@ async function listLeftovers(clusters: Clusters, out: Output): Promise<string[]>
     leftovers.push("Consul was not compared: name it with -consul");
   // Without its record, a held job would be collected like any stopped one.
   const held = (await listJobStubs(here.nomad)).filter(isHeld).map(keyOf);
-  if (held.length > 0) {
-    const names = held.slice(0, NAMES_SHOWN).join(", ") + (held.length > NAMES_SHOWN ? " and more" : "");
-    leftovers.push(`jobs are still held: ${names}: switch them, or use \`steppe job stop -purge\``);
-  }
+  if (held.length > 0)
+    leftovers.push(
+      `jobs are still held: ${firstNames(held, NAMES_SHOWN)}: switch them, or use \`steppe job stop -purge\``,
+    );
   for (const place of nomad ? await listPlaces({ Nomad: nomad, Steppe: here.nomad }, "*") : []) {
     const advice = place.isBatch ? "let it finish, or stop it there" : "switch it, or stop it there";
     if (place.unfinished)

@@ -24,10 +24,12 @@ export async function undoSwitch(given: SwitchSteps): Promise<string> {
   if (replaced && !(source && (await hasRunningAllocation(sides[from], source)))) {
     steps.scope.say(`returning it to version ${replaced.Version} in ${to}`);
     await steps.update({ Step: "undoing" });
-    await startVersion(steps, to, replaced, histories);
+    const started = await startVersion(steps, to, replaced, histories);
     await steps.update({ Ahead: from });
     await steps.end();
-    return `It is left running in ${to}, in its earlier version`;
+    return started
+      ? `It is left running in ${to}, in its earlier version`
+      : `It is left in ${to}, where somebody else has changed it meanwhile`;
   }
   if (!source && target && (!HasStopped || (await isServing(sides[to], target)))) {
     await steps.update(withoutRollback(histories, steps.saved));

@@ -212,6 +212,27 @@ unlessMissing(missingPrograms("nomad")).describe("a cluster that is in use", () 
     );
   });
 
+  test("no job of a mesh leaves while one of them is refused", async () => {
+    // Without Consul, Nomad could not place an instance.
+    const inMesh = (id: string, Proxy: object) => {
+      const Services = [{ Name: id, PortLabel: "80", Connect: { SidecarService: { Proxy } } }];
+      return release(id, "1", { Count: 0, Networks: [{ Mode: "bridge" }], Services });
+    };
+    await write(nomad, "PUT /v1/jobs", { Job: inMesh("callee", {}) });
+    await run();
+    const Upstreams = [{ DestinationName: "callee", LocalBindPort: 9001 }];
+    await write(nomad, "PUT /v1/jobs", { Job: inMesh("caller", { Upstreams }) });
+    expect(await run("switch", "-split-mesh", "callee", "caller")).toEqual(
+      says(1, /callee: not switched: it stays in one mesh with default\/caller[^]*caller: .*it was not copied/),
+    );
+    expect(await nomad.json("GET /v1/job/callee")).toMatchObject({ Stop: false });
+    expect(await here.json("GET /v1/job/callee")).toMatchObject({ Stop: true });
+    await run();
+    expect(await run("switch", "-split-mesh", "-drain", "1ms", "callee", "caller")).toEqual(
+      says(0, /callee: it runs in Steppe[^]*caller: it runs in Steppe/),
+    );
+  });
+
   test("finish lists what only Nomad has, and a switch brings the job's own variables", async () => {
     await deploy(nomad, release("db", "1"));
     await write(nomad, "PUT /v1/jobs", { Job: mockJob("render", {}, { Type: "batch", ParameterizedJob: {} }) });
@@ -233,5 +254,6 @@ unlessMissing(missingPrograms("nomad")).describe("a cluster that is in use", () 
     await run();
     expect(await run("finish")).toMatchObject({ code: 0 });
     expect(await here.json("GET /v1/vars?prefix=steppe")).toEqual([]);
+    expect(await run("finish")).toEqual(says(0, /^There is nothing to finish/));
   });
 });
