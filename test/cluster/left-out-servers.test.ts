@@ -98,6 +98,13 @@ test("a node does not obey the servers that were left out, also if they have not
   );
   const call = { method: "PUT", headers: { "x-steppe-node-secret": secret }, body: "{}" };
   expect((await fetch(`http://${http}${CSI_NODE_PATHS.controller}?cluster=${former}`, call)).status).toBe(421);
+  // Nor do the requests that they pass on.
+  const [{ ID }] = await cluster.json("s2", "/v1/job/old/allocations");
+  const signal = { method: "PUT", body: { Signal: "SIGKILL" } };
+  expect(await cluster.request("s2", `/v1/client/allocation/${ID}/signal?cluster=`, signal)).toMatchObject({
+    status: 421,
+    text: expect.stringContaining("the calling server was left out"),
+  });
   expect([livingPids(cluster, "old"), livingPids(cluster, "new")]).toEqual(pids);
 });
 

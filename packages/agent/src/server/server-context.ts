@@ -1,6 +1,6 @@
 import type { Client } from "@steppe/client";
 import { type Keyring, NodeIdentities, OidcRequests, WorkloadIdentities } from "@steppe/access";
-import type { ClusterOperations, ServerContext } from "@steppe/server-context";
+import { type ClusterOperations, type ServerContext, withClusterID } from "@steppe/server-context";
 import {
   type GossipKeys,
   makePropose,
@@ -90,7 +90,7 @@ export function makeContext(options: ContextParts): { context: NomadContext; loo
     operations,
     acl: aclSettings(parts),
     oidcRequests: new OidcRequests(clock),
-    nodeAgents,
+    nodeAgents: withClusterID(nodeAgents, state),
     regions: options.regions,
     keyring: options.keyring,
     managedTls: managedTlsOf(options),

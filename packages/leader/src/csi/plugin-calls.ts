@@ -15,7 +15,6 @@ import {
   type Node,
   topologiesText,
 } from "@steppe/structs";
-import { clusterOf } from "@steppe/peers";
 
 export type PluginCallContext = Pick<ServerContext, "state" | "clock" | "nodeAgents">;
 
@@ -121,16 +120,14 @@ export async function expandOnNode(context: PluginCallContext, node: Node, reque
 type Outcome = CSICallResult | { readonly Error: CSICallError; readonly unsent: true };
 
 async function send(
-  { nodeAgents, clock, state }: PluginCallContext,
+  { nodeAgents, clock }: PluginCallContext,
   node: Node,
-  path: string,
+  url: string,
   payload: object,
   signal?: AbortSignal,
 ): Promise<Outcome> {
   const body = Buffer.from(JSON.stringify(payload));
   const headers = { "content-type": "application/json", "content-length": String(body.length) };
-  // Servers that a recovery has left out can still elect a leader, which must not detach a volume that is in use.
-  const url = `${path}?cluster=${clusterOf(state)}`;
   const over = new AbortController();
   const exchange = async (): Promise<Outcome> => {
     try {

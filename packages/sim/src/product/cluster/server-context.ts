@@ -3,7 +3,7 @@ import { catalogLoops } from "@steppe/consul";
 import { AbandonedRestores, CSIClaimDriver, KeyringManager, LeaderLoops, LogVersions } from "@steppe/leader";
 import type { NomadContext } from "@steppe/nomad";
 import type { Members, Propose, RaftDriver, ServerAddress } from "@steppe/peers";
-import { type NodeAgents, SERVER_SETTINGS } from "@steppe/server-context";
+import { type NodeAgents, SERVER_SETTINGS, withClusterID } from "@steppe/server-context";
 import type { Clock, Logger, Random } from "@steppe/shared";
 import type { StateStore } from "@steppe/state";
 
@@ -39,6 +39,7 @@ export function makeContext(parts: ContextParts): { context: NomadContext; loops
   const signing = { view: state, keyring, clock, random, region: REGION, issuer: "", lifetimeMaxMs };
   const context: NomadContext = {
     ...parts,
+    nodeAgents: withClusterID(parts.nodeAgents, state),
     config: {
       ...address,
       region: REGION,
