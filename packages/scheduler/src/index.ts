@@ -4,6 +4,7 @@ export { StopReason } from "./reconciliation/reconciler.js";
 export { constraintHolds, describeConstraint, resolveTarget } from "./nodes/constraints.js";
 export { admittedChildren, isWaiting, waitingChildren } from "./reconciliation/launch-queue.js";
 export { keptVersions } from "./reconciliation/kept-versions.js";
+export { countsAsHealthy } from "./reconciliation/deployments.js";
 export { unmetDependencies, unmetReason } from "./reconciliation/dependencies.js";
 export { parseTimestampMs } from "./timestamps.js";
 export { disconnectPolicy, survivesDisconnect } from "./reconciliation/disconnection.js";

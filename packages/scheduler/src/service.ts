@@ -160,7 +160,10 @@ function decideDeployment(
     if (!deploymentActive(current)) return;
     run.deploymentID = current.ID;
     const idle = works.every(({ changes }) => !placesAny(changes) && changes.inPlace.length + changes.waiting === 0);
-    if (idle) endDeployment(run, current, run.allocs);
+    if (!idle) return;
+    const stopped = new Set(works.flatMap(({ changes }) => changes.stops.map(({ alloc }) => alloc.ID)));
+    const staying = run.allocs.filter(({ ID }) => !stopped.has(ID));
+    endDeployment(run, current, staying);
     return;
   }
   const begins = works.some(({ group, allocs, changes, waitsForJobs }) => {

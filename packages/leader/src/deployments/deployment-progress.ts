@@ -1,4 +1,4 @@
-import { availability, newEvaluation, parseTimestampMs, rescheduleDecision } from "@steppe/scheduler";
+import { availability, countsAsHealthy, newEvaluation, parseTimestampMs, rescheduleDecision } from "@steppe/scheduler";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
   AllocClientStatus,
@@ -52,10 +52,11 @@ export function isBehind(view: ReadView, deployment: Deployment, name: string): 
   if (!group) return false;
   if (awaitsPromotion(group)) return healthyCanaries(view, group) < group.DesiredCanaries;
   if (group.HealthyAllocs < group.DesiredTotal) return true;
-  if (view.get("jobs", jobKey(deployment.Namespace, deployment.JobID))?.Type !== JobType.system) return false;
-  // A system job's total follows its nodes, while `HealthyAllocs` still counts those that have left.
+  // `HealthyAllocs` still counts the allocations that have moved, or whose node has left.
+  const isSystem = view.get("jobs", jobKey(deployment.Namespace, deployment.JobID))?.Type === JobType.system;
+  const counts = isSystem ? isHealthy : countsAsHealthy;
   const allocs = view.byIndex("allocations", "byDeployment", deployment.ID);
-  return allocs.filter((alloc) => alloc.TaskGroup === name && isHealthy(alloc)).length < group.DesiredTotal;
+  return allocs.filter((alloc) => alloc.TaskGroup === name && counts(alloc)).length < group.DesiredTotal;
 }
 
 /** A group's progress deadline begins with its first allocation. Infinity if it has none. */

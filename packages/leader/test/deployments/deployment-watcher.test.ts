@@ -225,6 +225,23 @@ describe("on a manual clock", () => {
     expect(latest()?.Status).toBe("failed");
   });
 
+  test("a copy that has moved counts once, so it does not stand in for one that never becomes healthy", async () => {
+    const job = version(0);
+    await run(job);
+    await report(fresh(job, 0), true);
+    await run(version(1));
+    const [first] = fresh(job, 1) as [Allocation];
+    leader.applyNow("allocDesiredTransition", { allocs: { [first.ID]: { Migrate: true } }, evaluations: [] });
+    await report([first], true);
+    await report(
+      fresh(job, 1).filter(({ PreviousAllocation }) => PreviousAllocation === first.ID),
+      true,
+    );
+    expect(latest()).toMatchObject({ Status: "running", TaskGroups: { g: { DesiredTotal: 2, HealthyAllocs: 2 } } });
+    await clock.pass(125_000);
+    expect(latest()?.StatusDescription).toContain("progress deadline");
+  });
+
   test("the health of a node that has left does not save a system job's deployment", async () => {
     const job = makeJob({ type: "system", group: { Update: update } });
     await run(job);

@@ -2,6 +2,7 @@ import { type Random, timestampNs } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
   AllocClientStatus,
+  clientTerminal,
   type Allocation,
   isRolloutCoordinated,
   type Deployment,
@@ -124,11 +125,17 @@ export function beginsDeployment(
   return changesVersions || !allocs.some((alloc) => isOfVersion(alloc, job));
 }
 
+/** Whether its deployment has found the allocation healthy, and no other has taken its place since. */
+export function countsAsHealthy(alloc: Allocation): boolean {
+  if (alloc.DeploymentStatus?.Healthy !== true || alloc.DesiredStatus !== "run") return false;
+  return !alloc.NextAllocation || !(clientTerminal(alloc) || alloc.ClientStatus === AllocClientStatus.unknown);
+}
+
 /** Whether every group of a deployment is promoted and has its desired number of healthy allocations. */
 export function deploymentComplete(deployment: Deployment, allocs: readonly Allocation[]): boolean {
   const healthy = new Map<string, number>();
   for (const alloc of allocs) {
-    if (alloc.DeploymentID !== deployment.ID || alloc.DeploymentStatus?.Healthy !== true) continue;
+    if (alloc.DeploymentID !== deployment.ID || !countsAsHealthy(alloc)) continue;
     healthy.set(alloc.TaskGroup, (healthy.get(alloc.TaskGroup) ?? 0) + 1);
   }
   return Object.entries(deployment.TaskGroups).every(
