@@ -101,6 +101,11 @@ export class Checker {
     this.#checkLogMatching(entries, log.term(from - 1));
   }
 
+  /** For the only server of a history, before it rewrites its log. */
+  forgetEntries(): void {
+    this.#contents.clear();
+  }
+
   #checkLogMatching(entries: readonly Entry[], termBefore: number): void {
     let previousTerm = termBefore;
     for (const entry of entries) {

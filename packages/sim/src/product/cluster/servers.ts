@@ -141,6 +141,8 @@ export class Servers {
     const { state } = opened;
     state.subscribe((changes) => this.#applied(server, state, changes));
     state.onRestore(() => this.#applied(server, state, undefined));
+    // The recovery makes empty entries of the membership changes that are not known to be committed.
+    if (installation.hasPeersFile) server.checker.forgetEntries();
     try {
       await program.openDisk();
     } catch (error) {
