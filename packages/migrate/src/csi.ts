@@ -1,5 +1,5 @@
 // Each cluster knows only its own claims, so a switch must keep the two from using one CSI volume at once.
-import type { CSIVolumeResponse, CSIVolumeStub, Job } from "@steppe/structs";
+import type { CSIPlugin, CSIVolumeResponse, CSIVolumeStub, Job } from "@steppe/structs";
 
 import { type ClusterApi, ignoring, mapConcurrently } from "./clusters.js";
 import { hashRevision, type Original } from "./originals.js";
@@ -24,6 +24,17 @@ export async function listCSIVolumes(api: ClusterApi): Promise<Original[]> {
 
 export const pluginsOf = ({ TaskGroups }: Job): string[] =>
   TaskGroups.flatMap(({ Tasks }) => Tasks.flatMap(({ CSIPluginConfig }) => CSIPluginConfig?.ID ?? []));
+
+/** What the job's plugins still lack. A cluster hears of a plugin only some time after its task has started. */
+export async function unreadyPlugin(api: ClusterApi, job: Job): Promise<string | undefined> {
+  const groups = job.TaskGroups.filter(({ Count }) => Count > 0);
+  for (const { ID, Type } of groups.flatMap(({ Tasks }) => Tasks.flatMap((task) => task.CSIPluginConfig ?? []))) {
+    const plugin = await api.find<CSIPlugin>(`/v1/plugin/csi/${encodeURIComponent(ID)}`);
+    const healthy = Type === "controller" ? plugin?.ControllersHealthy : plugin?.NodesHealthy;
+    if (!healthy) return `its CSI plugin ${ID} is not healthy in ${api.name}`;
+  }
+  return undefined;
+}
 
 /** A volume of one of the job's plugins that is claimed in that cluster. */
 export async function volumeServedBy(api: ClusterApi, job: Job): Promise<string | undefined> {

@@ -11,6 +11,7 @@ import {
 } from "@steppe/structs";
 
 import { type ClusterApi, ignoring, jobPath, mapConcurrently, type NamespacedId } from "./clusters.js";
+import { unreadyPlugin } from "./csi.js";
 import { errors } from "./errors.js";
 import type { JobStub } from "./nomad-objects.js";
 
@@ -220,6 +221,8 @@ export async function waitUntilHealthy(
     const pending = allocations.find(({ ClientStatus }) => ClientStatus === "pending");
     if (pending) return `${pending.Name} has not started in ${api.name}: ${lastEventOf(pending)}`;
     if (running.length < wanted) return `${running.length} of ${wanted} allocations run in ${api.name}`;
+    const unready = await unreadyPlugin(api, job);
+    if (unready) return unready;
     if (deployment)
       return deployment.Status === "successful"
         ? undefined

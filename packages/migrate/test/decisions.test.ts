@@ -3,7 +3,7 @@ import { StatusError } from "@steppe/shared";
 import { canonicalizeJob, decodeJob } from "@steppe/structs";
 
 import { ClusterApi } from "../src/clusters.js";
-import { startJob } from "../src/job-runs.js";
+import { startJob, waitUntilHealthy } from "../src/job-runs.js";
 import { Report } from "../src/report.js";
 import { meshSplit, sharedVolume } from "../src/switch-checks.js";
 
@@ -35,6 +35,32 @@ test("Nomad gets a job without the sidecar and the constraints that Steppe has a
   expect(JSON.stringify(job)).toMatch(/steppe\.features.*mesh_proxy|mesh_proxy.*steppe\.features/);
   expect(JSON.stringify(bodies[0])).not.toMatch(/steppe\.features|mesh_proxy/);
   expect(bodies[0].Job.TaskGroups[0].Tasks).toMatchObject([{ Name: "t" }]);
+});
+
+test("a plugin's job is not healthy before its cluster has heard of the plugin", async () => {
+  const Tasks = [{ Name: "t", CSIPluginConfig: { ID: "disks", Type: "node" } }];
+  const job = {
+    ID: "csi",
+    Namespace: "default",
+    Type: "system",
+    Version: 0,
+    Stop: false,
+    TaskGroups: [{ Count: 1, Tasks }],
+  };
+  const plugin = { ControllersHealthy: 1, NodesHealthy: 0 };
+  const answers = {
+    "/v1/job/csi": job,
+    "/v1/job/csi/allocations": [{ JobVersion: 0, DesiredStatus: "run", ClientStatus: "running" }],
+    "/v1/job/csi/deployments": [{ JobVersion: 0, Status: "successful" }],
+    "/v1/plugin/csi/disks": plugin,
+  };
+  const nomad = new ClusterApi("Nomad", "", (_method, path) =>
+    Promise.resolve({ text: JSON.stringify(answers[path.split("?")[0]]), headers: {} }),
+  );
+  const wait = () => waitUntilHealthy(nomad, job, { timeoutMs: 0, promotes: false });
+  await expect(wait()).rejects.toThrow("its CSI plugin disks is not healthy in Nomad");
+  plugin.NodesHealthy = 1;
+  await expect(wait()).resolves.toBeUndefined();
 });
 
 test("the report begins with decisions, and has one line for warnings that differ only in names", () => {
