@@ -242,6 +242,28 @@ unlessMissing(missingBridge ?? missingPrograms("consul", "traefik", "curl")).des
     await untilBothAnswer(() => fetchText(addressOf(gate, "in")));
   });
 
+  test("a subset whose filter has a misspelt field is named in an event of the caller's sidecar", async () => {
+    const Subsets = { odd: { Filter: "Service.Tagz contains live" } };
+    await mesh.consul.json("PUT /v1/config", {
+      Kind: "service-resolver",
+      Name: "shop-api",
+      Subsets,
+      DefaultSubset: "odd",
+    });
+    const sidecar = async () =>
+      (await mesh.cluster.json("s", `/v1/allocation/${web.ID}`)).TaskStates["connect-proxy-web"];
+    await until(
+      async () =>
+        (await sidecar()).Events.some(({ DisplayMessage }) =>
+          /Tagz contains live.*cannot be read/.test(DisplayMessage),
+        ),
+      "the event",
+    );
+    await mesh.consul.request("DELETE /v1/config/service-resolver/shop-api");
+    await untilInstances(2);
+    await untilBothAnswer(() => fetchText(addressOf(gate, "in")));
+  });
+
   test("Consul's own proxy and a sidecar call each other, and Traefik reaches a service", async () => {
     const application = createServer((_request, response) => response.end("outside"));
     await once(application.listen(0, "127.0.0.1"), "listening");
