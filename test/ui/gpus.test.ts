@@ -122,6 +122,13 @@ test("a lost card is given to nobody until it is back, and no card is given twic
   expect(await allocationsOf("small")).toHaveLength(2);
 });
 
+test("an nvidia-smi that prints something else than its report is named", async () => {
+  setCards("GPU 0: Tesla T4");
+  await until(() => cluster.log("n").includes("has printed no XML"), "the warning");
+  setCards(smiReport(CARDS));
+  await until(async () => Object.values(await health()).every((text) => text === "healthy"), "healthy cards");
+});
+
 test("a job that asks for another kind of device is told so", async () => {
   expect(await submit("amd", 1, 'device "amd/gpu" {}')).toContain('device "amd/gpu" is never placed');
 });

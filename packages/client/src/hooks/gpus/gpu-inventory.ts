@@ -70,7 +70,8 @@ export class GpuInventory {
     if (!report.isInstalled && this.#gpus.length === 0) return;
     const list = report.text.includes("<mig_device>") ? await runSmi(["-L"]) : undefined;
     // With one faulty card the program fails, but can still report the others.
-    this.#update(parseGpus(report.text, list?.text ?? ""), report.failure || (list?.failure ?? ""));
+    const unreadable = report.text.includes("<") ? "" : "`nvidia-smi -q -x` has printed no XML";
+    this.#update(parseGpus(report.text, list?.text ?? ""), report.failure || unreadable || (list?.failure ?? ""));
   }
 
   #update(reported: readonly Gpu[], failure: string): void {
