@@ -1,4 +1,5 @@
 import * as net from "node:net";
+import { addAbortSignal } from "node:stream";
 import * as tls from "node:tls";
 
 import { systemClock } from "@steppe/shared";
@@ -15,8 +16,10 @@ export function probeTcp(
   secure?: TlsProbe,
 ): Promise<ProbeFinding> {
   return new Promise((resolve) => {
-    const target = { host, port, ...(signal && { signal }) };
+    const target = { host, port };
     const socket = secure === undefined ? net.connect(target) : tls.connect({ ...target, ...tlsOptions(secure, host) });
+    // With the option `signal`, Node.js would keep each socket for as long as the check's signal exists.
+    if (signal) addAbortSignal(signal, socket);
     const finish = (result: ProbeFinding): void => {
       timer.clear();
       socket.destroy();

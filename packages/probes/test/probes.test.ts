@@ -1,10 +1,12 @@
 import { createSocket } from "node:dgram";
+import { getEventListeners } from "node:events";
 import * as http from "node:http";
 import * as http2 from "node:http2";
 import * as net from "node:net";
 
 import { afterEach, describe, expect, test } from "@jest/globals";
 
+import { until } from "../../../test/until.js";
 import { probeGrpc } from "../src/grpc-probe.js";
 import { probeHttp } from "../src/http-probe.js";
 import { probeHttp2 } from "../src/http2-probe.js";
@@ -123,6 +125,32 @@ test("UDP: who answers or keeps silent is healthy, who is not there is not", asy
   const probe = probeUdp("127.0.0.1", port, 2 ** 30, stopped.signal);
   stopped.abort();
   expect(await probe).toMatchObject({ status: "critical" });
+});
+
+describe("the signal of a check, which lives as long as its task,", () => {
+  const page = (port) => ({ url: `http://127.0.0.1:${port}/`, method: "GET", headers: {}, body: "" });
+
+  test.each([
+    ["TCP", (port, signal) => probeTcp("127.0.0.1", port, 10_000, signal)],
+    ["TLS", (port, signal) => probeTcp("127.0.0.1", port, 10_000, signal, {})],
+    ["HTTP", (port, signal) => probeHttp(page(port), 10_000, signal)],
+    ["HTTP/2", (port, signal) => probeHttp2({ address: `127.0.0.1:${port}`, tls: false }, 10_000, signal)],
+    ["UDP", (port, signal) => probeUdp("127.0.0.1", port, 10, signal)],
+  ])("keeps nothing of a %s probe that has ended", async (_name, probe) => {
+    const port = await listen(
+      net.createServer((socket) => socket.on("error", () => undefined).end("HTTP/1.0 200\r\n\r\n")),
+    );
+    const { signal } = new AbortController();
+    await probe(port, signal);
+    await expect(until(() => getEventListeners(signal, "abort").length === 0, "no listener")).resolves.toBe(true);
+  });
+
+  test("ends a TCP probe that waits", async () => {
+    const stop = new AbortController();
+    const finding = probeTcp("127.0.0.1", await listen(net.createServer()), 600_000, stop.signal, {});
+    stop.abort();
+    expect(await finding).toMatchObject({ status: "critical", detail: expect.stringContaining("aborted") });
+  });
 });
 
 describe("gRPC", () => {
