@@ -1,7 +1,7 @@
 import { isSecretNeeded } from "@steppe/access";
 import { yieldToEventLoop } from "@steppe/shared";
 import { type MetaRow, rowHeapBytes, snapshotRows } from "@steppe/state";
-import type { CSIVolume, EncryptedVariable, RootKey } from "@steppe/structs";
+import type { CSIVolume, EncryptedVariable, RememberedRun, RootKey } from "@steppe/structs";
 
 /** What a restore must know about a snapshot before it loads the rows. */
 export interface SnapshotSummary {
@@ -13,8 +13,8 @@ export interface SnapshotSummary {
   readonly rootKeys: readonly RootKey[];
   /** The number of variables, by the ID of the root key that encrypts them. */
   readonly variableCounts: ReadonlyMap<string, number>;
-  /** The IDs of the root keys that encrypt CSI volumes. */
-  readonly volumeKeys: ReadonlySet<string>;
+  /** The IDs of the root keys that encrypt CSI volumes or the output of runs. */
+  readonly otherKeysInUse: ReadonlySet<string>;
 }
 
 /** Reads a snapshot's state without holding it in memory. Rejects with `snapshotInvalid`. */
@@ -23,7 +23,7 @@ export async function summarize(state: AsyncIterable<Uint8Array> | Iterable<Uint
   const meta = new Map<string, MetaRow>();
   const rootKeys: RootKey[] = [];
   const variableCounts = new Map<string, number>();
-  const volumeKeys = new Set<string>();
+  const otherKeysInUse = new Set<string>();
   for await (const batch of snapshotRows(state)) {
     for (const { table, row } of batch) {
       heapBytes += rowHeapBytes(table, row);
@@ -36,12 +36,15 @@ export async function summarize(state: AsyncIterable<Uint8Array> | Iterable<Uint
         variableCounts.set(KeyID, (variableCounts.get(KeyID) ?? 0) + 1);
       } else if (table === "csiVolumes") {
         const { Encrypted } = row as CSIVolume;
-        if (Encrypted) volumeKeys.add(Encrypted.KeyID);
+        if (Encrypted) otherKeysInUse.add(Encrypted.KeyID);
+      } else if (table === "jobRuns") {
+        const { Output } = row as RememberedRun;
+        if (Output) otherKeysInUse.add(Output.KeyID);
       }
     }
     await yieldToEventLoop();
   }
-  return { heapBytes, highestIndex, meta, rootKeys, variableCounts, volumeKeys };
+  return { heapBytes, highestIndex, meta, rootKeys, variableCounts, otherKeysInUse };
 }
 
 /** How many needed root keys stay sealed, and how many variables are therefore unreadable. */
@@ -52,7 +55,7 @@ export interface Unreadable {
 
 export function countUnreadable(summary: SnapshotSummary, opens: (key: RootKey) => boolean): Unreadable {
   const variablesOf = (key: RootKey): number => summary.variableCounts.get(key.KeyID) ?? 0;
-  const encryptsRows = (key: RootKey): boolean => variablesOf(key) > 0 || summary.volumeKeys.has(key.KeyID);
+  const encryptsRows = (key: RootKey): boolean => variablesOf(key) > 0 || summary.otherKeysInUse.has(key.KeyID);
   const sealed = summary.rootKeys.filter((key) => isSecretNeeded(key, encryptsRows(key)) && !opens(key));
   return { keys: sealed.length, variables: sealed.reduce((sum, key) => sum + variablesOf(key), 0) };
 }

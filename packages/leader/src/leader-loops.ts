@@ -16,6 +16,7 @@ import { EvaluationWorker } from "./evaluations/evaluation-worker.js";
 import { PendingEvaluations } from "./evaluations/pending-evaluations.js";
 import { PlanApplier } from "./evaluations/plan-applier.js";
 import { RoundPacer } from "./evaluations/round-pacer.js";
+import type { JobHistory } from "./jobs/job-history.js";
 import { PeriodicDispatcher } from "./jobs/periodic-dispatcher.js";
 import type { LeaderContext } from "./loops/leader-context.js";
 import type { LeaderLoop, LoopStatus } from "./loops/leader-loop.js";
@@ -29,6 +30,8 @@ import { VariableLocks } from "./variables/variable-locks.js";
 export interface LeaderOptions {
   readonly failoverHeartbeatTTLMs?: number;
   readonly garbage?: Partial<GarbageThresholds & { intervalMs: number }>;
+  /** Remembers runs and events. It needs more of the context than the other loops. */
+  readonly history?: JobHistory;
   /** Additional loops from other packages, started and stopped with the built-in ones. */
   readonly more?: readonly LeaderLoop[];
   /** How long expired tokens are kept before they are deleted. */
@@ -83,7 +86,7 @@ export class LeaderLoops {
     this.deploymentWatcher = new DeploymentWatcher(context, this.#dryRuns);
     this.drainer = new Drainer(context, this.applier, turns);
     this.periodic = new PeriodicDispatcher(context);
-    this.garbageCollector = new GarbageCollector(context, options.garbage);
+    this.garbageCollector = new GarbageCollector(context, options.garbage, options.history);
     this.variableLocks = new VariableLocks(context);
     // In start and notification order: the evaluations come before the loops that create work.
     const loops = [
@@ -97,6 +100,7 @@ export class LeaderLoops {
       this.drainer,
       new RestartCoordinator(context, turns),
       this.periodic,
+      ...(options.history?.loops ?? []),
       this.garbageCollector,
       new TokenExpiry(context, options.tokenGarbageMs),
       this.variableLocks,

@@ -87,6 +87,18 @@ export const SERVER_SETTINGS = block({
   eval_gc_threshold: duration("1h", "How long to keep finished evaluations and allocations"),
   batch_eval_gc_threshold: duration("24h", "The same for batch jobs"),
   deployment_gc_threshold: duration("1h", "How long to keep finished deployments"),
+  run_history: block({
+    runs_per_job: integer(
+      50,
+      "How many [finished runs](../running-jobs/batch-jobs.md#past-runs) each job remembers. 0: none",
+      { minimum: 0, maximum: 1000 },
+    ),
+    total_runs: integer(5000, "How many runs all jobs remember together", { minimum: 0, maximum: 50_000 }),
+    output_bytes: integer(4096, "How much of the end of a failed run's output is kept. 0: none", {
+      minimum: 0,
+      maximum: 65_536,
+    }),
+  }),
   csi_volume_claim_gc_threshold: unused("duration", "a claim is released as soon as its allocation has finished"),
   csi_plugin_gc_threshold: unused("duration", "a plugin is gone as soon as its jobs and tasks are"),
   acl_token_gc_threshold: duration("1h", "How long to keep expired tokens"),

@@ -74,6 +74,7 @@ const TOURS: { jobs: string[]; logVersion?: number; steps: string }[] = [
     logVersion: 3,
     steps: `${"forceLaunch ".repeat(22)}collectGarbage saveSnapshot restoreSnapshot`,
   },
+  { jobs: ["worker"], steps: "dispatch dispatch dispatch dispatch collectGarbage" },
 ];
 
 describe("the simulation of whole clusters", () => {

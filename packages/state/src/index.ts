@@ -11,6 +11,15 @@ export {
   type ResultOf,
 } from "./commands/index.js";
 export { keepCounts } from "./commands/jobs/jobs.js";
+export { COLLECTED_EVENTS_MAX, type RunOutputUpdate, type RunRecord } from "./commands/jobs/job-history.js";
+export {
+  childRunID,
+  hasRunHistory,
+  isUnrecorded,
+  keptRuns,
+  newestEvents,
+  newestRunFirst,
+} from "./rules/jobs/job-history.js";
 export { hasTaggedVersion, jobFinished } from "./rules/retention.js";
 export type { VariableResult } from "./commands/variables.js";
 export type { PlanPayload } from "./commands/allocations/plans.js";
@@ -34,6 +43,7 @@ export {
   nodeSubject,
   PRIORITY_MAX,
   queuePrefix,
+  runKey,
   SCHEDULER_CONFIG_KEY,
   serviceKey,
   serviceSubject,

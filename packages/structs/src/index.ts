@@ -32,6 +32,8 @@ export * from "./objects/migration.js";
 export * from "./api/jobs/job-responses.js";
 export * from "./objects/jobs/job-summary.js";
 export * from "./objects/jobs/job.js";
+export * from "./objects/jobs/run.js";
+export * from "./rules/task-failure.js";
 export * from "./objects/keys.js";
 export * from "./api/list-stubs.js";
 export type * from "./api/web-interface.js";

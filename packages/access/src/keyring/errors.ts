@@ -19,6 +19,11 @@ export const keyringErrors = defineErrors({
   keyNotFound: { message: "root key not found", status: 404 },
   keyActive: { message: "active root key cannot be deleted - call rotate first", status: 400 },
   keyInUse: { message: "root key in use, cannot delete: {count} variables are encrypted with it", status: 400 },
+  keyHoldsRuns: {
+    message:
+      "root key in use, cannot delete: the output of {count} failed runs is encrypted with it. The leader moves it to the active key within seconds, if it can open this one",
+    status: 400,
+  },
   keyHoldsVolumes: {
     message:
       "root key in use, cannot delete: the secrets of {count} CSI volumes are encrypted with it. The leader moves them to the active key within seconds, if it can open this one",

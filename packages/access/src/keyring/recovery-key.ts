@@ -29,7 +29,8 @@ export function neededRootKeys(view: Pick<ReadView, "scan" | "scanIndex">): Root
   return [...view.scan("rootKeys")].filter((key) => {
     const [variable] = view.scanIndex("variables", "byKey", { prefix: key.KeyID });
     const [volume] = view.scanIndex("csiVolumes", "byKey", { prefix: key.KeyID });
-    return isSecretNeeded(key, (variable ?? volume) !== undefined) || encryptsAuthority(view, key);
+    const [run] = view.scanIndex("jobRuns", "byKey", { prefix: key.KeyID });
+    return isSecretNeeded(key, (variable ?? volume ?? run) !== undefined) || encryptsAuthority(view, key);
   });
 }
 

@@ -15,6 +15,7 @@ import {
   AbandonedRestores,
   AclReplication,
   CSIClaimDriver,
+  JobHistory,
   KeyringManager,
   LeaderLoops,
   LogVersions,
@@ -164,6 +165,7 @@ function makeLoops(
   return new LeaderLoops(context, {
     pacesRounds: true,
     failoverHeartbeatTTLMs: server.failover_heartbeat_ttl,
+    history: new JobHistory(context),
     more: [
       new KeyringManager(context),
       ...(context.managedTls === undefined ? [] : [new MachineManager(context)]),

@@ -12,6 +12,7 @@ import { systemEndpoints } from "./cluster/system.js";
 import { csiEndpoints } from "./csi.js";
 import { deploymentEndpoints } from "./deployments.js";
 import { evaluationEndpoints } from "./evaluations.js";
+import { jobHistoryEndpoints } from "./jobs/job-history.js";
 import { jobOperationEndpoints, scalingEndpoints } from "./jobs/job-operations.js";
 import { jobParseEndpoints } from "./jobs/job-parse.js";
 import { jobStatusEndpoints } from "./jobs/job-statuses.js";
@@ -39,6 +40,7 @@ export const endpoints = {
   ...jobEndpoints,
   ...jobStatusEndpoints,
   ...jobOperationEndpoints,
+  ...jobHistoryEndpoints,
   ...scalingEndpoints,
   ...jobParseEndpoints,
   ...nodeEndpoints,

@@ -1,4 +1,4 @@
-import { type Clock, Mutex, SteppeError, yieldToEventLoop } from "@steppe/shared";
+import { type Clock, groupBy, Mutex, SteppeError, yieldToEventLoop } from "@steppe/shared";
 import {
   isUnusedCatalogIndex,
   jobFinished,
@@ -9,7 +9,8 @@ import {
   type TableName,
   tables,
 } from "@steppe/state";
-import { dependenciesOf, hasDependencies, type Job } from "@steppe/structs";
+import { type Allocation, dependenciesOf, hasDependencies, type Job } from "@steppe/structs";
+import type { JobHistory } from "../jobs/job-history.js";
 import type { LeaderContext } from "../loops/leader-context.js";
 import type { LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
 import {
@@ -42,9 +43,15 @@ export class GarbageCollector implements Reconciler {
   readonly pace: Pace;
   readonly #context: LeaderContext;
   readonly #thresholds: GarbageThresholds;
+  readonly #history: JobHistory | undefined;
   readonly #runs = new Mutex();
 
-  constructor(context: LeaderContext, thresholds: Partial<GarbageThresholds & { intervalMs: number }> = {}) {
+  constructor(
+    context: LeaderContext,
+    thresholds: Partial<GarbageThresholds & { intervalMs: number }> = {},
+    history?: JobHistory,
+  ) {
+    this.#history = history;
     this.#context = context;
     const { intervalMs = INTERVAL_MS, ...given } = thresholds;
     this.pace = { intervalMs };
@@ -75,6 +82,7 @@ export class GarbageCollector implements Reconciler {
       table: T,
       isGarbage: (view: ReadView, row: RowOf<T>, run: CollectionRun) => boolean,
       remove: (rows: RowOf<T>[], decidedAt: number) => Promise<unknown>,
+      remember?: (rows: RowOf<T>[]) => Promise<unknown> | undefined,
     ): Promise<void> => {
       const snapshot = state.snapshotView();
       const keyOf = tables[table].key as (row: RowOf<T>) => string;
@@ -83,6 +91,8 @@ export class GarbageCollector implements Reconciler {
         if (isGarbage(snapshot, row, run)) keys.push(keyOf(row));
       for (const part of chunks(keys)) {
         signal?.throwIfAborted();
+        await remember?.(part.flatMap((key) => state.get(table, key) ?? []));
+        signal?.throwIfAborted();
         // The scan took time, so decide again on the live state. The command skips rows changed after `decidedAt`.
         dependencies.catchUp(state);
         const rows = part.flatMap((key) => state.get(table, key) ?? []).filter((row) => isGarbage(state, row, run));
@@ -90,22 +100,36 @@ export class GarbageCollector implements Reconciler {
       }
     };
 
-    const removeJobs = async (rows: Job[], decidedAt: number): Promise<void> => {
+    const history = this.#history;
+    const silentNodes = new Set<string>();
+    const removeJobs = async (garbage: Job[], decidedAt: number): Promise<void> => {
+      const rows = garbage.filter((job) => !history?.needsRowsOf(tables.jobs.key(job)));
       const jobs = rows.map(({ Namespace, ID }) => ({ namespace: Namespace, jobID: ID }));
       await propose("jobsGarbageCollect", { jobs, decidedAt });
       for (const key of rows.map(tables.jobs.key)) if (!state.get("jobs", key)) deletedJobs.add(key);
     };
-    await sweep("jobs", isGarbageJob, removeJobs);
+    const rememberJobs = (rows: Job[]) => history?.keepRuns(rows.map(tables.jobs.key), silentNodes);
+    await sweep("jobs", isGarbageJob, removeJobs, rememberJobs);
     // A second pass finds the parents of the jobs that were just deleted.
-    if (deletedJobs.size > 0) await sweep("jobs", isGarbageJob, removeJobs);
-    await sweep("allocations", isGarbageAllocation, (rows, decidedAt) =>
-      propose("evalDelete", { evalIDs: [], allocIDs: idsOf(rows), decidedAt }),
-    );
+    if (deletedJobs.size > 0) await sweep("jobs", isGarbageJob, removeJobs, rememberJobs);
+    const removeAllocations = (garbage: Allocation[], decidedAt: number): Promise<unknown> => {
+      const rows = [...groupBy(garbage, keyOfJob)].flatMap(([key, ofJob]) => (history?.needsRowsOf(key) ? [] : ofJob));
+      return propose("evalDelete", { evalIDs: [], allocIDs: idsOf(rows), decidedAt });
+    };
+    await sweep("allocations", isGarbageAllocation, removeAllocations, async (rows) => {
+      await history?.keepRuns(rows.map(keyOfJob), silentNodes);
+      await history?.keepAllocationEvents(rows);
+    });
     await sweep("evaluations", isGarbageEvaluation, (rows, decidedAt) =>
       propose("evalDelete", { evalIDs: idsOf(rows), allocIDs: [], decidedAt }),
     );
     // A finished deployment never changes again, so this needs no `decidedAt`.
-    await sweep("deployments", isGarbageDeployment, (rows) => propose("deploymentDelete", { ids: idsOf(rows) }));
+    await sweep(
+      "deployments",
+      isGarbageDeployment,
+      (rows) => propose("deploymentDelete", { ids: idsOf(rows) }),
+      (rows) => history?.keepDeploymentEvents(rows),
+    );
     await sweep("nodes", isGarbageNode, (rows, decidedAt) =>
       propose("nodeDelete", { nodeIDs: idsOf(rows), decidedAt }),
     );
@@ -142,6 +166,8 @@ class Dependencies {
       for (const { Namespace, Job: id } of dependenciesOf(job, group.Name)) this.targets.add(jobKey(Namespace, id));
   }
 }
+
+const keyOfJob = ({ Namespace, JobID }: Allocation): string => jobKey(Namespace, JobID);
 
 const idsOf = (rows: readonly { ID: string }[]): string[] => rows.map(({ ID }) => ID);
 

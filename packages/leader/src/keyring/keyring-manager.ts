@@ -5,6 +5,8 @@ import { type EncryptedVariable, MACHINE_AUTHORITY_KEY, MESH_AUTHORITY_KEY, type
 import {
   activeFromMs,
   canEncryptVolumes,
+  decryptRunOutput,
+  encryptRunOutput,
   encryptsAuthority,
   encryptVolume,
   keyringErrors,
@@ -26,11 +28,12 @@ type KeyringContext = Pick<
 const INTERVAL_MS = 2000;
 const VARIABLES_PER_COMMAND = 100;
 const VOLUMES_PER_COMMAND = 20;
+const RUNS_PER_COMMAND = 20;
 
 /**
  * Manages the root keys: creates the first one, wraps them for new servers, activates prepublished keys on schedule,
  * prepublishes the next key halfway through the active one's period, re-encrypts variables after a full rotation,
- * encrypts CSI volumes, and deletes unused keys.
+ * encrypts CSI volumes and the output of runs with the active key, and deletes unused keys.
  */
 export class KeyringManager implements Reconciler {
   readonly name = "keyring";
@@ -55,6 +58,7 @@ export class KeyringManager implements Reconciler {
     if ((await this.#transferIfUnable()) || !this.#context.keyring.canOpen(active)) return;
     await this.#rekeyAuthorities(active);
     await this.#encryptVolumes(keys, signal);
+    await this.#rekeyRunOutputs(keys, signal);
     const nowMs = this.#context.clock.nowMs();
     const rotationMs = this.#context.config.settings.root_key_rotation_threshold;
     const waiting = keys.filter((key) => key.State === KeyState.prepublished);
@@ -132,7 +136,7 @@ export class KeyringManager implements Reconciler {
       await yieldToEventLoop(this.#context.clock);
     }
     const done = state.get("rootKeys", key.KeyID);
-    if (done && state.byIndex("csiVolumes", "byKey", key.KeyID).length === 0)
+    if (done && !this.#encryptsRows(key))
       await propose("rootKeyUpsert", { key: { ...done, State: KeyState.inactive }, previous: KeyState.inactive });
   }
 
@@ -164,6 +168,25 @@ export class KeyringManager implements Reconciler {
     }
   }
 
+  async #rekeyRunOutputs(keys: readonly RootKey[], signal: AbortSignal): Promise<void> {
+    const { state, keyring, propose } = this.#context;
+    const others = keys.filter((key) => key.State !== KeyState.active && keyring.canOpen(key));
+    const runs = others.flatMap(({ KeyID }) => state.byIndex("jobRuns", "byKey", KeyID));
+    for (let at = 0; at < runs.length && !signal.aborted; at += RUNS_PER_COMMAND) {
+      const outputs = runs.slice(at, at + RUNS_PER_COMMAND).map((run) => {
+        const { Namespace, JobID, ID, AllocID, Output: old } = run;
+        const Output = old ? encryptRunOutput(keyring, run, decryptRunOutput(keyring, run, old)) : null;
+        return { Namespace, JobID, ID, AllocID, Output };
+      });
+      await propose("jobRunOutputsSet", { outputs });
+    }
+  }
+
+  #encryptsRows({ KeyID }: RootKey): boolean {
+    const tables = ["variables", "csiVolumes", "jobRuns"] as const;
+    return tables.some((table) => this.#context.state.byIndex(table, "byKey", KeyID).length > 0);
+  }
+
   #reencrypted(row: EncryptedVariable) {
     const { keyring } = this.#context;
     const { Namespace, Path, ModifyIndex } = row;
@@ -174,9 +197,7 @@ export class KeyringManager implements Reconciler {
   }
 
   async #delete(key: RootKey): Promise<void> {
-    if (this.#context.state.byIndex("variables", "byKey", key.KeyID).length > 0) return;
-    if (this.#context.state.byIndex("csiVolumes", "byKey", key.KeyID).length > 0) return;
-    if (encryptsAuthority(this.#context.state, key)) return;
+    if (this.#encryptsRows(key) || encryptsAuthority(this.#context.state, key)) return;
     await this.#context.propose("rootKeyDelete", { keyIDs: [key.KeyID], force: false });
   }
 }

@@ -27,7 +27,9 @@ import { jobLogHandlers } from "./jobs/job-logs.js";
 import { jobParseHandlers } from "./jobs/job-parse.js";
 import { jobQueueHandlers } from "./jobs/job-queues.js";
 import { jobReadHandlers } from "./jobs/job-reads.js";
+import { jobRunHandlers } from "./jobs/job-runs.js";
 import { jobStatusHandlers } from "./jobs/job-statuses.js";
+import { jobTimelineHandlers } from "./jobs/job-timeline.js";
 import { jobVersionHandlers } from "./jobs/job-versions.js";
 import { jobHandlers } from "./jobs/jobs.js";
 import { planHandlers } from "./jobs/plans.js";
@@ -63,6 +65,8 @@ export const handlers: Handlers = {
   ...jobStatusHandlers,
   ...jobLaunchHandlers,
   ...jobQueueHandlers,
+  ...jobRunHandlers,
+  ...jobTimelineHandlers,
   ...jobVersionHandlers,
   ...scalingHandlers,
   ...jobParseHandlers,

@@ -1,3 +1,4 @@
+import { JOB_HISTORY_LOG_VERSION } from "@steppe/structs";
 import { errors } from "../errors.js";
 import type { StagedSnapshot } from "../persistence/replacement.js";
 import type { ReadView } from "../schema/read-view.js";
@@ -5,6 +6,8 @@ import { type RestorePart, restorePartKey } from "../schema/rows.js";
 import type { TableName } from "../schema/tables.js";
 import type { Txn } from "../txn.js";
 import { command } from "./command.js";
+
+const JOB_HISTORY_TABLES: readonly string[] = ["jobRuns", "runMarks", "collectedEvents", "versionSubmitters"];
 
 interface PartPayload {
   restoreID: string;
@@ -25,6 +28,10 @@ export interface RestoreStageRowsPayload extends PartPayload {
 export const restoreStageRows = command<RestoreStageRowsPayload, { index: number }>({
   since: 4,
   bulk: true,
+  needs: ({ table }) =>
+    JOB_HISTORY_TABLES.includes(table)
+      ? { name: "a snapshot with the history of jobs", since: JOB_HISTORY_LOG_VERSION }
+      : undefined,
   apply: (txn, { restoreID, number, table, rows }) =>
     putPart(txn, { RestoreID: restoreID, Number: number, Table: table, Rows: rows }),
 });

@@ -52,6 +52,7 @@ import {
 import { deploymentAllocHealth, deploymentDelete, deploymentPromote, deploymentStatusUpdate } from "./deployments.js";
 import { evalDelete, evalUpsert } from "./evaluations.js";
 import { COMMAND_IDS } from "./ids.js";
+import { jobEventsKeep, jobRunOutputsSet, jobRunsRecord } from "./jobs/job-history.js";
 import { jobLaunch, periodicSkip } from "./jobs/job-launches.js";
 import { jobStability, jobVersionTag } from "./jobs/job-versions.js";
 import { jobDeregister, jobRegister, jobsGarbageCollect } from "./jobs/jobs.js";
@@ -138,6 +139,9 @@ export const commands = {
   jobLaunch,
   periodicSkip,
   jobScale,
+  jobRunsRecord,
+  jobRunOutputsSet,
+  jobEventsKeep,
   aclBootstrap,
   aclTokenUpsert,
   aclTokenDelete,

@@ -15,6 +15,7 @@ import {
 
 import type { RangeOptions } from "../collections/ordered-map.js";
 import { errors } from "../errors.js";
+import { forgetRuns } from "../rules/jobs/job-history.js";
 import { SEED_INDEX } from "../rules/seed.js";
 import type { ReadView } from "../schema/read-view.js";
 import { importKey, SCHEDULER_CONFIG_KEY } from "../schema/rows.js";
@@ -62,6 +63,7 @@ const KINDS = {
       if (txn.list("jobs", { prefix: `${Name}\0` }).length > 0) throw errors.importInUse({ user: "a job" });
       checkNamespaceIdle(txn, Name, "global");
       checkNamespaceEmpty(txn, Name);
+      forgetRuns(txn, Name);
       txn.delete("namespaces", Name);
     },
   }),

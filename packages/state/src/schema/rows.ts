@@ -1,4 +1,4 @@
-import type { CSIClaim, Job, WorkItem } from "@steppe/structs";
+import type { CSIClaim, Job, JobRun, RememberedRun, WorkItem } from "@steppe/structs";
 
 export type {
   Allocation,
@@ -86,6 +86,17 @@ export const createKey = (row: { CreateIndex: number; ID: string }): string =>
 /** A sort key for modification order: the value of `byModify`, `<ModifyIndex, 20 digits>.<Namespace>NUL<ID>`. */
 export const modifyKey = (row: { ModifyIndex: number; Namespace: string; ID: string }): string =>
   `${padded(row.ModifyIndex, 20)}.${jobKey(row.Namespace, row.ID)}`;
+
+/** The key of a remembered run. The prefix up to the job, with its NUL, finds the job's runs. */
+export const runKey = (run: Pick<JobRun, "Namespace" | "JobID" | "ID">): string =>
+  `${jobKey(run.Namespace, run.JobID)}\0${run.ID}`;
+
+/** A job's last failure counts as this much younger. Were it kept for ever, old failures would leave no room. */
+const LAST_FAILURE_BONUS_MS = 30 * 24 * 3600e3;
+
+/** The order in which runs are deleted when there are too many in all. */
+export const evictionKey = (run: RememberedRun): string =>
+  timeKey(Math.floor(run.FinishTime / 1e6) + (run.IsLastFailure ? LAST_FAILURE_BONUS_MS : 0), runKey(run));
 
 export const importKey = (kind: string, key: string): string => `${kind}/${key}`;
 

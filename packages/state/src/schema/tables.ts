@@ -4,6 +4,7 @@ import {
   type AclToken,
   type AuthMethod,
   type BindingRule,
+  type CollectedEvents,
   type ConsulBindingRule,
   type ConsulPolicy,
   type ConsulRole,
@@ -28,8 +29,11 @@ import {
   ownedName,
   type QuotaSpec,
   type QuotaUsage,
+  type RememberedRun,
   type RootKey,
+  type RunMark,
   type ServiceRegistration,
+  type VersionSubmitter,
   type VirtualAddress,
   type VolumeClaim,
 } from "@steppe/structs";
@@ -55,6 +59,7 @@ import {
   type EngineBuild,
   type EngineInstance,
   type Evaluation,
+  evictionKey,
   importKey,
   type Job,
   jobKey,
@@ -77,6 +82,7 @@ import {
   queuePrefix,
   type RestorePart,
   restorePartKey,
+  runKey,
   type ScalingPolicy,
   SCHEDULER_CONFIG_KEY,
   serviceKey,
@@ -172,6 +178,8 @@ function heldNameKeys(job: Job): string[] | undefined {
 /** Mirrored services are not in Consul's catalog. */
 const listedNameKey = ({ Unlisted, NodeID, ServiceName, Namespace }: ServiceRegistration): string | undefined =>
   Unlisted || NodeID === MIRROR_NODE_ID ? undefined : `${ownedName(ServiceName)}\0${Namespace}`;
+
+const JOB_HISTORY = { setsRowIndexes: false, addedLater: true } as const;
 
 const byStorage = { value: storageKey, fixed: true };
 
@@ -288,6 +296,33 @@ export const tables = {
   scalingEvents: table("scalingEvents", (row: JobScalingEvents) => jobKey(row.Namespace, row.JobID), {}),
   /** The scaling blocks of all jobs' groups, by their IDs; written with the jobs. */
   scalingPolicies: table("scalingPolicies", (row: ScalingPolicy) => row.ID, {}, { setsRowIndexes: false }),
+  /** Finished runs. They outlive their jobs. */
+  jobRuns: table(
+    "jobRuns",
+    (row: RememberedRun) => runKey(row),
+    {
+      byEviction: { value: evictionKey, unique: true },
+      byKey: { value: (row: RememberedRun) => row.Output?.KeyID },
+      byOutputStatus: {
+        value: ({ OutputStatus }: RememberedRun) => (OutputStatus === "pending" ? OutputStatus : undefined),
+      },
+    },
+    JOB_HISTORY,
+  ),
+  /** These three are deleted with their job or version. */
+  runMarks: table("runMarks", (row: RunMark) => jobKey(row.Namespace, row.JobID), {}, JOB_HISTORY),
+  collectedEvents: table(
+    "collectedEvents",
+    (row: CollectedEvents) => jobKey(row.Namespace, row.JobID),
+    {},
+    JOB_HISTORY,
+  ),
+  versionSubmitters: table(
+    "versionSubmitters",
+    (row: VersionSubmitter) => versionKey(row.Namespace, row.JobID, row.Version),
+    {},
+    JOB_HISTORY,
+  ),
   aclTokens: table(
     "aclTokens",
     (row: AclToken) => row.AccessorID,

@@ -15,10 +15,10 @@ import {
   serverTerminal,
   type ServiceRegistration,
   TaskStateName,
+  lastFailure,
 } from "@steppe/structs";
 
 import { crashingUntil } from "./crash.js";
-import { lastFailure } from "./task-failure.js";
 
 /** Allocations of one job mostly fail alike, so a response lists only this many problems. */
 export const PROBLEMS_MAX = 5;

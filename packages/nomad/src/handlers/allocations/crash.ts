@@ -1,6 +1,4 @@
-import { type Allocation, clientTerminal } from "@steppe/structs";
-
-import { failureIn } from "./task-failure.js";
+import { type Allocation, clientTerminal, failureIn } from "@steppe/structs";
 
 /** How long a failure counts against a task that is running again. */
 const RECENT_NS = 10 * 60e9;

@@ -13,8 +13,10 @@ import {
   type JobHealth,
   JobHealthState,
   JobType,
+  lastFailure,
   needsEvaluation,
   placementFailureReason,
+  type TaskFailure,
   wasInterrupted,
 } from "@steppe/structs";
 import { isFullyRunning } from "@steppe/scheduler";
@@ -27,13 +29,12 @@ import {
   willBeRescheduled,
 } from "../allocations/allocation-problems.js";
 import { crashingUntil, UNTIL_CHANGED_NS } from "../allocations/crash.js";
-import { lastFailure, type TaskFailure } from "../allocations/task-failure.js";
 
 /** The inputs from which a job's health is computed. */
 export interface JobFacts extends ProblemFacts {
   readonly evaluations: readonly Evaluation[];
   /** For a periodic or parameterized job, the health of its last finished child. */
-  readonly lastRun: JobHealth | undefined;
+  readonly lastRun: Pick<JobHealth, "State" | "Description"> | undefined;
 }
 
 type Finding = readonly [state: JobHealthState, description: string];

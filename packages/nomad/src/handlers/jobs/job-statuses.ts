@@ -1,5 +1,5 @@
 import { compileFilter, filterRowSchemas } from "@steppe/api";
-import { jobKey, modifyKey, type ReadView } from "@steppe/state";
+import { jobKey, modifyKey, newestRunFirst, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   clientTerminal,
@@ -9,8 +9,10 @@ import {
   isParameterized,
   type Job,
   type JobHealth,
+  JobHealthState,
   JobStatusesRequestSchema,
   needsEvaluation,
+  RunStatus,
 } from "@steppe/structs";
 
 import {
@@ -24,7 +26,8 @@ import {
 import type { ProblemFacts } from "../allocations/allocation-problems.js";
 import type { Handlers } from "../nomad-context.js";
 import { nextTokenHeader } from "../pages.js";
-import { healthOf } from "./job-health.js";
+import { healthOf, type JobFacts } from "./job-health.js";
+import { rememberedRuns } from "./job-runs.js";
 
 /** Jobs with their status for the web interface, most recently changed first. */
 export const jobStatusHandlers = {
@@ -120,8 +123,15 @@ function healthIn(view: ReadView, job: Job, nowMs: number): JobHealth {
   return healthOf({
     ...problemFacts(view, job, nowMs),
     evaluations: view.byIndex("evaluations", "byJob", key),
-    lastRun: lastRun && healthIn(view, lastRun, nowMs),
+    lastRun: lastRun ? healthIn(view, lastRun, nowMs) : collectedFailure(view, job),
   });
+}
+
+/** The failure of a parent's last run, after that run was collected. */
+function collectedFailure(view: ReadView, job: Job): JobFacts["lastRun"] {
+  if (needsEvaluation(job)) return undefined;
+  const [last] = rememberedRuns(view, jobKey(job.Namespace, job.ID)).toSorted(newestRunFirst);
+  return last?.Status === RunStatus.failed ? { State: JobHealthState.failed, Description: last.Reason } : undefined;
 }
 
 export function problemFacts(view: ReadView, job: Job, nowMs: number): ProblemFacts {

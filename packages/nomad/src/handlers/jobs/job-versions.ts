@@ -21,6 +21,7 @@ import type { Query } from "@steppe/pipeline";
 import { errors } from "../../errors.js";
 import { readMeta, writeMeta, writeResult } from "../response-meta.js";
 import { admitInNamespace, parentFieldsOf, proposeJob, requireRegistrationEnabled } from "./registration.js";
+import { submitterField } from "./submitter.js";
 import { jobEvaluation } from "@steppe/leader";
 
 /** Job versions: diffs, tags, sources and reverts. */
@@ -72,6 +73,7 @@ export const jobVersionHandlers = {
       submission: submission ?? null,
       // Fail if the job has changed since it was read above.
       enforceIndex: current.JobModifyIndex,
+      ...submitterField(context, request),
     });
     const data = {
       EvalID: evaluation?.ID ?? "",

@@ -31,10 +31,12 @@ import { consulWarnings } from "../services/consul-checks.js";
 import { checkVaultUse } from "../vault.js";
 import { clusterWarnings } from "./cluster-warnings.js";
 import { closeQueue } from "./job-queues.js";
+import { rememberedRuns } from "./job-runs.js";
 import { deregisterInOtherRegions } from "./multiregion.js";
 import { awaitsReplacement, jobEvaluation } from "@steppe/leader";
 import { checkServiceNames } from "../services/service-ownership.js";
 import { checkedInput, register } from "./registration.js";
+import { submitterField } from "./submitter.js";
 
 const jobList = (options: { meta?: boolean; counts?: boolean }): ListSource =>
   listSource({
@@ -95,6 +97,11 @@ export const jobHandlers = {
     if (priority < 0 || priority > 100) throw errors.evalPriority();
     const job = context.state.get("jobs", jobKey(namespace, params.id));
     const nothing = { EvalID: "", EvalCreateIndex: 0, JobModifyIndex: 0, VolumeEvalID: "", VolumeEvalIndex: 0 };
+    if (!job && purge && rememberedRuns(context.state, jobKey(namespace, params.id)).length > 0) {
+      const payload = { namespace, jobID: params.id, purge, evaluation: null, submitTimeNs: nowNs(context.clock) };
+      const { index } = await context.propose("jobDeregister", payload);
+      return { data: { ...nothing, ...writeMeta(index) }, index };
+    }
     // Stopping a job that does not exist succeeds and changes nothing.
     if (!job) return { data: { ...nothing, ...writeMeta(0) }, index: 0 };
     const regions = query.bool("global") ? (job.Multiregion?.Regions ?? []).map(({ Name }) => Name) : [];
@@ -111,6 +118,7 @@ export const jobHandlers = {
       purge: purges,
       evaluation,
       submitTimeNs: nowNs(context.clock),
+      ...submitterField(context, request),
     });
     if (failures.length > 0)
       throw errors.stoppedPartly({ region: context.config.region, reasons: failures.join("; ") });

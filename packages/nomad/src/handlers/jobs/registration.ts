@@ -32,6 +32,7 @@ import { checkVaultUse } from "../vault.js";
 import { clusterWarnings } from "./cluster-warnings.js";
 import { checkDependencies } from "./job-dependencies.js";
 import { localRegionCopy, registerInOtherRegions, spansRegions } from "./multiregion.js";
+import { submitterField } from "./submitter.js";
 import { jobEvaluation } from "@steppe/leader";
 import { admitPluginIDs } from "../csi/ownership.js";
 import { admitServiceNames, claimServiceNames } from "../services/service-ownership.js";
@@ -67,6 +68,7 @@ export async function register(context: ServerContext, request: ParsedRequest, p
     submission: body.Submission ? submissionOf(body.Submission, job) : null,
     enforceIndex: body.EnforceIndex ? (body.JobModifyIndex ?? 0) : null,
     preserveCounts: body.PreserveCounts ?? false,
+    ...submitterField(context, request),
   });
   const data = {
     EvalID: evaluation?.ID ?? "",

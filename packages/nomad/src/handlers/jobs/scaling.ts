@@ -17,6 +17,7 @@ import {
 } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
+import { submitterField } from "./submitter.js";
 import { requireNamespace } from "../authorization.js";
 import type { Handlers } from "../nomad-context.js";
 import { readMeta } from "../response-meta.js";
@@ -75,6 +76,7 @@ export const scalingHandlers = {
       evaluation,
       enforceIndex: input.EnforceIndex ? input.JobModifyIndex : null,
       submitTimeNs: timeNs,
+      ...submitterField(context, request),
     });
     const data = {
       EvalID: evaluation?.ID ?? "",

@@ -83,13 +83,15 @@ export const keyringHandlers = {
 /**
  * A key cannot be deleted while a row is encrypted with it, or a task may hold an identity that it signed. Servers
  * do not record which key signed what, so every live allocation from before the key's retirement counts.
- * @throws `keyInUse`, `keyHoldsVolumes`, `keyHoldsAuthority`, `keySigned`
+ * @throws `keyInUse`, `keyHoldsVolumes`, `keyHoldsRuns`, `keyHoldsAuthority`, `keySigned`
  */
 function checkUnused({ state, clock, config }: ServerContext, key: RootKey): void {
   const count = state.byIndex("variables", "byKey", key.KeyID).length;
   if (count > 0) throw keyringErrors.keyInUse({ count });
   const volumes = state.byIndex("csiVolumes", "byKey", key.KeyID);
   if (volumes.length > 0) throw keyringErrors.keyHoldsVolumes({ count: volumes.length });
+  const runs = state.byIndex("jobRuns", "byKey", key.KeyID);
+  if (runs.length > 0) throw keyringErrors.keyHoldsRuns({ count: runs.length });
   if (encryptsAuthority(state, key)) throw keyringErrors.keyHoldsAuthority();
   if (key.State === KeyState.prepublished) return;
   const keys = [...state.scan("rootKeys")];

@@ -1,6 +1,13 @@
 import { NodeIdentities, OidcRequests, type ServerKeys, WorkloadIdentities } from "@steppe/access";
 import { catalogLoops } from "@steppe/consul";
-import { AbandonedRestores, CSIClaimDriver, KeyringManager, LeaderLoops, LogVersions } from "@steppe/leader";
+import {
+  AbandonedRestores,
+  CSIClaimDriver,
+  JobHistory,
+  KeyringManager,
+  LeaderLoops,
+  LogVersions,
+} from "@steppe/leader";
 import type { NomadContext } from "@steppe/nomad";
 import type { Members, Propose, RaftDriver, ServerAddress } from "@steppe/peers";
 import { type NodeAgents, SERVER_SETTINGS } from "@steppe/server-context";
@@ -11,8 +18,10 @@ import { SimulatedKeyring } from "./keys.js";
 
 export const REGION = "global";
 
+/** Small enough that runs are dropped for both limits. Each of the three batch jobs can keep its last failure. */
+export const RUN_HISTORY = { runs_per_job: 4, total_runs: 6 };
 /** Short enough that a node goes down, and the loops make their full passes, several times in a run. */
-const SETTINGS = SERVER_SETTINGS.settle({ min_heartbeat_ttl: "3s", heartbeat_grace: "2s" });
+const SETTINGS = SERVER_SETTINGS.settle({ min_heartbeat_ttl: "3s", heartbeat_grace: "2s", run_history: RUN_HISTORY });
 const FAILOVER_HEARTBEAT_TTL_MS = 12_000;
 const FULL_PASS_INTERVAL_MS = 15_000;
 
@@ -86,6 +95,7 @@ export function makeContext(parts: ContextParts): { context: NomadContext; loops
     pacesRounds: true,
     failoverHeartbeatTTLMs: FAILOVER_HEARTBEAT_TTL_MS,
     fullPassIntervalMs: FULL_PASS_INTERVAL_MS,
+    history: new JobHistory(context),
     more: [
       new KeyringManager(context),
       new CSIClaimDriver(context),

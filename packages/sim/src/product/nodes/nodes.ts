@@ -82,6 +82,8 @@ export class Nodes implements NodeAgents {
     if (!agent.process.alive) throw new SteppeError("unknownOutcome", `the connection to ${node.Name} is lost`, 502);
     if (machine.formerClusters.includes(request.query.get("cluster") ?? ""))
       return { status: 421, headers: {}, body: "the server was left out" };
+    if (request.path.startsWith("/v1/client/fs/logs/"))
+      return { status: 200, headers: {}, body: `the ${request.query.get("type")} of a task on ${machine.name}\n` };
     const body: unknown = JSON.parse(request.body?.toString() ?? "null");
     return { status: 200, headers: {}, body: JSON.stringify(this.#respond(machine, agent, request.path, body)) };
   }

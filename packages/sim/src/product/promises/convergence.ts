@@ -8,6 +8,7 @@ import { EPOCH_MS } from "../../process.js";
 import type { Application } from "../nodes/application.js";
 import type { Nodes } from "../nodes/nodes.js";
 import { type CommittedState, describe, isLive } from "./committed-state.js";
+import { unrememberedRuns } from "./runs.js";
 
 /** Something that is not as it should be yet. It breaks a promise if it lasts. */
 export interface Unsettled {
@@ -29,6 +30,7 @@ export function* unsettled(cluster: Cluster): Generator<Unsettled> {
   yield* wrongServices(cluster);
   yield* wrongVolumes(cluster);
   yield* unfinishedWork(cluster);
+  yield* unrememberedRuns(cluster.state.view);
 }
 
 function* wrongAllocations({ state: { view }, nodes }: Cluster): Generator<Unsettled> {

@@ -8,11 +8,13 @@ import type { CommittedState } from "./committed-state.js";
 import { DisruptionPromises } from "./disruptions.js";
 import { launchProblem } from "./launches.js";
 import { PlacementPromises } from "./placements.js";
+import { RunPromises } from "./runs.js";
 
 /** Checks the manual's promises at every committed entry, and at every start and stop of an application. */
 export class Promises implements ApplicationObserver {
   readonly disruptions: DisruptionPromises;
   readonly placements: PlacementPromises;
+  readonly #runs: RunPromises;
   readonly #state: CommittedState;
   readonly #nodes: Nodes;
   readonly #story: Story;
@@ -23,13 +25,14 @@ export class Promises implements ApplicationObserver {
     this.#story = story;
     this.disruptions = new DisruptionPromises(state, nodes, story);
     this.placements = new PlacementPromises(state, story);
+    this.#runs = new RunPromises(state, story);
   }
 
   /** `changes` is undefined if the whole state was replaced. */
   onCommit(store: StateStore, changes: readonly Change[] | undefined): void {
     this.disruptions.sample();
     this.#state.view = store.snapshotView();
-    for (const promises of [this.disruptions, this.placements])
+    for (const promises of [this.disruptions, this.placements, this.#runs])
       if (changes) promises.onCommit(changes);
       else promises.onRestore();
     for (const change of changes ?? []) this.#tell(change);

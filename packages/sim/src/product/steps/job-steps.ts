@@ -130,8 +130,10 @@ export const JOB_STEPS: Readonly<Record<string, Step>> = {
   dispatch: onJob(
     ({ launches }) => launches === "dispatch",
     async ({ job, random, send }) => {
-      for (let left = seconds(random, 6); left > 0; left--)
-        await send(`job dispatch ${job.id}`, jobPath(job, "/dispatch"), {});
+      for (let left = seconds(random, 6); left > 0; left--) {
+        const bug = chance(random, 0.2) ? "crash" : "none";
+        await send(`job dispatch -meta bug=${bug} ${job.id}`, jobPath(job, "/dispatch"), { Meta: { bug } });
+      }
     },
   ),
   cancelQueue: onJob(

@@ -189,10 +189,23 @@ export const JOB_KINDS: Readonly<Record<string, (random: Random) => SimulatedJob
       { group: { Update: { ...HEALTH, MaxParallel: 1, ProgressDeadline: 15 * SECOND } }, env: { WARM_UP_MS: "300" } },
     ),
   worker: () =>
-    batch({ id: "worker", launches: "dispatch", summary: "parameterized, max_running = 2" }, 2500, {
-      ParameterizedJob: { MaxRunning: 2 },
-      Meta: { limit: "2" },
-    }),
+    define(
+      { id: "worker", type: "batch", launches: "dispatch", summary: "parameterized, max_running = 2" },
+      {
+        job: { ParameterizedJob: { MaxRunning: 2, MetaOptional: ["bug"] }, Meta: { limit: "2", bug: "none" } },
+        // A run that crashes must end, or it would hold its place in the queue for ever.
+        group: {
+          ReschedulePolicy: {
+            Attempts: 1,
+            Interval: 3600 * SECOND,
+            Unlimited: false,
+            Delay: 5 * SECOND,
+            DelayFunction: "constant",
+          },
+        },
+        env: { RUN_MS: "2500", STOP_MS: "10", BUG: "${NOMAD_META_bug}" },
+      },
+    ),
   report: (random) =>
     batch(
       { id: "report", launches: "periodic", summary: "every 10 s, prohibit_overlap" },

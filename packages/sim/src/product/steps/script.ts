@@ -38,7 +38,7 @@ const WEIGHTS: Readonly<Record<string, number>> = {
 
 /** The steps that a run always has beside a job, because little happens to that job without them. */
 const STEPS_OF_JOBS: Readonly<Record<string, readonly string[]>> = {
-  worker: ["dispatch", "purge"],
+  worker: ["dispatch", "purge", "collectGarbage"],
   licensed: ["applyLicence", "drainAndCancel"],
   db: ["deploy", "interruptWrite"],
 };

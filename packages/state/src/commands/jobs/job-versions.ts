@@ -21,6 +21,19 @@ function deleteVersion(txn: Txn, version: Job): void {
   const key = versionKey(version.Namespace, version.ID, version.Version);
   txn.delete("jobVersions", key);
   txn.delete("jobSubmissions", key);
+  txn.delete("versionSubmitters", key);
+}
+
+/** Part of a payload that may make a version of a job. */
+export interface Submitted {
+  /** Names the caller. */
+  submitter?: string;
+}
+
+/** Records who has made the version, if this entry has made it. */
+export function putSubmitter(txn: Txn, job: Job, Submitter: string | undefined): void {
+  if (Submitter !== undefined && job.JobModifyIndex === txn.index)
+    txn.put("versionSubmitters", { Namespace: job.Namespace, JobID: job.ID, Version: job.Version, Submitter });
 }
 
 /** Deletes all superseded versions. Those that allocations still refer to move to `allocJobs`. */

@@ -4,22 +4,24 @@ import {
   isParameterized,
   isPeriodic,
   newestFeatureOf,
+  JOB_HISTORY_LOG_VERSION,
   jobSpecEqual,
   JobStatus,
   JobType,
   type ScalingPolicy,
 } from "@steppe/structs";
 import { errors } from "../../errors.js";
+import { forgetChildRun, forgetRuns } from "../../rules/jobs/job-history.js";
 import { changedSince, type LeaderDecision } from "../../rules/retention.js";
 import { deleteVolumeClaims } from "../../rules/volumes/volume-claims.js";
 import { type Evaluation, type Job, jobKey, type JobSubmission, versionKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
 import { putEvaluations } from "../evaluations.js";
-import { deleteVersions, supersedeVersion } from "./job-versions.js";
+import { deleteVersions, putSubmitter, type Submitted, supersedeVersion } from "./job-versions.js";
 import { syncScalingPolicies } from "./scaling-policies.js";
 
-export interface JobRegisterPayload {
+export interface JobRegisterPayload extends Submitted {
   job: Job;
   /** Null for jobs that are never evaluated themselves. */
   evaluation: Evaluation | null;
@@ -37,7 +39,7 @@ export interface JobWriteResult {
   evalCreateIndex: number;
 }
 
-export interface JobDeregisterPayload {
+export interface JobDeregisterPayload extends Submitted {
   namespace: string;
   jobID: string;
   /** Delete the job at once, rather than when it is collected as garbage. */
@@ -47,8 +49,9 @@ export interface JobDeregisterPayload {
 }
 
 export const jobRegister = command<JobRegisterPayload, JobWriteResult>({
+  fieldsSince: { submitter: JOB_HISTORY_LOG_VERSION },
   needs: ({ job }) => newestFeatureOf(job),
-  apply: (txn, { job, evaluation, submission, enforceIndex, preserveCounts }) => {
+  apply: (txn, { job, evaluation, submission, enforceIndex, preserveCounts, submitter }) => {
     const existing = txn.get("jobs", jobKey(job.Namespace, job.ID));
     checkEnforceIndex(existing, enforceIndex);
     if (!txn.get("namespaces", job.Namespace))
@@ -57,6 +60,7 @@ export const jobRegister = command<JobRegisterPayload, JobWriteResult>({
     if (cycle !== undefined) throw errors.dependencyCycle({ jobID: job.ID, cycle });
     if (existing && preserveCounts) keepCounts(job, existing);
     const written = upsertJob(txn, job, submission);
+    putSubmitter(txn, written, submitter);
     if (evaluation) {
       evaluation.JobModifyIndex = written.JobModifyIndex;
       putEvaluations(txn, [evaluation]);
@@ -137,15 +141,19 @@ function stampScaling(index: number, job: Job, existing: Job | undefined): void 
 }
 
 export const jobDeregister = command<JobDeregisterPayload, JobWriteResult>({
-  apply: (txn, { namespace, jobID, purge, evaluation, submitTimeNs }) => {
+  fieldsSince: { submitter: JOB_HISTORY_LOG_VERSION },
+  apply: (txn, { namespace, jobID, purge, evaluation, submitTimeNs, submitter }) => {
     const existing = txn.get("jobs", jobKey(namespace, jobID));
+    // The runs of a collected job are still there.
+    if (!existing && purge) forgetRuns(txn, namespace, jobID);
     // Deleting a missing job succeeds.
     if (!existing) return { index: txn.index, jobModifyIndex: 0, evalCreateIndex: 0 };
     if (purge) deleteJob(txn, existing, "purge");
     else if (txn.uses("asVersion")) {
       // The source is carried over, because `job start` reads it from the current version.
       const submission = txn.get("jobSubmissions", versionKey(namespace, jobID, existing.Version));
-      putNextVersion(txn, stoppedJob(existing, txn.index, submitTimeNs), submission, true);
+      const stopped = putNextVersion(txn, stoppedJob(existing, txn.index, submitTimeNs), submission, true);
+      putSubmitter(txn, stopped, submitter);
     } else syncScalingPolicies(txn, existing, txn.put("jobs", stoppedJob(existing, txn.index, submitTimeNs)));
     if (evaluation) {
       evaluation.JobModifyIndex = txn.index;
@@ -168,10 +176,16 @@ function stoppedJob(job: Job, index: number, submitTimeNs: number): Job {
 export function deleteJob(txn: Txn, job: Job, cause: "purge" | "collection"): void {
   deleteVolumeClaims(txn, job, cause);
   deleteVersions(txn, job);
-  txn.delete("jobSubmissions", versionKey(job.Namespace, job.ID, job.Version));
+  for (const table of ["jobSubmissions", "versionSubmitters"] as const)
+    txn.delete(table, versionKey(job.Namespace, job.ID, job.Version));
+  if (cause === "purge") {
+    forgetRuns(txn, job.Namespace, job.ID);
+    forgetChildRun(txn, job);
+  }
   syncScalingPolicies(txn, job, undefined);
   const key = jobKey(job.Namespace, job.ID);
-  for (const table of ["scalingEvents", "periodicLaunches", "jobs"] as const) txn.delete(table, key);
+  for (const table of ["scalingEvents", "periodicLaunches", "runMarks", "collectedEvents", "jobs"] as const)
+    txn.delete(table, key);
 }
 
 export interface JobsGarbageCollectPayload extends LeaderDecision {

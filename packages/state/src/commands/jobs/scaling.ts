@@ -1,15 +1,16 @@
-import { deploymentActive, findGroup, type ScalingEvent } from "@steppe/structs";
+import { deploymentActive, findGroup, JOB_HISTORY_LOG_VERSION, type ScalingEvent } from "@steppe/structs";
 import { errors } from "../../errors.js";
 import { type Evaluation, type Job, jobKey, versionKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
 import { putEvaluations } from "../evaluations.js";
+import { putSubmitter, type Submitted } from "./job-versions.js";
 import { checkEnforceIndex, upsertJob } from "./jobs.js";
 
 /** How many events each group keeps. */
 const EVENTS_PER_GROUP = 20;
 
-export interface JobScalePayload {
+export interface JobScalePayload extends Submitted {
   namespace: string;
   jobID: string;
   group: string;
@@ -28,6 +29,7 @@ export interface JobScaleResult {
 
 /** Changes the count of one group, which creates a new job version, and records a scaling event. */
 export const jobScale = command<JobScalePayload, JobScaleResult>({
+  fieldsSince: { submitter: JOB_HISTORY_LOG_VERSION },
   apply: (txn, payload) => {
     const { namespace, jobID, group: name, count, event, evaluation, enforceIndex, submitTimeNs } = payload;
     const key = jobKey(namespace, jobID);
@@ -43,6 +45,7 @@ export const jobScale = command<JobScalePayload, JobScaleResult>({
       const submission = txn.get("jobSubmissions", versionKey(namespace, jobID, job.Version));
       const scaled = { ...copyJob(job), TaskGroups, SubmitTime: submitTimeNs };
       written = upsertJob(txn, scaled, submission);
+      putSubmitter(txn, written, payload.submitter);
     }
     putEvent(txn, job, name, { ...event, PreviousCount: group.Count, CreateIndex: txn.index });
     if (evaluation) {

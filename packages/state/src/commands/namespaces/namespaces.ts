@@ -1,5 +1,6 @@
 import { JobStatus, SERVICE_OWNERS_LOG_VERSION } from "@steppe/structs";
 import { errors } from "../../errors.js";
+import { forgetRuns } from "../../rules/jobs/job-history.js";
 import { hasTaggedVersion, jobFinished } from "../../rules/retention.js";
 import { jobKey, type Namespace } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
@@ -29,7 +30,10 @@ export const namespaceDelete = command<DeletePayload & { region?: string }, { in
       checkNamespaceIdle(txn, name, region);
       if (txn.uses("keepWanted")) checkNamespaceEmpty(txn, name);
     }
-    for (const name of names) txn.delete("namespaces", name);
+    for (const name of names) {
+      forgetRuns(txn, name);
+      txn.delete("namespaces", name);
+    }
     return { index: txn.index };
   },
 });

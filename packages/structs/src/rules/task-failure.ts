@@ -1,4 +1,6 @@
-import type { Allocation, JobTaskFailure, TaskEvent, TaskState } from "@steppe/structs";
+import type { JobTaskFailure } from "../api/jobs/job-responses.js";
+import type { Allocation } from "../objects/allocations/allocation.js";
+import type { TaskEvent, TaskState } from "../objects/allocations/task-state.js";
 
 export type TaskFailure = JobTaskFailure;
 
@@ -25,7 +27,7 @@ export function lastFailure(allocations: readonly Allocation[]): TaskFailure | u
   return last;
 }
 
-const isOutOfMemory = (event: TaskEvent): boolean => event.Details?.["oom_killed"] === "true";
+export const isOutOfMemory = (event: TaskEvent): boolean => event.Details?.["oom_killed"] === "true";
 
 /** The events that precede a requested exit, which is not a failure. */
 const REQUESTED_STOP_EVENTS: ReadonlySet<string> = new Set([
@@ -37,14 +39,19 @@ const REQUESTED_STOP_EVENTS: ReadonlySet<string> = new Set([
 
 /** The task's last failure among its retained events. */
 export function failureIn({ Events }: TaskState): TaskEvent | undefined {
-  return (Events ?? []).findLast((event, at, events) => {
-    if (event.DriverError || event.SetupError || event.DownloadError || event.ValidationError) return true;
-    if (event.Type !== "Terminated" || REQUESTED_STOP_EVENTS.has(events[at - 1]?.Type ?? "")) return false;
-    return event.ExitCode !== 0 || event.Signal !== 0 || isOutOfMemory(event);
-  });
+  return (Events ?? []).findLast((_, at, events) => isFailureAt(events, at));
 }
 
-function describeFailure(task: string, event: TaskEvent): string {
+/** Whether the event at this position of a task's events is a failure. */
+export function isFailureAt(events: readonly TaskEvent[], at: number): boolean {
+  const event = events[at];
+  if (event === undefined) return false;
+  if (event.DriverError || event.SetupError || event.DownloadError || event.ValidationError) return true;
+  if (event.Type !== "Terminated" || REQUESTED_STOP_EVENTS.has(events[at - 1]?.Type ?? "")) return false;
+  return event.ExitCode !== 0 || event.Signal !== 0 || isOutOfMemory(event);
+}
+
+export function describeFailure(task: string, event: TaskEvent): string {
   if (event.Type !== "Terminated") return `${task}: ${event.DisplayMessage || event.Type}`;
   if (isOutOfMemory(event)) return `${task} exceeded its memory limit, and was killed`;
   if (event.Signal !== 0) return `${task} was ended by signal ${event.Signal}`;

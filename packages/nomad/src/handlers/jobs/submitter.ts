@@ -1,0 +1,13 @@
+import type { ParsedRequest } from "@steppe/pipeline";
+import type { ServerContext } from "@steppe/server-context";
+
+const NAME_LENGTH_MAX = 100;
+
+/** The payload field that names the caller in a job's timeline. Names of tokens are not unique, so it has the accessor too. */
+export function submitterField({ acl }: ServerContext, { identity }: ParsedRequest): { submitter?: string } {
+  const { token, workload } = identity;
+  if (!acl.enabled) return {};
+  if (workload) return { submitter: `job ${workload.jobID.slice(0, NAME_LENGTH_MAX)}` };
+  if (!token) return {};
+  return { submitter: `${token.Name.slice(0, NAME_LENGTH_MAX) || "a token"} (${token.AccessorID.slice(0, 8)})` };
+}
