@@ -19,6 +19,7 @@ export {
   keptRuns,
   newestEvents,
   newestRunFirst,
+  rememberedRuns,
 } from "./rules/jobs/job-history.js";
 export { hasTaggedVersion, jobFinished } from "./rules/retention.js";
 export type { VariableResult } from "./commands/variables.js";

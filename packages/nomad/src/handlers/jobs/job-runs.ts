@@ -1,7 +1,7 @@
 import { decryptRunOutput } from "@steppe/access";
 import { activeRun, runsToCompletion, unrecordedRuns } from "@steppe/leader";
 import { defineErrors } from "@steppe/shared";
-import { jobKey, keptRuns, type ReadView, runKey } from "@steppe/state";
+import { jobKey, keptRuns, type ReadView, rememberedRuns, runKey } from "@steppe/state";
 import {
   type Job,
   type JobRun,
@@ -12,6 +12,7 @@ import {
 } from "@steppe/structs";
 
 import type { Handlers } from "../nomad-context.js";
+import { healthIn } from "./job-statuses.js";
 
 const errors = defineErrors({
   runMissing: { message: "name a run with ?run=ID: GET /v1/job/JOB/runs lists them", status: 400 },
@@ -28,11 +29,11 @@ const NO_OUTPUT: Readonly<Record<string, string>> = {
 
 /** The runs of periodic, parameterized and batch jobs. */
 export const jobRunHandlers = {
-  listJobRuns: (view, { params, namespace }, { config }) => {
+  listJobRuns: (view, { params, namespace }, { config, clock }) => {
     const key = jobKey(namespace, params.id);
     const job = view.get("jobs", key);
     const remembered = rememberedRuns(view, key);
-    const index = view.tableIndex("jobs", "jobRuns", "allocations");
+    const index = view.tableIndex("jobs", "jobRuns", "allocations", "evaluations");
     if (!job && remembered.length === 0) return { missing: "job not found", index };
     const rows = job && runsToCompletion(job) ? [job] : view.byIndex("jobs", "byParent", key);
     const withStatus = (status: string): Job[] =>
@@ -40,12 +41,17 @@ export const jobRunHandlers = {
         .filter((row) => row.Status === status && runsToCompletion(row))
         .sort((a, b) => a.CreateIndex - b.CreateIndex);
     const [waiting, running] = [withStatus(JobStatus.pending), withStatus(JobStatus.running)];
-    const listed = (jobs: Job[]): JobRun[] => jobs.slice(0, LISTED_MAX).map((row) => activeRun(view, row));
+    const listed = (jobs: Job[]): JobRun[] =>
+      jobs
+        .slice(0, LISTED_MAX)
+        .map((row) => ({ ...activeRun(view, row), Reason: healthIn(view, row, clock.nowMs()).Description }));
     const active = { Waiting: listed(waiting), Running: listed(running) };
     // The leader records a run a moment after its end, and not at all while a server has an older release.
     const latest = rows.toSorted((a, b) => b.ModifyIndex - a.ModifyIndex).slice(0, LISTED_MAX);
     const unrecorded = latest.flatMap((row) => unrecordedRuns(view, row)).map(({ run }) => run);
-    const finished = new Map([...remembered.map(withoutOutput), ...unrecorded].map((run) => [run.ID, run]));
+    const finished = new Map(
+      [...remembered.map((run) => listedRun(view, run)), ...unrecorded].map((run) => [run.ID, run]),
+    );
     // A run that was started again is listed once.
     for (const { ID } of [...active.Waiting, ...active.Running]) finished.delete(ID);
     const data: JobRunsResponse = {
@@ -62,13 +68,15 @@ export const jobRunHandlers = {
     if (!ID) throw errors.runMissing();
     const run = view.get("jobRuns", runKey({ Namespace: namespace, JobID: params.id, ID }));
     const index = view.tableIndex("jobRuns", "rootKeys");
-    if (!run?.Output) return { missing: NO_OUTPUT[run?.OutputStatus ?? ""] ?? "run not found", index };
+    if (!run?.Output) return { missing: NO_OUTPUT[run?.OutputStatus ?? ""] ?? "this run is not remembered", index };
     return { data: decryptRunOutput(keyring, run, run.Output), index };
   },
 } satisfies Partial<Handlers>;
 
-export const rememberedRuns = (view: ReadView, key: string): RememberedRun[] => view.withPrefix("jobRuns", `${key}\0`);
-
-function withoutOutput({ Output: _output, IsLastFailure: _flag, ...run }: RememberedRun): JobRun {
-  return run;
+/** A list never has the output, not even encrypted. */
+function listedRun(view: ReadView, { Output: _output, IsLastFailure: _flag, ...run }: RememberedRun): JobRun {
+  const source = run.ChildID
+    ? view.get("jobs", jobKey(run.Namespace, run.ChildID))
+    : view.get("allocations", run.AllocID);
+  return { ...run, IsCollected: source === undefined };
 }

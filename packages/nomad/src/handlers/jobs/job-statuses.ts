@@ -1,5 +1,5 @@
 import { compileFilter, filterRowSchemas } from "@steppe/api";
-import { jobKey, modifyKey, newestRunFirst, type ReadView } from "@steppe/state";
+import { jobKey, modifyKey, newestRunFirst, type ReadView, rememberedRuns } from "@steppe/state";
 import {
   type Allocation,
   clientTerminal,
@@ -27,7 +27,6 @@ import type { ProblemFacts } from "../allocations/allocation-problems.js";
 import type { Handlers } from "../nomad-context.js";
 import { nextTokenHeader } from "../pages.js";
 import { healthOf, type JobFacts } from "./job-health.js";
-import { rememberedRuns } from "./job-runs.js";
 
 /** Jobs with their status for the web interface, most recently changed first. */
 export const jobStatusHandlers = {
@@ -117,7 +116,7 @@ function parseSelection({ body, query, namespace }: ParsedRequest): JobSelection
   };
 }
 
-function healthIn(view: ReadView, job: Job, nowMs: number): JobHealth {
+export function healthIn(view: ReadView, job: Job, nowMs: number): JobHealth {
   const key = jobKey(job.Namespace, job.ID);
   const lastRun = newest(view.byIndex("jobs", "byParent", key).filter(({ Status }) => Status === "dead"));
   return healthOf({

@@ -1,9 +1,8 @@
 import { allocationEvents, deploymentEvents, jobEvent } from "@steppe/leader";
-import { jobKey, newestEvents, type ReadView, versionKey } from "@steppe/state";
+import { jobKey, newestEvents, type ReadView, rememberedRuns, versionKey } from "@steppe/state";
 import { type Job, type JobEvent, type JobRun, RunStatus } from "@steppe/structs";
 
 import type { Handlers } from "../nomad-context.js";
-import { rememberedRuns } from "./job-runs.js";
 
 const EVENTS_MAX = 200;
 /** Unpacking the events of more allocations than this would hold the event loop for too long. */

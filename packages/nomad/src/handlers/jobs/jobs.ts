@@ -1,6 +1,6 @@
 import { missingFeatures } from "@steppe/scheduler";
 import { nowNs } from "@steppe/shared";
-import { jobKey } from "@steppe/state";
+import { jobKey, rememberedRuns } from "@steppe/state";
 import {
   canonicalizeJob,
   clientTerminal,
@@ -31,7 +31,6 @@ import { consulWarnings } from "../services/consul-checks.js";
 import { checkVaultUse } from "../vault.js";
 import { clusterWarnings } from "./cluster-warnings.js";
 import { closeQueue } from "./job-queues.js";
-import { rememberedRuns } from "./job-runs.js";
 import { deregisterInOtherRegions } from "./multiregion.js";
 import { awaitsReplacement, jobEvaluation } from "@steppe/leader";
 import { checkServiceNames } from "../services/service-ownership.js";

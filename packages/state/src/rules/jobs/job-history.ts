@@ -1,5 +1,6 @@
 import { compareTexts } from "@steppe/shared";
-import { type Job, type JobEvent, type JobRun, type RunMark, RunStatus } from "@steppe/structs";
+import { type Job, type JobEvent, type JobRun, type RememberedRun, type RunMark, RunStatus } from "@steppe/structs";
+import type { ReadView } from "../../schema/read-view.js";
 import { jobKey, runKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
 
@@ -9,6 +10,8 @@ import type { Txn } from "../../txn.js";
 const PLACES_PER_FAILURE = 5;
 
 export const newestRunFirst = (a: JobRun, b: JobRun): number => b.FinishTime - a.FinishTime || compareTexts(b.ID, a.ID);
+
+export const rememberedRuns = (view: ReadView, key: string): RememberedRun[] => view.withPrefix("jobRuns", `${key}\0`);
 
 /** The runs that a job keeps, the newest first: its last failures, and the newest others up to the limit. */
 export function keptRuns<Run extends JobRun>(runs: readonly Run[], limit: number): Run[] {

@@ -1,5 +1,5 @@
 import type { Static } from "@sinclair/typebox";
-import { always, bool, int, list, map, nanos, ptr, str, struct, uint } from "../../schema/builders.js";
+import { always, bool, int, list, map, nanos, omit, ptr, str, struct, uint } from "../../schema/builders.js";
 
 /** The log version that remembers runs, the submitters of versions, and the events of collected objects. */
 export const JOB_HISTORY_LOG_VERSION = 7;
@@ -43,6 +43,8 @@ export const JobRunSchema = struct("JobRun", {
   /** The task that failed. */
   Task: str(),
   OutputStatus: str(),
+  /** Only in responses: the child job, or the allocation of a batch job's run, no longer exists. */
+  IsCollected: omit(bool()),
 });
 export interface JobRun extends Static<typeof JobRunSchema> {}
 
