@@ -1,6 +1,6 @@
 import { missingFeatures } from "@steppe/scheduler";
 import { nowNs } from "@steppe/shared";
-import { jobKey } from "@steppe/state";
+import { jobKey, rememberedRuns } from "@steppe/state";
 import {
   canonicalizeJob,
   clientTerminal,
@@ -35,6 +35,7 @@ import { deregisterInOtherRegions } from "./multiregion.js";
 import { awaitsReplacement, jobEvaluation } from "@steppe/leader";
 import { checkServiceNames } from "../services/service-ownership.js";
 import { checkedInput, register } from "./registration.js";
+import { submitterField } from "./submitter.js";
 
 const jobList = (options: { meta?: boolean; counts?: boolean }): ListSource =>
   listSource({
@@ -95,6 +96,11 @@ export const jobHandlers = {
     if (priority < 0 || priority > 100) throw errors.evalPriority();
     const job = context.state.get("jobs", jobKey(namespace, params.id));
     const nothing = { EvalID: "", EvalCreateIndex: 0, JobModifyIndex: 0, VolumeEvalID: "", VolumeEvalIndex: 0 };
+    if (!job && purge && rememberedRuns(context.state, jobKey(namespace, params.id)).length > 0) {
+      const payload = { namespace, jobID: params.id, purge, evaluation: null, submitTimeNs: nowNs(context.clock) };
+      const { index } = await context.propose("jobDeregister", payload);
+      return { data: { ...nothing, ...writeMeta(index) }, index };
+    }
     // Stopping a job that does not exist succeeds and changes nothing.
     if (!job) return { data: { ...nothing, ...writeMeta(0) }, index: 0 };
     const regions = query.bool("global") ? (job.Multiregion?.Regions ?? []).map(({ Name }) => Name) : [];
@@ -111,6 +117,7 @@ export const jobHandlers = {
       purge: purges,
       evaluation,
       submitTimeNs: nowNs(context.clock),
+      ...submitterField(context, request),
     });
     if (failures.length > 0)
       throw errors.stoppedPartly({ region: context.config.region, reasons: failures.join("; ") });
