@@ -1,9 +1,11 @@
+import type { ReadView } from "@steppe/state";
 import {
   AllocClientStatus,
   type Allocation,
   findGroup,
   type Job,
   JobType,
+  NodeStatus,
   PresentHealth,
   RollingRestartStatus,
   terminalStatus,
@@ -26,6 +28,18 @@ export function availability(alloc: Allocation, trialIndex = alloc.Job.JobModify
   if (health === PresentHealth.unhealthy) return "down";
   if (health === PresentHealth.unknown || isRestarting(alloc)) return "unknown";
   return health === PresentHealth.healthy || alloc.CreateIndex < trialIndex ? "serving" : "unknown";
+}
+
+/**
+ * Leaves out the running allocations whose node has gone silent. Their rows say that they serve until the job's next
+ * evaluation, which can wait behind many others.
+ */
+export function withoutSilentCopies(view: Pick<ReadView, "get">, allocs: readonly Allocation[]): Allocation[] {
+  return allocs.filter(({ ClientStatus, NodeID }) => {
+    if (ClientStatus !== AllocClientStatus.running) return true;
+    const status = view.get("nodes", NodeID)?.Status ?? NodeStatus.down;
+    return status !== NodeStatus.down && status !== NodeStatus.disconnected;
+  });
 }
 
 /** Whether a rolling restart has been granted, and the allocation has not become healthy since. */

@@ -1,4 +1,4 @@
-import { isAbandonedBy, ownReschedulePolicy, rescheduleDecision } from "@steppe/scheduler";
+import { isAbandonedBy, ownReschedulePolicy, rescheduleDecision, withoutSilentCopies } from "@steppe/scheduler";
 import { type Change, jobKey, type ReadView } from "@steppe/state";
 import {
   type Allocation,
@@ -68,7 +68,7 @@ export class RestartCoordinator implements Reconciler {
         const key = jobKey(change.before.Namespace, change.before.JobID);
         if (this.#provenGroupsByJob.has(key)) queue.enqueue(key);
       }
-      if (change.table === "nodes" && stopsBeingReady(change))
+      if (change.table === "nodes" && (stopsBeingReady(change) || change.before?.Status !== change.after?.Status))
         for (const key of this.#provenGroupsByJob.keys()) queue.enqueue(key);
       if (change.table !== "allocations" || change.after === undefined) continue;
       const { before, after } = change;
@@ -113,9 +113,10 @@ export class RestartCoordinator implements Reconciler {
       return [];
     }
     const isBeingScheduled = state.byIndex("evaluations", "byJob", key).some(isPendingForSystemJob);
+    const present = withoutSilentCopies(state, allocs);
     return job.TaskGroups.flatMap((group) => {
       const isProven = this.#provenGroupsByJob.get(key)?.has(group.Name) === true;
-      return nextRestarts(job, group, allocs, { isProven, isBeingScheduled, isNodeReady: this.#isNodeReady }).granted;
+      return nextRestarts(job, group, present, { isProven, isBeingScheduled, isNodeReady: this.#isNodeReady }).granted;
     });
   }
 

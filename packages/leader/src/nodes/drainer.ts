@@ -1,5 +1,12 @@
 import { MonotonicDeadline, NS_PER_MS } from "@steppe/shared";
-import { allowsRescheduling, availability, DisruptionBudget, parseTimestampMs, succeeds } from "@steppe/scheduler";
+import {
+  allowsRescheduling,
+  availability,
+  DisruptionBudget,
+  parseTimestampMs,
+  succeeds,
+  withoutSilentCopies,
+} from "@steppe/scheduler";
 import { type Change, jobKey } from "@steppe/state";
 import {
   type Allocation,
@@ -136,7 +143,8 @@ export class Drainer implements Reconciler {
     const successors = state
       .byIndex("allocations", "byJob", keyOf(alloc))
       .filter((other) => succeeds(other, alloc) && !terminalStatus(other));
-    const isReplaced = StartFirst === true && successors.some((other) => this.#keepsServing(other));
+    const isReplaced =
+      StartFirst === true && withoutSilentCopies(state, successors).some((other) => this.#keepsServing(other));
     if (isReplaced || this.#isOverdue(alloc)) round.marks.set(alloc, withoutDelay(alloc));
     else if (successors.length === 0 && this.#leadsNowhere(alloc)) round.marks.set(alloc, NO_MOVE);
   }
@@ -208,7 +216,7 @@ export class Drainer implements Reconciler {
     const key = `${keyOf(alloc)}\0${alloc.TaskGroup}`;
     let budget = budgets.get(key);
     if (!budget) {
-      const allocs = state.byIndex("allocations", "byJob", keyOf(alloc));
+      const allocs = withoutSilentCopies(state, state.byIndex("allocations", "byJob", keyOf(alloc)));
       budget = new DisruptionBudget(state.get("jobs", keyOf(alloc)) ?? alloc.Job, alloc.TaskGroup, allocs);
       for (const one of allocs) if (this.#isOverdue(one)) budget.take(one, Infinity);
       budgets.set(key, budget);

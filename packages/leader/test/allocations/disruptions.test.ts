@@ -2,6 +2,7 @@ import { afterEach, beforeEach, describe, expect, test } from "@jest/globals";
 import {
   type Allocation,
   decode,
+  DEFAULT_SCHEDULER_CONFIG,
   type Deployment,
   type Job,
   type Node,
@@ -59,6 +60,8 @@ const setDrain = ({ ID: nodeID }: Node, drainStrategy: typeof DRAIN | null) =>
   leader.applyNow("nodeDrain", { nodeID, drainStrategy, markEligible: !drainStrategy, nowMs: clock.nowMs() });
 const setStatus = ({ ID: nodeID }: Node, status: string) =>
   leader.applyNow("nodeStatusUpdate", { nodeID, status, nowMs: clock.nowMs(), evaluations: [] });
+const pauseEvaluations = () =>
+  leader.applyNow("schedulerConfigSet", { config: { ...DEFAULT_SCHEDULER_CONFIG, PauseEvalBroker: true } });
 
 describe("a rolling restart", () => {
   test("takes no further copy when the job is scaled while one is down", async () => {
@@ -87,6 +90,20 @@ describe("a rolling restart", () => {
     await settle();
     expect(granted(web())).toEqual([]);
     report([silent!], "healthy");
+    await settle();
+    expect(granted(web())).toHaveLength(1);
+  });
+
+  test("waits while the node of another copy is down, and goes on when that is back before an evaluation", async () => {
+    const nodes = [leader.addNode(), leader.addNode()];
+    const [asking, other] = await run(web({ count: 2, group: { Constraints: [{ Operand: "distinct_hosts" }] } }));
+    const node = nodes.find(({ ID }) => ID === other!.NodeID)!;
+    pauseEvaluations();
+    setStatus(node, "down");
+    report([asking!], "healthy", { request: 1 });
+    await settle();
+    expect(granted(web())).toEqual([]);
+    setStatus(node, "ready");
     await settle();
     expect(granted(web())).toHaveLength(1);
   });
@@ -263,6 +280,22 @@ describe("a move", () => {
     report(on(third), "healthy");
     await settle();
     expect(leader.live(web()).map(({ NodeID }) => NodeID)).toEqual([third.ID]);
+  });
+
+  test("keeps its old copy if the node of the replacement is down, and no evaluation has said so yet", async () => {
+    const first = leader.addNode();
+    const [old] = await run(web({ count: 1, group: { Migrate } }));
+    const second = leader.addNode();
+    setDrain(first, DRAIN);
+    await settle();
+    report(
+      leader.live(web()).filter(({ NodeID }) => NodeID === second.ID),
+      "healthy",
+    );
+    pauseEvaluations();
+    setStatus(second, "down");
+    await settle();
+    expect(current(old!)).toMatchObject({ DesiredStatus: "run", DesiredTransition: { StartFirst: true } });
   });
 
   test("of a cancelled drain is dropped, and the job can be updated", async () => {
