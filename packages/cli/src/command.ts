@@ -1,4 +1,4 @@
-import type { FlagSpec, FlagSpecs } from "./flags.js";
+import type { FlagKind, FlagSpec, FlagSpecs } from "./flags.js";
 import type { CommandOutline, Invocation } from "./invocation.js";
 
 /** One row of the command table. */
@@ -23,7 +23,7 @@ export const CONNECTION_FLAGS: FlagSpecs = {
   "client-key": { kind: "text", help: "your key file (NOMAD_CLIENT_KEY)" },
   "tls-server-name": { kind: "text", help: "the name to expect in the server's certificate (NOMAD_TLS_SERVER_NAME)" },
   "tls-skip-verify": { kind: "switch", help: "accept any certificate (NOMAD_SKIP_VERIFY)" },
-  ui: { kind: "switch", help: "accepted for compatibility: `steppe ui` opens the web interface" },
+  ui: { kind: "switch", isIgnored: true, help: "accepted for compatibility: `steppe ui` opens the web interface" },
   "no-color": { kind: "switch", help: "no colours (NO_COLOR, NOMAD_CLI_NO_COLOR)" },
   "force-color": { kind: "switch", help: "colours even without a terminal (NOMAD_CLI_FORCE_COLOR)" },
 };
@@ -34,6 +34,12 @@ export const flag = {
   number: (help: string): FlagSpec => ({ kind: "number", help }),
   duration: (help: string): FlagSpec => ({ kind: "duration", help }),
   list: (help: string): FlagSpec => ({ kind: "list", help }),
+  /** A flag of Nomad's that asks for something that Steppe does not do. Using it gives a warning. */
+  ignored: (kind: FlagKind, reason?: string): FlagSpec => ({
+    kind,
+    help: `accepted for compatibility${reason === undefined ? "" : `: ${reason}`}`,
+    isIgnored: true,
+  }),
 };
 
 export const OUTPUT_FLAGS: FlagSpecs = {

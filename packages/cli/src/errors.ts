@@ -3,6 +3,7 @@ import { defineErrors, errorMessage } from "@steppe/shared";
 /** The command line's errors: invalid usage, and failed requests. */
 export const errors = defineErrors({
   unknownFlag: { message: 'unknown flag "{flag}"{hint}; `{command} -help` lists the flags' },
+  ignoredFlag: { message: "-{flag} would have no effect {why}. Nothing was done" },
   flagValue: { message: 'the flag -{flag} needs {expected}, not "{value}"' },
   flagMissing: { message: "the flag -{flag} needs a value" },
   usage: { message: "this command takes {expected}; see `{command} -help`" },

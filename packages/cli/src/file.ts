@@ -20,3 +20,8 @@ export const nameOf = (path: string): string => (path === "-" ? "<stdin>" : path
 export function readText(path: string): string {
   return decodeText(readFile(path), nameOf(path));
 }
+
+/** For a file that cannot be the standard input or output. Without this check, `-` would name a file. */
+export function refuseDash(path: string | undefined, what: string): void {
+  if (path === "-") throw errors.invalid({ reason: `${what} cannot be "-": give a path, or ./- for that name` });
+}

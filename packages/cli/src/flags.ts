@@ -1,7 +1,7 @@
-import { closestName } from "@steppe/hcl/closest-name";
 import { parseDuration } from "@steppe/shared";
 
 import { errors } from "./errors.js";
+import { flagHint, ownName } from "./foreign-flags.js";
 
 /** The value that a flag takes. A `switch` such as `-json` takes none, and a `list` flag may be repeated. */
 export type FlagKind = "switch" | "text" | "number" | "duration" | "list";
@@ -9,6 +9,8 @@ export type FlagKind = "switch" | "text" | "number" | "duration" | "list";
 export interface FlagSpec {
   readonly kind: FlagKind;
   readonly help: string;
+  /** The flag is accepted only so that command lines for Nomad work. */
+  readonly isIgnored?: boolean;
 }
 
 export type FlagSpecs = Readonly<Record<string, FlagSpec>>;
@@ -26,6 +28,10 @@ export class Flags {
 
   add(name: string, value: string): void {
     this.#values.set(name, [...this.list(name), value]);
+  }
+
+  get names(): string[] {
+    return [...this.#values.keys()];
   }
 
   has(name: string): boolean {
@@ -80,11 +86,11 @@ export function parseFlags(
     if (word === "--") return { flags, args: [...args, ...argv.slice(at + 1)] };
     if (match === null) {
       args.push(word);
-      if (command.rawArguments === true) return { flags, args: [...args, ...argv.slice(at + 1)] };
+      if (command.rawArguments === true) return { flags, args: [...args, ...withoutSeparator(argv.slice(at + 1))] };
       continue;
     }
-    const name = match[1] ?? "";
-    const spec = specs[name];
+    const name = ownName(specs, match[1] ?? "", match[2] ?? (word.startsWith("--") ? argv[at + 1] : undefined));
+    const spec = Object.hasOwn(specs, name) ? specs[name] : undefined;
     if (spec === undefined && match[2] === undefined && joinedSwitches(specs, name)) {
       for (const letter of name) flags.add(letter, "");
       continue;
@@ -100,13 +106,16 @@ export function parseFlags(
   return { flags, args };
 }
 
+/** kubectl separates the remote command: `exec ALLOC -- ls`. */
+const withoutSeparator = (words: readonly string[]): readonly string[] =>
+  words[0] === "--" && words.length > 1 ? words.slice(1) : words;
+
 /** Accepts `-it` for `-i -t`, as Docker does. */
 const joinedSwitches = (specs: FlagSpecs, name: string): boolean =>
   [...name].every((letter) => specs[letter]?.kind === "switch");
 
 function unknownFlag(command: CommandSyntax, specs: FlagSpecs, word: string, name: string): Error {
-  const near = closestName(name, Object.keys(specs));
-  const hint = near === undefined ? "" : `, did you mean -${near}?`;
+  const hint = flagHint(command.name, specs, name);
   return errors.unknownFlag({ flag: word, hint, command: `steppe ${command.name}` });
 }
 

@@ -1,7 +1,8 @@
 import { appendTo, groupBy } from "@steppe/shared";
 
-import { type Command, CONNECTION_FLAGS } from "./command.js";
+import type { Command } from "./command.js";
 import type { FlagSpecs } from "./flags.js";
+import { generalFlagsOf } from "./ignored-flags.js";
 import { commands } from "./table.js";
 
 /** The top-level help: one entry for each command group and each standalone command. */
@@ -58,7 +59,7 @@ export function commandHelp(command: Command): string {
     also,
     ...(own.length > 0 ? ["Flags:\n", ...own, ""] : []),
     "General flags:\n",
-    ...flagLines(CONNECTION_FLAGS),
+    ...flagLines(generalFlagsOf(command)),
     "",
   ].join("\n");
 }

@@ -1,3 +1,5 @@
+import { SteppeError } from "@steppe/shared";
+
 import { type Command, CONNECTION_FLAGS } from "./command.js";
 import { errors, errorLine } from "./errors.js";
 import { parseFlags } from "./flags.js";
@@ -42,9 +44,24 @@ async function dispatch(argv: readonly string[]): Promise<number> {
   const words = firstFlag === -1 ? argv : argv.slice(0, firstFlag);
   for (let count = Math.min(WORDS_MAX, words.length); count > 0; count--) {
     const command = byName.get(words.slice(0, count).join(" "));
-    if (command !== undefined) return call(command, argv.slice(count));
+    if (command === undefined) continue;
+    try {
+      return await call(command, argv.slice(count));
+    } catch (error) {
+      if (isUsageError(error) && (await isMistypedSubcommand(words, count))) break;
+      throw error;
+    }
   }
   return unknown(argv, words);
+}
+
+const isUsageError = (error: unknown): boolean =>
+  error instanceof SteppeError && (error.code === "usage" || error.code === "unknownFlag");
+
+/** `migrate` is both a command and a group, so `migrate swich` is first taken for a call of `migrate`. */
+async function isMistypedSubcommand(words: readonly string[], count: number): Promise<boolean> {
+  const { groupOf, hintFor } = await import("./suggestions.js");
+  return words.length > count && groupOf(words).length === count && hintFor(words) !== undefined;
 }
 
 async function call(command: Command, argv: readonly string[]): Promise<number> {
@@ -54,9 +71,17 @@ async function call(command: Command, argv: readonly string[]): Promise<number> 
   if (own.some(isHelpFlag)) return print((await import("./help.js")).commandHelp(command));
   const { flags, args } = parseFlags(command, { ...CONNECTION_FLAGS, ...command.flags }, argv);
   checkArguments(command, args.length);
-  const [{ Invocation }, { commands }] = await Promise.all([import("./invocation.js"), import("./table.js")]);
+  const [{ Invocation }, { commands }, { checkIgnoredFlags }] = await Promise.all([
+    import("./invocation.js"),
+    import("./table.js"),
+    import("./ignored-flags.js"),
+  ]);
   const invocation = new Invocation(command, commands, args, flags);
-  const code = await command.run(invocation);
+  for (const warning of checkIgnoredFlags(command, flags, args.length)) invocation.note(warning);
+  const code = await command.run(invocation).catch(async (error: unknown) => {
+    const { withNamespaceHint } = await import("./objects/other-namespaces.js");
+    throw await withNamespaceHint(command, invocation, error);
+  });
   await invocation.end();
   return code;
 }
@@ -71,41 +96,24 @@ function checkArguments(command: Command, count: number): void {
 
 /** Handles words that name no command: prints the group's help, or suggests the closest command. */
 async function unknown(argv: readonly string[], words: readonly string[]): Promise<number> {
-  const [{ byName, commands }, { groupHelp }, { closestName }, { unsupportedReason }] = await Promise.all([
-    import("./table.js"),
+  const [{ groupHelp }, { groupOf, hintFor, unsupportedReason }] = await Promise.all([
     import("./help.js"),
-    import("@steppe/hcl/closest-name"),
-    import("./unsupported-commands.js"),
+    import("./suggestions.js"),
   ]);
   const [first = ""] = argv;
   if (first.startsWith("-") && argv.length > 1)
     throw errors.invalid({ reason: `put flags after the command: steppe COMMAND ${first} ...` });
   const reason = unsupportedReason(words);
   if (reason !== undefined) throw errors.invalid({ reason });
-  const isGroup = (name: string): boolean => commands.some((command) => command.name.startsWith(`${name} `));
-  let group = words.length;
-  while (group > 0 && !isGroup(words.slice(0, group).join(" "))) group--;
-  const prefix = words.slice(0, group).join(" ");
-  const next = words[group];
-  if (next === undefined && group > 0) {
-    process.stdout.write(groupHelp(prefix));
+  const group = groupOf(words);
+  if (group.length > 0 && group.length === words.length) {
+    process.stdout.write(groupHelp(group.join(" ")));
     return argv.some(isHelpFlag) ? 0 : 1;
   }
-  const inGroup = [...byName.keys()].filter((name) => group === 0 || name.startsWith(`${prefix} `));
-  const candidates = new Set(
-    inGroup.map((name) =>
-      name
-        .split(" ")
-        .slice(0, group + 1)
-        .join(" "),
-    ),
-  );
-  const typed = words.slice(0, group + 1).join(" ") || (argv[0] ?? "");
-  const near = closestName(typed, candidates);
-  const hint = near === undefined ? "" : `; did you mean \`steppe ${near}\`?`;
-  process.stderr.write(
-    `steppe: unknown command "${typed}"${hint || `; \`steppe ${group > 0 ? `${prefix} -help` : "help"}\` lists them`}\n`,
-  );
+  const typed = words.slice(0, group.length + 1).join(" ") || first;
+  const help = group.length > 0 ? `${group.join(" ")} -help` : "help";
+  const hint = hintFor(words.length > 0 ? words : [first]) ?? `\`steppe ${help}\` lists them`;
+  process.stderr.write(`steppe: unknown command "${typed}"; ${hint}\n`);
   return UNKNOWN_COMMAND;
 }
 

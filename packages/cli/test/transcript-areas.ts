@@ -707,6 +707,8 @@ async function mesh({ transcript: t }: Stage): Promise<void> {
   await t.do("intention allow * *");
   await t.do("intention allow web* db");
   await t.do("intention allow web");
+  await t.do("intention create web db");
+  await t.do("intention allow -namespace shop web db");
   await t.look("intention list");
   await t.do("intention check web db");
   await t.do("intention check api db");

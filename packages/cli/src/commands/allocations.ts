@@ -7,7 +7,7 @@ const files = () => import("../handlers/allocations/allocation-files.js");
 export const allocationCommands: readonly Command[] = [
   {
     name: "alloc status",
-    aliases: ["allocs"],
+    aliases: ["allocs", "alloc list"],
     arguments: "[ALLOC]",
     summary: "lists allocations, or shows one with its task events",
     flags: {

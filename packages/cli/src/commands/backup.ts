@@ -5,7 +5,7 @@ export const backupCommands: readonly Command[] = [
   {
     name: "operator snapshot save",
     arguments: "[FILE]",
-    summary: "saves the state to a file; an existing file is replaced only if it is a snapshot",
+    summary: "saves the state to a file, or with - to stdout; an existing file is replaced only if it is a snapshot",
     flags: { redact: flag.switch("accepted for compatibility: keys in a snapshot are always encrypted") },
     run: async (invocation) => (await snapshots()).saveSnapshot(invocation),
   },

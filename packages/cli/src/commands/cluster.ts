@@ -19,12 +19,7 @@ const NOT_COLLECTED = Object.fromEntries(
     "vault-address vault-ca-cert vault-ca-path vault-client-cert vault-client-key vault-token",
   ]
     .flatMap((names) => names.split(" "))
-    .map((name) => [
-      name,
-      /^log-(file|include)/.test(name)
-        ? flag.switch("accepted for compatibility")
-        : flag.text("accepted for compatibility"),
-    ]),
+    .map((name) => [name, flag.ignored(/^log-(file|include)/.test(name) ? "switch" : "text")]),
 );
 /** Commands for servers, operators and the agent. */
 export const clusterCommands: readonly Command[] = [
@@ -90,7 +85,7 @@ export const clusterCommands: readonly Command[] = [
     name: "operator raft state",
     arguments: "DATA_DIR",
     summary: "prints a stopped server's state as JSON",
-    flags: { ...PRETTY, "last-index": flag.number("accepted for compatibility: the newest state is printed") },
+    flags: { ...PRETTY, "last-index": flag.ignored("number", "the newest state is printed") },
     run: async (invocation) => (await offline()).printState(invocation),
   },
   {
@@ -108,9 +103,9 @@ export const clusterCommands: readonly Command[] = [
       "last-contact-threshold": flag.text("how long a healthy server may be without the leader"),
       "min-quorum": flag.number("never remove servers below this number"),
       "server-stabilization-time": flag.text("how long a new server must be healthy before it votes"),
-      "disable-upgrade-migration": flag.text("accepted for compatibility"),
-      "redundancy-zone-tag": flag.text("accepted for compatibility"),
-      "upgrade-version-tag": flag.text("accepted for compatibility"),
+      "disable-upgrade-migration": flag.ignored("text"),
+      "redundancy-zone-tag": flag.ignored("text"),
+      "upgrade-version-tag": flag.ignored("text"),
     },
     run: async (invocation) => (await cluster()).setAutopilot(invocation),
   },
@@ -142,7 +137,7 @@ export const clusterCommands: readonly Command[] = [
       "memory-oversubscription": flag.text("true: allow memory_max"),
       "reject-job-registration": flag.text("true: accept jobs only with management tokens"),
       "pause-eval-broker": flag.text("true: stop scheduling"),
-      "node-limit-for-feasibility-checks": flag.number("accepted for compatibility: all nodes are checked"),
+      "node-limit-for-feasibility-checks": flag.ignored("number", "all nodes are checked"),
       "preempt-batch-scheduler": flag.text("true: such jobs replace those of a lower priority"),
       "preempt-service-scheduler": flag.text("true: such jobs replace those of a lower priority"),
       "preempt-sysbatch-scheduler": flag.text("true: such jobs replace those of a lower priority"),
@@ -237,7 +232,7 @@ export const clusterCommands: readonly Command[] = [
       "node-id": flag.text("this node's agent"),
       "server-id": flag.text("this server"),
       json: flag.switch("print JSON lines"),
-      "log-include-location": flag.switch("accepted for compatibility"),
+      "log-include-location": flag.ignored("switch"),
     },
     run: async (invocation) => (await agent()).monitorAgent(invocation),
   },
@@ -266,7 +261,7 @@ export const clusterCommands: readonly Command[] = [
     summary: "opens the web interface; JOB may also be the ID of an allocation or a node",
     flags: {
       "show-url": flag.switch("only print the address"),
-      authenticate: flag.switch("accepted for compatibility"),
+      authenticate: flag.ignored("switch"),
     },
     run: async (invocation) => (await agent()).openInterface(invocation),
   },

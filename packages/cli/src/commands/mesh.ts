@@ -28,6 +28,18 @@ export const meshCommands: readonly Command[] = [
     run: async (invocation) => (await mesh()).setIntention(invocation, "deny"),
   },
   {
+    name: "intention create",
+    arguments: PAIR,
+    summary: "Consul's form of `allow` and `deny`; fails if the intention exists",
+    flags: {
+      ...DESCRIPTION,
+      allow: flag.switch("allow the calls (the default)"),
+      deny: flag.switch("deny the calls"),
+      replace: flag.switch("replace an existing intention"),
+    },
+    run: async (invocation) => (await mesh()).createIntention(invocation),
+  },
+  {
     name: "intention delete",
     arguments: PAIR,
     summary: "deletes an intention",

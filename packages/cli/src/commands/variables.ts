@@ -14,7 +14,7 @@ export const variableCommands: readonly Command[] = [
       "check-index": flag.number("only if it has this modify index"),
       force: flag.switch("overwrite it without a check"),
       yes: flag.switch("do not ask before items are removed"),
-      in: flag.text("the file's format: hcl or json"),
+      in: flag.text("the file's format: hcl, json, or env for lines of KEY=VALUE (env if it is named like .env)"),
       out: flag.text("print it as none, hcl, json, table or go-template (none; in a pipe json)"),
       ...TEMPLATE,
     },

@@ -11,6 +11,7 @@ const FULL_IDS = { verbose: flag.switch("accepted for compatibility: IDs are pri
 export const volumeCommands: readonly Command[] = [
   {
     name: "volume status",
+    aliases: ["volume list"],
     arguments: "[VOLUME]",
     summary: "lists volumes, or shows one by its name or ID",
     flags: {
@@ -39,7 +40,7 @@ export const volumeCommands: readonly Command[] = [
       ...FULL_IDS,
       detach: flag.switch("accepted for compatibility: a volume is ready immediately"),
       id: flag.text("change the volume with this ID"),
-      "policy-override": flag.switch("accepted for compatibility"),
+      "policy-override": flag.ignored("switch"),
     },
     run: async (invocation) => (await volumes()).writeVolume(invocation, verb),
   })),
@@ -62,7 +63,7 @@ export const volumeCommands: readonly Command[] = [
     flags: {
       ...TYPE,
       ...CONFIRM_PREFIX,
-      secret: flag.list("accepted for compatibility"),
+      secret: flag.ignored("list"),
       force: flag.switch("also if finished allocations have not released it; for a host volume as in `volume delete`"),
     },
     run: async (invocation) => (await volumes()).deregisterVolume(invocation),
@@ -121,6 +122,7 @@ export const volumeCommands: readonly Command[] = [
   },
   {
     name: "plugin status",
+    aliases: ["plugin list"],
     arguments: "[PLUGIN]",
     summary: "lists CSI plugins, or shows one",
     flags: { ...OUTPUT_FLAGS, ...VERBOSE, type: flag.text("csi"), short: flag.switch("without its instances") },

@@ -9,6 +9,7 @@ import { constants, createGunzip, gunzipSync } from "node:zlib";
 import { errorMessage } from "@steppe/shared";
 
 import { errors, fileReason } from "../errors.js";
+import { refuseDash } from "../file.js";
 import type { Invocation } from "../invocation.js";
 import { printRow } from "../objects/object-output.js";
 import type { Row } from "../objects/row.js";
@@ -28,14 +29,18 @@ interface SnapshotMetadata extends Row {
 export async function saveSnapshot(invocation: Invocation): Promise<number> {
   const { api, out } = invocation;
   const path = invocation.args[0] ?? `nomad-state-${new Date().toISOString().replace(/[-:]|\.\d+/g, "")}.snap`;
-  if (!(await isReplaceable(path)))
+  if (path === "-" && out.live) throw errors.invalid({ reason: "a snapshot is binary: redirect it, or name a file" });
+  if (path !== "-" && !(await isReplaceable(path)))
     throw errors.unwritten({
       path,
       reason: "it exists, and is not a snapshot: choose another name, or delete it first",
     });
   const response = await api.stream("saveSnapshot", { timeoutMs: 0 });
-  await writeAtomically(path, response);
-  out.line(`State file written to ${path}`);
+  if (path === "-") await pipeToEnd(response, out.stream, { end: false });
+  else {
+    await writeAtomically(path, response);
+    out.line(`State file written to ${path}`);
+  }
   if ((response.headers["x-steppe-recovery-key"] ?? "none") === "none")
     invocation.note(
       "Warning: no recovery key opens this snapshot, so its variables are lost if all servers are. " +
@@ -73,16 +78,22 @@ async function writeAtomically(path: string, source: Readable): Promise<void> {
   }
 }
 
+/** `-` is the standard input. */
+async function openSnapshot(path: string): Promise<Readable> {
+  if (path === "-") return process.stdin;
+  const file = await open(path).catch((error: unknown) => {
+    throw errors.file({ path, reason: fileReason(error) }, error);
+  });
+  return file.createReadStream();
+}
+
 export async function restoreSnapshot(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
   const path = invocation.arg(0);
   const keys = flags.list("key").map(readPrivateKey);
   const encodedKeys = keys.map((key) => key.export({ type: "pkcs8", format: "der" }).toString("base64"));
-  const file = await open(path).catch((error: unknown) => {
-    throw errors.file({ path, reason: fileReason(error) }, error);
-  });
   const response = await api.stream("restoreSnapshot", {
-    raw: file.createReadStream(),
+    raw: await openSnapshot(path),
     query: { force: flags.switch("force") || undefined },
     headers: keys.length > 0 ? { "x-steppe-keys": encodedKeys.join(",") } : {},
     timeoutMs: 0,
@@ -103,6 +114,8 @@ export async function restoreSnapshot(invocation: Invocation): Promise<number> {
 export async function inspectSnapshot(invocation: Invocation): Promise<number> {
   const path = invocation.arg(0);
   const keys = invocation.flags.list("key").map(readPrivateKey);
+  // The check of the keys reads the snapshot a second time.
+  if (keys.length > 0) refuseDash(path, "with -key, the snapshot");
   const metadata = await readMetadata(path);
   const contents = keys.length > 0 ? await tryKeys(path, keys) : undefined;
   if (!(await invocation.printed({ ...metadata, ...contents }))) {
@@ -117,7 +130,7 @@ export async function inspectSnapshot(invocation: Invocation): Promise<number> {
 }
 
 const gunzip = (path: string): AsyncIterable<Buffer> =>
-  pipeline(createReadStream(path), createGunzip(), () => undefined);
+  pipeline(path === "-" ? process.stdin : createReadStream(path), createGunzip(), () => undefined);
 
 async function tryKeys(path: string, keys: readonly KeyObject[]) {
   // The server's code takes long to load, so only `-key` pays for it.

@@ -2,6 +2,7 @@ import { errors } from "../errors.js";
 import { idText, timeText } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
 import { askForConfirmation } from "../objects/confirmation.js";
+import { noteJobElsewhere } from "../objects/other-namespaces.js";
 import { listPage } from "../objects/paging.js";
 import { resolveId } from "../objects/resolve.js";
 import { printAllocations } from "../objects/tables.js";
@@ -13,6 +14,7 @@ export async function listEvaluations(invocation: Invocation): Promise<number> {
   const rows = await listPage(invocation, "listEvaluations", {
     query: { filter: flags.text("filter"), job: flags.text("job"), status: flags.text("status") },
   });
+  if (rows.length === 0) await noteJobElsewhere(invocation);
   if (await invocation.printed(rows)) return 0;
   if (rows.length === 0) out.line("No evals found");
   else

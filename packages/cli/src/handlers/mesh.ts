@@ -18,6 +18,9 @@ async function call<T>({ api }: Invocation, line: string, query: Query = {}, bod
   return JSON.parse((await readBody(incoming)) || "null") as T;
 }
 
+/** Consul's catalog accepts other names too, so those get only a warning. */
+const SERVICE_NAME = /^([\w.-]+|\*)$/;
+
 const pairOf = (invocation: Invocation) => ({ source: invocation.arg(0), destination: invocation.arg(1) });
 const describe = (one: Intention): string => `${one.Action} ${one.SourceName} -> ${one.DestinationName}`;
 
@@ -58,8 +61,22 @@ export async function setIntention(invocation: Invocation, Action: Intention["Ac
   invocation.out.line(
     `${before ? "Changed" : "Created"} the intention: ${Action} ${pair.source} -> ${pair.destination}`,
   );
+  for (const name of [pair.source, pair.destination].filter((one) => !SERVICE_NAME.test(one)))
+    invocation.note(
+      `Warning: "${name}" is taken as the name of one service, so the intention probably matches none. ` +
+        "Each side is one whole name, or '*'",
+    );
   if (Action === "deny") invocation.note("Connections that are already open stay open.");
   return 0;
+}
+
+export async function createIntention(invocation: Invocation): Promise<number> {
+  const { flags } = invocation;
+  if (flags.switch("allow") && flags.switch("deny")) throw errors.invalid({ reason: "give either -allow or -deny" });
+  const before = flags.switch("replace") ? undefined : await findIntention(invocation);
+  if (before !== undefined)
+    throw errors.invalid({ reason: `the intention exists already: ${describe(before)}; -replace replaces it` });
+  return setIntention(invocation, flags.switch("deny") ? "deny" : "allow");
 }
 
 export async function deleteIntention(invocation: Invocation): Promise<number> {

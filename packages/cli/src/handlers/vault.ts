@@ -49,7 +49,7 @@ export async function setUpVault(invocation: Invocation): Promise<number> {
   await assertNotForOtherCluster(vault, setup);
   const question = `${destroys ? "Delete" : "Create"} ${steps.map(({ what }) => what).join(", ")} in ${connection.address}?`;
   if (!hasYesFlag(invocation) && !(await prompt(question)))
-    throw errors.invalid({ reason: "nothing was changed: answer yes, or use -y" });
+    throw errors.invalid({ reason: "nothing was changed: answer yes, or use -yes" });
   for (const step of steps) {
     if (destroys) await vault({ method: "DELETE", path: step.path });
     out.line(`${destroys ? "Deleted" : await create(vault, setup, step)} ${step.what}`);

@@ -129,8 +129,9 @@ async function inJson(text: string, path: string): Promise<string> {
   return `${JSON.stringify(decodeHcl(text, path), null, 2)}\n`;
 }
 
-/** Creates a file, and never overwrites an existing one. */
+/** Creates a file, and never overwrites an existing one. `-` is the standard output. */
 export function writeNew({ out, flags }: Invocation, path: string, title: string, text: string): void {
+  if (path === "-") return out.line(text.trimEnd());
   try {
     writeFileSync(path, text, { flag: "wx" });
   } catch (error) {

@@ -160,7 +160,7 @@ async function findVolumesByName(api: Connection, name: string): Promise<Candida
   throw inOtherNamespaces("volume", name, namespaces);
 }
 
-const isCurrentNamespace = ({ namespace }: Connection, name: string): boolean =>
+export const isCurrentNamespace = ({ namespace }: Connection, name: string): boolean =>
   namespace === "*" || name === (namespace || "default");
 
 async function listServers(api: Connection): Promise<Candidate[]> {
@@ -178,8 +178,12 @@ export async function namespacesOfJob(api: Connection, id: string): Promise<stri
 
 /** The error for a name that only other namespaces have. */
 export function inOtherNamespaces(noun: string, id: string, namespaces: readonly string[], kind = noun): Error {
+  return errors.notFoundWithHint({ kind, id, hint: namespaceHint(noun, namespaces) });
+}
+
+export function namespaceHint(noun: string, namespaces: readonly string[]): string {
   const flags = [...new Set(namespaces)].map((name) => `-namespace=${name}`);
-  return errors.notFoundWithHint({ kind, id, hint: `another namespace has this ${noun}: add ${flags.join(" or ")}` });
+  return `another namespace has this ${noun}: add ${flags.join(" or ")}`;
 }
 
 /** The error for an ID that the current namespace lacks. It names the namespaces that have a job with the ID. */

@@ -15,6 +15,7 @@ import type { Invocation } from "../invocation.js";
 import { type Cell, cellText } from "../output.js";
 import type { ApiRequest, Query } from "../request.js";
 import { linkNames, printObject, toCell } from "./object-output.js";
+import { noteJobElsewhere } from "./other-namespaces.js";
 import { listPage, selectRows } from "./paging.js";
 import { resolveId } from "./resolve.js";
 import type { Row } from "./row.js";
@@ -174,6 +175,7 @@ export async function listResource(
   const { out, flags } = invocation;
   const prefix = flags.text("prefix") ?? (kind === "variable" ? invocation.args[0] : undefined);
   const { rows, headings, cells } = await LISTS[kind](invocation, { prefix, filter: flags.text("filter"), ...query });
+  if (rows.length === 0) await noteJobElsewhere(invocation);
   if (await invocation.printed(rows)) return 0;
   if (rows.length === 0) out.line(`No ${kind === "policy" ? "ACL policies" : `${NOUNS[kind]}s`} found`);
   else out.table(headings, cells);

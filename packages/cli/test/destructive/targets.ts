@@ -119,6 +119,7 @@ export const WITHOUT_PREFIXES = [
   "volume snapshot create",
   "volume snapshot delete",
   "intention allow",
+  "intention create",
   "intention deny",
   "intention delete",
   "node add",

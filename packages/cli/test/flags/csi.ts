@@ -42,6 +42,15 @@ function csi({ steppe, cluster }: Stage): Promise<void> {
         preferred: [{ segments: { zone: "a" } }],
       },
     });
+    for (const line of [
+      "status data",
+      "status -type=csi data",
+      "delete data",
+      "deregister -type=csi data",
+      "detach data a",
+      "snapshot create data s",
+    ])
+      await steppe.fails(`volume ${line} -namespace=two`, "another namespace has this volume: add -namespace=default");
     await steppe.removes("volume status", "-type=host", "Container Storage Interface");
     await steppe.removes("volume status data", "-short", "Capabilities");
     await steppe.fails("volume status -type=nfs", "-type needs host or csi");

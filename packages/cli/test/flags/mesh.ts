@@ -15,6 +15,14 @@ async function intentions({ steppe }: Stage): Promise<void> {
   await steppe.removes("intention list", "-service=db", "cache");
   await steppe.ok("intention allow * db");
   await steppe.formats("intention check api db", "Intention.SourceName", "*");
+  await steppe.shows("intention create shop pay -description=bills", "allow shop -> pay");
+  await steppe.fails("intention create -deny shop pay", "-replace replaces it");
+  await steppe.fails("intention create -allow -deny shop pay", "either -allow or -deny");
+  await steppe.shows("intention create -deny -replace shop pay", "deny shop -> pay");
+  await steppe.formats("intention list -service=pay", "0.Description", "bills");
+  for (const name of ["web,api", "web "])
+    expect((await steppe.run(`intention allow '${name}' mail`)).err).toContain(`Warning: "${name}" is taken as`);
+  expect((await steppe.run("intention allow web-2 mail")).err).toBe("");
 }
 
 async function authority({ steppe }: Stage): Promise<void> {

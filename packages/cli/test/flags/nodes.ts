@@ -87,6 +87,9 @@ async function rebalancing(stage: Stage): Promise<void> {
   await steppe.ok("job run crowded.hcl");
   await steppe.ok("node eligibility -enable node-2");
   await steppe.shows("job rebalance -node-pool=default", /crowded\.g\[\d\] +node-1 +node-2 [^]*Nothing was moved/);
+  await steppe.shows("job rebalance -dry-run -yes crowded", /node-1 +node-2 .*$/);
+  expect(steppe.requests).not.toContain("PUT");
+  await steppe.fails(`node adopt ${(await steppe.json("node status node-1")).ID}`, 'the ID of the node "node-1"');
   await steppe.adds("job rebalance crowded", "-verbose", UUID);
   await steppe.shows("job rebalance -cancel crowded", /^Cancelled 0 move\(s\)$/);
   await steppe.shows("job rebalance -yes -detach crowded", /The servers move 1 allocation.*$/);

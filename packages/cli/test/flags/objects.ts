@@ -27,6 +27,20 @@ async function quotasNamespacesAndPools({ steppe }: Stage): Promise<void> {
   await steppe.adds("node pool info one", "-verbose", "Scheduler Configuration");
 }
 
+async function otherNamespaces({ steppe }: Stage): Promise<void> {
+  writeFileSync("cart.hcl", 'job "cart" {\n group "g" {\n count = 0\n task "t" { driver = "mock_driver" }\n }\n}');
+  await steppe.ok("job run -detach -namespace=two cart.hcl");
+  await steppe.ok("var put -namespace=two cart/db a=1");
+  const hint = /another namespace has this \w+: add -namespace=two\n$/;
+  for (const line of ["job rebalance cart", "job rebalance -cancel cart", "var get cart/db"])
+    await steppe.fails(line, hint);
+  for (const line of ["var purge cart/db", "eval list -job=cart", "scaling policy list -job=cart"])
+    expect(await steppe.run(line)).toMatchObject({ code: 0, err: expect.stringMatching(hint) });
+  await steppe.fails("var get -namespace=two -item=b cart/db", /"b" found\n$/);
+  await steppe.ok("var purge -namespace=two cart/db");
+  await steppe.ok("job stop -purge -detach -namespace=two cart");
+}
+
 async function variables({ steppe }: Stage): Promise<void> {
   await steppe.formats("var put v/one a=1", "Items.a", "1");
   const { ModifyIndex } = await steppe.json("var put v/two a=2");
@@ -40,6 +54,9 @@ async function variables({ steppe }: Stage): Promise<void> {
     err: 'Writing to path "v/two"\n',
   });
   await steppe.shows("var put -out=none v/two a=4", /^Created variable "v\/two" with modify index \d+$/);
+  writeFileSync(".env", "a=4 # four\n");
+  await steppe.formats("var put v/two @.env", "Items.a", "4");
+  await steppe.shows("var init -", /^path += /m);
   await steppe.ok("var put v/one a=1 b=2");
   await steppe.onTerminal("var put -yes v/one a=1");
   await steppe.fails("var put v/two secret", /^steppe: argument 2 must have the form KEY=VALUE\n$/);
@@ -130,4 +147,4 @@ async function claims(stage: Stage): Promise<void> {
   await until(async () => !/running/.test(await steppe.ok("alloc status")), "the end of the allocations");
 }
 
-export const objectAreas = [quotasNamespacesAndPools, variables, locks, volumes];
+export const objectAreas = [quotasNamespacesAndPools, otherNamespaces, variables, locks, volumes];

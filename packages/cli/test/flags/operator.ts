@@ -1,6 +1,9 @@
+import { execFile } from "node:child_process";
 import { generateKeyPairSync } from "node:crypto";
 import { existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
 
 import { expect } from "@jest/globals";
 import { createCluster } from "@steppe/testing";
@@ -141,6 +144,10 @@ async function snapshots({ steppe }: Stage): Promise<void> {
   await steppe.template("operator recovery-key status", "Fingerprint", Fingerprint);
   await steppe.ok("operator snapshot save -redact state.snap");
   await steppe.formats("operator snapshot inspect -key=old.key state.snap", "UnreadableKeys", 0);
+  const steppeJs = fileURLToPath(new URL("../../bin/steppe.js", import.meta.url));
+  const piped = '"$0" "$1" operator snapshot save - | "$0" "$1" operator snapshot inspect -json -';
+  const { stdout } = await promisify(execFile)("sh", ["-c", piped, process.execPath, steppeJs], { env: process.env });
+  expect(JSON.parse(stdout)).toMatchObject({ RecoveryKey: Fingerprint });
   writeFileSync("wrong.key", generateKeyPairSync("x25519").privateKey.export({ type: "pkcs8", format: "pem" }));
   await steppe.fails("operator snapshot inspect -key=wrong.key state.snap", "does not open");
   const other = await createCluster({ nodes: 0 });

@@ -9,9 +9,9 @@ const FILE_FLAGS = {
 /** Flags that name the job's namespaces in Consul and Vault. */
 const FOREIGN_FLAGS = {
   "consul-namespace": flag.text("the job's Consul namespace"),
-  "consul-token": flag.text("accepted for compatibility"),
+  "consul-token": flag.ignored("text"),
   "vault-namespace": flag.text("the job's Vault namespace"),
-  "vault-token": flag.text("accepted for compatibility"),
+  "vault-token": flag.ignored("text"),
 };
 const STATUS_FLAGS = {
   ...OUTPUT_FLAGS,
@@ -46,7 +46,7 @@ export const jobCommands: readonly Command[] = [
       output: flag.switch("only print the job as JSON"),
       ...PRESERVE_FLAGS,
       "eval-priority": flag.number("the evaluation's priority"),
-      "policy-override": flag.switch("accepted for compatibility"),
+      "policy-override": flag.ignored("switch"),
     },
     run: async (invocation) => (await run()).runJob(invocation),
   },
@@ -63,7 +63,7 @@ export const jobCommands: readonly Command[] = [
       t: flag.text("print the plan through a Go template"),
       ...PRESERVE_FLAGS,
       diff: flag.switch("show what changes in the job (default true)"),
-      "policy-override": flag.switch("accepted for compatibility"),
+      "policy-override": flag.ignored("switch"),
     },
     run: async (invocation) => (await run()).planJob(invocation),
   },
@@ -77,7 +77,7 @@ export const jobCommands: readonly Command[] = [
   },
   {
     name: "job status",
-    aliases: ["jobs"],
+    aliases: ["jobs", "job list"],
     arguments: "[JOB]",
     summary: "lists jobs, or shows one",
     flags: STATUS_FLAGS,
@@ -314,6 +314,7 @@ export const jobCommands: readonly Command[] = [
     flags: {
       "node-pool": flag.text("instead of one job: the services of this pool"),
       yes: flag.switch("carry out the plan without asking"),
+      "dry-run": flag.switch("only show the plan"),
       detach: flag.switch("do not wait for the moves"),
       cancel: flag.switch("cancel the moves that have not begun"),
       ...VERBOSE,

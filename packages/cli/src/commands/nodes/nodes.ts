@@ -6,7 +6,7 @@ const identities = () => import("../../handlers/nodes/node-identities.js");
 export const nodeCommands: readonly Command[] = [
   {
     name: "node status",
-    aliases: ["nodes"],
+    aliases: ["nodes", "node list"],
     arguments: "[NODE]",
     summary: "lists nodes, or shows one",
     flags: {

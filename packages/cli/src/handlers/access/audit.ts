@@ -55,7 +55,10 @@ async function* lines(paths: readonly string[]): AsyncGenerator<Line> {
   for (const path of paths) {
     let number = 0;
     try {
-      for await (const text of createInterface({ input: createReadStream(path), crlfDelay: Infinity })) {
+      for await (const text of createInterface({
+        input: path === "-" ? process.stdin : createReadStream(path),
+        crlfDelay: Infinity,
+      })) {
         yield { path, number: ++number, hash: createHash("sha256").update(text).digest("hex"), ...chainOf(text) };
       }
     } catch (error) {

@@ -9,6 +9,7 @@ import { errorMessage, NS_PER_MS } from "@steppe/shared";
 
 import { errors } from "../../errors.js";
 import { spanText } from "../../formatting.js";
+import { refuseDash } from "../../file.js";
 import type { Invocation } from "../../invocation.js";
 import { type Query, route } from "../../request.js";
 
@@ -104,6 +105,7 @@ export async function collectDebug(invocation: Invocation): Promise<number> {
   const { flags, out } = invocation;
   const name = `nomad-debug-${new Date().toISOString().replace(/[-:]|\.\d+/g, "")}`;
   const output = flags.text("output");
+  refuseDash(output, "-output");
   const parent = output ?? mkdtempSync(join(tmpdir(), "steppe-debug-"));
   const bundle = new Bundle(join(parent, name), invocation);
   try {

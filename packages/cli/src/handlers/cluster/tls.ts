@@ -18,7 +18,6 @@ export async function createCertificateAuthority({ flags, out }: Invocation): Pr
   const paths = { certificate: `${domain}-agent-ca.pem`, key: `${domain}-agent-ca-key.pem` };
   const constrained = flags.switch("name-constraint");
   const further = flags.list("additional-domain");
-  if (further.length > 0 && !constrained) throw errors.invalid({ reason: "-additional-domain needs -name-constraint" });
   refuseToOverwrite(Object.values(paths));
   const authority = await createAuthority({
     days: positiveDays(flags.number("days") ?? 1825),

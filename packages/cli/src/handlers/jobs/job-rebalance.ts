@@ -29,7 +29,7 @@ export async function rebalance(invocation: Invocation): Promise<number> {
   );
   out.line();
   if (plan.Incomplete) out.line("The plan has reached its limit: run the command again after these moves");
-  if (!(await isConfirmed(invocation, plan.Moves.length))) return 0;
+  if (flags.switch("dry-run") || !(await isConfirmed(invocation, plan.Moves.length))) return 0;
   await api.request("rebalance", { body: { Moves: plan.Moves } });
   out.line(`The servers move ${plan.Moves.length} allocation(s), at the pace of each group's migrate block`);
   if (!flags.switch("detach")) for (const move of plan.Moves) await waitForMove(invocation, move);

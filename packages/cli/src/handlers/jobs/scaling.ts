@@ -3,6 +3,7 @@ import type { RowOf } from "@steppe/api";
 import { idText, timeText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { toCell } from "../../objects/object-output.js";
+import { noteJobElsewhere } from "../../objects/other-namespaces.js";
 import { resolveId, resolveJob } from "../../objects/resolve.js";
 import { byId } from "../../request.js";
 
@@ -37,6 +38,7 @@ export async function listScalingPolicies(invocation: Invocation): Promise<numbe
   const { api, flags, out, verbose } = invocation;
   const query = { job: flags.text("job"), type: flags.text("type") };
   const policies = await api.request("listScalingPolicies", { query });
+  if (policies.length === 0) await noteJobElsewhere(invocation);
   if (await invocation.printed(policies)) return 0;
   if (policies.length === 0) out.line("No policies found");
   else

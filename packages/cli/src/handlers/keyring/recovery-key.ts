@@ -2,7 +2,7 @@ import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject 
 import { writeFileSync } from "node:fs";
 
 import { errors, fileReason } from "../../errors.js";
-import { readFile } from "../../file.js";
+import { readFile, refuseDash } from "../../file.js";
 import type { Invocation } from "../../invocation.js";
 
 /** Reads a recovery key, or a server's `keystore/server.key`, which has the same format. */
@@ -23,6 +23,8 @@ export function readPrivateKey(path: string): KeyObject {
 export async function createRecoveryKey(invocation: Invocation): Promise<number> {
   const { api, flags } = invocation;
   const path = invocation.arg(0);
+  // The cluster must not rely on a key that may have been lost in a pipe.
+  refuseDash(path, "the file of a new recovery key");
   // Checked first, so that the usual mistakes leave no file that looks like a working key.
   const { Fingerprint } = await api.request("getRecoveryKey");
   if (Fingerprint !== "" && !flags.switch("replace"))

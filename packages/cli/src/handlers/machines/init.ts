@@ -15,6 +15,7 @@ import { publicKeyText } from "@steppe/agent/machine-setup";
 import { writeDurably } from "@steppe/shared/small-file";
 
 import type { Connection } from "../../connection.js";
+import { refuseDash } from "../../file.js";
 import type { Invocation } from "../../invocation.js";
 import { readPrivateKey } from "../keyring/recovery-key.js";
 import type { MachinePlan } from "./configuration-text.js";
@@ -30,6 +31,7 @@ export const initCluster = (invocation: Invocation): Promise<number> =>
 
 async function initMachine(invocation: Invocation, machine: LocalMachine): Promise<number> {
   const { flags, out } = invocation;
+  refuseDash(flags.text("recovery-key"), "-recovery-key");
   const keyFile = resolve(flags.text("recovery-key") ?? join(homedir(), "steppe-recovery.key"));
   if (existsSync(keyFile)) readPrivateKey(keyFile);
   else checkWritable(keyFile);

@@ -3,12 +3,15 @@ import { nameFields } from "@steppe/structs/fields";
 import { StatusError } from "@steppe/shared";
 
 import { errors } from "../../errors.js";
+import { nameOf } from "../../file.js";
 import { argumentPair } from "../../flags.js";
 import type { Invocation } from "../../invocation.js";
 import { confirmOverwrite } from "../../objects/confirmation.js";
+import { otherNamespaceHint } from "../../objects/other-namespaces.js";
 import { listPage } from "../../objects/paging.js";
 import { listResource } from "../../objects/resources.js";
 import { readSpecification } from "../../objects/specification.js";
+import { isEnvFile, parseEnvFile } from "./env-file.js";
 import { outputFormat, printedAs, printVariable } from "./variable-formats.js";
 
 /** The keys of a variable's specification file. */
@@ -37,7 +40,8 @@ export async function putVariable(invocation: Invocation): Promise<number> {
   const source = isSource(pairs[0]) ? pairs.shift()?.replace(/^@/, "") : undefined;
   const specification: BodyOf<"putVariable"> = source === undefined ? {} : await readVariable(invocation, source);
   const path = named ?? specification.Path;
-  if (typeof path !== "string" || path === "") throw errors.file({ path: source ?? "", reason: "it has no path" });
+  if (typeof path !== "string" || path === "")
+    throw errors.file({ path: source ?? "", reason: "it has no path: give PATH before it" });
   const namespace = api.namespace ?? specification.Namespace ?? undefined;
   const force = flags.switch("force");
   const before = force ? undefined : await api.find("getVariable", { path, query: { namespace } });
@@ -66,9 +70,10 @@ export async function putVariable(invocation: Invocation): Promise<number> {
 }
 
 async function readVariable(invocation: Invocation, source: string): Promise<BodyOf<"putVariable">> {
-  const format = invocation.flags.text("in");
+  const format = invocation.flags.text("in") ?? (isEnvFile(source) ? "env" : undefined);
+  if (format === "env") return { Items: parseEnvFile(nameOf(source), invocation.readFile(source)) };
   if (format !== undefined && format !== "hcl" && format !== "json")
-    throw errors.flagValue({ flag: "in", expected: "hcl or json", value: format });
+    throw errors.flagValue({ flag: "in", expected: "hcl, json or env", value: format });
   return readSpecification(invocation, source, VARIABLE_FILE, format);
 }
 
@@ -133,6 +138,9 @@ export async function listVariables(invocation: Invocation): Promise<number> {
 export async function purgeVariable(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
   if (api.namespace === "*") throw errors.invalid({ reason: 'name the variable\'s namespace: "*" is not one' });
+  // As in Nomad, purging a variable that does not exist succeeds.
+  const hint = await otherNamespaceHint(api, "variable", invocation.arg(0));
+  if (hint !== undefined) invocation.noteAtEnd(`Warning: there was nothing to purge here; ${hint}`);
   await withoutSecretsInConflict(() =>
     api.request("deleteVariable", { path: invocation.arg(0), query: { cas: flags.number("check-index") } }),
   );
