@@ -95,7 +95,9 @@ export function controllerAccess({ access, state, aclEnabled }: ControllerAccess
       const { idOf } = endpoint as ControllerEndpoint;
       const objectNamespace =
         idOf === undefined ? undefined : NAMESPACE_OF[idOf](state, (params["id"] ?? "").toLowerCase());
-      const targetNamespace = objectNamespace ?? namespace;
+      // For such a list, the capability in any namespace is enough: its handler checks each row.
+      const isFilteredList = idOf === undefined && endpoint.namespaceOf === "object";
+      const targetNamespace = isFilteredList ? undefined : (objectNamespace ?? namespace);
       if (capabilities.some((name) => identity.allows(name, targetNamespace))) return;
       if (ANONYMOUS_ACCESSORS.has(identity.token?.AccessorID ?? "")) throw errors.unauthenticated();
       throw errors.permissionDenied({ capability: endpoint.capability });

@@ -48,6 +48,7 @@ export const workEndpoints = defineControllerEndpoints({
     path: "/queues",
     kind: "read",
     capability: "list-jobs",
+    namespaceOf: "object",
     blocking: true,
     query: ["filter", "page"],
     responseSchema: QueuesSchema,
