@@ -50,6 +50,7 @@ export * from "./objects/nodes/pool.js";
 export * from "./objects/network.js";
 export * from "./rules/nodes.js";
 export * from "./rules/services.js";
+export * from "./rules/usage-sum.js";
 export * from "./objects/nodes/node.js";
 export * from "./objects/evaluations/plan.js";
 export * from "./objects/jobs/policies.js";

@@ -22,7 +22,7 @@ import {
 import { checkDefinition } from "../../consul/definitions.js";
 import type { CheckResult } from "../../tasks/check-result.js";
 import type { TaskEnvironment } from "../../tasks/task-environment.js";
-import { type ProbeResult, probeResult, probeScript } from "./check-probes.js";
+import { httpProbeResult, type ProbeResult, probeResult, probeScript } from "./check-probes.js";
 import { CheckRunner, type CheckRunnerOptions } from "./check-runner.js";
 import { ConsulCheck, type ConsulServices } from "./consul-services.js";
 import { meshFields, sidecarFields, sidecarServiceOf } from "./mesh.js";
@@ -387,23 +387,18 @@ export class AllocationServices {
     const host = target.address.includes(":") ? `[${target.address}]` : target.address;
     const { TLSServerName: tlsServerName, TLSSkipVerify: tlsSkipVerify } = check;
     switch (check.Type) {
-      case "http":
-        return probeResult(
-          "http",
-          await probeHttp(
-            {
-              url: `${check.Protocol || "http"}://${host}:${target.port}${check.Path.startsWith("/") ? "" : "/"}${check.Path}`,
-              method: check.Method || "GET",
-              headers: check.Header ?? {},
-              body: check.Body,
-              tlsServerName,
-              tlsSkipVerify,
-              redirectsMax: CHECK_REDIRECTS_MAX,
-            },
-            timeoutMs,
-            signal,
-          ),
-        );
+      case "http": {
+        const probe = {
+          url: `${check.Protocol || "http"}://${host}:${target.port}${check.Path.startsWith("/") ? "" : "/"}${check.Path}`,
+          method: check.Method || "GET",
+          headers: check.Header ?? {},
+          body: check.Body,
+          tlsServerName,
+          tlsSkipVerify,
+          redirectsMax: CHECK_REDIRECTS_MAX,
+        };
+        return httpProbeResult(probe, await probeHttp(probe, timeoutMs, signal));
+      }
       case "tcp":
         return probeResult("tcp", await probeTcp(target.address, target.port, timeoutMs, signal));
       case "script":
@@ -428,14 +423,14 @@ export class AllocationServices {
   }
 }
 
-function registeredCheck({ id, check, state, output }: CheckRunner): RegisteredCheck {
+function registeredCheck({ id, check, state, report }: CheckRunner): RegisteredCheck {
   return {
     ID: id,
     Name: check.Name,
     Type: check.Type,
     Status: state,
     // A passing check's output is omitted: it is of no interest, and a changing text would cause needless writes.
-    Output: state === "passing" ? "" : output.slice(0, 512),
+    Output: state === "passing" ? "" : report.slice(0, 512),
     ...(check.Notes ? { Notes: check.Notes } : {}),
   };
 }

@@ -9,6 +9,8 @@ export interface ProbeResult {
   readonly output: string;
   /** The HTTP status code. 0 for other checks. */
   readonly code: number;
+  /** The output for the catalog, if it differs. Nomad's API has only the body of a failed HTTP check's response. */
+  readonly report?: string;
 }
 
 const passing = (output: string): ProbeResult => ({ status: "passing", output, code: 0 });
@@ -19,6 +21,13 @@ export function probeResult(kind: string, { status, reached, code, detail }: Pro
   if (status === "passing") return { status, output: `nomad: ${kind} ok`, code };
   // An HTTP response body is shown without the prefix.
   return { status, output: reached && code !== 0 ? detail : `nomad: ${detail}`, code };
+}
+
+/** The report has Consul's form. It omits the URL's query, which may hold a secret of the job. */
+export function httpProbeResult({ method, url }: { method: string; url: string }, finding: ProbeFinding): ProbeResult {
+  const { reached, code, message = "", detail } = finding;
+  const outcome = reached && code !== 0 ? `${code} ${message} Output: ${detail}` : detail;
+  return { ...probeResult("http", finding), report: `HTTP ${method} ${url.replace(/\?[^]*/, "")}: ${outcome}` };
 }
 
 /** Runs a script check in the task. Exit code 0 is passing, 1 a warning, and anything else critical. */

@@ -44,6 +44,7 @@ export class CheckRunner {
   #timer: Timer | undefined;
   #state: CheckState;
   #output = WAITING;
+  #report: string | undefined;
   #code = 0;
   #atMs: number;
   #successes = 0;
@@ -80,8 +81,9 @@ export class CheckRunner {
     return this.#state;
   }
 
-  get output(): string {
-    return this.#output;
+  /** The output as the catalog shows it. */
+  get report(): string {
+    return this.#report ?? this.#output;
   }
 
   get id(): string {
@@ -151,6 +153,7 @@ export class CheckRunner {
     if (status === "warning" && this.#failures > check.FailuresBeforeWarning) this.#state = status;
     if (status === "critical" && this.#failures > check.FailuresBeforeCritical) this.#state = status;
     this.#output = output;
+    this.#report = result?.report;
     this.#code = code;
     if (before !== this.#state) onChange();
   }

@@ -9,6 +9,7 @@ import {
   type ServiceOverview,
   type ServiceRegistration,
 } from "@steppe/structs";
+import { withoutErrorPage } from "@steppe/structs/check-output";
 import { groupBy } from "@steppe/shared";
 
 import type { ConsulIdentity } from "../../access/identity.js";
@@ -152,6 +153,8 @@ function summarize(instances: readonly ServiceInstanceDetails[]): ServiceOvervie
     Counts,
     HasChecks: instances.some(({ Checks }) => Checks.some(({ OfNode }) => !OfNode)),
     Reason:
-      worst === undefined ? "" : [worst.Name, worst.Output].filter(Boolean).join(": ").slice(0, REASON_CHARACTERS_MAX),
+      worst === undefined
+        ? ""
+        : [worst.Name, withoutErrorPage(worst.Output)].filter(Boolean).join(": ").slice(0, REASON_CHARACTERS_MAX),
   };
 }

@@ -16,6 +16,7 @@ import {
   type ServiceRegistration,
   TaskStateName,
 } from "@steppe/structs";
+import { withoutErrorPage } from "@steppe/structs/check-output";
 
 import { crashingUntil } from "./crash.js";
 import { lastFailure } from "./task-failure.js";
@@ -125,8 +126,10 @@ function failingChecks(services: readonly ServiceRegistration[]): Map<string, Fi
   for (const { AllocID, ServiceName, Checks } of services) {
     const check = Checks?.find(({ Status }) => Status === CheckStatus.critical);
     if (!check) continue;
-    const output = detail(check.Output);
-    const Message = `check "${check.Name}" of service ${ServiceName} fails${output === "" ? "" : `: ${output}`}`;
+    const output = detail(withoutErrorPage(check.Output));
+    // A check without a name gets one that only repeats the service's.
+    const name = /^service: ".*" check$/.test(check.Name) ? "the check" : `check "${check.Name}"`;
+    const Message = `${name} of service ${ServiceName} fails${output === "" ? "" : `: ${output}`}`;
     findings.set(AllocID, { Kind: "check", Task: "", Message });
   }
   return findings;

@@ -195,6 +195,18 @@ describe("an allocation that is placed and does not work", () => {
     ]);
   });
 
+  test.each([
+    ["<HTML><HEAD>", ""],
+    ["the database is down", " Output: the database is down"],
+  ])("a failed HTTP check gives its URL and status, and its body unless that is HTML: %s", (body, shown) => {
+    const request = "HTTP GET http://10.0.0.1:80/up: 503 Service Unavailable";
+    const Checks = [{ Name: 'service: "api" check', Status: "critical", Output: `${request} Output: ${body}` }];
+    const services = [{ AllocID: "a1", ServiceName: "api", Checks }] as never;
+    expect(state({ allocations: [allocation("running")], services, deployment: deployment("successful") })[1]).toBe(
+      `1 of 1 is unhealthy: web.g[0]: the check of service api fails: ${request}${shown}`,
+    );
+  });
+
   test("a first failure that waits for its replacement says so", () => {
     const waiting = allocation("failed", 0, [ended(5, 3)], { TaskGroup: "g", FollowupEvalID: "e1" });
     expect(state({ allocations: [waiting] })[1]).toBe("web.g[0] will be rescheduled: t exited with code 3");
