@@ -33,7 +33,7 @@ const { metafile } = await build({
   metafile: true,
   jsx: "automatic",
   jsxImportSource: "preact",
-  loader: { ".woff2": "file", ".svg": "dataurl" },
+  loader: { ".woff2": "file", ".svg": "dataurl", ".md": "text" },
   legalComments: "none",
   logLevel: "warning",
 });

@@ -22,7 +22,9 @@ async function ask<T>(path: string, body?: object): Promise<T> {
 
 describeWithBrowser("CSI in the web interface", () => {
   beforeAll(async () => {
-    cluster = await Processes.layOut([{ name: "s", region: "global", role: "server" }]);
+    cluster = await Processes.layOut([{ name: "s", region: "global", role: "server" }], {
+      controller: { enabled: false },
+    });
     cluster.startAll();
     await cluster.waitForLeader("global");
     browser = await launch();
@@ -33,6 +35,18 @@ describeWithBrowser("CSI in the web interface", () => {
   afterAll(async () => {
     await browser?.close();
     await cluster?.dispose();
+  });
+
+  test("the menu has no page of the Controller API or of ACLs, which are off here", async () => {
+    const probes = ["/controller/queues", "/v1/acl/policies"].map((path) =>
+      page.waitForResponse(`${address()}${path}`),
+    );
+    await page.goto(`${address()}/ui/volumes`);
+    for (const probe of probes) await (await probe).finished();
+    await page.getByText("There are no host volumes").waitFor();
+    await page.evaluate("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))");
+    const menu = await page.getByRole("navigation", { name: "Areas" }).getByRole("link").allInnerTexts();
+    expect(menu.filter((name) => ["Nodes", "Queues", "Tokens", "Roles", "Policies"].includes(name))).toEqual(["Nodes"]);
   });
 
   test("follows a volume from its creation until it is detached from a node that is gone", async () => {

@@ -68,10 +68,12 @@ const PAGES: Readonly<Record<string, { list?: ComponentType; one?: ComponentType
   topology: { list: Topology },
   servers: { list: Servers, one: ServerLog },
   events: { list: Events },
+  manual: { list: () => <Manual /> },
 };
 
 const PolicyPage = lazy(() => import("./pages/access/policy.js").then((module) => module.PolicyPage));
 const CSIPages = lazy(() => import("./pages/csi/index.js").then((module) => module.CSIPages));
+const Manual = lazy(() => import("./pages/manual.js").then((module) => module.Manual));
 const JobEditor = lazy(() => import("./pages/jobs/job-editor.js").then((module) => module.JobEditor));
 
 function JobOrEditor({ name, tab }: PageArguments) {

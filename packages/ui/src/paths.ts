@@ -39,6 +39,7 @@ export const paths = {
   policy: (name: string) => `/policies/${encodeURIComponent(name)}`,
   newPolicy: "/policies/new",
   quotas: "/quotas",
+  manual: (page: string, section = "") => withQuery("/manual", { page, section }),
   signIn: "/settings/tokens",
 };
 

@@ -21,6 +21,7 @@ const CONSUL_AREAS: ReadonlySet<string> = new Set([
   "sessions",
   "catalog-nodes",
   "settings",
+  "manual",
 ]);
 
 /** Whether this port serves the page. The agent redirects to the main port for the others. */
@@ -170,6 +171,7 @@ export const AREAS = [
       ["policies", "Policies"],
     ],
   ],
+  ["Help", [["manual", "Manual"]]],
 ] as const;
 
 interface LinkProps extends Pick<AnchorHTMLAttributes<HTMLAnchorElement>, "aria-current" | "title"> {

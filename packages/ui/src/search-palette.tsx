@@ -4,10 +4,10 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { useModal } from "./components/dialog.js";
 import { Problem } from "./components/states.js";
 import { searchConsul } from "./data/consul-requests.js";
-import { type Failure, failureOf, isDenied } from "./data/failure.js";
-import { request } from "./data/request.js";
+import { type Failure, failureOf, isAclDisabled, isDenied } from "./data/failure.js";
+import { request, type RequestOptions } from "./data/request.js";
 import { ON_CONSUL_PORT, session } from "./data/session.js";
-import { shortId } from "./format.js";
+import { matchesQuery, shortId } from "./format.js";
 import { paths, withQuery } from "./paths.js";
 import { AREAS, isServedHere, navigate } from "./router.js";
 
@@ -69,7 +69,6 @@ const KINDS: Readonly<Record<string, (match: Match) => Hit>> = {
   }),
   namespaces: ({ ID }) => ofCluster("namespace", ID, `${paths.jobs}?namespace=${encodeURIComponent(ID)}`),
   plugins: ({ ID }) => ofCluster("CSI plugin", ID, paths.csiPlugin(ID)),
-  volumes: ({ ID }) => ofCluster("CSI volume", ID, withQuery(paths.csiVolumes, { q: ID })),
   node_pools: ({ ID }) => ofCluster("node pool", ID, `/clients?q=${encodeURIComponent(ID)}`),
 };
 
@@ -90,10 +89,10 @@ const inJob = (kind: string, title: string, scope: Match["Scope"]): Hit => ({
 const COMBOBOX = { type: "search", role: "combobox" } as object;
 
 /** Fuzzy search over everything in the region, by keyboard. */
-export function SearchPalette({ onClose }: { onClose: () => void }) {
+export function SearchPalette({ isOffered, onClose }: { isOffered: (area: string) => boolean; onClose: () => void }) {
   const [text, setText] = useState("");
   const [chosen, setChosen] = useState(0);
-  const { hits, truncated, failure } = useHits(text);
+  const { hits, truncated, failure } = useHits(text, isOffered);
   const list = useRef<HTMLUListElement>(null);
   useEffect(() => list.current?.children[chosen]?.scrollIntoView({ block: "nearest" }), [chosen]);
   const dialog = useModal();
@@ -203,32 +202,69 @@ async function searchServicesAndKeys(text: string, signal: AbortSignal): Promise
     searchConsul<VisibleRows<ServiceOverview>>("services", text, signal).catch(unlessDenied),
     searchConsul<KeyList>("keys", text, signal).catch(unlessDenied),
   ]);
-  const lists = [
+  return firstOfEach([
     (services?.Rows ?? []).map(({ Name: ID, Namespace }) => serviceHit({ ID, Scope: [Namespace || "default"] })),
     (keys?.Rows ?? []).map(({ Key }) => ofCluster("key", Key, paths.key(Key))),
-  ];
-  return {
-    hits: lists.flatMap((hits) => hits.slice(0, HITS_MAX)),
-    truncated: lists.some((hits) => hits.length > HITS_MAX),
-  };
+  ]);
 }
 
-/** A token may have permissions in only one of the two APIs. */
+/** Searches the lists that the fuzzy search does not cover. */
+async function searchVolumesAndPolicies(text: string, namespace: string, signal: AbortSignal): Promise<Found> {
+  type Row = { readonly ID: string; readonly Name: string; readonly Namespace: string };
+  const list = async (path: string, query: RequestOptions["query"] = {}): Promise<Row[]> =>
+    (await request<Row[]>(path, { query, signal }).catch(unlessDenied)) ?? [];
+  // Any sign that could end the filter's string, or that has a meaning in a pattern, matches any character.
+  const pattern = `"(?i)${text.replace(/[^\p{L}\p{N}_ -]/gu, ".")}"`;
+  const page = { namespace, per_page: HITS_MAX + 1 };
+  const [host, csi, policies] = await Promise.all([
+    list("/v1/volumes", { ...page, type: "host", filter: `Name matches ${pattern}` }),
+    list("/v1/volumes", { ...page, type: "csi", filter: `ID matches ${pattern} or Name matches ${pattern}` }),
+    list("/v1/acl/policies"),
+  ]);
+  return firstOfEach([
+    host.map(({ ID, Name, Namespace }) => ({
+      kind: "volume",
+      title: Name,
+      detail: Namespace,
+      to: withQuery("/volumes", { q: ID }),
+    })),
+    csi.map(({ ID, Namespace }) => ({
+      kind: "CSI volume",
+      title: ID,
+      detail: Namespace,
+      to: paths.csiVolume(ID, Namespace),
+    })),
+    policies
+      .filter(({ Name }) => matchesQuery(text, Name))
+      .map(({ Name }) => ofCluster("policy", Name, paths.policy(Name))),
+  ]);
+}
+
+const firstOfEach = (lists: readonly (readonly Hit[])[]): Found => ({
+  hits: lists.flatMap((hits) => hits.slice(0, HITS_MAX)),
+  truncated: lists.some((hits) => hits.length > HITS_MAX),
+});
+
+/** A token may have permissions for only some of the lists, and without ACLs there are no policies. */
 function unlessDenied(error: unknown): undefined {
-  if (isDenied(failureOf(error))) return undefined;
+  if (isDenied(failureOf(error)) || isAclDisabled(failureOf(error))) return undefined;
   throw error;
 }
 
 async function search(text: string, namespace: string, signal: AbortSignal): Promise<Found> {
-  const [nomad = NOTHING, consul] = await Promise.all([
+  const [nomad = NOTHING, listed = NOTHING, consul] = await Promise.all([
     ON_CONSUL_PORT ? undefined : searchNomad(text, namespace, signal).catch(unlessDenied),
+    ON_CONSUL_PORT ? undefined : searchVolumesAndPolicies(text, namespace, signal),
     searchServicesAndKeys(text, signal),
   ]);
   const others = consul.hits.filter(({ to }) => !nomad.hits.some((hit) => hit.to === to));
-  return { hits: [...nomad.hits, ...others], truncated: nomad.truncated || consul.truncated };
+  return {
+    hits: [...nomad.hits, ...listed.hits, ...others],
+    truncated: nomad.truncated || listed.truncated || consul.truncated,
+  };
 }
 
-function useHits(text: string): Found {
+function useHits(text: string, isOffered: (area: string) => boolean): Found {
   const [found, setFound] = useState(NOTHING);
   useEffect(() => {
     if (text.trim().length < 2) return setFound(NOTHING);
@@ -246,6 +282,8 @@ function useHits(text: string): Found {
       abort.abort();
     };
   }, [text]);
-  const pages = PAGE_HITS.filter(({ title }) => title.toLowerCase().includes(text.trim().toLowerCase()));
+  const pages = PAGE_HITS.filter(
+    ({ title, to }) => isOffered(to.slice(1)) && title.toLowerCase().includes(text.trim().toLowerCase()),
+  );
   return { ...found, hits: [...found.hits, ...pages] };
 }

@@ -3,8 +3,10 @@ import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 
 import { Select } from "./components/select.js";
+import { useOfferedAreas } from "./data/areas.js";
 import { adviceFor, type Failure, isWithoutLeader } from "./data/failure.js";
 import { link, useLive } from "./data/live.js";
+import { useNamespaces } from "./data/namespaces.js";
 import { ON_CONSUL_PORT, session } from "./data/session.js";
 import { useStore } from "./data/store.js";
 import { paths } from "./paths.js";
@@ -22,6 +24,7 @@ export function Shell({ children }: { children: ComponentChildren }) {
   const [open, setOpen] = useState(false);
   const [searching, setSearching] = useState(false);
   const { segments } = useRoute();
+  const isOffered = useOfferedAreas();
   useEffect(() => setOpen(false), [segments]);
   useEffect(() => {
     const listener = (event: KeyboardEvent): void => {
@@ -46,7 +49,7 @@ export function Shell({ children }: { children: ComponentChildren }) {
           Steppe
         </Link>
         <small class="build muted">{BUILD}</small>
-        <Areas current={segments[0] ?? "jobs"} />
+        <Areas current={segments[0] ?? "jobs"} isOffered={isOffered} />
         <footer>
           <SignedIn />
           <ThemeChoice />
@@ -67,7 +70,7 @@ export function Shell({ children }: { children: ComponentChildren }) {
         <ConnectionBanner />
         {children}
       </main>
-      {searching && <SearchPalette onClose={() => setSearching(false)} />}
+      {searching && <SearchPalette isOffered={isOffered} onClose={() => setSearching(false)} />}
     </div>
   );
 }
@@ -81,11 +84,12 @@ function Logo() {
   );
 }
 
-function Areas({ current }: { current: string }) {
+function Areas({ current, isOffered }: { current: string; isOffered: (area: string) => boolean }) {
   const shown = current === "allocations" ? "jobs" : current === "catalog-nodes" ? "services" : current;
   // On the port of the Consul API, one link leads to the rest of the interface.
   const areas = AREAS.map(
-    ([title, entries]) => [title, entries.filter(([name]) => name === "jobs" || isServedHere(`/${name}`))] as const,
+    ([title, entries]) =>
+      [title, entries.filter(([name]) => name === "jobs" || (isServedHere(`/${name}`) && isOffered(name)))] as const,
   );
   return (
     <nav aria-label="Areas">
@@ -117,9 +121,9 @@ function Scope() {
   const { region, namespace } = useStore(session);
   const regions =
     useLive<string[]>(ON_CONSUL_PORT ? DATACENTERS : { path: "/v1/regions", topics: ["Node"] }).value ?? [];
-  const namespaces =
-    useLive<{ Name: string }[]>(ON_CONSUL_PORT ? undefined : { path: "/v1/namespaces", topics: ["Namespace"] }).value ??
-    [];
+  const visible = useNamespaces() ?? [];
+  // A link may select a namespace that the token cannot see. The selector is then the way back.
+  const namespaces = namespace === "*" || visible.includes(namespace) ? visible : [...visible, namespace];
   return (
     <div class="scope">
       {regions.length > 1 && (
@@ -138,7 +142,7 @@ function Scope() {
           onChange={({ currentTarget: { value } }) => setQuery("namespace", value === "*" ? "" : value)}
         >
           <option value="*">All namespaces</option>
-          {namespaces.map(({ Name: name }) => (
+          {namespaces.map((name) => (
             <option key={name} value={name}>
               {name}
             </option>

@@ -5,6 +5,7 @@ import type { AllocationRow } from "../data/rows.js";
 import { megabytes, megahertz, shortId } from "../format.js";
 import { paths } from "../paths.js";
 import { Link } from "../router.js";
+import { NodeLink } from "./node-link.js";
 import { Status } from "./status.js";
 import { type Column, Table } from "./table.js";
 import { Ago } from "./time.js";
@@ -111,7 +112,7 @@ const JOB_PAGE_COLUMNS: readonly Column<AllocationRow>[] = [
   {
     title: "Node",
     width: "minmax(90px, 1.4fr)",
-    render: (row) => <Link to={paths.node(row.NodeID)}>{row.NodeName}</Link>,
+    render: (row) => <NodeLink id={row.NodeID} name={row.NodeName} />,
     order: (row) => row.NodeName,
     wideOnly: true,
   },

@@ -14,6 +14,8 @@ interface CheckResult {
   readonly Output: string;
   /** `success`, `failure` or `pending`. */
   readonly Status: string;
+  /** The status of an HTTP check's response; otherwise 0. */
+  readonly StatusCode?: number;
   /** In seconds since 1970. */
   readonly Timestamp: number;
 }
@@ -46,6 +48,7 @@ export function Checks({ id, title }: { id: string; title: string }) {
             <Status value={LABELS[check.Status] ?? check.Status} />
             <span>
               <b>{check.Check}</b> <span class="muted">of {check.Service}</span>
+              {check.Status === "failure" && Number(check.StatusCode) > 0 && <b> HTTP {check.StatusCode}</b>}
               {check.Output !== "" && <span class="message">{withLocalTimes(check.Output)}</span>}
             </span>
             <span class="muted">{check.Timestamp > 0 && <Ago time={check.Timestamp * NS_PER_SECOND} />}</span>

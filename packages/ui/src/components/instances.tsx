@@ -1,4 +1,5 @@
 import type { InstanceStatus, ServiceInstanceDetails } from "@steppe/structs";
+import { withoutErrorPage } from "@steppe/structs/check-output";
 import type { ComponentChildren } from "preact";
 import { useMemo } from "preact/hooks";
 
@@ -7,6 +8,7 @@ import { compareNames, matchesQuery, plural, shortId } from "../format.js";
 import { paths } from "../paths.js";
 import { Link, useQuery } from "../router.js";
 import { Filters } from "./filters.js";
+import { NodeLink } from "./node-link.js";
 import { Select } from "./select.js";
 import { Empty } from "./states.js";
 import { Status } from "./status.js";
@@ -29,8 +31,8 @@ export function StatusChoice({ status, onChange }: { status: string; onChange: (
   return <Select label="Health" blank="Any health" options={INSTANCE_STATUSES} value={status} onChange={onChange} />;
 }
 
-export function NodeLink({ instance: { Owner, Node } }: { instance: ServiceInstanceDetails }) {
-  return <Link to={Owner === null ? paths.catalogNode(Node) : paths.node(Owner.NodeID)}>{Node}</Link>;
+export function InstanceNode({ instance: { Owner, Node } }: { instance: ServiceInstanceDetails }) {
+  return Owner === null ? <Link to={paths.catalogNode(Node)}>{Node}</Link> : <NodeLink id={Owner.NodeID} name={Node} />;
 }
 
 interface InstancesProps {
@@ -82,7 +84,8 @@ export function Instances({ rows, of, empty }: InstancesProps) {
 
 function describeChecks({ Checks: checks }: ServiceInstanceDetails): string {
   const [worst] = checks;
-  if (worst !== undefined && worst.Status !== "passing") return [worst.Name, worst.Output].filter(Boolean).join(": ");
+  if (worst !== undefined && worst.Status !== "passing")
+    return [worst.Name, withoutErrorPage(worst.Output)].filter(Boolean).join(": ");
   const own = checks.filter(({ OfNode }) => !OfNode);
   return own.length === 0 ? "no checks" : plural(own.length, "check");
 }
@@ -118,7 +121,7 @@ const HEALTH: InstanceColumn = {
 const NODE: InstanceColumn = {
   title: "Node",
   width: "minmax(90px, 1fr)",
-  render: (row) => <NodeLink instance={row} />,
+  render: (row) => <InstanceNode instance={row} />,
   order: (row) => row.Node,
   wideOnly: true,
 };

@@ -4,16 +4,23 @@ import { type ComponentChildren, h } from "preact";
 import { isWebUrl } from "../format.js";
 
 /** Renders Markdown from its tokens, never as HTML: a job's author must not be able to run scripts in this page. */
-export function Markdown({ text }: { text: string }) {
+export function Markdown({ text, custom }: { text: string; custom?: CustomRenderer }) {
+  const render: Render = (tokens) =>
+    (tokens as readonly MarkedToken[]).map((token) => {
+      const own = custom?.(token, render);
+      return own === undefined ? renderToken(token, render) : own;
+    });
   return <div class="markdown">{render(lexer(text))}</div>;
 }
 
-const render = (tokens: readonly Token[]): ComponentChildren => (tokens as readonly MarkedToken[]).map(renderToken);
+type Render = (tokens: readonly Token[]) => ComponentChildren;
+/** Renders a token in its own way, or returns undefined for the usual one. */
+export type CustomRenderer = (token: MarkedToken, render: Render) => ComponentChildren;
 
 const decodeEntities = (text: string): string =>
   text.replace(/&#?\w+;/g, (entity) => new DOMParser().parseFromString(`<p>${entity}`, "text/html").body.textContent);
 
-function renderToken(token: MarkedToken): ComponentChildren {
+function renderToken(token: MarkedToken, render: Render): ComponentChildren {
   switch (token.type) {
     case "paragraph":
     case "blockquote":
@@ -38,7 +45,7 @@ function renderToken(token: MarkedToken): ComponentChildren {
         token.items.map((item) => <li>{render(item.tokens)}</li>),
       );
     case "table":
-      return <MarkdownTable table={token} />;
+      return <MarkdownTable table={token} render={render} />;
     case "link":
     case "image": {
       // The page loads nothing from other hosts, so an image becomes a link.
@@ -64,7 +71,7 @@ function renderToken(token: MarkedToken): ComponentChildren {
   }
 }
 
-function MarkdownTable({ table: { header, rows } }: { table: Tokens.Table }) {
+function MarkdownTable({ table: { header, rows }, render }: { table: Tokens.Table; render: Render }) {
   return (
     <table>
       <tr>

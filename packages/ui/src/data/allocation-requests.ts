@@ -30,10 +30,11 @@ export const listFiles = (id: string, path: string, signal: AbortSignal): Promis
 export const statFile = (id: string, path: string, signal: AbortSignal): Promise<FileEntry> =>
   request(`/v1/client/fs/stat/${id}`, { query: { path }, signal });
 
-export const readUsage = (id: string): Promise<AllocationUsage> => request(`/v1/client/allocation/${id}/stats`);
+export const readUsage = (id: string, signal?: AbortSignal): Promise<AllocationUsage> =>
+  request(`/v1/client/allocation/${id}/stats`, { signal });
 
-export const readUsageHistory = (id: string): Promise<AllocUsageHistory> =>
-  request(`/v1/client/allocation/${id}/usage`);
+export const readUsageHistory = (id: string, signal?: AbortSignal): Promise<AllocUsageHistory> =>
+  request(`/v1/client/allocation/${id}/usage`, { signal });
 
 /** The first bytes of a file, as text. */
 export async function readFileStart(id: string, path: string, bytesMax: number, signal: AbortSignal): Promise<string> {

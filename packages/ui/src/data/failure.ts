@@ -31,6 +31,8 @@ const NO_LEADER = /no cluster leader|leadership lost|no leader/i;
 
 export const isWithoutLeader = ({ message }: Failure): boolean => NO_LEADER.test(message);
 
+export const isAclDisabled = ({ message }: Failure): boolean => /acl.*(disabled|not enabled)/i.test(message);
+
 export const isDenied = ({ status }: Failure): boolean => status === 401 || status === 403;
 
 /** Whether a later retry may succeed without any action by the user. */

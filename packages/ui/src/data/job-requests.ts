@@ -120,7 +120,7 @@ export async function parseJob(submission: Submission, namespace: string): Promi
   } else {
     // Canonicalizing would fill in the default namespace. The server adds the defaults when it plans and registers.
     const body = { JobHCL: source, VariableFlags, Variables, Canonicalize: false };
-    job = await request<Job>("/v1/jobs/parse", { method: "POST", body });
+    job = await request<Job>("/v1/jobs/parse", { method: "POST", query: { namespace }, body });
   }
   return { ...job, Namespace: job.Namespace || namespace };
 }

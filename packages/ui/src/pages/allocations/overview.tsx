@@ -3,6 +3,7 @@ import type { Allocation, TaskState } from "@steppe/structs";
 import { heldInstances } from "@steppe/structs/devices";
 
 import { Checks, hasChecks } from "../../components/checks.js";
+import { NodeLink } from "../../components/node-link.js";
 import { Card, Facts } from "../../components/page.js";
 import { Status } from "../../components/status.js";
 import { Ago } from "../../components/time.js";
@@ -42,7 +43,7 @@ function About({ allocation }: { allocation: Allocation }) {
     <Facts
       facts={[
         ["ID", <code>{allocation.ID}</code>],
-        ["Node", <Link to={paths.node(allocation.NodeID)}>{allocation.NodeName}</Link>],
+        ["Node", <NodeLink id={allocation.NodeID} name={allocation.NodeName} />],
         ["Job version", allocation.Job?.Version ?? "–"],
         ["Reserved", `${megahertz(cpu)}, ${megabytes(memory)}`],
         ...Object.entries(allocation.AllocatedResources?.Shared?.Custom ?? {}).map(

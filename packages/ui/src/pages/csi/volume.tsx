@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 
 import { ActionDialog } from "../../components/dialog.js";
 import { IfAllowed } from "../../components/if-allowed.js";
+import { NodeLink } from "../../components/node-link.js";
 import { Card, Facts, Page } from "../../components/page.js";
 import { Empty } from "../../components/states.js";
 import { Status } from "../../components/status.js";
@@ -115,9 +116,7 @@ function claimColumns({ Namespace, Allocations }: CSIVolumeResponse, detach: (cl
     {
       title: "Node",
       width: "minmax(90px, 1fr)",
-      render: ({ NodeID, AllocID }) => (
-        <Link to={paths.node(NodeID)}>{allocations.get(AllocID)?.NodeName ?? shortId(NodeID)}</Link>
-      ),
+      render: ({ NodeID, AllocID }) => <NodeLink id={NodeID} name={allocations.get(AllocID)?.NodeName} />,
       wideOnly: true,
     },
     { title: "Access", width: "80px", render: ({ ReadOnly }) => (ReadOnly ? "read" : "write"), wideOnly: true },

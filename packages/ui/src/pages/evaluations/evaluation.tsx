@@ -2,6 +2,7 @@ import type { Evaluation, EvaluationStub } from "@steppe/structs";
 
 import { Allocations } from "../../components/allocations.js";
 import { outcomeOf } from "../../components/evaluations.js";
+import { NodeLink } from "../../components/node-link.js";
 import { Card, Facts, Page } from "../../components/page.js";
 import { PlacementFailure } from "../../components/placement-failure.js";
 import { WhenLoaded } from "../../components/when-loaded.js";
@@ -133,7 +134,7 @@ function factsOf(evaluation: Evaluation): Parameters<typeof Facts>[0]["facts"] {
     ["Scheduler", evaluation.Type],
     ["Priority", evaluation.Priority],
     ["Namespace", evaluation.Namespace],
-    ...(NodeID ? [["Node", <Link to={paths.node(NodeID)}>{shortId(NodeID)}</Link>] as const] : []),
+    ...(NodeID ? [["Node", <NodeLink id={NodeID} />] as const] : []),
     ...(DeploymentID
       ? [
           [

@@ -20,10 +20,9 @@ import {
   withScaledCounts,
   writtenJob,
 } from "../../data/job-source.js";
+import { useNamespaceFor } from "../../data/namespaces.js";
 import { usePermissions } from "../../data/permissions.js";
 import { request } from "../../data/request.js";
-import { session } from "../../data/session.js";
-import { useStore } from "../../data/store.js";
 import { paths, splitName } from "../../paths.js";
 import { Link, navigate, signInPath } from "../../router.js";
 import { PlanSummary } from "./plan.js";
@@ -38,9 +37,10 @@ const AS_WRITTEN: readonly ScaledGroup[] = [];
 
 /** Creates or edits a job. The user must see its plan before running it. */
 export function JobEditor({ name }: { name?: string }) {
-  const { namespace } = useStore(session);
+  const forNewJob = useNamespaceFor("registerJob");
   const edited = name === undefined ? undefined : splitName(name);
   const job = edited && { id: edited.name, namespace: edited.namespace };
+  const namespace = job?.namespace ?? forNewJob;
   const { initial, failure } = useInitialContent(job);
   const title = job === undefined ? "Run a job" : `Edit ${job.id}`;
   const crumbs = [
@@ -48,16 +48,15 @@ export function JobEditor({ name }: { name?: string }) {
     ...(job === undefined ? [] : [[job.id, paths.job(job.id, job.namespace)] as const]),
   ];
   return (
-    <Page title={title} crumbs={crumbs}>
+    <Page
+      title={title}
+      crumbs={crumbs}
+      aside={namespace !== undefined && namespace !== "default" && <span class="tag">{namespace}</span>}
+    >
       {failure !== undefined && <Problem failure={failure} />}
-      {initial === undefined && failure === undefined && <Loading />}
-      {initial !== undefined && (
-        <Editor
-          initial={initial}
-          edited={job}
-          draft={new JobDraft(name ?? "")}
-          namespace={job?.namespace ?? (namespace === "*" ? "default" : namespace)}
-        />
+      {(initial === undefined || namespace === undefined) && failure === undefined && <Loading />}
+      {initial !== undefined && namespace !== undefined && (
+        <Editor initial={initial} edited={job} draft={new JobDraft(name ?? "")} namespace={namespace} />
       )}
     </Page>
   );
@@ -159,10 +158,12 @@ function Faults({ faults }: { faults: readonly Fault[] }) {
 }
 
 function NotAllowedNotice({ namespace }: { namespace: string }) {
+  const isAllowedElsewhere = usePermissions().can("registerJob");
   return (
     <Empty title={`Your token cannot run jobs in the namespace ${namespace}`}>
       <p>
-        Choose another namespace above, or <Link to={signInPath()}>sign in</Link> with a token whose policies allow
+        {isAllowedElsewhere && "Choose another namespace above, or "}
+        <Link to={signInPath()}>{isAllowedElsewhere ? "sign in" : "Sign in"}</Link> with a token whose policies allow
         submit-job there.
       </p>
     </Empty>

@@ -17,6 +17,7 @@ import { JobLogs } from "./logs.js";
 import { Overview } from "./overview.js";
 import { RebalanceDialog } from "./rebalance.js";
 import { JobServices, JobTerminal, JobVariables } from "./related.js";
+import { RestartButton } from "./restart.js";
 import { Definition } from "./definition.js";
 import { Versions } from "./versions.js";
 
@@ -125,6 +126,7 @@ function Actions({ job, name }: { job: JobData; name: JobName }) {
           Launch now
         </button>
       )}
+      <RestartButton job={job} name={name} />
       {can("rebalance") && job.Type === "service" && !job.Stop && (
         <button type="button" onClick={() => setDialog("rebalance")}>
           Rebalance

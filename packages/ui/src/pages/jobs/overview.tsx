@@ -20,10 +20,12 @@ import { lazy } from "../../lazy.js";
 import { paths } from "../../paths.js";
 import { Link } from "../../router.js";
 import { DeploymentCard } from "../deployments.js";
+import { Images } from "./images.js";
 import { JobTable } from "./jobs.js";
 import { LastFailure } from "./last-failure.js";
 import { Problems } from "./problems.js";
 import { TaskActions } from "./task-actions.js";
+import { JobUsage } from "./usage.js";
 import { Why } from "./why.js";
 
 const NEWEST_MAX = 8;
@@ -65,6 +67,7 @@ export function Overview({ name, job, summary, health }: OverviewProps) {
           <Groups name={name} job={job} summary={summary} health={health} />
         </Card>
       )}
+      {!isParent && <JobUsage name={name} job={job} summary={summary} />}
       {newest !== undefined && <TaskActions job={job} rows={newest} />}
       {job.Periodic !== null && <Schedule job={job} periodic={job.Periodic} />}
       {isParent ? <Children name={name} /> : <Newest name={name} rows={newest} />}
@@ -161,6 +164,7 @@ function Groups({ name, job, summary, health }: OverviewProps) {
           <div class="group-name">
             <b>{group.Name}</b>
             <span class="muted">{(group.Tasks ?? []).map((task) => `${task.Name} (${task.Driver})`).join(", ")}</span>
+            <Images group={group} />
           </div>
           <StatusBar counts={countsIn(group)} />
           {job.Type === "service" || job.Type === "batch" ? (

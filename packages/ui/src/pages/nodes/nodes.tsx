@@ -10,6 +10,7 @@ import { Status } from "../../components/status.js";
 import { type Column, Table } from "../../components/table.js";
 import { useLiveList } from "../../data/live.js";
 import { type Load, noLoad, useNodeLoads } from "../../data/node-loads.js";
+import { useNodeUsage } from "../../data/node-usage.js";
 import type { NodeRow } from "../../data/rows.js";
 import { compareNames, matchesQuery, megabytes, megahertz, number } from "../../format.js";
 import { paths } from "../../paths.js";
@@ -90,6 +91,7 @@ export const statusOf = (row: Pick<NodeRow, "Status" | "Drain" | "SchedulingElig
 /** The column of a resource: the share that allocations have reserved, and the node's total. */
 function loadColumn(
   title: string,
+  width: string,
   used: (load: Load) => number,
   total: (row: NodeRow) => number,
   format: (value: number) => string,
@@ -97,11 +99,11 @@ function loadColumn(
   const percent = (row: LoadedNode): number =>
     row.load === undefined ? 0 : Math.round((100 * used(row.load)) / (total(row) || 1));
   return {
-    title,
-    width: "124px",
+    title: `${title} reserved`,
+    width,
     align: "end",
     render: (row) => (
-      <span title="Reserved by allocations">
+      <span class="two-lines">
         {row.load !== undefined && `${percent(row)}% `}
         <span class="muted">
           {row.load !== undefined && "of "}
@@ -112,6 +114,24 @@ function loadColumn(
     order: percent,
     wideOnly: true,
   };
+}
+
+/** What the machine uses, including processes that are no tasks. */
+function Used({ node: { ID, Status, NodeResources } }: { node: NodeRow }) {
+  const usage = useNodeUsage(Status === "ready" ? ID : undefined);
+  if (usage === undefined || !NodeResources) return <span class="muted">–</span>;
+  const percent = (used: number | null, total: number): string =>
+    `${Math.min(100, Math.round((100 * (used ?? 0)) / (total || 1)))}%`;
+  return (
+    <span class="two-lines">
+      <span>
+        <span class="muted">CPU</span> {percent(usage.cpuMHz, NodeResources.Cpu.CpuShares)}
+      </span>{" "}
+      <span>
+        <span class="muted">memory</span> {percent(usage.memoryBytes, NodeResources.Memory.MemoryMB * 1024 * 1024)}
+      </span>
+    </span>
+  );
 }
 
 const COLUMNS: readonly Column<LoadedNode>[] = [
@@ -162,14 +182,17 @@ const COLUMNS: readonly Column<LoadedNode>[] = [
   },
   loadColumn(
     "CPU",
+    "96px",
     ({ cpu }) => cpu,
     (row) => row.NodeResources?.Cpu.CpuShares ?? 0,
     megahertz,
   ),
   loadColumn(
     "Memory",
+    "116px",
     ({ memoryMB }) => memoryMB,
     (row) => row.NodeResources?.Memory.MemoryMB ?? 0,
     megabytes,
   ),
+  { title: "Used", width: "84px", align: "end", render: (row) => <Used node={row} />, wideOnly: true },
 ];

@@ -1,31 +1,20 @@
-import { NS_PER_SECOND } from "@steppe/shared/clock";
 import type { ClusterUsageHistory, Node, UsageHistory } from "@steppe/structs";
 import { useState } from "preact/hooks";
 
 import { UsageCharts } from "../../components/usage-charts.js";
+import { readNodeUsage } from "../../data/node-usage.js";
 import { request } from "../../data/request.js";
-import type { UsagePoint } from "../../data/usage.js";
 import { plural } from "../../format.js";
-
-interface HostStatistics {
-  readonly CPUTicksConsumed: number;
-  readonly Memory: { readonly Used: number };
-  readonly Timestamp: number;
-}
 
 /** Usage charts of a node. They include all processes on the machine, not only tasks. */
 export function NodeUsage({ node: { ID: id, Status, NodeResources: has } }: { node: Node }) {
   const query = { node_id: id };
-  const now = async (): Promise<UsagePoint> => {
-    const { CPUTicksConsumed, Memory, Timestamp } = await request<HostStatistics>("/v1/client/stats", { query });
-    return { time: Timestamp / NS_PER_SECOND, cpuMHz: CPUTicksConsumed, memoryBytes: Memory.Used };
-  };
   return (
     <UsageCharts
       source={{
         name: id,
         history: () => request<UsageHistory>("/v1/client/usage", { query }),
-        ...(Status === "ready" && { now }),
+        ...(Status === "ready" && { now: () => readNodeUsage(id) }),
       }}
       cpuMaxMHz={has.Cpu.CpuShares}
       memoryMaxBytes={has.Memory.MemoryMB * 1024 * 1024}

@@ -1,7 +1,7 @@
 import type { InstanceCheck, ServiceInstanceDetails, VisibleRows } from "@steppe/structs";
 
 import { useCheckResults } from "../../components/checks.js";
-import { NodeLink } from "../../components/instances.js";
+import { InstanceNode } from "../../components/instances.js";
 import { Card, Facts, Page } from "../../components/page.js";
 import { NoneVisible } from "../../components/states.js";
 import { Status } from "../../components/status.js";
@@ -90,7 +90,7 @@ function About({ instance }: { instance: ServiceInstanceDetails }) {
         <Facts
           facts={[
             ["Address", <code>{addressOf(instance)}</code>],
-            ["Node", <NodeLink instance={instance} />],
+            ["Node", <InstanceNode instance={instance} />],
             ...ofJob,
             ...Object.entries(instance.Meta).map(([key, value]) => [`meta.${key}`, value] as const),
           ]}

@@ -4,11 +4,12 @@ import { DeleteDialog } from "../../components/dialog.js";
 import { Filters } from "../../components/filters.js";
 import { IfAllowed } from "../../components/if-allowed.js";
 import { Page } from "../../components/page.js";
-import { Empty, NoneYet } from "../../components/states.js";
+import { Empty, Loading, NoneYet } from "../../components/states.js";
 import { type Column, Table } from "../../components/table.js";
 import { Ago } from "../../components/time.js";
 import { WhenLoaded } from "../../components/when-loaded.js";
 import { useLive } from "../../data/live.js";
+import { useNamespaceFor } from "../../data/namespaces.js";
 import { request } from "../../data/request.js";
 import { session } from "../../data/session.js";
 import { useStore } from "../../data/store.js";
@@ -112,9 +113,9 @@ const save = (variable: Pick<Variable, "Path" | "Namespace" | "Items">, checkInd
   });
 
 function NewVariable() {
-  const selected = useStore(session).namespace;
-  const [namespace] = useQuery("in", selected === "*" ? "default" : selected);
+  const [namespace] = useQuery("in", useNamespaceFor("putVariable"));
   const [path] = useQuery("path");
+  if (namespace === "") return <Loading />;
   return (
     <Page title="New variable" crumbs={[["Variables", "/variables"]]} aside={<span class="tag">{namespace}</span>}>
       <VariableForm

@@ -1,4 +1,5 @@
 import { Tabs } from "../../components/page.js";
+import { usePermissions } from "../../data/permissions.js";
 import { paths } from "../../paths.js";
 
 const TABS = [
@@ -8,5 +9,7 @@ const TABS = [
 ] as const;
 
 export function VolumeTabs({ current }: { current: (typeof TABS)[number][0] }) {
-  return <Tabs label="Kinds of storage" tabs={TABS} current={current} />;
+  const seesPlugins = usePermissions().can("listPlugins") || current === "plugins";
+  const tabs = TABS.filter(([name]) => name !== "plugins" || seesPlugins);
+  return <Tabs label="Kinds of storage" tabs={tabs} current={current} />;
 }

@@ -1,23 +1,27 @@
 import type { DynamicHostVolume } from "@steppe/structs";
+import { useMemo } from "preact/hooks";
 
 import { Filters } from "../../components/filters.js";
+import { NodeLink } from "../../components/node-link.js";
 import { Page } from "../../components/page.js";
 import { Empty, NoneYet } from "../../components/states.js";
 import { WhenLoaded } from "../../components/when-loaded.js";
 import { type Column, Table } from "../../components/table.js";
 import { Ago } from "../../components/time.js";
-import { useLive } from "../../data/live.js";
+import { useLive, useLiveList } from "../../data/live.js";
+import { nodesSpec } from "../../data/node-requests.js";
+import { usePermissions } from "../../data/permissions.js";
+import type { NodeRow } from "../../data/rows.js";
 import { session } from "../../data/session.js";
 import { useStore } from "../../data/store.js";
 import { bytes, matchesQuery, number, shortId } from "../../format.js";
-import { paths } from "../../paths.js";
-import { Link, useQuery } from "../../router.js";
+import { useQuery } from "../../router.js";
 import { VolumeTabs } from "./volume-tabs.js";
 
 type VolumeRow = Pick<
   DynamicHostVolume,
   "Namespace" | "ID" | "Name" | "PluginID" | "NodePool" | "NodeID" | "CapacityBytes" | "State" | "CreateTime"
->;
+> & { readonly nodeName?: string | undefined };
 
 /** The list of dynamic host volumes. */
 export function Volumes() {
@@ -28,6 +32,8 @@ export function Volumes() {
     topics: ["HostVolume"],
   });
   const { value } = volumes;
+  const nodes = useLiveList<NodeRow>(usePermissions().can("listNodes") ? nodesSpec : undefined).value;
+  const nodeNames = useMemo(() => new Map(nodes?.map(({ ID, Name }) => [ID, Name])), [nodes]);
   return (
     <Page title="Volumes" fill aside={value && <span class="count">{number(value.length)}</span>}>
       <VolumeTabs current="host" />
@@ -37,11 +43,22 @@ export function Volumes() {
             <NoVolumes />
           ) : (
             <>
-              <Filters of="the volumes" by="name, plugin or state" text={text} onText={setText} />
+              <Filters of="the volumes" by="name, node, plugin or state" text={text} onText={setText} />
               <Table
-                rows={rows.filter((row) =>
-                  matchesQuery(text, row.Name, row.ID, row.PluginID, row.State, row.Namespace, row.NodePool),
-                )}
+                rows={rows
+                  .map((row) => ({ ...row, nodeName: nodeNames.get(row.NodeID) }))
+                  .filter((row) =>
+                    matchesQuery(
+                      text,
+                      row.Name,
+                      row.ID,
+                      row.PluginID,
+                      row.State,
+                      row.Namespace,
+                      row.NodePool,
+                      row.nodeName ?? "",
+                    ),
+                  )}
                 label="Volumes"
                 columns={COLUMNS}
                 fill
@@ -105,13 +122,9 @@ const COLUMNS: readonly Column<VolumeRow>[] = [
   },
   {
     title: "Node",
-    width: "100px",
-    render: (row) =>
-      row.NodeID === "" ? null : (
-        <Link to={paths.node(row.NodeID)} class="mono">
-          {shortId(row.NodeID)}
-        </Link>
-      ),
+    width: "minmax(90px, 1fr)",
+    render: (row) => (row.NodeID === "" ? null : <NodeLink id={row.NodeID} name={row.nodeName} />),
+    order: (row) => row.nodeName ?? row.NodeID,
   },
   {
     title: "Made",
