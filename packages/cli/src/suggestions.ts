@@ -5,11 +5,13 @@ import { ADVICE, EQUIVALENTS, NOUNS, UNSUPPORTED, VERBS } from "./foreign-comman
 import { byName } from "./table.js";
 
 /** The last words of the commands that stop, delete or replace something. */
-export const DESTRUCTIVE: ReadonlySet<string> = new Set([
-  ...["stop", "restart", "signal", "drain", "fail", "revert", "restore", "rotate", "deny", "adopt", "finish", "switch"],
-  ...["delete", "purge", "remove", "deregister", "detach", "revoke", "unset", "gc"],
-  ...["force-leave", "remove-peer", "pass-over"],
-]);
+export const DESTRUCTIVE: ReadonlySet<string> = new Set(
+  [
+    ["stop", "restart", "signal", "drain", "fail", "revert", "restore", "rotate", "deny", "adopt", "finish", "switch"],
+    ["delete", "purge", "remove", "deregister", "detach", "revoke", "unset", "gc"],
+    ["force-leave", "remove-peer", "pass-over"],
+  ].flat(),
+);
 
 const NAMES = [...byName.keys()].map((name) => name.split(" "));
 const VERB_ROWS: readonly (readonly string[])[] = Object.values(VERBS);
