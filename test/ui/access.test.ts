@@ -143,7 +143,9 @@ service "db" {\n  policy = "read"\n  intentions = "write"\n}\n`);
     await reader.goto(`${origin}/ui/allocations/${id}/exec`);
     await reader.getByRole("button", { name: "Open" }).click({ timeout: PATIENCE_MS });
     await reader.getByRole("status").getByText("Your token does not allow this").waitFor({ timeout: PATIENCE_MS });
-    await reader.getByRole("link", { name: "Servers" }).click();
+    // The menu does not offer the page, but a bookmark still leads there.
+    expect(await reader.getByRole("link", { name: "Servers" }).count()).toBe(0);
+    await reader.goto(`http://${cluster.agent("s").http}/ui/servers`);
     await reader.getByText("Your token does not allow this").waitFor({ timeout: PATIENCE_MS });
     await reader.context().close();
   });

@@ -185,6 +185,11 @@ describeWithBrowser("the web interface with a token for one namespace", () => {
       const links = await team.locator('a[href^="/ui/"]').evaluateAll((all) => all.map((a) => a.getAttribute("href")!));
       for (const link of links) offered.add(link.slice("/ui".length));
       paths.push(...links.map((link) => link.slice("/ui".length)));
+      // A log's stream never ends, so the walk cannot tell when that page has settled, and leaves it by a reload.
+      if (!path.endsWith("/logs")) continue;
+      await open(team, "/jobs");
+      await team.locator("main h1").waitFor();
+      unanswered.clear();
     }
     expect([...seen]).toEqual(expect.arrayContaining(["/allocations/ID/logs", "/evaluations/ID", "/volumes/csi"]));
     expect(alerts.toSorted()).toEqual(denied.toSorted());
