@@ -73,6 +73,12 @@ function planWithDeployment(): object {
 const OBJECTS: readonly [prefix: string, id: string][] = [
   ["/v1/job/:id", JOB],
   ["/v1/allocation/:id", ALLOC],
+  ["/v1/client/fs/ls/:id", ALLOC],
+  ["/v1/client/fs/stat/:id", ALLOC],
+  ["/v1/client/fs/readat/:id", ALLOC],
+  ["/v1/client/fs/cat/:id", ALLOC],
+  ["/v1/client/fs/stream/:id", ALLOC],
+  ["/v1/client/fs/logs/:id", ALLOC],
   ["/v1/evaluation/:id", EVAL],
   ["/v1/deployment/:id", DEPLOYMENT],
   ...["allocations", "fail", "pause", "promote", "unblock"].map(
