@@ -163,7 +163,9 @@ export function checkIgnoredFlags(command: CommandOutline, flags: Flags, argumen
   };
   const given = Object.keys(specs).filter((name) => flags.names.includes(name));
   const ignored = given.flatMap((flag) => candidatesFor(command, flag, holds)).filter(({ flag }) => isGiven(flag));
-  const refused = ignored.find(({ isRefused }) => isRefused);
+  // Scripts pass these two to every command, without meaning a limit.
+  const namesNoLimit = ["default", "*"].includes(flags.text("namespace") ?? "");
+  const refused = ignored.find(({ flag, isRefused }) => isRefused && !(flag === "namespace" && namesNoLimit));
   if (refused !== undefined) throw errors.ignoredFlag({ flag: refused.flag, why: refused.why });
   return ignored
     .filter(({ flag }, at) => ignored[at - 1]?.flag !== flag)

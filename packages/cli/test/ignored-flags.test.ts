@@ -80,6 +80,12 @@ test.each([
   expect(await run(line)).toMatchObject({ code: 0, err: `Warning: ${text}\n` });
 });
 
+test("the default namespace is no reason to refuse a command that covers all", async () => {
+  const { err, requests } = await run("intention delete -namespace=default web db");
+  expect(err).toMatch(/^Warning: -namespace has no effect/);
+  expect(requests).toBeGreaterThan(0);
+});
+
 test("variables, and switches that are off, get no warning", async () => {
   process.env["NOMAD_NAMESPACE"] = "shop";
   try {
