@@ -8,6 +8,7 @@ import { contextCommands } from "./commands/contexts.js";
 import { hostAgentCommands } from "./commands/controller.js";
 import { deploymentCommands } from "./commands/deployments.js";
 import { evaluationCommands } from "./commands/evaluations.js";
+import { jobHistoryCommands } from "./commands/jobs/job-history.js";
 import { jobCommands } from "./commands/jobs/jobs.js";
 import { scalingCommands } from "./commands/jobs/scaling.js";
 import { keyringCommands } from "./commands/keyring.js";
@@ -24,6 +25,7 @@ import { volumeCommands } from "./commands/volumes.js";
 /** All commands. Dispatch, help, suggestions and completion loop over this table. */
 export const commands: readonly Command[] = [
   ...jobCommands,
+  ...jobHistoryCommands,
   ...nodeCommands,
   ...allocationCommands,
   ...deploymentCommands,

@@ -214,6 +214,9 @@ async function jobKinds(stage: Stage): Promise<void> {
   await t.do("job dispatch batch");
   await cluster.until(async () => /Dead\n0 +0 +1/.test(await t.quietly("job status batch")));
   await t.look("job status batch");
+  await t.look("job runs batch");
+  await t.do("job runs batch dispatch");
+  await t.look("job timeline batch");
   await t.do("job status batch/dispatch-");
   writeFileSync("cron.hcl", CRON);
   await t.do("job run cron.hcl");

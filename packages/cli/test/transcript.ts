@@ -73,6 +73,8 @@ export class Transcript {
       [/((?:Index|index|Size|LastIndex|term|Term|version|cpu_count|max_procs) *= )\S+/g, "$142"],
       [/("(?:Create|Modify)(?:Index|Time)": )\d+/g, "$142"],
       [/\(\S+ from now\)/g, "(5s from now)"],
+      // How long a run took depends on the machine.
+      [/(Z  |^Took += )\ds(?=   +complete|$)/gm, "$10s"],
       [/reset index: \d+/g, "reset index: 4"],
       [/(Driver Status +=) .*/g, "$1 raw_exec,mock_driver"],
       [/(Uptime +=) .*/g, "$1 17h2m25s"],

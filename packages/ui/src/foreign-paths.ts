@@ -5,7 +5,8 @@ import { paths, splitName, withQuery } from "./paths.js";
 type Segments = readonly string[];
 type Translation = (rest: Segments, query: URLSearchParams) => string | undefined;
 
-const JOB_TABS = /^(allocations|logs|services|variables|deployments|versions|evaluations|definition|edit|exec)$/;
+const JOB_TABS =
+  /^(allocations|logs|timeline|services|variables|deployments|versions|evaluations|definition|edit|exec)$/;
 const ALLOCATION_TABS = /^(logs|files|exec)$/;
 const ACCESS_PAGES = /^(tokens|roles|policies|namespaces)$/;
 

@@ -233,6 +233,8 @@ async function launches({ steppe }: Stage): Promise<void> {
     "job dispatch batch -meta who=me -verbose -wait",
     new RegExp(`${FULL_ID_IN_QUOTES.source}[^]*has completed`),
   );
+  await steppe.formats("job runs batch mine", "Meta.who", "me");
+  await steppe.formats("job timeline batch", "0.Kind", "version");
   writeFileSync("queue.hcl", batch("queue", "parameterized { max_running = 1 }").replace("10ms", "1h"));
   await steppe.ok("job run queue.hcl");
   const [, admitted] = /Job ID = (\S+)/.exec(await steppe.ok("job dispatch -detach queue"))!;

@@ -113,7 +113,8 @@ function finishedRun(job: Job, attempt: Attempt): JobRun {
 /** In ascending order. A restart overwrites `StartedAt`, so the first event that says so counts too. */
 function taskTimes(allocs: readonly Allocation[], field: "StartedAt" | "FinishedAt"): number[] {
   const timesOf = (state: TaskState): number[] => {
-    const started = field === "StartedAt" ? state.Events?.find(({ Type }) => Type === "Started") : undefined;
+    const isOverwritten = field === "StartedAt" && state.Restarts > 0;
+    const started = isOverwritten ? state.Events?.find(({ Type }) => Type === "Started") : undefined;
     return [timestampNs(parseTimestampMs(state[field] ?? "") ?? 0), started?.Time ?? 0];
   };
   const times = allocs.flatMap((alloc) => statesOf(alloc).flatMap(([, state]) => timesOf(state)));

@@ -31,12 +31,6 @@ export const jobSpecs = {
     topics: HEALTH_TOPICS,
     about: id,
   }),
-  /** The runs of a periodic or parameterized job. */
-  children: ({ id, namespace }: JobName): LiveSpec => ({
-    path: statusPath(namespace, `ParentID == ${JSON.stringify(id)}`),
-    list: "jobs",
-    topics: HEALTH_TOPICS,
-  }),
   allocations: (job: JobName): LiveSpec => ({
     path: jobPath(job, "/allocations", "&all=true"),
     list: "allocations",

@@ -6,6 +6,7 @@ import { readFile } from "../../file.js";
 import { keyAndValue } from "../../flags.js";
 import { idText, timeText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
+import { findCollectedJob } from "../../objects/collected-job.js";
 import { resolveJob } from "../../objects/resolve.js";
 import { targetJob } from "../../objects/target.js";
 import { byId, type NamespacedId } from "../../request.js";
@@ -28,7 +29,8 @@ export async function stopJob(invocation: Invocation): Promise<number> {
   let worst = 0;
   // After a purge, a repeated ID would be taken for the prefix of another job.
   for (const given of new Set(invocation.args)) {
-    const name = await targetJob(invocation, given);
+    const collected = flags.switch("purge") ? await findCollectedJob(api, given) : undefined;
+    const name = collected ?? (await targetJob(invocation, given));
     const query = {
       purge: flags.switch("purge"),
       global: flags.switch("global") || undefined,

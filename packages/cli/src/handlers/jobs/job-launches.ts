@@ -3,6 +3,7 @@ import type { Job, JobChildrenSummary } from "@steppe/structs";
 
 import { spanText, zonedTimeText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
+import { printRunSummary } from "./job-runs.js";
 
 /** Whether the job is the parent of dispatches. A dispatched child has the `parameterized` block too. */
 export const isParameterized = ({ ParameterizedJob, Dispatched }: Job): boolean =>
@@ -19,10 +20,11 @@ export async function nextLaunchText(job: Job): Promise<string> {
 
 /** Periodic and parameterized jobs have no allocations. This prints the child jobs that they have launched. */
 export async function printLaunches(
-  { api, out }: Invocation,
+  invocation: Invocation,
   job: Job,
   children: JobChildrenSummary | null,
 ): Promise<void> {
+  const { api, out } = invocation;
   const dispatched = isParameterized(job);
   if (dispatched && job.ParameterizedJob) {
     const { Payload, MetaRequired, MetaOptional } = job.ParameterizedJob;
@@ -40,6 +42,7 @@ export async function printLaunches(
   const limit = job.Periodic?.MaxRunning ?? job.ParameterizedJob?.MaxRunning;
   if (limit === undefined) out.table(["Pending", "Running", "Dead"], [[Pending, Running, Dead]]);
   else out.table(["Pending", "Running", "Dead", "Max Running"], [[Pending, Running, Dead, limit]]);
+  await printRunSummary(invocation, job);
   const jobs = await api.request("listJobs", { query: { namespace: job.Namespace, prefix: `${job.ID}/` } });
   const launched = jobs.filter((one) => one.ParentID === job.ID).sort((a, b) => b.SubmitTime - a.SubmitTime);
   const pending = launched.filter(({ Status }) => Status === "pending").sort((a, b) => a.CreateIndex - b.CreateIndex);

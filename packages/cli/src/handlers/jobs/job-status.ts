@@ -9,6 +9,7 @@ import { byId, type NamespacedId } from "../../request.js";
 import { printDeployment } from "../deployments/deployment-output.js";
 import { failureLines, waitLines } from "../deployments/monitor.js";
 import { isParameterized, nextLaunchText, printLaunches } from "./job-launches.js";
+import { printCollected, printRunSummary } from "./job-runs.js";
 
 type JobStub = RowOf<"listJobs">;
 export async function showStatus(invocation: Invocation): Promise<number> {
@@ -90,6 +91,7 @@ async function printReports(invocation: Invocation, jobs: readonly NamespacedId[
 
 async function showJob(invocation: Invocation): Promise<number> {
   const { api, out, flags } = invocation;
+  if (!wantsJson(invocation) && (await printCollected(invocation, invocation.arg(0)))) return 0;
   const name = await resolveJob(api, invocation.arg(0));
 
   if (wantsJson(invocation)) return printReports(invocation, [name]);
@@ -122,6 +124,7 @@ async function showJob(invocation: Invocation): Promise<number> {
   const deployment = await api.request("getJobDeployment", byId(name));
   if (deployment !== null) printDeployment(invocation, deployment, "Latest Deployment");
   printActions(invocation, job);
+  if (job.Type.endsWith("batch") && job.ParentID === "") await printRunSummary(invocation, name);
   const allocations = await api.request("listJobAllocations", byId(name, { all: flags.switch("all-allocs") }));
   out.line();
   out.heading("Allocations");

@@ -4,6 +4,7 @@ import { useState } from "preact/hooks";
 import { usePermissions } from "../../data/permissions.js";
 import { JobStatus, reasonOf } from "../../components/job-status.js";
 import { Page, Tabs } from "../../components/page.js";
+import { Problem } from "../../components/states.js";
 import { WhenLoaded } from "../../components/when-loaded.js";
 import { type JobName, jobSpecs } from "../../data/job-requests.js";
 import { useLive } from "../../data/live.js";
@@ -18,12 +19,15 @@ import { Overview } from "./overview.js";
 import { RebalanceDialog } from "./rebalance.js";
 import { JobServices, JobTerminal, JobVariables } from "./related.js";
 import { Definition } from "./definition.js";
+import { CollectedJob } from "./runs.js";
+import { Timeline } from "./timeline.js";
 import { Versions } from "./versions.js";
 
 const TABS = [
   ["", "Overview"],
   ["allocations", "Allocations"],
   ["logs", "Logs"],
+  ["timeline", "Timeline"],
   ["services", "Services"],
   ["variables", "Variables"],
   ["deployments", "Deployments"],
@@ -42,6 +46,14 @@ export function Job({ name: segment, tab }: { name: string; tab: string }) {
   const [health, summary] = [status?.Health, status?.JobSummary ?? undefined];
   const { can } = usePermissions(namespace);
   const name = { id, namespace };
+  if (job.failure?.status === 404)
+    return (
+      <Page title={id} crumbs={[["Jobs", paths.jobs]]}>
+        <CollectedJob name={name}>
+          <Problem failure={job.failure} />
+        </CollectedJob>
+      </Page>
+    );
   return (
     <Page
       title={job.value?.Name ?? id}
@@ -89,6 +101,7 @@ interface TabProps {
 function Tab({ tab, name, job, summary, health }: TabProps) {
   if (tab === "allocations") return <JobAllocations name={name} />;
   if (tab === "logs") return <JobLogs name={name} job={job} />;
+  if (tab === "timeline") return <Timeline name={name} />;
   if (tab === "services") return <JobServices job={job} />;
   if (tab === "variables") return <JobVariables job={job} />;
   if (tab === "exec") return <JobTerminal name={name} />;

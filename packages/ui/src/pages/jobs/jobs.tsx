@@ -1,4 +1,3 @@
-import type { ComponentChildren } from "preact";
 import { useMemo, useState } from "preact/hooks";
 
 import { Filters } from "../../components/filters.js";
@@ -151,20 +150,6 @@ function JobList({ rows }: { rows: readonly JobRow[] }) {
         empty={<Empty title="No job matches">Remove a filter to see more.</Empty>}
       />
     </>
-  );
-}
-
-/** A table of child jobs, for a card on the parent's page. */
-export function JobTable({ rows, empty }: { rows: readonly JobRow[]; empty: ComponentChildren }) {
-  return (
-    <Table
-      label="Jobs"
-      rows={rows}
-      empty={empty}
-      columns={SINGLE_NAMESPACE_COLUMNS}
-      keyOf={(row) => row.ID}
-      to={(row) => paths.job(row.ID, row.Namespace)}
-    />
   );
 }
 

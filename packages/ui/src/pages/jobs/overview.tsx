@@ -13,16 +13,16 @@ import { Ago } from "../../components/time.js";
 import { type Deployment, type JobName, jobSpecs, newestFirst, scaleGroup } from "../../data/job-requests.js";
 import { useLive, useLiveList } from "../../data/live.js";
 import { usePermissions } from "../../data/permissions.js";
-import { type AllocationRow, countsOf, currentCounts, type JobRow, withUnhealthy } from "../../data/rows.js";
+import { type AllocationRow, countsOf, currentCounts, withUnhealthy } from "../../data/rows.js";
 import { useAt } from "../../data/timer-hooks.js";
 import { dateTime, isWebUrl, plural } from "../../format.js";
 import { lazy } from "../../lazy.js";
 import { paths } from "../../paths.js";
 import { Link } from "../../router.js";
 import { DeploymentCard } from "../deployments.js";
-import { JobTable } from "./jobs.js";
 import { LastFailure } from "./last-failure.js";
 import { Problems } from "./problems.js";
+import { PastRuns, Runs } from "./runs.js";
 import { TaskActions } from "./task-actions.js";
 import { Why } from "./why.js";
 
@@ -67,7 +67,8 @@ export function Overview({ name, job, summary, health }: OverviewProps) {
       )}
       {newest !== undefined && <TaskActions job={job} rows={newest} />}
       {job.Periodic !== null && <Schedule job={job} periodic={job.Periodic} />}
-      {isParent ? <Children name={name} /> : <Newest name={name} rows={newest} />}
+      {isParent ? <Runs name={name} /> : <Newest name={name} rows={newest} />}
+      {!isParent && job.ParentID === "" && job.Type.endsWith("batch") && <PastRuns name={name} />}
       <Card title="About">
         <div class="inside">
           <About job={job} />
@@ -241,18 +242,6 @@ function Newest({ name, rows }: { name: JobName; rows: readonly AllocationRow[] 
       actions={<Link to={paths.job(name.id, name.namespace, "allocations")}>See all</Link>}
     >
       <Allocations rows={rows} of="job" empty={<p class="inside muted">None yet.</p>} />
-    </Card>
-  );
-}
-
-/** The child jobs of a periodic or parameterized job. */
-function Children({ name }: { name: JobName }) {
-  const rows = useLiveList<JobRow>(jobSpecs.children(name)).value;
-  if (rows === undefined) return null;
-  const newest = [...rows].sort((a, b) => b.SubmitTime - a.SubmitTime);
-  return (
-    <Card title="Runs">
-      <JobTable rows={newest} empty={<p class="inside muted">It has not run yet.</p>} />
     </Card>
   );
 }
