@@ -95,9 +95,12 @@ describeWithBrowser("what happened last night, for a team with one namespace", (
     await register("backup", script, { Periodic: { Enabled: true, SpecType: "cron", Spec: "0 3 29 2 *" } });
     await register("import", script, {});
     await ask("/v1/job/backup/periodic/force", {});
-    await Promise.all([finished("backup", 1), finished("import", 1)]);
-    await ask("/v1/system/gc", {}, root);
-    expect((await ask("/v1/jobs")).map(({ ID }) => ID)).toEqual(["backup"]);
+    for (const id of ["backup", "import"])
+      await until(async () => (await ask(`/v1/job/${id}/runs`)).Finished[0]?.OutputStatus === "stored", "the output");
+    await until(async () => {
+      await ask("/v1/system/gc", {}, root);
+      return String((await ask("/v1/jobs")).map(({ ID }) => ID)) === "backup";
+    }, "the collection");
 
     await open("/jobs?namespace=data");
     await sees("its last run has failed: run exited with code 2");

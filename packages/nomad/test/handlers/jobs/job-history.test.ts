@@ -88,6 +88,30 @@ describe("remembered runs", () => {
     expect(Stdout + Stderr).not.toContain("\uFFFD");
   });
 
+  test("output_bytes limits the output, and 0 turns it off", async () => {
+    await start({ limits: { output_bytes: 10 } });
+    await cluster.runAll("p", [1]);
+    await cluster.collect();
+    expect((await cluster.output(cluster.stored()[0])).json).toEqual({ Stdout: "task\n", Stderr: "task\n" });
+    cluster.elect({ output_bytes: 0 });
+    await cluster.runAll("p", [1]);
+    await cluster.collect();
+    expect((await cluster.output((await cluster.finished("p"))[0])).status).toBe(404);
+  });
+
+  test("a run whose node is lost, and then purged, is remembered without output", async () => {
+    await start();
+    await cluster.report(await cluster.dispatch("p"), "running", [{ Type: "Started" }]);
+    await cluster.ok("PUT", `/v1/node/${NODE}/purge`);
+    await cluster.clock.pass(10);
+    await cluster.ok("DELETE", `/v1/job/${[...cluster.server.state.scan("allocations")][0].JobID}`);
+    for (const ms of [0, 1000]) await cluster.clock.pass(ms);
+    await cluster.collect();
+    expect(await cluster.finished("p")).toMatchObject([
+      { Status: "failed", Reason: "node node-a was lost", OutputStatus: "unavailable", IsCollected: true },
+    ]);
+  });
+
   test("a silent node is retried, and does not prevent a collection", async () => {
     await start();
     const { readLog } = cluster;
