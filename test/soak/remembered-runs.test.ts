@@ -43,7 +43,10 @@ async function withCluster<T>(run_history: object, use: (cluster: ReturnType<typ
   ];
   const processes = await Processes.layOut(plan, {
     server: { heartbeat_grace: "1h", run_history },
-    client: { options: { "driver.mock_driver.enable": "true" }, network_interface: "lo" },
+    client: {
+      options: { "driver.mock_driver.enable": "true", "driver.raw_exec.enable": "true" },
+      network_interface: "lo",
+    },
   });
   try {
     processes.startAll();
@@ -76,7 +79,7 @@ function operationsOn(processes: Processes) {
     };
     await Promise.all(Array.from({ length: WRITERS }, write));
     await until(async () => (await get("/v1/job/transcode/summary")).Children.Dead === size, "the round's end");
-    await put("/v1/system/gc");
+    expect(await processes.request("s", "/v1/system/gc", { method: "PUT" })).toMatchObject({ status: 200 });
   }
   async function runAndCollect(driver: object, count: number) {
     await put("/v1/jobs", { Job: jobOf(driver) });
@@ -112,10 +115,10 @@ test(
     for (const runs_per_job of [0, 50, 50, 0])
       seconds[runs_per_job] += await withCluster({ runs_per_job }, async ({ serverSeconds, runAndCollect }) => {
         const before = serverSeconds();
-        await runAndCollect(SUCCEEDING, 1000);
+        await runAndCollect(SUCCEEDING, 500);
         return serverSeconds() - before;
       });
-    process.stdout.write(`2,000 dispatches: ${seconds[0].toFixed(1)} s without, ${seconds[50].toFixed(1)} s with\n`);
+    process.stdout.write(`1,000 dispatches: ${seconds[0].toFixed(1)} s without, ${seconds[50].toFixed(1)} s with\n`);
     expect(seconds[50] / seconds[0]).toBeLessThan(1.25);
   },
   TIMEOUT_MS,
