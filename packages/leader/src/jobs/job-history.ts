@@ -44,7 +44,7 @@ export class JobHistory {
     return !state.byIndex("allocations", "byJob", key).every(clientTerminal);
   }
 
-  /** Records the runs of these jobs now, and tries once to read their output from the nodes that are not in `silent`. */
+  /** Records the runs of these jobs now, and tries once to read their output from nodes that are not `silent`. */
   async keepRuns(keys: readonly string[], silent: Set<string>): Promise<void> {
     const { state } = this.#context;
     const jobs = new Set(keys);

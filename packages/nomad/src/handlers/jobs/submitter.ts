@@ -3,7 +3,7 @@ import type { ServerContext } from "@steppe/server-context";
 
 const NAME_LENGTH_MAX = 100;
 
-/** The payload field that names the caller in a job's timeline. Names of tokens are not unique, so it has the accessor too. */
+/** The payload field that names the caller in a job's timeline. The accessor distinguishes tokens of one name. */
 export function submitterField({ acl }: ServerContext, { identity }: ParsedRequest): { submitter?: string } {
   const { token, workload } = identity;
   if (!acl.enabled) return {};

@@ -20,7 +20,7 @@ export const RunOutputStatus = {
   unavailable: "unavailable",
 } as const;
 
-/** One run of a job: a child of a periodic or parameterized job, or a version of a batch job. Times are 0 if unknown. */
+/** A run: a child of a periodic or parameterized job, or a version of a batch job. Times are 0 if unknown. */
 export const JobRunSchema = struct("JobRun", {
   Namespace: str(),
   /** The parent, or the batch job itself. */
