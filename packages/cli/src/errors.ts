@@ -13,6 +13,11 @@ export const errors = defineErrors({
   timedOut: { message: "no answer from {address} within {seconds} s" },
   outcomeUnknown: { message: "{reason}. The work goes on in the cluster: `steppe job status` shows its outcome" },
   cutOff: { message: "the connection was lost: the agent, or the region that it asked, has stopped answering" },
+  logsFailed: { message: "cannot read the logs: {reason}" },
+  logsNeedUpgrade: { message: "the server is too old to merge logs: upgrade it, or use `steppe alloc logs`" },
+  noRunAllocation: {
+    message: 'job "{id}" has not run yet, or its runs have been collected: see `steppe job status{flags} {id}`',
+  },
   badAnswer: { message: "the answer of {path} is not JSON: {reason}" },
   file: { message: "cannot read {path}: {reason}" },
   unwritten: { message: "cannot write {path}: {reason}" },

@@ -11,6 +11,7 @@ import { type ClientConfig, inheritedVariables } from "./config/config.js";
 import { CLIENT } from "./config/settings.js";
 import { ExternalConsul } from "./consul/external-consul.js";
 import { LogRotator } from "./directory/log-files.js";
+import { LogTimeRecorder } from "./directory/log-time-recorder.js";
 import { computedClass } from "./fingerprint/computed-class.js";
 import { fingerprintNode, hostVolumes, type NodeDescription } from "./fingerprint/node.js";
 import { HOOK_STATE_DIRECTORIES, HOOKS } from "./hook-list.js";
@@ -271,6 +272,7 @@ class NodeAgent implements Client {
       maxKillTimeoutMs: settings.max_kill_timeout,
       hostVariables: inheritedVariables(config, process.env),
       rotator,
+      logTimes: new LogTimeRecorder({ clock, logger }),
     };
     const onDiskFull = (): void => inBackground(monitors.disk.check());
     const allocations = new AllocationSet({ context, queue, keepTerminal: settings.gc_max_allocs, onDiskFull });

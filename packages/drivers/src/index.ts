@@ -20,3 +20,5 @@ export { describeDrivers } from "./availability.js";
 export { sidecarCommand } from "./process/mesh-driver.js";
 export { killOrphans } from "./process/orphans.js";
 export { unreadDriverSettings } from "./unread-settings.js";
+export { LogTimes, readTimeMarks } from "./contract/log-times.js";
+export type { LogRotation } from "./contract/task-logs.js";

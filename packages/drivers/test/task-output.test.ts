@@ -129,7 +129,7 @@ describe("a supervised task's output", () => {
 describe("output that passes through the agent", () => {
   async function write(task: TaskConfig, chunks: string[]): Promise<void> {
     const writer = await LogWriter.open(task.logs?.stdoutPath ?? "", task.logs?.rotation);
-    for (const chunk of chunks) await writer.append(Buffer.from(chunk));
+    for (const chunk of chunks) await writer.append([{ data: Buffer.from(chunk), timeMs: 1 }]);
     await writer.close();
   }
 

@@ -28,6 +28,7 @@ export {
   isWithin,
   resolveInside,
   openDirectory,
+  openDirectoryInside,
   openLog,
   openFileNoFollow,
   openRegularFile,

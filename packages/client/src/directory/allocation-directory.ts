@@ -55,6 +55,16 @@ export class AllocationDirectory {
     return path.join(this.#stateRoot, task);
   }
 
+  /** The directory with the times of a task's log lines. */
+  logTimesDirectory(task: string): string {
+    return path.join(this.#logTimesRoot, task);
+  }
+
+  /** This is beside the drivers' state, because any name inside it could be that of a task. */
+  get #logTimesRoot(): string {
+    return `${this.#stateRoot}.log-times`;
+  }
+
   /** The path of the resolv.conf for the group's network namespace, if it has one. */
   get resolverFile(): string {
     return path.join(this.#stateRoot, "resolv.conf");
@@ -150,6 +160,7 @@ export class AllocationDirectory {
 
   /** Removes the directory and the drivers' state. Call this only when no task of the allocation is running. */
   async destroy(): Promise<void> {
+    await rm(this.#logTimesRoot, { recursive: true, force: true });
     await rm(this.root, { recursive: true, force: true });
     await rm(this.#stateRoot, { recursive: true, force: true });
   }

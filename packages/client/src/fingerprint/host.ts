@@ -6,6 +6,7 @@ import { gunzip } from "node:zlib";
 
 import { NODE_PROOF_ATTRIBUTE } from "@steppe/api";
 import { GO_ARCHITECTURE } from "@steppe/linux";
+import { NODE_LOGS_ATTRIBUTE } from "@steppe/shared/job-logs";
 
 import { formatRanges, type Processor, readProcessors } from "./processors.js";
 
@@ -53,6 +54,7 @@ export async function fingerprintHost(directory: string): Promise<HostFingerprin
       ...(await kernelAttributes()),
       "memory.totalbytes": String(os.totalmem()),
       [NODE_PROOF_ATTRIBUTE]: "true",
+      [NODE_LOGS_ATTRIBUTE]: "true",
       "unique.hostname": os.hostname(),
       "unique.storage.bytestotal": String(diskBytes),
       "unique.storage.volume": await volumeOf(directory),

@@ -19,6 +19,7 @@ import type { HostVolumes } from "../volumes/host-volumes.js";
 import { ConfinedFiles } from "./confined-files.js";
 import { serveExec } from "./exec-session.js";
 import { followFile, jsonFrames, type StreamItem, plainBytes } from "./file-stream.js";
+import { serveJobLogs } from "./job-logs.js";
 import { followLogs } from "./log-stream.js";
 import {
   boolOf,
@@ -106,6 +107,7 @@ export class NodeApi {
         return jsonResponse({});
       },
       getAgentInstance: () => jsonResponse(options.instance.id),
+      streamNodeJobLogs: (request) => serveJobLogs(options, request),
       getNodeMetadata: () => jsonResponse(options.metadata.show()),
       setNodeMetadata: async (request) => {
         const { metadata } = options;

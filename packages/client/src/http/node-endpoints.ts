@@ -2,6 +2,7 @@ import { type EndpointName, endpoints, type Match, Router } from "@steppe/api";
 
 import { HOOK_ENDPOINTS } from "../hook-list.js";
 import { INSTANCE_ENDPOINT } from "../servers/agent-instance.js";
+import { JOB_LOGS_ENDPOINT } from "./job-logs.js";
 import { VOLUME_ENDPOINTS } from "./volume-operations.js";
 
 /** The endpoints whose path names an allocation of the node, as the parameter `id`. */
@@ -36,13 +37,14 @@ export const NODE_ENDPOINTS = [
 ] as const satisfies readonly EndpointName[];
 
 export type AllocationEndpoint = (typeof ALLOCATION_ENDPOINTS)[number];
-export type NodeEndpoint = (typeof NODE_ENDPOINTS)[number] | keyof typeof VOLUME_ENDPOINTS | "getAgentInstance";
+export type NodeEndpoint = (typeof NODE_ENDPOINTS)[number] | keyof typeof VOLUME_ENDPOINTS | "getAgentInstance" | "streamNodeJobLogs";
 
 const router = new Router([
   ...[...ALLOCATION_ENDPOINTS, ...NODE_ENDPOINTS].map((name) => [name, endpoints[name]] as const),
   ...Object.entries(VOLUME_ENDPOINTS),
   ...Object.entries(HOOK_ENDPOINTS),
   ["getAgentInstance", INSTANCE_ENDPOINT],
+  ["streamNodeJobLogs", JOB_LOGS_ENDPOINT],
 ]);
 
 /** Finds a path among the endpoints that `Client.serve` handles. */

@@ -23,6 +23,7 @@ import {
 
 import { AllocationDirectory } from "../directory/allocation-directory.js";
 import type { LogRotator } from "../directory/log-files.js";
+import type { LogTimeRecorder } from "../directory/log-time-recorder.js";
 import { errors } from "../errors/index.js";
 import type { AllocationContext, HookProvider } from "../hooks/hook.js";
 import type { StateStore, StoredProgress } from "../state/state-store.js";
@@ -54,6 +55,7 @@ export interface RunnerContext {
   /** Resolves when the servers have the node's current services, or after a few seconds. */
   servicesSent: () => Promise<void>;
   rotator: Pick<LogRotator, "add" | "remove">;
+  logTimes: Pick<LogTimeRecorder, "add" | "remove">;
   store: Pick<StateStore, "putAllocation" | "putProgress" | "remove" | "removeNetwork" | "flush" | "copied">;
   records: Pick<TaskRecords, "of" | "sweep">;
   /** For a machine without a file system. */

@@ -5,6 +5,7 @@ import { Backoff, errorMessage, inBackground, NS_PER_MS, pause } from "@steppe/s
 import { type RollingRestart, type Task, type TaskState, TaskStateName } from "@steppe/structs";
 
 import type { LogRotator } from "../directory/log-files.js";
+import type { LogTimeRecorder } from "../directory/log-time-recorder.js";
 import { errors } from "../errors/index.js";
 import type { StoredTask } from "../state/state-store.js";
 import { deadlineIn, remainingMs } from "../tasks/deadline.js";
@@ -21,6 +22,7 @@ import { stopTask, type TaskStopOptions } from "./task-stop.js";
 export interface TaskRunnerOptions
   extends TaskSetupOptions, Pick<TaskStopOptions, "maxKillTimeoutMs" | "servicesSent"> {
   rotator: Pick<LogRotator, "add" | "remove">;
+  logTimes: Pick<LogTimeRecorder, "add" | "remove">;
   /** Resolves when the task may start: the servers want it, and its lifecycle phase has begun. */
   mayStart: Promise<void>;
   /** Called before the running task is killed or restarted. Returns its shutdown delay in nanoseconds. */
@@ -211,7 +213,7 @@ export class TaskRunner {
   }
 
   async run(): Promise<void> {
-    const { rotator, driver, logger } = this.#options;
+    const { rotator, logTimes, driver, logger } = this.#options;
     try {
       if (!this.state.Events?.length) this.emit(events.received());
       if (this.#recovering) await this.#recover(driver);
@@ -230,6 +232,7 @@ export class TaskRunner {
     }
     rotator.remove(this.#key);
     if (this.#detached) await this.#handle?.detach();
+    await logTimes.remove(this.#key);
     await this.#setup.stop("finished");
   }
 
@@ -247,6 +250,7 @@ export class TaskRunner {
     } else if (handle && !handle.hadExited) {
       if (lost && isKnown) this.#recordStart(handle, { stopping });
       this.#adopt(handle);
+      inBackground(this.#recordLogTimes());
       inBackground(this.#setup.resume().then(() => this.#options.onChange()));
     } else if (handle ?? known) {
       const exit = await handle?.wait();
@@ -291,7 +295,9 @@ export class TaskRunner {
       if (!driver) throw errors.unknownDriver({ driver: this.#setup.task.Driver });
       if (!this.hasRun && this.state.Restarts === 0 && !this.state.Events?.some(({ Type }) => Type === "Task Setup"))
         this.emit(events.taskSetup("Building Task Directory"));
-      const handle = await driver.start(await this.#setup.prepare());
+      const config = await this.#setup.prepare();
+      await this.#recordLogTimes();
+      const handle = await driver.start(config);
       this.#adopt(handle);
       this.#recordStart(handle);
     } catch (error) {
@@ -337,6 +343,14 @@ export class TaskRunner {
     if (this.#killed || this.#stored.stopping || this.#stored.exit) return;
     this.#change({ stopping }, events.restartSignaled(reason));
     this.#interrupt.abort();
+  }
+
+  async #recordLogTimes(): Promise<void> {
+    const { logTimes, directory, driver } = this.#options;
+    const { Disabled: disabled, MaxFiles: maxFiles, MaxFileSizeMB: megabytes } = this.#setup.task.LogConfig;
+    if (disabled || driver?.recordsLogTimes) return;
+    const rotation = { maxFiles, maxBytes: megabytes * 1024 * 1024 };
+    await logTimes.add(this.#key, { directory, task: this.name, rotation });
   }
 
   #adopt(handle: TaskHandle): void {

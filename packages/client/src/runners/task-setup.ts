@@ -331,6 +331,7 @@ export class TaskSetup implements TaskContext {
       currentLogFile(this.directory.logs, this.#task.Name, "stderr"),
     ]);
     const { MaxFiles: maxFiles, MaxFileSizeMB: megabytes } = this.#task.LogConfig;
-    return { stdoutPath, stderrPath, rotation: { maxFiles, maxBytes: megabytes * 1024 * 1024 } };
+    const timesDirectory = this.directory.logTimesDirectory(this.#task.Name);
+    return { stdoutPath, stderrPath, timesDirectory, rotation: { maxFiles, maxBytes: megabytes * 1024 * 1024 } };
   }
 }

@@ -3,7 +3,7 @@ import * as path from "node:path";
 
 import { BACKGROUND, type Clock, errorMessage, type Logger, sleep } from "@steppe/shared";
 
-import { LogWriter } from "../contract/log-writer.js";
+import { type LogEntry, LogWriter } from "../contract/log-writer.js";
 import type { TaskLogs } from "../contract/task-logs.js";
 import { type Engine, engineStatus } from "../engine/engine.js";
 import { type OutputFrame, outputFrames, terminalOutput } from "../engine/frames.js";
@@ -72,10 +72,12 @@ export class LogCopy {
     const { logs, clock, stateDirectory } = this.#options;
     await mkdir(stateDirectory, { recursive: true, mode: 0o711 });
     await this.#loadPosition();
-    const stdout = await LogWriter.open(logs.stdoutPath, logs.rotation);
+    const timesOf = (stream: keyof Files): string | undefined =>
+      logs.timesDirectory && path.join(logs.timesDirectory, stream);
+    const stdout = await LogWriter.open(logs.stdoutPath, logs.rotation, timesOf("stdout"));
     let stderr: LogWriter | undefined;
     try {
-      stderr = await LogWriter.open(logs.stderrPath, logs.rotation);
+      stderr = await LogWriter.open(logs.stderrPath, logs.rotation, timesOf("stderr"));
       while (!this.#stop.signal.aborted) {
         const last = this.#ended;
         const outcome = await this.#follow({ stdout, stderr });
@@ -124,17 +126,25 @@ export class LogCopy {
   }
 
   async #write(files: Files, frames: readonly OutputFrame[]): Promise<void> {
-    const fresh: Record<keyof Files, Buffer[]> = { stdout: [], stderr: [] };
+    const fresh: Record<keyof Files, LogEntry[]> = { stdout: [], stderr: [] };
     for (const { stream, payload } of frames) {
       if (stream === "engine") break;
       const time = TIME.exec(payload.subarray(0, 64).toString("latin1"))?.[1];
       const text = this.#position.take(time, time === undefined ? payload : payload.subarray(time.length + 1));
-      if (text.length > 0) fresh[stream].push(text);
+      if (text.length > 0) fresh[stream].push({ data: text, timeMs: this.#timeOf(time ?? this.#position.stored.time) });
     }
     if (fresh.stdout.length + fresh.stderr.length === 0) return;
-    if (fresh.stdout.length > 0) await files.stdout.append(Buffer.concat(fresh.stdout));
-    if (fresh.stderr.length > 0) await files.stderr.append(Buffer.concat(fresh.stderr));
+    if (fresh.stdout.length > 0) await files.stdout.append(fresh.stdout);
+    if (fresh.stderr.length > 0) await files.stderr.append(fresh.stderr);
     await writeFile(this.#positionFile, JSON.stringify(this.#position.stored));
+  }
+
+  /** Podman's timestamps have whole seconds. Within that second, an entry gets the time of its arrival. */
+  #timeOf(timestamp: string): number {
+    const nowMs = Math.floor(this.#options.clock.nowMs());
+    const timeMs = Date.parse(timestamp);
+    if (!(timeMs > 0)) return nowMs;
+    return timestamp.includes(".") ? timeMs : Math.max(timeMs, Math.min(nowMs, timeMs + 999));
   }
 
   get #positionFile(): string {

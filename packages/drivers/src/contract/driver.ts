@@ -190,6 +190,8 @@ export interface Driver {
   needsDirectories(config: Readonly<Record<string, unknown>>, logsEnabled: boolean): boolean;
   /** Whether tasks get the agent's own environment variables as well (without the agent's credentials). */
   readonly inheritsHostVariables: boolean;
+  /** The driver knows when each line was written, and stores that with `LogTimes`. Otherwise the agent observes it. */
+  readonly recordsLogTimes?: boolean;
   /** Tasks get their own file system, with their directories at `/alloc`, `/local` and `/secrets`. */
   readonly isolated?: boolean;
   /** The driver depends on a service that can start and stop, so the agent fingerprints it periodically. */

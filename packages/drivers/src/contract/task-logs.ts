@@ -11,6 +11,8 @@ export interface TaskLogs {
   readonly stderrPath: string;
   /** Without it, the files grow without a limit. */
   readonly rotation?: LogRotation | undefined;
+  /** Where a driver that `recordsLogTimes` keeps them, in the directories `stdout` and `stderr`. */
+  readonly timesDirectory?: string | undefined;
 }
 
 /** Splits `web.stdout.3` into `web.stdout` and 3. */

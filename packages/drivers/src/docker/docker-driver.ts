@@ -57,6 +57,7 @@ export class DockerDriver implements Driver {
   readonly name = "docker";
   readonly defaultKillSignal = "SIGTERM";
   readonly inheritsHostVariables = false;
+  readonly recordsLogTimes = true;
   readonly isolated = true;
   readonly refreshes = true;
   readonly #options: DockerOptions;

@@ -40,6 +40,7 @@ export class PodmanDriver implements Driver {
   readonly name = "podman";
   readonly defaultKillSignal = "SIGTERM";
   readonly inheritsHostVariables = false;
+  readonly recordsLogTimes = true;
   readonly isolated = true;
   readonly refreshes = true;
   readonly #options: PodmanOptions;

@@ -1,7 +1,6 @@
-import { withoutTerminalCodes } from "../format.js";
+import type { LogNotice } from "@steppe/shared/job-log-frames";
+
 import { followLog, textOf } from "./allocation-requests.js";
-import { type JobName, jobPath } from "./job-requests.js";
-import { jsonLines } from "./json-lines.js";
 import { send } from "./request.js";
 
 /** One output of one task. */
@@ -16,10 +15,13 @@ export interface LogSource {
 export interface LogChunk {
   readonly source: LogSource;
   readonly text: string;
+  /** When the text was written, if the log knows that. */
+  readonly time?: string;
+  readonly isEstimated?: boolean;
 }
 
 /** Opens a log and calls `onChunk` for each chunk. Resolves when the log ends. */
-export type ReadLog = (onChunk: (piece: LogChunk) => void, signal: AbortSignal) => Promise<void>;
+export type ReadLog = (onChunk: (piece: LogChunk) => void, signal: AbortSignal, onNotice: (notice: LogNotice) => void) => Promise<void>;
 
 /** How much past output is shown at first. */
 const FIRST_BYTES = 64 * 1024;
@@ -44,56 +46,3 @@ export const agentLog =
     const response = await send("/v1/agent/monitor", { query: { ...agent, log_level: level, plain: true }, signal });
     for await (const text of textOf(response)) onChunk({ source, text });
   };
-
-interface JobLogLine {
-  readonly AllocID?: string;
-  readonly AllocName?: string;
-  readonly Task?: string;
-  readonly Type?: LogSource["type"];
-  readonly Data?: string;
-}
-
-export interface JobLogChoice {
-  readonly group: string;
-  readonly task: string;
-  readonly type: string;
-}
-
-/** Follows the output of all tasks of a job, over one connection. */
-export const readJob =
-  (job: JobName, choice: JobLogChoice): ReadLog =>
-  async (onChunk, signal) => {
-    const sources = new Map<string, { source: LogSource; plain: (piece: string) => string }>();
-    const response = await send(jobPath(job, "/logs"), { query: { ...choice, follow: true, tail: 8192 }, signal });
-    if (response.body === null) return;
-    for await (const line of jsonLines(response.body)) {
-      const { AllocID = "", AllocName = "", Task = "", Type = "stdout", Data = "" } = line as JobLogLine;
-      // A heartbeat.
-      if (Data === "") continue;
-      const key = `${AllocID} ${Task} ${Type}`;
-      const known = sources.get(key) ?? {
-        source: { allocation: AllocID, task: Task, type: Type, label: `${AllocName.slice(job.id.length + 1)} ${Task}` },
-        plain: withoutTerminalCodes(),
-      };
-      sources.set(key, known);
-      onChunk({ source: known.source, text: known.plain(Data) });
-    }
-  };
-
-/** The last MiB of each task's output as one file, with each line prefixed by its source. */
-export async function jobLogBlob(job: JobName, choice: JobLogChoice): Promise<Blob> {
-  const response = await send(jobPath(job, "/logs"), { query: { ...choice, tail: 1024 * 1024 } });
-  const texts: string[] = [];
-  if (response.body === null) return new Blob([]);
-  const open = new Map<string, string>();
-  for await (const line of jsonLines(response.body)) {
-    const { AllocName = "", Task = "", Type = "", Data = "" } = line as JobLogLine;
-    const from = `${AllocName} ${Task} ${Type}`;
-    const lines = ((open.get(from) ?? "") + Data).split("\n");
-    open.set(from, lines.pop() ?? "");
-    for (const text of lines) texts.push(`${from} | ${text}\n`);
-  }
-  // Keep an unterminated last line: after a crash it is the most important one.
-  for (const [from, text] of open) if (text !== "") texts.push(`${from} | ${text}\n`);
-  return new Blob(texts, { type: "text/plain" });
-}

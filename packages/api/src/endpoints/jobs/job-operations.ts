@@ -131,7 +131,7 @@ export const jobOperationEndpoints = defineEndpoints({
     kind: "stream",
     capability: "read-logs|read-fs",
     responseTypes: ["application/json"],
-    summary: "The last `tail` bytes of all tasks' output, by `group`, `task` and `type`. `follow` continues.",
+    summary: "All tasks' lines in order of time: `lines`, `since`, `pattern`, `group`, `task`, `type`, `follow`.",
   },
   getJobScale: {
     method: "GET",

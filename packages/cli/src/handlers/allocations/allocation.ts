@@ -9,6 +9,7 @@ import { namespacesOfJob, resolveId, resolveJob } from "../../objects/resolve.js
 import { newestFirst, printAllocations } from "../../objects/tables.js";
 import { targetId } from "../../objects/target.js";
 import { byId } from "../../request.js";
+import { allocationsOfLastRun } from "../jobs/last-run.js";
 import { followEvaluation } from "../jobs/job-run.js";
 import type { Usage } from "./allocation-statistics.js";
 
@@ -182,7 +183,8 @@ export async function targetAllocation(invocation: Invocation): Promise<Allocati
 
   const name = await resolveJob(invocation.api, invocation.arg(0));
   const group = invocation.flags.text("group");
-  const all = await invocation.api.request("listJobAllocations", byId(name));
+  const own = await invocation.api.request("listJobAllocations", byId(name));
+  const all = own.length > 0 ? own : await allocationsOfLastRun(invocation, name);
   const rows = all.filter((row) => group === undefined || row.TaskGroup === group);
   const chosen = rows.find((row) => row.ClientStatus === "running") ?? newestFirst(rows)[0];
   if (chosen === undefined) throw errors.notFound({ kind: "allocation", id: name.ID });

@@ -85,6 +85,7 @@ export class SimulatedNodeAgent {
       hostVariables: {},
       servicesSent: () => services.drain(5000),
       rotator: { add: () => undefined, remove: () => undefined },
+      logTimes: { add: () => Promise.resolve(), remove: () => Promise.resolve() },
       store: this.#journal,
       records: simulatedRecords(machine.records, process),
       directoryOf: (allocationId: string) => new DirectoryWithoutFiles({ ...DIRECTORIES, allocationId }),

@@ -1,7 +1,7 @@
 import { NS_PER_MS } from "@steppe/shared/clock";
 
 import type { LogChunk, LogSource } from "../../data/log-lines.js";
-import { clockTime } from "../../format.js";
+import { clockTime, shortTime } from "../../format.js";
 
 /** The most lines on the page. Older ones are dropped. */
 const LINES_MAX = 3000;
@@ -18,7 +18,7 @@ export class LogPage {
   readonly #fresh = document.createDocumentFragment();
   #count = 0;
   #wanted = "";
-  /** False while past output arrives. Those lines get no timestamp. */
+  /** False while past output arrives. Those lines get a timestamp only if they bring one. */
   #isLive = false;
 
   constructor(element: HTMLElement, showsSource: boolean) {
@@ -28,12 +28,13 @@ export class LogPage {
     setTimeout(() => (this.#isLive = true), 1000);
   }
 
-  add({ source, text }: LogChunk): void {
+  add(chunk: LogChunk): void {
+    const { source, text } = chunk;
     // Skip lines that would be dropped at once.
     const parts = text.split("\n").slice(-LINES_MAX);
     parts.forEach((part, at) => {
       const last = at === parts.length - 1;
-      if (part !== "" || !last) this.#write(source, part);
+      if (part !== "" || !last) this.#write(chunk, part);
       if (!last) this.#open.delete(source);
     });
     this.#element.append(this.#fresh);
@@ -56,17 +57,18 @@ export class LogPage {
     return found;
   }
 
-  #write(source: LogSource, part: string): void {
-    const open = this.#open.get(source) ?? this.#begin(source);
+  #write(chunk: LogChunk, part: string): void {
+    const open = this.#open.get(chunk.source) ?? this.#begin(chunk);
     const room = LINE_LETTERS_MAX - open.text.length;
     if (room > 0) open.text.appendData(part.slice(0, room));
     if (this.#wanted !== "") this.#show(open.line);
   }
 
-  #begin(source: LogSource): { line: HTMLElement; text: Text } {
+  #begin({ source, time, isEstimated = false }: LogChunk): { line: HTMLElement; text: Text } {
     const line = document.createElement("div");
     line.className = source.type;
-    if (this.#isLive) line.append(span("time", `${clockTime(Date.now() * NS_PER_MS)} `));
+    if (time !== undefined) line.append(timeSpan(time, isEstimated));
+    else if (this.#isLive) line.append(span("time", `${clockTime(Date.now() * NS_PER_MS)} `));
     if (this.#showsSource) line.append(span("from", `${source.label} `));
     const text = document.createTextNode("");
     line.append(text);
@@ -82,6 +84,12 @@ export class LogPage {
     line.hidden = !isFound;
     return isFound;
   }
+}
+
+function timeSpan(time: string, isEstimated: boolean): HTMLElement {
+  const element = span("time", `${shortTime(time)}${isEstimated ? "~" : ""} `);
+  element.title = isEstimated ? `${time} or earlier: the exact time is not known` : time;
+  return element;
 }
 
 function span(name: string, text: string): HTMLElement {

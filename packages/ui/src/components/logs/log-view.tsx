@@ -1,14 +1,16 @@
 import { pause, systemClock } from "@steppe/shared/clock";
+import type { LogNotice } from "@steppe/shared/job-log-frames";
 import type { ComponentChildren } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import { type Failure, failureOf, isTransient } from "../../data/failure.js";
-import type { ReadLog } from "../../data/log-lines.js";
+import type { LogChunk, ReadLog } from "../../data/log-lines.js";
 import { useStore } from "../../data/store.js";
 import { tabVisible } from "../../data/visibility.js";
 import { plural } from "../../format.js";
 import { useQuery } from "../../router.js";
 import { Problem } from "../states.js";
+import { LogNotices, withNotice } from "./log-notices.js";
 import { LogPage } from "./log-page.js";
 
 const RETRY_MS = 1500;
@@ -32,7 +34,7 @@ export function LogView({ label, name, read, showsSource, children }: LogViewPro
   const [wrap, setWrap] = useState(true);
   const [following, setFollowing] = useState(true);
   const box = useRef<HTMLDivElement>(null);
-  const { page, failure, state } = useLog({ name, read, showsSource, box, following });
+  const { page, failure, state, notices } = useLog({ name, read, showsSource, box, following });
   const [found, setFound] = useState(0);
   useEffect(() => setFound(page.current?.find(text) ?? 0), [text, state]);
   useAutoScroll(box, following, setFollowing);
@@ -56,10 +58,11 @@ export function LogView({ label, name, read, showsSource, children }: LogViewPro
           Wrap lines
         </label>
         <span class="muted" role="status">
-          {text !== "" ? `${plural(found, "matching line")}` : LABELS[state]}
+          {text !== "" ? plural(found, "matching line") : state === "empty" && notices.length > 0 ? "" : LABELS[state]}
         </span>
       </div>
       {failure !== undefined && <Problem failure={failure} title="The log is not available" />}
+      <LogNotices notices={notices} />
       <div
         class={wrap ? "log wrap" : "log"}
         ref={box}
@@ -125,6 +128,7 @@ function useLog({ name, read, showsSource, box, following }: LogOptions) {
   const page = useRef<LogPage | undefined>(undefined);
   const [failure, setFailure] = useState<Failure>();
   const [state, setState] = useState<State>("opening");
+  const [notices, setNotices] = useState<readonly LogNotice[]>([]);
   const isVisible = useStore(tabVisible);
   const [live, setLive] = useState(true);
   useEffect(() => {
@@ -136,19 +140,22 @@ function useLog({ name, read, showsSource, box, following }: LogOptions) {
     if (!live) return setState((before) => (before === "written" ? "paused" : before));
     const abort = new AbortController();
     setState("opening");
+    setFailure(undefined);
     const run = async (): Promise<void> => {
       while (!abort.signal.aborted) {
         let lines: LogPage | undefined;
         const begin = (): LogPage => (page.current = new LogPage(box.current as HTMLElement, showsSource));
         const quiet = setTimeout(() => abort.signal.aborted || ((lines ??= begin()), setState("empty")), 1000);
+        const onChunk = (piece: LogChunk): void => {
+          clearTimeout(quiet);
+          if (abort.signal.aborted || piece.text === "") return;
+          if (lines === undefined) setFailure(undefined);
+          (lines ??= begin()).add(piece);
+          setState("written");
+        };
+        setNotices([]);
         try {
-          await read((piece) => {
-            clearTimeout(quiet);
-            if (abort.signal.aborted || piece.text === "") return;
-            if (lines === undefined) setFailure(undefined);
-            (lines ??= begin()).add(piece);
-            setState("written");
-          }, abort.signal);
+          await read(onChunk, abort.signal, (notice) => setNotices((before) => withNotice(before, notice)));
           return setState(lines === undefined ? "nothing" : "ended");
         } catch (error) {
           if (abort.signal.aborted) return;
@@ -163,5 +170,5 @@ function useLog({ name, read, showsSource, box, following }: LogOptions) {
     void run();
     return () => abort.abort();
   }, [name, live]);
-  return { page, failure, state };
+  return { page, failure, state, notices: notices.filter(({ Kind }) => Kind !== "none" || state !== "written") };
 }

@@ -1,0 +1,149 @@
+import { once } from "node:events";
+
+import { sleep, StatusError, SteppeError, systemClock } from "@steppe/shared";
+import { type LogLine, logLineText, LogResume, type NodeLogFrame, readFrames } from "@steppe/shared/job-logs";
+
+import { errors } from "../../errors.js";
+import type { Invocation } from "../../invocation.js";
+import { resolveJob } from "../../objects/resolve.js";
+import { readThroughOutage } from "../../outage.js";
+import { byId, type NamespacedId, type Query } from "../../request.js";
+
+/** Servers send a heartbeat twice a second. */
+const SILENCE_MS = 10_000;
+const RETRY_MS = 500;
+const EXIT_NO_LOGS = 1;
+/** Some lines are missing from the output. */
+const EXIT_INCOMPLETE = 2;
+
+export async function showJobLogs(invocation: Invocation): Promise<number> {
+  const { flags } = invocation;
+  if (flags.has("i") && !flags.has("grep")) throw errors.usage({ expected: "-i only with -grep", command: "steppe job logs" });
+  const lines = flags.number("n");
+  if (lines !== undefined && !(Number.isInteger(lines) && lines >= 0))
+    throw errors.flagValue({ flag: "n", expected: "a number of lines", value: String(lines) });
+  const types = (["stdout", "stderr"] as const).filter((type) => flags.switch(type));
+  const query: Query = {
+    lines: lines ?? "all",
+    since: flags.text("since"),
+    pattern: flags.text("grep"),
+    ignore_case: flags.optionalSwitch("i"),
+    group: flags.text("group"),
+    task: flags.text("task"),
+    type: types.length === 1 ? types[0] : undefined,
+    follow: flags.switch("f"),
+  };
+  const job = await findJob(invocation);
+  await checkNames(invocation, job);
+  const printer = new LogPrinter(invocation, job);
+  return flags.switch("f") ? await printer.follow(query) : await printer.print(query);
+}
+
+const isDenied = (error: unknown): boolean => error instanceof StatusError && error.statusCode === 403;
+
+/** A token that may only read logs cannot list jobs. It has to give the whole ID. */
+function findJob({ api, args: [given = ""] }: Invocation): Promise<NamespacedId> {
+  return resolveJob(api, given).catch((error: unknown) => {
+    if (!isDenied(error)) throw error;
+    return { ID: given, Namespace: api.namespace ?? "default" };
+  });
+}
+
+/** A mistyped name would look like a silent job. This is only a note, because an earlier version may have had it. */
+async function checkNames(invocation: Invocation, job: NamespacedId): Promise<void> {
+  const { api, flags } = invocation;
+  if (!flags.has("group") && !flags.has("task")) return;
+  const found = await api.request("getJob", byId(job)).catch(() => undefined);
+  if (found === undefined) return;
+  const groups = found.TaskGroups.map(({ Name }) => Name);
+  const tasks = found.TaskGroups.flatMap(({ Tasks }) => Tasks.map(({ Name }) => Name));
+  for (const [flag, names] of Object.entries({ group: groups, task: tasks })) {
+    const name = flags.text(flag);
+    if (name !== undefined && !names.includes(name))
+      invocation.note(`The job has no ${flag} "${name}" now. It has: ${[...new Set(names)].join(", ")}`);
+  }
+}
+
+class LogPrinter {
+  readonly #invocation: Invocation;
+  readonly #job: NamespacedId;
+  readonly #isJson: boolean;
+  readonly #resume = new LogResume();
+  #exitCode = 0;
+  #hasExplainedMark = false;
+
+  constructor(invocation: Invocation, job: NamespacedId) {
+    this.#invocation = invocation;
+    this.#job = job;
+    this.#isJson = invocation.flags.switch("json");
+  }
+
+  async print(query: Query): Promise<number> {
+    for await (const frames of await this.#open(query)) await this.#write(frames);
+    return this.#exitCode;
+  }
+
+  /** Continues on a new connection whenever one ends, so only an error ends it. */
+  async follow(query: Query): Promise<never> {
+    this.#resume.reconnect();
+    for (let batches = await this.#open(query); ; ) {
+      try {
+        for await (const frames of batches) await this.#write(frames);
+      } catch (error) {
+        if (error instanceof SteppeError) throw error;
+      }
+      await sleep(systemClock, RETRY_MS);
+      const sinceMs = this.#resume.reconnect();
+      const resumed = sinceMs === undefined ? query : { ...query, lines: "all", since: new Date(sinceMs).toISOString() };
+      batches = await readThroughOutage(this.#invocation, () => this.#open(resumed));
+    }
+  }
+
+  /** The socket's own timeout would also count the time that a pager makes this command wait. */
+  async #open(query: Query): Promise<AsyncIterable<NodeLogFrame[]>> {
+    const silent = new AbortController();
+    const startTimer = () => systemClock.after(SILENCE_MS, () => silent.abort());
+    let timer = startTimer();
+    const request = { ...byId(this.#job, query), timeoutMs: 0, signal: silent.signal };
+    const body = await this.#invocation.api.stream("streamJobLogs", request).finally(() => timer.clear());
+    return (async function* (): AsyncGenerator<NodeLogFrame[]> {
+      try {
+        timer = startTimer();
+        for await (const frames of readFrames(body)) {
+          timer.clear();
+          yield frames;
+          timer = startTimer();
+        }
+      } finally {
+        timer.clear();
+      }
+    })();
+  }
+
+  async #write(frames: readonly NodeLogFrame[]): Promise<void> {
+    let text = "";
+    for (const frame of frames) {
+      if ("Data" in frame) text += this.#format(frame);
+      else if ("Through" in frame) this.#resume.reach(Date.parse(frame.Through));
+      else if ("Error" in frame) throw errors.logsFailed({ reason: frame.Error });
+      else if ("Notice" in frame) {
+        this.#invocation.note(frame.Notice);
+        if (frame.Kind === "none") this.#exitCode = EXIT_NO_LOGS;
+        if (frame.Kind === "unreachable" || frame.Kind === "skipped") this.#exitCode = EXIT_INCOMPLETE;
+      }
+    }
+    const { stream } = this.#invocation.out;
+    if (text !== "" && !stream.write(text)) await once(stream, "drain");
+  }
+
+  #format(line: LogLine): string {
+    if (!(line as Partial<LogLine>).Time) throw errors.logsNeedUpgrade();
+    if (!this.#resume.accept(line, Date.parse(line.Time))) return "";
+    if (this.#isJson) return `${JSON.stringify(line)}\n`;
+    if (line.Estimated && !this.#hasExplainedMark) {
+      this.#hasExplainedMark = true;
+      this.#invocation.note("A line with ~ was written at that time or earlier: its exact time is not known");
+    }
+    return logLineText(this.#job.ID, line);
+  }
+}

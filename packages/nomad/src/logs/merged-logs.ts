@@ -1,0 +1,159 @@
+import { EventLoopSlices, groupBy, inBackground, pause } from "@steppe/shared";
+import { type LogFailure, type LogFrame, type LogLine, type LogNotice, TimeQueue } from "@steppe/shared/job-logs";
+import { jobKey } from "@steppe/state";
+import type { Allocation } from "@steppe/structs";
+
+import type { JobLogsRequest } from "./node-connection.js";
+import { type FeedListener, NodeFeed } from "./node-feed.js";
+
+/** How often new nodes are looked for. Nodes hold a line for longer, so a new node's first line is in order. */
+const POLL_MS = 250;
+/** A job with many allocations is looked at less often. */
+const POLL_MS_PER_ALLOCATION = 0.25;
+const PROGRESS_MS = 1000;
+const NO_RUNS = "it has not run yet, or its runs have been collected";
+const BATCH_BYTES = 32 * 1024;
+/** About the size of a line's frame without its text. */
+const FRAME_BYTES = 200;
+
+/**
+ * Merges the lines of all nodes that have allocations of a job, or of its runs. Each node sends its lines in order, so
+ * a line is due when every node that answers has reached its time.
+ */
+export class MergedLogs implements FeedListener {
+  readonly #request: JobLogsRequest;
+  readonly #signal: AbortSignal;
+  readonly #startMs: number;
+  readonly #feeds = new Map<string, NodeFeed>();
+  #allocations: ReadonlyMap<string, readonly Allocation[]> = new Map();
+  #messages: (LogNotice | LogFailure)[] = [];
+  #hasChanged = false;
+  #wake: (() => void) | undefined;
+  #nextLookMs = 0;
+  #nextProgressMs = 0;
+  #hasReportedNone = false;
+  /** Each node sends its own last `lines`. So many of the oldest are not among the last of all nodes. */
+  #surplus: number | undefined;
+
+  constructor(request: Omit<JobLogsRequest, "allocationsOn">, signal: AbortSignal) {
+    this.#request = { ...request, allocationsOn: (nodeId) => this.#allocations.get(nodeId) ?? [] };
+    this.#signal = signal;
+    this.#startMs = request.context.clock.nowMs();
+  }
+
+  onChange(): void {
+    this.#hasChanged = true;
+    this.#wake?.();
+  }
+
+  onMessage(message: LogNotice | LogFailure): void {
+    this.#messages.push(message);
+    this.onChange();
+  }
+
+  async *batches(): AsyncGenerator<LogFrame[]> {
+    const { context, query } = this.#request;
+    const slices = new EventLoopSlices(context.clock);
+    try {
+      this.#findNodes(this.#request);
+      while (!this.#signal.aborted) {
+        this.#hasChanged = false;
+        // Everything on a node that gets its first allocation later is new.
+        if (query.follow && context.clock.monotonicMs() >= this.#nextLookMs)
+          this.#findNodes({ ...this.#request, query: { ...query, lines: undefined } });
+        const messages = [...this.#messages, ...this.#noneNotice()];
+        this.#messages = [];
+        yield messages;
+        if (messages.some((message) => "Error" in message)) return;
+        yield [...this.#takeDue(), ...this.#progress()];
+        const isBusy = [...this.#feeds.values()].some((feed) => feed.isAwaited || feed.head);
+        if (!query.follow && !isBusy && !this.#hasChanged) return;
+        if (slices.isOver()) await slices.next();
+        if (!this.#hasChanged) await this.#nextChange();
+      }
+    } finally {
+      for (const feed of this.#feeds.values()) feed.close();
+    }
+  }
+
+  #nextChange(): Promise<void> {
+    const changed = new Promise<void>((resolve) => (this.#wake = resolve));
+    return pause(this.#request.context.clock, POLL_MS, this.#signal, changed);
+  }
+
+  #findNodes(request: JobLogsRequest): void {
+    const { context, namespace, jobId, query } = request;
+    const { state, clock } = context;
+    const runs = state.byIndex("jobs", "byParent", jobKey(namespace, jobId)).map(({ ID }) => ID);
+    const all = [jobId, ...runs].flatMap((id) => state.byIndex("allocations", "byJob", jobKey(namespace, id)));
+    const wanted = all.filter(({ TaskGroup }) => query.group === "" || TaskGroup === query.group);
+    this.#allocations = groupBy(wanted, ({ NodeID }) => NodeID);
+    this.#nextLookMs = clock.monotonicMs() + Math.max(POLL_MS, (all.length + runs.length) * POLL_MS_PER_ALLOCATION);
+    for (const [nodeId, feed] of this.#feeds) {
+      if (this.#allocations.has(nodeId) || feed.head) continue;
+      feed.close();
+      this.#feeds.delete(nodeId);
+    }
+    for (const nodeId of this.#allocations.keys()) {
+      if (this.#feeds.has(nodeId)) continue;
+      const feed = new NodeFeed(nodeId, request, this, this.#signal);
+      this.#feeds.set(nodeId, feed);
+      inBackground(feed.run());
+    }
+  }
+
+  #noneNotice(): LogNotice[] {
+    const { context, namespace, jobId } = this.#request;
+    if (this.#hasReportedNone || ![...this.#feeds.values()].every(({ isEmpty }) => isEmpty)) return [];
+    // A node may not have heard of its allocation yet.
+    if ([...this.#allocations.values()].flat().some(({ ClientStatus }) => ClientStatus === "pending")) return [];
+    this.#hasReportedNone = true;
+    const flag = namespace === "default" ? "" : ` -namespace=${namespace}`;
+    const cause = context.state.get("jobs", jobKey(namespace, jobId))?.Status === "pending" ? "it has not started yet" : NO_RUNS;
+    return [{ Kind: "none", Notice: `The job has no logs: ${cause}. See \`steppe job status${flag} ${jobId}\`` }];
+  }
+
+  /** Takes one batch of the lines that no node can still precede. */
+  #takeDue(): LogLine[] {
+    const feeds = [...this.#feeds.values()];
+    const dueMs = feeds.reduce((ms, feed) => (feed.isAwaited ? Math.min(ms, feed.reachedMs) : ms), Infinity);
+    // A node sends its count before its first line.
+    if (dueMs === -Infinity) return [];
+    this.#surplus ??= feeds.reduce((sum, { count }) => sum + count, 0) - (this.#request.query.lines ?? Infinity);
+    const queue = new TimeQueue<NodeFeed>();
+    for (const feed of feeds) if (feed.head && feed.head.orderMs <= dueMs) queue.add(feed.head.orderMs, feed);
+    const lines: LogLine[] = [];
+    let bytes = 0;
+    for (let feed = queue.take(); feed !== undefined && bytes < BATCH_BYTES; feed = queue.take()) {
+      for (let head = feed.head; head && head.orderMs <= Math.min(dueMs, queue.earliestMs); head = feed.head) {
+        feed.advance();
+        bytes += FRAME_BYTES + head.line.Data.length;
+        if (this.#surplus > 0) this.#surplus--;
+        else if (this.#isWanted(head.line)) lines.push(head.line);
+      }
+      if (feed.head && feed.head.orderMs <= dueMs) queue.add(feed.head.orderMs, feed);
+    }
+    this.#hasChanged ||= bytes >= BATCH_BYTES;
+    return lines;
+  }
+
+  /** A request by `tail` gets only the job's own allocations that have not been replaced. */
+  #isWanted({ JobID, AllocID }: LogLine): boolean {
+    const { context, jobId, query } = this.#request;
+    if (query.tailBytes === undefined) return true;
+    return JobID === jobId && !context.state.get("allocations", AllocID)?.NextAllocation;
+  }
+
+  /** A node that does not answer holds this time back, so a client that reconnects still gets that node's lines. */
+  #progress(): LogFrame[] {
+    const { context, query } = this.#request;
+    const { clock } = context;
+    if (!query.follow || this.#surplus === undefined || clock.monotonicMs() < this.#nextProgressMs) return [];
+    this.#nextProgressMs = clock.monotonicMs() + PROGRESS_MS;
+    const throughMs = [...this.#feeds.values()].reduce(
+      (ms, { takenMs }) => Math.min(ms, Number.isFinite(takenMs) ? takenMs : this.#startMs),
+      clock.nowMs() - POLL_MS,
+    );
+    return [{ Through: new Date(throughMs).toISOString() }];
+  }
+}
