@@ -250,6 +250,7 @@ async function allocations(stage: Stage): Promise<void> {
   await t.do(`alloc logs ${short}`);
   await t.do("alloc logs -job shell main");
   await t.do(`alloc logs ${short} other`);
+  await t.do("job logs -grep=no-such-line shell");
   await t.do(`alloc exec -i=false -t=false ${short} /bin/echo hello`);
   await t.do(`alloc exec -i=false -t=false -job shell /bin/sh -c 'exit 3'`);
   await t.do("job action -job=shell -i=false -t=false greet");

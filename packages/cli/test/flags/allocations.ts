@@ -89,6 +89,35 @@ async function logsAndFiles(stage: Stage): Promise<void> {
   expect(await steppe.json(stat)).toMatchObject({ Size: 51 });
 }
 
+async function mergedLogs({ steppe }: Stage): Promise<void> {
+  const onlyB = /^\S+Z[ ~] \w{8} b\[0\] main stderr \| b$/;
+  await until(async () => (await steppe.ok("job logs shell")).split("\n").length === 42, "both groups' output");
+  await steppe.shows("job logs -group=b -task=main -stderr shell", onlyB);
+  await steppe.shows("job logs -grep=^B$ -i shell", onlyB);
+  await steppe.shows("job logs -task=first shell", /^$/);
+  await steppe.shows("job logs -since=2099-01-01T00:00:00Z shell", /^$/);
+  expect(await steppe.json("job logs -stdout -since=1h -n=1 shell")).toMatchObject({ Type: "stdout", Data: "20\n" });
+  await steppe.fails("job logs -since=yesterday shell", "since must be a duration such as 90m");
+  await steppe.fails("job logs -grep=( shell", "the pattern is not valid");
+  await steppe.fails("job logs -i shell", "-i only with -grep");
+
+  const tokenFor = async (capability: string) => {
+    writeFileSync("logs.hcl", `namespace "default" { capabilities = ["${capability}"] }`);
+    await steppe.ok(`acl policy apply only-${capability} logs.hcl`);
+    return await steppe.json(`acl token create -policy=only-${capability}`);
+  };
+  await steppe.fails(`job logs -token=${(await tokenFor("read-job")).SecretID} shell`, "Permission denied");
+  // Following ends when the token is deleted.
+  const { AccessorID, SecretID } = await tokenFor("read-logs");
+  const written = { out: "", err: "" };
+  const following = steppe.run(`job logs -f -token=${SecretID} -group=b -stderr shell`, written);
+  await until(() => written.out !== "" || written.err.includes("denied"), "the followed line");
+  const headers = { "X-Nomad-Token": process.env["NOMAD_TOKEN"]! };
+  await fetch(`${process.env["NOMAD_ADDR"]}/v1/acl/token/${AccessorID}`, { method: "DELETE", headers });
+  expect(await following).toMatchObject({ code: 1 });
+  expect(written.out.trim()).toMatch(onlyB);
+}
+
 async function sessions(stage: Stage): Promise<void> {
   const { steppe } = stage;
   const id = await allocationOfB(stage);
@@ -138,4 +167,4 @@ async function restarts(stage: Stage): Promise<void> {
   await steppe.ok("job stop -purge shell");
 }
 
-export const allocationAreas = [allocationReports, logsAndFiles, sessions, restarts];
+export const allocationAreas = [allocationReports, logsAndFiles, mergedLogs, sessions, restarts];

@@ -2,7 +2,7 @@ import { constants, lstatSync } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
 
 import { descriptorPath, openDirectoryInside, openFileNoFollow } from "@steppe/linux";
-import { SteppeError } from "@steppe/shared";
+import { type Clock, SteppeError } from "@steppe/shared";
 import type { LogFile } from "@steppe/shared/job-logs";
 
 import type { AllocationDirectory } from "./allocation-directory.js";
@@ -33,11 +33,11 @@ export class LogDirectory {
   }
 
   /** The files of one output from an index on, oldest first. */
-  async files(task: string, stream: LogStream, fromIndex: number | undefined, nowMs: number): Promise<LogFile[]> {
+  async files(task: string, stream: LogStream, fromIndex: number | undefined, clock: Clock): Promise<LogFile[]> {
     const files: LogFile[] = [];
     // Rotation counts upwards, so the directory is listed only if the known file is gone.
     for (let index = fromIndex; index !== undefined && files.length < FILES_MAX; index++) {
-      const file = this.#stat(task, stream, index, nowMs);
+      const file = this.#stat(task, stream, index, clock);
       if (file === undefined) break;
       files.push(file);
     }
@@ -47,7 +47,7 @@ export class LogDirectory {
     return indexes
       .filter((index) => index >= (fromIndex ?? 0) && Number.isSafeInteger(index + FILES_MAX))
       .slice(-FILES_MAX)
-      .flatMap((index) => this.#stat(task, stream, index, nowMs) ?? []);
+      .flatMap((index) => this.#stat(task, stream, index, clock) ?? []);
   }
 
   /** Returns fewer bytes, or none, if the file has been truncated, removed or replaced. */
@@ -68,11 +68,11 @@ export class LogDirectory {
   }
 
   /** Synchronous, because the inode of a file in use is cached, and the thread pool would cost several times as much. */
-  #stat(task: string, stream: LogStream, index: number, nowMs: number): LogFile | undefined {
+  #stat(task: string, stream: LogStream, index: number, clock: Clock): LogFile | undefined {
     const stats = lstatSync(logFile(this.path, task, stream, index), { throwIfNoEntry: false });
     if (!stats?.isFile()) return undefined;
     // A task can set any modification time.
-    const modifiedMs = Math.floor(Math.max(0, Math.min(stats.mtimeMs, nowMs)));
+    const modifiedMs = Math.floor(Math.max(0, Math.min(stats.mtimeMs, clock.nowMs())));
     return { index, size: Math.min(stats.size, SIZE_MAX), modifiedMs, createdMs: stats.birthtimeMs };
   }
 }

@@ -158,7 +158,7 @@ class TaskRecorder {
     const nowMs = this.#clock.nowMs();
     // Look at both outputs before anything is written, so that their times can be compared.
     const found = await Promise.all(
-      this.#outputs.map(({ type, seen }) => directory.files(task, type, seen?.index, nowMs)),
+      this.#outputs.map(({ type, seen }) => directory.files(task, type, seen?.index, this.#clock)),
     );
     let hasChanged = false;
     for (const [at, output] of this.#outputs.entries()) {

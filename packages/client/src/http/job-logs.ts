@@ -19,7 +19,7 @@ import { LogDirectory } from "../directory/log-directory.js";
 import type { AllocationSet } from "../node/allocation-set.js";
 import type { AllocationRunner } from "../runners/allocation-runner.js";
 import type { TaskRunner } from "../runners/task-runner.js";
-import { type NodeRequest, type NodeResponse, streamResponse } from "./message.js";
+import { countOf, type NodeRequest, type NodeResponse, streamResponse } from "./message.js";
 
 /** Only servers call this, so it is not in the public endpoint table. */
 export const JOB_LOGS_ENDPOINT: Endpoint = {
@@ -40,10 +40,13 @@ interface JobLogsOptions {
 export function serveJobLogs({ allocations, clock, logger }: JobLogsOptions, request: NodeRequest): NodeResponse {
   const query = parseLogQuery(request.query, clock.nowMs());
   const [namespace, job] = [request.query.get("namespace"), request.query.get("job")];
+  // A node keeps the files of a purged job, which a later job of the same name must not show.
+  const createIndex = countOf(request, "create_index", 0);
   const runners = (): AllocationRunner[] =>
     [...allocations.values()].filter(
-      ({ allocation: { Namespace, JobID, Job, TaskGroup } }) =>
+      ({ allocation: { Namespace, JobID, Job, TaskGroup, CreateIndex } }) =>
         Namespace === namespace &&
+        CreateIndex >= createIndex &&
         (JobID === job || Job.ParentID === job) &&
         (query.group === "" || TaskGroup === query.group),
     );
@@ -52,7 +55,8 @@ export function serveJobLogs({ allocations, clock, logger }: JobLogsOptions, req
     const sources = (): LogSource[] => runners().flatMap((runner) => sourcesOf(runner, query, clock));
     yield* readNodeLogs({ sources, query, clock, signal });
   }
-  const onError = (error: unknown): void => logger.warn("cannot read a job's logs", { job, error: errorMessage(error) });
+  const onError = (error: unknown): void =>
+    logger.warn("cannot read a job's logs", { job, error: errorMessage(error) });
   return streamResponse("application/json", writeFrames(frames, clock, request.signal, onError));
 }
 
@@ -64,7 +68,12 @@ function sourcesOf(runner: AllocationRunner, query: LogQuery, clock: Clock): Log
 }
 
 /** No file stays open between two reads, so a slow client cannot keep removed logs on the disk. */
-function logSource({ allocation, directory }: AllocationRunner, task: TaskRunner, type: LogType, clock: Clock): LogSource {
+function logSource(
+  { allocation, directory }: AllocationRunner,
+  task: TaskRunner,
+  type: LogType,
+  clock: Clock,
+): LogSource {
   async function inLogs<T>(use: (logs: LogDirectory) => Promise<T>): Promise<T | undefined> {
     const logs = await LogDirectory.open(directory);
     return logs && (await use(logs).finally(() => logs.close()));
@@ -72,7 +81,7 @@ function logSource({ allocation, directory }: AllocationRunner, task: TaskRunner
   const { name } = task;
   return {
     origin: { JobID: allocation.JobID, AllocID: allocation.ID, AllocName: allocation.Name, Task: name, Type: type },
-    files: async (fromIndex) => (await inLogs((logs) => logs.files(name, type, fromIndex, clock.nowMs()))) ?? [],
+    files: async (fromIndex) => (await inLogs((logs) => logs.files(name, type, fromIndex, clock))) ?? [],
     read: async (index, start, length) =>
       (await inLogs((logs) => logs.read(name, type, index, start, length))) ?? Buffer.alloc(0),
     marks: (index, isReached) => readTimeMarks(path.join(directory.logTimesDirectory(name), type), index, isReached),

@@ -37,7 +37,8 @@ export const NODE_ENDPOINTS = [
 ] as const satisfies readonly EndpointName[];
 
 export type AllocationEndpoint = (typeof ALLOCATION_ENDPOINTS)[number];
-export type NodeEndpoint = (typeof NODE_ENDPOINTS)[number] | keyof typeof VOLUME_ENDPOINTS | "getAgentInstance" | "streamNodeJobLogs";
+export type NodeEndpoint =
+  (typeof NODE_ENDPOINTS)[number] | keyof typeof VOLUME_ENDPOINTS | "getAgentInstance" | "streamNodeJobLogs";
 
 const router = new Router([
   ...[...ALLOCATION_ENDPOINTS, ...NODE_ENDPOINTS].map((name) => [name, endpoints[name]] as const),

@@ -6,6 +6,7 @@ import { afterEach, expect, test } from "@jest/globals";
 import { systemClock } from "@steppe/shared";
 
 import type { Engine, EngineRequest } from "../../src/engine/engine.js";
+import { readTimeMarks } from "../../src/contract/log-times.js";
 import { LogCopy } from "../../src/container/log-copy.js";
 import { quietLogger, removeTemporaryDirectories, temporaryDirectory } from "../fixtures.js";
 
@@ -24,7 +25,8 @@ const at = (seconds: string): string => `2026-01-01T00:00:${seconds}Z `;
 /** Copies what the engine answers to one request after the other; the last one is repeated. */
 async function copy(answers: readonly (readonly Buffer[])[], terminal = false) {
   const directory = await temporaryDirectory();
-  const logs = { stdoutPath: path.join(directory, "out"), stderrPath: path.join(directory, "err") };
+  const timesDirectory = path.join(directory, "times");
+  const logs = { stdoutPath: path.join(directory, "out"), stderrPath: path.join(directory, "err"), timesDirectory };
   const asked: string[] = [];
   const stream = ({ path: asks }: EngineRequest): Promise<Readable> => {
     asked.push(asks);
@@ -34,8 +36,16 @@ async function copy(answers: readonly (readonly Buffer[])[], terminal = false) {
   const common = { containerId: "c", stateDirectory: path.join(directory, "state"), clock: systemClock };
   await new LogCopy({ ...common, engine, terminal, logs, logger: quietLogger }).finish(20_000);
   const [stdout, stderr] = await Promise.all([logs.stdoutPath, logs.stderrPath].map((file) => readFile(file, "utf8")));
-  return { stdout, stderr, asked };
+  return { stdout, stderr, asked, marks: await readTimeMarks(path.join(timesDirectory, "stdout"), 0, () => true) };
 }
+
+test("lines have the engine's times, however late they are copied", async () => {
+  const frames = [frame(1, `${at("01.250000000")}one\n`), frame(1, `${at("07.500000000")}two\n`)];
+  expect((await copy([frames])).marks).toEqual([
+    { offset: 4, timeMs: Date.parse("2026-01-01T00:00:01.250Z"), isEstimated: false },
+    { offset: 8, timeMs: Date.parse("2026-01-01T00:00:07.500Z"), isEstimated: false },
+  ]);
+});
 
 test("what two streams write at the same time is whole, though its times are in no order", async () => {
   const frames = [

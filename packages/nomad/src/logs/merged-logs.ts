@@ -82,11 +82,13 @@ export class MergedLogs implements FeedListener {
   }
 
   #findNodes(request: JobLogsRequest): void {
-    const { context, namespace, jobId, query } = request;
+    const { context, namespace, jobId, createIndex, query } = request;
     const { state, clock } = context;
     const runs = state.byIndex("jobs", "byParent", jobKey(namespace, jobId)).map(({ ID }) => ID);
     const all = [jobId, ...runs].flatMap((id) => state.byIndex("allocations", "byJob", jobKey(namespace, id)));
-    const wanted = all.filter(({ TaskGroup }) => query.group === "" || TaskGroup === query.group);
+    const wanted = all.filter(
+      ({ TaskGroup, CreateIndex }) => CreateIndex >= createIndex && (query.group === "" || TaskGroup === query.group),
+    );
     this.#allocations = groupBy(wanted, ({ NodeID }) => NodeID);
     this.#nextLookMs = clock.monotonicMs() + Math.max(POLL_MS, (all.length + runs.length) * POLL_MS_PER_ALLOCATION);
     for (const [nodeId, feed] of this.#feeds) {
@@ -109,7 +111,8 @@ export class MergedLogs implements FeedListener {
     if ([...this.#allocations.values()].flat().some(({ ClientStatus }) => ClientStatus === "pending")) return [];
     this.#hasReportedNone = true;
     const flag = namespace === "default" ? "" : ` -namespace=${namespace}`;
-    const cause = context.state.get("jobs", jobKey(namespace, jobId))?.Status === "pending" ? "it has not started yet" : NO_RUNS;
+    const cause =
+      context.state.get("jobs", jobKey(namespace, jobId))?.Status === "pending" ? "it has not started yet" : NO_RUNS;
     return [{ Kind: "none", Notice: `The job has no logs: ${cause}. See \`steppe job status${flag} ${jobId}\`` }];
   }
 

@@ -28,6 +28,8 @@ export interface JobLogsRequest {
   readonly source: ApiRequest;
   readonly namespace: string;
   readonly jobId: string;
+  /** Allocations from before this index belong to an earlier job of the same name. */
+  readonly createIndex: number;
   readonly query: LogQuery;
   /** The job's allocations on a node, as of the last look at the state. */
   readonly allocationsOn: (nodeId: string) => readonly Allocation[];
@@ -46,7 +48,8 @@ export interface NodeConnection {
 export async function* connectToNode(connection: NodeConnection): AsyncGenerator<NodeLogFrame[]> {
   const { request, node, query, signal } = connection;
   if (node.Attributes[NODE_LOGS_ATTRIBUTE] === "true") {
-    const parameters = { ...logQueryParameters(query), namespace: request.namespace, job: request.jobId };
+    const { namespace, jobId: job, createIndex } = request;
+    const parameters = { ...logQueryParameters(query), namespace, job, create_index: String(createIndex) };
     return yield* readFrames(await get(connection, NODE_LOGS_PATH, parameters));
   }
   // An older agent serves only files. The server reads them as a node would, and so applies the pattern itself.
@@ -62,7 +65,10 @@ async function get(
 ): Promise<Readable> {
   const url = `${path}?${new URLSearchParams(parameters).toString()}`;
   const changes = { signal, headers: { "accept-encoding": undefined } };
-  const { status, body } = await request.context.nodeAgents.serve(node, withChanges(withUrl(request.source, url), changes));
+  const { status, body } = await request.context.nodeAgents.serve(
+    node,
+    withChanges(withUrl(request.source, url), changes),
+  );
   const stream = body instanceof Readable ? body : Readable.from(typeof body === "string" ? Buffer.from(body) : body);
   if (status === 200 || status === NOT_FOUND) onResponse();
   if (status !== 200) throw new StatusError(status, (await readAll(stream)).toString().slice(0, 200));

@@ -169,7 +169,9 @@ export class NodeFeed {
     this.isEmpty = Allocations.length === 0;
     if (this.reachedMs > -Infinity) return;
     const present = new Set(Allocations);
-    const removed = this.#request.allocationsOn(this.#nodeId).filter((one) => clientTerminal(one) && !present.has(one.ID));
+    const removed = this.#request
+      .allocationsOn(this.#nodeId)
+      .filter((one) => clientTerminal(one) && !present.has(one.ID));
     const allocations = removed.length === 1 ? "1 finished allocation" : `${removed.length} finished allocations`;
     if (removed.length > 0) this.#notify("removed", `no longer has the logs of ${allocations}`);
   }

@@ -86,7 +86,8 @@ export class LogReader {
       }
       const end = lineEnd(block.data, start);
       const offset = block.offset + end;
-      const { timeMs, isEstimated } = this.#loadedMark(block.file, offset) ?? (await this.#loadMark(block.file, offset));
+      const { timeMs, isEstimated } =
+        this.#loadedMark(block.file, offset) ?? (await this.#loadMark(block.file, offset));
       return { data: block.data.subarray(start, end), file: block.file.index, offset, timeMs, isEstimated };
     }
   }

@@ -112,7 +112,10 @@ class NodeLogs {
     const isDue = (line: ReadLine | undefined): line is ReadLine =>
       line !== undefined && (line.timeMs < throughMs || line.timeMs > this.#options.clock.nowMs() + EXACT_WITHIN_MS);
     const queue = new TimeQueue<{ reader: LogReader; line: ReadLine }>();
-    for (const { reader, line } of await this.#forEach(readers, async (one) => ({ reader: one, line: await one.peek() })))
+    for (const { reader, line } of await this.#forEach(readers, async (one) => ({
+      reader: one,
+      line: await one.peek(),
+    })))
       if (isDue(line)) queue.add(line.timeMs, { reader, line });
     let batch: NodeLogFrame[] = [];
     let bytes = 0;

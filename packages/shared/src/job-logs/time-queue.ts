@@ -10,7 +10,7 @@ export class TimeQueue<T> {
 
   add(timeMs: number, item: T): void {
     let low = 0;
-    for (let high = this.#entries.length; low < high; ) {
+    for (let high = this.#entries.length; low < high;) {
       const middle = (low + high) >>> 1;
       if ((this.#entries[middle]?.timeMs ?? 0) > timeMs) low = middle + 1;
       else high = middle;

@@ -21,7 +21,11 @@ export interface LogChunk {
 }
 
 /** Opens a log and calls `onChunk` for each chunk. Resolves when the log ends. */
-export type ReadLog = (onChunk: (piece: LogChunk) => void, signal: AbortSignal, onNotice: (notice: LogNotice) => void) => Promise<void>;
+export type ReadLog = (
+  onChunk: (piece: LogChunk) => void,
+  signal: AbortSignal,
+  onNotice: (notice: LogNotice) => void,
+) => Promise<void>;
 
 /** How much past output is shown at first. */
 const FIRST_BYTES = 64 * 1024;

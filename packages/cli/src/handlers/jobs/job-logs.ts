@@ -18,7 +18,8 @@ const EXIT_INCOMPLETE = 2;
 
 export async function showJobLogs(invocation: Invocation): Promise<number> {
   const { flags } = invocation;
-  if (flags.has("i") && !flags.has("grep")) throw errors.usage({ expected: "-i only with -grep", command: "steppe job logs" });
+  if (flags.has("i") && !flags.has("grep"))
+    throw errors.usage({ expected: "-i only with -grep", command: "steppe job logs" });
   const lines = flags.number("n");
   if (lines !== undefined && !(Number.isInteger(lines) && lines >= 0))
     throw errors.flagValue({ flag: "n", expected: "a number of lines", value: String(lines) });
@@ -86,7 +87,7 @@ class LogPrinter {
   /** Continues on a new connection whenever one ends, so only an error ends it. */
   async follow(query: Query): Promise<never> {
     this.#resume.reconnect();
-    for (let batches = await this.#open(query); ; ) {
+    for (let batches = await this.#open(query); ;) {
       try {
         for await (const frames of batches) await this.#write(frames);
       } catch (error) {
@@ -94,7 +95,8 @@ class LogPrinter {
       }
       await sleep(systemClock, RETRY_MS);
       const sinceMs = this.#resume.reconnect();
-      const resumed = sinceMs === undefined ? query : { ...query, lines: "all", since: new Date(sinceMs).toISOString() };
+      const resumed =
+        sinceMs === undefined ? query : { ...query, lines: "all", since: new Date(sinceMs).toISOString() };
       batches = await readThroughOutage(this.#invocation, () => this.#open(resumed));
     }
   }

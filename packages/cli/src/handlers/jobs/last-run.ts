@@ -25,5 +25,8 @@ export async function allocationsOfLastRun(
     invocation.note(`Using the last run, ${run.ID}`);
     return allocations;
   }
-  throw errors.noRunAllocation({ id: job.ID, flags: job.Namespace === "default" ? "" : ` -namespace=${job.Namespace}` });
+  throw errors.noRunAllocation({
+    id: job.ID,
+    flags: job.Namespace === "default" ? "" : ` -namespace=${job.Namespace}`,
+  });
 }

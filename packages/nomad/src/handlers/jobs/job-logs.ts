@@ -13,9 +13,11 @@ export const jobLogHandlers = {
     const query = parseLogQuery(parameters, clock.nowMs());
     // Any server may receive this request, so catch up with the leader first.
     await context.raft.readIndex();
-    if (!context.state.get("jobs", jobKey(namespace, params.id))) throw errors.unknownJob({ jobID: params.id });
+    const job = context.state.get("jobs", jobKey(namespace, params.id));
+    if (!job) throw errors.unknownJob({ jobID: params.id });
+    const request = { context, source, namespace, jobId: job.ID, createIndex: job.CreateIndex, query };
     const stream = writeFrames(
-      (signal) => new MergedLogs({ context, source, namespace, jobId: params.id, query }, signal).batches(),
+      (signal) => new MergedLogs(request, signal).batches(),
       clock,
       source.signal,
       (error) => logger.error(`reading the logs of job ${params.id}: ${errorMessage(error)}`),
