@@ -182,12 +182,18 @@ unlessMissing(missingForEngines).describe("one job file", () => {
     const output = `${"0".repeat(LONG_LINE)}\n`;
     const expected = { State: "running", Restarts: 0, key: KEY.toString("hex"), page: PAGE, output };
     expect(await look()).toEqual(expected);
+    const merged = async () =>
+      (await cluster.request("s", `/v1/job/${id}/logs?lines=all&type=stdout`)).text.match(/.*"Data".*/g) ?? [];
+    const lines = await until(async () => (await merged()).length > 0 && merged(), "the line with its time");
+    expect(lines.map((line) => JSON.parse(line))).toMatchObject([{ Data: output, Time: expect.any(String) }]);
+    if (driver === "docker") expect(lines[0]).not.toContain("Estimated");
 
     await cluster.kill(node, "SIGKILL");
     cluster.start(node);
     const statistics = `/v1/client/allocation/${healthy.ID}/stats`;
     await until(async () => (await cluster.request(node, statistics)).status === 200, "the agent to know its task");
     expect(await look()).toEqual(expected);
+    expect(await until(async () => (await merged()).length > 0 && merged(), "the same line")).toEqual(lines);
     expect(readFileSync(join(volume, id), "utf8")).toBe("started\n");
   });
 });

@@ -91,26 +91,30 @@ test("the last 100 lines of 50 copies take about as long with 5 GB as with 50 MB
     delays.push(await timed(() => cluster.request("a", "/v1/agent/health")));
   const p99 = delays.sort((a, b) => a - b)[Math.floor(delays.length * 0.99)];
   report(
-    `searching 5 GB: ${await over} ms; the node's other responses: p99 ${p99} ms; ${residentMiB(cluster.pid("a"))} MiB`,
+    `searching 5 GB: ${await over} ms; the node's other responses: p99 ${p99} ms; ${Math.round(residentMiB(cluster.pid("a")))} MiB`,
   );
 }, 1_800_000);
+
+/** Empty if the process has exited. */
+function readProc(path: string): string {
+  try {
+    return readFileSync(`/proc/${path}`, "utf8");
+  } catch {
+    return "";
+  }
+}
 
 /** Processor time in ms, including that of children that have exited. */
 function cpuMsOf(pids: readonly number[]): number {
   const ticks = (pid: number): number[] =>
-    readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1].split(" ").slice(11, 15).map(Number);
+    (readProc(`${pid}/stat`).split(") ")[1] ?? "").split(" ").slice(11, 15).map(Number);
   return 10 * pids.flatMap(ticks).reduce((sum, count) => sum + count, 0);
 }
 
 /** The supervisors and their copiers, which are shells that have the driver's directory as an argument. */
 function supervisorPids(): number[] {
-  const isSupervisor = (pid: string): boolean => {
-    try {
-      return readFileSync(`/proc/${pid}/cmdline`, "utf8").includes(join(cluster.agent("a").dataDir, "client/drivers"));
-    } catch {
-      return false;
-    }
-  };
+  const isSupervisor = (pid: string): boolean =>
+    readProc(`${pid}/cmdline`).includes(join(cluster.agent("a").dataDir, "client/drivers"));
   return readdirSync("/proc")
     .filter((name) => /^\d+$/.test(name) && isSupervisor(name))
     .map(Number);
@@ -124,12 +128,20 @@ test.each(builds.filter(([, program]) => program))(
     await runCopies("chatty", CHATTY);
     await sleep(systemClock, MEASURED_MS);
     const supervisors = supervisorPids();
-    const usedMs = (): number[] => [cpuMsOf([cluster.pid("a")]), cpuMsOf(supervisors)];
+    const copiersOf = (pid: number): number[] =>
+      readProc(`${pid}/task/${pid}/children`)
+        .split(" ")
+        .filter((child) => child !== "" && readProc(`${child}/comm`) === "dd\n")
+        .map(Number);
+    const usedMs = (): number[] => [
+      cpuMsOf([cluster.pid("a")]),
+      cpuMsOf([...supervisors, ...supervisors.flatMap(copiersOf)]),
+    ];
     const before = usedMs();
     const tookMs = await timed(() => sleep(systemClock, MEASURED_MS));
     const [agent, copiers] = usedMs().map((ms, at) => ((100 * (ms - before[at])) / tookMs).toFixed(1));
     report(
-      `${name}: agent ${agent}% of a core, ${residentMiB(cluster.pid("a"))} MiB; ${supervisors.length} shells of supervisors, with their dd ${copiers}%`,
+      `${name}: agent ${agent}% of a core, ${Math.round(residentMiB(cluster.pid("a")))} MiB; ${supervisors.length} shells of supervisors, with their dd ${copiers}%`,
     );
     expect(supervisors).toHaveLength(3 * COPIES);
     if (program !== steppe) return;

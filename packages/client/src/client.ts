@@ -248,7 +248,7 @@ class NodeAgent implements Client {
     const own = { identity, node: () => node.row, proof, directory: clientDirectory, hasAllocations };
     const contact = await connect(this.#options, own);
     const { pool, registration, queue, services } = contact;
-    const rotator = new LogRotator({ clock, logger });
+    const logs = { rotator: new LogRotator({ clock, logger }), logTimes: new LogTimeRecorder({ clock, logger }) };
     const common = { ...state, clientDirectory, node: () => node.row, region, drivers, consul, clock, random, logger };
     const nodeContext: NodeContext = {
       ...common,
@@ -271,8 +271,7 @@ class NodeAgent implements Client {
       servicesSent: () => services.drain(DEREGISTRATION_WAIT_MS),
       maxKillTimeoutMs: settings.max_kill_timeout,
       hostVariables: inheritedVariables(config, process.env),
-      rotator,
-      logTimes: new LogTimeRecorder({ clock, logger }),
+      ...logs,
     };
     const onDiskFull = (): void => inBackground(monitors.disk.check());
     const allocations = new AllocationSet({ context, queue, keepTerminal: settings.gc_max_allocs, onDiskFull });
@@ -280,7 +279,7 @@ class NodeAgent implements Client {
     const shared = { config, allocations, allocationsDirectory, clock, logger };
     const http = makeNodeApi({ ...shared, ...contact, node, metadata, proof, volumes, hooks });
     const monitors = createMonitors({ ...nodeContext, ...shared, registration, hooks, node });
-    return { ...contact, ...state, identity, node, consul, hooks, rotator, watch, allocations, ...http, ...monitors };
+    return { ...contact, ...state, ...logs, identity, node, consul, hooks, watch, allocations, ...http, ...monitors };
   }
 
   async #describe(

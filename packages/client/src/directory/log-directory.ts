@@ -67,7 +67,7 @@ export class LogDirectory {
     return this.#handle.close();
   }
 
-  /** Synchronous, because the inode of a file in use is cached, and the thread pool would cost several times as much. */
+  /** Synchronous, because the inode of a file in use is cached, and the thread pool would cost more than the call. */
   #stat(task: string, stream: LogStream, index: number, clock: Clock): LogFile | undefined {
     const stats = lstatSync(logFile(this.path, task, stream, index), { throwIfNoEntry: false });
     if (!stats?.isFile()) return undefined;

@@ -4,6 +4,7 @@ import type { Endpoint } from "@steppe/api";
 import { readTimeMarks } from "@steppe/drivers";
 import { type Clock, errorMessage, type Logger } from "@steppe/shared";
 import {
+  isRunOf,
   LOG_TYPES,
   type LogQuery,
   type LogSource,
@@ -18,7 +19,6 @@ import {
 import { LogDirectory } from "../directory/log-directory.js";
 import type { AllocationSet } from "../node/allocation-set.js";
 import type { AllocationRunner } from "../runners/allocation-runner.js";
-import type { TaskRunner } from "../runners/task-runner.js";
 import { countOf, type NodeRequest, type NodeResponse, streamResponse } from "./message.js";
 
 /** Only servers call this, so it is not in the public endpoint table. */
@@ -39,7 +39,7 @@ interface JobLogsOptions {
 /** Streams the lines of all allocations of a job on this node, in order of time. */
 export function serveJobLogs({ allocations, clock, logger }: JobLogsOptions, request: NodeRequest): NodeResponse {
   const query = parseLogQuery(request.query, clock.nowMs());
-  const [namespace, job] = [request.query.get("namespace"), request.query.get("job")];
+  const [namespace, job] = [request.query.get("namespace"), request.query.get("job") ?? ""];
   // A node keeps the files of a purged job, which a later job of the same name must not show.
   const createIndex = countOf(request, "create_index", 0);
   const runners = (): AllocationRunner[] =>
@@ -47,7 +47,7 @@ export function serveJobLogs({ allocations, clock, logger }: JobLogsOptions, req
       ({ allocation: { Namespace, JobID, Job, TaskGroup, CreateIndex } }) =>
         Namespace === namespace &&
         CreateIndex >= createIndex &&
-        (JobID === job || Job.ParentID === job) &&
+        (JobID === job || isRunOf(job, Job.ParentID)) &&
         (query.group === "" || TaskGroup === query.group),
     );
   async function* frames(signal: AbortSignal): AsyncGenerator<NodeLogFrame[]> {
@@ -62,30 +62,26 @@ export function serveJobLogs({ allocations, clock, logger }: JobLogsOptions, req
 
 function sourcesOf(runner: AllocationRunner, query: LogQuery, clock: Clock): LogSource[] {
   const types = LOG_TYPES.filter((type) => query.type === "" || type === query.type);
-  return [...runner.tasks.values()]
-    .filter(({ name }) => query.task === "" || name === query.task)
+  return [...runner.tasks.keys()]
+    .filter((name) => query.task === "" || name === query.task)
     .flatMap((task) => types.map((type) => logSource(runner, task, type, clock)));
 }
 
 /** No file stays open between two reads, so a slow client cannot keep removed logs on the disk. */
-function logSource(
-  { allocation, directory }: AllocationRunner,
-  task: TaskRunner,
-  type: LogType,
-  clock: Clock,
-): LogSource {
+function logSource(runner: AllocationRunner, name: string, type: LogType, clock: Clock): LogSource {
+  const { allocation, directory } = runner;
   async function inLogs<T>(use: (logs: LogDirectory) => Promise<T>): Promise<T | undefined> {
     const logs = await LogDirectory.open(directory);
     return logs && (await use(logs).finally(() => logs.close()));
   }
-  const { name } = task;
   return {
     origin: { JobID: allocation.JobID, AllocID: allocation.ID, AllocName: allocation.Name, Task: name, Type: type },
     files: async (fromIndex) => (await inLogs((logs) => logs.files(name, type, fromIndex, clock))) ?? [],
     read: async (index, start, length) =>
       (await inLogs((logs) => logs.read(name, type, index, start, length))) ?? Buffer.alloc(0),
     marks: (index, isReached) => readTimeMarks(path.join(directory.logTimesDirectory(name), type), index, isReached),
-    isRunning: () => task.running || task.recovering,
-    hasEnded: () => task.dead,
+    isRunning: () => runner.tasks.get(name)?.running === true || runner.tasks.get(name)?.recovering === true,
+    // A restart of the whole allocation also starts the tasks that have ended.
+    hasEnded: () => runner.terminal && runner.tasks.get(name)?.dead !== false,
   };
 }

@@ -84,7 +84,11 @@ export class MergedLogs implements FeedListener {
   #findNodes(request: JobLogsRequest): void {
     const { context, namespace, jobId, createIndex, query } = request;
     const { state, clock } = context;
-    const runs = state.byIndex("jobs", "byParent", jobKey(namespace, jobId)).map(({ ID }) => ID);
+    const runsOf = (id: string): string[] =>
+      state
+        .byIndex("jobs", "byParent", jobKey(namespace, id))
+        .flatMap(({ ID, Periodic }) => (Periodic && id === jobId ? [ID, ...runsOf(ID)] : [ID]));
+    const runs = runsOf(jobId);
     const all = [jobId, ...runs].flatMap((id) => state.byIndex("allocations", "byJob", jobKey(namespace, id)));
     const wanted = all.filter(
       ({ TaskGroup, CreateIndex }) => CreateIndex >= createIndex && (query.group === "" || TaskGroup === query.group),

@@ -50,7 +50,8 @@ export async function* connectToNode(connection: NodeConnection): AsyncGenerator
   if (node.Attributes[NODE_LOGS_ATTRIBUTE] === "true") {
     const { namespace, jobId: job, createIndex } = request;
     const parameters = { ...logQueryParameters(query), namespace, job, create_index: String(createIndex) };
-    return yield* readFrames(await get(connection, NODE_LOGS_PATH, parameters));
+    yield* readFrames(await get(connection, NODE_LOGS_PATH, parameters));
+    return;
   }
   // An older agent serves only files. The server reads them as a node would, and so applies the pattern itself.
   const sources = (): LogSource[] => request.allocationsOn(node.ID).flatMap((alloc) => sourcesOf(connection, alloc));

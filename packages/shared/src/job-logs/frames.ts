@@ -62,6 +62,10 @@ export const NODE_LOGS_PATH = "/v1/client/job-logs";
 /** The attribute of nodes whose agent has that path. */
 export const NODE_LOGS_ATTRIBUTE = "unique.steppe.job_logs";
 
+/** Whether a job with this `ParentID` is a run of `jobId`. A dispatched job can be periodic, with runs of its own. */
+export const isRunOf = (jobId: string, parentId: string): boolean =>
+  parentId === jobId || parentId.startsWith(`${jobId}/dispatch-`);
+
 /** A short name for a line's allocation: `web[0]`, or `periodic-1767225600 web[0]` in a run of the job `jobId`. */
 export function allocationLabel(jobId: string, { JobID = jobId, AllocName }: LogOrigin): string {
   const copy = AllocName.startsWith(`${JobID}.`) ? AllocName.slice(JobID.length + 1) : AllocName;

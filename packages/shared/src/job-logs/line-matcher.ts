@@ -1,6 +1,7 @@
 import { Worker } from "node:worker_threads";
 
 import { BACKGROUND, type Clock, type Timer } from "../clock.js";
+import { inBackground } from "../error-boundary.js";
 import { defineErrors } from "../errors.js";
 import { Mutex } from "../mutex.js";
 
@@ -65,7 +66,7 @@ export class LineMatcher {
         await this.#stop();
         throw error;
       } finally {
-        this.#idle = this.#clock.after(IDLE_MS, () => void this.#stop(), BACKGROUND);
+        this.#idle = this.#clock.after(IDLE_MS, () => inBackground(this.#stop()), BACKGROUND);
       }
     });
   }

@@ -106,7 +106,7 @@ class NodeLogs {
   }
 
   /** Yields the lines before `throughMs`. */
-  async *#merge(throughMs: number): AsyncGenerator<NodeLogFrame[]> {
+  async *#merge(throughMs: number): AsyncGenerator<NodeLogFrame[], void> {
     const readers = [...this.#readers.values()];
     // A time in the future is from before the clock was set back. Waiting for it would stop the output.
     const isDue = (line: ReadLine | undefined): line is ReadLine =>

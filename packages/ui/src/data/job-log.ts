@@ -51,16 +51,18 @@ function chunkOf(job: JobName, line: LogLine): LogChunk {
 /** Follows the output of all tasks of a job and of its runs, in order of time, over one connection. */
 export const readJob =
   (job: JobName, choice: JobLogChoice): ReadLog =>
-  async (onChunk, signal, onNotice) => {
+  async (onChunk, signal, { onNotice, onSearching }) => {
     const waiting: LogLine[] = [];
     const show = (): void => {
       for (const line of waiting.splice(0).slice(-2 * FIRST_LINES)) onChunk(chunkOf(job, line));
     };
     const timer = setInterval(show, BATCH_MS);
+    onSearching(true);
     try {
       for await (const frame of jobFrames(job, choice, { lines: FIRST_LINES, follow: true }, signal)) {
         if ("Data" in frame) waiting.push(frame);
         else if ("Notice" in frame) onNotice(frame);
+        else if ("Through" in frame) onSearching(false);
       }
     } finally {
       clearInterval(timer);

@@ -20,12 +20,15 @@ export interface LogChunk {
   readonly isEstimated?: boolean;
 }
 
+/** What a log can report besides its text. */
+export interface LogStatus {
+  readonly onNotice: (notice: LogNotice) => void;
+  /** Whether the nodes are still looking for the first lines. */
+  readonly onSearching: (isSearching: boolean) => void;
+}
+
 /** Opens a log and calls `onChunk` for each chunk. Resolves when the log ends. */
-export type ReadLog = (
-  onChunk: (piece: LogChunk) => void,
-  signal: AbortSignal,
-  onNotice: (notice: LogNotice) => void,
-) => Promise<void>;
+export type ReadLog = (onChunk: (piece: LogChunk) => void, signal: AbortSignal, status: LogStatus) => Promise<void>;
 
 /** How much past output is shown at first. */
 const FIRST_BYTES = 64 * 1024;

@@ -1,4 +1,5 @@
 import type { ResponseOf } from "@steppe/api";
+import { isRunOf } from "@steppe/shared/job-log-frames";
 
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
@@ -17,7 +18,7 @@ export async function allocationsOfLastRun(
   const parent = jobs.find(({ ID }) => ID === job.ID);
   if (!parent?.Periodic && !parent?.ParameterizedJob) return [];
   const started = jobs
-    .filter(({ ParentID, Status }) => ParentID === job.ID && Status !== "pending")
+    .filter(({ ParentID, Status }) => isRunOf(job.ID, ParentID) && Status !== "pending")
     .sort((a, b) => b.CreateIndex - a.CreateIndex);
   for (const run of started.slice(0, RUNS_MAX)) {
     const allocations = await api.request("listJobAllocations", byId(run));

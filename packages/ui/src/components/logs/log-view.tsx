@@ -34,9 +34,16 @@ export function LogView({ label, name, read, showsSource, children }: LogViewPro
   const [wrap, setWrap] = useState(true);
   const [following, setFollowing] = useState(true);
   const box = useRef<HTMLDivElement>(null);
-  const { page, failure, state, notices } = useLog({ name, read, showsSource, box, following });
+  const { page, failure, state, notices, isSearching } = useLog({ name, read, showsSource, box, following });
   const [found, setFound] = useState(0);
-  useEffect(() => setFound(page.current?.find(text) ?? 0), [text, state]);
+  useEffect(() => {
+    const count = (): void => setFound(page.current?.find(text) ?? 0);
+    const written = new MutationObserver(count);
+    if (text !== "") written.observe(box.current as HTMLElement, { childList: true });
+    count();
+    return () => written.disconnect();
+  }, [text, state]);
+  const matches = isSearching ? "Searching …" : plural(found, "matching line");
   useAutoScroll(box, following, setFollowing);
   return (
     <>
@@ -58,7 +65,7 @@ export function LogView({ label, name, read, showsSource, children }: LogViewPro
           Wrap lines
         </label>
         <span class="muted" role="status">
-          {text !== "" ? plural(found, "matching line") : state === "empty" && notices.length > 0 ? "" : LABELS[state]}
+          {text !== "" ? matches : state === "empty" && notices.length > 0 ? "" : LABELS[state]}
         </span>
       </div>
       {failure !== undefined && <Problem failure={failure} title="The log is not available" />}
@@ -101,9 +108,10 @@ function useAutoScroll(
     const scrolled = (): void => {
       const isUp = element.scrollTop < top;
       top = element.scrollTop;
-      const isAtEnd = element.scrollHeight - top - element.clientHeight <= END_PX;
-      if (isUp) setFollowing(false);
-      else if (isAtEnd) setFollowing(true);
+      const belowPx = element.scrollHeight - top - element.clientHeight;
+      // A log that gets shorter, as for a search, also scrolls up, but stays at its end.
+      if (isUp && belowPx > 1) setFollowing(false);
+      else if (!isUp && belowPx <= END_PX) setFollowing(true);
     };
     // Scroll once per batch of lines: measuring after each line would force a layout each time.
     const written = new MutationObserver(() => following && toEnd());
@@ -129,6 +137,7 @@ function useLog({ name, read, showsSource, box, following }: LogOptions) {
   const [failure, setFailure] = useState<Failure>();
   const [state, setState] = useState<State>("opening");
   const [notices, setNotices] = useState<readonly LogNotice[]>([]);
+  const [isSearching, setSearching] = useState(false);
   const isVisible = useStore(tabVisible);
   const [live, setLive] = useState(true);
   useEffect(() => {
@@ -155,7 +164,10 @@ function useLog({ name, read, showsSource, box, following }: LogOptions) {
         };
         setNotices([]);
         try {
-          await read(onChunk, abort.signal, (notice) => setNotices((before) => withNotice(before, notice)));
+          await read(onChunk, abort.signal, {
+            onNotice: (notice) => setNotices((before) => withNotice(before, notice)),
+            onSearching: setSearching,
+          });
           return setState(lines === undefined ? "nothing" : "ended");
         } catch (error) {
           if (abort.signal.aborted) return;
@@ -170,5 +182,11 @@ function useLog({ name, read, showsSource, box, following }: LogOptions) {
     void run();
     return () => abort.abort();
   }, [name, live]);
-  return { page, failure, state, notices: notices.filter(({ Kind }) => Kind !== "none" || state !== "written") };
+  return {
+    page,
+    failure,
+    state,
+    isSearching: isSearching && failure === undefined,
+    notices: notices.filter(({ Kind }) => Kind !== "none" || state !== "written"),
+  };
 }
