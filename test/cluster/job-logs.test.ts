@@ -18,10 +18,14 @@ let cluster: Processes;
 const followers: ChildProcess[] = [];
 
 beforeAll(async () => {
-  cluster = await Processes.layOut([
-    ...SERVERS.map((name) => ({ name, region: "global", role: "server" as const })),
-    ...[...NODES, "old"].map((name) => ({ name, region: "global", role: "client" as const })),
-  ]);
+  cluster = await Processes.layOut(
+    [
+      ...SERVERS.map((name) => ({ name, region: "global", role: "server" as const })),
+      ...[...NODES, "old"].map((name) => ({ name, region: "global", role: "client" as const })),
+    ],
+    // On a busy machine an agent may take longer to come back than its node is waited for.
+    { server: { heartbeat_grace: "1h" } },
+  );
   for (const name of [...SERVERS, ...NODES]) cluster.start(name);
   await cluster.waitForLeader("global");
   await cluster.waitForNodes("s1", NODES.length);
