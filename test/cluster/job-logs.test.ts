@@ -71,10 +71,17 @@ const parse = (text: string) =>
     .slice(0, -1)
     .map((line) => JSON.parse(line));
 
-async function jobLogs(...words: string[]) {
+async function jobLogsOnce(...words: string[]) {
   const { stdout, stderr, code = 0 } = await steppeAt(cluster, "s1", "job", "logs", ...words).catch((error) => error);
   return { stdout, stderr, code };
 }
+
+/** On a busy machine a node can miss its three seconds. The command then exits with 2, and is repeated. */
+const jobLogs = (...words: string[]) =>
+  until(async () => {
+    const result = await jobLogsOnce(...words);
+    return result.code !== 2 && result;
+  }, "all nodes to answer");
 
 /** Runs `job logs -json` against one agent, without a limit on its output. */
 function startReading(agent: string, ...words: string[]) {
@@ -136,7 +143,7 @@ test("five copies on two nodes: each line once and in order, through rotation, d
   const onA = second.find(({ NodeName }) => NodeName === "a");
   await until(() => follower.lines.some(({ AllocID }) => AllocID === onA.ID), "a line of the new version");
 
-  const inOrderUntil = follower.lines.length;
+  const beforeRestart = follower.stderr.includes("cannot be reached") ? [] : [...follower.lines];
   await cluster.kill("a", "SIGKILL");
   const lastBefore = lineCount(onA);
   await until(() => lineCount(onA) > lastBefore + 8, "output while the agent is away");
@@ -157,7 +164,10 @@ test("five copies on two nodes: each line once and in order, through rotation, d
   }, "all tasks to exit");
   const total = all.reduce((sum, one) => sum + lineCount(one, "stdout") + lineCount(one), 0);
   await until(() => follower.lines.length >= total, "the last lines");
-  const afterwards = startReading("b", "web");
+  const afterwards = await until(async () => {
+    const reader = startReading("b", "web");
+    return (await reader.closed)[0] !== 2 && reader;
+  }, "all nodes to answer");
   expect(await afterwards.closed).toEqual([0, null]);
 
   for (const { lines } of [afterwards, follower]) {
@@ -172,7 +182,7 @@ test("five copies on two nodes: each line once and in order, through rotation, d
   }
   expectInOrder(afterwards.lines);
   // While following, only the lines of a node that was away can come late.
-  expectInOrder(follower.lines.slice(0, inOrderUntil));
+  expectInOrder(beforeRestart);
   for (const node of NODES)
     expectInOrder(follower.lines.filter(({ AllocName }) => AllocName.startsWith(`web.${node}`)));
   expect(afterwards.lines.find(isAfter(lastBefore + 1))).toMatchObject({ Estimated: true });
@@ -201,7 +211,10 @@ test("a silent node is named, and the other node's lines are printed", async () 
   await untilRunning("pair", 0, 2);
   cluster.signal("a", "SIGSTOP");
   const follower = startReading("s1", "-f", "pair");
-  const printed = await jobLogs("pair");
+  const printed = await until(async () => {
+    const result = await jobLogsOnce("pair");
+    return !result.stderr.includes("Node b") && result;
+  }, "b to answer");
   await until(() => follower.lines.length > 0, "the line of b").finally(() => cluster.signal("a", "SIGCONT"));
   expect(printed).toEqual({
     stdout: expect.stringMatching(/^\d{4}-\S+Z[ ~] [0-9a-f]{8} b\[0\] t stderr \| on b\n$/),

@@ -2,7 +2,7 @@ import { Readable } from "node:stream";
 
 import { type ApiRequest, withChanges, withUrl } from "@steppe/pipeline";
 import type { ServerContext } from "@steppe/server-context";
-import { StatusError } from "@steppe/shared";
+import { BACKGROUND, StatusError } from "@steppe/shared";
 import {
   LOG_TYPES,
   type LogFile,
@@ -44,6 +44,10 @@ export interface NodeConnection {
   readonly onResponse: () => void;
 }
 
+interface OlderConnection extends NodeConnection {
+  openRequests: number;
+}
+
 /** The frames of one node. */
 export async function* connectToNode(connection: NodeConnection): AsyncGenerator<NodeLogFrame[]> {
   const { request, node, query, signal } = connection;
@@ -54,8 +58,17 @@ export async function* connectToNode(connection: NodeConnection): AsyncGenerator
     return;
   }
   // An older agent serves only files. The server reads them as a node would, and so applies the pattern itself.
-  const sources = (): LogSource[] => request.allocationsOn(node.ID).flatMap((alloc) => sourcesOf(connection, alloc));
-  yield* readNodeLogs({ sources, query, clock: request.context.clock, signal, pollMs: OLDER_NODE_POLL_MS });
+  const { clock } = request.context;
+  const older: OlderConnection = { ...connection, openRequests: 0 };
+  const sources = (): LogSource[] => request.allocationsOn(node.ID).flatMap((alloc) => sourcesOf(older, alloc));
+  // The time that the server spends on a pattern is no silence of the node.
+  const beat = (): void => void (older.openRequests === 0 && connection.onResponse());
+  const heartbeat = clock.every(OLDER_NODE_POLL_MS, beat, BACKGROUND);
+  try {
+    yield* readNodeLogs({ sources, query, clock, signal, pollMs: OLDER_NODE_POLL_MS });
+  } finally {
+    heartbeat.clear();
+  }
 }
 
 /** @throws `StatusError`, and the errors of `NodeAgents.serve` */
@@ -80,7 +93,7 @@ async function readAll(stream: Readable): Promise<Buffer> {
   return Buffer.concat((await stream.toArray()) as Buffer[]);
 }
 
-function sourcesOf(connection: NodeConnection, alloc: Allocation): LogSource[] {
+function sourcesOf(connection: OlderConnection, alloc: Allocation): LogSource[] {
   const { task, type } = connection.query;
   const types = LOG_TYPES.filter((each) => type === "" || each === type);
   const about = { JobID: alloc.JobID, AllocID: alloc.ID, AllocName: alloc.Name };
@@ -97,14 +110,20 @@ interface FileInfo {
 }
 
 /** An output behind the file routes of an older node. It has no marks, so its lines get the times of their files. */
-function olderNodeSource(connection: NodeConnection, origin: LogOrigin): LogSource {
+function olderNodeSource(connection: OlderConnection, origin: LogOrigin): LogSource {
   const { state, clock } = connection.request.context;
   const prefix = `${origin.Task}.${origin.Type}.`;
-  const fetchIfExists = (route: string, parameters: Record<string, string>): Promise<Buffer | undefined> =>
-    get(connection, `/v1/client/fs/${route}/${origin.AllocID}`, parameters).then(readAll, (error: unknown) => {
+  const fetchIfExists = async (route: string, parameters: Record<string, string>): Promise<Buffer | undefined> => {
+    connection.openRequests++;
+    try {
+      return await readAll(await get(connection, `/v1/client/fs/${route}/${origin.AllocID}`, parameters));
+    } catch (error) {
       if (error instanceof StatusError && error.statusCode === NOT_FOUND) return undefined;
       throw error;
-    });
+    } finally {
+      connection.openRequests--;
+    }
+  };
   const taskState = (): string => {
     const alloc = state.get("allocations", origin.AllocID);
     return alloc && !clientTerminal(alloc) ? (alloc.TaskStates?.[origin.Task]?.State ?? "") : TaskStateName.dead;
