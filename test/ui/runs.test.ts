@@ -107,6 +107,9 @@ describeWithBrowser("what happened last night, for a team with one namespace", (
     await page.getByText("backup", { exact: true }).click();
     for (const text of ["The last failed run", ERROR, "dumping orders"]) await sees(text);
     await inspect("runs-failed");
+    await open("/jobs/backup@data/logs");
+    for (const text of ["The job has no logs", ERROR]) await sees(text);
+    await inspect("runs-collected-logs");
     const [{ ID, ChildID }] = (await ask("/v1/job/backup/runs")).Finished;
     for (const id of ["import", ChildID]) {
       await open(`/jobs/${encodeURIComponent(id)}@data`);

@@ -26,10 +26,12 @@ interface LogViewProps {
   /** Whether each line is prefixed with its source. */
   readonly showsSource: boolean;
   readonly children: ComponentChildren;
+  /** Shown if the servers say that no log exists. */
+  readonly withoutLog?: ComponentChildren;
 }
 
 /** A live log that stays scrolled to the end until the user scrolls up. */
-export function LogView({ label, name, read, showsSource, children }: LogViewProps) {
+export function LogView({ label, name, read, showsSource, children, withoutLog }: LogViewProps) {
   const [text, setText] = useQuery("q");
   const [wrap, setWrap] = useState(true);
   const [following, setFollowing] = useState(true);
@@ -70,6 +72,7 @@ export function LogView({ label, name, read, showsSource, children }: LogViewPro
       </div>
       {failure !== undefined && <Problem failure={failure} title="The log is not available" />}
       <LogNotices notices={notices} />
+      {notices.some(({ Kind }) => Kind === "none") && withoutLog}
       <div
         class={wrap ? "log wrap" : "log"}
         ref={box}
@@ -148,16 +151,18 @@ function useLog({ name, read, showsSource, box, following }: LogOptions) {
   useEffect(() => {
     if (!live) return setState((before) => (before === "written" ? "paused" : before));
     const abort = new AbortController();
+    // The element is gone a moment before this effect is cleaned up.
+    const isClosed = (): boolean => abort.signal.aborted || box.current === null;
     setState("opening");
     setFailure(undefined);
     const run = async (): Promise<void> => {
       while (!abort.signal.aborted) {
         let lines: LogPage | undefined;
         const begin = (): LogPage => (page.current = new LogPage(box.current as HTMLElement, showsSource));
-        const quiet = setTimeout(() => abort.signal.aborted || ((lines ??= begin()), setState("empty")), 1000);
+        const quiet = setTimeout(() => isClosed() || ((lines ??= begin()), setState("empty")), 1000);
         const onChunk = (piece: LogChunk): void => {
           clearTimeout(quiet);
-          if (abort.signal.aborted || piece.text === "") return;
+          if (isClosed() || piece.text === "") return;
           if (lines === undefined) setFailure(undefined);
           (lines ??= begin()).add(piece);
           setState("written");

@@ -8,6 +8,7 @@ import { Select } from "../../components/select.js";
 import { jobLogBlob, readJob } from "../../data/job-log.js";
 import type { JobName } from "../../data/job-requests.js";
 import { useQuery } from "../../router.js";
+import { LastFailedRun } from "./runs.js";
 
 /** The nodes search their logs only when the user has stopped typing for this long. */
 const DEBOUNCE_MS = 400;
@@ -32,6 +33,7 @@ export function JobLogs({ name, job }: { name: JobName; job: Job }) {
       name={JSON.stringify([name, choice])}
       read={readJob(name, choice)}
       showsSource
+      withoutLog={<LastFailedRun name={name} />}
     >
       {groups.length > 1 && (
         <Select

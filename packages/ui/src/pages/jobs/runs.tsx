@@ -110,17 +110,27 @@ export function CollectedJob({ name, children }: { name: JobName; children: Comp
   );
 }
 
+/** What is left of a job's output after its runs have been collected. */
+export function LastFailedRun({ name }: { name: JobName }) {
+  const failure = useLive<JobRunsResponse>(historySpecs.runs(name)).value?.Finished.find(hasFailed);
+  return failure ? <FailureCard run={failure} /> : null;
+}
+
+function FailureCard({ run }: { run: JobRun }) {
+  return (
+    <Card title="The last failed run" actions={<Ago time={run.FinishTime} />}>
+      <div class="inside">
+        <RunDetails run={run} />
+      </div>
+    </Card>
+  );
+}
+
 /** The last failure leads the page only until a later run has ended. */
 function AllRuns({ runs }: { runs: JobRunsResponse }) {
   const failure = runs.Finished.find(hasFailed);
   const isNewest = failure === runs.Finished[0];
-  const failureCard = failure && (
-    <Card title="The last failed run" actions={<Ago time={failure.FinishTime} />}>
-      <div class="inside">
-        <RunDetails run={failure} />
-      </div>
-    </Card>
-  );
+  const failureCard = failure && <FailureCard run={failure} />;
   return (
     <>
       {isNewest && failureCard}
