@@ -78,6 +78,7 @@ export const COMBINATIONS: Readonly<Record<string, readonly Combination[]>> = {
   "job plan": [["json-output", "with -t"]],
   "job status": [OF_ONE_JOB],
   "job stop": [["eval-priority no-shutdown-delay", "with -queued"]],
+  "job logs": [["i", "without -grep", "refuse"]],
   "job dispatch": [["wait", "with -detach"]],
   "job history": [
     ["p full diff-version diff-tag", "with -json"],

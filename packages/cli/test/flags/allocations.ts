@@ -99,7 +99,7 @@ async function mergedLogs({ steppe }: Stage): Promise<void> {
   expect(await steppe.json("job logs -stdout -since=1h -n=1 shell")).toMatchObject({ Type: "stdout", Data: "20\n" });
   await steppe.fails("job logs -since=yesterday shell", "since must be a duration such as 90m");
   await steppe.fails("job logs -grep=( shell", "the pattern is not valid");
-  await steppe.fails("job logs -i shell", "-i only with -grep");
+  await steppe.fails("job logs -i shell", "-i would have no effect without -grep");
 
   const tokenFor = async (capability: string) => {
     writeFileSync("logs.hcl", `namespace "default" { capabilities = ["${capability}"] }`);

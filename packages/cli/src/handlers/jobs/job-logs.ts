@@ -18,8 +18,6 @@ const EXIT_INCOMPLETE = 2;
 
 export async function showJobLogs(invocation: Invocation): Promise<number> {
   const { flags } = invocation;
-  if (flags.has("i") && !flags.has("grep"))
-    throw errors.usage({ expected: "-i only with -grep", command: "steppe job logs" });
   const lines = flags.number("n");
   if (lines !== undefined && !(Number.isInteger(lines) && lines >= 0))
     throw errors.flagValue({ flag: "n", expected: "a number of lines", value: String(lines) });
