@@ -131,6 +131,13 @@ describe("a job file, registered over HTTP, runs as a real process on a real nod
     cluster.start(lost);
     await until(() => Promise.resolve(processOf(before.ID) === undefined), "the end of the old process");
     expect(processOf(moved.ID)).toBeDefined();
+    // It keeps what the lost allocation has written, also after it has reported the end.
+    await until(async () => {
+      const states = (await allocationsOf("hello")).find(({ ID }) => ID === before.ID)?.TaskStates ?? {};
+      return Object.values(states).every(({ State }) => State === "dead");
+    }, "the report of its end");
+    expect((await cluster.request("global-1", `/v1/client/fs/ls/${before.ID}?path=alloc/logs`)).status).toBe(200);
+    expect(cluster.log(lost)).not.toContain("removed by the servers");
     first = moved;
   });
 

@@ -95,8 +95,9 @@ export const nodeAgentHandlers = {
     // Send only stubs of allocations that the agent already has, so that a placement on a full node stays cheap.
     const seenIndex = request.query.integer("index") ?? 0;
     const full = request.query.get("jobs") === "once" ? withJobsOnce() : (alloc: Allocation) => alloc;
+    // A lost allocation may still run. If it were missing, the node would delete its logs and its disk when it returns.
     const data = all
-      .filter((alloc) => !(serverTerminal(alloc) && clientTerminal(alloc)))
+      .filter((alloc) => !(serverTerminal(alloc) && clientTerminal(alloc)) || alloc.ClientStatus === "lost")
       .map((alloc) => (alloc.AllocModifyIndex > seenIndex ? full(alloc) : assignmentStub(alloc)));
     return { data, index };
   },
