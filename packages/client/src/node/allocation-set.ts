@@ -233,7 +233,9 @@ export class AllocationSet {
       assignment.ClientStatus === AllocClientStatus.complete || assignment.ClientStatus === AllocClientStatus.failed;
     if (isOver && runner.awaitsServers)
       inBackground(runner.abandon(isFull(assignment) ? assignment.TaskStates : undefined));
-    if (serverTerminal(assignment) && !runner.terminal) inBackground(runner.stop());
+    // After a restore of a newer snapshot than before, the servers may have given its ports and its place to another.
+    const isReplaced = isOver && !clientTerminal({ ClientStatus: runner.status.status });
+    if ((serverTerminal(assignment) || isReplaced) && !runner.terminal) inBackground(runner.stop());
     // The servers' status is out of date if an earlier agent died before reporting the exit, if they were restored from
     // a snapshot, or if they marked the allocation unknown or lost just as the node reconnected.
     const { ClientStatus } = assignment;
