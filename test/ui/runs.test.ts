@@ -119,7 +119,8 @@ describeWithBrowser("what happened last night, for a team with one namespace", (
     expect(steppe("job status backup")).toContain(`steppe job runs -namespace=data backup ${ID}`);
     for (const line of [`job runs backup ${ID}`, `job status ${ChildID}`]) expect(steppe(line)).toContain(ERROR);
     expect(steppe("job status import")).toMatch(/garbage-collected[^]*failed \(2\)/);
-    steppe("job stop -purge import");
+    expect(steppe("job logs import")).toContain("`steppe job status -namespace=data import` shows what is remembered");
+    expect(steppe("job stop -purge import")).toContain("Deleted the remembered runs");
     expect(steppe("job status import")).toContain("no job with prefix");
     expect(cluster.log("s")).not.toContain("pg_dump");
   });

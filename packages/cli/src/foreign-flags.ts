@@ -55,6 +55,7 @@ export function flagHint(command: string, specs: Specs, name: string): string {
   if (name === "yes" || name === "y") return ": this command asks no question";
   if (name === "dry-run" || name === "dryrun")
     return command in DRY_RUNS ? `, did you mean \`${DRY_RUNS[command]}\`?` : ": this command has no dry run";
+  if (name === "timestamps") return ": `steppe job logs` prints the time of every line";
   if (name === "replicas") return ": the count is an argument of `steppe job scale JOB COUNT`";
   const equivalent = EQUIVALENTS.get(name)?.find((flag) => Object.hasOwn(specs, flag.replace(/=.*/, "")));
   // Any letter is one edit away from every other.

@@ -72,7 +72,7 @@ async function logsAndFiles(stage: Stage): Promise<void> {
   const id = await allocationOfB(stage);
   await until(async () => (await steppe.ok("alloc logs -job -group=b -task=main -stderr shell")) === "b", "the errors");
   await until(async () => (await steppe.ok(`alloc logs -stdout ${id} main`)).endsWith("20"), "the output");
-  await steppe.fails("alloc logs shell", "it is a job: add -job");
+  await steppe.fails("alloc logs shell", "it is a job: add -job for one copy, or use `steppe job logs shell`");
   for (const line of [`alloc logs ${id} main`, "alloc fs -job -group=b shell alloc/logs/main.stdout.0"]) {
     await steppe.shows(line, /^1\n2\n/);
     await steppe.shows(`${line} -tail`, /^11\n12\n/);
@@ -97,6 +97,9 @@ async function mergedLogs({ steppe }: Stage): Promise<void> {
   await steppe.shows("job logs -task=first shell", /^$/);
   await steppe.shows("job logs -since=2099-01-01T00:00:00Z shell", /^$/);
   expect(await steppe.json("job logs -stdout -since=1h -n=1 shell")).toMatchObject({ Type: "stdout", Data: "20\n" });
+  for (const since of ["2d", "2020-01-01"]) await steppe.shows(`job logs -since=${since} -grep=^b$ shell`, onlyB);
+  for (const flag of ["-task", "-group"])
+    await steppe.fails(`job logs ${flag}=typo shell`, "none of its allocations has that group or task");
   await steppe.fails("job logs -since=yesterday shell", "since must be a duration such as 90m");
   await steppe.fails("job logs -grep=( shell", "the pattern is not valid");
   await steppe.fails("job logs -i shell", "-i would have no effect without -grep");

@@ -5,6 +5,7 @@ import {
   AllocClientStatus,
   type Allocation,
   clientTerminal,
+  findGroup,
   hasSucceeded,
   type Job,
   type JobRun,
@@ -162,12 +163,13 @@ function failureOf(alloc: Allocation): Outcome {
   const states = statesOf(alloc);
   const [Task = "", state] =
     states.find(([, { Failed }]) => Failed) ?? states.findLast(([, { StartedAt }]) => StartedAt) ?? [];
+  const isLogged = !findGroup(alloc.Job, alloc.TaskGroup)?.Tasks.find(({ Name }) => Name === Task)?.LogConfig.Disabled;
   const outcome = {
     Status: RunStatus.failed,
     AllocID: alloc.ID,
     NodeName: shortened(alloc.NodeName),
     Task: shortened(Task),
-    OutputStatus: state?.StartedAt ? RunOutputStatus.pending : RunOutputStatus.none,
+    OutputStatus: state?.StartedAt && isLogged ? RunOutputStatus.pending : RunOutputStatus.none,
   };
   if (alloc.ClientStatus === AllocClientStatus.lost) return { ...outcome, Reason: `node ${alloc.NodeName} was lost` };
   if (alloc.ClientDescription === RUN_LIMIT_DESCRIPTION) return { ...outcome, Reason: "it exceeded max_run_duration" };

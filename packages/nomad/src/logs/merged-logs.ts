@@ -3,6 +3,7 @@ import { type LogFailure, type LogFrame, type LogLine, type LogNotice, TimeQueue
 import { jobKey } from "@steppe/state";
 import type { Allocation } from "@steppe/structs";
 
+import { reasonForNoLines } from "./missing-logs.js";
 import type { JobLogsRequest } from "./node-connection.js";
 import { type FeedListener, NodeFeed } from "./node-feed.js";
 
@@ -32,6 +33,7 @@ export class MergedLogs implements FeedListener {
   #nextLookMs = 0;
   #nextProgressMs = 0;
   #hasReportedNone = false;
+  #reasonForNone: string | undefined;
   /** Each node sends its own last `lines`. So many of the oldest are not among the last of all nodes. */
   #surplus: number | undefined;
 
@@ -90,9 +92,9 @@ export class MergedLogs implements FeedListener {
         .flatMap(({ ID, Periodic }) => (Periodic && id === jobId ? [ID, ...runsOf(ID)] : [ID]));
     const runs = runsOf(jobId);
     const all = [jobId, ...runs].flatMap((id) => state.byIndex("allocations", "byJob", jobKey(namespace, id)));
-    const wanted = all.filter(
-      ({ TaskGroup, CreateIndex }) => CreateIndex >= createIndex && (query.group === "" || TaskGroup === query.group),
-    );
+    const own = all.filter(({ CreateIndex }) => CreateIndex >= createIndex);
+    const wanted = own.filter(({ TaskGroup }) => query.group === "" || TaskGroup === query.group);
+    if (!this.#hasReportedNone) this.#reasonForNone = reasonForNoLines(own, query);
     this.#allocations = groupBy(wanted, ({ NodeID }) => NodeID);
     this.#nextLookMs = clock.monotonicMs() + Math.max(POLL_MS, (all.length + runs.length) * POLL_MS_PER_ALLOCATION);
     for (const [nodeId, feed] of this.#feeds) {
@@ -109,15 +111,22 @@ export class MergedLogs implements FeedListener {
   }
 
   #noneNotice(): LogNotice[] {
-    const { context, namespace, jobId } = this.#request;
-    if (this.#hasReportedNone || ![...this.#feeds.values()].every(({ isEmpty }) => isEmpty)) return [];
-    // A node may not have heard of its allocation yet.
-    if ([...this.#allocations.values()].flat().some(({ ClientStatus }) => ClientStatus === "pending")) return [];
+    const { namespace, jobId } = this.#request;
+    const cause = this.#hasReportedNone ? undefined : (this.#reasonForNone ?? this.#reasonForEmptyNodes());
+    if (cause === undefined) return [];
     this.#hasReportedNone = true;
     const flag = namespace === "default" ? "" : ` -namespace=${namespace}`;
-    const cause =
-      context.state.get("jobs", jobKey(namespace, jobId))?.Status === "pending" ? "it has not started yet" : NO_RUNS;
     return [{ Kind: "none", Notice: `The job has no logs: ${cause}. See \`steppe job status${flag} ${jobId}\`` }];
+  }
+
+  /** Undefined unless every node has said that it has none of the job's allocations. */
+  #reasonForEmptyNodes(): string | undefined {
+    const { context, namespace, jobId } = this.#request;
+    if (![...this.#feeds.values()].every(({ isEmpty }) => isEmpty)) return undefined;
+    // A node may not have heard of its allocation yet.
+    if ([...this.#allocations.values()].flat().some(({ ClientStatus }) => ClientStatus === "pending")) return undefined;
+    const isPending = context.state.get("jobs", jobKey(namespace, jobId))?.Status === "pending";
+    return isPending ? "it has not started yet" : NO_RUNS;
   }
 
   /** Takes one batch of the lines that no node can still precede. */

@@ -12,7 +12,8 @@ const errors = defineErrors({
 const PATTERN_LENGTH_MAX = 1000;
 const TAIL_BYTES = 8 * 1024;
 const TAIL_BYTES_MAX = 1024 * 1024;
-const RFC_3339 = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/;
+/** A date alone is its start in UTC. */
+const RFC_3339 = /^\d{4}-\d\d-\d\d(T\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d))?$/;
 
 /** Which lines of a job are wanted. */
 export interface LogQuery {
@@ -39,7 +40,7 @@ export function parseLogQuery(parameters: { get(name: string): string | undefine
   const [type, lines, since, pattern] = [text("type"), text("lines"), text("since"), text("pattern")];
   if (!/^(all|\d{0,9})$/.test(lines)) refuse("lines", 'a number from 0 to 999999999, or "all"');
   if (pattern.length > PATTERN_LENGTH_MAX) refuse("pattern", `at most ${PATTERN_LENGTH_MAX} characters long`);
-  const sinceExpected = "a duration such as 90m, or a time such as 2026-01-31T22:00:00Z";
+  const sinceExpected = "a duration such as 90m or 2d, or a time such as 2026-01-31T22:00:00Z";
   const tailBytes = /^\d+$/.test(text("tail")) ? Math.min(TAIL_BYTES_MAX, Number(text("tail"))) : TAIL_BYTES;
   return {
     group: text("group"),
@@ -55,7 +56,7 @@ export function parseLogQuery(parameters: { get(name: string): string | undefine
 
 function parseSince(text: string, nowMs: number): number | undefined {
   if (RFC_3339.test(text)) return Number.isNaN(Date.parse(text)) ? undefined : Math.max(0, Date.parse(text));
-  const agoNs = parseDuration(text);
+  const agoNs = parseDuration(text.replace(/^(\d{1,4})d$/, (_, days: string) => `${24 * Number(days)}h`));
   return agoNs === undefined || agoNs < 0 ? undefined : Math.max(0, Math.floor(nowMs - agoNs / NS_PER_MS));
 }
 

@@ -199,7 +199,9 @@ async function loadAllocationOrSuggestJob(invocation: Invocation, id: string): P
     const namespaces = isUnknown ? await namespacesOfJob(invocation.api, id) : [];
     if (namespaces.length === 0) throw error;
     const elsewhere = namespaces.includes(invocation.api.namespace ?? "default") ? "" : ` -namespace=${namespaces[0]}`;
-    throw errors.notFoundWithHint({ kind: "allocation", id, hint: `it is a job: add -job${elsewhere}` });
+    const merged =
+      invocation.command.name === "alloc logs" ? ` for one copy, or use \`steppe job logs${elsewhere} ${id}\`` : "";
+    throw errors.notFoundWithHint({ kind: "allocation", id, hint: `it is a job: add -job${elsewhere}${merged}` });
   }
 }
 

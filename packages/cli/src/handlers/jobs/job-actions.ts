@@ -39,7 +39,8 @@ export async function stopJob(invocation: Invocation): Promise<number> {
     };
     const response = await api.request("deregisterJob", byId(name, query));
     // Scripts read an evaluation's ID from stdout, and a periodic or parameterized job has none.
-    if (response.EvalID === "") invocation.note(`Job "${name.ID}" stopped`);
+    if (collected) invocation.note(`Deleted the remembered runs of job "${name.ID}"`);
+    else if (response.EvalID === "") invocation.note(`Job "${name.ID}" stopped`);
     else if (flags.switch("detach")) out.line(response.EvalID);
     else worst = Math.max(worst, await followEvaluation(invocation, response));
   }

@@ -5,6 +5,7 @@ import { type LogLine, logLineText, LogResume, type NodeLogFrame, readFrames } f
 
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
+import { findCollectedJob } from "../../objects/collected-job.js";
 import { resolveJob } from "../../objects/resolve.js";
 import { readThroughOutage } from "../../outage.js";
 import { byId, type NamespacedId, type Query } from "../../request.js";
@@ -32,6 +33,11 @@ export async function showJobLogs(invocation: Invocation): Promise<number> {
     type: types.length === 1 ? types[0] : undefined,
     follow: flags.switch("f"),
   };
+  const collected = await findCollectedJob(invocation.api, invocation.arg(0));
+  if (collected) {
+    const { ID: id, Namespace } = collected;
+    throw errors.jobCollected({ id, flags: Namespace === "default" ? "" : ` -namespace=${Namespace}` });
+  }
   const job = await findJob(invocation);
   await checkNames(invocation, job);
   const printer = new LogPrinter(invocation, job);

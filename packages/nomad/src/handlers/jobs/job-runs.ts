@@ -22,7 +22,7 @@ const errors = defineErrors({
 const LISTED_MAX = 100;
 
 const NO_OUTPUT: Readonly<Record<string, string>> = {
-  [RunOutputStatus.none]: "this run has no output: it is kept only for a task that started and failed",
+  [RunOutputStatus.none]: "this run has no output: it is kept only for a failed task that started, with logs enabled",
   [RunOutputStatus.pending]: "the output of this run has not been read from its node yet",
   [RunOutputStatus.unavailable]: "the output of this run could not be read from its node",
 };

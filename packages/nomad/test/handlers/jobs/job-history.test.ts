@@ -2,6 +2,7 @@ import { afterEach, describe, expect, test } from "@jest/globals";
 
 import { textResponse } from "../../../../pipeline/src/messages/response.js";
 import { secretOf } from "../fixture.js";
+import { reasonForNoLines } from "../../../src/logs/missing-logs.js";
 import { batchJob, HistoryCluster, NODE, parentJob } from "./history-cluster.js";
 
 const OUTPUT = { Stdout: "the stdout of the task\n", Stderr: "the stderr of the task\n" };
@@ -97,6 +98,18 @@ describe("remembered runs", () => {
     await cluster.runAll("p", [1]);
     await cluster.collect();
     expect((await cluster.output((await cluster.finished("p"))[0])).status).toBe(404);
+  });
+
+  test("a task whose logs are disabled is not said to have written nothing", async () => {
+    await start();
+    const [group] = batchJob("").TaskGroups;
+    const Tasks = group.Tasks.map((task) => ({ ...task, LogConfig: { Disabled: true } }));
+    await cluster.register(batchJob("quiet", { TaskGroups: [{ ...group, Tasks }] }));
+    await cluster.exit("quiet", 3);
+    const allocations = [...cluster.server.state.scan("allocations")];
+    expect(reasonForNoLines(allocations, { group: "", task: "" })).toContain("disabled = true");
+    await cluster.collect();
+    expect(await cluster.finished("quiet")).toMatchObject([{ Status: "failed", OutputStatus: "none" }]);
   });
 
   test("a run whose node is lost, and then purged, is remembered without output", async () => {

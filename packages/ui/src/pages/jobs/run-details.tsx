@@ -19,7 +19,7 @@ export const durationText = (run: JobRun): string =>
   run.StartTime > 0 && run.FinishTime > 0 ? duration(durationOf(run)) : "–";
 
 const NO_OUTPUT: Readonly<Record<string, string>> = {
-  none: "Its task did not start, so it has no output.",
+  none: "It has no output: its task did not start, or has its logs disabled.",
   pending: "Its output has not been read from its node yet.",
   unavailable: "Its output could not be read from its node.",
 };
