@@ -68,7 +68,7 @@ async function withInput(input: string, line: string, isTTY = true): Promise<Sho
 
 test("every command that changes a named object is in a list of targets.ts", () => {
   const reads =
-    /(^| )(status|list|info|inspect|init|get|read|history|why|logs|fs|checks|allocs|deployments|nodes|jobs|state|check|scaling-events)$/;
+    /(^| )(status|list|info|inspect|init|get|read|history|why|logs|runs|timeline|fs|checks|allocs|deployments|nodes|jobs|state|check|scaling-events)$/;
   const namesObject = commands.filter(
     ({ arguments: words = "", flags = {} }) =>
       words.split(" ").some((word) => word !== "" && !/^\[?FILE/.test(word)) ||
