@@ -48,24 +48,30 @@ interface OlderConnection extends NodeConnection {
   openRequests: number;
 }
 
+const mergesLogs = (node: Node | undefined): boolean => node?.Attributes[NODE_LOGS_ATTRIBUTE] === "true";
+
 /** The frames of one node. */
 export async function* connectToNode(connection: NodeConnection): AsyncGenerator<NodeLogFrame[]> {
   const { request, node, query, signal } = connection;
-  if (node.Attributes[NODE_LOGS_ATTRIBUTE] === "true") {
+  if (mergesLogs(node)) {
     const { namespace, jobId: job, createIndex } = request;
     const parameters = { ...logQueryParameters(query), namespace, job, create_index: String(createIndex) };
     yield* readFrames(await get(connection, NODE_LOGS_PATH, parameters));
     return;
   }
   // An older agent serves only files. The server reads them as a node would, and so applies the pattern itself.
-  const { clock } = request.context;
+  const { clock, state } = request.context;
   const older: OlderConnection = { ...connection, openRequests: 0 };
   const sources = (): LogSource[] => request.allocationsOn(node.ID).flatMap((alloc) => sourcesOf(older, alloc));
   // The time that the server spends on a pattern is no silence of the node.
   const beat = (): void => void (older.openRequests === 0 && connection.onResponse());
   const heartbeat = clock.every(OLDER_NODE_POLL_MS, beat, BACKGROUND);
   try {
-    yield* readNodeLogs({ sources, query, clock, signal, pollMs: OLDER_NODE_POLL_MS });
+    for await (const frames of readNodeLogs({ sources, query, clock, signal, pollMs: OLDER_NODE_POLL_MS })) {
+      yield frames;
+      // An upgraded agent serves files too, so nothing else would end this connection. The next one gets exact times.
+      if (frames.some((frame) => "Through" in frame) && mergesLogs(state.get("nodes", node.ID))) return;
+    }
   } finally {
     heartbeat.clear();
   }
