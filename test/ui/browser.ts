@@ -15,11 +15,30 @@ export const describeWithBrowser = unlessMissing(
   executablePath === undefined ? "there is no Chromium: install it, or set CHROMIUM" : undefined,
 ).describe;
 
-export const launch = (): Promise<Browser> =>
-  chromium.launch({
+export async function launch(): Promise<Browser> {
+  const browser = await chromium.launch({
     executablePath: executablePath as string,
     args: ["--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--disable-background-networking"],
   });
+  const newContext = browser.newContext.bind(browser);
+  browser.newContext = async (options) => (await newContext(options)).on("page", reloadAfterNetworkChange);
+  return browser;
+}
+
+/**
+ * Chromium aborts the requests that are connecting whenever an address of the machine changes, as it does in the tests
+ * of bridge networks. A page without its scripts stays blank, so this reloads it, as a user would.
+ */
+function reloadAfterNetworkChange(page: Page): void {
+  let isReloading = false;
+  page.on("framenavigated", () => (isReloading = false));
+  page.on("requestfailed", (request) => {
+    const isCode = ["script", "stylesheet"].includes(request.resourceType());
+    if (isReloading || !isCode || request.failure()?.errorText !== "net::ERR_NETWORK_CHANGED") return;
+    isReloading = true;
+    page.evaluate("setTimeout(() => location.reload(), 200)").catch(() => undefined);
+  });
+}
 
 /** What the page has complained of: refused by its policy, or broken. */
 export function complaintsOf(page: Page): string[] {
