@@ -31,16 +31,22 @@ export function availability(alloc: Allocation, trialIndex = alloc.Job.JobModify
 }
 
 /**
- * Leaves out the running allocations whose node has gone silent. Their rows say that they serve until the job's next
- * evaluation, which can wait behind many others.
+ * Whether a running allocation's node has gone silent. Its row says that it serves until the job's next evaluation,
+ * which can wait behind many others.
  */
-export function withoutSilentCopies(view: Pick<ReadView, "get">, allocs: readonly Allocation[]): Allocation[] {
-  return allocs.filter(({ ClientStatus, NodeID }) => {
-    if (ClientStatus !== AllocClientStatus.running) return true;
-    const status = view.get("nodes", NodeID)?.Status ?? NodeStatus.down;
-    return status !== NodeStatus.down && status !== NodeStatus.disconnected;
-  });
+function isSilent(view: Pick<ReadView, "get">, { ClientStatus, NodeID }: Allocation): boolean {
+  if (ClientStatus !== AllocClientStatus.running) return false;
+  const status = view.get("nodes", NodeID)?.Status ?? NodeStatus.down;
+  return status === NodeStatus.down || status === NodeStatus.disconnected;
 }
+
+/** Whether something may be started or stopped on the grounds that this allocation serves. */
+export const isKnownToServe = (view: Pick<ReadView, "get">, alloc: Allocation, trialIndex?: number): boolean =>
+  availability(alloc, trialIndex) === "serving" && !isSilent(view, alloc);
+
+/** The copies for a `DisruptionBudget` outside an evaluation. */
+export const withoutSilentCopies = (view: Pick<ReadView, "get">, allocs: readonly Allocation[]): Allocation[] =>
+  allocs.filter((alloc) => !isSilent(view, alloc));
 
 /** Whether a rolling restart has been granted, and the allocation has not become healthy since. */
 export function isRestarting({ TaskStates, DesiredTransition }: Allocation): boolean {

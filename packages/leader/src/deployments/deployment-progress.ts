@@ -1,4 +1,11 @@
-import { availability, countsAsHealthy, newEvaluation, parseTimestampMs, rescheduleDecision } from "@steppe/scheduler";
+import {
+  availability,
+  countsAsHealthy,
+  isKnownToServe,
+  newEvaluation,
+  parseTimestampMs,
+  rescheduleDecision,
+} from "@steppe/scheduler";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
   AllocClientStatus,
@@ -54,7 +61,7 @@ export function isBehind(view: ReadView, deployment: Deployment, name: string): 
   if (group.HealthyAllocs < group.DesiredTotal) return true;
   // `HealthyAllocs` still counts the allocations that have moved, or whose node has left.
   const isSystem = view.get("jobs", jobKey(deployment.Namespace, deployment.JobID))?.Type === JobType.system;
-  const counts = isSystem ? isHealthy : countsAsHealthy;
+  const counts = (alloc: Allocation): boolean => (isSystem ? isHealthy(view, alloc) : countsAsHealthy(alloc));
   const allocs = view.byIndex("allocations", "byDeployment", deployment.ID);
   return allocs.filter((alloc) => alloc.TaskGroup === name && counts(alloc)).length < group.DesiredTotal;
 }
@@ -106,14 +113,14 @@ export const awaitsPromotion = (group: DeploymentState): boolean => group.Desire
 
 /** How many of a group's canaries have become healthy, and still serve. */
 export function healthyCanaries(view: Pick<ReadView, "get">, group: DeploymentState): number {
-  return (group.PlacedCanaries ?? []).filter((id) => isHealthy(view.get("allocations", id))).length;
+  return (group.PlacedCanaries ?? []).filter((id) => isHealthy(view, view.get("allocations", id))).length;
 }
 
-function isHealthy(alloc: Allocation | undefined): boolean {
+function isHealthy(view: Pick<ReadView, "get">, alloc: Allocation | undefined): boolean {
   if (alloc?.DeploymentStatus?.Healthy !== true) return false;
   // An operator can give the verdict before the node has reported anything.
   const isUnreported = alloc.ClientStatus === AllocClientStatus.pending && !alloc.TaskStates;
-  return isUnreported ? !serverTerminal(alloc) : availability(alloc) === "serving";
+  return isUnreported ? !serverTerminal(alloc) : isKnownToServe(view, alloc);
 }
 
 /**

@@ -219,6 +219,10 @@ export class BlockedEvaluations implements Reconciler {
     const plugins = [before, after].flatMap((node) => (node ? pluginIDsOf(node) : []));
     if (plugins.some((id) => pluginStateOn(before, id) !== pluginStateOn(after, id)))
       this.#capacityGained(ANY_CLASS, index);
+    // Its allocations serve again, even if no evaluation has changed their rows meanwhile.
+    if (after && before?.Status !== after.Status && this.#dependents.size > 0)
+      for (const { Namespace, JobID } of this.#context.state.byIndex("allocations", "byNode", after.ID))
+        this.#jobProgressed(jobKey(Namespace, JobID));
     if (!after || !nodeReady(after)) return;
     const gained = !before || !nodeReady(before) || changedForPlacement(before, after);
     if (gained) this.#capacityGained(after.ComputedClass, index);

@@ -1,8 +1,8 @@
 import { MonotonicDeadline, NS_PER_MS } from "@steppe/shared";
 import {
   allowsRescheduling,
-  availability,
   DisruptionBudget,
+  isKnownToServe,
   parseTimestampMs,
   succeeds,
   withoutSilentCopies,
@@ -143,8 +143,7 @@ export class Drainer implements Reconciler {
     const successors = state
       .byIndex("allocations", "byJob", keyOf(alloc))
       .filter((other) => succeeds(other, alloc) && !terminalStatus(other));
-    const isReplaced =
-      StartFirst === true && withoutSilentCopies(state, successors).some((other) => this.#keepsServing(other));
+    const isReplaced = StartFirst === true && successors.some((other) => this.#keepsServing(other));
     if (isReplaced || this.#isOverdue(alloc)) round.marks.set(alloc, withoutDelay(alloc));
     else if (successors.length === 0 && this.#leadsNowhere(alloc)) round.marks.set(alloc, NO_MOVE);
   }
@@ -153,7 +152,7 @@ export class Drainer implements Reconciler {
   #keepsServing(alloc: Allocation): boolean {
     const { Migrate, StartFirst } = alloc.DesiredTransition ?? {};
     const isLeaving = this.#isOverdue(alloc) || (Migrate === true && !StartFirst);
-    return !isLeaving && availability(alloc) === "serving";
+    return !isLeaving && isKnownToServe(this.#context.state, alloc);
   }
 
   /** For a move without a replacement: whether the scheduler has had its turn, and no drain needs the move. */

@@ -147,6 +147,24 @@ describe("a deployment", () => {
     expect(versions()).toEqual([1, 1]);
   });
 
+  test("promotes no canary whose node is down, though no evaluation has said so yet", async () => {
+    const node = leader.addNode();
+    const options = { count: 1, group: { Update: { MaxParallel: 1, Canary: 1, AutoPromote: true } } };
+    await run(release("1", options));
+    leader.register(release("2", options));
+    await settle();
+    const canaries = leader.live(web()).filter(({ Job }) => Job.Version === 1);
+    const isPromoted = () => leader.state.get("deployments", canaries[0]!.DeploymentID!)!.TaskGroups["g"]!.Promoted;
+    pauseEvaluations();
+    report(canaries, "healthy", { verdict: true });
+    setStatus(node, "down");
+    await settle();
+    expect(isPromoted()).toBe(false);
+    setStatus(node, "ready");
+    await settle();
+    expect(isPromoted()).toBe(true);
+  });
+
   test("replaces first the copy that is down", async () => {
     leader.addNode();
     const old = await run(release("1"));
@@ -345,6 +363,23 @@ describe("a move", () => {
       allocs.map(() => ({ DesiredStatus: "run", DesiredTransition: { Migrate: false, MoveTo: "" } })),
     );
   });
+});
+
+test("a job does not start on the health of a copy whose node is down, and starts when that is back", async () => {
+  const node = leader.addNode();
+  await run(makeJob({ id: "db" }));
+  const elsewhere = { LTarget: "${node.unique.id}", RTarget: leader.addNode().ID, Operand: "=" };
+  // The evaluation of `db` has to wait.
+  loops.broker.setKinds(["batch"]);
+  setStatus(node, "down");
+  const job = { DependsOn: [{ Job: "db", Condition: "healthy" }], Constraints: [elsewhere] };
+  const waiting = web({ type: "batch", count: 1, job });
+  leader.register(waiting);
+  await settle();
+  expect(leader.live(waiting)).toEqual([]);
+  setStatus(node, "ready");
+  await settle();
+  expect(leader.live(waiting)).toHaveLength(1);
 });
 
 describe("a disconnected node", () => {

@@ -16,7 +16,7 @@ import {
   terminalStatus,
 } from "@steppe/structs";
 
-import { availability } from "../availability.js";
+import { isKnownToServe } from "../availability.js";
 import { earlierVersions, runningVersion } from "./running-version.js";
 import { needsReplacement } from "./task-changes.js";
 
@@ -75,7 +75,7 @@ export function unmetReason(view: ReadView, dependency: Dependency): string | un
     const wanted = requiredCount(job, group, ofGroup);
     const met = new Set(
       ofGroup
-        .filter((alloc) => meets(alloc, version, Condition))
+        .filter((alloc) => meets(view, alloc, version, Condition))
         .map(({ Name, NodeID }) => (everyNode(job) ? NodeID : Name)),
     ).size;
     if (wanted === 0 || met < wanted) return `group ${group.Name}: ${met} of ${Math.max(wanted, 1)} ${Condition}`;
@@ -103,7 +103,7 @@ function requiredCount(job: Job, group: TaskGroup, allocs: readonly Allocation[]
   ).size;
 }
 
-function meets(alloc: Allocation, job: Job, condition: string): boolean {
+function meets(view: ReadView, alloc: Allocation, job: Job, condition: string): boolean {
   const { ClientStatus, DesiredStatus } = alloc;
   // An allocation that was stopped reports `complete` too, with its work unfinished.
   if (DesiredStatus !== AllocDesiredStatus.run) return false;
@@ -112,5 +112,5 @@ function meets(alloc: Allocation, job: Job, condition: string): boolean {
   if (condition === DependencyCondition.started)
     return ClientStatus === AllocClientStatus.running || ClientStatus === AllocClientStatus.complete;
   // Outside a deployment there is no `min_healthy_time` to wait for.
-  return availability(alloc, alloc.DeploymentID ? undefined : Infinity) === "serving";
+  return isKnownToServe(view, alloc, alloc.DeploymentID ? undefined : Infinity);
 }
