@@ -269,7 +269,7 @@ export class TaskRunner {
     const retry = new Backoff({ minMs: 250, maxMs: 10_000, random });
     for (;;) {
       try {
-        const config = await this.#setup.driverConfig(!this.#setup.task.LogConfig.Disabled);
+        const config = await this.#setup.driverConfig();
         return await driver.recover(this.#stored.handle ?? undefined, config);
       } catch (error) {
         // The driver's sweep removes what is left of a killed task.

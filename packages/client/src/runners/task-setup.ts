@@ -198,7 +198,7 @@ export class TaskSetup implements TaskContext {
     this.#recordGiven();
     await this.#options.record.save();
     this.#failureEvent = events.driverFailure;
-    const config = await this.driverConfig(!this.#task.LogConfig.Disabled && this.needsDirectory);
+    const config = await this.driverConfig();
     return Object.assign(config, { mounts: this.#hooks.all.flatMap((hook) => hook.mounts ?? []) });
   }
 
@@ -258,10 +258,10 @@ export class TaskSetup implements TaskContext {
   }
 
   /** Without the mounts, which only a start needs: a volume that the node has lost must not hinder a recovery. */
-  async driverConfig(withLogs: boolean): Promise<TaskConfig> {
+  async driverConfig(): Promise<TaskConfig> {
     const { allocation, node, directory, directories, environment } = this;
-    const logs = withLogs ? await this.#logFiles() : undefined;
     const task = this.#task;
+    const logs = !task.LogConfig.Disabled && this.needsDirectory ? await this.#logFiles() : undefined;
     return {
       allocationId: allocation.ID,
       taskName: task.Name,

@@ -59,7 +59,8 @@ function specificationOf(job: Omit<SimulatedJob, "specification">, release: Rele
     Driver: "raw_exec",
     Config: { command: "application" },
     Env: { RELEASE: release.name, BUG: release.bug ?? "", ...(type !== "batch" && { SERVICE: id }), ...parts.env },
-    LogConfig: { Disabled: true },
+    // A template needs a directory, and then the agent would look for log files in it.
+    LogConfig: { Disabled: job.hasTemplate === true },
     Resources: { CPU: 100, MemoryMB: MEMORY_MB },
     Services: type === "batch" ? null : [{ Name: id, Tags: [release.tag ?? "a"], Checks: [check] }],
     Templates: job.hasTemplate ? [template] : null,
