@@ -1,8 +1,7 @@
 import { NS_PER_SECOND, pause, systemClock } from "@steppe/shared/clock";
-import { Semaphore } from "@steppe/shared/mutex";
 import { useEffect, useState } from "preact/hooks";
 
-import { request } from "./request.js";
+import { askNode, request } from "./request.js";
 import type { UsagePoint } from "./usage.js";
 
 interface HostStatistics {
@@ -19,9 +18,6 @@ export async function readNodeUsage(id: string, signal?: AbortSignal): Promise<U
 }
 
 const POLL_MS = 10_000;
-const TIMEOUT_MS = 3000;
-/** A browser has six connections to the agent, and nodes that hang must not take them all. */
-const requests = new Semaphore(2);
 
 /** Polls a node's usage for a row of a table, which renders only the rows in view. Undefined if it is unknown. */
 export function useNodeUsage(id: string | undefined): UsagePoint | undefined {
@@ -33,8 +29,7 @@ export function useNodeUsage(id: string | undefined): UsagePoint | undefined {
     const poll = async (): Promise<void> => {
       while (!abort.signal.aborted) {
         if (!document.hidden) {
-          const read = () => readNodeUsage(id, AbortSignal.timeout(TIMEOUT_MS));
-          const found = await requests.run(read, abort.signal).catch(() => undefined);
+          const found = await askNode((signal) => readNodeUsage(id, signal), abort.signal).catch(() => undefined);
           if (!abort.signal.aborted) setUsage(found);
         }
         await pause(systemClock, POLL_MS, abort.signal);

@@ -1,3 +1,5 @@
+import { Semaphore } from "@steppe/shared/mutex";
+
 import { type Api, apiUrl, tokenHeader } from "./api.js";
 import { RequestError, responseError } from "./failure.js";
 import { ON_CONSUL_PORT, session } from "./session.js";
@@ -60,3 +62,11 @@ export async function requireUnusedName(path: string, noun: string): Promise<voi
   }
   throw new RequestError(400, `A ${noun} with this name exists already`);
 }
+
+const NODE_TIMEOUT_MS = 3000;
+/** A browser has six connections to the agent, and nodes that hang must not take them all. */
+const nodeRequests = new Semaphore(2);
+
+/** Runs one of many requests that the agent forwards to nodes. `signal` ends the wait for its turn. */
+export const askNode = <T>(read: (signal: AbortSignal) => Promise<T>, signal?: AbortSignal): Promise<T> =>
+  nodeRequests.run(() => read(AbortSignal.timeout(NODE_TIMEOUT_MS)), signal);

@@ -1,4 +1,3 @@
-import { Semaphore } from "@steppe/shared/mutex";
 import type { Job, JobSummary, UsageHistory } from "@steppe/structs";
 import { sumUsageHistories } from "@steppe/structs/usage-sum";
 import { useRef, useState } from "preact/hooks";
@@ -7,6 +6,7 @@ import { UsageCharts } from "../../components/usage-charts.js";
 import { readUsage, readUsageHistory } from "../../data/allocation-requests.js";
 import { type JobName, jobSpecs } from "../../data/job-requests.js";
 import { useLiveList } from "../../data/live.js";
+import { askNode } from "../../data/request.js";
 import type { AllocationRow } from "../../data/rows.js";
 import type { UsagePoint } from "../../data/usage.js";
 import { plural } from "../../format.js";
@@ -15,15 +15,12 @@ import { plural } from "../../format.js";
 const ALLOCATIONS_MAX = 50;
 /** Up to this many running allocations are also sampled every few seconds. */
 const LIVE_MAX = 8;
-const TIMEOUT_MS = 3000;
-/** A browser has six connections to the agent, and nodes that hang must not take them all. */
-const requests = new Semaphore(2);
 
 const isRunning = ({ ClientStatus }: AllocationRow): boolean => ClientStatus === "running";
 const total = (values: readonly number[]): number => values.reduce((sum, value) => sum + value, 0);
 
 function readEach<T>(rows: readonly AllocationRow[], read: (id: string, signal: AbortSignal) => Promise<T>) {
-  return rows.map(({ ID }) => requests.run(() => read(ID, AbortSignal.timeout(TIMEOUT_MS))));
+  return rows.map(({ ID }) => askNode((signal) => read(ID, signal)));
 }
 
 /** The usage charts of all the job's allocations together. */
