@@ -23,5 +23,6 @@ export { isUUID, type Random, seededRandom, shuffle, systemRandom } from "./rand
 export { EventLoopSlices, EVENT_LOOP_BUDGET_MS, yieldToEventLoop } from "./event-loop-slices.js";
 export { Glob, matchesGlob } from "./glob.js";
 export { KeyedMutex, KeyedSemaphore, Mutex, mutexesOf } from "./mutex.js";
+export { namespaceFlag } from "./namespace-flag.js";
 export { PendingMap } from "./pending-map.js";
 export type { Logger } from "./logger.js";

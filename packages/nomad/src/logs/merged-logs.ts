@@ -1,5 +1,13 @@
-import { EventLoopSlices, groupBy, inBackground, pause } from "@steppe/shared";
-import { type LogFailure, type LogFrame, type LogLine, type LogNotice, TimeQueue } from "@steppe/shared/job-logs";
+import { EventLoopSlices, groupBy, inBackground, namespaceFlag, pause } from "@steppe/shared";
+import {
+  BATCH_BYTES,
+  FRAME_BYTES,
+  type LogFailure,
+  type LogFrame,
+  type LogLine,
+  type LogNotice,
+  TimeQueue,
+} from "@steppe/shared/job-logs";
 import { jobKey } from "@steppe/state";
 import type { Allocation } from "@steppe/structs";
 
@@ -13,9 +21,6 @@ const POLL_MS = 250;
 const POLL_MS_PER_ALLOCATION = 0.25;
 const PROGRESS_MS = 1000;
 const NO_RUNS = "it has not run yet, or its runs have been collected";
-const BATCH_BYTES = 32 * 1024;
-/** About the size of a line's frame without its text. */
-const FRAME_BYTES = 200;
 
 /**
  * Merges the lines of all nodes that have allocations of a job, or of its runs. Each node sends its lines in order, so
@@ -115,7 +120,7 @@ export class MergedLogs implements FeedListener {
     const cause = this.#hasReportedNone ? undefined : (this.#reasonForNone ?? this.#reasonForEmptyNodes());
     if (cause === undefined) return [];
     this.#hasReportedNone = true;
-    const flag = namespace === "default" ? "" : ` -namespace=${namespace}`;
+    const flag = namespaceFlag(namespace);
     return [{ Kind: "none", Notice: `The job has no logs: ${cause}. See \`steppe job status${flag} ${jobId}\`` }];
   }
 

@@ -1,5 +1,10 @@
 // The frames of `/v1/job/:id/logs`, one JSON object per line. `{}` is a heartbeat. Browsers load this file too.
 
+/** A sender writes about this much at once. */
+export const BATCH_BYTES = 32 * 1024;
+/** About the size of a line's frame without its text. */
+export const FRAME_BYTES = 200;
+
 export const LOG_TYPES = ["stdout", "stderr"] as const;
 export type LogType = (typeof LOG_TYPES)[number];
 

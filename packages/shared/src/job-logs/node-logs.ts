@@ -2,7 +2,14 @@ import { type Clock, pause } from "../clock.js";
 import { errorMessage, SteppeError } from "../errors.js";
 import { EventLoopSlices } from "../event-loop-slices.js";
 import { Semaphore } from "../mutex.js";
-import { allocationLabel, type LogLine, type LogOrigin, type NodeLogFrame } from "./frames.js";
+import {
+  allocationLabel,
+  BATCH_BYTES,
+  FRAME_BYTES,
+  type LogLine,
+  type LogOrigin,
+  type NodeLogFrame,
+} from "./frames.js";
 import { lineMatcherOf } from "./line-matcher.js";
 import { LogReader, type MatchLines, type ReadLine } from "./log-reader.js";
 import { EXACT_WITHIN_MS, type LogSource } from "./log-source.js";
@@ -14,9 +21,6 @@ const HOLD_MS = 500;
 const POLL_MS = 250;
 /** How many outputs are read at once. */
 const READS_MAX = 8;
-const BATCH_BYTES = 32 * 1024;
-/** About the size of a line's frame without its text. */
-const FRAME_BYTES = 200;
 
 export interface NodeLogsOptions {
   /** The wanted outputs. It is called again while following, to find new allocations. */

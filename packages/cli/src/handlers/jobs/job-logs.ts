@@ -1,6 +1,6 @@
 import { once } from "node:events";
 
-import { sleep, StatusError, SteppeError, systemClock } from "@steppe/shared";
+import { namespaceFlag, sleep, StatusError, SteppeError, systemClock } from "@steppe/shared";
 import { type LogLine, logLineText, LogResume, type NodeLogFrame, readFrames } from "@steppe/shared/job-logs";
 
 import { errors } from "../../errors.js";
@@ -36,7 +36,7 @@ export async function showJobLogs(invocation: Invocation): Promise<number> {
   const collected = await findCollectedJob(invocation.api, invocation.arg(0));
   if (collected) {
     const { ID: id, Namespace } = collected;
-    throw errors.jobCollected({ id, flags: Namespace === "default" ? "" : ` -namespace=${Namespace}` });
+    throw errors.jobCollected({ id, flags: namespaceFlag(Namespace) });
   }
   const job = await findJob(invocation);
   await checkNames(invocation, job);

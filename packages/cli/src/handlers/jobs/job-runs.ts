@@ -1,6 +1,6 @@
 import { stripVTControlCharacters } from "node:util";
 
-import { StatusError } from "@steppe/shared";
+import { namespaceFlag, StatusError } from "@steppe/shared";
 import type { JobRun, JobRunOutput, JobRunsResponse } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
@@ -132,13 +132,12 @@ function printChart({ out }: Invocation, finished: readonly JobRun[]): void {
 
 function printLastFailure({ out }: Invocation, run: JobRun): void {
   const word = (text: string): string => (/^[\w./-]+$/.test(text) ? text : shellQuoted(text));
-  const namespace = run.Namespace === "default" ? "" : `-namespace=${run.Namespace} `;
   out.line();
   out.heading(out.colour("red", "Last Failed Run"));
   out.pairs([
     ["Ended", timeText(run.FinishTime)],
     ["Reason", printable(run.Reason)],
-    ["Details", `steppe job runs ${namespace}${word(run.JobID)} ${word(run.ID)}`],
+    ["Details", `steppe job runs${namespaceFlag(run.Namespace)} ${word(run.JobID)} ${word(run.ID)}`],
   ]);
 }
 

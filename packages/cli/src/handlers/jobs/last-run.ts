@@ -1,4 +1,5 @@
 import type { ResponseOf } from "@steppe/api";
+import { namespaceFlag } from "@steppe/shared";
 import { isRunOf } from "@steppe/shared/job-log-frames";
 
 import { errors } from "../../errors.js";
@@ -26,8 +27,5 @@ export async function allocationsOfLastRun(
     invocation.note(`Using the last run, ${run.ID}`);
     return allocations;
   }
-  throw errors.noRunAllocation({
-    id: job.ID,
-    flags: job.Namespace === "default" ? "" : ` -namespace=${job.Namespace}`,
-  });
+  throw errors.noRunAllocation({ id: job.ID, flags: namespaceFlag(job.Namespace) });
 }
