@@ -1,4 +1,4 @@
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 
 import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
 
@@ -52,6 +52,37 @@ describe("the next agent continues", () => {
     await restartAgent();
     for (const name of names) await machine.awaitStarts(name, 2);
     for (const name of names) expect(machine.lines(name)).toEqual(["started one", "started two"]);
+  });
+
+  test("a log, whose lines keep their times", async () => {
+    const steps = ["meanwhile", "after"].map((line) => `${awaitGo(line)}; echo ${line}; echo >${machine.path(line)}`);
+    await machine.run("timed", machine.task("timed", "", `echo before; ${steps.join("; ")}; ${IDLE}`));
+    const awaitLines = (count: number) =>
+      until(async () => {
+        const { status, text } = await machine.cluster.request("server", "/v1/job/timed/logs?lines=all&type=stdout");
+        const frames =
+          status === 200
+            ? text
+                .split("\n")
+                .filter(Boolean)
+                .map((frame) => JSON.parse(frame))
+            : [];
+        const lines = frames.filter(({ Data }) => Data);
+        return lines.length === count && lines;
+      }, `${count} lines`);
+    const markSizes = async (): Promise<number[]> => {
+      const directory = `${machine.dataDir}/client/drivers/${(await machine.allocation("timed")).ID}.log-times`;
+      return existsSync(directory) ? readdirSync(directory).map((name) => statSync(`${directory}/${name}`).size) : [];
+    };
+    await until(async () => (await markSizes()).some((size) => size > 0), "the time of the first line");
+    const [first] = await awaitLines(1);
+    await restartAgent(() => (go("meanwhile"), awaitNote("meanwhile")));
+    await awaitLines(2);
+    go("after");
+    const lines = await awaitLines(3);
+    expect(lines.map(({ Data }) => Data)).toEqual(["before\n", "meanwhile\n", "after\n"]);
+    expect(lines[0]).toEqual(first);
+    expect(lines.map(({ Time }) => Time)).toEqual(lines.map(({ Time }) => Time).sort());
   });
 
   test("a restart of all tasks", async () => {

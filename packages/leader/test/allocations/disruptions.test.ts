@@ -376,7 +376,7 @@ test("a job does not start on the health of a copy whose node is down, and start
   const waiting = web({ type: "batch", count: 1, job });
   leader.register(waiting);
   await settle();
-  expect(leader.live(waiting)).toEqual([]);
+  expect(leader.live(waiting).map(({ Name }) => Name)).toEqual([]);
   setStatus(node, "ready");
   await settle();
   expect(leader.live(waiting)).toHaveLength(1);
