@@ -30,7 +30,8 @@ export async function callPeer(
     const watch = (): void => (target.process.alive ? void (timer = from.process.after(POLL_MS, watch)) : lose());
     let timer = from.process.after(POLL_MS, watch);
     const serve = async (): Promise<void> => {
-      const response = await target.handlers.onRequest(request, { signal });
+      // As on a real connection, each attempt has a signal of its own.
+      const response = await target.handlers.onRequest(request, { signal: AbortSignal.any([signal]) });
       const whole = toWireResponse(await bufferResponse(response));
       const body = response.body instanceof Readable ? Readable.from([whole.body], { objectMode: false }) : whole.body;
       if (!target.process.alive) return;
