@@ -110,7 +110,9 @@ export const nodeAgentHandlers = {
     const pairs = (Allocs ?? []).flatMap((update) => {
       const alloc = context.state.get("allocations", update.ID);
       // A node agent may update only the allocations of its own node.
-      return alloc?.NodeID === node.ID ? [{ update, alloc }] : [];
+      if (alloc?.NodeID !== node.ID) return [];
+      // Its resources may be another's by now. An agent that orders its reports stops it, and an older one must be told.
+      return Order && revives(alloc, update.ClientStatus) ? [] : [{ update, alloc }];
     });
     if (pairs.length === 0) return writeResult(context.state.index, {});
     const failed = pairs.filter(({ update, alloc }) => needsReplacing(alloc, update.ClientStatus));
@@ -261,10 +263,13 @@ function needsReplacing(alloc: Allocation, status: string): boolean {
   return group?.ReschedulePolicy !== null;
 }
 
-/**
- * Whether an allocation that may have been replaced is being reported again: one in the state `unknown`, or one that
- * still runs although a restored snapshot has it as ended.
- */
+/** Whether an allocation still runs although a restored snapshot has it as ended. */
+function revives(alloc: Allocation, status: string): boolean {
+  if (alloc.DesiredStatus !== AllocDesiredStatus.run || alloc.ClientStatus === AllocClientStatus.lost) return false;
+  return clientTerminal(alloc) && (status === AllocClientStatus.pending || status === AllocClientStatus.running);
+}
+
+/** Whether an allocation that may have been replaced is being reported again: one that is `unknown`, or has ended. */
 function hasReconnected(alloc: Allocation, status: string): boolean {
   if (alloc.DesiredStatus !== AllocDesiredStatus.run) return false;
   if (clientTerminal(alloc)) return status === AllocClientStatus.pending || status === AllocClientStatus.running;

@@ -53,6 +53,19 @@ describe("node agents", () => {
     }
   });
 
+  test.each([
+    ["stays ended if its agent stops it by itself", { Term: 2, Number: 1 }, "failed"],
+    ["runs again if its agent is an older one", undefined, "running"],
+  ])("an ended allocation that is reported as running %s", async (_name, Order, ClientStatus) => {
+    const server = await placed();
+    const report = (body: object) => server.ask("PUT", `/v1/node/${N}/allocations`, body, secretOf(N));
+    await report({ Allocs: [{ ID: A, ClientStatus: "failed" }] });
+    expect((await report({ Allocs: [{ ID: A, ClientStatus: "running" }], Order })).json).toEqual({
+      Index: expect.any(Number),
+    });
+    expect(server.state.get("allocations", A)?.ClientStatus).toBe(ClientStatus);
+  });
+
   test("a service that has only lifecycle tasks is not placed again when it completes", async () => {
     const server = new TestServer();
     await addWorker(server, N);
