@@ -6,8 +6,9 @@ import { type CommittedState, describe, isLive } from "./committed-state.js";
 
 /** Checks what the servers start: queues, overlaps, dependencies, repeated work, and where a move leads. */
 export class PlacementPromises {
-  /** When an operator last forced a periodic launch, which may overlap. */
-  forcedLaunchMs: number | undefined;
+  /** Whether an operator has asked for a periodic launch, which may overlap. A paused server can serve that late. */
+  hasForcedLaunch = false;
+  #forcedLaunchMs: number | undefined;
   readonly #state: CommittedState;
   readonly #story: Story;
   /** When the servers learned that a batch allocation had completed. */
@@ -28,7 +29,7 @@ export class PlacementPromises {
   onCommit(changes: readonly Change[]): void {
     this.#clearReleases();
     for (const change of changes) {
-      if (change.table === "jobs" && change.after && !change.before) this.#checkOverlap(change.after);
+      if (change.table === "jobs" && change.after && !change.before) this.#checkOverlap(change.after, changes);
       if (change.table !== "allocations" || !change.after) continue;
       const { before, after } = change;
       if (after.ClientStatus === "complete" && before?.ClientStatus !== "complete")
@@ -60,9 +61,13 @@ export class PlacementPromises {
     this.#story.broken("a queue keeps its limit", text, job.ID);
   }
 
-  #checkOverlap(child: Job): void {
+  #checkOverlap(child: Job, changes: readonly Change[]): void {
     const parent = this.#state.view.get("jobs", jobKey(child.Namespace, child.ParentID));
-    if (!parent?.Periodic?.ProhibitOverlap || this.#state.isRecent(this.forcedLaunchMs)) return;
+    if (!parent?.Periodic?.ProhibitOverlap) return;
+    const isScheduled = changes.some(({ table }) => table === "periodicLaunches");
+    if (this.hasForcedLaunch && !isScheduled) this.#forcedLaunchMs = this.#state.nowMs;
+    // The leader may have decided on a scheduled launch just before the forced one.
+    if (this.#state.isRecent(this.#forcedLaunchMs)) return;
     const other = this.#childrenOf(child).find((one) => !one.Stop && this.#allocationsOf(one).some(isLive));
     if (other) this.#story.broken("launches do not overlap", `${child.ID} begins while ${other.ID} runs`, child.ID);
   }

@@ -143,10 +143,8 @@ export const JOB_STEPS: Readonly<Record<string, Step>> = {
   forceLaunch: onJob(
     ({ launches }) => launches === "periodic",
     async ({ scenario, job, send }) => {
-      const { promises, world } = scenario.parts;
-      promises.placements.forcedLaunchMs = Infinity;
+      scenario.parts.promises.placements.hasForcedLaunch = true;
       await send(`job periodic force ${job.id}`, jobPath(job, "/periodic/force"));
-      promises.placements.forcedLaunchMs = world.nowMs;
     },
   ),
   changeVariable: onJob(hasTemplate, ({ scenario, job, number }) =>
