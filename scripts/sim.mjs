@@ -23,6 +23,7 @@ if (values.help) {
 
 await prepare();
 const { JOB_KINDS, mutations, productMutations } = await import("../packages/sim/dist/index.js");
+const { LOG_VERSION } = await import("../packages/state/dist/index.js");
 // Only the simulation of Raft has `--options`.
 const isRaft = values.raft || values.options !== undefined;
 const simulation = await import(isRaft ? "./sim/raft.mjs" : "./sim/product.mjs");
@@ -75,6 +76,9 @@ function productChanges() {
   const jobs = listOf(values.jobs);
   for (const name of jobs ?? [])
     if (!Object.hasOwn(JOB_KINDS, name)) refuse(`There is no job ${name}: --list shows them.`);
+  if (numberOf("log-version", 1) > LOG_VERSION) refuse(`The newest log version is ${LOG_VERSION}.`);
+  if (!/^(none|[\d,]+)$/.test(values.steps ?? "none"))
+    refuse("--steps takes the numbers of a seed's steps, as a failure prints them, or `none`.");
   return {
     seconds: numberOf("seconds", 1),
     servers: numberOf("servers", 1),

@@ -17,7 +17,7 @@ export function readOptions(text) {
     const [name, value] = part.split("=");
     if (!optionNames.includes(name) || !Number.isFinite(Number(value))) {
       console.error(`There is no option ${part}: --raft --list shows them.`);
-      process.exit(1);
+      process.exit(2);
     }
     found[name] = Number(value);
   }

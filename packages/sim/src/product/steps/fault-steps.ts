@@ -75,7 +75,7 @@ const interruptWrite: Step = (scenario, random) => {
   };
   if (!name) return;
   servers.atNextProposal.set(name, (leader) => {
-    if (isOutage) nodes.storage.isAvailable = false;
+    if (isOutage && !scenario.haveFaultsEnded) nodes.storage.isAvailable = false;
     scenario.later((isOutage ? OUTAGE_MS : delayMs) / 1000, () => interrupt(leader));
   });
 };
