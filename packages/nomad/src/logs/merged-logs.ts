@@ -9,7 +9,7 @@ import {
   TimeQueue,
 } from "@steppe/shared/job-logs";
 import { jobKey } from "@steppe/state";
-import type { Allocation } from "@steppe/structs";
+import { type Allocation, terminalStatus } from "@steppe/structs";
 
 import { reasonForNoLines } from "./missing-logs.js";
 import type { JobLogsRequest } from "./node-connection.js";
@@ -162,7 +162,8 @@ export class MergedLogs implements FeedListener {
   #isWanted({ JobID, AllocID }: LogLine): boolean {
     const { context, jobId, query } = this.#request;
     if (query.tailBytes === undefined) return true;
-    return JobID === jobId && !context.state.get("allocations", AllocID)?.NextAllocation;
+    const alloc = context.state.get("allocations", AllocID);
+    return JobID === jobId && !(alloc?.NextAllocation && terminalStatus(alloc));
   }
 
   /** A node that does not answer holds this time back, so a client that reconnects still gets that node's lines. */

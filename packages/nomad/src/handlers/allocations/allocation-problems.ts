@@ -35,9 +35,15 @@ export interface ProblemFacts {
 
 type Finding = Pick<AllocationProblem, "Kind" | "Task" | "Message">;
 
-/** The allocations that are neither stopped nor replaced. */
-export const currentAllocations = (allocations: readonly Allocation[]): Allocation[] =>
-  allocations.filter((alloc) => !alloc.NextAllocation && !serverTerminal(alloc));
+/**
+ * The allocations that are neither stopped nor replaced. One can outlive its replacement: after a cancelled move with
+ * `start_first`, or when its node reconnects.
+ */
+export function currentAllocations(allocations: readonly Allocation[]): Allocation[] {
+  const wanted = allocations.filter((alloc) => !serverTerminal(alloc));
+  const latest = new Set(wanted.filter((alloc) => !alloc.NextAllocation).map(({ Name }) => Name));
+  return wanted.filter((alloc) => !alloc.NextAllocation || (!clientTerminal(alloc) && !latest.has(alloc.Name)));
+}
 
 /** The main problem of each current allocation that has one, in the order of their names. */
 export function allocationProblems(facts: ProblemFacts): AllocationProblem[] {

@@ -40,6 +40,21 @@ const deployment = (Status: string, group: object = {}): Deployment =>
 const ended = (seconds: number, ExitCode = 1) => event("Terminated", seconds, { ExitCode });
 
 describe("how a job is", () => {
+  test("a copy that has outlived its replacement counts, and not twice while both run", () => {
+    const old = allocation("running", 0, [], { NextAllocation: "a2" });
+    for (const [ClientStatus, DesiredStatus] of [
+      ["failed", "stop"],
+      ["running", "run"],
+    ])
+      expect(state({ allocations: [old, allocation(ClientStatus, 0, [], { ID: "a2", DesiredStatus })] })).toEqual([
+        "healthy",
+        "",
+      ]);
+    const both = [old, allocation("running", 0, [], { ID: "a2" })];
+    const TaskGroups = [{ ...job().TaskGroups[0], Count: 2 }];
+    expect(state({ job: job({ TaskGroups }), allocations: both })[1]).toMatch(/^1 of 2 run/);
+  });
+
   test("a service that ends and is started again and again is crashing, also while it runs or waits", () => {
     const running = allocation("running", 218, [event("Started", 25), ended(20, 3), event("Started", 4)]);
     expect(state({ allocations: [running], deployment: deployment("failed") })).toEqual([
