@@ -2,8 +2,8 @@ import { describe, expect, test } from "@jest/globals";
 import { LOG_VERSION } from "@steppe/state";
 import type { Job, Node } from "@steppe/structs";
 
-import { explain, type Explanation } from "../src/index.js";
 import { type JobOptions, TestState } from "./fixtures.js";
+import { why } from "./why.js";
 import { addVolumeNode, volumeJob } from "./volume-fixtures.js";
 
 /** Registers the job, and returns where its allocations run, as `INDEX NODE`. */
@@ -17,14 +17,6 @@ const where = (state: TestState, job: Job): string[] =>
     .liveAllocs(job)
     .map(({ Name, NodeName }) => `${Name.slice(-2, -1)} ${NodeName}`)
     .sort();
-
-function why(state: TestState, job: Job): Explanation {
-  const evaluation = state.evaluation(job);
-  const stored = state.store.get("jobs", `default\0${job.ID}`)!;
-  const context = { nowMs: state.nowMs, random: state.random };
-  const steps = explain(state.store.snapshotView(), stored, evaluation, context, { maxNodes: 3 });
-  for (let step = steps.next(); ; step = steps.next()) if (step.done) return step.value;
-}
 
 const prefer = (node: string) => ({
   Affinities: [{ LTarget: "${node.unique.name}", RTarget: node, Operand: "=", Weight: 100 }],

@@ -2,6 +2,7 @@ import { describe, expect, test } from "@jest/globals";
 import { type Allocation, deploymentActive, type Job } from "@steppe/structs";
 
 import { type JobOptions, makeJob, TestState } from "./fixtures.js";
+import { why } from "./why.js";
 
 const DependsOn = [{ Job: "schema", Condition: "complete" }];
 
@@ -88,6 +89,17 @@ describe("a new version whose dependency is not met", () => {
     state.endMigration("complete");
     state.settle(state.store.get("evaluations", BlockedEval ?? "")!);
     expect(state.releases).toEqual(started);
+  });
+
+  test("says that the other job has ended without completing", () => {
+    const state = new Release(site(1));
+    const schema = makeJob({ id: "schema", type: "batch", group: { ReschedulePolicy: { Attempts: 0 } } });
+    state.run(schema);
+    state.run(site(2));
+    const notes = () => why(state, state.job).Notes;
+    expect(notes()).toEqual([]);
+    state.endMigration("failed");
+    expect(notes()).toEqual([expect.stringMatching(/^job schema has ended without meeting the condition/)]);
   });
 
   const ENDINGS: Record<string, (state: Release, alloc: Allocation) => unknown> = {

@@ -13,6 +13,7 @@ import {
   isParameterized,
   isPeriodic,
   type Job,
+  JobStatus,
   JobType,
   type NodeScore,
   QUEUED,
@@ -163,6 +164,7 @@ export function* explain(
     Notes: [
       ...[describeQueue(view, wanted) ?? []].flat(),
       ...notes(view, wanted),
+      ...endedDependencyNotes(view, groups),
       ...budgetNotes(run, wanted),
       ...claimNotes(run, wanted, namesNodes),
       ...csiNotes(view, run.allocs, namesNodes),
@@ -295,17 +297,25 @@ function notes(view: ReadView, job: Job): string[] {
   return found;
 }
 
+/** Notes on the awaited jobs that will not go on without an operator. */
+function endedDependencyNotes(view: ReadView, groups: readonly GroupExplanation[]): string[] {
+  const awaited = groups.flatMap(({ Awaits }) => Awaits ?? []).filter(({ Condition }) => Condition !== QUEUED);
+  const jobs = new Set(awaited.flatMap(({ Namespace, JobID }) => view.get("jobs", jobKey(Namespace, JobID)) ?? []));
+  return [...jobs]
+    .filter(({ Status, Stop }) => Status === JobStatus.dead && !Stop)
+    .map(({ ID }) => `job ${ID} has ended without meeting the condition: correct it, and run it again`);
+}
+
 /** Notes on groups whose drain or update waits for unavailable copies, other than a deployment's newest. */
 function budgetNotes({ view, allocs, deploymentID }: EvaluationRun, job: Job): string[] {
   const isDeploying = view.get("deployments", deploymentID)?.Status === DeploymentStatus.running;
   return job.TaskGroups.flatMap(({ Name, Update, Migrate }) => {
     const live = allocs.filter((alloc) => alloc.TaskGroup === Name && !terminalStatus(alloc));
-    const { unavailable } = new DisruptionBudget(job, Name, live);
+    const { unavailable } = new DisruptionBudget(job, Name, allocs);
+    const copies = `${unavailable} of its copies ${unavailable === 1 ? "is" : "are"}`;
     const note = (what: string, limit = 0): string[] =>
       limit > 0 && unavailable >= limit
-        ? [
-            `group ${Name}: ${what} waits, because ${unavailable} of its copies are unavailable, and max_parallel is ${limit}`,
-          ]
+        ? [`group ${Name}: ${what} waits, because ${copies} unavailable, and max_parallel is ${limit}`]
         : [];
     const own = live.filter((alloc) => alloc.DeploymentID === deploymentID);
     const hasUpdate = isDeploying && own.length < live.length && own.every((alloc) => alloc.DeploymentStatus?.Healthy);

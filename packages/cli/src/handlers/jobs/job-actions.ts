@@ -55,6 +55,8 @@ async function stopQueued(invocation: Invocation): Promise<number> {
     const name = await targetJob(invocation, given);
     const { Stopped } = await api.request("cancelJobQueue", byId(name));
     out.line(`Stopped ${Stopped} waiting job(s) of "${name.ID}"`);
+    if (Stopped === 0)
+      invocation.note("-queued stops the children that wait for `max_running`. To stop the job itself, leave it out");
   }
   return 0;
 }

@@ -29,13 +29,14 @@ export async function whyJob(invocation: Invocation): Promise<number> {
 function printGroup({ out, verbose }: Invocation, group: Group): void {
   out.line();
   const pending = group.Pending > 0 ? ` ${group.Pending} placed but not running,` : "";
-  out.heading(
-    `Task Group "${group.Name}": ${group.Running} of ${group.Desired} running,${pending} ${group.Missing} cannot be placed`,
-  );
+  const waits = waitLines(group.Awaits);
+  const onlyWaits = waits.length > 0 && group.Fitting > 0 && !group.Quota;
+  const missing = `${group.Missing} ${onlyWaits ? "not placed yet" : "cannot be placed"}`;
+  out.heading(`Task Group "${group.Name}": ${group.Running} of ${group.Desired} running,${pending} ${missing}`);
   for (const { AllocID, Message } of group.Problems ?? [])
     out.line(`Allocation ${idText(AllocID, verbose)}: ${Message}`);
-  for (const line of waitLines(group.Awaits)) out.line(line);
-  if (group.Missing === 0) return;
+  for (const line of waits) out.line(line);
+  if (group.Missing === 0 || onlyWaits) return;
   if (group.Quota) return out.line(`Quota "${group.Quota.Name}": ${(group.Quota.Exhausted ?? []).join(", ")}`);
   const fitting = group.Fitting === 0 ? "none fits" : group.Fitting === 1 ? "1 fits" : `${group.Fitting} fit`;
   out.line(`Of ${group.Nodes} ${group.Nodes === 1 ? "node" : "nodes"} ${fitting}.`);
