@@ -2,9 +2,11 @@ import type { ReadView } from "@steppe/state";
 import {
   AllocClientStatus,
   type Allocation,
+  dependenciesOf,
   findGroup,
   type Job,
   JobType,
+  nameIndex,
   NodeStatus,
   PresentHealth,
   RollingRestartStatus,
@@ -95,7 +97,7 @@ export class DisruptionBudget {
   readonly #canaries: Pool;
 
   /**
-   * `allocs` may include other groups. `ended` corrects the number of wanted copies by those that have failed.
+   * `allocs` may include other groups, and those that have ended. `ended` corrects the number of wanted copies by those that have failed.
    */
   constructor(job: Job, groupName: string, allocs: readonly Allocation[], ended: Ended = {}) {
     this.#job = job;
@@ -105,7 +107,7 @@ export class DisruptionBudget {
     this.#canaries = this.#poolOf(canaries, new Set(canaries.map(({ Name }) => Name)).size);
     if (job.Type === JobType.service) {
       // A higher count that is not rolled out yet, such as one behind canaries, has lost nothing.
-      const placed = copies.reduce((most, { Job }) => Math.max(most, findGroup(Job, groupName)?.Count ?? 0), 0);
+      const placed = Math.max(highestCount(copies), addedDuringWait(job, groupName, copies, allocs));
       this.#copies = this.#poolOf(
         copies,
         Math.min(placed, findGroup(job, groupName)?.Count ?? placed) - (ended.abandoned ?? 0),
@@ -153,6 +155,23 @@ export class DisruptionBudget {
       serving: new Set(kept.filter((alloc) => this.isServing(alloc))),
     };
   }
+}
+
+const countOf = ({ Job, TaskGroup }: Allocation): number => findGroup(Job, TaskGroup)?.Count ?? 0;
+
+const highestCount = (copies: readonly Allocation[]): number =>
+  copies.reduce((most, alloc) => Math.max(most, countOf(alloc)), 0);
+
+/**
+ * While a version waits for its dependencies, its count is reached with copies of an older version, which has a lower
+ * one. Their names tell that count, also if some have ended since. 0 if there are no such copies.
+ */
+function addedDuringWait(job: Job, group: string, copies: readonly Allocation[], all: readonly Allocation[]): number {
+  if (dependenciesOf(job, group).length === 0) return 0;
+  const versions = new Set(copies.map(({ Job }) => Job.JobModifyIndex));
+  return all
+    .filter((alloc) => alloc.TaskGroup === group && versions.has(alloc.Job.JobModifyIndex) && !isCanary(alloc))
+    .reduce((most, alloc) => (nameIndex(alloc) < countOf(alloc) ? most : Math.max(most, nameIndex(alloc) + 1)), 0);
 }
 
 const isMoving = (alloc: Allocation): boolean => alloc.DesiredTransition?.Migrate === true;

@@ -93,7 +93,7 @@ describe("a group that waits for another job", () => {
     const db = makeJob({ id: "db", job: { Update: { MaxParallel: 0 } } });
     const web = waiting("web", [{ Job: "db" }], { count: 3 });
     state.settle(state.register(db));
-    state.report(state.allocs(db)[0] as Allocation, "running");
+    state.report(state.allocs(db)[0] as Allocation, "running", true);
     state.settle(state.register(web));
     expect(state.liveAllocs(web)).toHaveLength(3);
     state.apply("jobDeregister", { namespace: "default", jobID: "db", purge: true, evaluation: null, submitTimeNs: 1 });

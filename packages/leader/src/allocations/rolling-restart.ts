@@ -74,7 +74,7 @@ export function nextRestarts(
   const allocs = all.filter((one) => one.TaskGroup === group.Name && one.Job.CreateIndex === job.CreateIndex);
   const live = allocs.filter((alloc) => !terminalStatus(alloc));
   const asking = live.filter(hasOpenRequest).sort((a, b) => a.CreateIndex - b.CreateIndex);
-  const budget = new DisruptionBudget(job, group.Name, live, { lacking: nodesLackingCopy(job, allocs, knowledge) });
+  const budget = new DisruptionBudget(job, group.Name, allocs, { lacking: nodesLackingCopy(job, allocs, knowledge) });
   const down = budget.unavailable;
   const busy = live.filter(isRestarting);
   const crashed = down > 0 ? allocs.findLast((one) => one.ClientStatus === "failed" && isRestarting(one)) : undefined;

@@ -382,6 +382,57 @@ test("a job does not start on the health of a copy whose node is down, and start
   expect(leader.live(waiting)).toHaveLength(1);
 });
 
+test.each([
+  ["a first start", []],
+  ["an update in place", [web({ id: "db", count: 1, job: { Meta: {}, Priority: 60 } })]],
+])(
+  "a job does not start on a copy that has not been healthy for min_healthy_time, after %s",
+  async (_name, updates) => {
+    leader.addNode();
+    const db = makeJob({ id: "db", group: { Update: { MaxParallel: 0 } } });
+    for (const job of [db, ...updates]) {
+      leader.register(job);
+      await settle();
+    }
+    report(leader.live(db), "starting");
+    leader.register(web({ count: 1, job: { DependsOn: [{ Job: "db", Condition: "healthy" }] } }));
+    await settle();
+    expect(leader.live(web()).length).toBe(0);
+    report(leader.live(db), "healthy");
+    await settle();
+    expect(leader.live(web()).length).toBe(1);
+  },
+);
+
+describe("copies that were added while a new version waits count against max_parallel", () => {
+  const job = { DependsOn: [{ Job: "schema", Condition: "complete" }] };
+
+  async function grow() {
+    const node = leader.addNode();
+    await run(release("1", { count: 1 }));
+    const copies = await run(release("2", { count: 4, job }));
+    expect(copies.map(({ Job }) => Job.Version)).toEqual([0, 0, 0, 0]);
+    return { node, copies: copies.sort((a, b) => a.Name.localeCompare(b.Name)) };
+  }
+
+  test("in a drain", async () => {
+    const { node, copies } = await grow();
+    leader.addNode();
+    setDrain(node, DRAIN);
+    await settle();
+    expect(copies.filter((one) => current(one).DesiredStatus === "stop").length).toBe(1);
+  });
+
+  test.each(["is unhealthy", "has failed"])("in a rolling restart, when the last of them %s", async (state) => {
+    const { copies } = await grow();
+    if (state === "has failed") leader.report(copies.slice(3), "failed");
+    else report(copies.slice(3), "unhealthy");
+    report(copies.slice(0, 3), "healthy", { request: 1 });
+    await settle();
+    expect(granted(web()).length).toBe(0);
+  });
+});
+
 describe("a disconnected node", () => {
   const patient = makeJob({ id: "patient", group: { Disconnect: { LostAfter: 10e9 } } });
 

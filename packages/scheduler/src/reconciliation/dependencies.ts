@@ -111,6 +111,6 @@ function meets(view: ReadView, alloc: Allocation, job: Job, condition: string): 
   if (condition === DependencyCondition.complete) return hasSucceeded(alloc) && alloc.Job.Version === job.Version;
   if (condition === DependencyCondition.started)
     return ClientStatus === AllocClientStatus.running || ClientStatus === AllocClientStatus.complete;
-  // Outside a deployment there is no `min_healthy_time` to wait for.
-  return isKnownToServe(view, alloc, alloc.DeploymentID ? undefined : Infinity);
+  // A copy that crashes again and again runs for a moment each time, so every start needs its `min_healthy_time`.
+  return isKnownToServe(view, alloc, 0);
 }

@@ -150,6 +150,10 @@ export class DisruptionPromises {
     // Copies that wait behind canaries or a failed deployment were never there.
     const rolledOut = Math.max(
       ...[alloc, ...copies].map((one) => (one.DeploymentStatus?.Canary ? 0 : countOf(one.Job))),
+      // An older version fills the count of one that waits for its dependencies.
+      job.DependsOn?.length
+        ? new Set([alloc, ...copies].filter((one) => !one.DeploymentStatus?.Canary).map(({ Name }) => Name)).size
+        : 0,
     );
     const wanted = isSystem ? new Set(expected.map((one) => one.NodeID)).size : Math.min(group.Count, rolledOut);
     if (wanted - upCount <= limit) return;
