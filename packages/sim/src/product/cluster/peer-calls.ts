@@ -30,8 +30,13 @@ export async function callPeer(
     const watch = (): void => (target.process.alive ? void (timer = from.process.after(POLL_MS, watch)) : lose());
     let timer = from.process.after(POLL_MS, watch);
     const serve = async (): Promise<void> => {
-      // As on a real connection, each attempt has a signal of its own.
-      const response = await target.handlers.onRequest(request, { signal: AbortSignal.any([signal]) });
+      // As on a real connection, each attempt has its own signal. `AbortSignal.any` would keep the run in memory.
+      const attempt = new AbortController();
+      const abort = (): void => attempt.abort(signal.reason);
+      if (signal.aborted) abort();
+      signal.addEventListener("abort", abort);
+      const response = await target.handlers.onRequest(request, { signal: attempt.signal });
+      signal.removeEventListener("abort", abort);
       const whole = toWireResponse(await bufferResponse(response));
       const body = response.body instanceof Readable ? Readable.from([whole.body], { objectMode: false }) : whole.body;
       if (!target.process.alive) return;
