@@ -16,7 +16,7 @@ async function run(script: Script) {
 describe("a whole simulated cluster keeps the manual's promises", () => {
   test.each([
     3, 15, 43, 111, 131, 133, 207, 350, 538, 6124, 20122, 41480, 42353, 42477, 52477, 81782, 81839, 92238, 101016,
-    110101, 110164, 113378, 115295, 122403,
+    110101, 110164, 113378, 115295, 122403, 123053, 123898, 124297,
   ])("with seed %i", async (seed) => {
     expect((await run({ ...scriptOf(seed), hasController: true })).taskStarts).toBeGreaterThan(3);
   });

@@ -84,6 +84,7 @@ export class Registration {
   #markReady: () => void = () => undefined;
   #listeners: Partial<RegistrationListeners> = {};
   #restoredAt: number | undefined;
+  #missedIndex = 0;
   /** What the servers say about another agent with this node's ID, or "". */
   #duplicate = "";
   #loop: Promise<void> | undefined;
@@ -163,14 +164,16 @@ export class Registration {
   /** Registers or sends a heartbeat; returns how long to wait until the next one. */
   async #contact(): Promise<number> {
     const silentMs = this.lastContactMs ?? 0;
-    const known = this.#registered;
+    const [known, missedIndex] = [this.#registered, this.#missedIndex];
     try {
       if (this.#registered) {
         await this.#accept(await this.#put("heartbeat", { Status: NodeStatus.ready, ...this.#proof.renewalRequest() }));
       } else await this.#register();
       if (this.#retry.hasFailed) this.#logger.info("the servers answer again");
       this.#retry.reset();
-      if (!known || silentMs > this.#ttlMs) this.#listeners.onReconnect?.();
+      // A leader that has stood still can answer a heartbeat and mark the node as down in the same moment.
+      const wasMissed = silentMs > this.#ttlMs || this.#missedIndex !== missedIndex;
+      if (!known || wasMissed) this.#listeners.onReconnect?.();
       this.#markReady();
       this.#rebalance();
       if (this.#awaitsClusterId) return Math.min(CLUSTER_ID_WAIT_MS, this.#ttlMs * 0.4);
@@ -245,6 +248,7 @@ export class Registration {
     this.#lastContactMs = this.#clock.monotonicMs();
     if (response.HeartbeatTTL > 0) this.#ttlMs = response.HeartbeatTTL / NS_PER_MS;
     this.#eligibility = response.SchedulingEligibility;
+    this.#missedIndex = response.LastMissedHeartbeatIndex ?? this.#missedIndex;
     this.#pool.announce(response.Servers);
     this.#awaitsClusterId = response.ClusterID === "";
     this.#noteRestore(response.RestoredAt ?? undefined);

@@ -232,6 +232,7 @@ async function heartbeatResponse(
 ): Promise<WriteResult> {
   const { members, config, duties, state } = context;
   const [duplicate, former] = [noteHolder(context, node.ID), formerClustersOf(state)];
+  const { SchedulingEligibility, LastMissedHeartbeatIndex } = state.get("nodes", node.ID) ?? node;
   const data: NodeContactResponse = {
     HeartbeatTTL: duties.heartbeat(node.ID) * NS_PER_MS,
     Servers: members
@@ -239,9 +240,10 @@ async function heartbeatResponse(
       .filter((member) => member.region === config.region && member.status === "alive")
       .map((member) => member.httpAddress),
     Index: index,
-    SchedulingEligibility: (state.get("nodes", node.ID) ?? node).SchedulingEligibility,
+    SchedulingEligibility,
     ClusterID: originOf(state),
     RestoredAt: restoredAt(state),
+    ...(LastMissedHeartbeatIndex > 0 && { LastMissedHeartbeatIndex }),
     ...(former.length > 0 && { FormerClusters: [...former] }),
     ...(duplicate !== undefined && { Duplicate: duplicate }),
   };

@@ -70,6 +70,8 @@ export const NodeContactResponseSchema = struct("NodeContactResponse", {
   ClusterID: omit(ptr(str())),
   /** Changes when the servers have lost reports, by a restore or a recovery. The node agent then sends all again. */
   RestoredAt: omit(ptr(uint())),
+  /** When the servers last marked the node as down or disconnected. Absent if they never have. */
+  LastMissedHeartbeatIndex: omit(ptr(uint())),
   /** The Raft cluster IDs that a recovery has ended. */
   FormerClusters: omit(list(str())),
   /** Set while another agent with this node's ID is running, and is refused. */
