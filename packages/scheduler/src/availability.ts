@@ -97,7 +97,8 @@ export class DisruptionBudget {
   readonly #canaries: Pool;
 
   /**
-   * `allocs` may include other groups, and those that have ended. `ended` corrects the number of wanted copies by those that have failed.
+   * `allocs` may include other groups, and those that have ended. `ended` corrects the number of wanted copies by
+   * those that have failed.
    */
   constructor(job: Job, groupName: string, allocs: readonly Allocation[], ended: Ended = {}) {
     this.#job = job;

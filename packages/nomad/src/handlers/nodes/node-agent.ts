@@ -111,7 +111,7 @@ export const nodeAgentHandlers = {
       const alloc = context.state.get("allocations", update.ID);
       // A node agent may update only the allocations of its own node.
       if (alloc?.NodeID !== node.ID) return [];
-      // Its resources may be another's by now. An agent that orders its reports stops it, and an older one must be told.
+      // Its resources may be another's by now. An agent that orders its reports stops it by itself.
       return Order && revives(alloc, update.ClientStatus) ? [] : [{ update, alloc }];
     });
     if (pairs.length === 0) return writeResult(context.state.index, {});
