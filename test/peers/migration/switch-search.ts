@@ -236,6 +236,8 @@ export async function searchSwitches(seed: number, old: SearchedCluster, own: Se
     const words = wordsOf(isBack, ...(kind === "system" && below(2) === 0 ? ["-stop-first"] : []));
     const command = startMigrate({ here: ownProxy, nomad: oldProxy }, ...words);
     await logged(words, command.ended);
+    // The response to a killed command's last write can still arrive. An event then would outlast the round.
+    plan.length = 0;
     while (others.length > 0) await others.shift();
     await pipeline.idle();
   }
@@ -271,7 +273,11 @@ export async function searchSwitches(seed: number, old: SearchedCluster, own: Se
       await pipeline.deploy(here, false);
       await pipeline.idle();
     }
-    expect(await run(...wordsOf(isBack, ...flags))).toMatchObject({ code: 0 });
+    let last = await run(...wordsOf(isBack, ...flags));
+    // Nomad fails an allocation that starts just as another seed kills its leader. The switch then undoes itself.
+    if (/has failed in Nomad: .*rpc error.*left running in Steppe/.test(last.text))
+      last = await run(...wordsOf(isBack, ...flags));
+    expect(last).toMatchObject({ code: 0 });
 
     const { version, count } = pipeline.approved;
     const versions = Array(count).fill(version);
