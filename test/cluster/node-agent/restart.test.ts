@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 
 import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
 
@@ -70,11 +70,8 @@ describe("the next agent continues", () => {
         const lines = frames.filter(({ Data }) => Data);
         return lines.length === count && lines;
       }, `${count} lines`);
-    const markSizes = async (): Promise<number[]> => {
-      const directory = `${machine.dataDir}/client/drivers/${(await machine.allocation("timed")).ID}.log-times`;
-      return existsSync(directory) ? readdirSync(directory).map((name) => statSync(`${directory}/${name}`).size) : [];
-    };
-    await until(async () => (await markSizes()).some((size) => size > 0), "the time of the first line");
+    const times = `${machine.dataDir}/client/drivers/${(await machine.allocation("timed")).ID}.log-times/timed/stdout/0`;
+    await until(() => existsSync(times) && statSync(times).size > 0, "the time of the first line");
     const [first] = await awaitLines(1);
     await restartAgent(() => (go("meanwhile"), awaitNote("meanwhile")));
     await awaitLines(2);
