@@ -50,6 +50,7 @@ export * from "./objects/namespaces/namespace.js";
 export * from "./objects/cluster.js";
 export * from "./objects/nodes/pool.js";
 export * from "./objects/network.js";
+export * from "./objects/cluster-network.js";
 export * from "./rules/nodes.js";
 export * from "./rules/services.js";
 export * from "./rules/usage-sum.js";

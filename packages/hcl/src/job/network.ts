@@ -42,6 +42,8 @@ export const NETWORK: BlockSpec = {
     cidr: text("CIDR"),
     ip: text("IP"),
     mbits: intOrNull("MBits"),
+    aliases: extension(texts("Aliases")),
+    search_job: extension(text("SearchJob")),
   },
   blocks: {
     port: list("ports", PORT),

@@ -35,6 +35,10 @@ export const NetworkResourceSchema = struct("NetworkResource", {
   ReservedPorts: omit(list(PortSchema)),
   DynamicPorts: omit(list(PortSchema)),
   CNI: omit(ptr(struct("CNIConfig", { Args: map(str()) }))),
+  /** In the cluster network: more names of the group. */
+  Aliases: extension(list(str())),
+  /** In the cluster network: a job of the same namespace whose short names resolve too. */
+  SearchJob: extension(str()),
 });
 export interface NetworkResource extends Static<typeof NetworkResourceSchema> {}
 

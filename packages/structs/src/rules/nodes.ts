@@ -142,7 +142,7 @@ const IDENTITY = {
 };
 const PORT = own("Label", "Value", "To", "HostNetwork", "IgnoreCollision", "Count");
 const NETWORK = {
-  ...own("Device", "CIDR", "IP", "Hostname", "MBits"),
+  ...own("Device", "CIDR", "IP", "Hostname", "MBits", "Aliases", "SearchJob"),
   DNS: own("Servers", "Searches", "Options"),
   ReservedPorts: PORT,
   DynamicPorts: PORT,

@@ -87,8 +87,10 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     parentBlocks: "`group`",
     about: "[Ports and networks](../running-jobs/jobs.md#ports-and-networks).",
     fields: {
-      mode: ["`host`", "`host`, `bridge`, `none` or `cni/NAME`."],
-      hostname: ["", "With `bridge`: the group's host name."],
+      mode: ["`host`", "`host`, `bridge`, `cluster`, `none` or `cni/NAME`."],
+      hostname: ["", "With `bridge` or `cluster`: the group's host name."],
+      aliases: ["", "With `cluster`: more names of the group."],
+      search_job: ["", "With `cluster`: a job of the same namespace whose short names resolve too."],
     },
   },
   port: {
@@ -96,9 +98,9 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     about: "Tasks see the port `http` as `NOMAD_PORT_http` and `NOMAD_ADDR_http`.",
     fields: {
       static: ["one that is free", "A fixed port of the node."],
-      to: ["the same", "With `bridge` and in containers: the port that the task listens on."],
+      to: ["the same", "With `bridge`, `cluster` and in containers: the port that the task listens on."],
       count: ["`1`", "[A range](../running-jobs/jobs.md#ranges-of-ports) of so many ports, which begins at this one."],
-      host_network: ["`default`", "The node's `host_network` to open it on."],
+      host_network: ["`default`", "The node's `host_network` to open it on. Every node has `loopback`."],
       ignore_collision: ["`false`", "Several groups can share this static port, with `SO_REUSEPORT`."],
     },
   },

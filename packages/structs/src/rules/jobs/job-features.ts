@@ -1,3 +1,4 @@
+import { CLUSTER_MODE, CLUSTER_NETWORK_LOG_VERSION } from "../../objects/cluster-network.js";
 import { CSI_LOG_VERSION } from "../../objects/csi/volume.js";
 import type { Job } from "../../objects/jobs/job.js";
 import type { TaskGroup } from "../../objects/jobs/task-group.js";
@@ -33,6 +34,11 @@ const JOB_FEATURES: Readonly<Record<string, JobFeature>> = {
     since: CSI_LOG_VERSION,
   },
   connect: { isUsedBy: ({ Services }) => (Services ?? []).some(connectKind), needsNode: true, since: MESH_LOG_VERSION },
+  cluster_network: {
+    isUsedBy: ({ Networks }) => (Networks ?? []).some(({ Mode }) => Mode === CLUSTER_MODE),
+    needsNode: true,
+    since: CLUSTER_NETWORK_LOG_VERSION,
+  },
 };
 
 export function restartsRolling({ Templates, Vault }: Task): boolean {
