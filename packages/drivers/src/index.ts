@@ -22,3 +22,4 @@ export { killOrphans } from "./process/orphans.js";
 export { unreadDriverSettings } from "./unread-settings.js";
 export { LogTimes, readTimeMarks } from "./contract/log-times.js";
 export type { LogRotation } from "./contract/task-logs.js";
+export { editClusterNames, hostsFile } from "./contract/hosts-file.js";

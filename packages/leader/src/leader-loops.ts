@@ -7,6 +7,7 @@ import { RestartCoordinator } from "./allocations/restart-coordinator.js";
 import { StrandedAllocations } from "./allocations/stranded-allocations.js";
 import { GarbageCollector } from "./cluster/garbage-collector.js";
 import type { GarbageThresholds } from "./cluster/garbage.js";
+import { ClusterNetworkLoop } from "./cluster-network/network-loop.js";
 import { DeploymentWatcher } from "./deployments/deployment-watcher.js";
 import { BlockedEvaluations } from "./evaluations/blocked-evaluations.js";
 import { DisruptionTurns } from "./evaluations/disruption-turns.js";
@@ -96,6 +97,7 @@ export class LeaderLoops {
       this.#stranded,
       new DisconnectedNodes(context),
       new LostServices(context),
+      new ClusterNetworkLoop(context),
       this.deploymentWatcher,
       this.drainer,
       new RestartCoordinator(context, turns),

@@ -81,6 +81,11 @@ export const SERVER_SETTINGS = block({
     exclusiveMinimum: 0,
   }),
   failover_heartbeat_ttl: duration("5m", "How long nodes have to report to a new leader"),
+  cluster_network_range: text(
+    "10.232.0.0/14",
+    "The addresses of [the cluster network](../running-jobs/cluster-network.md#addresses): a private range of at least /20",
+    { format: "cluster-range" },
+  ),
   node_gc_threshold: duration("24h", "How long to keep nodes that are down"),
   job_gc_interval: duration("5m", "How often to delete old objects"),
   job_gc_threshold: duration("4h", "How long to keep finished jobs"),

@@ -30,6 +30,7 @@ export { errors as stateErrors } from "./errors.js";
 export type { RangeOptions, ReadView } from "./schema/read-view.js";
 export type { RowWrite } from "./persistence/row-store.js";
 export {
+  assignmentKey,
   caselessName,
   configEntryKey,
   catalogServiceKey,

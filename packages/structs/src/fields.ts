@@ -72,6 +72,7 @@ export const NAMESPACE_FIELDS: RowForEachField<Namespace> = {
       enabled_network_modes: "EnabledNetworkModes",
       disabled_network_modes: "DisabledNetworkModes",
       service_names: "ServiceNames",
+      allow_network_from: "AllowNetworkFrom",
     }),
   },
   NodePoolConfiguration: { key: "node_pool_config", block: ALLOWANCES },

@@ -42,6 +42,7 @@ export * from "./metrics.js";
 export * from "./rules/devices.js";
 export * from "./rules/mesh-routing.js";
 export * from "./rules/mesh.js";
+export * from "./rules/cluster-network.js";
 export * from "./rules/jobs/dropped-fields.js";
 export * from "./rules/jobs/job-features.js";
 export * from "./rules/placement-problems.js";

@@ -6,6 +6,7 @@ import { Errors, type ValueError, ValueErrorType } from "@sinclair/typebox/error
 import { decodeHcl, locateKey } from "@steppe/hcl";
 import { defineErrors, errorMessage, isRecord, parseDuration } from "@steppe/shared";
 import { decodeText } from "@steppe/shared/text";
+import { isClusterRange } from "@steppe/structs";
 
 import { type ConfigurationFile, SETTINGS } from "./settings.js";
 
@@ -104,10 +105,12 @@ function normalize(schema: TSchema, value: unknown): unknown {
 }
 
 FormatRegistry.Set("duration", (text) => parseDuration(text) !== undefined);
+FormatRegistry.Set("cluster-range", (text) => text === "" || isClusterRange(text));
 FormatRegistry.Set("log-level", (text) => LOG_LEVELS.has(text.toUpperCase()));
 
 const FORMATS: Readonly<Record<string, string>> = {
   duration: 'a duration such as "30s" or "1h30m"',
+  "cluster-range": 'a private IPv4 range of at least /20, written with its first address, such as "10.232.0.0/14"',
   "log-level": `one of ${[...LOG_LEVELS].join(", ")}`,
 };
 

@@ -9,6 +9,7 @@ import { eventEndpoints } from "./cluster/events.js";
 import { operatorEndpoints } from "./cluster/operator.js";
 import { referenceEndpoints } from "./cluster/reference.js";
 import { systemEndpoints } from "./cluster/system.js";
+import { clusterNetworkEndpoints } from "./cluster-network.js";
 import { csiEndpoints } from "./csi.js";
 import { deploymentEndpoints } from "./deployments.js";
 import { evaluationEndpoints } from "./evaluations.js";
@@ -70,6 +71,7 @@ export const endpoints = {
   ...unsupportedEndpoints,
   ...volumeEndpoints,
   ...csiEndpoints,
+  ...clusterNetworkEndpoints,
   ...importEndpoints,
 } as const;
 

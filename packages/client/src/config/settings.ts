@@ -156,6 +156,16 @@ export const CLIENT = block({
   ),
   bridge_network_hairpin_mode: toggle(false, "Let tasks reach their own ports through the node's address"),
   bind_wildcard_default_host_network: toggle(true, "Open ports on all addresses, if there is no `host_network`"),
+  cluster_network: block(
+    {
+      enabled: toggle(true, "Join it once a job uses it"),
+      interface: text("", "The interface that carries it", {
+        otherwise: "that of the advertised address, or else `network_interface`",
+      }),
+      allow_public: toggle(false, "Send and accept its unencrypted packets on public addresses"),
+    },
+    "[The cluster network](../running-jobs/cluster-network.md)",
+  ),
   artifact: ARTIFACT,
   template: TEMPLATE,
   drain_on_shutdown: block({

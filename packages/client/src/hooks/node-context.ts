@@ -41,6 +41,8 @@ export interface NodeContext {
     rows: readonly ServiceRegistration[],
     stale: readonly ServiceKey[],
   ) => void;
+  /** Sets the function to call whenever the servers say that some job uses the cluster network. */
+  readonly onClusterNetwork: (listener: () => void) => void;
   /** Undefined if services and templates use the built-in catalog. */
   readonly consul: ExternalConsul | undefined;
   /** The agent's DNS listener. */

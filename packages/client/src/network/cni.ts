@@ -12,7 +12,14 @@ import {
   type NetworkList,
   type PluginConfig,
 } from "./attachment.js";
-import { closePublishedPorts, openPublishedPorts, restoreMasquerade, type RuleKind } from "./firewall-rules.js";
+import {
+  closePublishedPorts,
+  guardLoopbackPorts,
+  openPublishedPorts,
+  removeLoopbackGuard,
+  restoreMasquerade,
+  type RuleKind,
+} from "./firewall-rules.js";
 import { announceAddresses, interfaceExists } from "./interface.js";
 import { deletePortJumps, pluginMappings, runsForStaleFlows, writePortRanges } from "./port-rules.js";
 import { PROGRAM_PATH } from "./run-program.js";
@@ -73,6 +80,7 @@ export class NetworkPlugins {
     onResult: ResultListener,
   ): Promise<AttachmentResult> {
     for (const plugin of attachment.list.plugins) {
+      if (plugin.type === "portmap") await guardLoopbackPorts(attachment, results.at(-1) ?? {});
       const output = await this.#run("ADD", attachment, plugin, results.at(-1));
       const result = parseResult(output, plugin.type);
       results.push(result);
@@ -95,6 +103,7 @@ export class NetworkPlugins {
     const lacksPorts = kinds.includes("portmap") || kinds.includes("portRanges");
     const exists = await this.#mutex.run(async () => {
       if (!(await interfaceExists(attachment))) return false;
+      await guardLoopbackPorts(attachment, result);
       if (kinds.includes("masquerade")) await restoreMasquerade(attachment, result);
       // These two plugins only add the rules that they do not find.
       const types: readonly string[] = kinds.filter((kind) => kind === "firewall" || kind === "portmap");
@@ -136,6 +145,7 @@ export class NetworkPlugins {
       for (const plugin of [...attachment.list.plugins].reverse())
         await this.#run("DEL", attachment, plugin, previous).catch((error: unknown) => failures.push(error));
       if (failures.length > 0) throw failures[0] as Error;
+      if (result) await removeLoopbackGuard(attachment, result);
     });
   }
 

@@ -26,10 +26,12 @@ import {
  * - `portRanges`: our rules, which do the same for an allocation with many ports.
  * - `masquerade`: the rules of a plugin with `ipMasq`, which give outgoing connections the node's address.
  * - `publishedPorts`: our rule, which accepts the connections that `portmap` has translated.
+ * - `loopbackPorts`: our rule, which keeps other machines from ports on 127.0.0.1.
  */
-export type RuleKind = "firewall" | "portmap" | "portRanges" | "masquerade" | "publishedPorts";
+export type RuleKind = "firewall" | "portmap" | "portRanges" | "masquerade" | "publishedPorts" | "loopbackPorts";
 
 const PUBLISHED_PORTS = "steppe-published-ports";
+const LOOPBACK_PORTS = "steppe-loopback-ports-of-";
 export const PORT_RANGES = "steppe-port-ranges";
 /** Three ports, each for TCP and UDP. Up to here portmap is about as fast as rules for ranges. */
 const PLUGIN_MAPPINGS_MAX = 6;
@@ -46,6 +48,7 @@ const SAVED_RULES: Readonly<Record<RuleKind, RegExp>> = {
   portRanges: new RegExp(`^-A CNI-DN-.*${PORT_RANGES}.* --to-destination \\[?(\\d+\\.[\\d.]+|[\\da-f:]+)`, "gm"),
   masquerade: /^-A POSTROUTING -s (\S+)\/\d+ .*-j CNI-/gm,
   publishedPorts: new RegExp(`^-A CNI-FORWARD -d (\\S+)/\\d+ .*${PUBLISHED_PORTS}`, "gm"),
+  loopbackPorts: new RegExp(`^-A PREROUTING .*${LOOPBACK_PORTS}([\\d.]+)`, "gm"),
 };
 
 /** The rules of a kind have no effect without these jumps, which all allocations share. */
@@ -69,6 +72,7 @@ export function neededRules(attachment: Attachment, result: AttachmentResult): R
     (family) => addresses.find((address) => familyOf(address) === family) ?? [],
   );
   const portmap = list.plugins.find(({ type, capabilities }) => type === "portmap" && capabilities?.["portMappings"]);
+  const hasLoopbackPorts = portmap !== undefined && portMappings.some(({ hostIP }) => hostIP?.startsWith("127."));
   const hasFirewall = list.plugins.some(isIptablesFirewall);
   return {
     firewall: hasFirewall ? addresses : [],
@@ -76,6 +80,7 @@ export function neededRules(attachment: Attachment, result: AttachmentResult): R
     portRanges: usesPortRanges(attachment) ? mapped : [],
     masquerade: list.plugins.some(masqueradesWithIptables) ? addresses : [],
     publishedPorts: hasFirewall && portmap ? mapped : [],
+    loopbackPorts: hasLoopbackPorts ? mapped.filter((address) => familyOf(address) === "iptables") : [],
   };
 }
 
@@ -129,6 +134,26 @@ export async function openPublishedPorts(attachment: Attachment, result: Attachm
 /** @throws `networkFailed` */
 export async function closePublishedPorts(attachment: Attachment, result: AttachmentResult): Promise<void> {
   for (const address of neededRules(attachment, result).publishedPorts) await deleteRule(publishedPortsRule(address));
+}
+
+/**
+ * A neighbor can send the node a packet for 127.0.0.1. The kernel would discard it, but only after portmap's rules have
+ * translated it, and not at all with `route_localnet`. The table `raw` comes before both.
+ */
+function loopbackPortsRule(address: string): Rule {
+  const comment = ["-m", "comment", "--comment", `${LOOPBACK_PORTS}${address}`];
+  const words = ["-d", "127.0.0.0/8", "!", "-i", "lo", ...comment, "-j", "DROP"];
+  return { family: "iptables", table: "raw", chain: "PREROUTING", words };
+}
+
+/** Call this before portmap runs. @throws `networkFailed` */
+export async function guardLoopbackPorts(attachment: Attachment, result: AttachmentResult): Promise<void> {
+  for (const address of neededRules(attachment, result).loopbackPorts) await ensureRule(loopbackPortsRule(address));
+}
+
+/** Call this when portmap has removed its rules. @throws `networkFailed` */
+export async function removeLoopbackGuard(attachment: Attachment, result: AttachmentResult): Promise<void> {
+  for (const address of neededRules(attachment, result).loopbackPorts) await deleteRule(loopbackPortsRule(address));
 }
 
 /**

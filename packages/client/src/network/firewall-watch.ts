@@ -5,7 +5,7 @@ import type { NetworkPlugins } from "./cni.js";
 import { addressesWithRules, neededRules, type RuleKind } from "./firewall-rules.js";
 import { type Family, familyOf, saveRules } from "./iptables.js";
 
-const INTERVAL_MS = 10_000;
+export const FIREWALL_CHECK_INTERVAL_MS = 10_000;
 
 /** The record of an allocation's network. It has a status once the setup is complete. */
 interface RecordedNetwork {
@@ -42,7 +42,7 @@ export class FirewallWatch {
   start(): void {
     const check = (): void =>
       inBackground((this.#running ??= this.#check().finally(() => (this.#running = undefined))));
-    this.#timer = this.#options.clock.every(INTERVAL_MS, check, BACKGROUND);
+    this.#timer = this.#options.clock.every(FIREWALL_CHECK_INTERVAL_MS, check, BACKGROUND);
     check();
   }
 

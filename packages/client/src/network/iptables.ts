@@ -7,7 +7,7 @@ export type Family = (typeof FAMILIES)[number];
 
 export interface Rule {
   readonly family: Family;
-  readonly table: "filter" | "nat";
+  readonly table: "filter" | "nat" | "raw";
   readonly chain: string;
   /** The matches and the target. */
   readonly words: readonly string[];

@@ -6,6 +6,7 @@ import * as path from "node:path";
 import { findPrograms, isExecutable } from "@steppe/linux";
 import { errorMessage, type Logger } from "@steppe/shared";
 import { readJson } from "@steppe/shared/json";
+import { LOOPBACK_NETWORK, NETWORK_ATTRIBUTES } from "@steppe/structs";
 
 import type { ClientConfig } from "../config/config.js";
 import { CLIENT } from "../config/settings.js";
@@ -64,6 +65,7 @@ export async function findNodeNetworks(config: ClientConfig, logger: Logger): Pr
       ...(missing === ""
         ? { "nomad.bridge.hairpin_mode": String(settings.bridge_network_hairpin_mode) }
         : { "steppe.bridge.missing": missing }),
+      ...(missing === "" && !(LOOPBACK_NETWORK in settings.host_network) && { [NETWORK_ATTRIBUTES.loopback]: "true" }),
     },
     bindsAddresses: Object.keys(settings.host_network).length > 0 || !settings.bind_wildcard_default_host_network,
   };

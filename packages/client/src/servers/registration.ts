@@ -41,6 +41,8 @@ export interface RegistrationListeners {
   readonly onRestore: () => void;
   /** Another agent holds the node's ID. */
   readonly onRefused: () => void;
+  /** Some job uses the cluster network. Called for every response. */
+  readonly onClusterNetwork: () => void;
 }
 
 /** What the agent stores about its node, its cluster and its own process. */
@@ -102,8 +104,8 @@ export class Registration {
     this.ready = new Promise((resolve) => (this.#markReady = resolve));
   }
 
-  listen(listeners: RegistrationListeners): void {
-    this.#listeners = listeners;
+  listen(listeners: Partial<RegistrationListeners>): void {
+    this.#listeners = { ...this.#listeners, ...listeners };
   }
 
   /** The node with its status and eligibility from the servers' last response. */
@@ -253,6 +255,7 @@ export class Registration {
     this.#awaitsClusterId = response.ClusterID === "";
     this.#noteRestore(response.RestoredAt ?? undefined);
     this.#noteDuplicate(response.Duplicate ?? "");
+    if (response.HasClusterNetwork) this.#listeners.onClusterNetwork?.();
     await this.#cluster.accepted(response.ClusterID ?? "", response.FormerClusters ?? []);
     if (response.SignedIdentity !== undefined) await this.#proof.accept(response.SignedIdentity);
   }

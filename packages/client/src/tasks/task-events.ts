@@ -1,6 +1,6 @@
 import type { ExitResult } from "@steppe/drivers";
 import { type Clock, formatDuration, nowNs } from "@steppe/shared";
-import type { TaskEvent } from "@steppe/structs";
+import { SHUTDOWN_DELAY_EVENT, type TaskEvent } from "@steppe/structs";
 
 import type { StopCause } from "./task-order.js";
 
@@ -235,7 +235,7 @@ export const signaling = (signal: string, reason: string): EventDraft => ({
 
 export const waitingForShutdownDelay = (delayNs: number): EventDraft => {
   const message = `Waiting for shutdown_delay of ${formatDuration(delayNs)} before killing the task.`;
-  return { Type: "Waiting for shutdown delay", Message: message, DisplayMessage: message, Details: { message } };
+  return { Type: SHUTDOWN_DELAY_EVENT, Message: message, DisplayMessage: message, Details: { message } };
 };
 
 export const unhealthy = (message: string): EventDraft => ({

@@ -6,7 +6,7 @@ import { ConfigReader } from "../config/config-reader.js";
 import type { TaskConfig } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import type { ContainerRules } from "./container-rules.js";
-import { hostsFile } from "./hosts-file.js";
+import { hostsFile } from "../contract/hosts-file.js";
 
 const MOUNT_TYPES = ["volume", "bind", "tmpfs"];
 const PROPAGATION = { "host-to-task": "rslave", bidirectional: "rshared" } as const;

@@ -92,6 +92,8 @@ export interface TaskNetwork {
   readonly container: string | undefined;
   /** The file to mount at /etc/resolv.conf in isolated tasks. */
   readonly resolverFile: string;
+  /** The agent keeps the names of the cluster network in the task's hosts file, so tasks of every driver get one. */
+  readonly hasClusterNames?: boolean;
 }
 
 /** A request for a pause container, which only holds a network namespace that is not connected yet. */

@@ -6,6 +6,7 @@ import { type Cgroup, isWithin, quoted, readMountTable, type TaskUser } from "@s
 
 import type { TaskConfig } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
+import { processHostsFile } from "../contract/hosts-file.js";
 import { joinLines } from "./launch.js";
 
 const DEVICES = ["null", "zero", "full", "random", "urandom", "tty"].map((name) => `/dev/${name}`);
@@ -133,8 +134,10 @@ async function createMountPoints({ task, user: { uid, gid }, hostPaths }: Isolat
   }
   const resolverFile = task.network?.resolverFile ?? task.resolverFile;
   if (resolverFile !== undefined)
-    mounts.push({ from: resolverFile, to: await resolverMountPoint(root), readOnly: true });
+    mounts.push({ from: resolverFile, to: await etcMountPoint(root, "resolv.conf"), readOnly: true });
   else mounts.push(...(await resolverTargetMounts(root, mounts)));
+  const hosts = await processHostsFile(task);
+  if (hosts !== undefined) mounts.push({ from: hosts, to: await etcMountPoint(root, "hosts"), readOnly: true });
   return mounts;
 }
 
@@ -230,12 +233,9 @@ async function fileMountPoint(root: string, inside: string): Promise<string> {
   return file;
 }
 
-/** Creates the mount point for resolv.conf. On many hosts /etc/resolv.conf is a symlink, so its target is used. */
-async function resolverMountPoint(root: string): Promise<string> {
-  return await fileMountPoint(
-    root,
-    path.resolve("/etc", await readlink("/etc/resolv.conf").catch(() => "resolv.conf")),
-  );
+/** Creates the mount point for a file in /etc. On many hosts resolv.conf is a symlink, so its target is used. */
+async function etcMountPoint(root: string, name: string): Promise<string> {
+  return await fileMountPoint(root, path.resolve("/etc", await readlink(`/etc/${name}`).catch(() => name)));
 }
 
 /** If /etc/resolv.conf is a symlink to a file outside the mounted paths, mounts that file too. */
@@ -243,7 +243,7 @@ async function resolverTargetMounts(root: string, mounts: readonly Mount[]): Pro
   const from = await realpath("/etc/resolv.conf").catch(() => undefined);
   if (from === undefined || from === "/etc/resolv.conf" || mounts.some((mount) => from.startsWith(`${mount.from}/`)))
     return [];
-  return [{ from, to: await resolverMountPoint(root), readOnly: true }];
+  return [{ from, to: await etcMountPoint(root, "resolv.conf"), readOnly: true }];
 }
 
 function ignoreExisting(error: NodeJS.ErrnoException): void {

@@ -6,6 +6,7 @@ import * as path from "node:path";
 import {
   type Cgroup,
   cgroupName,
+  findPrograms,
   findSetsid,
   findTrackingCgroup,
   findUser,
@@ -27,6 +28,7 @@ import type {
   TaskHandle,
 } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
+import { processHostsFile } from "../contract/hosts-file.js";
 import { findCommand } from "./find-command.js";
 import { canCloseDescriptors, type LaunchSettings, splitLoaderVariables } from "./launch.js";
 import { startExec } from "./process-exec.js";
@@ -155,7 +157,7 @@ export async function startUnisolated(
   const setsidPath = await findSetsid();
   if (setsidPath === undefined) throw errors.supervisorFailed({ reason: "setsid is not installed" });
   const found = await findCommand(program, task);
-  const { enter, ids } = await enterAs(task.network?.enter ?? [], await userOf(task));
+  const { enter, ids } = await enterAs(await networkPrefix(task), await userOf(task));
   const cgroup = await trackingGroup(task);
   const { setLoader, ...settings } = launchSettings(task, cgroup);
   const fields = { allocation: task.allocationId, task: task.taskName };
@@ -187,10 +189,25 @@ export async function recoverUnisolated(task: TaskConfig, options: SupervisedOpt
 export async function execUnisolated(task: TaskConfig, request: ExecRequest): Promise<ExecProcess> {
   const [program = "", ...args] = request.command;
   const command = [await findCommand(program, task), ...args];
-  const { enter, ids } = await enterAs(task.network?.enter ?? [], await userOf(task));
+  const { enter, ids } = await enterAs(await networkPrefix(task), await userOf(task));
   const { setLoader, ...settings } = launchSettings(task, await trackingGroup(task));
   const context = { ...settings, workingDirectory: workDirectoryOf(task), prefix: [...enter, ...setLoader], user: ids };
   return await startExec({ ...request, command }, context);
+}
+
+/**
+ * In the cluster network the task gets a mount namespace with its own /etc/hosts, as under `ip netns exec`. The prefix
+ * ends with `nsenter`, to which `enterAs` may add flags.
+ */
+async function networkPrefix(task: TaskConfig): Promise<readonly string[]> {
+  const enter = task.network?.enter ?? [];
+  const hosts = await processHostsFile(task);
+  if (hosts === undefined) return enter;
+  const programs = await findPrograms(["unshare", "mount"]);
+  if (typeof programs === "string") throw errors.supervisorFailed({ reason: programs });
+  const script = '"$0" --bind "$1" /etc/hosts && shift && exec "$@"';
+  const { unshare, mount } = programs;
+  return [unshare, "--mount", "--propagation", "slave", "/bin/sh", "-c", script, mount, hosts, ...enter];
 }
 
 const userOf = async ({ user }: TaskConfig): Promise<TaskUser | undefined> =>

@@ -51,6 +51,7 @@ import { introductionHandlers } from "./nodes/node-introductions.js";
 import { nodeHandlers } from "./nodes/nodes.js";
 import { poolHandlers } from "./nodes/pools.js";
 import type { Handlers } from "./nomad-context.js";
+import { clusterNetworkHandlers } from "./cluster-network.js";
 import { searchHandlers } from "./search/search.js";
 import { serviceHandlers } from "./services/services.js";
 import { variableHandlers } from "./variables/variables.js";
@@ -78,6 +79,7 @@ export const handlers: Handlers = {
   ...allocationHandlers,
   ...clientHandlers,
   ...serviceHandlers,
+  ...clusterNetworkHandlers,
   ...evaluationHandlers,
   ...eventHandlers,
   ...deploymentHandlers,

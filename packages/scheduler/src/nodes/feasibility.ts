@@ -1,7 +1,11 @@
 import type { ReadView } from "@steppe/state";
 import {
+  CLUSTER_MODE,
   type Constraint,
   type Job,
+  LOOPBACK_NETWORK,
+  missingForClusterNetwork,
+  NETWORK_ATTRIBUTES,
   type Node,
   nodeVolume,
   deviceName,
@@ -18,7 +22,7 @@ import {
   type TargetScope,
 } from "./constraints.js";
 import { hasDevices } from "./devices.js";
-import { nodePorts, portRequests } from "./ports.js";
+import { hasBuiltInLoopback, nodePorts, portRequests } from "./ports.js";
 import { volumeUnfit, type VolumeUsage } from "./volumes.js";
 
 /** One condition that a node must satisfy. `reason` is Nomad's message for a node that does not. */
@@ -148,7 +152,7 @@ function driverHealthy(node: Node, driver: string): boolean {
   return attribute === "1" || attribute === "true";
 }
 
-/** Requires the group's bridge or CNI network, and the host networks that its ports name. */
+/** Requires the group's bridge, cluster or CNI network, and the host networks that its ports name. */
 function networkFilters(group: TaskGroup): NodeFilter[] {
   const filters: NodeFilter[] = [];
   const mode = group.Networks?.[0]?.Mode ?? "";
@@ -160,12 +164,25 @@ function networkFilters(group: TaskGroup): NodeFilter[] {
       actual: (node) => (mode === "bridge" ? (node.Attributes?.["steppe.bridge.missing"] ?? null) : null),
       holds: (node) => (node.NodeResources?.NodeNetworks ?? []).some((network) => network.Mode === mode),
     });
+  if (mode === CLUSTER_MODE)
+    filters.push({
+      reason: "missing network",
+      kind: "network",
+      wanted: () => mode,
+      actual: (node) => missingForClusterNetwork(node) ?? null,
+      holds: (node) => Boolean(node.Attributes?.[NETWORK_ATTRIBUTES.address]) && !missingForClusterNetwork(node),
+    });
+  // In other modes a task or an engine opens the port, and the node could not keep other machines from it.
+  const isGuarded = mode === "bridge" || mode === CLUSTER_MODE;
   const named = portRequests(group).filter(({ hostNetwork }) => hostNetwork !== "default");
-  for (const { hostNetwork, label } of named)
+  for (const { hostNetwork, label, task } of named)
     filters.push({
       reason: `missing host network "${hostNetwork}" for port "${label}"`,
       kind: "network",
-      holds: (node) => nodePorts(node).addressByNetwork.has(hostNetwork),
+      holds: (node) =>
+        hostNetwork === LOOPBACK_NETWORK && hasBuiltInLoopback(node)
+          ? isGuarded && task === ""
+          : nodePorts(node).addressByNetwork.has(hostNetwork),
     });
   return filters;
 }

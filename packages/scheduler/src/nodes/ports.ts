@@ -1,5 +1,12 @@
 import type { Random } from "@steppe/shared";
-import { type NetworkResource, type Node, type Port, type TaskGroup } from "@steppe/structs";
+import {
+  LOOPBACK_NETWORK,
+  NETWORK_ATTRIBUTES,
+  type NetworkResource,
+  type Node,
+  type Port,
+  type TaskGroup,
+} from "@steppe/structs";
 
 /** A port that a group requests; `value` is 0 for a dynamic port. */
 export interface PortRequest {
@@ -25,11 +32,14 @@ export interface PortGrant {
 /** A node's addresses by host network, its dynamic port range, and the ports that its configuration reserves. */
 export interface NodePorts {
   readonly addressByNetwork: ReadonlyMap<string, string>;
+  /** A port on one of these addresses is taken on the other too, because default ports are open on all addresses. */
+  readonly overlapping: ReadonlyMap<string, string> | undefined;
   readonly minDynamicPort: number;
   readonly maxDynamicPort: number;
   readonly reserved: ReadonlySet<number>;
 }
 
+const LOOPBACK_ADDRESS = "127.0.0.1";
 const MIN_DYNAMIC_PORT = 20000;
 const MAX_DYNAMIC_PORT = 32000;
 /** Reserved ranges are clamped to this, so that a node cannot exhaust memory by reporting a huge range. */
@@ -93,6 +103,14 @@ export class UsedPorts {
   }
 }
 
+export const hasBuiltInLoopback = (node: Node): boolean => node.Attributes?.[NETWORK_ATTRIBUTES.loopback] === "true";
+
+/** Whether the port is in use on the address, or on one that overlaps it. */
+export function isPortUsed(node: NodePorts, used: UsedPorts | undefined, address: string, port: number): boolean {
+  const other = node.overlapping?.get(address);
+  return used !== undefined && (used.has(address, port) || (other !== undefined && used.has(other, port)));
+}
+
 /** Reads a node's addresses and port ranges. */
 export function nodePorts(node: Node): NodePorts {
   const resources = node.NodeResources;
@@ -109,8 +127,17 @@ export function nodePorts(node: Node): NodePorts {
     const address = (resources?.Networks ?? []).find((network) => network.IP)?.IP;
     if (address) addressByNetwork.set("default", address);
   }
+  const hasLoopback = hasBuiltInLoopback(node);
+  if (hasLoopback) addressByNetwork.set(LOOPBACK_NETWORK, LOOPBACK_ADDRESS);
+  const main = addressByNetwork.get("default") ?? "";
   return {
     addressByNetwork,
+    overlapping: hasLoopback
+      ? new Map([
+          [main, LOOPBACK_ADDRESS],
+          [LOOPBACK_ADDRESS, main],
+        ])
+      : undefined,
     minDynamicPort: resources?.MinDynamicPort || MIN_DYNAMIC_PORT,
     maxDynamicPort: resources?.MaxDynamicPort || MAX_DYNAMIC_PORT,
     reserved,
@@ -147,7 +174,7 @@ export function assignPorts(
     if (address === undefined)
       return `network: missing host network "${request.hostNetwork}" for port "${request.label}"`;
     const busy = (port: number): boolean =>
-      node.reserved.has(port) || taken.has(address, port) || (used?.has(address, port) ?? false);
+      node.reserved.has(port) || isPortUsed(node, taken, address, port) || isPortUsed(node, used, address, port);
     const value = request.value === 0 ? freePorts(node, request.count, busy, random) : request.value;
     if (value === undefined) return "network: dynamic port selection failed";
     for (let port = value; port < value + request.count; port++) {

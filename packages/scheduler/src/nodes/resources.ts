@@ -12,6 +12,7 @@ import {
 import { assignDevices, missingDevices } from "./devices.js";
 import {
   assignPorts,
+  isPortUsed,
   type NodePorts,
   nodePorts,
   type PortGrant,
@@ -328,7 +329,9 @@ export class NodeUsage {
     if (short) return short.dimension;
     if (held.cores.some((core) => this.#cores.has(core))) return EXHAUSTED.cores.dimension;
     if (held.devices.some((device) => this.#devices.has(device))) return EXHAUSTED.devices.dimension;
-    const collision = held.ports.find((port) => !port.shared && this.#ports?.has(port.address, port.value));
+    const collision = held.ports.find(
+      (port) => !port.shared && isPortUsed(this.#portConfiguration(), this.#ports, port.address, port.value),
+    );
     return collision === undefined ? undefined : `network: reserved port collision ${collision.value}`;
   }
 

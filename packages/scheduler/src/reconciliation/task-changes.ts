@@ -30,7 +30,8 @@ export function taskNeedsReplacement(oldJob: Job, newJob: Job, groupName: string
 function destructiveGroupFields(group: TaskGroup): unknown {
   return [
     group.EphemeralDisk,
-    group.Networks,
+    // Nodes change the names of running allocations.
+    group.Networks?.map(({ Aliases: _aliases, SearchJob: _searchJob, ...network }) => network) ?? null,
     group.Volumes,
     group.Consul,
     group.RestartPolicy.RenderTemplates,

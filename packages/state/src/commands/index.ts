@@ -61,6 +61,7 @@ import { rootKeyDelete, rootKeyUpsert, rootKeyWrap } from "./keyring.js";
 import { keyValueCollect, keyValueDelete, keyValueSet } from "./keys/key-values.js";
 import { sessionCreate, sessionDestroy } from "./keys/sessions.js";
 import { joinTokenSet, machineAuthoritySet, machineJoin, machinesCollect, machineSet } from "./machines.js";
+import { clusterNetworkUpdate } from "./cluster-network.js";
 import { meshAuthoritySet, virtualAddressesAssign } from "./mesh/authority.js";
 import { configEntryDelete, configEntrySet } from "./mesh/config-entries.js";
 import { importsForget, objectsImport } from "./migration.js";
@@ -135,6 +136,7 @@ export const commands = {
   machinesCollect,
   meshAuthoritySet,
   virtualAddressesAssign,
+  clusterNetworkUpdate,
   nodeCoordinatesSet,
   jobLaunch,
   periodicSkip,

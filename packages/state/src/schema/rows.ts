@@ -163,3 +163,7 @@ export const CSI_INDEX_VALUE = "csi";
 
 /** The value of `byKey` for a CSI volume whose secrets are not encrypted yet. */
 export const NO_ROOT_KEY = "none";
+
+/** What an entry of the cluster network holds, if it holds anything. */
+export const assignmentKey = ({ Kind, Assigned }: { Kind: string; Assigned?: string }): string | undefined =>
+  Assigned ? `${Kind}\0${Assigned}` : undefined;

@@ -4,6 +4,7 @@ import type { Task } from "../objects/jobs/task.js";
 import type { NetworkResource } from "../objects/network.js";
 import { JobType } from "../objects/status.js";
 import { hasPortRange, restartsRolling } from "../rules/jobs/job-features.js";
+import { clusterNetworkProblems } from "./cluster-network.js";
 
 const RANGE_PORTS_MAX = 2000;
 const CUSTOM_RESOURCES_MAX = 32;
@@ -18,6 +19,7 @@ export function validateFeatures(job: Job, group: TaskGroup, errors: string[]): 
       );
   }
   validateRanges(group.Networks ?? [], errors);
+  errors.push(...clusterNetworkProblems(job, group));
   for (const task of group.Tasks)
     for (const problem of taskProblems(job, task)) errors.push(`Task ${task.Name}: ${problem}`);
 }

@@ -9,6 +9,7 @@ import { JobType } from "../objects/status.js";
 import { runsContainers } from "../rules/nodes.js";
 import { validateConstraints } from "./constraint.js";
 import { validateCSI } from "./csi.js";
+import { clusterNetworkWarnings } from "./cluster-network.js";
 import { validateFeatures } from "./features.js";
 import { connectWarnings, validateConnect } from "./mesh.js";
 import { validateTask } from "./task.js";
@@ -243,6 +244,7 @@ export function groupWarnings(job: Job, group: TaskGroup): string[] {
     if (Name.length > TASK_NAME_RUNNABLE_MAX)
       warnings.push(`the name of task ${quote(Name)} is too long for the names of its log files: shorten it`);
   for (const warning of group.Tasks.flatMap((task) => taskWarnings(group, task))) warnings.push(warning);
+  warnings.push(...clusterNetworkWarnings(group));
   for (const warning of connectWarnings(group)) warnings.push(warning);
   for (const warning of volumeWarnings(job, group)) warnings.push(warning);
   for (const warning of group.Tasks.flatMap(vaultWarnings)) warnings.push(warning);

@@ -3,11 +3,13 @@ import { errorMessage, inBackground, type Logger } from "@steppe/shared";
 import {
   type Allocation,
   type AllocNetworkStatus,
+  CLUSTER_MODE,
   type NetworkResource,
   singlePorts,
   type TaskGroup,
 } from "@steppe/structs";
 
+import { clusterList, type Lease } from "../../cluster-network/cni-list.js";
 import { errors } from "../../errors/index.js";
 import { addressesOf, type AttachmentResult, type PortMapping } from "../../network/attachment.js";
 import { removeNamespace, isNamespace, bindNamespace, makeNamespace, namespaceFile } from "../../network/namespace.js";
@@ -68,7 +70,8 @@ export class AllocationNetwork {
     const enter = [programs.nsenter, `--net=${namespace}`];
     const { resolverFile } = this.#options;
     const addresses = [this.status.Address, this.status.AddressIPv6].filter(Boolean);
-    return { enter, file: namespace, hostname: this.#hostname, addresses, container: sandbox?.id, resolverFile };
+    const files = { resolverFile, hasClusterNames: this.#options.network.Mode === CLUSTER_MODE };
+    return { enter, file: namespace, hostname: this.#hostname, addresses, container: sandbox?.id, ...files };
   }
 
   /** The addresses and DNS settings, for the tasks' environment and for the servers. */
@@ -76,15 +79,20 @@ export class AllocationNetwork {
     return this.#stored?.status ?? NO_ADDRESS;
   }
 
+  /** False if the cluster network has given the allocation another address than its interface has. */
+  fulfills(lease: Lease | undefined): boolean {
+    return lease === undefined || lease.address === this.status.Address;
+  }
+
   /**
    * Resolves when the network is ready, and creates it again if it was lost. Concurrent callers share one attempt, and
    * can retry after a failure. The network block is interpolated with the calling task's `environment`.
    * @throws errors with a message for the user
    */
-  async setUp(environment: TaskEnvironment, notify: (message: string) => void): Promise<void> {
+  async setUp(environment: TaskEnvironment, notify: (message: string) => void, lease?: Lease): Promise<void> {
     const network = environment.interpolateValue(this.#options.network) as NetworkResource;
     this.#hostname = network.Hostname ?? "";
-    this.#setup ??= this.#establish(network, notify).finally(() => (this.#setup = undefined));
+    this.#setup ??= this.#establish(network, notify, lease).finally(() => (this.#setup = undefined));
     await this.#setup;
   }
 
@@ -100,15 +108,15 @@ export class AllocationNetwork {
     if (stored) await tearDownStored(allocation.ID, stored, this.#options);
   }
 
-  async #establish(network: NetworkResource, notify: (message: string) => void): Promise<void> {
+  async #establish(network: NetworkResource, notify: (message: string) => void, lease?: Lease): Promise<void> {
     const { allocation, networks, store, resolverFile } = this.#options;
     const { programs, lists } = networks;
     const { Mode: mode = "" } = network;
     if (typeof programs === "string") throw errors.networkAbsent({ mode, reason: programs });
-    const list = lists.get(mode);
+    const list = lease ? clusterList(lease) : lists.get(mode);
     if (!list && mode !== "none") throw errors.networkAbsent({ mode, reason: "it is not configured" });
     const earlier = store.network(allocation.ID);
-    if (earlier?.status && (await this.#isIntact(earlier))) return;
+    if (earlier?.status && this.fulfills(lease) && (await this.#isIntact(earlier))) return;
     if (list) await networks.plugins.assertInstalled(list);
     this.#options.onLost?.();
     // An interrupted setup or a reboot may have left address leases and firewall rules behind.

@@ -1,11 +1,13 @@
-import type { NetworkResource } from "@steppe/structs";
+import { clusterNetworkOf, type NetworkResource } from "@steppe/structs";
 
+import type { ClusterNetwork } from "../../cluster-network/cluster-network.js";
 import { waitUnlessAborted } from "../../tasks/abortable-wait.js";
 import type { TaskChange } from "../../tasks/task-change.js";
 import * as events from "../../tasks/task-events.js";
-import type { AllocationContext, AllocationHook, HookProvider, TaskContext } from "../hook.js";
+import type { AllocationContext, AllocationHook, HookProvider, TaskContext, TaskHook } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
 import { AllocationNetwork, ownNetwork, reviewNetworks } from "./allocation-network.js";
+import { ClusterMembership, openClusterNetwork } from "./cluster-membership.js";
 import { writeResolver } from "./resolver.js";
 
 const NETWORK_LOST: TaskChange = {
@@ -19,24 +21,39 @@ const NETWORK_LOST: TaskChange = {
  * Gives a group its own network namespace. The first task to start creates it, so that a failure is retried under that
  * task's restart policy. It is removed when all tasks have exited.
  */
-export function networkHook(node: NodeContext): HookProvider {
-  return {
-    forAllocation: (context) => allocationHook(node, context),
-    sweep: (isLive) => reviewNetworks(node, isLive),
+export async function networkHook(node: NodeContext): Promise<HookProvider[]> {
+  const cluster = await openClusterNetwork(node);
+  node.onClusterNetwork(() => cluster?.follow());
+  const provider: HookProvider = {
+    forAllocation: (context) => allocationHook(node, cluster, context),
+    sweep: async (isLive) => {
+      await reviewNetworks(node, isLive);
+      await cluster?.leave((id) => !isLive(id) && !node.store.network(id));
+    },
+    nodeAttributes: cluster?.attributes ?? {},
+    watchNodeAttributes: (update) => cluster?.start(update),
+    close: async () => await cluster?.close(),
   };
+  return [provider];
 }
 
 function allocationHook(
   node: NodeContext,
-  { allocation, group, directory }: AllocationContext,
+  cluster: ClusterNetwork | undefined,
+  allocationContext: AllocationContext,
 ): AllocationHook | undefined {
+  const { allocation, group, directory } = allocationContext;
   const resource = ownNetwork(group);
   const { resolverFile } = directory;
   if (!resource) return resolverHook(group.Networks?.[0]?.DNS, resolverFile);
-  const tasks = new Map<string, TaskContext>();
+  const tasks = new Map<string, { context: TaskContext; hook: TaskHook }>();
   const onLost = (): void => {
-    for (const task of tasks.values()) task.applyChangeMode(NETWORK_LOST);
+    for (const { context } of tasks.values()) context.applyChangeMode(NETWORK_LOST);
   };
+  const onMoved = (): void => {
+    for (const { context, hook } of tasks.values()) if (context.running) context.ensureAgain(hook);
+  };
+  const membership = cluster && clusterNetworkOf(group) && new ClusterMembership(cluster, allocationContext, onMoved);
   const network = new AllocationNetwork({ ...node, allocation, group, network: resource, resolverFile, onLost });
   return {
     name: "network",
@@ -44,16 +61,23 @@ function allocationHook(
       return network.status;
     },
     forTask: (context) => {
-      tasks.set(context.task.Name, context);
-      return {
+      const hook: TaskHook = {
         name: "network",
         get network() {
           return network.namespace;
         },
-        ensure: () => join(network, context),
+        ensure: () => join(network, membership, context),
       };
+      tasks.set(context.task.Name, { context, hook });
+      return hook;
     },
-    stop: (reason) => (reason === "finished" ? network.tearDown() : undefined),
+    update: (change) => membership?.update(change),
+    stop: async (reason) => {
+      if (reason !== "finished") return;
+      await network.tearDown();
+      // An interface that could not be removed keeps its address until the next agent has removed it.
+      if (!node.store.network(allocation.ID)) await membership?.leave();
+    },
   };
 }
 
@@ -73,9 +97,18 @@ function resolverHook(dns: NetworkResource["DNS"] | undefined, resolverFile: str
   return { name: "network", forTask: (context) => ({ name: "network", resolverFile, ensure: () => write(context) }) };
 }
 
-async function join(network: AllocationNetwork, context: TaskContext): Promise<void> {
-  // A running task keeps its namespace even if the pause container is lost. The next start repairs that.
-  if (context.running && network.namespace) return;
+async function join(
+  network: AllocationNetwork,
+  membership: ClusterMembership | undefined,
+  context: TaskContext,
+): Promise<void> {
   const notify = (message: string): void => context.emit(events.driverMessage(message));
-  await waitUnlessAborted(context.signal, () => network.setUp(context.environment, notify));
+  await waitUnlessAborted(context.signal, async () => {
+    const lease = await membership?.join(network.status.Address, context.signal);
+    context.signal.throwIfAborted();
+    // A running task keeps its namespace even if the pause container is lost. The next start repairs that.
+    const isKept = context.running && network.namespace && network.fulfills(lease);
+    if (!isKept) await network.setUp(context.environment, notify, lease);
+    await membership?.provideNames(context.task.Name);
+  });
 }

@@ -11,6 +11,7 @@ import type { Handlers } from "../nomad-context.js";
 
 const NAMESPACE_NAME = /^[a-zA-Z0-9-]{1,128}$/;
 const SERVICE_PATTERN = /^[a-zA-Z0-9_.*-]{1,128}$/;
+const NETWORK_CALLERS_MAX = 64;
 const SERVICE_PATTERNS_MAX = 256;
 const UNFINISHED = `Status != "${JobStatus.dead}" or (Type == "service" and Stop == false)`;
 const RUNNING_JOBS = `jobs?filter=${encodeURIComponent(UNFINISHED)}`;
@@ -75,6 +76,9 @@ export function admitNamespace(body: unknown, pathName?: string): Namespace {
     throw refuse(
       `service_names takes at most ${SERVICE_PATTERNS_MAX} patterns, which must match ${SERVICE_PATTERN.source}`,
     );
+  const callers = namespace.Capabilities?.AllowNetworkFrom ?? [];
+  if (callers.length > NETWORK_CALLERS_MAX || !callers.every((name) => /^(\*|[a-zA-Z0-9-]{1,128})$/.test(name)))
+    throw refuse(`allow_network_from takes at most ${NETWORK_CALLERS_MAX} names of namespaces, or "*" for all`);
   const { CreateIndex: _created, ModifyIndex: _modified, Hash: _hash, ...content } = namespace;
   return { ...namespace, Hash: contentHash(content), CreateIndex: 0, ModifyIndex: 0 };
 }

@@ -10,6 +10,7 @@ import {
   type Evaluation,
   findGroup,
   JobType,
+  NETWORK_KEYS,
   type Node,
   type NodeContactResponse,
   NodeEligibility,
@@ -246,6 +247,7 @@ async function heartbeatResponse(
     ...(LastMissedHeartbeatIndex > 0 && { LastMissedHeartbeatIndex }),
     ...(former.length > 0 && { FormerClusters: [...former] }),
     ...(duplicate !== undefined && { Duplicate: duplicate }),
+    ...(state.get("clusterNetwork", NETWORK_KEYS.range) && { HasClusterNetwork: true }),
   };
   const identity = wantsIdentity ? await newIdentity(context, node) : undefined;
   return { data: identity === undefined ? data : { ...data, SignedIdentity: identity }, index };

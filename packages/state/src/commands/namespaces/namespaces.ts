@@ -1,4 +1,4 @@
-import { JobStatus, SERVICE_OWNERS_LOG_VERSION } from "@steppe/structs";
+import { CLUSTER_NETWORK_LOG_VERSION, JobStatus, SERVICE_OWNERS_LOG_VERSION } from "@steppe/structs";
 import { errors } from "../../errors.js";
 import { forgetRuns } from "../../rules/jobs/job-history.js";
 import { hasTaggedVersion, jobFinished } from "../../rules/retention.js";
@@ -7,10 +7,13 @@ import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
 
 export const namespaceUpsert = command<{ namespaces: Namespace[] }, { index: number }>({
-  needs: ({ namespaces }) =>
-    namespaces.some(({ Capabilities }) => Capabilities?.ServiceNames?.length)
+  needs: ({ namespaces }) => {
+    if (namespaces.some(({ Capabilities }) => Capabilities?.AllowNetworkFrom?.length))
+      return { name: "allow_network_from", since: CLUSTER_NETWORK_LOG_VERSION };
+    return namespaces.some(({ Capabilities }) => Capabilities?.ServiceNames?.length)
       ? { name: "service_names", since: SERVICE_OWNERS_LOG_VERSION }
-      : undefined,
+      : undefined;
+  },
   apply: (txn, { namespaces }) => {
     for (const { Name: name, Quota: quota } of namespaces)
       if (quota !== "" && !txn.get("quotas", quota)) throw errors.quotaMissing({ name, quota });

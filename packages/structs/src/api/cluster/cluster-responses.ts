@@ -76,6 +76,8 @@ export const NodeContactResponseSchema = struct("NodeContactResponse", {
   FormerClusters: omit(list(str())),
   /** Set while another agent with this node's ID is running, and is refused. */
   Duplicate: omit(str()),
+  /** Some job has used the cluster network, so the node joins it. */
+  HasClusterNetwork: omit(bool()),
 });
 /**
  * The response to a node agent's registration or heartbeat: the time until the next heartbeat (ns), and the servers'

@@ -86,3 +86,6 @@ export const TaskStateSchema = struct("TaskState", {
   Health: extension(str()),
 });
 export interface TaskState extends Static<typeof TaskStateSchema> {}
+
+/** The type of the event with which a task's `shutdown_delay` begins. */
+export const SHUTDOWN_DELAY_EVENT = "Waiting for shutdown delay";

@@ -13,6 +13,8 @@ export const NamespaceSchema = struct("Namespace", {
       DisabledNetworkModes: list(str()),
       /** Patterns of the service names that are reserved for this namespace. */
       ServiceNames: omit(list(str())),
+      /** The namespaces that may connect to this one in the cluster network, or "*". */
+      AllowNetworkFrom: omit(list(str())),
     }),
   ),
   NodePoolConfiguration: any(),

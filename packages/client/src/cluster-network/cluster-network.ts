@@ -1,0 +1,291 @@
+import { editClusterNames } from "@steppe/drivers";
+import { BACKGROUND, errorMessage, inBackground, Mutex, pause, type Timer } from "@steppe/shared";
+import { CLUSTER_MODE, NETWORK_ATTRIBUTES, type NetworkEntry, rangeContains } from "@steppe/structs";
+
+import { errors } from "../errors/index.js";
+import { FIREWALL_CHECK_INTERVAL_MS } from "../network/firewall-watch.js";
+import { ClusterNetworkWatch } from "../servers/cluster-network-watch.js";
+import type { NodeCallOptions } from "../servers/server-pool.js";
+import { readState, writeState } from "../state/state-file.js";
+import type { Lease } from "./cni-list.js";
+import { type Layout, layoutOf } from "./layout.js";
+import { freeAddress, type Member, type MemberRequest, MEMBERS_MAX } from "./members.js";
+import { namesFor } from "./names.js";
+import { NodeSetup } from "./node-setup.js";
+import type { Underlay } from "./underlay.js";
+
+/** How long `join` waits for the servers before it returns the reason. */
+const JOIN_WAIT_MS = 5_000;
+const NO_SUBNET = "no subnet is free: widen server.cluster_network_range";
+
+export interface ClusterNetworkOptions extends NodeCallOptions {
+  /** Or the reason why this node has none. */
+  readonly underlay: Underlay | string;
+  readonly stateFile: string;
+}
+
+interface StoredState {
+  readonly entries: readonly NetworkEntry[];
+  readonly members: Readonly<Record<string, Member>>;
+  readonly lastAddress: string;
+}
+
+export interface JoinRequest {
+  readonly member: MemberRequest;
+  /** The `JobModifyIndex` of the allocation's job. A first start waits for the names of that version. */
+  readonly jobIndex: number;
+  /** The address of the interface that the allocation has, or "". */
+  readonly heldAddress: string;
+  /** Called when the node has got another subnet, in which the allocation must join again. */
+  readonly onMoved: () => void;
+  readonly signal: AbortSignal;
+}
+
+/**
+ * This node's part of the cluster network. It stores the servers' last entries and its own members, and sets the node
+ * up from those alone: after a change, a restart, a reboot, and every few seconds as a repair.
+ */
+export class ClusterNetwork {
+  readonly #options: ClusterNetworkOptions;
+  readonly #watch: ClusterNetworkWatch;
+  readonly #setup: NodeSetup;
+  readonly #mutex = new Mutex();
+  /** By allocation. */
+  readonly #members: Map<string, Member>;
+  readonly #requests = new Map<string, JoinRequest>();
+  readonly #connected = new Set<string>();
+  #entries: readonly NetworkEntry[];
+  #layout: Layout | undefined;
+  #lastAddress: string;
+  #isSaved = true;
+  #isClosed = false;
+  #failure = "";
+  #nextSync: Promise<void> | undefined;
+  #arrival = new AbortController();
+  #timer: Timer | undefined;
+  #report: (attributes: Readonly<Record<string, string>>) => void = () => undefined;
+
+  private constructor(options: ClusterNetworkOptions, stored: StoredState | undefined) {
+    this.#options = options;
+    this.#entries = stored?.entries ?? [];
+    this.#layout = layoutOf(this.#entries, options.nodeId);
+    this.#members = new Map(Object.entries(stored?.members ?? {}));
+    this.#lastAddress = stored?.lastAddress ?? "";
+    this.#setup = new NodeSetup(options.logger);
+    const members = (): MemberRequest[] => [
+      ...this.#members.values(),
+      ...[...this.#requests.values()].map((one) => one.member),
+    ];
+    this.#watch = new ClusterNetworkWatch({
+      ...options,
+      namespaces: () => members().map(({ namespace }) => namespace),
+      onEntries: (entries) => this.#adopt(entries),
+    });
+  }
+
+  /** A damaged file is no reason to stop: the servers have the entries, and running allocations their addresses. */
+  static async open(options: ClusterNetworkOptions): Promise<ClusterNetwork> {
+    const { stateFile, logger } = options;
+    const stored = await readState<StoredState>(stateFile, "the servers send it again", logger).catch(
+      (error: unknown) => logger.warn("cannot read the stored cluster network", { reason: errorMessage(error) }),
+    );
+    return new ClusterNetwork(options, stored ?? undefined);
+  }
+
+  /** The attributes that the node registers with. */
+  get attributes(): Record<string, string> {
+    const { underlay } = this.#options;
+    if (typeof underlay === "string") return { [NETWORK_ATTRIBUTES.missing]: underlay };
+    return { [NETWORK_ATTRIBUTES.address]: underlay.address };
+  }
+
+  /** Sets up what was stored. A node that has never joined does nothing until `follow`. */
+  start(report: (attributes: Readonly<Record<string, string>>) => void): void {
+    this.#report = report;
+    if (this.#entries.length === 0) return;
+    this.follow();
+    inBackground(this.#sync());
+  }
+
+  /** Call this when some job uses the network. */
+  follow(): void {
+    if (this.#isClosed || typeof this.#options.underlay === "string") return;
+    this.#watch.refresh();
+    const repair = (): void => {
+      this.#setup.distrust();
+      if (this.#layout) inBackground(this.#sync());
+    };
+    this.#timer ??= this.#options.clock.every(FIREWALL_CHECK_INTERVAL_MS, repair, BACKGROUND);
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#timer?.clear();
+    await this.#watch.stop();
+    await this.#mutex.idle();
+  }
+
+  /**
+   * Gives the allocation its address, and resolves when the node has its rules. Returns a text instead if the servers
+   * have yet to provide something. @throws `networkAbsent`
+   */
+  async join(id: string, request: JoinRequest): Promise<Lease | string> {
+    const { underlay, clock } = this.#options;
+    const refusal = (reason: string): Error =>
+      Object.assign(errors.networkAbsent({ mode: CLUSTER_MODE, reason }), { recoverable: true });
+    if (typeof underlay === "string") throw refusal(underlay);
+    this.#requests.set(id, request);
+    this.follow();
+    const untilMs = clock.monotonicMs() + JOIN_WAIT_MS;
+    while (this.#awaited(id, request) !== undefined && clock.monotonicMs() < untilMs && !request.signal.aborted)
+      await pause(clock, untilMs - clock.monotonicMs(), this.#arrival.signal);
+    request.signal.throwIfAborted();
+    const [awaited, layout] = [this.#awaited(id, request), this.#layout];
+    if (awaited !== undefined || !layout) return awaited ?? NO_SUBNET;
+    // The check for an overlap must come before the first member, which would keep the network up in spite of one.
+    if (this.#members.size === 0) await this.#sync();
+    request.signal.throwIfAborted();
+    const kept = this.#members.get(id)?.address ?? request.heldAddress;
+    const isTaken = [...this.#members].some(([other, { address }]) => other !== id && address === kept);
+    const isKept = rangeContains(layout.subnet, kept) && !isTaken;
+    if (!isKept && this.#setup.overlap !== undefined) throw refusal(this.#problem());
+    const address = isKept ? kept : freeAddress(layout, this.#members.values(), this.#lastAddress);
+    if (address === undefined) throw refusal(`the node has ${MEMBERS_MAX} allocations in it already`);
+    if (!isKept) this.#lastAddress = address;
+    this.#put(id, { ...request.member, address });
+    await this.#sync();
+    if (this.#failure !== "") throw refusal(this.#failure);
+    // The address is on the disk before an interface has it.
+    await this.#mutex.run(() => this.#save());
+    return { address, gateway: layout.gateway, mtu: this.#setup.mtu };
+  }
+
+  /** Call this after an in-place update. */
+  update(id: string, member: MemberRequest): void {
+    const address = this.#members.get(id)?.address;
+    if (address !== undefined && this.#put(id, { ...member, address })) inBackground(this.#sync());
+  }
+
+  /** Whether the allocation has its interface and is not about to stop. */
+  async setConnected(id: string, isConnected: boolean): Promise<void> {
+    if (this.#connected.has(id) === isConnected) return await this.#mutex.idle();
+    if (isConnected) this.#connected.add(id);
+    else this.#connected.delete(id);
+    await this.#sync();
+  }
+
+  /** Writes the names into a task's hosts file, which is kept up to date from then on. */
+  writeNames(id: string, file: string): Promise<void> {
+    return this.#mutex.run(async () => {
+      const member = this.#members.get(id);
+      if (member && this.#layout) await editClusterNames(file, namesFor(this.#layout, member), { creates: true });
+    });
+  }
+
+  /** Frees the addresses of the allocations that match. Call this when their interfaces are gone. */
+  async leave(isGone: (id: string) => boolean): Promise<void> {
+    for (const id of [...this.#requests.keys()].filter(isGone)) this.#requests.delete(id);
+    const gone = [...this.#members.keys()].filter(isGone);
+    if (gone.length === 0) return;
+    for (const id of gone) for (const all of [this.#members, this.#connected]) all.delete(id);
+    this.#isSaved = false;
+    await this.#sync();
+  }
+
+  /** Returns whether that changes the member. */
+  #put(id: string, member: Member): boolean {
+    if (JSON.stringify(this.#members.get(id)) === JSON.stringify(member)) return false;
+    this.#members.set(id, member);
+    this.#isSaved = false;
+    return true;
+  }
+
+  /** What the allocation still needs from the servers. One that has run before starts with the names that there are. */
+  #awaited(id: string, { member, jobIndex, heldAddress }: JoinRequest): string | undefined {
+    const layout = this.#layout;
+    if (!layout) return this.#lacksSubnet() ? NO_SUBNET : "the servers have not yet given this node a subnet";
+    if (this.#members.has(id) || heldAddress !== "") return undefined;
+    const entry = this.#entries
+      .filter((one) => one.Kind === "group")
+      .find(
+        (one) => one.Namespace === member.namespace && one.JobID === member.jobId && one.TaskGroup === member.group,
+      );
+    if (entry?.Assigned === "") return "no address is free for the group: widen server.cluster_network_range";
+    const isCurrent = entry && entry.JobIndex >= jobIndex && rangeContains(layout.range, entry.Assigned);
+    return isCurrent && layout.namespaces.has(member.namespace) ? undefined : "the servers have not yet sent the names";
+  }
+
+  #lacksSubnet(): boolean {
+    return this.#entries.some((one) => one.Kind === "node" && one.NodeID === this.#options.nodeId && !one.Assigned);
+  }
+
+  async #adopt(entries: readonly NetworkEntry[]): Promise<void> {
+    const layout = layoutOf(entries, this.#options.nodeId);
+    const isAnswered = entries.some(
+      (one) => one.Kind === "node" && one.NodeID === this.#options.nodeId && !one.Assigned,
+    );
+    // After a restore or a collection the servers lack this node for a moment. Its tasks keep their network meanwhile.
+    if (!layout && !isAnswered && this.#members.size > 0) return;
+    [this.#entries, this.#layout, this.#isSaved] = [entries, layout, false];
+    await this.#sync();
+    this.#arrival.abort();
+    this.#arrival = new AbortController();
+    for (const [id, { address }] of this.#members)
+      if (layout && !rangeContains(layout.subnet, address)) this.#requests.get(id)?.onMoved();
+  }
+
+  /** Resolves after a run that began after this call. Calls that arrive during a run share the next. Never rejects. */
+  #sync(): Promise<void> {
+    return (this.#nextSync ??= this.#mutex.run(async () => {
+      // Lets the caller set `#nextSync` first.
+      await Promise.resolve();
+      this.#nextSync = undefined;
+      if (this.#isClosed) return;
+      const failure = await this.#apply().then(() => "", errorMessage);
+      if (failure !== "" && failure !== this.#failure)
+        this.#options.logger.warn("cannot set up the cluster network, and keeps trying", { reason: failure });
+      this.#failure = failure;
+      this.#reportState();
+      // With a full disk the network goes on, and the next run tries again.
+      await this.#save().catch(() => undefined);
+    }));
+  }
+
+  async #apply(): Promise<void> {
+    const [layout, { underlay }] = [this.#layout, this.#options];
+    if (typeof underlay === "string") {
+      // The operator may have taken the node out. Its running tasks keep their rules until they end.
+      if (this.#members.size > 0) return;
+      await this.#setup.remove();
+      [this.#entries, this.#layout, this.#isSaved] = [[], undefined, false];
+    } else if (layout) {
+      const connected = [...this.#connected].flatMap((id) => this.#members.get(id) ?? []);
+      await this.#setup.apply({ layout, underlay, members: [...this.#members.values()], connected });
+    } else if (this.#members.size === 0) await this.#setup.remove();
+  }
+
+  /** Why the node takes no new allocations, or "". */
+  #problem(): string {
+    const { overlap } = this.#setup;
+    if (!this.#layout) return this.#lacksSubnet() ? NO_SUBNET : "";
+    if (overlap === undefined) return this.#failure;
+    return `its range ${this.#layout.range} overlaps ${overlap}: choose another server.cluster_network_range`;
+  }
+
+  #reportState(): void {
+    if (typeof this.#options.underlay === "string") return;
+    const subnet = this.#layout?.subnet ?? "";
+    this.#report({ [NETWORK_ATTRIBUTES.missing]: this.#problem(), [NETWORK_ATTRIBUTES.subnet]: subnet });
+  }
+
+  async #save(): Promise<void> {
+    if (this.#isSaved) return;
+    this.#isSaved = true;
+    const members = Object.fromEntries(this.#members);
+    const stored: StoredState = { entries: this.#entries, members, lastAddress: this.#lastAddress };
+    await writeState(this.#options.stateFile, stored).catch((error: unknown) => {
+      this.#isSaved = false;
+      throw error;
+    });
+  }
+}

@@ -1,0 +1,177 @@
+// The firewall rules of the cluster network.
+//
+// Each allocation has a routed veth pair and no bridge, so every packet passes these rules, and the reverse-path check
+// proves its source address. The sending node marks the packet with the number of the sender's namespace. VXLAN carries
+// the mark in its group policy field, and the receiving node compares it with the receiver's namespace.
+//
+// The rejected design is a list of each namespace's addresses on every node. A node with an old list would drop the
+// first connection of a new allocation, and would trust an address that another namespace has got since.
+import {
+  addressText,
+  allowsConnections,
+  type NodeEntry,
+  parseRange,
+  SUBNET_SIZE,
+  SUBNETS_PER_VIRTUAL,
+} from "@steppe/structs";
+
+import { chainByAddress, type OwnedTable, type OwnedTables } from "../network/owned-chains.js";
+import { type Layout, VXLAN_DEVICE, VXLAN_PORT } from "./layout.js";
+import type { Member } from "./members.js";
+
+export const CHAIN_PREFIX = "STEPPE-NET-";
+/** The operator's chain, which bridge networks have too. */
+const ADMIN_CHAIN = "NOMAD-ADMIN";
+const MARK_MASK = "0x1fff";
+/** The mark of processes in a node's own network. No namespace gets it. */
+const HOST_MARK = 0x1fff;
+
+export interface FirewallInput {
+  readonly layout: Layout;
+  /** The nodes that this one exchanges packets with. */
+  readonly peers: readonly NodeEntry[];
+  /** The allocations whose addresses are in the node's subnet. */
+  readonly members: readonly Member[];
+  /** The targets of each virtual address. */
+  readonly targets: ReadonlyMap<string, readonly string[]>;
+}
+
+export const firewallRules = (input: FirewallInput): OwnedTables => ({
+  mangle: isolation(input),
+  filter: forwarding(input),
+  nat: translation(input),
+});
+
+/** The virtual addresses of a range as an address and a mask, whose bits are not contiguous. */
+export function virtualAddresses(range: string): { address: string; mask: string } {
+  const { first = 0, size = 1 } = parseRange(range) ?? {};
+  const lastSubnet = (SUBNETS_PER_VIRTUAL - 1) * SUBNET_SIZE;
+  return { address: addressText(first + lastSubnet), mask: addressText(2 ** 32 - size + lastSubnet) };
+}
+
+function toVirtual({ range }: Layout): string {
+  const { address, mask } = virtualAddresses(range);
+  return `-d ${address}/${mask}`;
+}
+
+const hasMark = (mark: string | number): string => `-m mark --mark ${mark}/${MARK_MASK}`;
+const setMark = (mark: string | number): string => `-j MARK --set-xmark ${mark}/${MARK_MASK}`;
+
+/**
+ * These rules are in `mangle`, where no ACCEPT that Docker or a CNI plugin puts at the top of FORWARD can skip them.
+ * POSTROUTING sees forwarded and local packets alike, after their translation. Every packet towards a receiver is
+ * checked, so a withdrawn permission or a reused address also ends the connections that exist.
+ */
+function isolation({ layout, peers, members }: FirewallInput): OwnedTable {
+  const { range, subnet, gateway, namespaces } = layout;
+  const vxlan = `-p udp --dport ${VXLAN_PORT}`;
+  const fromHost = "-m addrtype --src-type LOCAL";
+  const hostAddresses = [...new Set(peers.map(({ HostIP }) => HostIP))];
+  const marks = members.flatMap(({ address, namespace }) => {
+    const mark = namespaces.get(namespace)?.Assigned;
+    return mark === undefined ? [] : [[address, [setMark(Number(mark))]] as const];
+  });
+  const receivers = members.map((member) => [member.address, admitted(layout, member)] as const);
+  return {
+    jumps: { PREROUTING: `${CHAIN_PREFIX}IN`, POSTROUTING: `${CHAIN_PREFIX}OUT` },
+    chains: {
+      [`${CHAIN_PREFIX}IN`]: [
+        // This also stops containers, whose packets to another node's port would get this node's address.
+        `${vxlan} -m rpfilter --invert -j DROP`,
+        `${vxlan} -j ${CHAIN_PREFIX}NODES`,
+        `-s ${range} -m rpfilter --invert -j DROP`,
+      ],
+      ...chainByAddress(
+        `${CHAIN_PREFIX}NODES`,
+        "-s",
+        hostAddresses.map((address) => [address, ["-j RETURN"]]),
+        ["-j DROP"],
+      ),
+      [`${CHAIN_PREFIX}OUT`]: [
+        // The kernel's VXLAN packets keep the inner packet's mark. One without a mark is forged by a local process.
+        `${vxlan} ${hasMark(0)} ${fromHost} -j DROP`,
+        `! -d ${range} -j RETURN`,
+        `${fromHost} ${setMark(HOST_MARK)}`,
+        `-s ${subnet} -j ${CHAIN_PREFIX}MARK`,
+        "-m conntrack --ctstate ESTABLISHED --ctdir REPLY -j RETURN",
+        "-m conntrack --ctstate RELATED -j RETURN",
+        // Published ports are open to all, as in bridge mode.
+        `-d ${subnet} -m conntrack --ctstate DNAT ! --ctorigdst ${range} -j RETURN`,
+        `! -s ${range} -m addrtype ! --src-type LOCAL -j DROP`,
+        `-d ${subnet} -j ${CHAIN_PREFIX}TO`,
+      ],
+      ...chainByAddress(`${CHAIN_PREFIX}MARK`, "-s", marks),
+      ...chainByAddress(`${CHAIN_PREFIX}TO`, "-d", [[gateway, ["-j RETURN"]], ...receivers], ["-j DROP"]),
+    },
+  };
+}
+
+/** The rules that let packets reach an allocation. */
+function admitted({ namespaces }: Layout, { namespace, declaredPorts }: Member): string[] {
+  const own = namespaces.get(namespace);
+  const callers = own?.AllowedFrom.includes("*")
+    ? [`-m mark ! --mark 0/${MARK_MASK} -m mark ! --mark ${HOST_MARK}/${MARK_MASK}`]
+    : [...namespaces.values()]
+        .filter(({ Namespace }) => own && allowsConnections(own, Namespace))
+        .map(({ Assigned }) => hasMark(Number(Assigned)))
+        .sort();
+  const ports = portRanges(declaredPorts).flatMap((range) =>
+    ["tcp", "udp"].map((protocol) => `-p ${protocol} --dport ${range} ${hasMark(HOST_MARK)}`),
+  );
+  return [...callers, ...ports].map((match) => `${match} -j RETURN`);
+}
+
+function portRanges(ascending: readonly number[]): string[] {
+  const firsts = ascending.filter((port, at) => ascending[at - 1] !== port - 1);
+  const lasts = ascending.filter((port, at) => ascending[at + 1] !== port + 1);
+  return firsts.map((first, at) => `${first}:${lasts[at]}`);
+}
+
+/** Lets the network's packets pass where the policy of FORWARD is DROP, as Docker sets it. */
+function forwarding({ layout }: FirewallInput): OwnedTable {
+  const { range, subnet } = layout;
+  // A virtual address that is still there after the translation has no target.
+  const rejections = [
+    `${toVirtual(layout)} -p tcp -j REJECT --reject-with tcp-reset`,
+    `${toVirtual(layout)} -j REJECT`,
+  ];
+  return {
+    jumps: { FORWARD: `${CHAIN_PREFIX}FORWARD`, OUTPUT: `${CHAIN_PREFIX}OUTPUT` },
+    shared: [ADMIN_CHAIN],
+    chains: {
+      [`${CHAIN_PREFIX}OUTPUT`]: rejections,
+      [`${CHAIN_PREFIX}FORWARD`]: [
+        ...rejections,
+        `-s ${subnet} -j ${ADMIN_CHAIN}`,
+        `! -s ${subnet} -d ${subnet} -j ${ADMIN_CHAIN}`,
+        `-s ${subnet} -j ACCEPT`,
+        `-i ${VXLAN_DEVICE} -s ${range} -d ${subnet} -j ACCEPT`,
+        `-d ${subnet} -m conntrack --ctstate ESTABLISHED,RELATED,DNAT -j ACCEPT`,
+      ],
+    },
+  };
+}
+
+function translation({ layout, members, targets }: FirewallInput): OwnedTable {
+  const { range, subnet } = layout;
+  const balanced = [...targets].map(([address, all]) => [address, all.map(pickTarget)] as const);
+  return {
+    jumps: { PREROUTING: `${CHAIN_PREFIX}DNAT`, POSTROUTING: `${CHAIN_PREFIX}SNAT` },
+    chains: {
+      [`${CHAIN_PREFIX}DNAT`]: [`-s ${subnet} ${toVirtual(layout)} -j ${CHAIN_PREFIX}NAMES`],
+      ...chainByAddress(`${CHAIN_PREFIX}NAMES`, "-d", balanced),
+      [`${CHAIN_PREFIX}SNAT`]: [
+        `! -s ${subnet} -j RETURN`,
+        `! -d ${range} -j MASQUERADE`,
+        // Within the range a receiver sees the caller's address, except that it would ignore packets from its own.
+        ...members.map(({ address }) => `-s ${address} -d ${address} -j MASQUERADE`).sort(),
+      ],
+    },
+  };
+}
+
+/** Each rule takes an equal share of the connections that the earlier ones have left. */
+function pickTarget(target: string, at: number, { length }: readonly string[]): string {
+  const share = at === length - 1 ? "" : `-m statistic --mode random --probability ${(1 / (length - at)).toFixed(6)} `;
+  return `${share}-j DNAT --to-destination ${target}`;
+}

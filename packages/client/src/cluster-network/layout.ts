@@ -1,0 +1,53 @@
+import { groupBy } from "@steppe/shared";
+import {
+  addressNumber,
+  addressText,
+  type GroupEntry,
+  type NamespaceEntry,
+  type NetworkEntry,
+  type NodeEntry,
+  rangeContains,
+} from "@steppe/structs";
+
+/** Beside the agent's own ports, and not VXLAN's usual 4789, which Docker's overlay networks and others use. */
+export const VXLAN_PORT = 4649;
+export const VXLAN_DEVICE = "steppe-vxlan";
+
+/** The entries from the servers, as one node uses them. */
+export interface Layout {
+  readonly range: string;
+  /** This node's subnet, with its length. */
+  readonly subnet: string;
+  /** The node's own address in its subnet. */
+  readonly gateway: string;
+  /** The other nodes that have a subnet. */
+  readonly peers: readonly NodeEntry[];
+  /** The namespaces that have a mark, by name. */
+  readonly namespaces: ReadonlyMap<string, NamespaceEntry>;
+  /** The groups that have an address, by namespace and in a fixed order. */
+  readonly groups: ReadonlyMap<string, readonly GroupEntry[]>;
+}
+
+export const subnetOf = ({ Assigned }: NodeEntry): string => `${Assigned}/24`;
+
+/** Undefined unless the node has a subnet. While the range changes, some entries are still outside it. */
+export function layoutOf(entries: readonly NetworkEntry[], nodeId: string): Layout | undefined {
+  const range = entries.find((entry) => entry.Kind === "range")?.Range ?? "";
+  const nodes = entries.filter((entry) => entry.Kind === "node").filter((one) => rangeContains(range, one.Assigned));
+  const own = nodes.find(({ NodeID }) => NodeID === nodeId);
+  if (!own) return undefined;
+  const namespaces = entries.filter((entry) => entry.Kind === "namespace").filter(({ Assigned }) => Assigned !== "");
+  const groups = entries
+    .filter((entry) => entry.Kind === "group")
+    .filter(({ Assigned }) => rangeContains(range, Assigned))
+    .sort((a, b) => (a.Assigned < b.Assigned ? -1 : 1));
+  return {
+    range,
+    subnet: subnetOf(own),
+    gateway: addressText(addressNumber(own.Assigned) + 1),
+    // A machine that was set up anew has the address of its former node, until that is collected.
+    peers: nodes.filter(({ HostIP }) => HostIP !== own.HostIP),
+    namespaces: new Map(namespaces.map((entry) => [entry.Namespace, entry])),
+    groups: groupBy(groups, ({ Namespace }) => Namespace),
+  };
+}

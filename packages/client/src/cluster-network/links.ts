@@ -1,0 +1,128 @@
+// The VXLAN device, and for each other node a route, a neighbor entry and a forwarding entry. Nothing is learned from
+// packets, and nothing is broadcast.
+import { type NodeEntry, parseRange, rangeContains } from "@steppe/structs";
+
+import { runProgram } from "../network/run-program.js";
+import { type Layout, subnetOf, VXLAN_DEVICE, VXLAN_PORT } from "./layout.js";
+import type { Underlay } from "./underlay.js";
+
+/** The outer IPv4, UDP and VXLAN headers, and the inner Ethernet header. */
+const OVERHEAD_BYTES = 50;
+/** Tasks reach the internet through the same interface, and not every path reports that a packet is too large. */
+const MTU_MAX = 1500;
+/** Routes wider than a /8 are halves of a default route, as VPN clients write them. */
+const NETWORK_SIZE_MAX = 2 ** 24;
+
+// The parts of iproute2's JSON that are used here.
+interface Link {
+  readonly ifname: string;
+  readonly mtu: number;
+  readonly address?: string;
+  readonly flags: readonly string[];
+  readonly linkinfo?: { readonly info_data?: { readonly local?: string } };
+  readonly addr_info?: readonly { readonly local?: string }[];
+}
+interface Route {
+  readonly dst: string;
+  readonly dev?: string;
+  readonly gateway?: string;
+}
+
+async function list<Row>(program: "ip" | "bridge", command: string): Promise<Row[]> {
+  const output = await runProgram(program, ["-json", ...command.split(" ")]);
+  return JSON.parse(output.trim() || "[]") as Row[];
+}
+
+async function runBatch(program: "ip" | "bridge", commands: readonly string[]): Promise<void> {
+  if (commands.length > 0) await runProgram(program, ["-batch", "-"], `${commands.join("\n")}\n`);
+}
+
+/** A node's MAC address follows from its subnet, so the servers need not know it. */
+function macOf(subnet: string): string {
+  const bytes = subnet.split(".", 3).map((part) => Number(part).toString(16).padStart(2, "0"));
+  return ["02", "53", "74", ...bytes].join(":");
+}
+
+/** A network or address of this node that the range would hide. A wider route through a gateway is not one. */
+export async function findOverlap(range: string): Promise<string | undefined> {
+  const within = await list<Route>("ip", `-4 route show table all root ${range}`);
+  const around = await list<Route>("ip", `-4 route show table all match ${range}`);
+  const isOwn = ({ dev = "", dst }: Route): boolean =>
+    dev === VXLAN_DEVICE || (dev.startsWith("veth") && !dst.includes("/"));
+  const isConnected = ({ dst, gateway }: Route): boolean =>
+    (gateway === undefined || rangeContains(range, dst)) && (parseRange(dst)?.size ?? Infinity) <= NETWORK_SIZE_MAX;
+  const found = [...within, ...around].find((route) => route.dev && !isOwn(route) && isConnected(route));
+  return found && `${found.dst} on ${found.dev}`;
+}
+
+/** Creates or corrects the device and its entries. Returns the MTU for allocations. @throws `networkFailed` */
+export async function syncLinks(layout: Layout, peers: readonly NodeEntry[], underlay: Underlay): Promise<number> {
+  const mtu = await syncDevice(layout, underlay);
+  const on = `dev ${VXLAN_DEVICE}`;
+  const routes = await list<Route>("ip", `-4 route show ${on}`);
+  const neighbors = await list<{ dst: string; lladdr?: string }>("ip", `-4 neighbor show nud permanent ${on}`);
+  const forwarding = await list<{ mac: string; dst?: string }>("bridge", `fdb show ${on}`);
+  await runBatch(
+    "bridge",
+    differences(
+      forwarding.filter(({ dst }) => dst).map(({ mac, dst }) => `${mac} ${on} dst ${dst}`),
+      peers.map(({ Assigned, HostIP }) => `${macOf(Assigned)} ${on} dst ${HostIP}`),
+      (entry) => `fdb del ${entry}`,
+      (entry) => `fdb replace ${entry} self permanent`,
+    ),
+  );
+  await runBatch("ip", [
+    ...differences(
+      neighbors.map(({ dst, lladdr }) => `${dst} lladdr ${lladdr} ${on}`),
+      peers.map(({ Assigned }) => `${Assigned} lladdr ${macOf(Assigned)} ${on}`),
+      (entry) => `neighbor del ${entry}`,
+      (entry) => `neighbor replace ${entry} nud permanent`,
+    ),
+    ...differences(
+      routes.map(({ dst, gateway }) => (gateway ? `${dst} via ${gateway}` : dst)),
+      // The route for the whole range keeps packets for unused addresses from leaving by the default route.
+      [layout.range, ...peers.map((peer) => `${subnetOf(peer)} via ${peer.Assigned}`)],
+      (entry) => `route del ${entry} ${on}`,
+      (entry) => `route replace ${entry} ${on} src ${layout.gateway}${entry.includes("via") ? " onlink" : ""}`,
+    ),
+  ]);
+  return mtu;
+}
+
+async function syncDevice({ subnet, gateway }: Layout, underlay: Underlay): Promise<number> {
+  const links = await list<Link>("ip", "-details address show");
+  const underlayMtu = links.find(({ ifname }) => ifname === underlay.device)?.mtu ?? MTU_MAX;
+  const mtu = Math.min(MTU_MAX, underlayMtu - OVERHEAD_BYTES);
+  const found = links.find(({ ifname }) => ifname === VXLAN_DEVICE);
+  const kept = found?.address === macOf(subnet) && found.linkinfo?.info_data?.local === underlay.address && found;
+  const options = `id 1 local ${underlay.address} dstport ${VXLAN_PORT} nolearning gbp`;
+  const commands = [
+    found && !kept && `link del ${VXLAN_DEVICE}`,
+    !kept && `link add ${VXLAN_DEVICE} address ${macOf(subnet)} type vxlan ${options}`,
+    !(kept && kept.mtu === mtu && kept.flags.includes("UP")) && `link set ${VXLAN_DEVICE} mtu ${mtu} up`,
+    !(kept && kept.addr_info?.some(({ local }) => local === gateway)) &&
+      `address add ${gateway}/32 dev ${VXLAN_DEVICE}`,
+  ];
+  await runBatch(
+    "ip",
+    commands.filter((command) => typeof command === "string"),
+  );
+  return mtu;
+}
+
+/** The routes and entries go with the device. @throws `networkFailed` */
+export async function removeLinks(): Promise<void> {
+  const links = await list<Link>("ip", "link show");
+  if (links.some(({ ifname }) => ifname === VXLAN_DEVICE)) await runBatch("ip", [`link del ${VXLAN_DEVICE}`]);
+}
+
+/** The commands that turn the entries found into those wanted. */
+function differences(
+  found: readonly string[],
+  wanted: readonly string[],
+  remove: (entry: string) => string,
+  add: (entry: string) => string,
+): string[] {
+  const [has, wants] = [new Set(found), new Set(wanted)];
+  return [...found.filter((one) => !wants.has(one)).map(remove), ...wanted.filter((one) => !has.has(one)).map(add)];
+}

@@ -1,0 +1,86 @@
+import * as os from "node:os";
+import * as path from "node:path";
+
+import { splitAddress } from "@steppe/api";
+import { hostsFile } from "@steppe/drivers";
+import { findPrograms } from "@steppe/linux";
+import { errorMessage, inBackground } from "@steppe/shared";
+import { AllocDesiredStatus } from "@steppe/structs";
+
+import { ClusterNetwork } from "../../cluster-network/cluster-network.js";
+import { CLUSTER_PLUGINS, type Lease } from "../../cluster-network/cni-list.js";
+import { type MemberRequest, memberRequest } from "../../cluster-network/members.js";
+import { chooseUnderlay, type Underlay } from "../../cluster-network/underlay.js";
+import { CLIENT } from "../../config/settings.js";
+import * as events from "../../tasks/task-events.js";
+import { type AllocationContext, type HookChange, NotReady } from "../hook.js";
+import type { NodeContext } from "../node-context.js";
+
+/** Undefined on a node without bridge networks, whose reason for that holds for the cluster network too. */
+export async function openClusterNetwork(node: NodeContext): Promise<ClusterNetwork | undefined> {
+  const { networks, clientDirectory, pool, clock, random, logger } = node;
+  if (!networks.lists.has("bridge")) return undefined;
+  const stateFile = path.join(clientDirectory, "state", "cluster-network.json");
+  const underlay = await findUnderlay(node);
+  return await ClusterNetwork.open({ underlay, stateFile, nodeId: node.node().ID, pool, clock, random, logger });
+}
+
+async function findUnderlay({ config, networks, node }: NodeContext): Promise<Underlay | string> {
+  if (typeof (await findPrograms(["ip", "bridge"])) === "string") return "it needs iproute2";
+  const missing = await networks.plugins.assertInstalled(CLUSTER_PLUGINS).then(() => undefined, errorMessage);
+  const { HTTPAddr, Attributes } = node();
+  const known = [splitAddress(HTTPAddr).host, Attributes["unique.network.ip-address"] ?? ""];
+  return missing ?? chooseUnderlay(CLIENT.settle(config).cluster_network, known, os.networkInterfaces());
+}
+
+/** One allocation's place in the cluster network. */
+export class ClusterMembership {
+  readonly #network: ClusterNetwork;
+  readonly #context: AllocationContext;
+  readonly #onMoved: () => void;
+  #isStopping = false;
+
+  constructor(network: ClusterNetwork, context: AllocationContext, onMoved: () => void) {
+    this.#network = network;
+    this.#context = context;
+    this.#onMoved = onMoved;
+  }
+
+  /** @throws `NotReady`, `networkAbsent` */
+  async join(heldAddress: string, signal: AbortSignal): Promise<Lease> {
+    const { ID, Job } = this.#context.allocation;
+    const request = { member: this.#member, jobIndex: Job.JobModifyIndex, heldAddress, signal, onMoved: this.#onMoved };
+    const lease = await this.#network.join(ID, request);
+    if (typeof lease !== "string") return lease;
+    throw new NotReady(events.driverMessage(`Waiting for the cluster network: ${lease}`));
+  }
+
+  /** Call this when the allocation has its interface, for each task. */
+  async provideNames(task: string): Promise<void> {
+    const { ID, DesiredStatus } = this.#context.allocation;
+    await this.#network.writeNames(ID, this.#hostsFile(task));
+    await this.#network.setConnected(ID, !this.#isStopping && DesiredStatus === AllocDesiredStatus.run);
+  }
+
+  update({ kind }: HookChange): void {
+    const { ID } = this.#context.allocation;
+    if (kind === "job") this.#network.update(ID, this.#member);
+    if (kind !== "stopping") return;
+    this.#isStopping = true;
+    inBackground(this.#network.setConnected(ID, false));
+  }
+
+  leave(): Promise<void> {
+    return this.#network.leave((id) => id === this.#context.allocation.ID);
+  }
+
+  get #member(): MemberRequest {
+    const { allocation, group } = this.#context;
+    const files = group.Tasks.map(({ Name }) => this.#hostsFile(Name));
+    return memberRequest(allocation, group, files);
+  }
+
+  #hostsFile(task: string): string {
+    return hostsFile({ stateDirectory: this.#context.directory.stateDirectory(task) });
+  }
+}

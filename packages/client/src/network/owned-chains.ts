@@ -1,0 +1,100 @@
+// Chains that only the agent writes. One function creates, changes, repairs and removes them.
+import { createHash } from "node:crypto";
+
+import { appendTo, groupBy } from "@steppe/shared";
+
+import { saveRules } from "./iptables.js";
+import { runProgram } from "./run-program.js";
+
+/** Rules by chain. A rule is a line of `iptables-save` without `-A CHAIN`. */
+export type Chains = Readonly<Record<string, readonly string[]>>;
+
+export interface OwnedTable {
+  readonly chains: Chains;
+  /** The own chain that each built-in chain jumps to. */
+  readonly jumps: Readonly<Record<string, string>>;
+  /** Chains of others that the rules jump to. They are created if they are missing, and never changed. */
+  readonly shared?: readonly string[];
+}
+
+/** In the order in which they are written. `mangle` drops what the other two would let through. */
+const TABLES = ["mangle", "filter", "nat"] as const;
+export type OwnedTables = Partial<Record<(typeof TABLES)[number], OwnedTable>>;
+
+const UNSPLIT_ADDRESSES_MAX = 32;
+const PARTS = 64;
+
+/**
+ * Makes the IPv4 chains whose names have the prefix equal to `wanted`, and writes only those that differ. Each table
+ * changes in one transaction. Returns whether it has written anything. @throws `networkFailed`
+ */
+export async function syncChains(prefix: string, wanted: OwnedTables): Promise<boolean> {
+  const sections = (await saveRules("iptables")).split(/^\*/m);
+  const input = TABLES.flatMap((name) => {
+    const saved = sections.find((section) => section.startsWith(`${name}\n`)) ?? "";
+    const lines = changesOf(prefix, saved, wanted[name] ?? { chains: {}, jumps: {} });
+    return lines.length === 0 ? [] : [`*${name}`, ...lines, "COMMIT\n"];
+  });
+  if (input.length > 0) await runProgram("iptables-restore", ["--wait", "--noflush"], input.join("\n"));
+  return input.length > 0;
+}
+
+/**
+ * iptables prints a rule in other words than it was given. So the first rule of a chain carries a digest of all its
+ * rules, and a chain counts as unchanged if it has that digest and the right length.
+ */
+function changesOf(prefix: string, saved: string, { chains, jumps, shared = [] }: OwnedTable): string[] {
+  const existing = new Set([...saved.matchAll(/^:(\S+)/gm)].map(([, name = ""]) => name));
+  const savedRules = new Map<string, string[]>();
+  for (const [, chain = "", rule = ""] of saved.matchAll(/^-A (\S+) (.*)$/gm)) appendTo(savedRules, chain, rule);
+  const written = Object.entries(chains)
+    .map(([name, rules]) => ({ name, rules, digest: digestOf(rules) }))
+    .filter(({ name, rules, digest }) => {
+      const found = savedRules.get(name) ?? [];
+      return !existing.has(name) || found.length !== rules.length || found[0]?.includes(digest) === false;
+    });
+  const obsolete = [...existing].filter((name) => name.startsWith(prefix) && !(name in chains));
+  const obsoleteJumps = [...savedRules].flatMap(([chain, rules]) =>
+    chain.startsWith(prefix) || obsolete.length === 0
+      ? []
+      : rules.filter((rule) => obsolete.some((name) => rule === `-j ${name}`)).map((rule) => `-D ${chain} ${rule}`),
+  );
+  const missingJumps = Object.entries(jumps).filter(([from, to]) => !savedRules.get(from)?.includes(`-j ${to}`));
+  return [
+    // Declaring a chain creates it, or empties it.
+    ...[...written.map(({ name }) => name), ...obsolete].map((name) => `:${name} - [0:0]`),
+    ...shared.filter((name) => !existing.has(name)).map((name) => `-N ${name}`),
+    ...written.flatMap(({ name, rules, digest }) =>
+      rules.map((rule, at) => `-A ${name} ${at === 0 ? `-m comment --comment ${digest} ` : ""}${rule}`),
+    ),
+    ...missingJumps.map(([from, to]) => `-I ${from} -j ${to}`),
+    ...obsoleteJumps,
+    ...obsolete.map((name) => `-X ${name}`),
+  ];
+}
+
+const digestOf = (rules: readonly string[]): string =>
+  createHash("sha256").update(rules.join("\n")).digest("hex").slice(0, 16);
+
+/**
+ * A chain with rules for each of many addresses, and `otherwise` at its end. The kernel tries rules one by one, so a
+ * long chain is split by the last bits of the addresses. A change then also rewrites only one part.
+ */
+export function chainByAddress(
+  name: string,
+  match: "-s" | "-d",
+  rulesByAddress: readonly (readonly [address: string, rules: readonly string[]])[],
+  otherwise: readonly string[] = [],
+): Chains {
+  const rulesOf = (part: typeof rulesByAddress): string[] => [
+    ...part.flatMap(([address, rules]) => rules.map((rule) => `${match} ${address} ${rule}`)),
+    ...otherwise,
+  ];
+  const sorted = rulesByAddress.toSorted(([a], [b]) => (a < b ? -1 : 1));
+  if (sorted.length <= UNSPLIT_ADDRESSES_MAX) return { [name]: rulesOf(sorted) };
+  const parts = [...groupBy(sorted, ([address]) => Number(address.split(".")[3]) % PARTS)].sort(([a], [b]) => a - b);
+  return {
+    [name]: [...parts.map(([bits]) => `${match} 0.0.0.${bits}/0.0.0.${PARTS - 1} -g ${name}-${bits}`), ...otherwise],
+    ...Object.fromEntries(parts.map(([bits, part]) => [`${name}-${bits}`, rulesOf(part)])),
+  };
+}

@@ -1,0 +1,40 @@
+import type { Job } from "../objects/jobs/job.js";
+import type { TaskGroup } from "../objects/jobs/task-group.js";
+import { CLUSTER_MODE } from "../objects/cluster-network.js";
+import type { NetworkResource } from "../objects/network.js";
+import { clusterNetworkOf, isHostName } from "../rules/cluster-network.js";
+
+const ALIASES_MAX = 32;
+const JOB_ID_LENGTH_MAX = 256;
+
+const hasClusterFields = ({ Mode, Aliases, SearchJob }: NetworkResource): boolean =>
+  Mode === CLUSTER_MODE || Boolean(Aliases?.length) || Boolean(SearchJob);
+
+export function* clusterNetworkProblems(job: Job, group: TaskGroup): Generator<string> {
+  const own = clusterNetworkOf(group);
+  const all = [group, ...group.Tasks.map(({ Resources }) => Resources)].flatMap(({ Networks }) => Networks ?? []);
+  if (all.some((network) => network !== own && hasClusterFields(network)))
+    yield 'aliases, search_job and mode "cluster" belong into the first network block of a group, with mode = "cluster"';
+  if (!own) return;
+  const aliases = own.Aliases ?? [];
+  if ((own.SearchJob ?? "").length > JOB_ID_LENGTH_MAX) yield "search_job is too long for the ID of a job";
+  if (aliases.length > ALIASES_MAX) return yield `A group can have at most ${ALIASES_MAX} aliases`;
+  for (const alias of aliases)
+    if (!isHostName(alias))
+      yield `The alias ${JSON.stringify(alias)} is no host name: use letters, digits, "_", "-" and "."`;
+  // Resolvers ignore the case. Only the later of two groups reports a name that they share.
+  const names = new Set(lowerCaseNames(group));
+  for (const other of job.TaskGroups.slice(0, job.TaskGroups.indexOf(group))) {
+    const shared = clusterNetworkOf(other) && lowerCaseNames(other).find((name) => names.has(name));
+    if (shared) yield `The name ${JSON.stringify(shared)} belongs to the group ${JSON.stringify(other.Name)} already`;
+  }
+}
+
+const lowerCaseNames = (group: TaskGroup): string[] =>
+  [group.Name, ...(clusterNetworkOf(group)?.Aliases ?? []).slice(0, ALIASES_MAX)].map((name) => name.toLowerCase());
+
+export function clusterNetworkWarnings(group: TaskGroup): string[] {
+  const network = clusterNetworkOf(group);
+  if (!network || isHostName(group.Name) || network.Aliases?.length) return [];
+  return ["the group's name is no host name, so other groups cannot call it: rename it, or give it aliases"];
+}
