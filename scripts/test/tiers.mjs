@@ -72,6 +72,7 @@ export const TIERS = {
       "packages/client/test/network/allocation-network.test.ts",
       "packages/controller/test/host-agent.test.ts",
       "test/clients/",
+      "test/cluster-network/",
       "test/cluster/advertised-address.test.ts",
       "test/cluster/bridge-network.test.ts",
       "test/cluster/drivers.test.ts",

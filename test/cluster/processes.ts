@@ -97,12 +97,20 @@ export class Processes {
   /** `preload`: modules that the process loads before the agent; `flags`: for Node itself; `program`: in place of what is built here. */
   start(
     name: string,
-    options: { preload?: readonly string[]; flags?: readonly string[]; env?: NodeJS.ProcessEnv; program?: string } = {},
+    options: {
+      preload?: readonly string[];
+      flags?: readonly string[];
+      env?: NodeJS.ProcessEnv;
+      program?: string;
+      /** A command that executes its remaining arguments, such as `nsenter`. */
+      prefix?: readonly string[];
+    } = {},
   ): void {
     const agent = this.agent(name);
-    const { preload = [], flags = [], env = {}, program = steppe } = options;
+    const { preload = [], flags = [], env = {}, program = steppe, prefix = [] } = options;
     const imports = preload.map((module) => `--import=${module}`);
-    const child = spawn(process.execPath, [...flags, ...imports, program, "agent", `-config=${agent.file}`], {
+    const [command, ...args] = [...prefix, process.execPath, ...flags, ...imports, program];
+    const child = spawn(command, [...args, "agent", `-config=${agent.file}`], {
       stdio: ["ignore", "pipe", "pipe"],
       env: { ...process.env, ...env },
     });

@@ -263,6 +263,8 @@ export const ROUTES: Readonly<Record<string, readonly [method: HttpMethod, path:
   getPlugin: ["GET", "/v1/plugin/csi/:id"],
   claimCSIVolume: ["PUT", "/v1/node/:id/csi/claim"],
   releaseCSIVolume: ["PUT", "/v1/node/:id/csi/release"],
+  listJobNames: ["GET", "/v1/job/:id+/names"],
+  getNodeNetwork: ["GET", "/v1/node/:id/cluster-network"],
   listImports: ["GET", "/v1/imports"],
   importObjects: ["PUT", "/v1/imports"],
   forgetImports: ["DELETE", "/v1/imports"],

@@ -6,6 +6,7 @@ import type { Invocation } from "../../invocation.js";
 import { resolveJob } from "../../objects/resolve.js";
 import { newestFirst, printAllocations, printDeployments } from "../../objects/tables.js";
 import { byId, type NamespacedId } from "../../request.js";
+import { printNames } from "../cluster-network.js";
 import { printDeployment } from "../deployments/deployment-output.js";
 import { failureLines, waitLines } from "../deployments/monitor.js";
 import { isParameterized, nextLaunchText, printLaunches } from "./job-launches.js";
@@ -123,6 +124,7 @@ async function showJob(invocation: Invocation): Promise<number> {
   printFailures(invocation, evaluations);
   const deployment = await api.request("getJobDeployment", byId(name));
   if (deployment !== null) printDeployment(invocation, deployment, "Latest Deployment");
+  await printNames(invocation, job);
   printActions(invocation, job);
   if (job.Type.endsWith("batch") && job.ParentID === "") await printRunSummary(invocation, name);
   const allocations = await api.request("listJobAllocations", byId(name, { all: flags.switch("all-allocs") }));

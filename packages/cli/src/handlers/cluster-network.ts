@@ -1,0 +1,37 @@
+import type { CLUSTER_MODE, Job, NETWORK_ATTRIBUTES, Node } from "@steppe/structs";
+
+import type { Invocation } from "../invocation.js";
+import { byId } from "../request.js";
+
+// Importing the values would load all schemas, which slows every command's start. The types keep the copies equal.
+const MODE: typeof CLUSTER_MODE = "cluster";
+const ATTRIBUTES: Omit<typeof NETWORK_ATTRIBUTES, "loopback"> = {
+  address: "unique.steppe.cluster_network.address",
+  subnet: "unique.steppe.cluster_network.subnet",
+  missing: "steppe.cluster_network.missing",
+};
+
+/** Prints the names of the job's groups in the cluster network, if it has such groups. */
+export async function printNames({ api, out }: Invocation, job: Job): Promise<void> {
+  if (!job.TaskGroups.some(({ Networks }) => Networks?.[0]?.Mode === MODE)) return;
+  const groups = await api.request("listJobNames", byId(job));
+  if (groups.length === 0) return;
+  out.line();
+  out.heading("Cluster Network");
+  out.table(
+    ["Task Group", "Address", "Targets", "Names"],
+    groups.map(({ TaskGroup, Address, Targets, Names }) => [
+      TaskGroup,
+      Address || "none is free",
+      Targets?.length ?? 0,
+      (Names ?? []).join(", "),
+    ]),
+  );
+}
+
+/** The node's subnet, or why it takes no allocations in the cluster network. Undefined if there is neither. */
+export function clusterNetworkText({ Attributes }: Node): string | undefined {
+  const [subnet, missing] = [Attributes?.[ATTRIBUTES.subnet], Attributes?.[ATTRIBUTES.missing]];
+  if (missing) return `unavailable: ${missing}`;
+  return subnet ? `${subnet} over ${Attributes[ATTRIBUTES.address]}` : undefined;
+}
