@@ -197,7 +197,8 @@ unlessMissing(missingForTwoNodes).describe("two nodes in the cluster network", (
     await reaches(web, "primary", db);
   });
 
-  test("connections and a UDP flow follow the healthy instances", async () => {
+  test("connections and a UDP flow follow the healthy instances, also after the deployment", async () => {
+    await until(async () => (await cluster.api<{ Status: string }>("/v1/job/shop/deployment")).Status === "successful");
     await until(async () => (await reached("api")) === idsOf(...apis), "both instances");
     const { id } = await cluster.probe(web, "udp", { host: "api" });
     const [first, second] = apis[0].ID === id ? apis : apis.toReversed();

@@ -65,6 +65,15 @@ const operations = {
     socket.destroy();
     return { timesMs };
   },
+  async connect({ count, ...target }) {
+    const timesMs = [];
+    while (timesMs.length < count) {
+      const startMs = performance.now();
+      (await open(target)).destroy();
+      timesMs.push(performance.now() - startMs);
+    }
+    return { timesMs };
+  },
   async udp({ host, port = 9000, bytes = 1, timeoutMs = 20_000 }) {
     const response = once(udpClient, "message", { signal: AbortSignal.timeout(timeoutMs) });
     udpClient.send(Buffer.alloc(bytes), port, host, () => undefined);

@@ -139,6 +139,7 @@ export class TwoNodes {
         attribute = "\${node.unique.name}"
         regexp    = "${node}"
       }
+      restart { delay = "100ms" }
       update { min_healthy_time = "100ms" }
       network {
         ${network}

@@ -216,7 +216,7 @@ export class RestartedNode {
 }
 
 /** The compiled agent behind its crash points, in one file, because it starts a hundred times. */
-async function bundleAgent(directory: string): Promise<string> {
+export async function bundleAgent(directory: string): Promise<string> {
   const outfile = join(directory, "agent.mjs");
   await build({
     stdin: {

@@ -5,7 +5,9 @@ import { join } from "node:path";
 import { expect } from "@jest/globals";
 
 import { buildReleased, withoutReleased } from "../cluster/released.js";
+import { missingForTwoNodes } from "../cluster-network/two-nodes.js";
 import { unlessMissing } from "../prerequisite.js";
+import { checkRestartsInClusterNetwork } from "./cluster-network.js";
 import { Life, liveOn } from "./life.js";
 import { checkRestarts } from "./property.js";
 import { missingForRestarts, RestartedNode } from "./restarted-node.js";
@@ -19,6 +21,10 @@ test("a job that uses every hook notices no end of its agent, with the built-in 
 
 test("a job that uses every hook notices no end of its agent, with a real Consul", async () => {
   await checkRestarts({ externalConsul: true, share: 0 });
+});
+
+unlessMissing(missingForTwoNodes).test("a group in the cluster network notices no end of its agent", async () => {
+  expect((await checkRestartsInClusterNetwork(0.015)).join("\n")).toContain("hook networkHook");
 });
 
 unlessMissing(missingForRestarts ?? withoutReleased).test(

@@ -1,4 +1,6 @@
+import { missingForTwoNodes } from "../cluster-network/two-nodes.js";
 import { unlessMissing } from "../prerequisite.js";
+import { checkRestartsInClusterNetwork } from "../restarts/cluster-network.js";
 import { checkRestarts } from "../restarts/property.js";
 import { missingForRestarts } from "../restarts/restarted-node.js";
 
@@ -11,3 +13,11 @@ for (const externalConsul of [false, true])
     },
     3 * 3600_000,
   );
+
+unlessMissing(missingForTwoNodes).test(
+  "a group in the cluster network notices no end of its agent at any step",
+  async () => {
+    const tried = await checkRestartsInClusterNetwork(1);
+    process.stdout.write(`The agent was ended at ${tried.length} steps:\n${tried.join("\n")}\n`);
+  },
+);

@@ -8,9 +8,12 @@ export { CLIENT } from "./config/settings.js";
 export { VAULT_SETTINGS } from "./config/vault/settings.js";
 
 // The parts that need no operating system, of which the simulator assembles its node agents.
+export { ClusterNetwork, type ClusterNetworkState } from "./cluster-network/cluster-network.js";
+export { type NetworkSetup, targetsOf, type WantedSetup } from "./cluster-network/node-setup.js";
 export { AllocationDirectory } from "./directory/allocation-directory.js";
 export { computedClass } from "./fingerprint/computed-class.js";
 export {
+  ClusterMembership,
   csiVolumeHook,
   previousAllocationHook,
   servicesHook,
@@ -18,6 +21,7 @@ export {
   type TemplateStorage,
   type VolumeContext,
 } from "./hook-list.js";
+export type { HookProvider } from "./hooks/hook.js";
 export { AllocationSet } from "./node/allocation-set.js";
 export { DisconnectGuard } from "./node/disconnect-guard.js";
 export { followServers } from "./node/follow-servers.js";

@@ -18,7 +18,13 @@ describe("a whole simulated cluster keeps the manual's promises", () => {
     3, 15, 43, 111, 131, 133, 207, 350, 538, 6124, 20122, 41480, 42353, 42477, 52477, 81782, 81839, 92238, 101016,
     110101, 110164, 113378, 115295, 122403, 123053, 123898, 124297,
   ])("with seed %i", async (seed) => {
-    expect((await run({ ...scriptOf(seed), hasController: true })).taskStarts).toBeGreaterThan(3);
+    expect(
+      (await run({ ...scriptOf(seed), hasController: true, hasClusterNetwork: false })).taskStarts,
+    ).toBeGreaterThan(3);
+  });
+
+  test.each([3, 15, 43])("in the cluster network, with seed %i", async (seed) => {
+    expect((await run({ ...scriptOf(seed), hasClusterNetwork: true })).commands).toContain("clusterNetworkUpdate");
   });
 
   test("with a CSI plugin that has no controller", async () => {
@@ -88,7 +94,12 @@ describe("the simulation of whole clusters", () => {
         .trim()
         .split(" ")
         .map((name, at) => ({ name, number: at + 1, atMs: at * 1000 }));
-      const script = { ...scriptOf(seed, { jobs, servers: 1 }), steps, ...(logVersion && { logVersion }) };
+      const script = {
+        ...scriptOf(seed, { jobs, servers: 1 }),
+        steps,
+        hasClusterNetwork: jobs.includes("web"),
+        ...(logVersion && { logVersion }),
+      };
       for (const name of (await run(script)).commands) missing.delete(name);
     }
     expect([...missing]).toEqual([]);

@@ -1,4 +1,3 @@
-import { editClusterNames } from "@steppe/drivers";
 import { BACKGROUND, errorMessage, inBackground, Mutex, pause, type Timer } from "@steppe/shared";
 import { CLUSTER_MODE, NETWORK_ATTRIBUTES, type NetworkEntry, rangeContains } from "@steppe/structs";
 
@@ -6,25 +5,28 @@ import { errors } from "../errors/index.js";
 import { FIREWALL_CHECK_INTERVAL_MS } from "../network/firewall-watch.js";
 import { ClusterNetworkWatch } from "../servers/cluster-network-watch.js";
 import type { NodeCallOptions } from "../servers/server-pool.js";
-import { readState, writeState } from "../state/state-file.js";
 import type { Lease } from "./cni-list.js";
 import { type Layout, layoutOf } from "./layout.js";
 import { freeAddress, type Member, type MemberRequest, MEMBERS_MAX } from "./members.js";
 import { namesFor } from "./names.js";
-import { NodeSetup } from "./node-setup.js";
+import type { NetworkSetup } from "./node-setup.js";
 import type { Underlay } from "./underlay.js";
 
 /** How long `join` waits for the servers before it returns the reason. */
 const JOIN_WAIT_MS = 5_000;
+const PROBLEM_LENGTH_MAX = 300;
 const NO_SUBNET = "no subnet is free: widen server.cluster_network_range";
 
 export interface ClusterNetworkOptions extends NodeCallOptions {
-  /** Or the reason why this node has none. */
-  readonly underlay: Underlay | string;
-  readonly stateFile: string;
+  /** Returns the reason if this node has none now. */
+  readonly findUnderlay: () => Underlay | string;
+  readonly setup: NetworkSetup;
+  /** What an earlier agent has saved. */
+  readonly stored: ClusterNetworkState | undefined;
+  readonly save: (state: ClusterNetworkState) => Promise<void>;
 }
 
-interface StoredState {
+export interface ClusterNetworkState {
   readonly entries: readonly NetworkEntry[];
   readonly members: Readonly<Record<string, Member>>;
   readonly lastAddress: string;
@@ -48,30 +50,35 @@ export interface JoinRequest {
 export class ClusterNetwork {
   readonly #options: ClusterNetworkOptions;
   readonly #watch: ClusterNetworkWatch;
-  readonly #setup: NodeSetup;
+  readonly #setup: NetworkSetup;
   readonly #mutex = new Mutex();
   /** By allocation. */
   readonly #members: Map<string, Member>;
   readonly #requests = new Map<string, JoinRequest>();
   readonly #connected = new Set<string>();
+  #underlay: Underlay | string;
   #entries: readonly NetworkEntry[];
   #layout: Layout | undefined;
   #lastAddress: string;
   #isSaved = true;
   #isClosed = false;
   #failure = "";
+  #hasHadProblem: boolean;
   #nextSync: Promise<void> | undefined;
   #arrival = new AbortController();
   #timer: Timer | undefined;
   #report: (attributes: Readonly<Record<string, string>>) => void = () => undefined;
 
-  private constructor(options: ClusterNetworkOptions, stored: StoredState | undefined) {
+  constructor(options: ClusterNetworkOptions) {
+    const { stored } = options;
     this.#options = options;
+    this.#underlay = options.findUnderlay();
+    this.#hasHadProblem = typeof this.#underlay === "string";
     this.#entries = stored?.entries ?? [];
     this.#layout = layoutOf(this.#entries, options.nodeId);
     this.#members = new Map(Object.entries(stored?.members ?? {}));
     this.#lastAddress = stored?.lastAddress ?? "";
-    this.#setup = new NodeSetup(options.logger);
+    this.#setup = options.setup;
     const members = (): MemberRequest[] => [
       ...this.#members.values(),
       ...[...this.#requests.values()].map((one) => one.member),
@@ -83,18 +90,9 @@ export class ClusterNetwork {
     });
   }
 
-  /** A damaged file is no reason to stop: the servers have the entries, and running allocations their addresses. */
-  static async open(options: ClusterNetworkOptions): Promise<ClusterNetwork> {
-    const { stateFile, logger } = options;
-    const stored = await readState<StoredState>(stateFile, "the servers send it again", logger).catch(
-      (error: unknown) => logger.warn("cannot read the stored cluster network", { reason: errorMessage(error) }),
-    );
-    return new ClusterNetwork(options, stored ?? undefined);
-  }
-
   /** The attributes that the node registers with. */
   get attributes(): Record<string, string> {
-    const { underlay } = this.#options;
+    const underlay = this.#underlay;
     if (typeof underlay === "string") return { [NETWORK_ATTRIBUTES.missing]: underlay };
     return { [NETWORK_ATTRIBUTES.address]: underlay.address };
   }
@@ -109,13 +107,19 @@ export class ClusterNetwork {
 
   /** Call this when some job uses the network. */
   follow(): void {
-    if (this.#isClosed || typeof this.#options.underlay === "string") return;
-    this.#watch.refresh();
-    const repair = (): void => {
-      this.#setup.distrust();
-      if (this.#layout) inBackground(this.#sync());
-    };
-    this.#timer ??= this.#options.clock.every(FIREWALL_CHECK_INTERVAL_MS, repair, BACKGROUND);
+    if (this.#isClosed) return;
+    if (typeof this.#underlay !== "string") this.#watch.refresh();
+    this.#timer ??= this.#options.clock.every(FIREWALL_CHECK_INTERVAL_MS, () => this.#repair(), BACKGROUND);
+  }
+
+  /** An interface can get its address after the agent has started. One that loses it may get it back, and is kept. */
+  #repair(): void {
+    const found = this.#options.findUnderlay();
+    if (typeof found !== "string") this.#underlay = found;
+    this.follow();
+    this.#setup.distrust();
+    if (this.#layout) inBackground(this.#sync());
+    else this.#reportState();
   }
 
   async close(): Promise<void> {
@@ -130,10 +134,13 @@ export class ClusterNetwork {
    * have yet to provide something. @throws `networkAbsent`
    */
   async join(id: string, request: JoinRequest): Promise<Lease | string> {
-    const { underlay, clock } = this.#options;
+    const { clock } = this.#options;
     const refusal = (reason: string): Error =>
       Object.assign(errors.networkAbsent({ mode: CLUSTER_MODE, reason }), { recoverable: true });
-    if (typeof underlay === "string") throw refusal(underlay);
+    if (typeof this.#underlay === "string") this.#repair();
+    // After a reboot the interface may only be late, which must not use up the tasks' restart attempts.
+    if (typeof this.#underlay === "string" && this.#members.has(id)) return this.#underlay;
+    if (typeof this.#underlay === "string") throw refusal(this.#underlay);
     this.#requests.set(id, request);
     this.follow();
     const untilMs = clock.monotonicMs() + JOIN_WAIT_MS;
@@ -178,7 +185,7 @@ export class ClusterNetwork {
   writeNames(id: string, file: string): Promise<void> {
     return this.#mutex.run(async () => {
       const member = this.#members.get(id);
-      if (member && this.#layout) await editClusterNames(file, namesFor(this.#layout, member), { creates: true });
+      if (member && this.#layout) await this.#setup.writeNames(file, namesFor(this.#layout, member));
     });
   }
 
@@ -215,17 +222,15 @@ export class ClusterNetwork {
     return isCurrent && layout.namespaces.has(member.namespace) ? undefined : "the servers have not yet sent the names";
   }
 
-  #lacksSubnet(): boolean {
-    return this.#entries.some((one) => one.Kind === "node" && one.NodeID === this.#options.nodeId && !one.Assigned);
+  /** Whether the servers have found no subnet for this node, as opposed to not having looked yet. */
+  #lacksSubnet(entries = this.#entries): boolean {
+    return entries.some((one) => one.Kind === "node" && one.NodeID === this.#options.nodeId && !one.Assigned);
   }
 
   async #adopt(entries: readonly NetworkEntry[]): Promise<void> {
-    const layout = layoutOf(entries, this.#options.nodeId);
-    const isAnswered = entries.some(
-      (one) => one.Kind === "node" && one.NodeID === this.#options.nodeId && !one.Assigned,
-    );
+    const layout = layoutOf(entries, this.#options.nodeId, this.#layout);
     // After a restore or a collection the servers lack this node for a moment. Its tasks keep their network meanwhile.
-    if (!layout && !isAnswered && this.#members.size > 0) return;
+    if (!layout && !this.#lacksSubnet(entries) && this.#members.size > 0) return;
     [this.#entries, this.#layout, this.#isSaved] = [entries, layout, false];
     await this.#sync();
     this.#arrival.abort();
@@ -252,7 +257,7 @@ export class ClusterNetwork {
   }
 
   async #apply(): Promise<void> {
-    const [layout, { underlay }] = [this.#layout, this.#options];
+    const [layout, underlay] = [this.#layout, this.#underlay];
     if (typeof underlay === "string") {
       // The operator may have taken the node out. Its running tasks keep their rules until they end.
       if (this.#members.size > 0) return;
@@ -273,17 +278,20 @@ export class ClusterNetwork {
   }
 
   #reportState(): void {
-    if (typeof this.#options.underlay === "string") return;
-    const subnet = this.#layout?.subnet ?? "";
-    this.#report({ [NETWORK_ATTRIBUTES.missing]: this.#problem(), [NETWORK_ATTRIBUTES.subnet]: subnet });
+    if (typeof this.#underlay === "string") return;
+    const problem = this.#problem().slice(0, PROBLEM_LENGTH_MAX);
+    // Even an empty attribute changes the node's class, which would cost evaluations for every node that joins.
+    this.#hasHadProblem ||= problem !== "";
+    const missing = this.#hasHadProblem && { [NETWORK_ATTRIBUTES.missing]: problem };
+    this.#report({ ...this.attributes, ...missing, [NETWORK_ATTRIBUTES.subnet]: this.#layout?.subnet ?? "" });
   }
 
   async #save(): Promise<void> {
     if (this.#isSaved) return;
     this.#isSaved = true;
     const members = Object.fromEntries(this.#members);
-    const stored: StoredState = { entries: this.#entries, members, lastAddress: this.#lastAddress };
-    await writeState(this.#options.stateFile, stored).catch((error: unknown) => {
+    const stored = { entries: this.#entries, members, lastAddress: this.#lastAddress };
+    await this.#options.save(stored).catch((error: unknown) => {
       this.#isSaved = false;
       throw error;
     });

@@ -15,7 +15,7 @@ import {
   SUBNETS_PER_VIRTUAL,
 } from "@steppe/structs";
 
-import { chainByAddress, type OwnedTable, type OwnedTables } from "../network/owned-chains.js";
+import { chainByAddress, type Chains, type OwnedTable, type OwnedTables } from "../network/owned-chains.js";
 import { type Layout, VXLAN_DEVICE, VXLAN_PORT } from "./layout.js";
 import type { Member } from "./members.js";
 
@@ -32,8 +32,8 @@ export interface FirewallInput {
   readonly peers: readonly NodeEntry[];
   /** The allocations whose addresses are in the node's subnet. */
   readonly members: readonly Member[];
-  /** The targets of each virtual address. */
-  readonly targets: ReadonlyMap<string, readonly string[]>;
+  /** From `nameChains`. */
+  readonly names: Chains;
 }
 
 export const firewallRules = (input: FirewallInput): OwnedTables => ({
@@ -152,14 +152,13 @@ function forwarding({ layout }: FirewallInput): OwnedTable {
   };
 }
 
-function translation({ layout, members, targets }: FirewallInput): OwnedTable {
+function translation({ layout, members, names }: FirewallInput): OwnedTable {
   const { range, subnet } = layout;
-  const balanced = [...targets].map(([address, all]) => [address, all.map(pickTarget)] as const);
   return {
     jumps: { PREROUTING: `${CHAIN_PREFIX}DNAT`, POSTROUTING: `${CHAIN_PREFIX}SNAT` },
     chains: {
       [`${CHAIN_PREFIX}DNAT`]: [`-s ${subnet} ${toVirtual(layout)} -j ${CHAIN_PREFIX}NAMES`],
-      ...chainByAddress(`${CHAIN_PREFIX}NAMES`, "-d", balanced),
+      ...names,
       [`${CHAIN_PREFIX}SNAT`]: [
         `! -s ${subnet} -j RETURN`,
         `! -d ${range} -j MASQUERADE`,
@@ -168,6 +167,12 @@ function translation({ layout, members, targets }: FirewallInput): OwnedTable {
       ],
     },
   };
+}
+
+/** The chains in `nat` that translate each virtual address to one of its targets. */
+export function nameChains(targets: ReadonlyMap<string, readonly string[]>): Chains {
+  const rules = [...targets].map(([address, all]) => [address, all.map(pickTarget)] as const);
+  return chainByAddress(`${CHAIN_PREFIX}NAMES`, "-d", rules);
 }
 
 /** Each rule takes an equal share of the connections that the earlier ones have left. */

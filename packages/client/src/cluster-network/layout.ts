@@ -15,6 +15,8 @@ export const VXLAN_DEVICE = "steppe-vxlan";
 
 /** The entries from the servers, as one node uses them. */
 export interface Layout {
+  /** The entries other than groups. It stays the same array while only groups change. */
+  readonly common: readonly NetworkEntry[];
   readonly range: string;
   /** This node's subnet, with its length. */
   readonly subnet: string;
@@ -31,23 +33,31 @@ export interface Layout {
 export const subnetOf = ({ Assigned }: NodeEntry): string => `${Assigned}/24`;
 
 /** Undefined unless the node has a subnet. While the range changes, some entries are still outside it. */
-export function layoutOf(entries: readonly NetworkEntry[], nodeId: string): Layout | undefined {
-  const range = entries.find((entry) => entry.Kind === "range")?.Range ?? "";
-  const nodes = entries.filter((entry) => entry.Kind === "node").filter((one) => rangeContains(range, one.Assigned));
-  const own = nodes.find(({ NodeID }) => NodeID === nodeId);
-  if (!own) return undefined;
-  const namespaces = entries.filter((entry) => entry.Kind === "namespace").filter(({ Assigned }) => Assigned !== "");
+export function layoutOf(entries: readonly NetworkEntry[], nodeId: string, previous?: Layout): Layout | undefined {
+  const common = entries.filter(({ Kind }) => Kind !== "group");
+  const isSame = previous?.common.length === common.length && common.every((one, at) => one === previous.common[at]);
+  const base = isSame ? previous : layoutWithoutGroups(common, nodeId);
+  if (!base) return undefined;
   const groups = entries
     .filter((entry) => entry.Kind === "group")
-    .filter(({ Assigned }) => rangeContains(range, Assigned))
+    .filter(({ Assigned }) => rangeContains(base.range, Assigned))
     .sort((a, b) => (a.Assigned < b.Assigned ? -1 : 1));
+  return { ...base, groups: groupBy(groups, ({ Namespace }) => Namespace) };
+}
+
+function layoutWithoutGroups(common: readonly NetworkEntry[], nodeId: string): Omit<Layout, "groups"> | undefined {
+  const range = common.find((entry) => entry.Kind === "range")?.Range ?? "";
+  const nodes = common.filter((entry) => entry.Kind === "node").filter((one) => rangeContains(range, one.Assigned));
+  const own = nodes.find(({ NodeID }) => NodeID === nodeId);
+  if (!own) return undefined;
+  const namespaces = common.filter((entry) => entry.Kind === "namespace").filter(({ Assigned }) => Assigned !== "");
   return {
+    common,
     range,
     subnet: subnetOf(own),
     gateway: addressText(addressNumber(own.Assigned) + 1),
     // A machine that was set up anew has the address of its former node, until that is collected.
     peers: nodes.filter(({ HostIP }) => HostIP !== own.HostIP),
     namespaces: new Map(namespaces.map((entry) => [entry.Namespace, entry])),
-    groups: groupBy(groups, ({ Namespace }) => Namespace),
   };
 }

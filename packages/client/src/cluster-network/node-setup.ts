@@ -1,9 +1,11 @@
+import { isDeepStrictEqual } from "node:util";
+
 import { editClusterNames } from "@steppe/drivers";
 import { errorMessage, type Logger } from "@steppe/shared";
 import { type GroupEntry, rangeContains } from "@steppe/structs";
 
-import { syncChains } from "../network/owned-chains.js";
-import { CHAIN_PREFIX, firewallRules } from "./firewall.js";
+import { type Chains, syncChains, updateChains } from "../network/owned-chains.js";
+import { CHAIN_PREFIX, firewallRules, nameChains } from "./firewall.js";
 import type { Layout } from "./layout.js";
 import { findOverlap, removeLinks, syncLinks } from "./links.js";
 import type { Member } from "./members.js";
@@ -20,14 +22,29 @@ export interface WantedSetup {
 }
 
 /** Brings the node's devices, firewall rules and hosts files into line with a layout. Calls must not overlap. */
-export class NodeSetup {
+export interface NetworkSetup {
   /** The MTU of allocations' interfaces, after the first `apply`. */
-  mtu = 0;
+  readonly mtu: number;
   /** What the range would hide from this node, if anything. */
+  readonly overlap: string | undefined;
+  /** Has the next `apply` read everything from the system again, and so repair it. */
+  distrust(): void;
+  /** @throws `networkFailed` */
+  apply(wanted: WantedSetup): Promise<void>;
+  /** @throws `networkFailed` */
+  remove(): Promise<void>;
+  /** Creates a task's hosts file. `apply` changes only those that exist. */
+  writeNames(file: string, names: ReadonlyMap<string, string>): Promise<void>;
+}
+
+export class LinuxSetup implements NetworkSetup {
+  mtu = 0;
   overlap: string | undefined;
   readonly #logger: Logger;
-  /** What the links were last set up for. Most changes concern only the targets of a group. */
-  #linked = "";
+  /** What the links were last set up for. */
+  #linked: Layout["common"] | undefined;
+  /** What the firewall was last written for. Undefined after a failure. */
+  #written: { readonly members: readonly Member[]; readonly names: Chains } | undefined;
   /** What each member's hosts files were last written for. */
   #named = new WeakMap<Member, string>();
   #hasWarnedOfFlows = false;
@@ -36,38 +53,58 @@ export class NodeSetup {
     this.#logger = logger;
   }
 
-  /** Has the next `apply` read everything from the system again, and so repair it. */
   distrust(): void {
-    this.#linked = "";
+    this.#linked = undefined;
   }
 
-  /** @throws `networkFailed` */
   async apply(wanted: WantedSetup): Promise<void> {
-    const { layout, underlay } = wanted;
-    // A node that allows no public address of its own sends nothing to those of others.
-    const peers = layout.peers.filter(({ HostIP }) => underlay.allowsPublic || !isPublic(HostIP));
+    const { layout } = wanted;
     const members = wanted.members.filter(({ address }) => rangeContains(layout.subnet, address));
-    const links = [layout.range, layout.subnet, ...peers.map(({ Assigned, HostIP }) => `${Assigned} ${HostIP}`)].join();
-    if (links !== this.#linked) {
-      const hidden = peers.find(({ HostIP }) => rangeContains(layout.range, HostIP));
-      this.overlap = (await findOverlap(layout.range)) ?? (hidden && `the address ${hidden.HostIP} of another node`);
-    }
-    // An overlap that appears later does not take the network from running tasks.
-    if (this.overlap !== undefined && members.length === 0) return await this.remove();
     const targets = targetsOf(wanted);
-    // The rules come first, so that the port is never open without them.
-    const hasNewRules = await syncChains(CHAIN_PREFIX, firewallRules({ layout, peers, members, targets }));
-    if (links !== this.#linked) {
-      this.mtu = await syncLinks(layout, peers, underlay);
-      this.#linked = links;
-    }
+    const [names, before] = [nameChains(targets), this.#written];
+    this.#written = undefined;
+    // Most changes concern only the targets of a group, and must not cost work for every node of the cluster.
+    const isOnlyTargets =
+      before !== undefined &&
+      layout.common === this.#linked &&
+      isDeepStrictEqual([members, Object.keys(names)], [before.members, Object.keys(before.names)]);
+    const hasNewRules = isOnlyTargets
+      ? await updateChains("nat", before.names, names)
+      : await this.#applyAll({ ...wanted, members }, names);
+    this.#written = { members, names };
     if (hasNewRules && members.length > 0) await this.#moveFlows(layout, targets);
     await this.#writeNames(layout, members);
   }
 
-  /** @throws `networkFailed` */
+  /** Returns whether firewall rules have changed. */
+  async #applyAll({ layout, underlay, members }: WantedSetup, names: Chains): Promise<boolean> {
+    // A node that allows no public address of its own sends nothing to those of others.
+    const peers = layout.peers.filter(({ HostIP }) => underlay.allowsPublic || !isPublic(HostIP));
+    const isLinked = layout.common === this.#linked;
+    if (!isLinked) {
+      const hidden = peers.find(({ HostIP }) => rangeContains(layout.range, HostIP));
+      this.overlap = (await findOverlap(layout.range)) ?? (hidden && `the address ${hidden.HostIP} of another node`);
+    }
+    // An overlap that appears later does not take the network from running tasks.
+    if (this.overlap !== undefined && members.length === 0) {
+      await this.remove();
+      return false;
+    }
+    // The rules come first, so that the port is never open without them.
+    const hasNewRules = await syncChains(CHAIN_PREFIX, firewallRules({ layout, peers, members, names }));
+    if (!isLinked) {
+      this.mtu = await syncLinks(layout, peers, underlay);
+      this.#linked = layout.common;
+    }
+    return hasNewRules;
+  }
+
+  writeNames(file: string, names: ReadonlyMap<string, string>): Promise<void> {
+    return editClusterNames(file, names, { creates: true });
+  }
+
   async remove(): Promise<void> {
-    this.#linked = "";
+    this.#linked = undefined;
     await removeLinks();
     await syncChains(CHAIN_PREFIX, {});
   }
@@ -106,7 +143,7 @@ export class NodeSetup {
 }
 
 /** The servers hear of a new instance only after it has started. Until then it can call its own name on its node. */
-function targetsOf({ layout, connected }: WantedSetup): Map<string, readonly string[]> {
+export function targetsOf({ layout, connected }: WantedSetup): Map<string, readonly string[]> {
   const localTargets = ({ Namespace, JobID, TaskGroup }: GroupEntry): string[] =>
     connected
       .filter(({ namespace, jobId, group }) => namespace === Namespace && jobId === JobID && group === TaskGroup)

@@ -1,5 +1,6 @@
 // Chains that only the agent writes. One function creates, changes, repairs and removes them.
 import { createHash } from "node:crypto";
+import { isDeepStrictEqual } from "node:util";
 
 import { appendTo, groupBy } from "@steppe/shared";
 
@@ -35,9 +36,27 @@ export async function syncChains(prefix: string, wanted: OwnedTables): Promise<b
     const lines = changesOf(prefix, saved, wanted[name] ?? { chains: {}, jumps: {} });
     return lines.length === 0 ? [] : [`*${name}`, ...lines, "COMMIT\n"];
   });
-  if (input.length > 0) await runProgram("iptables-restore", ["--wait", "--noflush"], input.join("\n"));
+  if (input.length > 0) await restore(input);
   return input.length > 0;
 }
+
+/**
+ * Writes the chains that differ from `before`, without reading the firewall, which takes long if it is large. Both must
+ * have the same names. Returns whether it has written anything. @throws `networkFailed`
+ */
+export async function updateChains(table: keyof OwnedTables, before: Chains, wanted: Chains): Promise<boolean> {
+  const changed = Object.entries(wanted).filter(([name, rules]) => !isDeepStrictEqual(rules, before[name]));
+  if (changed.length === 0) return false;
+  const declarations = changed.map(([name]) => `:${name} - [0:0]`);
+  await restore([`*${table}`, ...declarations, ...changed.flatMap((chain) => ruleLines(...chain)), "COMMIT\n"]);
+  return true;
+}
+
+const restore = (lines: readonly string[]): Promise<string> =>
+  runProgram("iptables-restore", ["--wait", "--noflush"], lines.join("\n"));
+
+const ruleLines = (name: string, rules: readonly string[]): string[] =>
+  rules.map((rule, at) => `-A ${name} ${at === 0 ? `-m comment --comment ${digestOf(rules)} ` : ""}${rule}`);
 
 /**
  * iptables prints a rule in other words than it was given. So the first rule of a chain carries a digest of all its
@@ -47,12 +66,10 @@ function changesOf(prefix: string, saved: string, { chains, jumps, shared = [] }
   const existing = new Set([...saved.matchAll(/^:(\S+)/gm)].map(([, name = ""]) => name));
   const savedRules = new Map<string, string[]>();
   for (const [, chain = "", rule = ""] of saved.matchAll(/^-A (\S+) (.*)$/gm)) appendTo(savedRules, chain, rule);
-  const written = Object.entries(chains)
-    .map(([name, rules]) => ({ name, rules, digest: digestOf(rules) }))
-    .filter(({ name, rules, digest }) => {
-      const found = savedRules.get(name) ?? [];
-      return !existing.has(name) || found.length !== rules.length || found[0]?.includes(digest) === false;
-    });
+  const written = Object.entries(chains).filter(([name, rules]) => {
+    const found = savedRules.get(name) ?? [];
+    return !existing.has(name) || found.length !== rules.length || found[0]?.includes(digestOf(rules)) === false;
+  });
   const obsolete = [...existing].filter((name) => name.startsWith(prefix) && !(name in chains));
   const obsoleteJumps = [...savedRules].flatMap(([chain, rules]) =>
     chain.startsWith(prefix) || obsolete.length === 0
@@ -62,11 +79,9 @@ function changesOf(prefix: string, saved: string, { chains, jumps, shared = [] }
   const missingJumps = Object.entries(jumps).filter(([from, to]) => !savedRules.get(from)?.includes(`-j ${to}`));
   return [
     // Declaring a chain creates it, or empties it.
-    ...[...written.map(({ name }) => name), ...obsolete].map((name) => `:${name} - [0:0]`),
+    ...[...written.map(([name]) => name), ...obsolete].map((name) => `:${name} - [0:0]`),
     ...shared.filter((name) => !existing.has(name)).map((name) => `-N ${name}`),
-    ...written.flatMap(({ name, rules, digest }) =>
-      rules.map((rule, at) => `-A ${name} ${at === 0 ? `-m comment --comment ${digest} ` : ""}${rule}`),
-    ),
+    ...written.flatMap((chain) => ruleLines(...chain)),
     ...missingJumps.map(([from, to]) => `-I ${from} -j ${to}`),
     ...obsoleteJumps,
     ...obsolete.map((name) => `-X ${name}`),

@@ -6,6 +6,9 @@ import { hasStatus, isOutage, type NodeCallOptions } from "./server-pool.js";
 const WAIT_MS = 60_000;
 /** The time allowed for the response, beyond the wait time and its jitter. A busy server may queue it for 15 s. */
 const RESPONSE_TIMEOUT_MS = 30_000;
+/** A pause between queries batches the changes of a large cluster, for the node and for the servers. */
+const PAUSE_PER_ENTRY_MS = 0.1;
+const PAUSE_MAX_MS = 500;
 
 export interface ClusterNetworkWatchOptions extends NodeCallOptions {
   /** The namespaces in which this node has allocations in the cluster network. Call `refresh` when they grow. */
@@ -54,6 +57,7 @@ export class ClusterNetworkWatch {
       try {
         await this.#poll(signal);
         this.#retry.reset();
+        await pause(clock, Math.min(PAUSE_MAX_MS, this.#entries.size * PAUSE_PER_ENTRY_MS), signal);
       } catch (error) {
         if (signal.aborted) continue;
         // The registration reports an outage, and registers a node again that the servers do not know.

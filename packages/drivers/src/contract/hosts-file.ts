@@ -19,8 +19,9 @@ const STANDARD_LINES = [
 ];
 const BEGIN = "# The names of the cluster network. The node agent rewrites this part.";
 const END = "# The end of the names of the cluster network.";
-/** A container can write to its file. What is beyond this is cut off. */
+/** A container can write to its file. What is beyond these limits is cut off. */
 const FILE_BYTES_MAX = 8 * 1024 * 1024;
+const OTHER_LINES_BYTES_MAX = 128 * 1024;
 /** musl reads lines of at most 512 bytes. */
 const LINE_LENGTH_MAX = 500;
 
@@ -28,8 +29,8 @@ const writers = new KeyedMutex();
 
 interface HostsText {
   readonly before: readonly string[];
-  /** Addresses by name. Undefined outside the cluster network. */
-  readonly names: ReadonlyMap<string, string> | undefined;
+  /** The addresses by name. Undefined outside the cluster network. */
+  readonly readNames: (() => ReadonlyMap<string, string>) | undefined;
   /** What the task has appended. */
   readonly after: readonly string[];
 }
@@ -39,7 +40,7 @@ export const hostsFile = ({ stateDirectory }: Pick<TaskConfig, "stateDirectory">
 
 /** Writes the standard lines and these, and keeps the names of the cluster network. */
 export function writeHostLines(file: string, lines: readonly string[]): Promise<void> {
-  return edit(file, true, ({ names }) => ({ before: [...STANDARD_LINES, ...lines], names, after: [] }));
+  return edit(file, true, ({ readNames }) => ({ before: [...STANDARD_LINES, ...lines], readNames, after: [] }));
 }
 
 /** Replaces the names of the cluster network, and keeps all other lines. Without `creates`, a missing file stays so. */
@@ -48,7 +49,7 @@ export function editClusterNames(
   names: ReadonlyMap<string, string>,
   { creates }: { creates: boolean },
 ): Promise<void> {
-  return edit(file, creates, (text) => ({ ...text, names }));
+  return edit(file, creates, (text) => ({ ...text, readNames: () => names }));
 }
 
 /**
@@ -60,10 +61,11 @@ export async function processHostsFile(task: TaskConfig): Promise<string | undef
   const { hostname, addresses } = task.network;
   const own = hostname === "" ? [] : addresses.map((address) => `${address} ${hostname.replace(/\s/g, "")}`);
   const ofNode = (await readFile("/etc/hosts", "utf8").catch(() => "")).split("\n").map(fieldsOf);
-  await edit(hostsFile(task), true, ({ names }) => {
+  await edit(hostsFile(task), true, ({ readNames }) => {
+    const names = readNames?.();
     const kept = ofNode.map((fields) => fields.filter((field) => !names?.has(field.toLowerCase())));
     const after = kept.filter((fields) => fields.length > 1).map((fields) => fields.join(" "));
-    return { before: [...STANDARD_LINES, ...own], names, after };
+    return { before: [...STANDARD_LINES, ...own], readNames, after };
   });
   return hostsFile(task);
 }
@@ -93,17 +95,23 @@ async function rewrite(handle: FileHandle, change: (text: HostsText) => HostsTex
 }
 
 function parse(text: string): HostsText {
-  const lines = text.split("\n").filter((line) => line !== "");
-  const begin = lines.indexOf(BEGIN);
-  if (begin < 0) return { before: lines, names: undefined, after: [] };
-  const end = lines.includes(END, begin) ? lines.indexOf(END, begin) : lines.length;
-  const rows = lines.slice(begin + 1, end).map(fieldsOf);
-  const names = new Map(rows.flatMap(([address = "", ...all]) => all.map((name) => [name, address] as const)));
-  return { before: lines.slice(0, begin), names, after: lines.slice(end + 1) };
+  const [before = "", rest] = text.split(BEGIN, 2);
+  const [block = "", after = ""] = rest?.split(END, 2) ?? [];
+  const otherLines = (part: string): string[] => part.slice(0, OTHER_LINES_BYTES_MAX).split("\n").filter(Boolean);
+  const readNames = (): Map<string, string> => {
+    const rows = block.split("\n").map(fieldsOf);
+    return new Map(rows.flatMap(([address = "", ...all]) => all.map((name) => [name, address] as const)));
+  };
+  return {
+    before: otherLines(before),
+    after: otherLines(after),
+    readNames: rest === undefined ? undefined : readNames,
+  };
 }
 
 /** A resolver returns the addresses of all lines with a name. So a name that an earlier line has is left out. */
-function format({ before, names, after }: HostsText): string {
+function format({ before, readNames, after }: HostsText): string {
+  const names = readNames?.();
   const taken = new Set(before.flatMap((line) => fieldsOf(line.toLowerCase()).slice(1)));
   const byAddress = new Map<string, string[]>();
   for (const [name, address] of names ?? []) if (!taken.has(name)) appendTo(byAddress, address, name);

@@ -157,5 +157,8 @@ function* allKeys(view: ReadView): Generator<string | undefined> {
   if (rangeInForce(view) === undefined) return;
   for (const { ID } of view.scan("nodes")) yield NETWORK_KEYS.node(ID);
   for (const { Name } of view.scan("namespaces")) yield NETWORK_KEYS.namespace(Name);
-  for (const row of view.scan("clusterNetwork")) yield loopKeyOf(row);
+  // The groups of a job follow each other, and share a key.
+  let previous = "";
+  for (const row of view.scan("clusterNetwork"))
+    yield loopKeyOf(row) === previous ? undefined : (previous = loopKeyOf(row));
 }

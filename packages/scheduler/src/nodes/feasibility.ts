@@ -175,15 +175,16 @@ function networkFilters(group: TaskGroup): NodeFilter[] {
   // In other modes a task or an engine opens the port, and the node could not keep other machines from it.
   const isGuarded = mode === "bridge" || mode === CLUSTER_MODE;
   const named = portRequests(group).filter(({ hostNetwork }) => hostNetwork !== "default");
-  for (const { hostNetwork, label, task } of named)
+  for (const { hostNetwork, label, task } of named) {
+    const needsConfigured = hostNetwork === LOOPBACK_NETWORK && !(isGuarded && task === "");
+    const hint = needsConfigured ? ": the built-in one is for groups in bridge or cluster mode" : "";
     filters.push({
-      reason: `missing host network "${hostNetwork}" for port "${label}"`,
+      reason: `missing host network "${hostNetwork}" for port "${label}"${hint}`,
       kind: "network",
       holds: (node) =>
-        hostNetwork === LOOPBACK_NETWORK && hasBuiltInLoopback(node)
-          ? isGuarded && task === ""
-          : nodePorts(node).addressByNetwork.has(hostNetwork),
+        nodePorts(node).addressByNetwork.has(hostNetwork) && !(needsConfigured && hasBuiltInLoopback(node)),
     });
+  }
   return filters;
 }
 

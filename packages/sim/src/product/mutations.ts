@@ -153,6 +153,12 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     before: "!budget.take(alloc, group.Update?.MaxParallel || 1)",
     after: "granted.length + busy.length >= (group.Update?.MaxParallel || 1)",
   },
+  {
+    name: "nodes miss the changes of a group in the cluster network",
+    file: "packages/state/src/commands/cluster-network.ts",
+    before: "scopes.add(networkScopeOf(entry));",
+    after: 'if (entry.Kind !== "group" || entry.Targets.length === 0) scopes.add(networkScopeOf(entry));',
+  },
 ];
 
 export const productMutations: readonly Mutation[] = bugs.map((bug) => ({ ...bug, suite: "product" }));

@@ -11,7 +11,7 @@ import type { ApplicationObserver } from "./nodes/machine.js";
 import { Nodes } from "./nodes/nodes.js";
 import { CommittedState } from "./promises/committed-state.js";
 import { Promises } from "./promises/promises.js";
-import { JOB_KINDS } from "./steps/jobs.js";
+import { inClusterNetwork, JOB_KINDS } from "./steps/jobs.js";
 import { saveSnapshot } from "./steps/operator-steps.js";
 import { submitFirstRelease } from "./steps/preparation.js";
 import { recover } from "./steps/recovery.js";
@@ -96,7 +96,9 @@ function assemble(world: World, script: Script): Scenario {
     onCommit: (store, changes) => promises.onCommit(store, changes),
   });
   const names = new Set([...drawScript(script.seed, 0).jobs, ...script.jobs]);
-  const chosenJobs = [...names].map((name) => must(JOB_KINDS[name], `no job ${name}`)(world.randomFor(`job ${name}`)));
+  const chosenJobs = [...names]
+    .map((name) => must(JOB_KINDS[name], `no job ${name}`)(world.randomFor(`job ${name}`)))
+    .map((job) => (script.hasClusterNetwork ? inClusterNetwork(job) : job));
   const jobs = chosenJobs.filter(({ id }) => script.jobs.includes(id));
   return new Scenario({ world, story, servers, nodes, state, promises, chosenJobs, jobs });
 }

@@ -68,17 +68,20 @@ export const SUBNETS_PER_VIRTUAL = 16;
 /** The marks of namespaces. They leave out small numbers, which operators use, and bit 13, which portmap uses. */
 export const NAMESPACE_MARKS: AddressRange = { first: 256, size: 0x1fff - 256 };
 
-export const addressNumber = (address: string): number =>
-  address.split(".").reduce((sum, part) => sum * 256 + Number(part), 0);
+export const addressNumber = (address: string): number => parseRange(address)?.first ?? NaN;
 
 export const addressText = (number: number): string => [24, 16, 8, 0].map((bits) => (number >>> bits) & 255).join(".");
 
+const BYTE = "(25[0-5]|2[0-4]\\d|1\\d\\d|[1-9]?\\d)";
+const RANGE = new RegExp(`^${BYTE}\\.${BYTE}\\.${BYTE}\\.${BYTE}(?:/(3[0-2]|[12]?\\d))?$`);
+
 /** Reads `10.0.0.0/8`, or a single address. Undefined unless it is written with its first address. */
 export function parseRange(text: string): AddressRange | undefined {
-  const [, address, bits = "32"] = /^(\d{1,3}(?:\.\d{1,3}){3})(?:\/(\d\d?))?$/.exec(text) ?? [];
-  if (address === undefined || Number(bits) > 32) return undefined;
-  const [first, size] = [addressNumber(address), 2 ** (32 - Number(bits))];
-  return addressText(first) === address && first % size === 0 ? { first, size } : undefined;
+  const match = RANGE.exec(text);
+  if (!match) return undefined;
+  const first = ((Number(match[1]) * 256 + Number(match[2])) * 256 + Number(match[3])) * 256 + Number(match[4]);
+  const size = 2 ** (32 - Number(match[5] ?? 32));
+  return first % size === 0 ? { first, size } : undefined;
 }
 
 /** Whether the second range or address lies within the first. False if either is none. */

@@ -16,6 +16,11 @@ export function* clusterNetworkProblems(job: Job, group: TaskGroup): Generator<s
   if (all.some((network) => network !== own && hasClusterFields(network)))
     yield 'aliases, search_job and mode "cluster" belong into the first network block of a group, with mode = "cluster"';
   if (!own) return;
+  // The plugin `static` would take an address from these arguments.
+  if (own.CNI) yield 'mode "cluster" takes no cni block';
+  const services = [group, ...group.Tasks].flatMap(({ Services }) => Services ?? []);
+  if (services.flatMap((one) => [one, ...(one.Checks ?? [])]).some(({ AddressMode }) => AddressMode === "alloc_ipv6"))
+    yield 'The cluster network has no IPv6 addresses: use address_mode = "alloc"';
   const aliases = own.Aliases ?? [];
   if ((own.SearchJob ?? "").length > JOB_ID_LENGTH_MAX) yield "search_job is too long for the ID of a job";
   if (aliases.length > ALIASES_MAX) return yield `A group can have at most ${ALIASES_MAX} aliases`;

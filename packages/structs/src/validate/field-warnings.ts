@@ -92,7 +92,7 @@ export const FIELDS_WITHOUT_EFFECT = {
     Device: ["network.device", NODE_CHOOSES],
     CIDR: ["network.cidr", NODE_CHOOSES],
     IP: ["network.ip", NODE_CHOOSES],
-    Hostname: ["network.hostname", 'it needs mode = "bridge"', usesHostNetwork],
+    Hostname: ["network.hostname", 'it needs mode = "bridge" or "cluster"', usesHostNetwork],
     DNS: ["network.dns", "tasks of this driver use the node's name servers", ignoresDns],
     CNI: ["network.cni", 'it needs mode = "bridge" or "cni/NAME"', usesHostNetwork],
   }),

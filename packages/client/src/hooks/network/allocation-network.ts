@@ -128,7 +128,7 @@ export class AllocationNetwork {
           ...target,
           list,
           interfaceName: INTERFACE,
-          args: networkArguments(allocation, this.#options.region, network),
+          args: networkArguments(allocation, this.#options.region, lease ? {} : network),
           portMappings: portMappings(allocation, networks.bindsAddresses),
         }
       : null;

@@ -7,11 +7,13 @@ import { findPrograms } from "@steppe/linux";
 import { errorMessage, inBackground } from "@steppe/shared";
 import { AllocDesiredStatus } from "@steppe/structs";
 
-import { ClusterNetwork } from "../../cluster-network/cluster-network.js";
+import { ClusterNetwork, type ClusterNetworkState } from "../../cluster-network/cluster-network.js";
 import { CLUSTER_PLUGINS, type Lease } from "../../cluster-network/cni-list.js";
 import { type MemberRequest, memberRequest } from "../../cluster-network/members.js";
+import { LinuxSetup } from "../../cluster-network/node-setup.js";
 import { chooseUnderlay, type Underlay } from "../../cluster-network/underlay.js";
 import { CLIENT } from "../../config/settings.js";
+import { readState, writeState } from "../../state/state-file.js";
 import * as events from "../../tasks/task-events.js";
 import { type AllocationContext, type HookChange, NotReady } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
@@ -21,16 +23,26 @@ export async function openClusterNetwork(node: NodeContext): Promise<ClusterNetw
   const { networks, clientDirectory, pool, clock, random, logger } = node;
   if (!networks.lists.has("bridge")) return undefined;
   const stateFile = path.join(clientDirectory, "state", "cluster-network.json");
-  const underlay = await findUnderlay(node);
-  return await ClusterNetwork.open({ underlay, stateFile, nodeId: node.node().ID, pool, clock, random, logger });
+  const findUnderlay = await underlayFinder(node);
+  // A damaged file is no reason to stop: the servers have the entries, and the journal has the allocations' addresses.
+  const stored = await readState<ClusterNetworkState>(stateFile, "the servers send it again", logger).catch(
+    (error: unknown) => void logger.warn("cannot read the stored cluster network", { reason: errorMessage(error) }),
+  );
+  const own = {
+    findUnderlay,
+    setup: new LinuxSetup(logger),
+    stored,
+    save: (state: object) => writeState(stateFile, state),
+  };
+  return new ClusterNetwork({ ...own, nodeId: node.node().ID, pool, clock, random, logger });
 }
 
-async function findUnderlay({ config, networks, node }: NodeContext): Promise<Underlay | string> {
-  if (typeof (await findPrograms(["ip", "bridge"])) === "string") return "it needs iproute2";
+async function underlayFinder({ config, networks, node }: NodeContext): Promise<() => Underlay | string> {
+  if (typeof (await findPrograms(["ip", "bridge"])) === "string") return () => "it needs iproute2";
   const missing = await networks.plugins.assertInstalled(CLUSTER_PLUGINS).then(() => undefined, errorMessage);
   const { HTTPAddr, Attributes } = node();
   const known = [splitAddress(HTTPAddr).host, Attributes["unique.network.ip-address"] ?? ""];
-  return missing ?? chooseUnderlay(CLIENT.settle(config).cluster_network, known, os.networkInterfaces());
+  return () => missing ?? chooseUnderlay(CLIENT.settle(config).cluster_network, known, os.networkInterfaces());
 }
 
 /** One allocation's place in the cluster network. */

@@ -100,7 +100,10 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       static: ["one that is free", "A fixed port of the node."],
       to: ["the same", "With `bridge`, `cluster` and in containers: the port that the task listens on."],
       count: ["`1`", "[A range](../running-jobs/jobs.md#ranges-of-ports) of so many ports, which begins at this one."],
-      host_network: ["`default`", "The node's `host_network` to open it on. Every node has `loopback`."],
+      host_network: [
+        "`default`",
+        "The node's `host_network` to open it on. With `bridge` and `cluster`, `loopback` is built in.",
+      ],
       ignore_collision: ["`false`", "Several groups can share this static port, with `SO_REUSEPORT`."],
     },
   },

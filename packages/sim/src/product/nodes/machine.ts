@@ -1,4 +1,4 @@
-import type { StoredAllocation } from "@steppe/client";
+import type { ClusterNetworkState, StoredAllocation, WantedSetup } from "@steppe/client";
 import type { TaskConfig } from "@steppe/drivers";
 import type { Random } from "@steppe/shared";
 import type { CSIVolumeUse } from "@steppe/structs";
@@ -40,7 +40,11 @@ export class Machine implements Kernel {
   readonly volumeUses = new Map<string, CSIVolumeUse>();
   /** On the disk: the Raft clusters that a recovery has ended. */
   formerClusters: readonly string[] = [];
-  /** These two are in memory. */
+  /** On the disk: the agent's copy of the cluster network, and the allocations' addresses in it. */
+  storedClusterNetwork: ClusterNetworkState | undefined;
+  readonly addresses = new Map<string, string>();
+  /** These three are in memory. The first stands for the kernel's routes and firewall rules. */
+  clusterNetwork: (WantedSetup & { readonly targets: ReadonlyMap<string, readonly string[]> }) | undefined;
   readonly records = new Map<string, string>();
   readonly mounted = new Set<string>();
   isCutOff = false;
@@ -85,6 +89,7 @@ export class Machine implements Kernel {
     this.#boot = undefined;
     for (const application of this.running) application.end(137, SIGKILL);
     this.#forgotten = this.applications.length;
+    this.clusterNetwork = undefined;
     this.records.clear();
     this.mounted.clear();
     for (const [id, entry] of this.journal) this.journal.set(id, { ...entry, doubt: "reboot" });
@@ -104,7 +109,8 @@ export class Machine implements Kernel {
 
   /** Replaces the disk of a machine that is off, which makes it another node. */
   eraseDisk(): void {
-    for (const stored of [this.journal, this.files, this.volumeUses]) stored.clear();
+    for (const stored of [this.journal, this.files, this.volumeUses, this.addresses]) stored.clear();
+    this.storedClusterNetwork = undefined;
     this.settings = this.#newSettings();
   }
 

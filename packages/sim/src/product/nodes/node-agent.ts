@@ -21,6 +21,7 @@ import { SimulatedHttpClient } from "../cluster/http-client.js";
 import { httpAddressOf, REGION } from "../cluster/server-context.js";
 import type { Servers } from "../cluster/servers.js";
 import { SimulatedJournal, simulatedRecords } from "./agent-disk.js";
+import { simulatedClusterNetwork } from "./cluster-network.js";
 import { SimulatedDriver } from "./driver.js";
 import type { Machine } from "./machine.js";
 import { simulatedMounts } from "./mounts.js";
@@ -45,6 +46,7 @@ export class SimulatedNodeAgent {
   readonly #logger: Logger;
   readonly #journal: SimulatedJournal;
   readonly #connection: Connection;
+  readonly #clusterNetwork: ReturnType<typeof simulatedClusterNetwork>;
   #row: Node;
 
   constructor(machine: Machine, servers: Servers, storage: StorageSystem) {
@@ -61,6 +63,14 @@ export class SimulatedNodeAgent {
     this.csi = simulatedMounts(machine, process, storage);
     const common = { node: () => this.#row, clock, random, logger };
     const { pool, services, queue } = (this.#connection = this.#connect(servers));
+    this.#clusterNetwork = simulatedClusterNetwork({
+      machine,
+      process,
+      connection: this.#connection,
+      clock,
+      random,
+      logger,
+    });
     const hookContext: VolumeContext = {
       ...common,
       config: {},
@@ -77,6 +87,7 @@ export class SimulatedNodeAgent {
       drivers: new Map([["raw_exec", new SimulatedDriver(machine, process)]]),
       hooks: [
         previousAllocationHook(hookContext),
+        this.#clusterNetwork.hook,
         csiVolumeHook(hookContext),
         templatesHook(hookContext, ({ allocation }) => this.#templateStorage(allocation.ID)),
         servicesHook(hookContext),
@@ -102,6 +113,7 @@ export class SimulatedNodeAgent {
       Promise.resolve(this.#machine.killUnknown((id) => isKnown(id, "app"))),
     );
     registration.start();
+    this.#clusterNetwork.start();
     const silentMs = (): number | undefined => registration.lastContactMs;
     new DisconnectGuard({ ...sources, allocations: () => allocations.values(), silentMs }).start();
     inBackground(registration.ready.then(() => watch.start()));

@@ -1,5 +1,5 @@
 import { computedClass } from "@steppe/client";
-import { CSI_NO_VOLUME_LIMIT, decode, type Node, NODE_FEATURES, NodeSchema } from "@steppe/structs";
+import { CSI_NO_VOLUME_LIMIT, decode, NETWORK_ATTRIBUTES, type Node, NODE_FEATURES, NodeSchema } from "@steppe/structs";
 
 import { CSI_PLUGIN } from "./storage-system.js";
 
@@ -40,6 +40,7 @@ export function describeNode(
       "consul.version": "1.21.0",
       "driver.raw_exec": "1",
       "unique.network.ip-address": address,
+      [NETWORK_ATTRIBUTES.address]: address,
       "plugins.host_volume.mkdir.version": "0.0.1",
       "steppe.features": NODE_FEATURES.join(","),
     },

@@ -7,6 +7,7 @@ import { type Allocation, deploymentActive, type Job, needsEvaluation, nodeReady
 import { EPOCH_MS } from "../../process.js";
 import type { Application } from "../nodes/application.js";
 import type { Nodes } from "../nodes/nodes.js";
+import { wrongNames } from "./cluster-network.js";
 import { type CommittedState, describe, isLive } from "./committed-state.js";
 import { unrememberedRuns } from "./runs.js";
 
@@ -28,6 +29,7 @@ export interface Cluster {
 export function* unsettled(cluster: Cluster): Generator<Unsettled> {
   yield* wrongAllocations(cluster);
   yield* wrongServices(cluster);
+  yield* wrongNames(cluster.state.view, cluster.nodes);
   yield* wrongVolumes(cluster);
   yield* unfinishedWork(cluster);
   yield* unrememberedRuns(cluster.state.view);

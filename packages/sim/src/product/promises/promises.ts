@@ -4,6 +4,7 @@ import type { Application } from "../nodes/application.js";
 import type { ApplicationObserver, Machine } from "../nodes/machine.js";
 import type { Nodes } from "../nodes/nodes.js";
 import type { Story } from "../story/story.js";
+import { changedAddress, missingNetwork } from "./cluster-network.js";
 import type { CommittedState } from "./committed-state.js";
 import { DisruptionPromises } from "./disruptions.js";
 import { launchProblem } from "./launches.js";
@@ -35,11 +36,15 @@ export class Promises implements ApplicationObserver {
     for (const promises of [this.disruptions, this.placements, this.#runs])
       if (changes) promises.onCommit(changes);
       else promises.onRestore();
-    for (const change of changes ?? []) this.#tell(change);
+    for (const change of changes ?? []) {
+      this.#tell(change);
+      const problem = changedAddress(change);
+      if (problem) this.#story.broken(problem.rule, problem.text, problem.job);
+    }
   }
 
   onLaunch(application: Application, machine: Machine): void {
-    const problem = launchProblem(application, machine, this.#nodes);
+    const problem = launchProblem(application, machine, this.#nodes) ?? missingNetwork(application, machine);
     if (problem) this.#story.broken(problem.rule, problem.text, application.jobID);
   }
 

@@ -82,6 +82,17 @@ function define(given: Partial<SimulatedJob> & Pick<SimulatedJob, "id" | "summar
   return { ...job, specification: (release) => specificationOf(job, release, parts) };
 }
 
+/** The same job, and the one that it needs, with `mode = "cluster"`. */
+export function inClusterNetwork(job: SimulatedJob): SimulatedJob {
+  const specification = (release: Release): object => {
+    const { TaskGroups, ...rest } = job.specification(release) as { TaskGroups: { Networks?: object[] }[] };
+    const groups = TaskGroups.map((group) => ({ ...group, Networks: [{ ...group.Networks?.[0], Mode: "cluster" }] }));
+    return { ...rest, TaskGroups: groups };
+  };
+  const needs = job.needs && { needs: inClusterNetwork(job.needs) };
+  return { ...job, ...needs, summary: `${job.summary}, mode = "cluster"`, specification };
+}
+
 interface ServiceShape extends Partial<SimulatedJob> {
   readonly id: string;
   readonly startFirst?: boolean;

@@ -53,6 +53,8 @@ export interface Script {
   readonly jobs: readonly string[];
   /** False if the CSI plugin runs only as a node plugin, as drivers for file shares can. */
   readonly hasController: boolean;
+  /** Whether the jobs are in the cluster network. Never with older servers, which would refuse them all. */
+  readonly hasClusterNetwork: boolean;
   /** How long the steps last. */
   readonly seconds: number;
   /** `number` names a step in a shrunk run, and seeds its choices. */
@@ -76,7 +78,9 @@ export function drawScript(seed: number, seconds = 30): Script {
   const steps: Script["steps"][number][] = [];
   for (let atMs = exponential(random, meanMs); atMs < seconds * 1000; atMs += exponential(random, meanMs))
     steps.push({ number: steps.length + 1, atMs, name: pickWeighted(random, enabled) });
-  return { seed, ...shape, logVersion, jobs, seconds, steps, hasController: chance(random, 0.75) };
+  const hasController = chance(random, 0.75);
+  const hasClusterNetwork = chance(random, 0.4) && logVersion === LOG_VERSION;
+  return { seed, ...shape, logVersion, jobs, seconds, steps, hasController, hasClusterNetwork };
 }
 
 function pickWeighted(random: Random, names: readonly string[]): string {

@@ -1,0 +1,56 @@
+import type { Change, ReadView } from "@steppe/state";
+import { clusterNetworkOf, type GroupEntry, NETWORK_KEYS } from "@steppe/structs";
+
+import type { Application } from "../nodes/application.js";
+import type { Machine } from "../nodes/machine.js";
+import type { Nodes } from "../nodes/nodes.js";
+
+interface Problem {
+  readonly rule: string;
+  readonly text: string;
+  readonly job?: string;
+}
+
+/** Checked at every start of an application. */
+export function missingNetwork({ allocationId, name }: Application, machine: Machine): Problem | undefined {
+  const address = machine.addresses.get(allocationId);
+  if (address === undefined || machine.clusterNetwork?.members.some((member) => member.address === address)) return;
+  return { rule: "no task starts before its isolation", text: `${name} starts on ${machine.name} without its rules` };
+}
+
+/** Checked at every entry of the log. The simulated range never changes. */
+export function changedAddress(change: Change): Problem | undefined {
+  if (change.table !== "clusterNetwork" || change.before?.Kind !== "group" || change.after?.Kind !== "group") return;
+  const [{ JobID: job, Assigned: before }, { Assigned: after }] = [change.before, change.after];
+  if (before === after) return undefined;
+  return { rule: "a group keeps its address", text: `${job} has gone from ${before} to ${after}`, job };
+}
+
+/** What the nodes' kernels must have once the faults have ended. */
+export function* wrongNames(view: ReadView, nodes: Nodes): Generator<Problem> {
+  const rule = "a name leads to the copies that serve";
+  if (!view.get("clusterNetwork", NETWORK_KEYS.range)) return;
+  const addressOf = ({ allocationId }: Application): string | undefined =>
+    nodes.machines.map(({ addresses }) => addresses.get(allocationId)).find(Boolean);
+  const addresses = nodes.running.flatMap((application) => addressOf(application) ?? []);
+  if (new Set(addresses).size < addresses.length) yield { rule, text: "two copies have the same address" };
+  for (const { name, clusterNetwork: own, running } of nodes.machines) {
+    if (!own) return yield { rule, text: `${name} has not joined the cluster network` };
+    for (const other of nodes.machines.filter((machine) => machine.name !== name)) {
+      const subnets = own.layout.peers.filter(({ HostIP }) => HostIP === other.address).map((one) => one.Assigned);
+      if (!subnets.some((first) => `${first}/24` === other.clusterNetwork?.layout.subnet))
+        yield { rule, text: `${name} has no route to the subnet of ${other.name}` };
+    }
+    const namespaces = new Set(running.filter(addressOf).map(({ namespace }) => namespace));
+    for (const { Namespace, ID: job, Type, TaskGroups } of view.scan("jobs")) {
+      if (!namespaces.has(Namespace) || Type === "batch" || !TaskGroups.some(clusterNetworkOf)) continue;
+      const entry = view.get("clusterNetwork", NETWORK_KEYS.groups(Namespace, job, "app")) as GroupEntry | undefined;
+      const copies = nodes.running.filter(({ jobID }) => jobID === job);
+      const serving = copies.filter(({ isServing }) => isServing);
+      const wanted = (serving.length > 0 ? serving : copies).map(addressOf).sort().join(", ");
+      const found = [...(own.targets.get(entry?.Assigned ?? "") ?? [])].sort().join(", ");
+      if (!entry?.Assigned) yield { rule, text: `${job} has no address`, job };
+      else if (found !== wanted) yield { rule, text: `on ${name}, ${job} leads to [${found}], not [${wanted}]`, job };
+    }
+  }
+}
