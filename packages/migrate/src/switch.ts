@@ -1,5 +1,5 @@
 // `steppe migrate switch`: which jobs are switched, in which order, and what the command says when it ends early.
-import { errorMessage } from "@steppe/shared";
+import { errorMessage, namespaceFlag } from "@steppe/shared";
 import type { Job } from "@steppe/structs";
 
 import {
@@ -137,7 +137,7 @@ async function describeState(sides: Sides, name: NamespacedId, record: SwitchRec
 
 function adviceFor({ To, ID, Namespace }: SwitchRecord): string {
   const command = (flag: string): string =>
-    `\`steppe migrate switch${flag}${Namespace === "default" ? "" : ` -namespace ${Namespace}`} ${printable(ID)}\``;
+    `\`steppe migrate switch${flag}${namespaceFlag(Namespace)} ${printable(ID)}\``;
   const [onward, back] = To === "Steppe" ? ["", " -back"] : [" -back", ""];
   return `${command(onward)} continues it, and ${command(back)} undoes it`;
 }

@@ -27,6 +27,6 @@ test("max_run_duration is named unless the new version has it", () => {
 
 test("the way back names the job's namespace", () => {
   expect(droppedFieldWarnings({ ...both, Namespace: "shop" }, makeJob()).join()).toContain(
-    "revert -namespace shop web",
+    "revert -namespace=shop web",
   );
 });

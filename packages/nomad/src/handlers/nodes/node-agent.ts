@@ -268,13 +268,16 @@ function needsReplacing(alloc: Allocation, status: string): boolean {
 /** Whether an allocation still runs although a restored snapshot has it as ended. */
 function revives(alloc: Allocation, status: string): boolean {
   if (alloc.DesiredStatus !== AllocDesiredStatus.run || alloc.ClientStatus === AllocClientStatus.lost) return false;
-  return clientTerminal(alloc) && (status === AllocClientStatus.pending || status === AllocClientStatus.running);
+  return hasEndedButIsLive(alloc, status);
 }
+
+const hasEndedButIsLive = (alloc: Allocation, status: string): boolean =>
+  clientTerminal(alloc) && (status === AllocClientStatus.pending || status === AllocClientStatus.running);
 
 /** Whether an allocation that may have been replaced is being reported again: one that is `unknown`, or has ended. */
 function hasReconnected(alloc: Allocation, status: string): boolean {
   if (alloc.DesiredStatus !== AllocDesiredStatus.run) return false;
-  if (clientTerminal(alloc)) return status === AllocClientStatus.pending || status === AllocClientStatus.running;
+  if (hasEndedButIsLive(alloc, status)) return true;
   return alloc.ClientStatus === AllocClientStatus.unknown && status !== AllocClientStatus.unknown;
 }
 

@@ -1,4 +1,6 @@
 // Nomad's tools decode a job into their own types, so a job that they read and send back lacks the fields below.
+import { namespaceFlag } from "@steppe/shared";
+
 import { hasDependencies } from "../../objects/jobs/dependency.js";
 import type { Job } from "../../objects/jobs/job.js";
 import { usesFeature } from "./job-features.js";
@@ -27,9 +29,8 @@ export function droppedFieldWarnings(before: Job, after: Job): string[] {
   const kept = usedBy(after, LATER_FIELDS);
   const dropped = usedBy(before, { ...OWN_FIELDS, ...LATER_FIELDS }).filter((name) => !kept.includes(name));
   if (dropped.length === 0) return [];
-  const flag = before.Namespace === "default" ? "" : `-namespace ${before.Namespace} `;
   return [
     `this version removes ${dropped.join(", ")}. Nomad's tools drop such fields from a job that they read: ` +
-      `if that is not meant, run \`steppe job revert ${flag}${before.ID} ${before.Version}\``,
+      `if that is not meant, run \`steppe job revert${namespaceFlag(before.Namespace)} ${before.ID} ${before.Version}\``,
   ];
 }
