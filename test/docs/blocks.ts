@@ -66,6 +66,8 @@ export const PAGES = {
     "docs/guides/traefik.md",
     "docs/guides/metrics-and-logs.md",
   ],
+  /** test/machines/compose.test.ts, on server-1 of a new cluster, with its own certificate authority. */
+  compose: ["docs/guides/compose-to-https.md"],
 };
 
 const HEADING_OR_BLOCK = /^#+ (.+)$|^(?: *<!-- ([^\n]+) -->\n\n)?( *)```(\w*)\n([^]*?)^ *```$/gm;

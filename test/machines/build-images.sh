@@ -1,8 +1,11 @@
 #!/bin/sh
-# build-images.sh DIRECTORY: packs the host's programs as the file systems of the images that the guides name, because
-# no registry is in reach. Each NAME.tar has BusyBox, the real programs and their libraries. dig.tar is for a machine.
+# build-images.sh DIRECTORY NAME...: packs the host's programs as the file systems of the images that the guides name,
+# because no registry is in reach. Each NAME.tar has BusyBox, the real programs and their libraries. dig.tar and
+# pebble.tar are for a machine.
 set -eu
+here=$(dirname "$(realpath "$0")")
 cd "$1"
+shift
 umask 022
 
 begin() {
@@ -22,7 +25,7 @@ add_libraries_of() {
 add_program() {
   cp -L "$(command -v "$1")" "$root/bin"
   # Traefik needs the dynamic loader, which ldd lists only for a program that has libraries, such as the shell.
-  add_libraries_of "$root/bin/$1" /bin/sh
+  add_libraries_of "$root/bin/${1##*/}" /bin/sh
 }
 
 pack() {
@@ -30,38 +33,59 @@ pack() {
   rm -r "$root"
 }
 
-for name in traefik prometheus dig; do
-  begin $name
-  add_program $name
-  pack
-done
+postgres_home() {
+  ls -d /usr/lib/postgresql/* | tail -n 1
+}
 
-begin rsyslog
-add_program rsyslogd
-cp -r --parents /usr/lib/*/rsyslog "$root"
-# The C library loads libgcc when a thread exits.
-cp -L --parents /lib/*/libgcc_s.so.1 "$root"
-pack
+add_rsyslog() {
+  add_program rsyslogd
+  cp -r --parents /usr/lib/*/rsyslog "$root"
+  # The C library loads libgcc when a thread exits.
+  cp -L --parents /lib/*/libgcc_s.so.1 "$root"
+}
 
-begin postgres
-home=$(ls -d /usr/lib/postgresql/* | tail -n 1)
-cp -r --parents "$home/bin" "$home/lib/plpgsql.so" "$home/lib/dict_snowball.so" /usr/share/postgresql "$root"
-cp -L --parents /usr/share/zoneinfo/UTC "$root"
-add_libraries_of "$home"/bin/*
-ln -s "$home"/bin/* "$root/bin"
-install -d -o 999 "$root/var/run/postgresql"
-# This does what the published image documents for POSTGRES_DB and POSTGRES_PASSWORD.
-cat >"$root/bin/entrypoint" <<'END'
+add_postgres() {
+  home=$(postgres_home)
+  cp -r --parents "$home/bin" "$home/lib/plpgsql.so" "$home/lib/dict_snowball.so" /usr/share/postgresql "$root"
+  cp -L --parents /usr/share/zoneinfo/UTC "$root"
+  add_libraries_of "$home"/bin/*
+  ln -s "$home"/bin/* "$root/bin"
+  install -d -o 999 "$root/var/run/postgresql" "$root/var/lib/postgresql/data"
+  echo postgres:x:999: >"$root/etc/group"
+  # This does what the published image documents for POSTGRES_DB, POSTGRES_PASSWORD and a start as root.
+  cat >"$root/bin/entrypoint" <<'END'
 #!/bin/sh -e
 export PGDATA=/var/lib/postgresql/data
+if [ "$1" = postgres ] && [ "$(id -u)" = 0 ]; then
+  chown -R postgres $PGDATA
+  exec su -p postgres -c 'exec entrypoint "$@"' -- sh "$@"
+fi
 if [ "$1" = postgres ] && [ ! -f $PGDATA/PG_VERSION ]; then
   echo "${POSTGRES_PASSWORD:?}" >/tmp/password
   initdb --no-sync --auth=trust --pwfile=/tmp/password
   echo "host all all all scram-sha-256" >>$PGDATA/pg_hba.conf
   echo "listen_addresses = '*'" >>$PGDATA/postgresql.conf
-  echo "CREATE DATABASE $POSTGRES_DB" | postgres --single -F postgres
+  [ -z "$POSTGRES_DB" ] || echo "CREATE DATABASE $POSTGRES_DB" | postgres --single -F postgres
 fi
 exec "$@"
 END
-chmod +x "$root/bin/entrypoint"
-pack
+  chmod +x "$root/bin/entrypoint"
+}
+
+for name; do
+  begin "$name"
+  case $name in
+  rsyslog) add_rsyslog ;;
+  postgres) add_postgres ;;
+  pebble)
+    add_program pebble
+    add_program pebble-challtestsrv
+    ;;
+  shop)
+    add_program "$(postgres_home)/bin/psql"
+    install "$here/shop.sh" "$root/bin/shop"
+    ;;
+  *) add_program "$name" ;;
+  esac
+  pack
+done

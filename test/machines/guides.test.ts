@@ -44,7 +44,7 @@ unlessMissing(missingForMachines ?? missingForImages).describe("the guides, on o
 
   beforeAll(async () => {
     cluster = await ProductionCluster.start({ setup: "commands", configuration: HEARTBEAT_GRACE + PATIENT_RAFT });
-    await installGuideImages(cluster.servers);
+    await installGuideImages(cluster.servers, ["postgres", "traefik", "prometheus", "rsyslog", "dig"]);
     await cluster.leader();
     for (const block of stepsOf(PREPARATION))
       await (block.on.length > 0 ? reconfigure(block) : type(block, cluster.desk));
