@@ -77,7 +77,7 @@ export class LeaderLoops {
     const turns = new DisruptionTurns();
     this.#worker = new EvaluationWorker(context, this.broker, this.#pending, this.applier, this.#usages, turns, pacer);
     this.#dryRuns = new DryRuns(context, this.#usages, (key) => this.#willBeEvaluated(key));
-    this.blocked = new BlockedEvaluations(context, this.broker, this.#pending, this.#dryRuns);
+    this.blocked = new BlockedEvaluations(context, this.broker, this.#pending, this.#dryRuns, this.#usages);
     this.#stranded = new StrandedAllocations(context, this.#dryRuns);
     this.heartbeats = new Heartbeats(
       context,

@@ -28,6 +28,8 @@ export {
 export { planRebalance, reasonToStay, REBALANCE_MOVES_MAX } from "./rebalance.js";
 export { overlapping, succeeds } from "./reconciliation/start-first.js";
 export { schedule } from "./schedule.js";
+export { type Demand, groupDemand } from "./nodes/resources.js";
+export { preemptionEnabled } from "./placement/preemption.js";
 export { UsageCache } from "./nodes/usage.js";
 export { changedJob, type WhatIf } from "./explanation/what-if.js";
 export { isMalformedConstraint } from "./nodes/constraints.js";

@@ -1,5 +1,5 @@
-import { type Change, jobKey, pluginIDsOf, pluginStateOn } from "@steppe/state";
-import { admittedChildren, unmetReason } from "@steppe/scheduler";
+import { type Change, jobKey, pluginIDsOf, pluginStateOn, SCHEDULER_CONFIG_KEY } from "@steppe/state";
+import { admittedChildren, preemptionEnabled, unmetReason, type UsageCache } from "@steppe/scheduler";
 import {
   clientTerminal,
   deepEqual,
@@ -15,8 +15,9 @@ import {
 } from "@steppe/structs";
 import type { LeaderContext } from "../loops/leader-context.js";
 import { type FullPass, type LoopQueue, type Pace, type Reconciler, TICK } from "../loops/leader-loop.js";
+import { type Backlog, Backlogs } from "./backlogs.js";
 import type { DryRuns } from "./dry-runs.js";
-import type { EvaluationBroker } from "./evaluation-broker.js";
+import { type EvaluationBroker, keyOf } from "./evaluation-broker.js";
 import type { PendingEvaluations } from "./pending-evaluations.js";
 
 /** Capacity changes within this window unblock evaluations once. */
@@ -27,10 +28,14 @@ const ANY_CLASS = "*";
 const CHECKS_PER_PASS = 200;
 /** The wait of an evaluation that was blocked by conflicts between plans. It lacks no capacity, so no event is due. */
 const CONFLICT_RETRY_MS = 60_000;
+/** With more nodes than this, running the scheduler for each backlog is cheaper than comparing it with each node. */
+const COMPARED_NODES_MAX = 8;
+/** The end of a batch normally shows as a change of its evaluations. This interval covers a batch that wrote nothing. */
+const BATCH_CHECK_MS = 1000;
 
 /**
- * Tracks blocked evaluations, at most one per job. When a node becomes ready or frees resources, the evaluations that
- * can run on its computed class are enqueued in the broker. The scheduler then decides whether they fit.
+ * Tracks blocked evaluations, at most one per job. When a node becomes ready or frees resources, the backlogs that could
+ * use it are woken. The scheduler then decides whether their evaluations fit.
  *
  * `TICK` wakes the evaluations that the noted changes concern. Any other key is a job whose evaluation is to run.
  */
@@ -42,10 +47,15 @@ export class BlockedEvaluations implements Reconciler {
   readonly #broker: EvaluationBroker;
   readonly #pending: Pick<PendingEvaluations, "cancel">;
   readonly #dryRuns: DryRuns;
+  readonly #usages: UsageCache;
   readonly #byJob = new Map<string, Evaluation>();
+  /** Those of `#byJob` that capacity or a quota can help. After a start, each joins when it is blocked again. */
+  readonly #backlogs: Backlogs;
   /** The index at which each computed class last gained capacity. */
   readonly #capacityIndex = new Map<string, number>();
   readonly #pendingClasses = new Set<string>();
+  /** The IDs of the nodes on which an allocation has stopped. */
+  readonly #pendingNodes = new Set<string>();
   /** Maps the key of a job to the keys of the blocked jobs that depend on it. */
   readonly #dependents = new Map<string, Set<string>>();
   readonly #pendingJobs = new Set<string>();
@@ -60,11 +70,14 @@ export class BlockedEvaluations implements Reconciler {
     broker: EvaluationBroker,
     pending: Pick<PendingEvaluations, "cancel">,
     dryRuns: DryRuns,
+    usages: UsageCache,
   ) {
     this.#context = context;
     this.#broker = broker;
     this.#pending = pending;
     this.#dryRuns = dryRuns;
+    this.#usages = usages;
+    this.#backlogs = new Backlogs(broker);
   }
 
   get size(): number {
@@ -80,16 +93,16 @@ export class BlockedEvaluations implements Reconciler {
     const evaluation = this.#byJob.get(key);
     if (evaluation === undefined) return false;
     const awaited = (evaluation.AwaitedJobs ?? []).map(({ Namespace, JobID }) => jobKey(Namespace, JobID));
-    return (
-      this.#queue?.has(key) === true || this.#hasGained(evaluation) || awaited.some((job) => this.#pendingJobs.has(job))
-    );
+    const backlog = this.#backlogs.of(key);
+    if (backlog && (this.#backlogs.isAwake(backlog) || this.#gainTest()(backlog))) return true;
+    return this.#queue?.has(key) === true || awaited.some((job) => this.#pendingJobs.has(job));
   }
 
   start(queue: LoopQueue): void {
     this.#queue = queue;
-    for (const evaluation of this.#context.state.snapshotView().scan("evaluations")) {
-      if (evaluation.Status === EvalStatus.blocked) this.#track(evaluation);
-    }
+    const evaluations = [...this.#context.state.snapshotView().scan("evaluations")];
+    const blocked = evaluations.filter(({ Status }) => Status === EvalStatus.blocked);
+    for (const evaluation of blocked.sort(byAgeOfJob)) this.#track(evaluation);
     // Capacity may have appeared while there was no leader, so each evaluation is retried once.
     this.#wakeAll();
   }
@@ -97,6 +110,8 @@ export class BlockedEvaluations implements Reconciler {
   stop(): void {
     this.#unchecked = [];
     this.#byJob.clear();
+    this.#backlogs.clear();
+    this.#pendingNodes.clear();
     this.#capacityIndex.clear();
     this.#pendingClasses.clear();
     this.#dependents.clear();
@@ -117,6 +132,10 @@ export class BlockedEvaluations implements Reconciler {
       else if (resumesBroker(change)) this.#wakeAll();
       else if (freesVolume(change) || changesPlacementRules(change)) this.#capacityGained(ANY_CLASS, index);
     }
+    if (this.#byJob.size === 0) return;
+    const written = changes.flatMap((change) => (change.table === "evaluations" && change.after) || []);
+    const blocked = written.filter((evaluation) => this.#byJob.get(keyOf(evaluation)) === evaluation);
+    for (const evaluation of blocked.sort(byAgeOfJob)) this.#joinBacklog(evaluation);
   }
 
   reconcile(keys: readonly string[]): void {
@@ -139,12 +158,19 @@ export class BlockedEvaluations implements Reconciler {
   }
 
   #wakeAll(): void {
-    for (const evaluation of this.#byJob.values()) this.#broker.enqueue(evaluation);
+    for (const [key, evaluation] of this.#byJob) if (!this.#backlogs.of(key)) this.#broker.enqueue(evaluation);
+    this.#wake(this.#backlogs.all());
+  }
+
+  #wake(backlogs: Iterable<Backlog>): void {
+    this.#backlogs.wake(backlogs);
+    if (this.#backlogs.isWaking) this.#schedule();
   }
 
   #evaluationChanged({ before, after }: Change<"evaluations">): void {
     if (after?.Status === EvalStatus.blocked) this.#track(after);
     else if (before?.Status === EvalStatus.blocked) this.#forget(before);
+    if (before?.Status === EvalStatus.blocked && this.#backlogs.isWaking) this.#schedule();
     // The job is fully placed, so its blocked evaluation is no longer needed.
     if (after?.Status === EvalStatus.complete && !after.FailedTGAllocs && !after.AwaitedJobs) {
       const waiting = this.#byJob.get(keyOf(after));
@@ -161,22 +187,24 @@ export class BlockedEvaluations implements Reconciler {
     if (known && known.ID !== evaluation.ID)
       this.#supersede(known.CreateIndex > evaluation.CreateIndex ? evaluation : known);
     if (known && known.CreateIndex > evaluation.CreateIndex) return;
-    if (known) this.#forget(known);
+    if (known) this.#removeDependent(known);
     this.#byJob.set(key, evaluation);
     if (evaluation.TriggeredBy === EvalTrigger.maxPlans && !evaluation.SnapshotIndex)
       this.#queue?.enqueue(key, CONFLICT_RETRY_MS);
     // A dependency may have been met since the snapshot that the evaluation was computed on.
     for (const { Namespace, JobID } of evaluation.AwaitedJobs ?? []) this.#addDependent(jobKey(Namespace, JobID), key);
-    const quota = evaluation.QuotaLimitReached ?? "";
+  }
+
+  #joinBacklog(evaluation: Evaluation): void {
     const { state } = this.#context;
-    const seen = evaluation.SnapshotIndex ?? 0;
-    if (quota !== "" && Math.max(state.rowIndex("quotas", quota), state.rowIndex("quotaUsages", quota)) > seen)
-      this.#quotaChanged(quota);
-    // Capacity may have appeared since the snapshot that the evaluation was computed on.
-    for (const [nodeClass, index] of this.#capacityIndex) {
-      if (index > (evaluation.SnapshotIndex ?? 0) && mayRunOn(evaluation, nodeClass))
-        return this.#unblockSoon(nodeClass);
-    }
+    const { QuotaLimitReached: quota = "", SnapshotIndex: seen = 0 } = evaluation;
+    if (quota === "" && !needsCapacity(evaluation)) return this.#backlogs.delete(keyOf(evaluation));
+    const backlog = this.#backlogs.set(state, evaluation);
+    // The quota may have changed, or capacity appeared, since the snapshot that the evaluation was computed on.
+    const isOutdated =
+      (quota !== "" && Math.max(state.rowIndex("quotas", quota), state.rowIndex("quotaUsages", quota)) > seen) ||
+      [...this.#capacityIndex].some(([nodeClass, index]) => index > seen && mayRunOn(evaluation, nodeClass));
+    if (isOutdated) this.#wake([backlog]);
   }
 
   #forget(evaluation: Evaluation): void {
@@ -184,10 +212,15 @@ export class BlockedEvaluations implements Reconciler {
     const known = this.#byJob.get(key);
     if (known?.ID !== evaluation.ID) return;
     this.#byJob.delete(key);
-    for (const { Namespace, JobID } of known.AwaitedJobs ?? []) {
+    this.#backlogs.delete(key);
+    this.#removeDependent(known);
+  }
+
+  #removeDependent(evaluation: Evaluation): void {
+    for (const { Namespace, JobID } of evaluation.AwaitedJobs ?? []) {
       const awaited = jobKey(Namespace, JobID);
       const waiting = this.#dependents.get(awaited);
-      waiting?.delete(key);
+      waiting?.delete(keyOf(evaluation));
       if (waiting?.size === 0) this.#dependents.delete(awaited);
     }
   }
@@ -247,15 +280,16 @@ export class BlockedEvaluations implements Reconciler {
     const holds = after !== undefined && !clientTerminal(after) && after.DesiredStatus === "run";
     if (!held || holds) return;
     const node = this.#context.state.get("nodes", before.NodeID);
-    if (node && nodeReady(node)) this.#capacityGained(node.ComputedClass, index);
+    if (!node || !nodeReady(node)) return;
+    this.#capacityIndex.set(node.ComputedClass, index);
+    if (this.#byJob.size === 0) return;
+    this.#pendingNodes.add(node.ID);
+    this.#schedule();
   }
 
   #capacityGained(nodeClass: string, index: number): void {
     this.#capacityIndex.set(nodeClass, index);
-    if (this.#byJob.size > 0) this.#unblockSoon(nodeClass);
-  }
-
-  #unblockSoon(nodeClass: string): void {
+    if (this.#byJob.size === 0) return;
     this.#pendingClasses.add(nodeClass);
     this.#schedule();
   }
@@ -270,16 +304,30 @@ export class BlockedEvaluations implements Reconciler {
   }
 
   #flush(): void {
-    for (const evaluation of this.#byJob.values()) if (this.#hasGained(evaluation)) this.#broker.enqueue(evaluation);
-    this.#pendingClasses.clear();
-    this.#pendingQuotas.clear();
+    const gains = [this.#pendingClasses, this.#pendingNodes, this.#pendingQuotas];
+    if (gains.some(({ size }) => size > 0)) this.#backlogs.wake([...this.#backlogs.all()].filter(this.#gainTest()));
+    for (const pending of gains) pending.clear();
+    this.#backlogs.advance();
+    if (this.#backlogs.isWaking) this.#queue?.enqueue(TICK, BATCH_CHECK_MS);
     this.#wakeDependents();
     this.#pending.cancel(this.#superseded.splice(0), "canceled: a newer evaluation of the job takes its place");
   }
 
-  #hasGained(evaluation: Evaluation): boolean {
-    for (const nodeClass of this.#pendingClasses) if (mayRunOn(evaluation, nodeClass)) return true;
-    return this.#pendingQuotas.has(evaluation.QuotaLimitReached ?? "");
+  /** Returns a function that says whether the changes since the last flush can help a backlog. */
+  #gainTest(): (backlog: Backlog) => boolean {
+    const { state, random } = this.#context;
+    const config = state.get("schedulerConfig", SCHEDULER_CONFIG_KEY);
+    const nodes = [...this.#pendingNodes].flatMap((id) => state.get("nodes", id) ?? []);
+    const [classes, freedClasses] = [[...this.#pendingClasses], [...new Set(nodes.map((node) => node.ComputedClass))]];
+    const usages = nodes.length > COMPARED_NODES_MAX ? undefined : nodes.map((node) => this.#usages.of(state, node));
+    return ({ newest, demands }) => {
+      const isEligible = (nodeClass: string): boolean => mayRunOn(newest, nodeClass);
+      if (this.#pendingQuotas.has(newest.QuotaLimitReached ?? "") || classes.some(isEligible)) return true;
+      if (!usages || !demands || preemptionEnabled(config, newest.Type)) return freedClasses.some(isEligible);
+      return usages.some(
+        (usage) => isEligible(usage.node.ComputedClass) && demands.some((demand) => usage.fits(demand, random).ok),
+      );
+    };
   }
 
   /** Enqueues evaluations for which at least one dependency is now met. The scheduler checks the rest. */
@@ -331,18 +379,17 @@ const pluginsText = (job: Job | undefined): string =>
 const onlyCountsClaims = ({ before, after }: Change<"csiVolumes">): boolean =>
   before?.CurrentReaders !== after?.CurrentReaders || before?.CurrentWriters !== after?.CurrentWriters;
 
-function keyOf(evaluation: Evaluation): string {
-  return jobKey(evaluation.Namespace, evaluation.JobID);
+const byAgeOfJob = (a: Evaluation, b: Evaluation): number => (a.JobModifyIndex ?? 0) - (b.JobModifyIndex ?? 0);
+
+/** Capacity does not help an evaluation that waits only for other jobs or for its quota. */
+function needsCapacity({ AwaitedJobs, QuotaLimitReached, FailedTGAllocs }: Evaluation): boolean {
+  if (AwaitedJobs === undefined && QuotaLimitReached === undefined) return true;
+  return Object.values(FailedTGAllocs ?? {}).some((metric) => metric.QuotaExhausted === null);
 }
 
-/**
- * Whether new capacity in a class can help; a class that the evaluation has not checked counts as eligible. Capacity
- * does not help an evaluation that waits only for other jobs or for its quota.
- */
+/** Whether new capacity in a class can help. A class that the evaluation has not checked counts as eligible. */
 function mayRunOn(evaluation: Evaluation, nodeClass: string): boolean {
-  const waits = evaluation.AwaitedJobs !== undefined || evaluation.QuotaLimitReached !== undefined;
-  if (waits && Object.values(evaluation.FailedTGAllocs ?? {}).every((metric) => metric.QuotaExhausted !== null))
-    return false;
+  if (!needsCapacity(evaluation)) return false;
   return evaluation.EscapedComputedClass === true || evaluation.ClassEligibility?.[nodeClass] !== false;
 }
 

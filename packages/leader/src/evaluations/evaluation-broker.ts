@@ -1,6 +1,8 @@
-import { appendTo, BACKGROUND, type Clock, NS_PER_MS, type Timer, WALL_CLOCK_CHECK_MS } from "@steppe/shared";
+import { BACKGROUND, type Clock, NS_PER_MS, type Timer, WALL_CLOCK_CHECK_MS } from "@steppe/shared";
 import { jobKey } from "@steppe/state";
 import { type Evaluation, JobType } from "@steppe/structs";
+
+import { ReadyQueue } from "./ready-queue.js";
 
 /** The kinds of jobs that are scheduled, as `enabled_schedulers` names them, in alphabetical order. */
 export const SCHEDULER_KINDS: readonly string[] = Object.values(JobType).sort();
@@ -32,8 +34,8 @@ interface JobQueue {
 export type NackOutcome = "retried" | "exhausted";
 
 /**
- * Queues pending evaluations by priority, then by age, and never delivers two of the same job at once. Of those that
- * arrive while their job is being evaluated, only the newest runs: it sees all that the others would have seen.
+ * Queues pending evaluations in the order of `ReadyQueue`, and never delivers two of the same job at once. Of those
+ * that arrive while their job is being evaluated, only the newest runs: it sees all that the others would have seen.
  *
  * - `enqueue`: an evaluation is delayed until its wait time, then waits for the job's current one, then is ready.
  * - `take`: it is unacknowledged until `ack` or `nack`.
@@ -43,9 +45,7 @@ export type NackOutcome = "retried" | "exhausted";
 export class EvaluationBroker {
   readonly #clock: Clock;
   readonly #onReady: () => void;
-  /** By priority; within one, in order of arrival. */
-  readonly #ready = new Map<number, Entry[]>();
-  readonly #heads = new Map<number, number>();
+  #ready = new ReadyQueue<Entry>();
   readonly #jobs = new Map<string, JobQueue>();
   readonly #known = new Set<string>();
   readonly #delayed = new Map<string, Delayed>();
@@ -53,7 +53,6 @@ export class EvaluationBroker {
   /** Evaluations that would be ready if their scheduler were enabled. */
   #held: Entry[] = [];
   #heldKinds: ReadonlySet<string> = new Set();
-  #readyCount = 0;
   #paused = false;
 
   /** `onReady` is called whenever there is something to take. */
@@ -63,7 +62,7 @@ export class EvaluationBroker {
   }
 
   get readyCount(): number {
-    return this.#readyCount;
+    return this.#ready.size;
   }
 
   /** Ready, waiting, delayed and unacknowledged evaluations together. */
@@ -80,15 +79,15 @@ export class EvaluationBroker {
     const waiting = this.#delayed.size;
     let pending = this.#held.length;
     for (const queue of this.#jobs.values()) pending += queue.waiting.length;
-    return { ready: this.#readyCount, unacked: this.size - this.#readyCount - pending - waiting, pending, waiting };
+    const ready = this.#ready.size;
+    return { ready, unacked: this.size - ready - pending - waiting, pending, waiting };
   }
 
   /** The same for one type of job. */
   countsOf(kind: string): { ready: number; unacked: number } {
     const isOfKind = ({ evaluation }: Entry): boolean => evaluation.Type === kind;
-    let [ready, current] = [0, 0];
-    for (const [priority, queue] of this.#ready)
-      ready += queue.slice(this.#heads.get(priority) ?? 0).filter(isOfKind).length;
+    const ready = this.#ready.entries().filter(isOfKind).length;
+    let current = 0;
     for (const { current: entry } of this.#jobs.values())
       if (isOfKind(entry) && !this.#delayed.has(entry.evaluation.ID)) current++;
     return { ready, unacked: current - ready - this.#held.filter(isOfKind).length };
@@ -112,10 +111,9 @@ export class EvaluationBroker {
   /** Delivers only evaluations of these job types. Others are held until their type is enabled again. */
   setKinds(kinds: readonly string[]): void {
     this.#heldKinds = new Set(SCHEDULER_KINDS.filter((kind) => !kinds.includes(kind)));
-    const ready = [...this.#ready].flatMap(([priority, queue]) => queue.slice(this.#heads.get(priority) ?? 0));
-    const entries = [...this.#held, ...ready];
+    const entries = [...this.#held, ...this.#ready.entries()];
     this.#held = [];
-    this.#forgetReady();
+    this.#ready = new ReadyQueue();
     for (const entry of entries) this.#push(entry);
   }
 
@@ -132,21 +130,12 @@ export class EvaluationBroker {
   /** Delivers up to `limit` evaluations. The caller must `ack`, `nack` or `requeue` each. */
   take(limit: number): Evaluation[] {
     const taken: Evaluation[] = [];
-    for (const priority of [...this.#ready.keys()].sort((a, b) => b - a)) {
-      const queue = this.#ready.get(priority) as Entry[];
-      let head = this.#heads.get(priority) ?? 0;
-      for (; head < queue.length && taken.length < limit; head++) {
-        const entry = queue[head] as Entry;
-        entry.deliveries++;
-        taken.push(entry.evaluation);
-      }
-      if (head === queue.length) {
-        this.#ready.delete(priority);
-        this.#heads.delete(priority);
-      } else this.#heads.set(priority, head);
-      if (taken.length === limit) break;
+    while (taken.length < limit) {
+      const entry = this.#ready.shift();
+      if (!entry) break;
+      entry.deliveries++;
+      taken.push(entry.evaluation);
     }
-    this.#readyCount -= taken.length;
     return taken;
   }
 
@@ -186,17 +175,11 @@ export class EvaluationBroker {
   clear(): void {
     this.#timer?.clear();
     this.#timer = undefined;
-    this.#forgetReady();
+    this.#ready = new ReadyQueue();
     this.#held = [];
     this.#jobs.clear();
     this.#known.clear();
     this.#delayed.clear();
-  }
-
-  #forgetReady(): void {
-    this.#ready.clear();
-    this.#heads.clear();
-    this.#readyCount = 0;
   }
 
   #admit(entry: Entry): void {
@@ -210,13 +193,11 @@ export class EvaluationBroker {
   }
 
   #push(entry: Entry): void {
-    const { Priority: priority, Type } = entry.evaluation;
-    if (this.#heldKinds.has(Type)) {
+    if (this.#heldKinds.has(entry.evaluation.Type)) {
       this.#held.push(entry);
       return;
     }
-    appendTo(this.#ready, priority, entry);
-    this.#readyCount++;
+    this.#ready.push(entry);
     this.#onReady();
   }
 
@@ -258,7 +239,7 @@ export class EvaluationBroker {
   }
 }
 
-function keyOf(evaluation: Evaluation): string {
+export function keyOf(evaluation: Evaluation): string {
   return jobKey(evaluation.Namespace, evaluation.JobID);
 }
 

@@ -17,7 +17,7 @@ import type { PendingEvaluations } from "./pending-evaluations.js";
 import type { PlanApplier, PlanOutcome } from "./plan-applier.js";
 import type { RoundPacer } from "./round-pacer.js";
 
-/** How many evaluations are taken from the broker at once. */
+/** How many evaluations run before the worker checks that the plan applier keeps up. */
 const EVALUATIONS_PER_ROUND = 256;
 /** How often an evaluation is tried again because parts of its plan did not fit any more. */
 const MAX_PLAN_ATTEMPTS = 5;
@@ -99,7 +99,10 @@ export class EvaluationWorker {
 
   async #round(generation: number): Promise<void> {
     this.#slices.begin();
-    for (const evaluation of this.#broker.take(EVALUATIONS_PER_ROUND)) {
+    for (let count = 0; count < EVALUATIONS_PER_ROUND; count++) {
+      // Each is taken on its own, so that one that arrives between two time slices need not wait for the whole round.
+      const [evaluation] = this.#broker.take(1);
+      if (!evaluation) return;
       // A fresh view hits the usage cache more often, and leads to fewer plan conflicts.
       const view = this.#context.state.snapshotView();
       const result = await this.#compute(view, evaluation);

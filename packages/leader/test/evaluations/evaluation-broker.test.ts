@@ -102,3 +102,11 @@ test("evaluations of a kind that is switched off wait until it is on again, and 
   expect(queue.take(10)).toEqual([late, ready]);
   expect(queue.counts()).toEqual({ ready: 0, unacked: 3, pending: 0, waiting: 0 });
 });
+
+test("a new evaluation waits for one evaluation of each other queue, not for all", () => {
+  const queue = broker();
+  for (const id of ["a1", "a2", "a3"]) queue.enqueue(evaluation(id, { Status: "blocked" }));
+  for (const id of ["b1", "b2", "b3"]) queue.enqueue(evaluation(id, { Namespace: "other" }));
+  queue.enqueue(evaluation("new"));
+  expect(queue.take(7).map(({ JobID }) => JobID)).toEqual(["a1", "b1", "new", "a2", "b2", "a3", "b3"]);
+});
