@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { readArguments } from "./bench/arguments.mjs";
 import { agentScript } from "./bench/cluster.mjs";
 import { Context, Skipped } from "./bench/context.mjs";
+import * as backlog from "./bench/measures/backlog.mjs";
 import * as comparison from "./bench/measures/comparison.mjs";
 import * as consul from "./bench/measures/consul.mjs";
 import * as endurance from "./bench/measures/endurance.mjs";
@@ -45,6 +46,7 @@ const measures = [
   mesh,
   endurance,
   fleet,
+  backlog,
   comparison,
 ];
 const options = readArguments(process.argv.slice(2), measures);

@@ -29,6 +29,26 @@ export function registration(id, options) {
   return { method: "PUT", path: "/v1/jobs", body: jobBody(id, options) };
 }
 
+/** A node that exists only in the state. */
+export function nodeRegistration(ID, i) {
+  const Node = {
+    ID,
+    SecretID: ID,
+    Name: `node-${i}`,
+    Datacenter: "dc1",
+    Status: "ready",
+    Attributes: { "kernel.name": "linux", "driver.mock_driver": "true" },
+    Drivers: { mock_driver: { Detected: true, Healthy: true } },
+    NodeResources: { Cpu: { CpuShares: 40_000 }, Memory: { MemoryMB: 131_072 }, Disk: { DiskMB: 1_048_576 } },
+  };
+  return {
+    method: "PUT",
+    path: `/v1/node/${ID}/register`,
+    headers: `X-Steppe-Node-Secret: ${ID}\r\n`,
+    body: JSON.stringify({ Node }),
+  };
+}
+
 export function seededId(i) {
   return `seed-${String(i).padStart(6, "0")}`;
 }

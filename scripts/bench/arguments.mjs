@@ -9,7 +9,7 @@ export const USAGE = `Usage: npm run bench -- [options]
                        reads, lists, registrations, raft, watchers, kv, placements, failover, start,
                        mesh (sidecars and the proxies of the consul on the PATH, alternately);
                        only where they are named: endurance (ten minutes of full load), fleet (5,000 simulated
-                       nodes; ten minutes), and comparison
+                       nodes; ten minutes), backlog (a new job beside 100,000 blocked ones), and comparison
                        (this checkout against BENCH_AGENT, both at the same time)
   --node FILE[,FILE]   beside Nomad and Consul, run Steppe on each of these Node programs (default: this one)
   --rounds N           repeat each measurement N times (default 3)
@@ -46,6 +46,7 @@ const FULL = {
   placementNodes: [500, 5000, 10_000],
   nodes: 5000,
   agentTasks: 2000,
+  backlog: 100_000,
   enduranceSeconds: 600,
   mesh: { requests: 30_000, connections: 200, megabytes: 500 },
   fleet: { nodes: 5000, allocationsPerNode: 20, watchSeconds: 360 },
@@ -69,6 +70,7 @@ const QUICK = {
   placementNodes: [500, 2000],
   nodes: 500,
   agentTasks: 200,
+  backlog: 2000,
   enduranceSeconds: 20,
   mesh: { requests: 3000, connections: 30, megabytes: 50 },
   fleet: { nodes: 300, allocationsPerNode: 10, watchSeconds: 5 },

@@ -116,6 +116,10 @@ section("Placements (the cost of one must not grow with the number of nodes)", [
   ["place.agent.placed", "-dev agent: one job of 2,000 tasks placed", "ms", 700, true],
   ["place.agent.running", "-dev agent: all 2,000 running", "ms", 4_000, true],
 ]);
+section("A new job, from its registration to its placement (a backlog must not double the time)", [
+  ["backlog.idle", "on an idle server", "ms", undefined, true],
+  ["backlog.blocked", "beside 100,000 blocked jobs", "ms", undefined, true],
+]);
 section("kill -9 of the leader of 3 servers, default settings", [
   ["failover.median", "no write answered for, median", "ms", 600, true],
   ["failover.worst", "no write answered for, worst", "ms", 1_000, true],

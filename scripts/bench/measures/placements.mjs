@@ -5,7 +5,7 @@ import { mkdirSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
 
-import { checkedGet, eventLoopHoldMs, pause, registration } from "../api.mjs";
+import { checkedGet, eventLoopHoldMs, nodeRegistration, pause, registration } from "../api.mjs";
 import { agentScript } from "../cluster.mjs";
 import { requestOnce } from "../connection.mjs";
 import { closedLoop } from "../load.mjs";
@@ -68,25 +68,6 @@ async function measureServer(context) {
   };
   // Nobody sends the nodes' heartbeats.
   await context.withOwnCluster(1, measure, { settings: { heartbeat_grace: "24h" } });
-}
-
-function nodeRegistration(ID, i) {
-  const Node = {
-    ID,
-    SecretID: ID,
-    Name: `node-${i}`,
-    Datacenter: "dc1",
-    Status: "ready",
-    Attributes: { "kernel.name": "linux", "driver.mock_driver": "true" },
-    Drivers: { mock_driver: { Detected: true, Healthy: true } },
-    NodeResources: { Cpu: { CpuShares: 40_000 }, Memory: { MemoryMB: 131_072 }, Disk: { DiskMB: 1_048_576 } },
-  };
-  return {
-    method: "PUT",
-    path: `/v1/node/${ID}/register`,
-    headers: `X-Steppe-Node-Secret: ${ID}\r\n`,
-    body: JSON.stringify({ Node }),
-  };
 }
 
 /** One node that runs everything, in the agent that schedules it. */
