@@ -63,15 +63,17 @@ test("plans for different nodes do not share a CSI volume, whether the first is 
 test("a blocked evaluation wakes when a claim is deleted, and when a volume changes", async () => {
   const clock = new ManualClock();
   const { leader, volumes, applier, plan } = setUp(1, new TestLeader(clock));
-  await applier.apply(plan(volumeJob("single-writer", { Sticky: true }, { count: 2 })));
   const woken: Evaluation[] = [];
-  const broker = { enqueue: (evaluation: Evaluation) => woken.push(evaluation) } as unknown as EvaluationBroker;
+  const broker = {
+    enqueue: (evaluation: Evaluation) => woken.push(evaluation),
+    kinds: [],
+  } as unknown as EvaluationBroker;
   const dryRuns = new DryRuns(leader, new UsageCache(), () => true);
   const blocked = new LoopRunner(leader, [
-    new BlockedEvaluations(leader, broker, { cancel: () => undefined }, dryRuns),
+    new BlockedEvaluations(leader, broker, { cancel: () => undefined }, dryRuns, new UsageCache()),
   ]);
   blocked.start();
-  woken.length = 0;
+  await applier.apply(plan(volumeJob("single-writer", { Sticky: true }, { count: 2 })));
   const [claim] = leader.state.scan("volumeClaims");
   leader.applyNow("volumeClaimDelete", { id: claim!.ID });
   await clock.pass(100);
