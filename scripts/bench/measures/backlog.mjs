@@ -1,4 +1,4 @@
-// How long a new job waits for its placement beside many blocked jobs, right after room was freed that they compete for.
+// How long a new job waits for its placement beside many blocked jobs, after room was freed that they compete for.
 // An idle server is measured alternately.
 import { randomUUID } from "node:crypto";
 

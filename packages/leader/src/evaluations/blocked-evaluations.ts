@@ -30,12 +30,12 @@ const CHECKS_PER_PASS = 200;
 const CONFLICT_RETRY_MS = 60_000;
 /** With more nodes than this, running the scheduler for each backlog is cheaper than comparing it with each node. */
 const COMPARED_NODES_MAX = 8;
-/** The end of a batch normally shows as a change of its evaluations. This interval covers a batch that wrote nothing. */
+/** The end of a batch normally shows as a change of its evaluations. This covers a batch that wrote nothing. */
 const BATCH_CHECK_MS = 1000;
 
 /**
- * Tracks blocked evaluations, at most one per job. When a node becomes ready or frees resources, the backlogs that could
- * use it are woken. The scheduler then decides whether their evaluations fit.
+ * Tracks blocked evaluations, at most one per job. When a node becomes ready or frees resources, the backlogs that
+ * could use it are woken. The scheduler then decides whether their evaluations fit.
  *
  * `TICK` wakes the evaluations that the noted changes concern. Any other key is a job whose evaluation is to run.
  */

@@ -35,7 +35,7 @@ export class ReadyQueue<T extends { readonly evaluation: Evaluation }> {
   }
 
   shift(): T | undefined {
-    const priority = Math.max(...this.#lanes.keys());
+    const priority = [...this.#lanes.keys()].reduce((a, b) => Math.max(a, b), -Infinity);
     const lanes = this.#lanes.get(priority);
     const [first] = lanes ?? [];
     if (!lanes || !first) return undefined;
