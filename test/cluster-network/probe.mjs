@@ -86,8 +86,7 @@ const operations = {
   },
 };
 
-rmSync(socketFile, { force: true });
-createServer({ allowHalfOpen: true }, async (socket) => {
+async function control(socket) {
   const chunks = [];
   await once(
     socket.on("data", (chunk) => chunks.push(chunk)),
@@ -98,4 +97,7 @@ createServer({ allowHalfOpen: true }, async (socket) => {
     error: error.name === "AbortError" ? "timeout" : (error.code ?? error.cause?.code),
   }));
   socket.end(JSON.stringify(result));
-}).listen(socketFile);
+}
+
+rmSync(socketFile, { force: true });
+createServer({ allowHalfOpen: true }, (socket) => void control(socket)).listen(socketFile);

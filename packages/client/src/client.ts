@@ -212,7 +212,6 @@ class NodeAgent implements Client {
 
   async #assemble(): Promise<Parts> {
     const { dataDir, region, tls, sockaddr, catalogDns, clock, random, logger, devMode = false } = this.#options;
-    const given = { tls, sockaddr, catalogDns };
     const config = { ...(devMode && { network_interface: "lo" }), ...this.#options.config };
     const settings = CLIENT.settle(config);
     const clientDirectory = settings.state_dir || path.join(dataDir, "client");
@@ -250,14 +249,12 @@ class NodeAgent implements Client {
     const { pool, registration, queue, services } = contact;
     const logs = { rotator: new LogRotator({ clock, logger }), logTimes: new LogTimeRecorder({ clock, logger }) };
     const common = { ...state, clientDirectory, node: () => node.row, region, drivers, consul, clock, random, logger };
+    const given = { tls, sockaddr, catalogDns, config, changeNode, pool };
     const nodeContext: NodeContext = {
       ...common,
       ...machine,
       ...given,
-      config,
-      changeNode,
       networks: await machine.networks,
-      pool,
       consulToken: nodeToken(identity.nodeId, identity.secretId),
       signer: new IdentitySigner(pool, identity.nodeId, clock),
       registerServices: (id, rows, stale) => services.set(id, rows, stale),

@@ -127,13 +127,21 @@ describe("a node's part", () => {
       });
     const seen = { subnet: "", moved: 0, attributes: {}, saved: stored };
     const setup = {
-      ...{ mtu: 1450, distrust() {}, writeNames: () => Promise.resolve() },
+      mtu: 1450,
+      distrust() {},
+      writeNames: () => Promise.resolve(),
       apply: ({ layout }: { layout: { subnet: string } }) => Promise.resolve(void (seen.subnet = layout.subnet)),
       remove: () => Promise.resolve(void (seen.subnet = "")),
     };
     network = new ClusterNetwork({
-      ...{ nodeId: "n", pool: { request }, clock: systemClock, random: seededRandom(1), logger: quietLogger },
-      ...{ findUnderlay, setup, stored },
+      nodeId: "n",
+      pool: { request },
+      clock: systemClock,
+      random: seededRandom(1),
+      logger: quietLogger,
+      findUnderlay,
+      setup,
+      stored,
       save: (state: ClusterNetworkState) => Promise.resolve(void (seen.saved = state)),
     } as never);
     network.start((attributes) => Object.assign(seen.attributes, attributes));

@@ -120,7 +120,7 @@ export class ClusterNetworkLoop implements Reconciler {
         if (entry.Assigned === "") this.#waiting.add(key);
         if (!isDeepStrictEqual({ ...row, ...entry }, { ...row })) update.entries.push(entry);
       }
-      update.deletedKeys.push(...stored.keys());
+      for (const obsolete of stored.keys()) update.deletedKeys.push(obsolete);
     }
     return update;
   }

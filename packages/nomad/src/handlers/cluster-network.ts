@@ -29,7 +29,8 @@ export const clusterNetworkHandlers = {
     authenticatedNode(view, request);
     const namespaces = (request.query.get("namespaces") ?? "").split(",").filter(Boolean);
     const scopes = new Set([EVERY_NODE_SCOPE, ...namespaces]);
-    const index = Math.max(...[...scopes].map((scope) => view.get("clusterNetworkScopes", scope)?.ModifyIndex ?? 1));
+    const indexes = [...scopes].map((scope) => view.get("clusterNetworkScopes", scope)?.ModifyIndex ?? 1);
+    const index = indexes.reduce((highest, one) => Math.max(highest, one));
     const seenIndex = request.query.integer("index") ?? 0;
     // A restored state can lack what the node has seen, without any change to show for it.
     const canContinue = seenIndex > 0 && seenIndex <= view.index && view.get("clusterNetwork", NETWORK_KEYS.range);

@@ -10,7 +10,7 @@ const JOB_ID_LENGTH_MAX = 256;
 const hasClusterFields = ({ Mode, Aliases, SearchJob }: NetworkResource): boolean =>
   Mode === CLUSTER_MODE || Boolean(Aliases?.length) || Boolean(SearchJob);
 
-export function* clusterNetworkProblems(job: Job, group: TaskGroup): Generator<string> {
+export function* clusterNetworkProblems(group: TaskGroup): Generator<string> {
   const own = clusterNetworkOf(group);
   const all = [group, ...group.Tasks.map(({ Resources }) => Resources)].flatMap(({ Networks }) => Networks ?? []);
   if (all.some((network) => network !== own && hasClusterFields(network)))
@@ -23,16 +23,22 @@ export function* clusterNetworkProblems(job: Job, group: TaskGroup): Generator<s
     yield 'The cluster network has no IPv6 addresses: use address_mode = "alloc"';
   const aliases = own.Aliases ?? [];
   if ((own.SearchJob ?? "").length > JOB_ID_LENGTH_MAX) yield "search_job is too long for the ID of a job";
-  if (aliases.length > ALIASES_MAX) return yield `A group can have at most ${ALIASES_MAX} aliases`;
-  for (const alias of aliases)
+  if (aliases.length > ALIASES_MAX) yield `A group can have at most ${ALIASES_MAX} aliases`;
+  for (const alias of aliases.slice(0, ALIASES_MAX))
     if (!isHostName(alias))
       yield `The alias ${JSON.stringify(alias)} is no host name: use letters, digits, "_", "-" and "."`;
-  // Resolvers ignore the case. Only the later of two groups reports a name that they share.
-  const names = new Set(lowerCaseNames(group));
-  for (const other of job.TaskGroups.slice(0, job.TaskGroups.indexOf(group))) {
-    const shared = clusterNetworkOf(other) && lowerCaseNames(other).find((name) => names.has(name));
-    if (shared) yield `The name ${JSON.stringify(shared)} belongs to the group ${JSON.stringify(other.Name)} already`;
-  }
+}
+
+/** Each name belongs to one group of a job. Resolvers ignore the case. */
+export function* sharedNameProblems({ TaskGroups }: Job): Generator<string> {
+  const owners = new Map<string, string>();
+  for (const group of TaskGroups.filter(clusterNetworkOf))
+    for (const name of lowerCaseNames(group)) {
+      const owner = owners.get(name) ?? group.Name;
+      owners.set(name, owner);
+      if (owner !== group.Name)
+        yield `The name ${JSON.stringify(name)} of group ${JSON.stringify(group.Name)} belongs to the group ${JSON.stringify(owner)} already`;
+    }
 }
 
 const lowerCaseNames = (group: TaskGroup): string[] =>

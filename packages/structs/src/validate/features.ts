@@ -19,7 +19,7 @@ export function validateFeatures(job: Job, group: TaskGroup, errors: string[]): 
       );
   }
   validateRanges(group.Networks ?? [], errors);
-  errors.push(...clusterNetworkProblems(job, group));
+  for (const problem of clusterNetworkProblems(group)) errors.push(problem);
   for (const task of group.Tasks)
     for (const problem of taskProblems(job, task)) errors.push(`Task ${task.Name}: ${problem}`);
 }

@@ -244,7 +244,7 @@ export function groupWarnings(job: Job, group: TaskGroup): string[] {
     if (Name.length > TASK_NAME_RUNNABLE_MAX)
       warnings.push(`the name of task ${quote(Name)} is too long for the names of its log files: shorten it`);
   for (const warning of group.Tasks.flatMap((task) => taskWarnings(group, task))) warnings.push(warning);
-  warnings.push(...clusterNetworkWarnings(group));
+  for (const warning of clusterNetworkWarnings(group)) warnings.push(warning);
   for (const warning of connectWarnings(group)) warnings.push(warning);
   for (const warning of volumeWarnings(job, group)) warnings.push(warning);
   for (const warning of group.Tasks.flatMap(vaultWarnings)) warnings.push(warning);

@@ -4,6 +4,7 @@ import { isPeriodic, JOB_MAX_PRIORITY, JOB_MIN_PRIORITY, JobType } from "../obje
 import { MAX_RUNNING_MAX } from "../rules/jobs/job-features.js";
 import { validateMultiregion } from "../rules/jobs/multiregion.js";
 import { periodicErrors } from "../rules/jobs/periodic.js";
+import { sharedNameProblems } from "./cluster-network.js";
 import { validateConstraints } from "./constraint.js";
 import { fieldWarnings } from "./field-warnings.js";
 import { groupWarnings, validateGroup } from "./group.js";
@@ -30,6 +31,7 @@ export function validateJob(job: Job): JobValidation {
     if (job.Spreads) errors.push("System jobs may not have a spread block");
   }
   validateGroups(job, errors);
+  for (const problem of sharedNameProblems(job)) errors.push(problem);
   validateLaunch(job, errors);
   for (const each of validateDependencies(job)) errors.push(each);
   if (job.Multiregion) for (const each of validateMultiregion(job.Multiregion)) errors.push(each);

@@ -35,7 +35,10 @@ export function* wrongNames(view: ReadView, nodes: Nodes): Generator<Problem> {
   const addresses = nodes.running.flatMap((application) => addressOf(application) ?? []);
   if (new Set(addresses).size < addresses.length) yield { rule, text: "two copies have the same address" };
   for (const { name, clusterNetwork: own, running } of nodes.machines) {
-    if (!own) return yield { rule, text: `${name} has not joined the cluster network` };
+    if (!own) {
+      yield { rule, text: `${name} has not joined the cluster network` };
+      continue;
+    }
     for (const other of nodes.machines.filter((machine) => machine.name !== name)) {
       const subnets = own.layout.peers.filter(({ HostIP }) => HostIP === other.address).map((one) => one.Assigned);
       if (!subnets.some((first) => `${first}/24` === other.clusterNetwork?.layout.subnet))
