@@ -12,6 +12,7 @@ const MAY_IMPORT = {
   api: "structs shared",
   hcl: "structs shared",
   job: "structs",
+  compose: "hcl structs shared",
   peers: "shared raft-ts storage state api",
   pipeline: "shared structs state api peers",
   access: "shared structs state api hcl peers pipeline",
@@ -30,7 +31,7 @@ const MAY_IMPORT = {
     "shared raft-ts storage structs state scheduler api linux drivers client hcl peers pipeline access server-context leader nomad consul controller template ui backup",
   testing: "agent api structs shared",
   migrate: "shared structs",
-  cli: "api agent controller peers shared structs hcl job template migrate",
+  cli: "api agent controller peers shared structs hcl job compose template migrate",
   sim: "shared raft-ts storage structs state scheduler peers pipeline access server-context leader api nomad consul drivers client backup",
 };
 
