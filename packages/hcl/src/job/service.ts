@@ -4,6 +4,7 @@ import {
   duration,
   durationOrNull,
   freeform,
+  extension,
   int,
   intOrNull,
   ints,
@@ -235,6 +236,7 @@ export const SERVICE: BlockSpec = {
     provider: text("Provider", "consul"),
     cluster: text("Cluster", "default"),
     kind: text("Kind"),
+    https: extension(texts("HTTPS")),
   },
   blocks: {
     check: list("Checks", CHECK),

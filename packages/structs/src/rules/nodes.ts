@@ -234,6 +234,7 @@ const CONNECT = {
 const SERVICE = {
   ...own("Name", "TaskName", "PortLabel", "AddressMode", "Address", "EnableTagOverride", "Tags", "CanaryTags"),
   ...own("Meta", "CanaryMeta", "TaggedAddresses", "Namespace", "OnUpdate", "Provider", "Cluster", "Kind"),
+  ...own("HTTPS"),
   Weights: own("Passing", "Warning"),
   Identity: IDENTITY,
   CheckRestart: CHECK_RESTART,

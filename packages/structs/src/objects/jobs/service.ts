@@ -1,5 +1,5 @@
 import type { Static } from "@sinclair/typebox";
-import { bool, duration, int, list, map, omit, ptr, secret, str, struct } from "../../schema/builders.js";
+import { bool, duration, extension, int, list, map, omit, ptr, secret, str, struct } from "../../schema/builders.js";
 import { WorkloadIdentitySchema } from "../access/identity.js";
 import { ConnectSchema } from "./mesh.js";
 
@@ -63,6 +63,8 @@ export const ServiceSchema = struct("Service", {
   Cluster: str("default"),
   Identity: ptr(WorkloadIdentitySchema),
   Kind: str(),
+  /** The domains under which the ingress serves it. */
+  HTTPS: extension(list(str())),
   CheckRestart: omit(ptr(CheckRestartSchema)),
 });
 export interface Service extends Static<typeof ServiceSchema> {}
