@@ -142,7 +142,7 @@ const IDENTITY = {
 };
 const PORT = own("Label", "Value", "To", "HostNetwork", "IgnoreCollision", "Count");
 const NETWORK = {
-  ...own("Device", "CIDR", "IP", "Hostname", "MBits"),
+  ...own("Device", "CIDR", "IP", "Hostname", "MBits", "Aliases", "SearchJob"),
   DNS: own("Servers", "Searches", "Options"),
   ReservedPorts: PORT,
   DynamicPorts: PORT,
@@ -234,6 +234,7 @@ const CONNECT = {
 const SERVICE = {
   ...own("Name", "TaskName", "PortLabel", "AddressMode", "Address", "EnableTagOverride", "Tags", "CanaryTags"),
   ...own("Meta", "CanaryMeta", "TaggedAddresses", "Namespace", "OnUpdate", "Provider", "Cluster", "Kind"),
+  ...own("HTTPS"),
   Weights: own("Passing", "Warning"),
   Identity: IDENTITY,
   CheckRestart: CHECK_RESTART,
