@@ -1,5 +1,34 @@
-import type { Location, Problem } from "./problems.js";
+import { homedir } from "node:os";
+import { basename, isAbsolute, join, resolve, win32 } from "node:path";
+
+import { compareTexts } from "@steppe/shared";
+
+import { checkDependencies, isActive } from "./dependencies.js";
+import { decodeFile, type ReadFile, readRegularFile } from "./files.js";
+import { interpolateTree } from "./interpolation.js";
+import { Budget } from "./limits.js";
+import { merge, resolveExtends } from "./merge.js";
+import { FatalProblem, type Location, type Problem, Report } from "./problems.js";
 import type { Project } from "./project.js";
+import { RESOURCE_KINDS, usedResources } from "./resources.js";
+import { composeFile } from "./schema.js";
+import { checkService, completeService } from "./services.js";
+import {
+  childOf,
+  derive,
+  descend,
+  type Entries,
+  entriesOf,
+  holdsInterpolation,
+  type KeyPath,
+  type Node,
+  textOf,
+  toPlain,
+} from "./tree.js";
+import { Variables } from "./variables.js";
+import { readYaml } from "./yaml.js";
+
+export type { KeyPath };
 
 export interface LoadOptions {
   /** The Compose file. Bytes may be UTF-8 or UTF-16. */
@@ -17,11 +46,8 @@ export interface LoadOptions {
   /** Wins over `COMPOSE_PROJECT_NAME`, `name` and the directory's name. */
   readonly projectName?: string | undefined;
   /** Reads an env file, or returns undefined if there is none. The default reads regular files from the disk. */
-  readonly readFile?: (path: string) => string | Uint8Array | undefined;
+  readonly readFile?: ReadFile;
 }
-
-/** Keys and indexes in the model, such as `["services", "web", "ports", 0]`. */
-export type KeyPath = readonly (string | number)[];
 
 export interface LoadedProject {
   /** With problems, this holds what could be read, so that the translator can add its own problems. */
@@ -34,6 +60,122 @@ export interface LoadedProject {
   isInterpolated(path: KeyPath): boolean;
 }
 
+/** Reads a Compose file. Bad input gives problems, and never an exception. */
 export function loadProject(options: LoadOptions): LoadedProject {
-  throw new Error(`${options.file}: Compose files cannot be read yet`);
+  const report = new Report();
+  let root: Node = { file: options.file, line: 1, value: null };
+  let project: Project = { name: "", services: Object.create(null) as Project["services"] };
+  try {
+    root = readProject(options, report);
+    project = toPlain(root, new Budget("once all its values are filled in")) as Project;
+  } catch (error) {
+    if (!(error instanceof FatalProblem)) throw error;
+    report.problems.push(error.problem);
+  }
+  const byPlace = (a: Problem, b: Problem): number => compareTexts(a.file, b.file) || a.line - b.line;
+  return {
+    project,
+    problems: report.problems.toSorted(byPlace),
+    warnings: report.warnings.toSorted(byPlace),
+    locate(path) {
+      const { file, line } = descend(root, path).node;
+      return { file, line };
+    },
+    isInterpolated(path) {
+      const { node, isExact } = descend(root, path);
+      return isExact && holdsInterpolation(node);
+    },
+  };
+}
+
+function readProject(options: LoadOptions, report: Report): Node {
+  const { file, directory, environment, readFile = readRegularFile } = options;
+  const documents = readYaml(decodeFile(options.content, file), file, report);
+  const variables = new Variables({ file, directory, environment, readFile }, report);
+  variables.readProjectFiles(options.envFiles ?? []);
+  const projectName = chooseName(options, documents, variables);
+  variables.set("COMPOSE_PROJECT_NAME", projectName);
+
+  const budget = new Budget("once its port ranges, commands and `extends` are expanded");
+  const resolvePath = (path: string): string => absolutePath(path, options);
+  let root: Node = { file, line: 1, value: new Map() };
+  for (const document of documents) {
+    refuseOtherFormats(document);
+    const read = composeFile(interpolateTree(document, variables), { path: [], report, budget, resolvePath });
+    if (read !== undefined) root = merge(root, read, budget);
+  }
+  const all = entriesOf(childOf(root, "services"));
+  resolveExtends(all, report, budget);
+
+  const profiles = activeProfiles(options, variables);
+  const services: Entries = new Map();
+  for (const [name, service] of all) {
+    if (service.isOmitted === true || !isActive(service, profiles)) continue;
+    checkService(name, service, report);
+    services.set(name, completeService(name, service, variables, directory));
+  }
+  checkDependencies(services, all, report);
+
+  const model = new Map(entriesOf(root));
+  model.set("name", derive(model.get("name") ?? root, projectName));
+  model.set("services", derive(model.get("services") ?? root, services));
+  for (const kind of RESOURCE_KINDS) {
+    const used = usedResources(kind, entriesOf(model.get(kind)), services, {
+      projectName,
+      variables,
+      report,
+      resolvePath,
+    });
+    model.set(kind, { ...derive(model.get(kind) ?? root, used), isOmitted: used.size === 0 });
+  }
+  return derive(root, model);
+}
+
+/** One problem says more than a list of unknown keys. */
+function refuseOtherFormats(document: Node): void {
+  const entries = entriesOf(document);
+  if (entries.has("services")) return;
+  if (entries.has("apiVersion") && entries.has("kind"))
+    throw new FatalProblem(document, "This is a manifest of Kubernetes, not a Compose file.");
+  const isService = ([key, node]: [string, Node]): boolean =>
+    !key.startsWith("x-") && (childOf(node, "image") ?? childOf(node, "build")) !== undefined;
+  if ([...entries].some(isService))
+    throw new FatalProblem(
+      document,
+      "Compose no longer reads its first format. Indent the services under `services:`.",
+    );
+}
+
+function chooseName(options: LoadOptions, documents: Node[], variables: Variables): string {
+  const normalize = (name: string): string =>
+    name
+      .toLowerCase()
+      .replace(/[^a-z\d_-]/g, "")
+      .replace(/^[_-]+/, "");
+  const at = { file: options.file, line: 1 };
+  const given = options.projectName || variables.lookUp("COMPOSE_PROJECT_NAME");
+  if (given) {
+    const source = options.projectName ? "The project's name" : "COMPOSE_PROJECT_NAME";
+    const rule = "must have only lowercase letters, digits, `-` and `_`, and begin with a letter or digit.";
+    if (normalize(given) !== given) variables.report.refuse(at, `${source} ${rule}`);
+    return normalize(given);
+  }
+  const node = documents.map((document) => childOf(document, "name")).findLast((name) => name !== undefined);
+  const written = node?.printed === undefined ? textOf(node && interpolateTree(node, variables)) : node.written;
+  const name = normalize(written ?? "") || normalize(basename(options.directory));
+  if (name === "")
+    variables.report.refuse(at, "The directory's name cannot be the project's. Add a line `name: NAME`.");
+  return name;
+}
+
+function activeProfiles({ profiles = [] }: LoadOptions, variables: Variables): Set<string> {
+  const names = profiles.length > 0 ? profiles : (variables.lookUp("COMPOSE_PROFILES")?.split(",") ?? []);
+  return new Set(names.map((name) => name.trim()));
+}
+
+/** Compose leaves an absolute path as it is, also one of Windows. */
+function absolutePath(path: string, { directory, environment }: LoadOptions): string {
+  if (path.startsWith("~")) return resolve(join(environment["HOME"] ?? homedir(), path.slice(1)));
+  const isOfWindows = win32.isAbsolute(path) && /^(.:|\\\\)/.test(path);
+  return path === "" || isAbsolute(path) || isOfWindows ? path : resolve(directory, path);
 }

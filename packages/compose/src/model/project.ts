@@ -43,7 +43,7 @@ export interface Service extends Extensions, Partial<Record<UntypedServiceKey, u
   cpu_shares?: number;
   cpus?: number;
   cpuset?: string;
-  /** Includes the services that `links`, `volumes_from` and `service:NAME` imply. All of them are active. */
+  /** Includes the services that `links`, `volumes_from` and `service:NAME` imply. Only an optional one can be inactive. */
   depends_on?: Record<string, Dependency>;
   deploy?: Deploy;
   device_cgroup_rules?: string[];
@@ -145,8 +145,7 @@ export interface Healthcheck {
 }
 
 export interface Port {
-  /** Absent only if the file says 0. */
-  target?: number;
+  target: number;
   /** A port, or a range such as `8000-8010` from which one port is to be chosen. */
   published?: string;
   host_ip?: string;
