@@ -24,7 +24,8 @@ export function splitCommand(command: string): SplitCommand | undefined {
     const isBare = quote === undefined && !inBackquotes && !inSubstitution;
     if (character === "\\" && quote !== "'") {
       if (++at === command.length) return undefined;
-      append(ESCAPES[command.charAt(at)] ?? command.charAt(at));
+      const escaped = command.charAt(at);
+      append(inBackquotes || inSubstitution ? `\\${escaped}` : (ESCAPES[escaped] ?? escaped));
     } else if (isBare && " \t\r\n".includes(character)) {
       if (word !== undefined) words.push(word.join(""));
       word = undefined;
@@ -32,7 +33,7 @@ export function splitCommand(command: string): SplitCommand | undefined {
       operator = character;
       // The number of a file descriptor belongs to the redirection.
       if (character === ">" && /^\d+$/.test(word?.join("") ?? "")) word = undefined;
-    } else if ((character === '"' || character === "'") && !inSubstitution && (quote ?? character) === character) {
+    } else if (character === quote || (isBare && (character === '"' || character === "'"))) {
       quote = quote === undefined ? character : undefined;
       word ??= [];
     } else {

@@ -101,8 +101,10 @@ function setVariable(variables: Entries, name: string, value: string | undefined
 }
 
 function readValue(cursor: Cursor, at: Location, context: InterpolationContext): string | undefined {
-  cursor.take(SPACES);
+  const spaces = cursor.take(SPACES);
   const quote = cursor.next;
+  if (quote === "#" && spaces !== "")
+    context.report.warn(at, 'Compose reads this comment as the value. For an empty value, write `""` before it.');
   if (quote !== '"' && quote !== "'") {
     const [value = ""] = cursor.take(REST_OF_LINE).split(" #", 1);
     return interpolate(value.trimEnd(), at, context).value;

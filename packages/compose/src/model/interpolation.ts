@@ -46,6 +46,7 @@ export function interpolate(template: string, at: Location, context: Interpolati
   }
 
   function evaluate({ name, operator, argument }: Expression, depth: number): string {
+    budget.spend(at, 1, argument.length);
     const value = lookUp(name);
     const isPresent = value !== undefined && (value !== "" || !operator.startsWith(":"));
     if (operator.endsWith("+")) return isPresent ? expand(argument, depth + 1) : "";
@@ -85,6 +86,12 @@ export function interpolate(template: string, at: Location, context: Interpolati
   return { value, isInterpolated, isInvalid };
 }
 
+/** For the message about a wrong value, whose cause is often an unset variable. */
+export function variablesHint(node: Node | undefined): string {
+  const names = new Set(node?.written?.replaceAll("$$", "").match(/(?<=\$\{?)[A-Za-z_]\w*/g));
+  return names.size === 0 ? "" : ` Check the variable${names.size > 1 ? "s" : ""} ${printable([...names].join(", "))}.`;
+}
+
 interface Expression {
   readonly name: string;
   readonly operator: string;
@@ -111,7 +118,11 @@ function closingBrace(text: string, start: number): number | undefined {
   let open = 1;
   let last: number | undefined;
   for (let at = start; at < text.length && text[at] !== "\n" && open > 0; at++) {
-    if (text[at] === "{") open++;
+    if (text[at] === "{") {
+      open++;
+      // Compose counts `{{` as one brace.
+      if (text[at + 1] === "{") at++;
+    }
     if (text[at] !== "}") continue;
     open--;
     last = at;

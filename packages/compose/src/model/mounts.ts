@@ -35,6 +35,8 @@ function splitMount(mount: string): string[] {
 
 /** Reads `[SOURCE:]TARGET[:OPTIONS]`. */
 function shortMount(node: Node, context: Context): Node | undefined {
+  // Compose does not split so short a text.
+  if (/^[!-9;-~]{1,2}$/.test(textOf(node))) return deriveMap(node, { type: "volume", target: textOf(node) });
   const parts = splitMount(textOf(node));
   if (parts.length > 3 || parts.includes(""))
     return refuse(node, context, "must look like `SOURCE:TARGET` or `SOURCE:TARGET:ro`, without an empty part.");

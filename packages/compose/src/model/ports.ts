@@ -22,10 +22,10 @@ function parseRange(range: string): Range | undefined {
 /** Reads `[[ADDRESS:]PUBLISHED:]TARGET[/PROTOCOL]`. A range of targets gives a port for each. */
 function shortPort(node: Node, context: Context): Node | undefined {
   const parts = textOf(node).split(":");
-  const [targetText = "", protocolText = ""] = (parts.pop() ?? "").split("/", 2);
+  const [targetText = "", ...protocolParts] = (parts.pop() ?? "").split("/");
   const publishedText = parts.pop() ?? "";
   const address = parts.join(":").replace(/^\[(.*)\]$/, "$1");
-  const protocol = protocolText.toLowerCase() || "tcp";
+  const protocol = protocolParts.join("/").toLowerCase() || "tcp";
   const targets = parseRange(targetText);
   const published = parseRange(publishedText);
   if (targets === undefined || targets.first === 0 || (published === undefined && publishedText !== ""))

@@ -12,6 +12,8 @@ export interface Problem extends Location {
 }
 
 const MESSAGES_MAX = 100;
+/** Aliases can repeat one problem very often, and each repeat searches for a similar name. */
+const REPEATS_MAX = 1_000;
 const QUOTED_CHARACTERS_MAX = 100;
 /** The search for a similar name takes the square of their length for each candidate. */
 const HINT_CHARACTERS_MAX = 40;
@@ -32,10 +34,12 @@ export class Report {
   readonly problems: Problem[] = [];
   readonly warnings: Problem[] = [];
   readonly #subjects = new Set<string>();
+  #repeats = 0;
 
-  refuse({ file, line }: Location, message: string, subject = `${file}:${line}:${message}`): void {
-    if (!this.#isNew(subject)) return;
-    if (this.problems.length === MESSAGES_MAX)
+  refuse({ file, line }: Location, message: string, subject?: string): void {
+    const isNew = this.#isNew(subject ?? `${file}:${line}:${message}`);
+    if (!isNew && (subject !== undefined || ++this.#repeats <= REPEATS_MAX)) return;
+    if (!isNew || this.problems.length === MESSAGES_MAX)
       throw new FatalProblem({ file, line }, `There are more than ${MESSAGES_MAX} problems. Correct these first.`);
     this.problems.push({ file, line, message });
   }

@@ -20,7 +20,6 @@ export interface Project extends Extensions {
   volumes?: Record<string, Volume>;
   secrets?: Record<string, FileDefinition>;
   configs?: Record<string, FileDefinition>;
-  models?: Record<string, unknown>;
 }
 
 export interface Service extends Extensions, Partial<Record<UntypedServiceKey, unknown>> {
@@ -232,8 +231,8 @@ export interface FileReference {
 }
 
 interface Resource extends Extensions {
-  /** The name in the file, else `PROJECT_KEY`, or the key if the resource is external. */
-  name: string;
+  /** The name in the file, else `PROJECT_KEY`, or the key if the resource is external. Absent if it is empty. */
+  name?: string;
   external?: boolean;
   driver?: string;
   driver_opts?: Texts;

@@ -22,3 +22,12 @@ export function normalizeDuration(text: string): string | undefined {
   const ns = parseDuration(inHours);
   return ns === undefined ? undefined : formatDuration(ns);
 }
+
+/** Compose keeps a fraction in 32 bits, and prints the fewest digits that identify it. */
+export function normalizeDecimal(text: string): number | undefined {
+  const rounded = Math.fround(Number(text));
+  if (!/^[-+.\de]+$/i.test(text) || !Number.isFinite(rounded)) return undefined;
+  let digits = 1;
+  while (Math.fround(Number(rounded.toPrecision(digits))) !== rounded && digits < 9) digits++;
+  return Number(rounded.toPrecision(digits));
+}

@@ -1,7 +1,8 @@
 // A reader checks one value of the file, and returns its long form. schema.ts combines them.
+import { variablesHint } from "./interpolation.js";
 import type { Budget } from "./limits.js";
 import { hint, printable, quoted, type Report } from "./problems.js";
-import { normalizeBytes, normalizeDuration } from "./quantities.js";
+import { normalizeBytes, normalizeDecimal, normalizeDuration } from "./quantities.js";
 import { derive, deriveMap, type Entries, type KeyPath, type Node, type Scalar, textOf } from "./tree.js";
 
 export interface Context {
@@ -23,9 +24,7 @@ export function subjectOf(path: KeyPath): string {
 }
 
 export function refuse(node: Node, { report, path }: Context, predicate: string): undefined {
-  const source = node.isInterpolated === true || (node.value === "" && node.written !== "");
-  const origin = source ? ` Check the variables in ${quoted(node.written ?? "")}.` : "";
-  report.refuse(node, `${subjectOf(path)} ${predicate}${origin}`);
+  report.refuse(node, `${subjectOf(path)} ${predicate}${variablesHint(node)}`);
 }
 
 export function warn(node: Node, { report, path }: Context, predicate: string): void {
@@ -74,9 +73,7 @@ export const integer = parsed("a whole number", (value) => (/^[-+]?\d{1,19}$/.te
 export const count = parsed("a whole number from 0", (value) =>
   /^\+?\d{1,15}$/.test(value) ? Number(value) : undefined,
 );
-export const decimal = parsed("a number", (value) =>
-  /^[-+.\de]+$/i.test(value) && Number.isFinite(Number(value)) ? Number(value) : undefined,
-);
+export const decimal = parsed("a number", normalizeDecimal);
 export const bytes = parsed("a size such as `512m` or `2g`", normalizeBytes);
 export const duration = parsed("a duration with a unit, such as `30s` or `1m30s`", normalizeDuration);
 

@@ -1,6 +1,6 @@
 // The networks, volumes, secrets, configs and models that the active services use.
 import { hint, printable, quoted, type Report } from "./problems.js";
-import { withDefaults } from "./services.js";
+
 import {
   childOf,
   derive,
@@ -11,6 +11,7 @@ import {
   type Node,
   shown,
   textOf,
+  withDefaults,
   withEntry,
 } from "./tree.js";
 import type { Variables } from "./variables.js";
@@ -48,7 +49,8 @@ export function usedResources(kind: Kind, declared: Entries, services: Entries, 
           ? deriveMap(reference, {})
           : undeclared(kind, name, reference, serviceName, declared, context.report));
       if (resource === undefined || resource.isOmitted === true) continue;
-      used.set(name, kind === "models" ? resource : complete(kind, name, resource, context));
+      // Compose checks the models, but does not print them.
+      if (kind !== "models") used.set(name, complete(kind, name, resource, context));
     }
   }
   return used;
@@ -77,7 +79,8 @@ function undeclared(
 
 function complete(kind: Kind, key: string, resource: Node, context: ResourceContext): Node {
   const isExternal = childOf(resource, "external")?.value === true;
-  const name = isExternal ? key : `${context.projectName}_${key}`;
+  const defaultName = isExternal ? key : `${context.projectName}_${key}`;
+  const name = childOf(resource, "name") === undefined ? defaultName : undefined;
   const named = withDefaults(resource, { name, ipam: kind === "networks" ? deriveMap(resource, {}) : undefined });
   if (kind === "networks") return named;
   if (kind === "volumes") return withAbsoluteDevice(named, context);

@@ -40,7 +40,7 @@ import {
   healthcheckTest,
   ulimits,
 } from "./service-fields.js";
-import { childOf, derive, deriveMap, entriesOf, type Node, textOf, withEntry } from "./tree.js";
+import { childOf, derive, deriveMap, entriesOf, type Node, textOf, withDefaults, withEntry } from "./tree.js";
 
 export const MERGE_ADVICE = "Steppe does not merge Compose files. Run `docker compose config > merged.yaml` first.";
 
@@ -211,7 +211,9 @@ const service = object(
     credential_spec: object({ config: text, file: text, registry: text }),
     depends_on: dependencies,
     deploy,
-    develop: object({ watch: list(watchRule) }),
+    develop: object({
+      watch: list(refine(watchRule, (rule) => withDefaults(rule, { exec: deriveMap(rule, { command: null }) }))),
+    }),
     device_cgroup_rules: texts,
     devices,
     dns: oneOrList(omitting("", text), beforeEquals),

@@ -1,5 +1,6 @@
 // Completes a service with what the file only implies, and checks the keys that depend on each other.
-import { printable, quoted, type Report } from "./problems.js";
+import { variablesHint } from "./interpolation.js";
+import { printable, type Report } from "./problems.js";
 import {
   childOf,
   derive,
@@ -9,8 +10,10 @@ import {
   entriesOf,
   itemsOf,
   type Node,
+  present,
   shown,
   textOf,
+  withDefaults,
 } from "./tree.js";
 import type { Variables } from "./variables.js";
 
@@ -22,8 +25,6 @@ const DUPLICATES = {
   mem_reservation: "deploy.resources.reservations.memory",
   pids_limit: "deploy.resources.limits.pids",
 };
-
-const present = (node: Node | undefined): Node | undefined => (node?.isOmitted === true ? undefined : node);
 
 export function completeService(name: string, service: Node, variables: Variables, directory: string): Node {
   const fields = new Map(entriesOf(service));
@@ -52,19 +53,22 @@ export function completeService(name: string, service: Node, variables: Variable
     };
     fields.set("deploy", withDefaults(deploy, defaults));
   }
+  const [hooks, image] = [present(fields.get("pre_start")), present(fields.get("image"))];
+  if (hooks !== undefined)
+    fields.set(
+      "pre_start",
+      derive(
+        hooks,
+        itemsOf(hooks).map((hook) => withDefaults(hook, { image })),
+      ),
+    );
   const build = present(fields.get("build"));
   if (build !== undefined) fields.set("build", completeBuild(build, variables, directory));
   return derive(service, fields);
 }
 
-export function withDefaults(node: Node, defaults: Parameters<typeof deriveMap>[1]): Node {
-  const entries = new Map(entriesOf(node));
-  for (const [key, value] of entriesOf(deriveMap(node, defaults))) entries.set(key, present(entries.get(key)) ?? value);
-  return derive(node, entries);
-}
-
 function completeBuild(build: Node, variables: Variables, directory: string): Node {
-  const dockerfile = childOf(build, "dockerfile_inline") === undefined ? "Dockerfile" : undefined;
+  const dockerfile = (childOf(build, "dockerfile") ?? childOf(build, "dockerfile_inline")) ? undefined : "Dockerfile";
   const completed = withDefaults(build, { context: directory, dockerfile });
   const args = [...variables.resolve(childOf(build, "args"))].filter(([, node]) => node.value !== null);
   entriesOf(completed).set("args", { ...derive(build, new Map(args)), isOmitted: args.length === 0 });
@@ -101,8 +105,7 @@ export function checkService(name: string, service: Node, report: Report): void 
   const image = childOf(service, "image");
   const isExplained = image?.isInvalid === true || childOf(service, "extends")?.isInvalid === true;
   if (!field("image") && !field("build") && !field("provider") && !isExplained) {
-    const cause = image?.written ? ` Check the variables in ${quoted(image.written)}.` : "";
-    refuse(image ?? service, `the service needs an \`image\`.${cause}`);
+    refuse(image ?? service, `the service needs an \`image\`.${variablesHint(image)}`);
   }
   const networks = field("networks");
   if (networks && field("network_mode"))

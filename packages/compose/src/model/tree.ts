@@ -53,6 +53,14 @@ export const withEntry = (node: Node, key: string, value: Node): Node => ({
   value: new Map(entriesOf(node)).set(key, value),
 });
 
+export const present = (node: Node | undefined): Node | undefined => (node?.isOmitted === true ? undefined : node);
+
+export function withDefaults(node: Node, defaults: Parameters<typeof deriveMap>[1]): Node {
+  const entries = new Map(entriesOf(node));
+  for (const [key, value] of entriesOf(deriveMap(node, defaults))) entries.set(key, present(entries.get(key)) ?? value);
+  return derive(node, entries);
+}
+
 /** Quotes a text for a message. If a variable is part of it, the message gets what the file says instead. */
 export const shown = (node: Node, text = textOf(node)): string =>
   quoted(node.isInterpolated === true ? (node.written ?? "") : text);

@@ -35,6 +35,8 @@ export class Variables implements InterpolationContext {
     readonly report: Report,
   ) {
     for (const [name, value] of Object.entries(sources.environment)) if (value !== undefined) this.set(name, value);
+    // sudo and cron remove this variable, and `${PWD}/data` must not become `/data`.
+    if (!this.#values.has("PWD")) this.set("PWD", sources.directory);
   }
 
   readonly lookUp: LookUp = (name) => this.#values.get(name);

@@ -15,7 +15,8 @@ export function resolvePlainScalar(text: string): Meaning {
   if (/^(true|True|TRUE)$/.test(text)) return { value: true, printed: "true" };
   if (/^(false|False|FALSE)$/.test(text)) return { value: false, printed: "false" };
   if (text.length > CHARACTERS_MAX || !/^[-+.\d]/.test(text)) return { value: text };
-  return resolveTimestamp(text) ?? resolveNumber(text.replaceAll("_", "")) ?? { value: text };
+  const digits = text.startsWith(".") ? text.replace(/(?<=\d)_(?=\d)/g, "") : text.replaceAll("_", "");
+  return resolveTimestamp(text) ?? resolveNumber(digits) ?? { value: text };
 }
 
 function resolveNumber(text: string): Meaning | undefined {

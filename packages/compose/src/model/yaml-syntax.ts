@@ -4,6 +4,7 @@ import { DEPTH_MAX, VALUES_MAX } from "./limits.js";
 import { FatalProblem, type Location, type Report } from "./problems.js";
 
 export interface Syntax {
+  readonly text: string;
   readonly documents: Document.Parsed[];
   readonly locate: (offset: number) => Location;
 }
@@ -43,7 +44,14 @@ function parse(text: string, file: string): Syntax {
   tokens.push(...parser.end());
   // The library's check for duplicate keys takes quadratic time.
   const composer = new Composer({ schema: "failsafe", uniqueKeys: false, merge: false, resolveKnownTags: false });
-  return { documents: [...composer.compose(tokens)], locate };
+  // It also makes an Error of each mistake, and most of that time would go into stack traces.
+  const { stackTraceLimit } = Error;
+  Error.stackTraceLimit = 0;
+  try {
+    return { text, documents: [...composer.compose(tokens)], locate };
+  } finally {
+    Error.stackTraceLimit = stackTraceLimit;
+  }
 }
 
 export const tooDeep = (at: Location): FatalProblem =>

@@ -10,9 +10,9 @@ const STANDARD_TAG = "tag:yaml.org,2002:";
 
 /** Reads the documents of a file that are not empty, with aliases and merge keys resolved. */
 export function readYaml(text: string, file: string, report: Report): Node[] {
-  const { documents, locate } = parseSyntax(text, file, report);
-  const builder = new TreeBuilder(locate, report);
-  return documents
+  const syntax = parseSyntax(text, file, report);
+  const builder = new TreeBuilder(syntax, report);
+  return syntax.documents
     .map((document) => builder.build(document.contents, { file, line: 1 }, 0))
     .filter((document) => document.value !== null);
 }
@@ -32,20 +32,20 @@ class TreeBuilder {
   #deepest = 0;
 
   constructor(
-    private readonly locate: Syntax["locate"],
+    private readonly syntax: Syntax,
     private readonly report: Report,
   ) {}
 
   build(source: ParsedNode | null, parent: Location, depth: number): Node {
     if (source === null) return { ...parent, value: null };
-    const at = this.locate(source.range[0]);
+    const at = this.syntax.locate(source.range[0]);
     if (isAlias(source)) return this.#alias(source.source, at, depth);
     const { values, characters } = this.#budget;
     const deepestOutside = this.#deepest;
     this.#deepest = depth;
     if (depth > DEPTH_MAX) throw tooDeep(at);
     let node: Node;
-    if (isScalar(source)) node = scalarNode(source, at);
+    if (isScalar(source)) node = scalarNode(source, at, this.syntax.text);
     else if (isMap(source)) node = { ...at, value: this.#entries(source, at, depth + 1) };
     else node = { ...at, value: source.items.map((item) => this.build(item, at, depth + 1)) };
     this.#budget.spend(at, 1, node.written?.length ?? 0);
@@ -97,8 +97,11 @@ class TreeBuilder {
   }
 }
 
-function scalarNode(source: Scalar.Parsed, at: Location): Node {
-  const written = String(source.value);
+function scalarNode(source: Scalar.Parsed, at: Location, text: string): Node {
+  // Unlike the library, Compose adds no line end to a block whose last line, at the end of the file, has none.
+  const isUnterminated =
+    source.type?.startsWith("BLOCK") && source.range[1] >= text.length && !/\n *$/.test(text.slice(-200));
+  const written = isUnterminated ? String(source.value).replace(/\n$/, "") : String(source.value);
   const node = { ...at, written, value: written };
   const type = source.tag?.startsWith(STANDARD_TAG) === true ? source.tag.slice(STANDARD_TAG.length) : source.tag;
   if (type === "binary") return { ...node, value: Buffer.from(textOf(node), "base64").toString() };
