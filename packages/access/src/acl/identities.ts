@@ -1,4 +1,4 @@
-import type { AclToken } from "@steppe/structs";
+import { type AclToken, jobValuesPrefix } from "@steppe/structs";
 
 import { ANONYMOUS_ACCESSOR_ID, type Identity, placeholderToken, type WorkloadClaims } from "@steppe/pipeline";
 import type { AccessList } from "./access-list.js";
@@ -92,6 +92,7 @@ export class PolicyIdentity implements Identity {
 export class WorkloadIdentity extends PolicyIdentity {
   override readonly key: string;
   readonly #paths: ReadonlySet<string>;
+  readonly #isJobValue: (path: string) => boolean;
 
   constructor(
     granted: CompiledPolicies,
@@ -102,11 +103,15 @@ export class WorkloadIdentity extends PolicyIdentity {
     const job = `nomad/jobs/${jobID}`;
     const own = ["nomad/jobs", job, `${job}/${group}`, `${job}/${group}/${task}`];
     this.#paths = new Set(own.filter((path) => !granted.list.deniesVariable(namespace, path)));
+    const values = jobValuesPrefix(jobID);
+    this.#isJobValue = (path) =>
+      path.startsWith(values) && !path.includes("/", values.length) && !granted.list.deniesVariable(namespace, path);
     this.key = [granted.key, namespace, jobID, group, task].join("\0");
   }
 
   override allowsVariable(operation: string, namespace: string, path?: string): boolean {
-    const own = namespace === this.workload.namespace && (path === undefined || this.#paths.has(path));
+    const own =
+      namespace === this.workload.namespace && (path === undefined || this.#paths.has(path) || this.#isJobValue(path));
     return (own && IMPLIED_OPERATIONS.has(operation)) || super.allowsVariable(operation, namespace, path);
   }
 

@@ -23,6 +23,13 @@ interface HandleOptions {
   readonly logger: Logger;
 }
 
+interface ImageDetails {
+  readonly Config?: {
+    readonly Healthcheck?: { readonly Test?: readonly string[] | null } | null;
+    readonly Shell?: readonly string[] | null;
+  };
+}
+
 /** A container that has been started. It may have exited since. */
 export class ContainerHandle implements TaskHandle {
   readonly state: HandleState;
@@ -31,6 +38,7 @@ export class ContainerHandle implements TaskHandle {
   readonly #options: HandleOptions;
   readonly #stop = new AbortController();
   readonly #exited: Promise<ExitResult>;
+  #image: ImageDetails | undefined;
 
   constructor(options: HandleOptions) {
     this.#options = options;
@@ -73,6 +81,19 @@ export class ContainerHandle implements TaskHandle {
   exec(request: ExecRequest): Promise<ExecProcess> {
     const { engine, id, user } = this.#options;
     return startContainerExec(engine, id, { ...request, user });
+  }
+
+  /** The image is asked, because a container whose `healthchecks` are disabled no longer has the command. */
+  async imageHealthcheck(): Promise<readonly string[] | undefined> {
+    const { engine, id } = this.#options;
+    if (this.#image === undefined) {
+      const { Image: image } = await engine.json<{ Image: string }>({ path: `/containers/${id}/json` });
+      this.#image = await engine.json<ImageDetails>({ path: `/images/${image}/json` });
+    }
+    const { Healthcheck: check, Shell: shell } = this.#image.Config ?? {};
+    const [form, ...words] = check?.Test ?? [];
+    if (form === "CMD-SHELL") return [...(shell ?? ["/bin/sh", "-c"]), words.join(" ")];
+    return form === "CMD" ? words : undefined;
   }
 
   async detach(): Promise<void> {

@@ -49,7 +49,7 @@ export function binds(reader: ConfigReader, task: TaskConfig, rules: ContainerRu
   return own;
 }
 
-function mountTargets(reader: ConfigReader, task: TaskConfig): string[] {
+export function mountTargets(reader: ConfigReader, task: TaskConfig): string[] {
   return [
     ...task.mounts.map(({ taskPath }) => taskPath),
     ...reader.strings("volumes").map((volume) => volume.split(":")[1] ?? ""),

@@ -237,18 +237,21 @@ function volumeDevices({ mounts: volumes }: TaskConfig): object[] {
 /** Converts `resources` to CPU shares and a memory limit without swap. */
 function limits(reader: ConfigReader, task: TaskConfig, rules: ContainerRules): Record<string, unknown> {
   const { cpuShares, cores, memoryMB, memoryMaxMB } = task.resources;
-  const hardMB = Math.max(memoryMB, memoryMaxMB, reader.number("memory_hard_limit"));
+  const isUnlimited = reader.number("memory_hard_limit") === -1;
+  const hardMB = isUnlimited ? Infinity : Math.max(memoryMB, memoryMaxMB, reader.number("memory_hard_limit"));
+  const ownShare = reader.boolean("cpu_hard_limit") ? task.resources.cpuFraction : Infinity;
+  const processors = Math.min(ownShare, reader.number("cpus") > 0 ? reader.number("cpus") : Infinity);
   const periodUs = reader.number("cpu_cfs_period") || 100_000;
   const pinned = cores.length > 0 ? cores.join(",") : reader.string("cpuset_cpus");
   const memory = hardMB * 1024 * 1024;
   return {
     CpuShares: Math.max(2, cpuShares),
-    ...(reader.boolean("cpu_hard_limit") && {
+    ...(processors < Infinity && {
       CpuPeriod: periodUs,
-      CpuQuota: Math.max(1_000, Math.round(task.resources.cpuFraction * periodUs)),
+      CpuQuota: Math.max(1_000, Math.round(processors * periodUs)),
     }),
     ...(pinned !== "" && { CpusetCpus: pinned }),
-    ...(memory > 0 && { Memory: memory, MemorySwap: memory }),
+    ...(memory > 0 && !isUnlimited && { Memory: memory, MemorySwap: memory }),
     ...(hardMB > memoryMB && memoryMB > 0 && { MemoryReservation: memoryMB * 1024 * 1024 }),
     ...(pidsLimit(reader, rules) > 0 && { PidsLimit: pidsLimit(reader, rules) }),
     ...(reader.number("shm_size") > 0 && { ShmSize: reader.number("shm_size") }),

@@ -171,6 +171,8 @@ export interface TaskHandle {
   usage(): Promise<TaskUsage | undefined>;
   /** Runs a command with the task's user, directories, environment and isolation. Absent if the driver cannot. */
   exec?(request: ExecRequest): Promise<ExecProcess>;
+  /** The command of the HEALTHCHECK of a container's image, if it has one. */
+  imageHealthcheck?(): Promise<readonly string[] | undefined>;
   /** Called when the agent exits: stops watching the task and leaves it running. Resolves after the last write. */
   detach(): void | Promise<void>;
   /** Removes what remains of the task, such as its container. Called after its exit has been recorded. */

@@ -28,6 +28,7 @@ import type {
 import { errors } from "../contract/errors.js";
 import { type Engine, type EngineVersion, isPodman } from "../engine/engine.js";
 import { ImageCleaner } from "./image-cleaner.js";
+import { copyToVolumes, warnOfImageVolumes } from "./image-volumes.js";
 import { assertEngineSupports } from "./podman-service.js";
 import { createSandbox } from "./sandbox.js";
 import { DOCKER_TASK_FIELDS } from "./task-fields.js";
@@ -131,6 +132,8 @@ export class DockerDriver implements Driver {
       // `docker ps` and monitoring show the image as it is named here. Podman could resolve a short name differently.
       const withImage = { ...spec, Image: loaded === undefined && !isPodman(version) ? image : id };
       await createVolumes(engine, reader);
+      await copyToVolumes(engine, withImage, task, reader.strings("copy_to_volumes"));
+      if (reader.boolean("warn_of_image_volumes")) await warnOfImageVolumes(engine, id, reader, task);
       return await this.#host.run(engine, withImage, task, this.#containerOptions(engine, reader, used));
     } catch (error) {
       this.#cleaner?.release(engine, used);

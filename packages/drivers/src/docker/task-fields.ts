@@ -103,6 +103,16 @@ export const DOCKER_TASK_FIELDS: TaskFields<"docker"> = {
   },
   mount: { kind: "blocks", about: "A mount. The block can be repeated.", fields: MOUNT },
   mounts: { kind: "blocks", about: "The old name of `mount`.", fields: MOUNT },
+  copy_to_volumes: {
+    kind: "strings",
+    about:
+      "Destinations of `volume_mount`s. While such a created volume is empty, it gets the image's files and owner.",
+  },
+  warn_of_image_volumes: {
+    kind: "boolean",
+    byDefault: "false",
+    about: "Report in a task event each `VOLUME` of the image at which nothing is mounted.",
+  },
   readonly_rootfs: { kind: "boolean", byDefault: "false", about: "Make the image's files read-only." },
   storage_opt: { kind: "map", about: "Options of the engine's storage driver." },
 
@@ -145,15 +155,17 @@ export const DOCKER_TASK_FIELDS: TaskFields<"docker"> = {
     byDefault: "false",
     about: "Never give the task more than its processor share.",
   },
+  cpus: { kind: "number", about: "The most processors' time to use, such as `0.5`." },
   cpu_cfs_period: {
     kind: "number",
     byDefault: "100000",
-    about: "The period for `cpu_hard_limit`, in microseconds.",
+    about: "The period for `cpu_hard_limit` and `cpus`, in microseconds.",
   },
   cpuset_cpus: { kind: "string", about: "Processors to run on, if `resources` has no `cores`." },
   memory_hard_limit: {
     kind: "number",
-    about: "The most memory in MB; `resources.memory` stays reserved.",
+    about:
+      "The most memory in MB; `resources.memory` stays reserved. -1 is no limit, which a quota on memory or a pool without oversubscription forbids.",
   },
   shm_size: { kind: "number", byDefault: "67108864", about: "Size of `/dev/shm` in bytes." },
   pids_limit: { kind: "number", about: "The most processes, up to the node's `pids_limit`." },

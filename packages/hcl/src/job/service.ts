@@ -53,6 +53,7 @@ const CHECK: BlockSpec = {
     success_before_passing: int("SuccessBeforePassing"),
     failures_before_critical: int("FailuresBeforeCritical"),
     failures_before_warning: int("FailuresBeforeWarning"),
+    container_healthcheck: extension(bool("ContainerHealthcheck")),
     body: text("Body"),
     on_update: text("OnUpdate"),
   },

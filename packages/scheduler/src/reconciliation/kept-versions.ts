@@ -1,5 +1,13 @@
 import type { ReadView } from "@steppe/state";
-import { type Allocation, findGroup, hasDependencies, type Job } from "@steppe/structs";
+import {
+  type Allocation,
+  type AwaitedJob,
+  findGroup,
+  hasDependencies,
+  type Job,
+  type TaskGroup,
+  writesAlone,
+} from "@steppe/structs";
 
 import { isOfVersion } from "./classification.js";
 import { unmetDependencies } from "./dependencies.js";
@@ -25,7 +33,7 @@ export function keptVersions(view: ReadView, job: Job, allocs: readonly Allocati
     const delayed = awaited.filter(({ TaskGroup }) => needsReplacement(running, job, TaskGroup));
     const waits = awaited.some(({ TaskGroup }) => TaskGroup === name);
     // A group that waits may be the successor of a removed one.
-    const awaitsSuccessor = !group && delayed.length > 0;
+    const awaitsSuccessor = !group && delayed.length > 0 && !holdsUpAnother(findGroup(running, name), job, awaited);
     // An update in place would begin a deployment that cannot finish, and a deployment blocks `job scale`. A wait for
     // a group of the same job holds nothing back, because that group may need the update.
     const defersDeployment =
@@ -37,4 +45,20 @@ export function keptVersions(view: ReadView, job: Job, allocs: readonly Allocati
     if (waits || awaitsSuccessor || defersDeployment) kept.set(name, running);
   }
   return kept;
+}
+
+/**
+ * Whether a group that could start needs a removed group's volume or static port, as after a rename. The waiting groups
+ * may depend on that group, so keeping the removed one would keep them waiting forever.
+ */
+function holdsUpAnother(removed: TaskGroup | undefined, job: Job, awaited: readonly AwaitedJob[]): boolean {
+  const held = new Set(removed && exclusiveResources(removed));
+  const ready = job.TaskGroups.filter(({ Name }) => !awaited.some(({ TaskGroup }) => TaskGroup === Name));
+  return ready.some((group) => exclusiveResources(group).some((resource) => held.has(resource)));
+}
+
+function exclusiveResources({ Volumes, Networks }: TaskGroup): string[] {
+  const volumes = Object.values(Volumes ?? {}).filter(writesAlone);
+  const ports = (Networks ?? []).flatMap(({ ReservedPorts }) => ReservedPorts ?? []);
+  return [...volumes.map(({ Source }) => `volume ${Source}`), ...ports.map(({ Value }) => `port ${Value}`)];
 }

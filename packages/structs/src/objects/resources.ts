@@ -14,6 +14,9 @@ export interface RequestedDevice extends Static<typeof RequestedDeviceSchema> {}
 export const NUMASchema = struct("NUMAResource", { Affinity: str("none"), Devices: list(str()) });
 export interface NUMA extends Static<typeof NUMASchema> {}
 
+/** The start of the servers' error. The command line recognizes it, and then sets limits for a Compose file. */
+export const UNLIMITED_MEMORY_REFUSAL = "memory_hard_limit = -1 is not allowed";
+
 /** The resources that a task requests. CPU is in MHz. A `MemoryMaxMB` of 0 means unset. */
 export const ResourcesSchema = struct("Resources", {
   CPU: int(),

@@ -1,6 +1,12 @@
 import type { Static } from "@sinclair/typebox";
 import { any, map, nanos, omit, ptr, secret, str, struct, uint } from "../schema/builders.js";
 
+/**
+ * A job's tasks may read the variables directly below this prefix. A job that names another one for each change keeps
+ * the values of its earlier versions, which the one path `nomad/jobs/JOB` cannot.
+ */
+export const jobValuesPrefix = (jobID: string): string => `nomad/jobs/${jobID}/~values/`;
+
 export const VariableLockSchema = struct("VariableLock", {
   TTL: any<string | number>(),
   LockDelay: any<string | number>(),

@@ -182,7 +182,7 @@ const CHECK = {
   ...own("Name", "Type", "Command", "Args", "Path", "Protocol", "PortLabel", "Expose", "AddressMode", "Interval"),
   ...own("Timeout", "InitialStatus", "TLSServerName", "TLSSkipVerify", "Method", "Header", "GRPCService"),
   ...own("GRPCUseTLS", "TaskName", "SuccessBeforePassing", "FailuresBeforeCritical", "FailuresBeforeWarning"),
-  ...own("Body", "OnUpdate", "Notes"),
+  ...own("Body", "OnUpdate", "Notes", "ContainerHealthcheck"),
   CheckRestart: CHECK_RESTART,
 };
 const SIDECAR_PROXY = {
@@ -346,6 +346,7 @@ export const CONFIG_FIELD_RULES = {
     ...own("mac_address", "ipv4_address", "ipv6_address", "advertise_ipv6_address", "extra_hosts", "dns_servers"),
     ...own("dns_search_domains", "dns_options", "cap_drop", "readonly_rootfs", "work_dir", "tty", "interactive"),
     ...own("init", "storage_opt", "ulimit", "shm_size", "pids_limit", "cpu_hard_limit", "cpu_cfs_period"),
+    ...own("cpus", "copy_to_volumes", "warn_of_image_volumes"),
     ...own("cpuset_cpus", "memory_hard_limit", "oom_score_adj", "auth_soft_fail", "force_pull", "isolation"),
     ...own("image_pull_timeout", "container_exists_attempts", "group_add", "sysctl"),
     auth: own("username", "password", "email", "server_address"),

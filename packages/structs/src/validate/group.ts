@@ -207,6 +207,8 @@ function validateService(service: Service, labels: Set<string>, errors: string[]
         `Service ${service.Name} check "${check.Name}" validation failed: invalid check type ("${check.Type}"), must be one of "http", "tcp", "script", "grpc"`,
       );
     }
+    if (check.ContainerHealthcheck && check.Type !== "script")
+      errors.push(`Service ${service.Name} check "${check.Name}": container_healthcheck needs type = "script"`);
     if (check.Interval < 1e9) {
       errors.push(`interval (${formatDuration(check.Interval)}) cannot be lower than 1s`);
     }

@@ -87,7 +87,7 @@ function* targetProblems(
   const type = check.Type.toLowerCase();
   const taskName = check.TaskName || service.TaskName;
   if (type === "script") {
-    if (check.Command === "") yield "needs a command";
+    if (check.Command === "" && !check.ContainerHealthcheck) yield "needs a command";
     if (taskName === "") yield "needs a task to run in";
   } else if (check.PortLabel === "" && service.PortLabel === "") yield "needs a port";
   if (type === "http" && (check.Path === "" || /^[a-z]+:\/\//i.test(check.Path))) yield "needs a path such as /health";
@@ -106,6 +106,8 @@ function* settingProblems(check: ServiceCheck, { Provider }: Service): Generator
   if (!ON_UPDATE.includes(OnUpdate)) yield `has the unknown on_update ${quote(OnUpdate)}`;
   if (restart && (restart.Limit < 0 || restart.Grace < 0)) yield "has a negative limit or grace in check_restart";
   if (restart && OnUpdate === "ignore") yield 'has both check_restart and on_update = "ignore"';
+  // Nomad lacks such checks altogether.
+  if (check.ContainerHealthcheck) return;
   if (Provider !== "nomad") {
     if (check.Notes.length > NOTES_CHARACTERS_MAX) yield `has notes of more than ${NOTES_CHARACTERS_MAX} characters`;
     return;

@@ -1,4 +1,5 @@
 import { type Command, CONFIRM_PREFIX, DETACH, flag, OUTPUT_FLAGS, VERBOSE } from "../../command.js";
+import type { Invocation } from "../../invocation.js";
 
 const FILE_FLAGS = {
   json: flag.switch("FILE is JSON"),
@@ -13,6 +14,12 @@ const FOREIGN_FLAGS = {
   "vault-namespace": flag.text("the job's Vault namespace"),
   "vault-token": flag.ignored("text"),
 };
+const COMPOSE_FLAGS = {
+  "env-file": flag.list("Compose: a file of variables, instead of .env"),
+  profile: flag.list("Compose: also the services of this profile"),
+  "project-name": flag.text("Compose: the project's name, which is the job's ID"),
+};
+const STORAGE_FLAGS = { node: flag.text("Compose: the name or ID of the node for the project's storage") };
 const STATUS_FLAGS = {
   ...OUTPUT_FLAGS,
   ...VERBOSE,
@@ -20,7 +27,11 @@ const STATUS_FLAGS = {
   evals: flag.switch("with evaluations"),
   "all-allocs": flag.switch("include those of purged jobs of the same ID"),
 };
-const run = () => import("../../handlers/jobs/job-run.js");
+/** The commands for a Compose file load only if the argument is one. */
+const run = async (invocation: Invocation) =>
+  (await import("../../handlers/compose/detection.js")).isComposeFile(invocation)
+    ? import("../../handlers/compose/commands.js")
+    : import("../../handlers/jobs/job-run.js");
 const status = () => import("../../handlers/jobs/job-status.js");
 const versions = () => import("../../handlers/jobs/job-versions.js");
 const actions = () => import("../../handlers/jobs/job-actions.js");
@@ -35,11 +46,13 @@ export const jobCommands: readonly Command[] = [
     name: "job run",
     aliases: ["run"],
     arguments: "FILE",
-    summary: "runs a job, or a new version of it",
+    summary: "runs a job or a Compose file, or a new version of it",
     flags: {
       ...DETACH,
       ...VERBOSE,
       ...FILE_FLAGS,
+      ...COMPOSE_FLAGS,
+      ...STORAGE_FLAGS,
       ...FOREIGN_FLAGS,
       wait: flag.switch("wait until a batch job has finished; exit code 1: it has failed"),
       "check-index": flag.number("only if the job has this modify index; 0: only if it is new"),
@@ -48,7 +61,7 @@ export const jobCommands: readonly Command[] = [
       "eval-priority": flag.number("the evaluation's priority"),
       "policy-override": flag.ignored("switch"),
     },
-    run: async (invocation) => (await run()).runJob(invocation),
+    run: async (invocation) => (await run(invocation)).runJob(invocation),
   },
   {
     name: "job plan",
@@ -57,6 +70,8 @@ export const jobCommands: readonly Command[] = [
     summary: "shows what running a job would change; exit code 1: something",
     flags: {
       ...FILE_FLAGS,
+      ...COMPOSE_FLAGS,
+      ...STORAGE_FLAGS,
       ...FOREIGN_FLAGS,
       ...VERBOSE,
       "json-output": flag.switch("print the plan as JSON"),
@@ -65,15 +80,15 @@ export const jobCommands: readonly Command[] = [
       diff: flag.switch("show what changes in the job (default true)"),
       "policy-override": flag.ignored("switch"),
     },
-    run: async (invocation) => (await run()).planJob(invocation),
+    run: async (invocation) => (await run(invocation)).planJob(invocation),
   },
   {
     name: "job validate",
     aliases: ["validate"],
     arguments: "FILE",
-    summary: "checks a job file",
-    flags: { ...FILE_FLAGS, ...FOREIGN_FLAGS },
-    run: async (invocation) => (await run()).validateJob(invocation),
+    summary: "checks a job file or a Compose file",
+    flags: { ...FILE_FLAGS, ...COMPOSE_FLAGS, ...FOREIGN_FLAGS },
+    run: async (invocation) => (await run(invocation)).validateJob(invocation),
   },
   {
     name: "job status",

@@ -7,6 +7,7 @@ import { keyAndValue } from "../../flags.js";
 import { idText, timeText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { findCollectedJob } from "../../objects/collected-job.js";
+import { findProject } from "../../objects/project-jobs.js";
 import { resolveJob } from "../../objects/resolve.js";
 import { targetJob } from "../../objects/target.js";
 import { byId, type NamespacedId } from "../../request.js";
@@ -29,6 +30,9 @@ export async function stopJob(invocation: Invocation): Promise<number> {
   let worst = 0;
   // After a purge, a repeated ID would be taken for the prefix of another job.
   for (const given of new Set(invocation.args)) {
+    const project = await findProject(api, given);
+    if (project.length > 0) await (await import("../../objects/project-removal.js")).stopProject(invocation, project);
+    if (project.length > 0 && !project.some(({ ID }) => ID === given)) continue;
     const collected = flags.switch("purge") ? await findCollectedJob(api, given) : undefined;
     const name = collected ?? (await targetJob(invocation, given));
     const query = {

@@ -38,7 +38,7 @@ const PRESERVING = [
   ["preserve-resources", "PreserveResources"],
 ] as const;
 
-const preserved = (flags: Invocation["flags"]): BodyOf<"planJob" | "registerJob"> =>
+export const preserved = (flags: Invocation["flags"]): BodyOf<"planJob" | "registerJob"> =>
   Object.fromEntries(PRESERVING.filter(([name]) => flags.switch(name)).map(([, field]) => [field, true]));
 
 /** A successful change of a job. Scripts for Nomad's command line look for `Job ACTION successful`. */
@@ -92,17 +92,7 @@ export async function planJob(invocation: Invocation): Promise<number> {
       await invocation.printed(plan);
       return exitCode;
     }
-    if (plan.Diff) printDiff(invocation, plan.Diff);
-    out.heading("Scheduler dry-run:");
-    const failed = Object.entries(plan.FailedTGAllocs ?? {});
-    const waits = waitLines(plan.AwaitedJobs);
-    for (const line of waits) out.line(out.colour("yellow", `- ${line}`));
-    if (failed.length + waits.length === 0) out.line(out.colour("green", "- All tasks successfully allocated."));
-    else if (failed.length > 0) {
-      out.line(out.colour("yellow", "- WARNING: Failed to place all allocations."));
-      for (const [group, metric] of failed) describeFailure(invocation, group, metric);
-    }
-    if (plan.Warnings !== "") out.line(out.colour("yellow", `\nJob Warnings:\n${plan.Warnings}`));
+    printPlan(invocation, plan);
     out.line(`\nJob Modify Index: ${plan.JobModifyIndex}`);
     out.line(`To submit the job with version verification run:\n`);
     const preserveFlags = PRESERVING.filter(([name]) => flags.switch(name)).map(([name]) => `-${name} `);
@@ -115,9 +105,24 @@ export async function planJob(invocation: Invocation): Promise<number> {
   }
 }
 
+export function printPlan(invocation: Invocation, plan: Plan): void {
+  const { out } = invocation;
+  if (plan.Diff) printDiff(invocation, plan.Diff);
+  out.heading("Scheduler dry-run:");
+  const failed = Object.entries(plan.FailedTGAllocs ?? {});
+  const waits = waitLines(plan.AwaitedJobs);
+  for (const line of waits) out.line(out.colour("yellow", `- ${line}`));
+  if (failed.length + waits.length === 0) out.line(out.colour("green", "- All tasks successfully allocated."));
+  else if (failed.length > 0) {
+    out.line(out.colour("yellow", "- WARNING: Failed to place all allocations."));
+    for (const [group, metric] of failed) describeFailure(invocation, group, metric);
+  }
+  if (plan.Warnings !== "") out.line(out.colour("yellow", `\nJob Warnings:\n${plan.Warnings}`));
+}
+
 const CHANGES = ["Place", "Stop", "Migrate", "DestructiveUpdate", "Canary", "Preemptions"] as const;
 
-function changes({ Annotations }: Plan): boolean {
+export function changes({ Annotations }: Plan): boolean {
   return Object.values(Annotations?.DesiredTGUpdates ?? {}).some((update) =>
     CHANGES.some((name) => (update[name] ?? 0) > 0),
   );
@@ -175,7 +180,7 @@ export async function validateJob(invocation: Invocation): Promise<number> {
 }
 
 /** Validates the job on a server. If none is reachable, as in CI, the same rules are applied locally. */
-async function validate(
+export async function validate(
   invocation: Invocation,
   job: ApiJob,
 ): Promise<Pick<ResponseOf<"validateJob">, "Error" | "Warnings">> {

@@ -295,6 +295,7 @@ async function monitorDrain(invocation: Invocation, id: string): Promise<number>
         );
         if (node === undefined && stopping.length === 0) {
           progress(`All allocations on node "${id}" have stopped`);
+          for (const text of strandedGroups(id, [...known.values()])) invocation.note(text);
           return 0;
         }
         allocations = watchAllocations(response.index);
@@ -310,6 +311,21 @@ async function monitorDrain(invocation: Invocation, id: string): Promise<number>
     for (const pending of [allocations, node]) pending?.catch(() => undefined);
     abort.abort();
   }
+}
+
+/** A warning for each drained group with a host volume that has found no other node, and so is down. */
+function strandedGroups(nodeID: string, allocations: readonly Allocation[]): Set<string> {
+  const stranded = allocations.filter(({ Job, TaskGroup, DesiredTransition, NextAllocation }) => {
+    const volumes = Object.values(Job.TaskGroups.find(({ Name }) => Name === TaskGroup)?.Volumes ?? {});
+    return DesiredTransition?.Migrate && !NextAllocation && volumes.some(({ Type }) => Type === "host");
+  });
+  return new Set(
+    stranded.map(
+      ({ JobID, TaskGroup }) =>
+        `Warning: "${TaskGroup}" of job "${JobID}" is down, and its volume is on this node. ` +
+        `It returns after \`steppe node eligibility -enable ${idText(nodeID, false)}\``,
+    ),
+  );
 }
 
 /** Updates `known` from a whole list or from its changes, and reports each change of a client status. */

@@ -4,19 +4,13 @@ import { constants } from "node:os";
 import { setTimeout as delay } from "node:timers/promises";
 
 import type { BodyOf } from "@steppe/api";
-import { errorMessage, NS_PER_MS, parseDuration, StatusError } from "@steppe/shared";
-import type { VariableLock } from "@steppe/structs";
+import { errorMessage, NS_PER_MS, StatusError } from "@steppe/shared";
 
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
+import { type HeldLock, release, renewUntilLost } from "../../objects/held-lock.js";
 import { readSpecification } from "../../objects/specification.js";
 import { VARIABLE_FILE } from "./variables.js";
-
-interface HeldLock {
-  readonly path: string;
-  readonly namespace: string | undefined;
-  readonly lock: VariableLock;
-}
 
 /** The lock is polled, because after a release its lock delay may still be running. */
 const RETRY_MS = 1000;
@@ -100,48 +94,5 @@ async function exitCode(child: ChildProcess): Promise<number> {
     return code ?? 128 + (signal === null ? 0 : constants.signals[signal]);
   } catch (error) {
     throw errors.invalid({ reason: `cannot run ${child.spawnfile}: ${errorMessage(error)}` }, error);
-  }
-}
-
-/**
- * Renews the lock until `stopped` aborts. Resolves if the lock is lost: a renewal was denied, or none succeeded within
- * the TTL.
- */
-async function renewUntilLost(
-  { api }: Invocation,
-  { path, namespace, lock }: HeldLock,
-  stopped: AbortSignal,
-): Promise<{ reason: string }> {
-  const ttlMs = (parseDuration(lock.TTL) ?? 0) / NS_PER_MS;
-  const never = new Promise<never>(() => undefined);
-  let renewedMs = performance.now();
-  for (;;) {
-    await delay(ttlMs / 3, undefined, { signal: stopped }).catch(() => never);
-    const sentMs = performance.now();
-    try {
-      await api.request("putVariable", {
-        path,
-        query: { "lock-renew": "", namespace },
-        body: { Path: path, Lock: lock },
-      });
-      renewedMs = sentMs;
-    } catch (error) {
-      const expired = performance.now() - renewedMs > ttlMs;
-      if ((error instanceof StatusError && error.statusCode < 500) || expired) return { reason: errorMessage(error) };
-    }
-  }
-}
-
-/** A failed release is only a warning, because the lock expires after its TTL. */
-async function release(invocation: Invocation, { path, namespace, lock }: HeldLock): Promise<void> {
-  try {
-    await invocation.api.request("putVariable", {
-      path,
-      query: { "lock-release": "", namespace },
-      body: { Path: path, Lock: lock },
-    });
-    if (invocation.flags.switch("verbose")) invocation.note(`Released the lock of "${path}"`);
-  } catch (error) {
-    invocation.note(`The lock of "${path}" was not released (${errorMessage(error)}): it expires after ${lock.TTL}`);
   }
 }

@@ -22,7 +22,7 @@ import {
 import { checkDefinition } from "../../consul/definitions.js";
 import type { CheckResult } from "../../tasks/check-result.js";
 import type { TaskEnvironment } from "../../tasks/task-environment.js";
-import { httpProbeResult, type ProbeResult, probeResult, probeScript } from "./check-probes.js";
+import { httpProbeResult, probeContainer, type ProbeResult, probeResult, probeScript } from "./check-probes.js";
 import { CheckRunner, type CheckRunnerOptions } from "./check-runner.js";
 import { ConsulCheck, type ConsulServices } from "./consul-services.js";
 import { meshFields, sidecarFields, sidecarServiceOf } from "./mesh.js";
@@ -401,8 +401,10 @@ export class AllocationServices {
       }
       case "tcp":
         return probeResult("tcp", await probeTcp(target.address, target.port, timeoutMs, signal));
-      case "script":
-        return probeScript(this.#options.handle(task), [check.Command, ...(check.Args ?? [])], timeoutMs);
+      case "script": {
+        const probe = check.ContainerHealthcheck ? probeContainer : probeScript;
+        return probe(this.#options.handle(task), [check.Command, ...(check.Args ?? [])], timeoutMs);
+      }
       case "grpc":
         return probeResult(
           "grpc",

@@ -30,6 +30,18 @@ export function httpProbeResult({ method, url }: { method: string; url: string }
   return { ...probeResult("http", finding), report: `HTTP ${method} ${url.replace(/\?[^]*/, "")}: ${outcome}` };
 }
 
+/** Runs a script check by the rules of a container's HEALTHCHECK, which has no warnings. */
+export async function probeContainer(
+  handle: TaskHandle | undefined,
+  command: readonly string[],
+  timeoutMs: number,
+): Promise<ProbeResult> {
+  const chosen = command[0] === "" && handle ? await handle.imageHealthcheck?.() : command;
+  if (chosen === undefined) return passing("nomad: the image has no HEALTHCHECK");
+  const result = await probeScript(handle, chosen, timeoutMs);
+  return result.status === "warning" ? critical(result.output) : result;
+}
+
 /** Runs a script check in the task. Exit code 0 is passing, 1 a warning, and anything else critical. */
 export async function probeScript(
   handle: TaskHandle | undefined,

@@ -36,6 +36,8 @@ export interface CheckRunnerOptions {
 const WAITING = "nomad: waiting to run";
 const MIN_INTERVAL_MS = 1_000;
 const MIN_TIMEOUT_MS = 1_000;
+/** Containers' checks often have an interval of 30 s, by which each start would be late. */
+const STARTING_INTERVAL_MS = 2_000;
 
 /** Runs one health check periodically. */
 export class CheckRunner {
@@ -49,6 +51,7 @@ export class CheckRunner {
   #atMs: number;
   #successes = 0;
   #failures = 0;
+  #hasPassed = false;
   /** Consecutive failures that count towards `check_restart`. They count from `#graceEndMs` on. */
   #unhealthy = 0;
   #graceEndMs: number;
@@ -135,7 +138,9 @@ export class CheckRunner {
     this.record(result);
     this.#options.onResult?.(this.#state, this.#output);
     this.#count(result?.status);
-    const intervalMs = Math.max(MIN_INTERVAL_MS, check.Interval / NS_PER_MS);
+    this.#hasPassed ||= result?.status === "passing";
+    const longestMs = check.ContainerHealthcheck && !this.#hasPassed ? STARTING_INTERVAL_MS : Infinity;
+    const intervalMs = Math.max(MIN_INTERVAL_MS, Math.min(check.Interval / NS_PER_MS, longestMs));
     // Jitter spreads out checks that started together.
     this.#timer = clock.after(intervalMs * (0.95 + 0.1 * random.next()), () => inBackground(this.#probe()), BACKGROUND);
   }

@@ -162,6 +162,10 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       initial_status: ["`critical`", "The status before the first answer."],
       success_before_passing: ["`0`", "Successes in a row until it passes."],
       failures_before_critical: ["`0`", "Failures in a row to ignore."],
+      container_healthcheck: [
+        "",
+        "Script: every exit code but 0 is critical, the check runs every 2 seconds until it first passes, and without `command` it runs the image's `HEALTHCHECK`.",
+      ],
       failures_before_warning: ["`0`", "The same for warnings."],
       expose: [
         "`false`",

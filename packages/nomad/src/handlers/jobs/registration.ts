@@ -25,7 +25,7 @@ import type { ServerContext } from "@steppe/server-context";
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
 import { errors } from "../../errors.js";
 import { requireVolumes } from "../authorization.js";
-import { defaultPool, governanceErrors } from "../namespaces/governance.js";
+import { defaultPool, governanceErrors, unlimitedMemoryErrors } from "../namespaces/governance.js";
 import { writeMeta } from "../response-meta.js";
 import { consulWarnings } from "../services/consul-checks.js";
 import { checkVaultUse } from "../vault.js";
@@ -164,6 +164,7 @@ export function admitInNamespace(context: ServerContext, request: ParsedRequest,
   const forbidden = namespace
     ? governanceErrors(job, namespace, context.state.get("nodePools", job.NodePool))
     : [`job "${job.ID}" is in nonexistent namespace "${job.Namespace}"`];
+  forbidden.push(...unlimitedMemoryErrors(context.state, job));
   if (forbidden.length > 0) throw errors.invalidJob({ text: formatErrors(forbidden) });
   requireVolumes(request, job);
   return [...admitPluginIDs(context.state, request.identity, job), ...admitServiceNames(context, job)];

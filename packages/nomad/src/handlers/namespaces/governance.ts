@@ -1,3 +1,4 @@
+import type { ReadView } from "@steppe/state";
 import {
   type Job,
   MESH_DRIVER,
@@ -8,6 +9,7 @@ import {
   runsContainers,
   type Task,
   type TaskGroup,
+  UNLIMITED_MEMORY_REFUSAL,
 } from "@steppe/structs";
 
 interface PoolConfiguration {
@@ -51,6 +53,19 @@ export function governanceErrors(job: Job, namespace: Namespace, pool: NodePool 
   const { Allowed: allowed, Denied: denied, Default: byDefault } = poolsOf(namespace);
   if (job.NodePool !== byDefault) check("node pool", job.NodePool, allowed, denied);
   return [...found, ...unwrittenNetworkErrors(job, namespace)];
+}
+
+/** A container without a memory limit would make a quota on memory, or a pool's ban on oversubscription, meaningless. */
+export function unlimitedMemoryErrors(view: ReadView, job: Job): string[] {
+  const tasks = job.TaskGroups.flatMap(({ Tasks }) => Tasks);
+  if (!tasks.some(({ Config }) => Number(Config?.["memory_hard_limit"]) === -1)) return [];
+  const quota = view.get("quotas", view.get("namespaces", job.Namespace)?.Quota ?? "");
+  const limit = quota?.Limits.find(({ Region }) => Region === job.Region)?.RegionLimit;
+  if (limit?.MemoryMB || limit?.MemoryMaxMB)
+    return [`${UNLIMITED_MEMORY_REFUSAL}: the quota of namespace "${job.Namespace}" limits memory`];
+  if (view.get("nodePools", job.NodePool)?.SchedulerConfiguration?.MemoryOversubscriptionEnabled === false)
+    return [`${UNLIMITED_MEMORY_REFUSAL}: node pool "${job.NodePool}" forbids oversubscription`];
+  return [];
 }
 
 /** Checks the networks that a job gets without naming them: by leaving the block out, or through a variable. */

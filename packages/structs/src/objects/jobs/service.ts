@@ -38,6 +38,8 @@ export const ServiceCheckSchema = struct("ServiceCheck", {
   Body: str(),
   OnUpdate: str(),
   Notes: str(),
+  /** A script check with the rules of a container's HEALTHCHECK. Without `Command` it runs that of the image. */
+  ContainerHealthcheck: extension(bool()),
 });
 export interface ServiceCheck extends Static<typeof ServiceCheckSchema> {}
 

@@ -9,6 +9,7 @@ import { connectKind } from "../mesh.js";
 
 /** The log version from which servers know the features below. */
 export const JOB_FEATURES_LOG_VERSION = 4;
+const CONTAINER_HEALTHCHECK_LOG_VERSION = 7;
 
 interface JobFeature {
   readonly isUsedBy: (group: TaskGroup, job: Job) => boolean;
@@ -26,6 +27,14 @@ const JOB_FEATURES: Readonly<Record<string, JobFeature>> = {
   pre_stop: { isUsedBy: ({ Tasks }) => Tasks.some(({ PreStop }) => PreStop), needsNode: true },
   rolling_restart: { isUsedBy: ({ Tasks }) => Tasks.some(restartsRolling), needsNode: true },
   port_count: { isUsedBy: ({ Networks }) => (Networks ?? []).some(hasPortRange), needsNode: true },
+  container_healthcheck: {
+    isUsedBy: (group) =>
+      [group, ...group.Tasks]
+        .flatMap(({ Services }) => Services ?? [])
+        .some(({ Checks }) => Checks?.some(({ ContainerHealthcheck }) => ContainerHealthcheck)),
+    needsNode: true,
+    since: CONTAINER_HEALTHCHECK_LOG_VERSION,
+  },
   csi: {
     isUsedBy: ({ Tasks, Volumes }) =>
       Tasks.some(({ CSIPluginConfig }) => CSIPluginConfig) ||

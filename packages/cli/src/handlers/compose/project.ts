@@ -1,0 +1,145 @@
+import { randomBytes } from "node:crypto";
+import { existsSync } from "node:fs";
+import { dirname, resolve } from "node:path";
+
+import {
+  type LoadedProject,
+  loadProject,
+  type Problem,
+  type ProjectJob,
+  type Target,
+  translateProject,
+  type Translation,
+} from "@steppe/compose";
+import { errorMessage, StatusError } from "@steppe/shared";
+import { UNLIMITED_MEMORY_REFUSAL } from "@steppe/structs";
+
+import type { RowOf } from "@steppe/api";
+import { errors } from "../../errors.js";
+import { readFile } from "../../file.js";
+import type { Invocation } from "../../invocation.js";
+import { statePath } from "../../objects/project-jobs.js";
+import { isUrl } from "../jobs/download.js";
+
+/** Stands for the project's node until one has been chosen. */
+export const NO_NODE = "NODE_ID";
+
+/** What the cluster remembers of a project, also after a purge. */
+export interface ProjectState {
+  readonly key?: string;
+  readonly node?: string;
+}
+
+/** A Compose file, with what its translation needs to know of the cluster. */
+export class Project {
+  readonly name: string;
+  readonly namespace: string;
+  readonly directory: string;
+  state: ProjectState = {};
+  /** The namespace's host volumes. */
+  volumes: readonly RowOf<"listVolumes">[] = [];
+  nodeID = NO_NODE;
+  /** The key of a project that has none yet. */
+  readonly newKey = randomBytes(32).toString("base64");
+  #allowsUnlimitedMemory = true;
+  readonly #loaded: LoadedProject;
+
+  constructor(readonly invocation: Invocation) {
+    const { flags, api } = invocation;
+    const file = invocation.arg(0);
+    if (isUrl(file)) throw errors.invalid({ reason: "a Compose file reads files beside it: download it first" });
+    this.directory = dirname(resolve(file));
+    this.#loaded = loadProject({
+      content: readFile(file),
+      file,
+      directory: this.directory,
+      environment: process.env,
+      envFiles: flags.has("env-file") ? flags.list("env-file").map((path) => resolve(path)) : undefined,
+      profiles: flags.list("profile"),
+      projectName: flags.text("project-name"),
+    });
+    const override = file.replace(/(\.ya?ml)$/i, ".override$1");
+    if (existsSync(override))
+      invocation.note(`Warning: ${override} is not read. To use it, run \`docker compose config > merged.yaml\` first.`);
+    this.name = this.#loaded.project.name;
+    this.namespace = api.namespace ??= "default";
+  }
+
+  /**
+   * Reads the cluster, and prints the file's warnings. Resolves with the error if the cluster cannot be read.
+   * @throws with all of the file's problems
+   */
+  async check(): Promise<{ error: unknown } | undefined> {
+    const failure =
+      this.#loaded.problems.length > 0 ? undefined : await this.read().catch((error: unknown) => ({ error }));
+    for (const warning of this.#translate().warnings) this.invocation.note(`Warning: ${problemLine(warning)}`);
+    this.translate();
+    return failure ?? undefined;
+  }
+
+  async read(): Promise<void> {
+    const { api } = this.invocation;
+    const variable = await api.find("getVariable", { path: statePath(this.name) }).catch((error: unknown) => {
+      throw withPolicyHint(error, this.name);
+    });
+    this.state = variable?.Items ?? {};
+    this.#allowsUnlimitedMemory = await this.#probeMemory();
+    await this.readVolumes();
+  }
+
+  async readVolumes(): Promise<void> {
+    this.volumes = await this.invocation.api.request("listVolumes", { query: { type: "host" } });
+  }
+
+  /** @throws with all of the file's problems */
+  translate(): Translation {
+    const translation = this.#translate();
+    const { problems } = translation;
+    if (problems.length === 0) return translation;
+    const count = problems.length === 1 ? "a problem" : `${problems.length} problems`;
+    throw errors.invalid({ reason: [`the Compose file has ${count}:`, ...problems.map(problemLine)].join("\n") });
+  }
+
+  #translate(): Translation {
+    const target: Target = {
+      namespace: this.namespace,
+      key: this.state.key ?? this.newKey,
+      nodeID: this.nodeID,
+      volumes: new Map(this.volumes.map(({ Name, ID }) => [Name, ID])),
+      allowsUnlimitedMemory: this.#allowsUnlimitedMemory,
+    };
+    return translateProject(this.#loaded, this.directory, target);
+  }
+
+  /** A team's token cannot read quotas and node pools, so the servers are asked with the plan of a small job. */
+  async #probeMemory(): Promise<boolean> {
+    const Tasks = [{ Name: "probe", Driver: "docker", Config: { image: "probe", memory_hard_limit: -1 } }];
+    const Job = { ID: this.name, TaskGroups: [{ Name: "probe", Count: 0, Tasks }] };
+    // Any other refusal comes again for the project's own jobs.
+    return this.invocation.api.request("planJob", { id: Job.ID, body: { Job } }).then(
+      () => true,
+      (error: unknown) => {
+        if (!(error instanceof StatusError)) throw error;
+        return !error.message.includes(UNLIMITED_MEMORY_REFUSAL);
+      },
+    );
+  }
+}
+
+const problemLine = ({ file, line, message }: Problem): string => `${file}:${line}: ${message}`;
+
+export function withPolicyHint(error: unknown, project: string): unknown {
+  if (!(error instanceof StatusError) || error.statusCode !== 403) return error;
+  const rule = `variables { path "nomad/jobs/${project}*" { capabilities = ["write", "read", "destroy"] } }`;
+  return errors.invalid(
+    { reason: `${errorMessage(error)}. For a Compose file, add to its namespace's rule: ${rule}` },
+    error,
+  );
+}
+
+/** All jobs, in the order in which a release runs them. */
+export const jobsOf = ({ main, oneShots }: Translation): ProjectJob[] => [
+  ...oneShots.filter(({ isBeforeRelease }) => isBeforeRelease),
+  ...(main ? [main] : []),
+  ...oneShots.filter(({ isBeforeRelease }) => !isBeforeRelease),
+];

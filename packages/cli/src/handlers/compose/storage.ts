@@ -1,0 +1,163 @@
+// Keeps all of a project's storage on one node.
+import type { RowOf } from "@steppe/api";
+import type { Storage } from "@steppe/compose";
+import { errorMessage, isUUID, StatusError } from "@steppe/shared";
+
+import type { Connection } from "../../connection.js";
+import { errors } from "../../errors.js";
+import { idText } from "../../formatting.js";
+import { findMatch } from "../../objects/resolve.js";
+import type { ProjectLock } from "./project-lock.js";
+import { NO_NODE, type Project } from "./project.js";
+
+type Node = RowOf<"listNodes">;
+
+/** Empty for a token that may not read nodes. */
+export async function readableNodes(api: Connection): Promise<Node[]> {
+  return api.request("listNodes").catch((error: unknown) => {
+    if (error instanceof StatusError && error.statusCode === 403) return [];
+    throw error;
+  });
+}
+
+export const nodeName = (nodes: readonly Node[], id: string): string =>
+  nodes.find(({ ID }) => ID === id)?.Name ?? idText(id, false);
+
+export const missingVolumes = ({ volumes }: Project, storage: Storage): string[] =>
+  storage.volumes.filter((name) => !volumes.some(({ Name, State }) => Name === name && State !== "pending"));
+
+/**
+ * Sets the project's node, if anything decides it: the volumes that exist, `-node`, or the last run. Writes nothing.
+ * @throws if they contradict each other
+ */
+export async function findNode(project: Project, storage: Storage, nodes: readonly Node[]): Promise<void> {
+  if (storage.services.length === 0) return;
+  const { api, flags } = project.invocation;
+  const given = flags.text("node");
+  // Without the right to read nodes, a name can only be left to the servers, when they create the first volume.
+  const wanted =
+    given === undefined || isUUID(given)
+      ? given
+      : nodes.length > 0
+        ? (await findMatch(api, "node", given)).ID
+        : undefined;
+  const names = [...storage.volumes, ...storage.externalVolumes];
+  const own = project.volumes.filter(({ Name }) => names.includes(Name));
+  const hasAll = (id: string): boolean =>
+    own.every(({ Name }) => own.some((each) => each.Name === Name && each.NodeID === id));
+  const candidates = [...new Set(own.map(({ NodeID }) => NodeID))].filter(hasAll);
+  const preferred = wanted ?? project.state.node;
+  const found =
+    candidates.find((id) => id === preferred) ?? (candidates.length === 1 && !wanted ? candidates[0] : undefined);
+  if (own.length > 0 && found === undefined) {
+    const places = own.map(({ Name, NodeID }) => `${Name} on ${nodeName(nodes, NodeID)}`).join(", ");
+    const advice =
+      candidates.length > 1
+        ? "Choose one node with -node"
+        : "-node does not move data: copy it to volumes of these names on one node, and delete the others";
+    throw errors.invalid({
+      reason: `all storage of a project is on one node, but the volumes are: ${places}. ${advice}`,
+    });
+  }
+  project.nodeID = found ?? preferred ?? NO_NODE;
+  if (given !== undefined && !wanted && project.nodeID !== NO_NODE)
+    project.invocation.note(
+      `Warning: this token cannot read the names of nodes, so the storage stays on ${project.nodeID}`,
+    );
+  await findExternalVolumes(project, storage, nodes);
+}
+
+/** An external volume may also be one in a node's configuration, which only a reader of nodes can see. */
+async function findExternalVolumes(project: Project, storage: Storage, nodes: readonly Node[]): Promise<void> {
+  const { api } = project.invocation;
+  const unknown = storage.externalVolumes.filter((name) => !project.volumes.some(({ Name }) => Name === name));
+  if (unknown.length === 0 || (nodes.length === 0 && project.nodeID !== NO_NODE)) return;
+  const holders: string[] = [];
+  for (const { ID: id } of nodes.filter(({ ID }) => [NO_NODE, ID].includes(project.nodeID))) {
+    const { HostVolumes } = await api.request("getNode", { id });
+    if (unknown.every((name) => HostVolumes?.[name]?.ID === "")) holders.push(id);
+  }
+  const [only] = holders;
+  if (only !== undefined && holders.length === 1) project.nodeID = only;
+  else {
+    const advice = only
+      ? "is on several nodes: choose one with -node"
+      : "does not exist: create it with `steppe volume create`, or remove `external`";
+    throw errors.invalid({ reason: `the external volume ${unknown.join(", ")} ${advice}` });
+  }
+}
+
+/** Creates the volumes that are missing, and records the node. The first volume of a project decides it. */
+export async function createStorage(
+  project: Project,
+  storage: Storage,
+  nodes: readonly Node[],
+  lock: ProjectLock,
+): Promise<void> {
+  if (storage.services.length === 0) return;
+  const { out } = project.invocation;
+  const names = missingVolumes(project, storage);
+  if (project.nodeID === NO_NODE && names.length === 0) {
+    const anchor = project.volumes.find(({ Name }) => Name === storage.anchor);
+    if (anchor) project.nodeID = anchor.NodeID;
+    else names.push(storage.anchor);
+  }
+  for (const name of names) {
+    lock.assertHeld();
+    project.nodeID = await createVolume(project, name, storage, nodes);
+    out.line(`Created the empty volume ${name}`);
+  }
+  if (project.state.node !== project.nodeID)
+    await lock.save((project.state = { ...project.state, node: project.nodeID }));
+  await project.readVolumes();
+  out.line(
+    `Storage is on node ${nodeName(nodes, project.nodeID)}. While that is down or drained, these wait: ${storage.services.join(", ")}`,
+  );
+}
+
+/** Resolves with the ID of the volume's node. */
+async function createVolume(project: Project, Name: string, storage: Storage, nodes: readonly Node[]): Promise<string> {
+  const { invocation, nodeID, volumes } = project;
+  const { api, flags } = invocation;
+  const isFirst = nodeID === NO_NODE;
+  const wanted = {
+    "attr.driver.docker.version": isFirst ? "" : undefined,
+    "attr.driver.docker.volumes.enabled": isFirst && storage.usesNode ? "true" : undefined,
+    "node.unique.name": isFirst ? flags.text("node") : undefined,
+  };
+  const Constraints = Object.entries(wanted).flatMap(([name, RTarget]) =>
+    RTarget === undefined ? [] : [{ LTarget: `\${${name}}`, RTarget, Operand: RTarget === "" ? "is_set" : "=" }],
+  );
+  const pool = isFirst ? await defaultPool(project) : "";
+  // A volume is pending if the leader failed while it was being created.
+  const ID = volumes.find((volume) => volume.Name === Name && volume.NodeID === nodeID)?.ID ?? "";
+  const NodeID = isFirst ? (storage.usesNode || flags.has("node") ? "" : emptiestNode(project, nodes, pool)) : nodeID;
+  try {
+    const Volume = { ID, Name, Namespace: project.namespace, PluginID: "mkdir", NodeID, NodePool: pool, Constraints };
+    const response = await api.request("createHostVolume", { body: { Volume } });
+    if (response.Warnings) invocation.note(`Volume ${Name}: ${response.Warnings}`);
+    return response.Volume.NodeID;
+  } catch (error) {
+    if (!(error instanceof StatusError) || error.statusCode === 403) throw error;
+    const need = isFirst
+      ? `It needs a node with Docker${storage.usesNode ? " and `volumes { enabled = true }`" : ""}`
+      : `The project's storage is on node ${nodeName(nodes, nodeID)}, which must be up`;
+    throw errors.invalid({ reason: `cannot create the volume ${Name}: ${errorMessage(error)}. ${need}` }, error);
+  }
+}
+
+/** The pool in which the project's jobs run. */
+async function defaultPool({ invocation: { api }, namespace: name }: Project): Promise<string> {
+  const { NodePoolConfiguration: pools } = await api.request("getNamespace", { name });
+  return (pools as { Default?: string } | null | undefined)?.Default || "default";
+}
+
+/** The servers would choose the same node for every project. Empty if the choice has to be left to them. */
+function emptiestNode({ volumes }: Project, nodes: readonly Node[], pool: string): string {
+  const load = ({ ID }: Node): number => volumes.filter(({ NodeID }) => NodeID === ID).length;
+  const usable = nodes.filter(
+    ({ Status, SchedulingEligibility, NodePool, Drivers }) =>
+      Status === "ready" && SchedulingEligibility === "eligible" && NodePool === pool && Drivers?.["docker"]?.Healthy,
+  );
+  return usable.sort((a, b) => load(a) - load(b) || a.Name.localeCompare(b.Name))[0]?.ID ?? "";
+}

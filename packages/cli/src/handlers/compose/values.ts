@@ -1,0 +1,60 @@
+// The variables of a project's jobs. Each is written once, and stays as long as a version of its job names it.
+import type { ProjectJob, Variable } from "@steppe/compose";
+import { type Job, jobValuesPrefix } from "@steppe/structs";
+
+import type { Invocation } from "../../invocation.js";
+import { deleteValues } from "../../objects/project-removal.js";
+import { readThroughOutage } from "../../outage.js";
+
+export async function missingValues({ api }: Invocation, { job, variables }: ProjectJob): Promise<Variable[]> {
+  const stored = await api.request("listVariables", { query: { prefix: jobValuesPrefix(job.ID) } });
+  return variables.filter(({ path }) => !stored.some(({ Path }) => Path === path));
+}
+
+export async function storeValues(invocation: Invocation, job: ProjectJob): Promise<void> {
+  // The path follows from the items, so the write can be repeated.
+  for (const { path, items } of await missingValues(invocation, job))
+    await readThroughOutage(invocation, () => invocation.api.request("putVariable", { path, body: { Items: items } }));
+}
+
+/** Deletes what neither a kept version names, nor an allocation, whose replacement can have the same version. */
+export async function deleteUnusedValues(invocation: Invocation, ID: string, Namespace: string): Promise<void> {
+  const { api } = invocation;
+  const query = { stale: undefined };
+  const versions: Job[] = (await api.find("listJobVersions", { id: ID, query }))?.Versions ?? [];
+  for (const { ID: id, JobVersion } of await api.request("listJobAllocations", { id: ID, query })) {
+    const allocation = versions.some(({ Version }) => Version === JobVersion)
+      ? undefined
+      : await api.find("getAllocation", { id, query });
+    if (allocation) versions.push(allocation.Job);
+  }
+  const text = JSON.stringify(versions);
+  await deleteValues(invocation, { ID, Namespace }, (path) => text.includes(path));
+}
+
+/** For each task, the names of the hidden values that differ from those of the running version. */
+export async function changedValues(
+  { api }: Invocation,
+  { job, variables }: ProjectJob,
+  current: Job | undefined,
+): Promise<Map<string, string[]>> {
+  const changes = new Map<string, string[]>();
+  const oldTasks = current?.TaskGroups.flatMap(({ Tasks }) => Tasks) ?? [];
+  const pathsOf = (task: unknown): string[] => [
+    ...new Set(JSON.stringify(task).match(/nomad\/jobs\/[\w-]+\/~values\/[\w-]+/g)),
+  ];
+  for (const task of job.TaskGroups.flatMap(({ Tasks }) => Tasks ?? [])) {
+    const old = oldTasks.find(({ Name }) => Name === task.Name);
+    if (old === undefined || pathsOf(old).sort().join() === pathsOf(task).sort().join()) continue;
+    const [before, after]: [Record<string, string>, Record<string, string>] = [{}, {}];
+    for (const path of pathsOf(old)) Object.assign(before, (await api.find("getVariable", { path }))?.Items);
+    for (const { path, items } of variables) if (pathsOf(task).includes(path)) Object.assign(after, items);
+    changes.set(
+      old.Name,
+      Object.keys({ ...before, ...after })
+        .filter((name) => before[name] !== after[name])
+        .sort(),
+    );
+  }
+  return changes;
+}

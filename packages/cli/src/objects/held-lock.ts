@@ -1,0 +1,56 @@
+import { setTimeout as delay } from "node:timers/promises";
+
+import { errorMessage, NS_PER_MS, parseDuration, StatusError } from "@steppe/shared";
+import type { VariableLock } from "@steppe/structs";
+
+import type { Invocation } from "../invocation.js";
+
+/** A variable's lock that this process has acquired. */
+export interface HeldLock {
+  readonly path: string;
+  readonly namespace: string | undefined;
+  readonly lock: VariableLock;
+}
+
+/**
+ * Renews the lock until `stopped` aborts. Resolves if the lock is lost: a renewal was denied, or none succeeded within
+ * the TTL.
+ */
+export async function renewUntilLost(
+  { api }: Invocation,
+  { path, namespace, lock }: HeldLock,
+  stopped: AbortSignal,
+): Promise<{ reason: string }> {
+  const ttlMs = (parseDuration(lock.TTL) ?? 0) / NS_PER_MS;
+  const never = new Promise<never>(() => undefined);
+  let renewedMs = performance.now();
+  for (;;) {
+    await delay(ttlMs / 3, undefined, { signal: stopped }).catch(() => never);
+    const sentMs = performance.now();
+    try {
+      await api.request("putVariable", {
+        path,
+        query: { "lock-renew": "", namespace },
+        body: { Path: path, Lock: lock },
+      });
+      renewedMs = sentMs;
+    } catch (error) {
+      const expired = performance.now() - renewedMs > ttlMs;
+      if ((error instanceof StatusError && error.statusCode < 500) || expired) return { reason: errorMessage(error) };
+    }
+  }
+}
+
+/** A failed release is only a warning, because the lock expires after its TTL. */
+export async function release(invocation: Invocation, { path, namespace, lock }: HeldLock): Promise<void> {
+  try {
+    await invocation.api.request("putVariable", {
+      path,
+      query: { "lock-release": "", namespace },
+      body: { Path: path, Lock: lock },
+    });
+    if (invocation.flags.switch("verbose")) invocation.note(`Released the lock of "${path}"`);
+  } catch (error) {
+    invocation.note(`The lock of "${path}" was not released (${errorMessage(error)}): it expires after ${lock.TTL}`);
+  }
+}

@@ -1,0 +1,90 @@
+// Files of the project, `secrets` and `configs`: a copy in variables, which templates write into the task's directory.
+import { posix } from "node:path";
+
+import { quoted } from "../model/problems.js";
+import type { FileDefinition } from "../model/project.js";
+import { type Subject, type TaskInput, withoutEmpty } from "./context.js";
+import { type LocalFile, readLocalPath } from "./local-files.js";
+import type { Values } from "./values.js";
+
+export interface FileCopy {
+  readonly target: string;
+  readonly files: readonly LocalFile[];
+  readonly readOnly: boolean;
+  readonly mode?: string | undefined;
+  readonly uid?: string | undefined;
+  readonly gid?: string | undefined;
+}
+
+type Template = NonNullable<TaskInput["Templates"]>[number];
+
+/** The service's `secrets` and `configs`. */
+export function declaredFiles(subject: Subject): FileCopy[] {
+  return (["secrets", "configs"] as const).flatMap((section) =>
+    (subject.service[section] ?? []).flatMap(({ source, target = source, mode, uid, gid }, index) => {
+      const definition = subject.context.project[section]?.[source];
+      const files = definition && contentOf(definition);
+      if (typeof files === "string") subject.refuse([section, index], `${quoted(source)} of \`${section}\` ${files}`);
+      if (typeof files !== "object") return [];
+      const path = posix.resolve(section === "secrets" ? "/run/secrets" : "/", target);
+      return [{ target: path, files, readOnly: true, mode: mode ?? "0444", uid, gid }];
+    }),
+  );
+}
+
+/** The files, or why there are none. */
+function contentOf({ external, file, environment, content }: FileDefinition): readonly LocalFile[] | string {
+  if (external) return "is external, which Steppe cannot read. Give it a `file` or an `environment`.";
+  if (file === undefined) {
+    if (content === undefined && environment !== undefined) return `needs the variable ${quoted(environment)}. Set it.`;
+    return [{ path: "", content: Buffer.from(content ?? ""), isExecutable: false }];
+  }
+  const found = readLocalPath(file);
+  if (found.kind === "absent") return `needs the file ${quoted(file)}. Create it.`;
+  return found.kind === "unusable" ? `cannot be copied: ${found.reason}.` : found.files;
+}
+
+/** `contents` takes the files, and `values` the paths that need it. */
+export function mountCopies(
+  copies: readonly FileCopy[],
+  contents: Values,
+  values: Values,
+): { templates: Template[]; mounts: object[] } {
+  const stored = copies.flatMap((copy, index) =>
+    copy.files.map((file) => {
+      const pieces = contents.store(
+        `file${posix.join(copy.target, file.path)}`.replaceAll("/", "."),
+        file.content.toString("base64"),
+      );
+      return { copy, file, pieces, destination: posix.join(sourceOf(copy, index), file.path) };
+    }),
+  );
+  const variables = contents.variables();
+  const templates = stored.map(({ copy, file, pieces, destination }) => {
+    const parts = pieces.map(
+      ({ variable, item }) => `{{ (index (nomadVar "${variables[variable]?.path}") "${item}").Value | base64Decode }}`,
+    );
+    return withoutEmpty<Template>({
+      DestPath: values.literal("path", destination),
+      EmbeddedTmpl: parts.join("") || '{{ "" }}',
+      ChangeMode: "noop",
+      // The files' own modes and owners differ between the machines that run the command, and would replace the task.
+      Perms: copy.mode ?? (file.isExecutable ? "0755" : "0644"),
+      Uid: copy.uid === undefined ? undefined : Number(copy.uid) || 0,
+      Gid: copy.gid === undefined ? undefined : Number(copy.gid) || 0,
+    });
+  });
+  const mounts = copies.map((copy, index) => ({
+    type: "bind",
+    source: sourceOf(copy, index),
+    target: values.literal("path", copy.target),
+    readonly: copy.readOnly,
+  }));
+  return { templates, mounts };
+}
+
+/** The directory `secrets` is in memory and is never served, but programs cannot be run from it. */
+function sourceOf({ files: [first], mode = "0" }: FileCopy, index: number): string {
+  const isPlainFile = first?.path === "" && !first.isExecutable && (Number.parseInt(mode, 8) & 0o111) === 0;
+  return `${isPlainFile ? "secrets" : "local"}/mounts/${index}`;
+}

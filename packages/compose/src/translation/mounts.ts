@@ -1,0 +1,250 @@
+// Sorts a service's mounts into host volumes, copies of files, and mounts that the container engine makes.
+import { extname, posix, relative, sep } from "node:path";
+
+import type { KeyPath } from "../model/load-project.js";
+import { printable, quoted } from "../model/problems.js";
+import type { Mount, Texts, Volume } from "../model/project.js";
+import { type Context, safeName, type Subject, withoutEmpty } from "./context.js";
+import { databaseDirectory } from "./databases.js";
+import { declaredFiles, type FileCopy } from "./file-copies.js";
+import { looksLikeData, readLocalPath } from "./local-files.js";
+
+export interface VolumeUse {
+  /** The host volume's name. */
+  readonly name: string;
+  readonly target: string;
+  readonly readOnly: boolean;
+  readonly isExternal: boolean;
+  /** Whether an empty volume gets the image's files. */
+  readonly copies: boolean;
+  readonly selinux: string | undefined;
+}
+
+export interface Mounts {
+  readonly volumes: VolumeUse[];
+  readonly copies: FileCopy[];
+  /** Paths of the node, as `SOURCE:TARGET:OPTIONS`. The engine creates a missing source, as it does for Compose. */
+  readonly binds: string[];
+  /** `mount` blocks of the driver. */
+  readonly blocks: { driver?: { name: string; options: Texts }; [field: string]: unknown }[];
+  /** Whether it has paths of the node or volumes of the engine, which need a setting there. */
+  usesNode: boolean;
+  /** Whether it writes to one of those. */
+  writesToNode: boolean;
+}
+
+const VOLUME_NAME_MAX = 90;
+const NEEDS_VOLUMES = "That needs `volumes { enabled = true }` on the node";
+
+export function mountsOf(subject: Subject, runsOnce: boolean): Mounts {
+  const mounts: Mounts = {
+    volumes: [],
+    copies: declaredFiles(subject),
+    binds: [],
+    blocks: [],
+    usesNode: false,
+    writesToNode: false,
+  };
+  const all = new Map<string, Written>();
+  for (const written of [...writtenMounts(subject), ...temporaryMounts(subject)]) {
+    const { target } = written.mount;
+    if (target.startsWith("/")) all.set(posix.resolve(target), written);
+    else subject.refuse(written.path, `the mount's target ${quoted(target)} must be an absolute path.`);
+  }
+  for (const [target, written] of all) addMount(subject, { ...written, mount: { ...written.mount, target } }, mounts);
+  const data = runsOnce ? undefined : databaseDirectory(subject.service);
+  if (data !== undefined && !isCovered(data, [...all.keys()])) {
+    subject.warn(
+      ["image"],
+      `nothing is mounted at ${printable(data)}, where the image has its data, so it gets a volume.`,
+    );
+    addAnonymous(subject, { mount: { type: "volume", target: data }, owner: subject.name, path: ["image"] }, mounts);
+  }
+  return mounts;
+}
+
+/** A mount above the image's VOLUME does not get its data, because the engine mounts a volume of its own below. */
+function isCovered(data: string, targets: readonly string[]): boolean {
+  const isUsual = data === "/var/lib/postgresql/data";
+  return targets.some((target) => `${target}/`.startsWith(`${data}/`) || (!isUsual && data.startsWith(`${target}/`)));
+}
+
+interface Written {
+  readonly mount: Mount;
+  /** The service that declares it, which names an anonymous volume. */
+  readonly owner: string;
+  readonly path: KeyPath;
+}
+
+/** With those of `volumes_from`. Of two with one target the later counts. */
+function writtenMounts(subject: Subject, owner = subject.name, seen = new Set([owner])): Written[] {
+  const { volumes = [], volumes_from: others = [] } = subject.context.project.services[owner] ?? {};
+  const inherited = others.flatMap((text, index) => {
+    const [name = "", mode] = text.split(":");
+    const path = ["volumes_from", index];
+    if (name === "container") subject.refuse(path, "`container:` cannot work on several machines. Name a service.");
+    if (name === "container" || seen.has(name)) return [];
+    return writtenMounts(subject, name, seen.add(name)).map((written) => ({
+      ...written,
+      path,
+      mount: mode === "ro" ? { ...written.mount, read_only: true } : written.mount,
+    }));
+  });
+  return [...inherited, ...volumes.map((mount, index) => ({ mount, owner, path: ["volumes", index] }))];
+}
+
+function temporaryMounts(subject: Subject): Written[] {
+  return (subject.service.tmpfs ?? []).map((text, index) => {
+    const [target = "", written = ""] = text.split(":");
+    const tmpfs: NonNullable<Mount["tmpfs"]> = {};
+    for (const option of written.split(",")) {
+      const [, amount, unit = ""] = /^size=(\d+)([kmg]?)b?$/i.exec(option) ?? [];
+      if (amount) tmpfs.size = String(Number(amount) * 1024 ** " kmg".indexOf(unit.toLowerCase() || " "));
+      else if (/^mode=[0-7]+$/.test(option)) tmpfs.mode = Number.parseInt(option.slice("mode=".length), 8);
+      else if (!["", "rw", "noexec", "nosuid", "nodev"].includes(option))
+        subject.warn(["tmpfs", index], `the option ${quoted(option)} of \`tmpfs\` has no effect.`);
+    }
+    return { mount: { type: "tmpfs", target, tmpfs }, owner: subject.name, path: ["tmpfs", index] };
+  });
+}
+
+function addMount(subject: Subject, written: Written, mounts: Mounts): void {
+  const { type, source, target, tmpfs, writtenSource = source ?? "" } = written.mount;
+  if (type === "tmpfs") {
+    const options = withoutEmpty<object>({ size: Number(tmpfs?.size) || undefined, mode: tmpfs?.mode });
+    mounts.blocks.push(withoutEmpty({ type, target, tmpfs_options: options }));
+  } else if (type !== "volume" && type !== "bind")
+    subject.refuse(written.path, `a mount of the type ${quoted(type)} is not supported. Use a volume.`);
+  else if (source === undefined) addAnonymous(subject, written, mounts);
+  else if (type === "volume") addNamed(subject, written, subject.context.project.volumes?.[source], mounts);
+  else if (writtenSource.startsWith("/") && !isProjectPath(subject, written))
+    addNodePath(subject, written, source, mounts);
+  else addLocalPath(subject, written, source, mounts);
+}
+
+/** Files often write `${PWD}/data` for `./data`. */
+function isProjectPath(subject: Subject, { mount: { source = "" }, path }: Written): boolean {
+  return subject.isInterpolated(path) && `${source}${sep}`.startsWith(`${subject.context.directory}${sep}`);
+}
+
+/** A node has one list of names for all namespaces. */
+export function volumeName({ target: { namespace } }: Pick<Context, "target">, name: string): string {
+  const safe = /^[\w.-]+$/.test(name) && name.length <= VOLUME_NAME_MAX ? name : safeName(name, VOLUME_NAME_MAX);
+  return namespace === "default" ? safe : `${safe}@${safeName(namespace, 127 - VOLUME_NAME_MAX)}`;
+}
+
+function addVolume({ mount }: Written, name: string, mounts: Mounts, isExternal = false): void {
+  const { target, read_only: readOnly = false, volume, bind } = mount;
+  mounts.volumes.push({ name, target, readOnly, isExternal, copies: !volume?.nocopy, selinux: bind?.selinux });
+}
+
+function addAnonymous(subject: Subject, written: Written, mounts: Mounts): void {
+  const { context, replicas } = subject;
+  const { target } = written.mount;
+  if (replicas <= 1)
+    return addVolume(
+      written,
+      volumeName(context, `${context.project.name}_${written.owner}${target.replaceAll("/", "-")}`),
+      mounts,
+    );
+  subject.warn(
+    written.path,
+    `each copy has its own ${printable(target)}, which a restart empties. To keep it, name a volume.`,
+  );
+  mounts.blocks.push({ type: "volume", target });
+}
+
+function addNamed(subject: Subject, written: Written, volume: Volume | undefined, mounts: Mounts): void {
+  if (volume === undefined) return;
+  const { context } = subject;
+  const { external, driver = "local", driver_opts: options = {} } = volume;
+  const name = volume.name ?? `${context.project.name}_${written.mount.source}`;
+  const own = volumeName(context, name);
+  // Another project of the namespace has created it under the name with the suffix, or somebody by hand without it.
+  if (external) return addVolume(written, context.target.volumes.has(own) ? own : name, mounts, true);
+  if (driver === "local" && Object.keys(options).length === 0) return addVolume(written, own, mounts);
+  const { device = "", o = "" } = options;
+  if (driver === "local" && /\br?bind\b/.test(o)) {
+    const mount = { ...written.mount, source: device };
+    return addNodePath(subject, { ...written, mount }, device, mounts);
+  }
+  subject.warn(written.path, `${quoted(name)} is a volume of the container engine. ${NEEDS_VOLUMES}.`);
+  const { target, read_only: readonly = false } = written.mount;
+  mounts.blocks.push({
+    type: "volume",
+    source: own.replace("@", "."),
+    target,
+    readonly,
+    driver: { name: driver, options },
+  });
+  mounts.usesNode = true;
+  mounts.writesToNode ||= !readonly;
+}
+
+function addNodePath(subject: Subject, { mount, path }: Written, source: string, mounts: Mounts): void {
+  const isEngine = /\/(docker|podman)\.sock$/.test(source);
+  subject.warn(
+    path,
+    `mounts ${printable(source)}. ${NEEDS_VOLUMES}${isEngine ? ", and shows only that node's containers" : ""}.`,
+  );
+  const options = [mount.read_only && "ro", mount.bind?.selinux, mount.bind?.propagation].filter(Boolean).join(",");
+  if (`${source}${mount.target}`.includes(":"))
+    mounts.blocks.push({ type: "bind", source, target: mount.target, readonly: mount.read_only ?? false });
+  else mounts.binds.push([source, mount.target, options].filter(Boolean).join(":"));
+  mounts.usesNode = true;
+  mounts.writesToNode ||= !mount.read_only && !isEngine;
+}
+
+function addLocalPath(subject: Subject, written: Written, source: string, mounts: Mounts): void {
+  const { context } = subject;
+  const { mount, path } = written;
+  const { target, read_only: readOnly = false, writtenSource = source } = mount;
+  // The name must be the same on every machine that runs the command.
+  const place = writtenSource.startsWith("~")
+    ? `home${writtenSource.slice(1)}`
+    : relative(context.directory, source) || ".";
+  const name = volumeName(context, `${context.project.name}_.${place.split(/[\\/]/).join(".")}`);
+  const shown = printable(writtenSource);
+  const found = readLocalPath(source);
+  // A run of Compose on this machine may have created the directory since. The volume has the cluster's data.
+  if (found.kind !== "file" && context.target.volumes.has(name)) {
+    if (found.kind !== "absent")
+      subject.warn(path, `${shown} is not copied: the cluster has the volume ${name} for it.`);
+    return addVolume(written, name, mounts);
+  }
+  if (found.kind === "absent") {
+    if (/^\.[a-z]\w{1,9}$/i.test(extname(source)) || /file$/.test(source))
+      subject.warn(
+        path,
+        `${shown} looks like a file, but does not exist. It becomes an empty directory, as with Compose.`,
+      );
+    const outer = outerPath(context, source);
+    if (outer !== undefined)
+      subject.warn(path, `${shown} becomes a volume of its own, which ${printable(outer)} does not show.`);
+    return addVolume(written, name, mounts);
+  }
+  if (found.kind === "unusable")
+    return subject.refuse(
+      path,
+      `${shown} cannot be copied: ${found.reason}. Put it into the image, or use a named volume.`,
+    );
+  if (!readOnly && looksLikeData(source, target, found.files))
+    return subject.refuse(
+      path,
+      `${shown} looks like data, and a copy would lose what the service writes. ` +
+        "Use a named volume and load the data into it, or add `:ro` if the service only reads it.",
+    );
+  if (!readOnly)
+    subject.warn(
+      path,
+      `${shown} is a copy: what the service writes there is lost. Add \`:ro\`, or use a named volume.`,
+    );
+  mounts.copies.push({ target, files: found.files, readOnly });
+}
+
+/** Another relative path of the project that contains this one. */
+function outerPath({ project }: Context, source: string): string | undefined {
+  return Object.values(project.services)
+    .flatMap(({ volumes = [] }) => volumes)
+    .find((other) => other.writtenSource?.startsWith(".") && source.startsWith(`${other.source}${sep}`))?.writtenSource;
+}

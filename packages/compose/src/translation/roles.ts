@@ -1,0 +1,102 @@
+// Decides which services run once, and which share a group.
+import { quoted } from "../model/problems.js";
+import type { Dependency } from "../model/project.js";
+import { type Context, Subject } from "./context.js";
+import { databaseDirectory } from "./databases.js";
+
+/** The services of one group. Those after the first have joined its network. */
+export interface Unit {
+  readonly members: readonly [Subject, ...Subject[]];
+  readonly name: string;
+  readonly runsOnce: boolean;
+  /** The other units that it waits for. */
+  readonly awaits: Map<Unit, Dependency["condition"]>;
+}
+
+/** The project's units, each after those that it waits for. */
+export function unitsOf(context: Context): Unit[] {
+  const subjects = new Map(
+    Object.entries(context.project.services)
+      .sort(([a], [b]) => (a < b ? -1 : 1))
+      .map(([name, service]) => [name, new Subject(context, name, service)]),
+  );
+  const all = [...subjects.values()];
+  const once = new Set(all.filter((subject) => runsOnce(subject, all)));
+  const units = new Map<string, Unit & { members: Subject[] }>();
+  for (const subject of all) {
+    let owner = networkOwner(subject, subjects);
+    if (owner !== subject && (once.has(subject) || once.has(owner))) {
+      subject.refuse(["network_mode"], "a service that runs once cannot share a network. Call the other by its name.");
+      owner = subject;
+    }
+    const unit = units.get(owner.name) ?? {
+      members: [owner],
+      name: owner.taskName,
+      runsOnce: once.has(owner),
+      awaits: new Map(),
+    };
+    if (owner !== subject) unit.members.push(subject);
+    units.set(owner.name, unit).set(subject.name, unit);
+  }
+  for (const subject of all) addDependencies(subject, units);
+  const ordered = new Set<Unit>();
+  for (const unit of units.values()) for (const each of [...prerequisites(unit), unit]) ordered.add(each);
+  return [...ordered];
+}
+
+/** All that a unit waits for, directly or not, each after what it waits for itself. */
+export function prerequisites(unit: Unit, found = new Set<Unit>()): Set<Unit> {
+  for (const other of unit.awaits.keys()) if (!found.has(other)) prerequisites(other, found).add(other);
+  return found;
+}
+
+function addDependencies(subject: Subject, units: ReadonlyMap<string, Unit>): void {
+  const unit = units.get(subject.name);
+  for (const [name, { condition }] of Object.entries(subject.service.depends_on ?? {})) {
+    const other = units.get(name);
+    if (!unit || !other || other === unit) continue;
+    // The loader refuses cycles of services, but joining two of them into a group can make one.
+    if (prerequisites(other).has(unit))
+      subject.warn(
+        ["depends_on", name],
+        `does not wait for ${quoted(name)}, which waits for a service of its network.`,
+      );
+    else if (unit.awaits.get(other) !== "service_healthy") unit.awaits.set(other, condition);
+  }
+}
+
+function networkOwner(subject: Subject, subjects: ReadonlyMap<string, Subject>): Subject {
+  const chain = new Set([subject]);
+  let owner = subject;
+  for (const { service } of chain) {
+    const next = subjects.get(/^service:(.*)/.exec(service.network_mode ?? "")?.[1] ?? "");
+    if (next) chain.add((owner = next));
+  }
+  return owner;
+}
+
+function runsOnce(subject: Subject, all: readonly Subject[]): boolean {
+  const { name, service } = subject;
+  const conditions = all.map((other) => other.service.depends_on?.[name]?.condition);
+  const { mode = "", restart_policy: policy } = service.deploy ?? {};
+  if (conditions.includes("service_completed_successfully") || mode.endsWith("-job")) return true;
+  if (service.restart?.startsWith("on-failure") || policy?.condition === "on-failure")
+    subject.warn(["restart"], 'is restarted after every exit. If it is to run once, write `restart: "no"`.');
+  if (service.restart !== "no" && policy?.condition !== "none") return false;
+  // Files for development often turn the restarts of servers off. The names of batch jobs do not resolve in others.
+  const serves =
+    conditions.includes("service_healthy") ||
+    [service.ports, service.expose, service["x-https"], databaseDirectory(service)].some(Boolean) ||
+    service.network_mode?.startsWith("service:") === true ||
+    all.some((other) => other !== subject && calls(other, name));
+  if (serves) subject.warn(["restart"], '`restart: "no"` has no effect on a service that others call.');
+  return !serves;
+}
+
+function calls({ service }: Subject, host: string): boolean {
+  const name = host.replace(/\W/g, "\\$&");
+  const address = new RegExp(`(//|@)${name}([:/]|$)|^${name}:\\d`);
+  const isNamed = ([key, value]: [string, string | null]): boolean =>
+    address.test(value ?? "") || (value === host && /host|addr|server/i.test(key));
+  return service.network_mode === `service:${host}` || Object.entries(service.environment ?? {}).some(isNamed);
+}

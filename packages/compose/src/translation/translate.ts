@@ -1,0 +1,184 @@
+import type { JobInput } from "@steppe/structs";
+
+import type { LoadedProject } from "../model/load-project.js";
+import { FatalProblem, type Problem, Report } from "../model/problems.js";
+import { type Context, digest, type GroupInput, safeName, type Target } from "./context.js";
+import { hasStorage, startsFirst, translateGroup } from "./group.js";
+import { checkKeys } from "./keys.js";
+import { mountsOf, volumeName } from "./mounts.js";
+import { aliasesOf, checkNetworks } from "./network.js";
+import { prerequisites, type Unit, unitsOf } from "./roles.js";
+import { domainsOf } from "./services.js";
+import { type Member, translateTask } from "./task.js";
+import type { Variable } from "./values.js";
+
+/** The key in `meta` that marks the jobs of a project, with its name. */
+export const PROJECT_META = "compose_project";
+/** The key in a batch job's `meta` that changes exactly when the job has to run again. */
+export const REVISION_META = "compose_revision";
+
+/** With this length, the paths of a job's variables stay within their 128 characters. */
+const JOB_ID_MAX = 63;
+
+export type NamedGroup = GroupInput & { Name: string };
+
+export interface ProjectJob {
+  readonly job: Omit<JobInput, "TaskGroups"> & { ID: string; Meta: Record<string, string>; TaskGroups: NamedGroup[] };
+  readonly variables: readonly Variable[];
+}
+
+/** A service that runs once for each change. */
+export interface OneShot extends ProjectJob {
+  readonly service: string;
+  /** The groups of the main job that must have their new version before it runs. */
+  readonly needs: readonly string[];
+  /** Whether a group of the main job waits for it. */
+  readonly isBeforeRelease: boolean;
+  /** Whether another service waits for its completion. Otherwise it may never end. */
+  readonly mustComplete: boolean;
+}
+
+export interface Storage {
+  /** The host volumes to create, unless they exist. */
+  readonly volumes: readonly string[];
+  readonly externalVolumes: readonly string[];
+  /** Whether a service mounts paths of the node. */
+  readonly usesNode: boolean;
+  /** The groups that wait for the project's node. */
+  readonly services: readonly string[];
+  /** The name for an empty volume, if the servers are to choose a node for a project without volumes. */
+  readonly anchor: string;
+}
+
+export interface Translation {
+  readonly name: string;
+  /** Undefined if every service runs once. */
+  readonly main: ProjectJob | undefined;
+  /** Each after those that it waits for. */
+  readonly oneShots: readonly OneShot[];
+  readonly storage: Storage;
+  /** With the loader's, by file and line. With problems, the jobs must not be used. */
+  readonly problems: readonly Problem[];
+  readonly warnings: readonly Problem[];
+}
+
+/** Translates a project into jobs. It reads the files that the project mounts from `directory`, and nothing else. */
+export function translateProject(loaded: LoadedProject, directory: string, target: Target): Translation {
+  const { project } = loaded;
+  const context: Context = { loaded, project, directory, target, report: new Report() };
+  const { problems, warnings } = context.report;
+  let jobs: Jobs = { main: undefined, oneShots: [], storage: storageOf(context, new Map()) };
+  try {
+    checkProject(context);
+    jobs = translateUnits(context, unitsOf(context));
+  } catch (error) {
+    if (!(error instanceof FatalProblem)) throw error;
+    problems.push(error.problem);
+  }
+  const inOrder = (all: Problem[]): Problem[] => all.sort((a, b) => a.file.localeCompare(b.file) || a.line - b.line);
+  return {
+    name: project.name,
+    ...jobs,
+    problems: inOrder([...loaded.problems, ...problems]),
+    warnings: inOrder([...loaded.warnings, ...warnings]),
+  };
+}
+
+type Jobs = Pick<Translation, "main" | "oneShots" | "storage">;
+
+function checkProject(context: Context): void {
+  const { loaded, project, report } = context;
+  if (Object.keys(project.services).length === 0 && loaded.problems.length === 0)
+    report.refuse(loaded.locate(["services"]), "No service is active. Add one, or choose a profile with -profile.");
+  if (project.name.length > JOB_ID_MAX)
+    report.refuse(
+      loaded.locate(["name"]),
+      `The project's name has more than ${JOB_ID_MAX} characters. Set a shorter \`name\`.`,
+    );
+  checkKeys(context);
+  checkNetworks(context);
+}
+
+function translateUnits(context: Context, units: readonly Unit[]): Jobs {
+  const { name } = context.project;
+  const domains = new Set<string>();
+  const members = new Map(units.map((unit) => [unit, membersOf(unit, domains)]));
+  const aliases = aliasesOf(units);
+  const sharedVolumes = sharedVolumesOf(members);
+  const awaitedAs = (unit: Unit): string[] => units.flatMap(({ awaits }) => awaits.get(unit) ?? []);
+  const jobOf = (ID: string, Type: string, own: readonly Unit[]): ProjectJob => {
+    const parts = own.map((unit) => {
+      const all = members.get(unit) ?? [];
+      const tasks = all.map((member) => translateTask(member, unit, ID));
+      return { unit, members: all, tasks, aliases: aliases.get(unit) ?? [], sharedVolumes, awaitedAs: awaitedAs(unit) };
+    });
+    const TaskGroups = parts.map(translateGroup).sort((a, b) => (a.Name < b.Name ? -1 : 1));
+    return {
+      job: { ID, Name: ID, Namespace: context.target.namespace, Type, Meta: { [PROJECT_META]: name }, TaskGroups },
+      variables: parts.flatMap(({ tasks }) => tasks.flatMap(({ variables }) => variables)),
+    };
+  };
+  const services = units.filter(({ runsOnce }) => !runsOnce);
+  const beforeRelease = new Set(services.flatMap((unit) => [...prerequisites(unit)]));
+  const oneShots = units
+    .filter(({ runsOnce, members: [{ replicas }] }) => runsOnce && replicas > 0)
+    .map((unit): OneShot => {
+      const [{ name: service }] = unit.members;
+      const { job, variables } = jobOf(safeName(`${name}-${service}`, JOB_ID_MAX), "batch", [unit]);
+      const needs = [...prerequisites(unit)];
+      // A database on a new volume has lost what the last run did.
+      const volumes = [unit, ...needs].flatMap((each) => volumeUses(members.get(each) ?? []));
+      const volumeIDs = [...new Set(volumes.map((use) => context.target.volumes.get(use.name) ?? ""))].sort();
+      job.Meta[REVISION_META] = digest(JSON.stringify([job, volumeIDs]), 16);
+      return {
+        job,
+        variables,
+        service,
+        needs: needs.filter(({ runsOnce }) => !runsOnce).map((each) => each.name),
+        isBeforeRelease: beforeRelease.has(unit),
+        mustComplete: awaitedAs(unit).includes("service_completed_successfully"),
+      };
+    });
+  const main = services.length === 0 ? undefined : jobOf(name, "service", services);
+  return { main, oneShots, storage: storageOf(context, members) };
+}
+
+function membersOf({ members, runsOnce }: Unit, taken: Set<string>): Member[] {
+  return members.map((subject) => {
+    const domains = domainsOf(subject, taken);
+    if (domains.size > 0 && (runsOnce || members[0].service.network_mode === "none"))
+      subject.refuse(["x-https"], "`x-https` is for a service that keeps running, and has a network.");
+    return { subject, mounts: mountsOf(subject, runsOnce), domains };
+  });
+}
+
+const volumeUses = (members: readonly Member[]): Member["mounts"]["volumes"] =>
+  members.flatMap(({ mounts }) => mounts.volumes);
+
+function sharedVolumesOf(members: ReadonlyMap<Unit, readonly Member[]>): Set<string> {
+  const [written, shared] = [new Set<string>(), new Set<string>()];
+  for (const [
+    {
+      members: [owner],
+    },
+    own,
+  ] of members)
+    for (const name of new Set(volumeUses(own).flatMap((use) => (use.readOnly ? [] : [use.name])))) {
+      if (written.has(name) || owner.replicas > 1 || startsFirst(owner)) shared.add(name);
+      written.add(name);
+    }
+  return shared;
+}
+
+function storageOf(context: Context, members: ReadonlyMap<Unit, readonly Member[]>): Storage {
+  const all = [...members.values()].flat();
+  const names = (isExternal: boolean): string[] =>
+    [...new Set(volumeUses(all).flatMap((use) => (use.isExternal === isExternal ? [use.name] : [])))].sort();
+  return {
+    volumes: names(false),
+    externalVolumes: names(true),
+    usesNode: all.some(({ mounts }) => mounts.usesNode),
+    services: [...members].flatMap(([unit, own]) => (hasStorage(own) ? [unit.name] : [])),
+    anchor: volumeName(context, `${context.project.name}_.node`),
+  };
+}

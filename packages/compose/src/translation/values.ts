@@ -1,0 +1,89 @@
+import { createHmac } from "node:crypto";
+
+import { jobValuesPrefix } from "@steppe/structs";
+
+import { safeName, type TaskInput } from "./context.js";
+
+/** A variable that a job reads. Its path follows from its items, so it never changes. */
+export interface Variable {
+  readonly path: string;
+  readonly items: Readonly<Record<string, string>>;
+}
+
+/** A part of a stored text: an item of the variable with that index. */
+export interface Piece {
+  readonly variable: number;
+  readonly item: string;
+}
+
+const VARIABLE_BYTES_MAX = 64 * 1024;
+/** A piece fits into a variable, at four bytes for each character. It never ends within a surrogate pair. */
+const PIECE = /[^]{1,15000}/gu;
+const ITEM_CHARACTERS_MAX = 200;
+
+/** Words that mark a key, a flag or a command line as one that may hold a password. */
+const CREDENTIAL = /pass|pwd|secret|token|key|auth|credential|:\/\/[^\s/]*:[^\s/]*@/i;
+
+export const mayHoldPassword = (text: string): boolean => CREDENTIAL.test(text);
+
+/** The texts of one task that stay out of its job, in as few variables as they fit into. */
+export class Values {
+  readonly #variables: { items: Map<string, string>; bytes: number }[] = [];
+  readonly #names = new Set<string>();
+
+  constructor(
+    private readonly jobID: string,
+    private readonly owner: string,
+    private readonly key: string,
+  ) {}
+
+  /** `name` tells the reader of the job and of a plan what the text is, such as `environment.DATABASE_URL`. */
+  store(name: string, text: string): Piece[] {
+    return (text.match(PIECE) ?? []).map((piece) => {
+      const item = this.#freeName(name.replace(/[^\w.-]/g, "_").slice(0, ITEM_CHARACTERS_MAX));
+      const bytes = item.length + Buffer.byteLength(piece);
+      let last = this.#variables.at(-1);
+      if (!last || last.bytes + bytes > VARIABLE_BYTES_MAX)
+        this.#variables.push((last = { items: new Map(), bytes: 0 }));
+      last.items.set(item, piece);
+      last.bytes += bytes;
+      return { variable: this.#variables.length - 1, item };
+    });
+  }
+
+  /** A reference that the node replaces with the text. The node does not look into the result again. */
+  hide(name: string, text: string): string {
+    return this.store(name, text)
+      .map(({ variable, item }) => `\${secret.${blockName(variable)}.${item}}`)
+      .join("");
+  }
+
+  /** The text itself, unless the node would take a part of it for a reference, which no escape prevents. */
+  literal(name: string, text: string): string {
+    return text.includes("${") ? this.hide(name, text) : text;
+  }
+
+  /** Call this and `secretBlocks` when all texts have been stored. */
+  variables(): Variable[] {
+    return this.#variables.map(({ items }) => {
+      const hash = createHmac("sha256", this.key)
+        .update(JSON.stringify([...items].sort()))
+        .digest("hex");
+      const path = `${jobValuesPrefix(this.jobID)}${safeName(this.owner, 24)}-${hash.slice(0, 16)}`;
+      return { path, items: Object.fromEntries(items) };
+    });
+  }
+
+  secretBlocks(): NonNullable<TaskInput["Secrets"]> {
+    return this.variables().map(({ path }, index) => ({ Name: blockName(index), Provider: "nomad", Path: path }));
+  }
+
+  #freeName(wanted: string): string {
+    let name = wanted;
+    for (let count = 2; this.#names.has(name); count++) name = `${wanted}.${count}`;
+    this.#names.add(name);
+    return name;
+  }
+}
+
+const blockName = (index: number): string => (index === 0 ? "values" : `values${index + 1}`);
