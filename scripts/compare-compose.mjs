@@ -1,7 +1,7 @@
 #!/usr/bin/env node
-// `node scripts/compare-compose.mjs [--cache=DIRECTORY] [--verbose] PATH...`, after `npx tsc -b`: reads the Compose files
-// in the given directories, and the given files. It compares each model with that of Docker Compose 5, and fails if one
-// differs. It also counts the files without `build` that become valid jobs. `--verbose` names the refused files.
+// `node scripts/compare-compose.mjs [--cache=DIRECTORY] [--verbose] PATH...`, after `npx tsc -b`: reads the given
+// Compose files, and those in the given directories. It compares each model with that of Docker Compose 5, and fails if
+// one differs. It also counts the files without `build` that become valid jobs. `--verbose` names the refused files.
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";

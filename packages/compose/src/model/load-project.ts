@@ -54,6 +54,8 @@ export interface LoadedProject {
   readonly project: Project;
   readonly problems: readonly Problem[];
   readonly warnings: readonly Problem[];
+  /** Neither an option, a variable nor the file names the project. */
+  readonly isNamedAfterDirectory: boolean;
   /** Where a part of the model is written. For a part that is not written, the nearest enclosing one that is. */
   locate(path: KeyPath): Location;
   /** Whether the value, or one within it, holds text from a variable or an env file. A default is no such text. */
@@ -77,6 +79,7 @@ export function loadProject(options: LoadOptions): LoadedProject {
     project,
     problems: report.problems.toSorted(byPlace),
     warnings: report.warnings.toSorted(byPlace),
+    isNamedAfterDirectory: childOf(root, "name")?.written === "",
     locate(path) {
       const { file, line } = descend(root, path).node;
       return { file, line };
@@ -93,7 +96,10 @@ function readProject(options: LoadOptions, report: Report): Node {
   const documents = readYaml(decodeFile(options.content, file), file, report);
   const variables = new Variables({ file, directory, environment, readFile }, report);
   variables.readProjectFiles(options.envFiles ?? []);
-  const projectName = chooseName(options, documents, variables);
+  const givenName = readName(options, documents, variables);
+  const projectName = givenName || normalizeName(basename(directory));
+  if (projectName === "")
+    report.refuse({ file, line: 1 }, "The directory's name cannot be the project's. Add a line `name: NAME`.");
   variables.set("COMPOSE_PROJECT_NAME", projectName);
 
   const budget = new Budget("once its port ranges, commands and `extends` are expanded");
@@ -117,7 +123,7 @@ function readProject(options: LoadOptions, report: Report): Node {
   checkDependencies(services, all, report);
 
   const model = new Map(entriesOf(root));
-  model.set("name", derive(model.get("name") ?? root, projectName));
+  model.set("name", { ...derive(model.get("name") ?? root, projectName), written: givenName });
   model.set("services", derive(model.get("services") ?? root, services));
   for (const kind of RESOURCE_KINDS) {
     const used = usedResources(kind, entriesOf(model.get(kind)), services, {
@@ -146,26 +152,24 @@ function refuseOtherFormats(document: Node): void {
     );
 }
 
-function chooseName(options: LoadOptions, documents: Node[], variables: Variables): string {
-  const normalize = (name: string): string =>
-    name
-      .toLowerCase()
-      .replace(/[^a-z\d_-]/g, "")
-      .replace(/^[_-]+/, "");
-  const at = { file: options.file, line: 1 };
+const normalizeName = (name: string): string =>
+  name
+    .toLowerCase()
+    .replace(/[^a-z\d_-]/g, "")
+    .replace(/^[_-]+/, "");
+
+/** The name from the option, the variable or the file. It is empty if none of them has one. */
+function readName(options: LoadOptions, documents: Node[], variables: Variables): string {
   const given = options.projectName || variables.lookUp("COMPOSE_PROJECT_NAME");
   if (given) {
     const source = options.projectName ? "The project's name" : "COMPOSE_PROJECT_NAME";
     const rule = "must have only lowercase letters, digits, `-` and `_`, and begin with a letter or digit.";
-    if (normalize(given) !== given) variables.report.refuse(at, `${source} ${rule}`);
-    return normalize(given);
+    if (normalizeName(given) !== given) variables.report.refuse({ file: options.file, line: 1 }, `${source} ${rule}`);
+    return normalizeName(given);
   }
   const node = documents.map((document) => childOf(document, "name")).findLast((name) => name !== undefined);
   const written = node?.printed === undefined ? textOf(node && interpolateTree(node, variables)) : node.written;
-  const name = normalize(written ?? "") || normalize(basename(options.directory));
-  if (name === "")
-    variables.report.refuse(at, "The directory's name cannot be the project's. Add a line `name: NAME`.");
-  return name;
+  return normalizeName(written ?? "");
 }
 
 function activeProfiles({ profiles = [] }: LoadOptions, variables: Variables): Set<string> {

@@ -6,6 +6,7 @@ import {
   type Context,
   count,
   either,
+  ignored,
   list,
   object,
   omitting,
@@ -76,6 +77,11 @@ const longMount = object(
     volume: object({ labels: pairs(""), nocopy: boolean, subpath: text }),
     tmpfs: object({ size: omitting("0", bytes), mode: count }),
     image: object({ subpath: text }),
+    // Keys of Coolify's templates.
+    is_directory: ignored,
+    isDirectory: ignored,
+    content: (node, context) =>
+      refuse(node, context, "is not a key of Compose. Put the text into `configs`, or into a file."),
   },
   { required: ["type", "target"] },
 );

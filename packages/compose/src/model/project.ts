@@ -42,7 +42,7 @@ export interface Service extends Extensions, Partial<Record<UntypedServiceKey, u
   cpu_shares?: number;
   cpus?: number;
   cpuset?: string;
-  /** Includes the services that `links`, `volumes_from` and `service:NAME` imply. Only an optional one can be inactive. */
+  /** Includes what `links`, `volumes_from` and `service:NAME` imply. Only an optional dependency can be inactive. */
   depends_on?: Record<string, Dependency>;
   deploy?: Deploy;
   device_cgroup_rules?: string[];

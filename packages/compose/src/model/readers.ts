@@ -61,7 +61,7 @@ export const printedText: Reader = (node, context) => {
 
 export function parsed(expected: string, parse: (text: string) => Scalar | undefined): Reader {
   return (node, context) => {
-    const value = isScalar(node) && node.value !== null ? parse(String(node.value)) : undefined;
+    const value = typeof node.value !== "object" ? parse(String(node.value)) : undefined;
     return value === undefined ? refuse(node, context, `must be ${expected}.`) : derive(node, value);
   };
 }
@@ -89,6 +89,12 @@ export function refine(reader: Reader, step: Reader): Reader {
 }
 
 export const filePath = refine(text, (node, context) => derive(node, context.resolvePath(textOf(node))));
+
+/** For a key that Compose refuses, but that many published templates have, and that changes nothing here. */
+export const ignored: Reader = (node, context) => {
+  warn(node, context, "is not a key of Compose, and is ignored.");
+  return { ...derive(node, null), isOmitted: true };
+};
 
 /** Marks a field whose value stays in the model even if it is empty, 0 or false. */
 export const kept = (reader: Reader): Reader => refine(reader, (node) => ({ ...node, isOmitted: false }));

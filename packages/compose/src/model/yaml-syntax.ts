@@ -1,4 +1,5 @@
-import { Composer, type CST, type Document, Lexer, LineCounter, Parser, type YAMLError } from "yaml";
+import { describeCharacter } from "@steppe/shared/characters";
+import { Composer, type CST, type Document, type ErrorCode, Lexer, LineCounter, Parser, type YAMLError } from "yaml";
 
 import { DEPTH_MAX, VALUES_MAX } from "./limits.js";
 import { FatalProblem, type Location, type Report } from "./problems.js";
@@ -24,7 +25,8 @@ export function parseSyntax(text: string, file: string, report: Report): Syntax 
     return parseSyntax(spaced, file, report);
   }
   // Later errors mostly follow from the first.
-  throw new FatalProblem(syntax.locate(first.pos[0]), `This is not valid YAML: ${explain(first)}`);
+  const at = syntax.locate(first.pos[0]);
+  throw new FatalProblem(at, `This is not valid YAML: ${explain(first, text.split("\n", at.line).at(-1) ?? "")}`);
 }
 
 function parse(text: string, file: string): Syntax {
@@ -35,13 +37,13 @@ function parse(text: string, file: string): Syntax {
   const tokens: CST.Token[] = [];
   let lexemes = 0;
   for (const lexeme of lenientLexer().lex(text)) {
-    tokens.push(...parser.next(lexeme));
+    for (const token of parser.next(lexeme)) tokens.push(token);
     // The composer recurses, so the depth is checked before it runs. The stack also holds the document and a scalar.
     if (parser.stack.length > DEPTH_MAX + 2) throw tooDeep(locate(parser.offset));
     if (++lexemes > VALUES_MAX)
       throw new FatalProblem(locate(parser.offset), `The file is too large: the limit is ${VALUES_MAX} YAML tokens.`);
   }
-  tokens.push(...parser.end());
+  for (const token of parser.end()) tokens.push(token);
   // The library's check for duplicate keys takes quadratic time.
   const composer = new Composer({ schema: "failsafe", uniqueKeys: false, merge: false, resolveKnownTags: false });
   // It also makes an Error of each mistake, and most of that time would go into stack traces.
@@ -85,19 +87,21 @@ function lenientLexer(): Lexer {
 
 const isRefusedByCompose = (error: YAMLError): boolean => !error.message.startsWith("Comments must be separated");
 
-function explain(error: YAMLError): string {
-  switch (error.code) {
-    case "TAB_AS_INDENT":
-      return "the line is indented with a tab. Use spaces.";
-    case "BLOCK_AS_IMPLICIT_KEY":
-    case "MULTILINE_IMPLICIT_KEY":
-      return "check the indentation of this line and the next, and put a value that contains `: ` in quotes.";
-    case "BAD_DQ_ESCAPE":
-      return "a backslash in double quotes begins an escape. Write `\\\\`, or use single quotes.";
-    case "BAD_SCALAR_START":
-      return "a value that begins with this character needs quotes.";
-    default:
-      // What follows a colon is text of the file, which may be a password.
-      return `${error.message.replace(/: .*/s, "").replace(/^[A-Z](?=[a-z ])/, (letter) => letter.toLowerCase())}.`;
-  }
+const INDENTATION = "check the indentation of this line and the next, and put a value that contains `: ` in quotes.";
+const EXPLANATIONS: Partial<Record<ErrorCode, string>> = {
+  TAB_AS_INDENT: "the line is indented with a tab. Use spaces.",
+  BLOCK_AS_IMPLICIT_KEY: INDENTATION,
+  MULTILINE_IMPLICIT_KEY: INDENTATION,
+  BAD_DQ_ESCAPE: "a backslash in double quotes begins an escape. Write `\\\\`, or use single quotes.",
+  BAD_SCALAR_START: "a value that begins with this character needs quotes.",
+};
+
+function explain(error: YAMLError, line: string): string {
+  // These two come from copying a file out of a web page.
+  if (line.startsWith("```")) return "remove the lines with ``` of Markdown.";
+  const invisible = /(?![ \t])[\p{C}\p{Z}]/u.exec(line)?.[0];
+  if (invisible !== undefined) return `the line has ${describeCharacter(invisible)}. Type it anew.`;
+  // What follows a colon is text of the file, which may be a password.
+  const summary = error.message.replace(/: .*/s, "").replace(/^[A-Z](?=[a-z ])/, (letter) => letter.toLowerCase());
+  return EXPLANATIONS[error.code] ?? `${summary}.`;
 }

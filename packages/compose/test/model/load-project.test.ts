@@ -29,7 +29,7 @@ function service(content, options) {
   return project.services.web;
 }
 
-const holds = (property) => fc.assert(property, { numRuns: 40 });
+const holds = (property): void => void fc.assert(property, { numRuns: 40 });
 const textOf = (...units) => fc.string({ unit: fc.constantFrom(...units), maxLength: 12 });
 const awkwardText = textOf(..."ab01 \t\n#$\\'\"{}:=-`();é", "${A}");
 
@@ -111,6 +111,7 @@ describe("the model", () => {
     expect(service(named, { files, projectName: "first" }).user).toBe("first");
     expect(service(named, { files }).user).toBe("second");
     expect(service(named).user).toBe("myapp");
+    expect([named, web()].map((file) => load(file).isNamedAfterDirectory)).toEqual([false, true]);
     expect(load(web(), { directory: "/srv/_Shop 2" }).project.name).toBe("shop2");
     expect(lines(load(web(), { projectName: "A" }).problems)).toEqual([expect.stringContaining("only lowercase")]);
   });
@@ -209,12 +210,15 @@ services:
     [web("ports: ['localhost:80:80']"), 4, "an IP address"],
     [web("ports: [{ target: 80, host_ip: '' }]"), 4, "an IP address"],
     [web("volumes: ['$DATA:/data']"), 4, "Check the variable DATA."],
+    [web("volumes: [{ type: bind, source: a, target: /a, content: b }]"), 4, "into `configs`"],
     [web("user: ${A"), 4, "Write `$$`"],
     [web("user: *a"), 4, "No anchor `&a`"],
     [web("user: a", "\tinit: true"), 5, "tab"],
     [`${web("secrets: [a]")}secrets: { a: {} }`, 5, "exactly one of `file`, `environment`"],
     ["web:\n  image: web", 1, "under `services:`"],
     ["apiVersion: v1\nkind: Pod", 1, "Kubernetes"],
+    ["```yaml\nservices: {}\n```", 1, "Markdown"],
+    [web("user:\u00a0a", "init: true"), 4, "a no-break space"],
     ["- a", 1, "The file must be a map"],
     [Buffer.from(web("user: caf\xe9"), "latin1"), 4, "not UTF-8"],
   ])("%#: a mistake gives one problem", (content, line, message) => {
@@ -223,7 +227,14 @@ services:
 
   test("are only warnings where the meaning is clear", () => {
     const { problems, warnings, project } = load(
-      web("user: $A$A", "volumes: [data:/data]", "command: a && b", "environment: { V: 1.10, N: 1 }", "ports:"),
+      web(
+        "user: $A$A",
+        "volumes: [data:/data]",
+        "command: a && b",
+        "environment: { V: 1.10, N: 1 }",
+        "ports:",
+        "exclude_from_hc: true",
+      ),
       { files: { ".env": "B= # empty" } },
     );
     expect(problems).toEqual([]);
@@ -234,6 +245,7 @@ services:
       expect.stringContaining(":6 web: `command` ends at its first `&`"),
       expect.stringContaining(":7 web: `environment.V` is read as a number"),
       expect.stringContaining(":8 web: `ports` has no value"),
+      expect.stringContaining(":9 web: `exclude_from_hc` is not a key of Compose"),
     ]);
     expect(project.volumes).toEqual({ data: { name: "shop_data" } });
   });
