@@ -37,7 +37,11 @@ export function interpolate(template: string, at: Location, context: Interpolati
     if (value === undefined) {
       const advice = "Set it in the environment or in `.env`, or write `$$` for a dollar sign.";
       const subject = context.hidesNames === true ? "A variable in this value" : `The variable ${printable(name)}`;
-      report.warn(at, `${subject} is not set, and is read as empty. ${advice}`, `unset ${name}`);
+      report.warn(
+        at,
+        `${subject} is not set, and is read as empty. ${advice}`,
+        context.hidesNames === true ? undefined : `unset ${name}`,
+      );
     }
     if (value === undefined || value === "") return "";
     budget.spend(at, 0, value.length);
