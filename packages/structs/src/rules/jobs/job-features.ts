@@ -1,3 +1,4 @@
+import { CLUSTER_MODE, CLUSTER_NETWORK_LOG_VERSION } from "../../objects/cluster-network.js";
 import { CSI_LOG_VERSION } from "../../objects/csi/volume.js";
 import type { Job } from "../../objects/jobs/job.js";
 import type { TaskGroup } from "../../objects/jobs/task-group.js";
@@ -8,6 +9,7 @@ import { connectKind } from "../mesh.js";
 
 /** The log version from which servers know the features below. */
 export const JOB_FEATURES_LOG_VERSION = 4;
+const CONTAINER_HEALTHCHECK_LOG_VERSION = 7;
 
 interface JobFeature {
   readonly isUsedBy: (group: TaskGroup, job: Job) => boolean;
@@ -25,6 +27,14 @@ const JOB_FEATURES: Readonly<Record<string, JobFeature>> = {
   pre_stop: { isUsedBy: ({ Tasks }) => Tasks.some(({ PreStop }) => PreStop), needsNode: true },
   rolling_restart: { isUsedBy: ({ Tasks }) => Tasks.some(restartsRolling), needsNode: true },
   port_count: { isUsedBy: ({ Networks }) => (Networks ?? []).some(hasPortRange), needsNode: true },
+  container_healthcheck: {
+    isUsedBy: (group) =>
+      [group, ...group.Tasks]
+        .flatMap(({ Services }) => Services ?? [])
+        .some(({ Checks }) => Checks?.some(({ ContainerHealthcheck }) => ContainerHealthcheck)),
+    needsNode: true,
+    since: CONTAINER_HEALTHCHECK_LOG_VERSION,
+  },
   csi: {
     isUsedBy: ({ Tasks, Volumes }) =>
       Tasks.some(({ CSIPluginConfig }) => CSIPluginConfig) ||
@@ -33,6 +43,11 @@ const JOB_FEATURES: Readonly<Record<string, JobFeature>> = {
     since: CSI_LOG_VERSION,
   },
   connect: { isUsedBy: ({ Services }) => (Services ?? []).some(connectKind), needsNode: true, since: MESH_LOG_VERSION },
+  cluster_network: {
+    isUsedBy: ({ Networks }) => (Networks ?? []).some(({ Mode }) => Mode === CLUSTER_MODE),
+    needsNode: true,
+    since: CLUSTER_NETWORK_LOG_VERSION,
+  },
 };
 
 export function restartsRolling({ Templates, Vault }: Task): boolean {
