@@ -5,6 +5,7 @@ import { compareTexts } from "@steppe/shared";
 
 import { checkDependencies, isActive } from "./dependencies.js";
 import { decodeFile, type ReadFile, readRegularFile } from "./files.js";
+import { inlineFilesAsConfigs } from "./inline-files.js";
 import { interpolateTree } from "./interpolation.js";
 import { Budget } from "./limits.js";
 import { merge, resolveExtends } from "./merge.js";
@@ -107,7 +108,8 @@ function readProject(options: LoadOptions, report: Report): Node {
   let root: Node = { file, line: 1, value: new Map() };
   for (const document of documents) {
     refuseOtherFormats(document);
-    const read = composeFile(interpolateTree(document, variables), { path: [], report, budget, resolvePath });
+    const interpolated = interpolateTree(inlineFilesAsConfigs(document, report), variables);
+    const read = composeFile(interpolated, { path: [], report, budget, resolvePath });
     if (read !== undefined) root = merge(root, read, budget);
   }
   const all = entriesOf(childOf(root, "services"));

@@ -80,8 +80,6 @@ const longMount = object(
     // Keys of Coolify's templates.
     is_directory: ignored,
     isDirectory: ignored,
-    content: (node, context) =>
-      refuse(node, context, "is not a key of Compose. Put the text into `configs`, or into a file."),
   },
   { required: ["type", "target"] },
 );

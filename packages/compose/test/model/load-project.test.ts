@@ -131,6 +131,27 @@ describe("the model", () => {
     expect(service(web("user: $A $B $C ${D-none} $PWD"), options).user).toBe("3 23 1 none /srv/shop");
   });
 
+  test("has a config for a mount with `content`, whose text is not interpolated", () => {
+    const file = web(
+      "configs: [content-1]",
+      "volumes: [{ type: bind, source: ./run, target: $A/run, content: 'echo ${1}' }, /data]",
+    );
+    const { project, problems, warnings } = load(
+      `${file}  other: { image: a, volumes: ["./run:/other:ro"] }\nconfigs: { content-1: { content: own } }`,
+      { environment: { A: "/bin" } },
+    );
+    expect(lines([...problems, ...warnings])).toEqual([expect.stringContaining(":5 web: Compose has no `content`")]);
+    expect(project.configs).toMatchObject({ "content-1": { content: "own" }, "content-2": { content: "echo ${1}" } });
+    expect(project.services).toMatchObject({
+      web: {
+        configs: [{ source: "content-1" }, { source: "content-2", target: "/bin/run", mode: "0755" }],
+        volumes: [{ target: "/data" }],
+      },
+      other: { configs: [{ source: "content-2", target: "/other" }] },
+    });
+    expect(project.services.other.volumes).toBeUndefined();
+  });
+
   test("treats the names of Object's members as any others", () => {
     const file = `services:
       __proto__: { image: a, environment: { __proto__: $toString }, env_file: e, volumes: ["constructor:/a"] }
@@ -210,7 +231,7 @@ services:
     [web("ports: ['localhost:80:80']"), 4, "an IP address"],
     [web("ports: [{ target: 80, host_ip: '' }]"), 4, "an IP address"],
     [web("volumes: ['$DATA:/data']"), 4, "Check the variable DATA."],
-    [web("volumes: [{ type: bind, source: a, target: /a, content: b }]"), 4, "into `configs`"],
+
     [web("user: ${A"), 4, "Write `$$`"],
     [web("user: *a"), 4, "No anchor `&a`"],
     [web("user: a", "\tinit: true"), 5, "tab"],
