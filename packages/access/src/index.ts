@@ -56,3 +56,6 @@ export {
 } from "./machines/certificates.js";
 export { machineErrors } from "./machines/errors.js";
 export { generateMachineKey, isSignedBy, publicKeyText, signCertificateRequest } from "./machines/machine-key.js";
+export { ACME } from "./https/acme-client.js";
+export { type Acme, type AcmeAccount, AcmeProblem, type OrderProgress } from "./https/acme.js";
+export { hasRootKey, httpsSecretOf, ingressKeysOf, withHttpsSecret } from "./https/https-cipher.js";

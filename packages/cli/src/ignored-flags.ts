@@ -33,7 +33,7 @@ export const SCOPES: Readonly<Record<string, Scope>> = {
   ...each(["migrate switch", "migrate status"], NAMESPACE),
   ...each(["operator api", "context add", "context env", "completion"], NAMESPACE),
   ...each(["node", "server", "operator", "system", "monitor", "agent-info", "plugin", "quota", "namespace"], CLUSTER),
-  ...each(["acl", "login", "mesh", "cluster", "setup vault"], CLUSTER),
+  ...each(["acl", "login", "mesh", "cluster", "setup"], CLUSTER),
   ...each(["acl token create", "acl token update"], cluster("a token's policies decide which namespaces it can use")),
   ...each(["intention list", "intention check"], cluster(INTENTIONS)),
   intention: allNamespaces(INTENTIONS),
@@ -141,6 +141,10 @@ export const COMBINATIONS: Readonly<Record<string, readonly Combination[]>> = {
   "operator raft remove-peer": [["peer-address", "with -peer-id", "refuse"]],
   "tls ca create": [["additional-domain", "without -name-constraint", "refuse"]],
   "monitor export": [["logs-since", "without -service-name"]],
+  "setup ingress": [
+    ["email acme-directory acme-ca-file image driver node-pool node-class memory detach", "with -destroy", "refuse"],
+    ["yes", "without -destroy"],
+  ],
   "setup vault": [
     ["destroy jwks-url jwks-ca-file auth-path kv-path", "with -check"],
     ["json t", "without -check"],

@@ -13,6 +13,7 @@ import { jobCommands } from "./commands/jobs/jobs.js";
 import { scalingCommands } from "./commands/jobs/scaling.js";
 import { keyringCommands } from "./commands/keyring.js";
 import { machineCommands } from "./commands/machines.js";
+import { httpsCommands } from "./commands/https.js";
 import { meshCommands } from "./commands/mesh.js";
 import { migrateCommands } from "./commands/migration.js";
 import { namespaceCommands } from "./commands/namespaces.js";
@@ -35,6 +36,7 @@ export const commands: readonly Command[] = [
   ...poolCommands,
   ...variableCommands,
   ...volumeCommands,
+  ...httpsCommands,
   ...meshCommands,
   ...clusterCommands,
   ...machineCommands,

@@ -4,7 +4,7 @@ import * as path from "node:path";
 import { createDrivers, describeDrivers } from "@steppe/drivers";
 import { MemoryDirectories } from "@steppe/linux";
 import { type Clock, errorMessage, inBackground, type Logger, must, NS_PER_MS, sleep } from "@steppe/shared";
-import { type Node, nodeToken, USAGE_SLOT_MS } from "@steppe/structs";
+import { isIngressAllocation, type Node, nodeToken, USAGE_SLOT_MS } from "@steppe/structs";
 
 import type { Client, ClientOptions, ClientStats } from "./client-interface.js";
 import { type ClientConfig, inheritedVariables } from "./config/config.js";
@@ -170,7 +170,7 @@ class NodeAgent implements Client {
     logger.info("the node is drained before the agent stops");
     const startedMs = clock.monotonicMs();
     const isPending = ({ terminal, allocation }: AllocationRunner): boolean =>
-      !terminal && !(spec.IgnoreSystemJobs && /^sys/.test(allocation.Job.Type));
+      !terminal && !isIngressAllocation(allocation) && !(spec.IgnoreSystemJobs && /^sys/.test(allocation.Job.Type));
     const isBusy = (): boolean =>
       [...allocations.values()].some(isPending) ||
       hooks.some((hook) => hook.isReleasing?.((id) => allocations.get(id)));

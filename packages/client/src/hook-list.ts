@@ -3,6 +3,7 @@ import { csiHooks, csiVolumeHook } from "./hooks/csi/hook.js";
 import { CSI_ENDPOINTS } from "./hooks/csi/server-calls.js";
 import { directoryHook } from "./hooks/directory/hook.js";
 import { gpusHook } from "./hooks/gpus/hook.js";
+import { httpsHook } from "./hooks/https/hook.js";
 import { identityHook } from "./hooks/identity/hook.js";
 import { meshHook } from "./hooks/mesh/hook.js";
 import { networkHook } from "./hooks/network/hook.js";
@@ -30,6 +31,7 @@ export const HOOKS: readonly HookFactory[] = [
   taskApiHook,
   identityHook,
   meshHook,
+  httpsHook,
   vaultHook,
   secretsHook,
   artifactsHook,

@@ -40,3 +40,7 @@ export { SCHEDULER_KINDS } from "./evaluations/evaluation-broker.js";
 export { AbandonedRestores } from "./backup/abandoned-restores.js";
 export { dispatchedChild } from "./jobs/job-children.js";
 export { MachineManager, nodesByMachine, rotateMachineAuthority } from "./machines.js";
+export { CertificateManager } from "./https/certificate-manager.js";
+export { describeDomain, domainStatuses, ingressProblem, isDomainWanted } from "./https/domain-status.js";
+export { domainRows, usableCertificate } from "./https/order-schedule.js";
+export { instancesOf, isProxyServing, namedDomains, proxiesOf } from "./https/routes.js";

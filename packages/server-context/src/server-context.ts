@@ -2,6 +2,7 @@ import type { Readable } from "node:stream";
 
 import type {
   AclSettings,
+  Acme,
   Keyring,
   ManagedTls,
   NodeIdentities,
@@ -142,6 +143,8 @@ export interface ServerContext extends PipelineContext {
   readonly nodeAgents: NodeAgents;
   readonly regions: RegionCalls;
   readonly keyring: Keyring;
+  /** The way to the certificate authority of the ingress. */
+  readonly acme: Acme;
   /** Absent unless the cluster issues its own certificates. */
   readonly managedTls?: ManagedTls | undefined;
   /** The local agent. */

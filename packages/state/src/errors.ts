@@ -22,6 +22,12 @@ export const errors = defineErrors({
     message: 'the dependencies of job "{jobID}" form a cycle, so nothing would ever start: {cycle}',
     status: 400,
   },
+  domainTaken: {
+    message:
+      '{domain} belongs to the job "{jobID}" in the namespace "{namespace}", until that job drops it or is purged',
+    status: 400,
+  },
+  ingressChanged: { message: "the ingress or its certificates were changed meanwhile: try again", status: 409 },
   joinTokenRefused: { message: "the join token {reason}: `steppe cluster token create` makes a new one", status: 403 },
   joinTokenRole: {
     message: "the join token is for a {allowed}, not for a {role}: use one from `steppe cluster token create {role}`",

@@ -112,3 +112,6 @@ export {
 export type { JobWriteResult } from "./commands/jobs/jobs.js";
 export { usableJoinToken } from "./rules/machines.js";
 export { ACL_BOOTSTRAP_KEY } from "./commands/access/acl.js";
+export { httpsRowKey, type HttpsWrite } from "./commands/https.js";
+export { domainConflict, encryptsHttpsRows, HTTPS_TABLES, jobsWithDomain } from "./rules/https.js";
+export { orderKey } from "./schema/rows.js";

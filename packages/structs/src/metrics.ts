@@ -23,6 +23,7 @@ const group = declareFor("leader", "gauge", ["job", "namespace", "task_group"]);
 const queue = declareFor("leader", "gauge", ["engine_id", "engine", "namespace"]);
 const leaderCounter = declareFor("leader", "counter");
 const loop = declareFor("leader", "gauge", ["loop"]);
+const domain = declareFor("leader", "gauge", ["domain", "namespace"]);
 const loopCounter = declareFor("leader", "counter", ["loop"]);
 const NODE = ["node_id", "datacenter", "node_class", "node_pool", "node_status", "node_scheduling_eligibility"];
 const client = declareFor("client", "gauge", NODE);
@@ -120,6 +121,8 @@ export const METRICS = {
   "steppe.leader.loop.failing": loop("0 or 1", "whether the loop has work whose last attempt failed"),
   "steppe.leader.loop.failures": loopCounter("runs", "runs of the loop that failed; only for Prometheus"),
   "steppe.leader.loop.repairs": loopCounter("repairs", "work that only a full pass found; only for Prometheus"),
+  "steppe.https.certificate_remaining_seconds": domain("s", "time until the certificate expires; 0 without one"),
+  "steppe.https.certificate_remaining_ratio": domain("0 to 1", "the same, as a share of the certificate's lifetime"),
   "steppe.work.queued": queue("work items", "work items waiting for an instance"),
   "steppe.work.delayed": queue("work items", "work items waiting for another attempt"),
   "steppe.work.leased": queue("work items", "work items in progress"),

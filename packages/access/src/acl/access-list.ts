@@ -1,4 +1,4 @@
-import type { NamedRule, PolicyRules } from "@steppe/structs";
+import { INGRESS_JOB, type NamedRule, type PolicyRules } from "@steppe/structs";
 
 import { Glob } from "@steppe/shared";
 import { DENY, expandRule, VARIABLE_CAPABILITIES } from "./capabilities.js";
@@ -57,6 +57,19 @@ interface VariableRule {
 
 type Scope = "node" | "agent" | "operator" | "quota" | "plugin";
 
+/** All that a policy can grant in the namespace of the ingress, whose tasks have the private keys of all teams. */
+const INGRESS_CAPABILITIES: ReadonlySet<string> = new Set([
+  "list-jobs",
+  "read-job",
+  "parse-job",
+  "list-scaling-policies",
+  "read-scaling-policy",
+  "read-job-scaling",
+  "csi-list-volume",
+  "csi-read-volume",
+  "host-volume-read",
+]);
+
 /** The size limit of each lookup cache. The names come from requests, so it needs one. */
 const CACHE_SIZE_MAX = 4096;
 
@@ -80,6 +93,7 @@ export class AccessList {
 
   /** Whether the capability is granted in the namespace. */
   namespace(capability: string, namespace: string): boolean {
+    if (namespace === INGRESS_JOB.Namespace && !INGRESS_CAPABILITIES.has(capability)) return false;
     let grant = this.#byNamespace.get(namespace);
     if (grant === undefined && !this.#byNamespace.has(namespace)) {
       grant = this.#namespaces.find(namespace);

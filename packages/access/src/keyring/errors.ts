@@ -29,6 +29,11 @@ export const keyringErrors = defineErrors({
       "root key in use, cannot delete: the secrets of {count} CSI volumes are encrypted with it. The leader moves them to the active key within seconds, if it can open this one",
     status: 400,
   },
+  keyHoldsCertificates: {
+    message:
+      "root key in use, cannot delete: keys of HTTPS certificates are encrypted with it. The leader moves them to the active key within seconds, if it can open this one",
+    status: 400,
+  },
   keyHoldsAuthority: {
     message:
       "root key in use, cannot delete: the key of a certificate authority is encrypted with it. The leader moves that to the active key within seconds, if it can open this one",

@@ -1,5 +1,5 @@
 import { fingerprintOf } from "@steppe/peers";
-import type { ReadView } from "@steppe/state";
+import { encryptsHttpsRows, type ReadView } from "@steppe/state";
 import type { RootKey } from "@steppe/structs";
 
 import { KeyState } from "./keyring.js";
@@ -25,12 +25,13 @@ export const encryptsAuthority = (view: Pick<ReadView, "scan">, { KeyID }: RootK
   [...view.scan("meshAuthority"), ...view.scan("machineAuthority")].some((authority) => authority.KeyID === KeyID);
 
 /** The root keys of a state whose secrets are still needed. */
-export function neededRootKeys(view: Pick<ReadView, "scan" | "scanIndex">): RootKey[] {
+export function neededRootKeys(view: Pick<ReadView, "scan" | "scanIndex" | "byIndex">): RootKey[] {
   return [...view.scan("rootKeys")].filter((key) => {
     const [variable] = view.scanIndex("variables", "byKey", { prefix: key.KeyID });
     const [volume] = view.scanIndex("csiVolumes", "byKey", { prefix: key.KeyID });
     const [run] = view.scanIndex("jobRuns", "byKey", { prefix: key.KeyID });
-    return isSecretNeeded(key, (variable ?? volume ?? run) !== undefined) || encryptsAuthority(view, key);
+    const encryptsRows = (variable ?? volume ?? run) !== undefined || encryptsHttpsRows(view, key.KeyID);
+    return isSecretNeeded(key, encryptsRows) || encryptsAuthority(view, key);
   });
 }
 

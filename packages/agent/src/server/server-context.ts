@@ -1,5 +1,5 @@
 import type { Client } from "@steppe/client";
-import { type Keyring, NodeIdentities, OidcRequests, WorkloadIdentities } from "@steppe/access";
+import { ACME, type Keyring, NodeIdentities, OidcRequests, WorkloadIdentities } from "@steppe/access";
 import { type ClusterOperations, type ServerContext, withClusterID } from "@steppe/server-context";
 import {
   type GossipKeys,
@@ -19,6 +19,7 @@ import {
   KeyringManager,
   LeaderLoops,
   LogVersions,
+  CertificateManager,
   MachineManager,
   MultiregionWatcher,
 } from "@steppe/leader";
@@ -97,6 +98,7 @@ export function makeContext(options: ContextParts): { context: NomadContext; loo
     managedTls: managedTlsOf(options),
     identities: new WorkloadIdentities(signing, configuration.settings.vault.default_identity),
     nodeIdentities: new NodeIdentities(signing),
+    acme: ACME,
     events: makeEvents(configuration, state),
     agent: makeAgentOperations(parts, membership),
     ...(configuration.client === undefined ? {} : { client: clientPart(options.client, parts.chosenServers) }),
@@ -169,6 +171,7 @@ function makeLoops(
     more: [
       new KeyringManager(context),
       ...(context.managedTls === undefined ? [] : [new MachineManager(context)]),
+      new CertificateManager(context),
       new CSIClaimDriver(context),
       new AbandonedRestores(context),
       new LogVersions(context, raft, membership),

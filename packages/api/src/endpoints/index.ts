@@ -12,6 +12,7 @@ import { systemEndpoints } from "./cluster/system.js";
 import { csiEndpoints } from "./csi.js";
 import { deploymentEndpoints } from "./deployments.js";
 import { evaluationEndpoints } from "./evaluations.js";
+import { httpsEndpoints } from "./https.js";
 import { jobHistoryEndpoints } from "./jobs/job-history.js";
 import { jobOperationEndpoints, scalingEndpoints } from "./jobs/job-operations.js";
 import { jobParseEndpoints } from "./jobs/job-parse.js";
@@ -48,6 +49,7 @@ export const endpoints = {
   ...allocationEndpoints,
   ...clientEndpoints,
   ...serviceEndpoints,
+  ...httpsEndpoints,
   ...evaluationEndpoints,
   ...eventEndpoints,
   ...deploymentEndpoints,

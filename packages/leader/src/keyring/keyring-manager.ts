@@ -1,5 +1,5 @@
 import { nowNs, NS_PER_MS, yieldToEventLoop } from "@steppe/shared";
-import { NO_ROOT_KEY } from "@steppe/state";
+import { encryptsHttpsRows, HTTPS_TABLES, type HttpsWrite, NO_ROOT_KEY } from "@steppe/state";
 import { type EncryptedVariable, MACHINE_AUTHORITY_KEY, MESH_AUTHORITY_KEY, type RootKey } from "@steppe/structs";
 
 import {
@@ -9,12 +9,14 @@ import {
   encryptRunOutput,
   encryptsAuthority,
   encryptVolume,
+  httpsSecretOf,
   keyringErrors,
   KeyState,
   neededRootKeys,
   sealingKeys,
   signaturesEndMs,
   variableContext,
+  withHttpsSecret,
 } from "@steppe/access";
 import type { ServerContext } from "@steppe/server-context";
 import { fingerprintOf, type Member } from "@steppe/peers";
@@ -28,12 +30,13 @@ type KeyringContext = Pick<
 const INTERVAL_MS = 2000;
 const VARIABLES_PER_COMMAND = 100;
 const VOLUMES_PER_COMMAND = 20;
+const CERTIFICATES_PER_COMMAND = 20;
 const RUNS_PER_COMMAND = 20;
 
 /**
  * Manages the root keys: creates the first one, wraps them for new servers, activates prepublished keys on schedule,
  * prepublishes the next key halfway through the active one's period, re-encrypts variables after a full rotation,
- * encrypts CSI volumes and the output of runs with the active key, and deletes unused keys.
+ * encrypts CSI volumes, the output of runs and the keys of the ingress with the active key, and deletes unused keys.
  */
 export class KeyringManager implements Reconciler {
   readonly name = "keyring";
@@ -59,6 +62,7 @@ export class KeyringManager implements Reconciler {
     await this.#rekeyAuthorities(active);
     await this.#encryptVolumes(keys, signal);
     await this.#rekeyRunOutputs(keys, signal);
+    await this.#rekeyHttps(keys, signal);
     const nowMs = this.#context.clock.nowMs();
     const rotationMs = this.#context.config.settings.root_key_rotation_threshold;
     const waiting = keys.filter((key) => key.State === KeyState.prepublished);
@@ -182,7 +186,21 @@ export class KeyringManager implements Reconciler {
     }
   }
 
+  async #rekeyHttps(keys: readonly RootKey[], signal: AbortSignal): Promise<void> {
+    const { state, keyring, propose } = this.#context;
+    for (const { KeyID } of keys.filter((key) => key.State !== KeyState.active && keyring.canOpen(key)))
+      for (const table of HTTPS_TABLES)
+        while (!signal.aborted) {
+          const rows = state.byIndex(table, "byKey", KeyID).slice(0, CERTIFICATES_PER_COMMAND);
+          if (rows.length === 0) break;
+          const stored = rows.map((row) => ({ table, row }) as HttpsWrite);
+          const writes = stored.map((write) => withHttpsSecret(keyring, write, httpsSecretOf(keyring, write)));
+          await propose("httpsWrite", { writes });
+        }
+  }
+
   #encryptsRows({ KeyID }: RootKey): boolean {
+    if (encryptsHttpsRows(this.#context.state, KeyID)) return true;
     const tables = ["variables", "csiVolumes", "jobRuns"] as const;
     return tables.some((table) => this.#context.state.byIndex(table, "byKey", KeyID).length > 0);
   }

@@ -13,6 +13,7 @@ import {
   type DesiredTransition,
   EvalTrigger,
   findGroup,
+  isIngressAllocation,
   JobType,
   nameIndex,
   type Node,
@@ -179,7 +180,10 @@ export class Drainer implements Reconciler {
   }
 
   #drain(node: Node, round: Round): "empty" | "busy" {
-    const left = this.#context.state.byIndex("allocations", "byNode", node.ID).filter((one) => !terminalStatus(one));
+    // The ingress stays, because DNS still sends callers to this node.
+    const left = this.#context.state
+      .byIndex("allocations", "byNode", node.ID)
+      .filter((one) => !terminalStatus(one) && !isIngressAllocation(one));
     const leaving = node.DrainStrategy?.IgnoreSystemJobs ? left.filter((alloc) => !isSystem(alloc)) : left;
     // A plan that was accepted before the drain began could still place an allocation on this node.
     if (leaving.length === 0) return this.#applier.isPlacingOn(node.ID) ? "busy" : "empty";

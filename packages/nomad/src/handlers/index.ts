@@ -21,6 +21,9 @@ import { deploymentWriteHandlers } from "./deployments/deployment-writes.js";
 import { deploymentHandlers } from "./deployments/deployments.js";
 import { evaluationHandlers } from "./evaluations/evaluations.js";
 import { schedulerWorkerHandlers } from "./evaluations/scheduler-workers.js";
+import { domainHandlers } from "./https/domains.js";
+import { ingressHandlers } from "./https/ingress.js";
+import { proxyHandlers } from "./https/proxies.js";
 import { jobActionHandlers } from "./jobs/job-actions.js";
 import { jobLaunchHandlers } from "./jobs/job-launches.js";
 import { jobLogHandlers } from "./jobs/job-logs.js";
@@ -78,6 +81,9 @@ export const handlers: Handlers = {
   ...allocationHandlers,
   ...clientHandlers,
   ...serviceHandlers,
+  ...ingressHandlers,
+  ...domainHandlers,
+  ...proxyHandlers,
   ...evaluationHandlers,
   ...eventHandlers,
   ...deploymentHandlers,

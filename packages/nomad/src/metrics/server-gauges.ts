@@ -3,6 +3,7 @@ import { JobType, type MetricName } from "@steppe/structs";
 
 import type { ServerContext } from "@steppe/server-context";
 import { blockedGauges } from "./blocked-gauges.js";
+import { certificateGauges } from "./certificate-gauges.js";
 import { jobGauges, type JobSummaryOptions } from "./job-gauges.js";
 import { type LeaderLoops, SCHEDULER_KINDS } from "@steppe/leader";
 import { failureTolerance, type RaftDriver } from "@steppe/peers";
@@ -103,6 +104,7 @@ export function registerServerGauges(metrics: MetricsRegistry, sources: GaugeSou
       ...ofJobs,
       ...ofQueues,
       ...ofBlocked,
+      ...(leads ? certificateGauges(context.state, context.clock.nowMs()) : []),
       ...(leads ? loopGauges(sources) : []),
     ]);
   });

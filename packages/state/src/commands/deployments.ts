@@ -8,6 +8,7 @@ import {
   ZERO_TIME,
 } from "@steppe/structs";
 import { errors } from "../errors.js";
+import { domainConflict } from "../rules/https.js";
 import type { LeaderDecision } from "../rules/retention.js";
 import { type Allocation, type Deployment, type Evaluation, type Job, jobKey } from "../schema/rows.js";
 import { formatTimestamp } from "../timestamp.js";
@@ -60,7 +61,8 @@ function checkRollback(txn: Txn, job: Job | null | undefined, decidedAt: number 
 }
 
 function putJobAndEvaluation(txn: Txn, job: Job | null | undefined, evaluation: Evaluation | null | undefined): void {
-  if (job) {
+  // A version that was marked as stable by hand can have a domain that another namespace has taken since.
+  if (job && !domainConflict(txn, job)) {
     const written = upsertJob(txn, job, null);
     if (evaluation) evaluation.JobModifyIndex = written.JobModifyIndex;
   }

@@ -127,4 +127,5 @@ export const COMMAND_IDS = {
   164: "machinesCollect",
   180: "servicesUpdate",
   181: "serviceDelete",
+  200: "httpsWrite",
 } as const;

@@ -51,6 +51,7 @@ import {
 } from "./csi.js";
 import { deploymentAllocHealth, deploymentDelete, deploymentPromote, deploymentStatusUpdate } from "./deployments.js";
 import { evalDelete, evalUpsert } from "./evaluations.js";
+import { httpsWrite } from "./https.js";
 import { COMMAND_IDS } from "./ids.js";
 import { jobEventsKeep, jobRunOutputsSet, jobRunsRecord } from "./jobs/job-history.js";
 import { jobLaunch, periodicSkip } from "./jobs/job-launches.js";
@@ -133,6 +134,7 @@ export const commands = {
   machineJoin,
   machineSet,
   machinesCollect,
+  httpsWrite,
   meshAuthoritySet,
   virtualAddressesAssign,
   nodeCoordinatesSet,

@@ -1,5 +1,6 @@
 import type { RootKey } from "@steppe/structs";
 import { errors } from "../errors.js";
+import { encryptsHttpsRows } from "../rules/https.js";
 import { command } from "./command.js";
 
 export interface RootKeyUpsertPayload {
@@ -33,7 +34,7 @@ export const rootKeyWrap = command<{ wrapped: Record<string, Record<string, stri
   },
 });
 
-/** The active key cannot be deleted, nor a key that still encrypts variables, volumes or runs unless `force` is set. */
+/** The active key cannot be deleted, nor a key that still encrypts rows unless `force` is set. */
 export const rootKeyDelete = command<{ keyIDs: string[]; force: boolean }, { index: number }>({
   apply: (txn, { keyIDs, force }) => {
     for (const id of keyIDs) {
@@ -42,6 +43,7 @@ export const rootKeyDelete = command<{ keyIDs: string[]; force: boolean }, { ind
       if (!force && txn.byIndex("variables", "byKey", id).length > 0) throw errors.rootKeyInUse();
       if (!force && txn.byIndex("csiVolumes", "byKey", id).length > 0) throw errors.rootKeyInUse();
       if (!force && txn.byIndex("jobRuns", "byKey", id).length > 0) throw errors.rootKeyInUse();
+      if (!force && encryptsHttpsRows(txn, id)) throw errors.rootKeyInUse();
     }
     for (const id of keyIDs) txn.delete("rootKeys", id);
     return { index: txn.index };

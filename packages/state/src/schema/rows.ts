@@ -163,3 +163,5 @@ export const CSI_INDEX_VALUE = "csi";
 
 /** The value of `byKey` for a CSI volume whose secrets are not encrypted yet. */
 export const NO_ROOT_KEY = "none";
+
+export const orderKey = (domain: string, directory: string): string => `${domain}\0${directory}`;

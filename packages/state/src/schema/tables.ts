@@ -4,6 +4,7 @@ import {
   type AclToken,
   type AuthMethod,
   type BindingRule,
+  type CertificateOrder,
   type CollectedEvents,
   type ConsulBindingRule,
   type ConsulPolicy,
@@ -12,11 +13,15 @@ import {
   type CSIClaim,
   type CSISnapshotRecord,
   type CSIVolume,
+  type DomainCertificate,
+  domainsOf,
   type DynamicHostVolume,
   type EncryptedVariable,
   hasVolumeSecrets,
   heldServiceNames,
   type ImportRecord,
+  type Ingress,
+  INGRESS_KEY,
   type JoinToken,
   type Machine,
   MACHINE_AUTHORITY_KEY,
@@ -78,6 +83,7 @@ import {
   type NodePool,
   type PreparedQuery,
   type PeriodicLaunch,
+  orderKey,
   queueKey,
   queuePrefix,
   type RestorePart,
@@ -179,6 +185,10 @@ function heldNameKeys(job: Job): string[] | undefined {
 const listedNameKey = ({ Unlisted, NodeID, ServiceName, Namespace }: ServiceRegistration): string | undefined =>
   Unlisted || NodeID === MIRROR_NODE_ID ? undefined : `${ownedName(ServiceName)}\0${Namespace}`;
 
+const ifListed = (values: readonly string[] | null | undefined) => (values?.length ? values : undefined);
+
+const byRootKey = { value: ({ KeyID }: { KeyID: string }) => KeyID || undefined };
+
 const JOB_HISTORY = { setsRowIndexes: false, addedLater: true } as const;
 
 const byStorage = { value: storageKey, fixed: true };
@@ -201,6 +211,7 @@ export const tables = {
       onEveryNode: { value: ({ Type }: Job) => (Type === "system" || Type === "sysbatch" ? Type : undefined) },
       withCSIPlugin: { value: (row: Job) => (!row.Stop && runsCSIPlugin(row) ? CSI_INDEX_VALUE : undefined) },
       byOwnedName: { value: heldNameKeys, addedLater: true },
+      byDomain: { value: (row: Job) => ifListed(domainsOf(row)), addedLater: true },
     },
     { changesKept: CHANGES_KEPT },
   ),
@@ -208,7 +219,10 @@ export const tables = {
   jobVersions: table(
     "jobVersions",
     (row: Job) => versionKey(row.Namespace, row.ID, row.Version),
-    { byOwnedName: { value: (row: Job) => (row.Stable ? heldNameKeys(row) : undefined), addedLater: true } },
+    {
+      byOwnedName: { value: (row: Job) => (row.Stable ? heldNameKeys(row) : undefined), addedLater: true },
+      byDomain: { value: (row: Job) => (row.Stable ? ifListed(domainsOf(row)) : undefined), addedLater: true },
+    },
     { setsRowIndexes: false },
   ),
   jobSummaries: table(
@@ -425,8 +439,17 @@ export const tables = {
       byAlloc: { value: (row: ServiceRegistration) => row.AllocID },
       byNode: { value: (row: ServiceRegistration) => row.NodeID },
       byOwnedName: { value: listedNameKey, addedLater: true },
+      byDomain: { value: (row: ServiceRegistration) => ifListed([...new Set(row.HTTPS)]), addedLater: true },
     },
     { changesKept: CHANGES_KEPT },
+  ),
+  ingress: table("ingress", (_: Ingress) => INGRESS_KEY, { byKey: byRootKey }, { addedLater: true }),
+  certificates: table("certificates", (row: DomainCertificate) => row.Domain, { byKey: byRootKey }, { addedLater: true }),
+  certificateOrders: table(
+    "certificateOrders",
+    (row: CertificateOrder) => orderKey(row.Domain, row.Directory),
+    { byKey: byRootKey },
+    { addedLater: true },
   ),
   controllerHosts: table("controllerHosts", (row: ControllerHost) => row.ID, {
     byToken: { value: (row: ControllerHost) => row.TokenHash, unique: true },

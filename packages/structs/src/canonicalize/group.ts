@@ -5,6 +5,7 @@ import { findGroup } from "../objects/jobs/find-group.js";
 import type { Job } from "../objects/jobs/job.js";
 import type { MigrateStrategy, ReschedulePolicy, UpdateStrategy } from "../objects/jobs/policies.js";
 import type { TaskGroup } from "../objects/jobs/task-group.js";
+import { httpsServicesOf } from "../rules/https.js";
 import { nodeFeaturesOf } from "../rules/jobs/job-features.js";
 import type { Input } from "../schema/builders.js";
 import { merge, mergeMigrate, mergeUpdate } from "./merge.js";
@@ -32,6 +33,9 @@ export interface JobDefaults {
   reschedule: ReschedulePolicy | null;
   context: CanonicalizeContext;
 }
+
+/** The proxies need time to learn that an instance is leaving, and its open requests need time to end. */
+const HTTPS_SHUTDOWN_DELAY_NS = 5e9;
 
 const NOMAD_SERVICES: Readonly<Constraint> = Object.freeze({
   LTarget: "${attr.nomad.service_discovery}",
@@ -64,6 +68,7 @@ export function canonicalGroup(input: Input<TaskGroup>, group: TaskGroup, defaul
     const task = group.Tasks[i];
     if (task) canonicalTask(input.Tasks?.[i] ?? {}, task, { job, group });
   }
+  if (httpsServicesOf(group).length > 0) group.ShutdownDelay ??= HTTPS_SHUTDOWN_DELAY_NS;
   canonicalConnect(group, job);
   addImplicitConstraints(group, job);
 }

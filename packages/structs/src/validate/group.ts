@@ -10,6 +10,7 @@ import { runsContainers } from "../rules/nodes.js";
 import { validateConstraints } from "./constraint.js";
 import { validateCSI } from "./csi.js";
 import { validateFeatures } from "./features.js";
+import { validateHttps } from "./https.js";
 import { connectWarnings, validateConnect } from "./mesh.js";
 import { validateTask } from "./task.js";
 import { NAME_CHARACTERS_MAX, nest, quote } from "./text.js";
@@ -40,6 +41,7 @@ export function validateGroup(job: Job, group: TaskGroup): string[] {
   validateUpdate(job, group, errors);
   validateMigrate(job, group, errors);
   validateFeatures(job, group, errors);
+  validateHttps(job, group, errors);
   validateCSI(group, errors);
   validateConnect(job, group, errors);
   if (group.EphemeralDisk.SizeMB < 10) errors.push(`Minimum DiskMB value is 10; got ${group.EphemeralDisk.SizeMB}`);

@@ -4,6 +4,7 @@ import { SteppeError } from "@steppe/shared";
 import { errorLine, errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
 import { describeFailure, monitorEvaluation, waitLines } from "../deployments/monitor.js";
+import { reportUrls } from "../https/domains.js";
 import { checkWaitable, monitorCompletion } from "./job-completion.js";
 import { nextLaunchText } from "./job-launches.js";
 import { type ApiJob, readJob } from "./job-source.js";
@@ -29,6 +30,7 @@ export async function runJob(invocation: Invocation): Promise<number> {
   if (response.Warnings !== "") out.line(out.colour("yellow", `Job Warnings:\n${response.Warnings}\n`));
   const code = await followEvaluation(invocation, response, { action: "registration", job });
   if (flags.switch("detach") && response.EvalID !== "") out.line(`Job Modify Index: ${response.JobModifyIndex}`);
+  if (code === 0 && !flags.switch("detach")) await reportUrls(invocation, job);
   return flags.switch("wait") ? monitorCompletion(invocation, job.ID, response.JobModifyIndex) : code;
 }
 

@@ -8,6 +8,7 @@ import { newestFirst, printAllocations, printDeployments } from "../../objects/t
 import { byId, type NamespacedId } from "../../request.js";
 import { printDeployment } from "../deployments/deployment-output.js";
 import { failureLines, waitLines } from "../deployments/monitor.js";
+import { printDomains } from "../https/domains.js";
 import { isParameterized, nextLaunchText, printLaunches } from "./job-launches.js";
 import { printCollected, printRunSummary } from "./job-runs.js";
 
@@ -123,6 +124,7 @@ async function showJob(invocation: Invocation): Promise<number> {
   printFailures(invocation, evaluations);
   const deployment = await api.request("getJobDeployment", byId(name));
   if (deployment !== null) printDeployment(invocation, deployment, "Latest Deployment");
+  await printDomains(invocation, job);
   printActions(invocation, job);
   if (job.Type.endsWith("batch") && job.ParentID === "") await printRunSummary(invocation, name);
   const allocations = await api.request("listJobAllocations", byId(name, { all: flags.switch("all-allocs") }));

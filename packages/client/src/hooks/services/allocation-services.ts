@@ -201,8 +201,9 @@ export class AllocationServices {
       !this.#published.has(row.ID) &&
       checks.some(({ state }) => state === "pending") &&
       starts.split(",").every((time) => Date.parse(time) < this.#createdMs);
+    // The ingress reads the built-in catalog, so its instances are there also with an external Consul.
     const rows = all
-      .filter((service) => !this.#consulOf(service.row) && !awaitsResult(service))
+      .filter((service) => (!this.#consulOf(service.row) || service.row.HTTPS) && !awaitsResult(service))
       .map(({ row, checks }) => {
         const last = this.#published.get(row.ID)?.Checks ?? [];
         const kept = (check: CheckRunner) =>
@@ -289,6 +290,7 @@ export class AllocationServices {
         TaggedAddresses: env.interpolateValue(service.TaggedAddresses) as Record<string, string>,
       }),
       ...(service.EnableTagOverride && { EnableTagOverride: true }),
+      ...(service.HTTPS?.length && !sidecarOf ? { HTTPS: service.HTTPS } : {}),
       ...(own && meshFields(service, env)),
       ...(sidecarOf && sidecarFields(sidecarOf, this.#keyOf(defined, sidecarOf).ID, allocation, env)),
     };
@@ -373,7 +375,7 @@ export class AllocationServices {
       // A script must not fail only because its task is restarting.
       probe: async (timeoutMs, signal) =>
         this.#options.handle(task) ? await options.probe(timeoutMs, signal) : undefined,
-      onChange: onCheckChange,
+      onChange: row.HTTPS ? options.onChange : onCheckChange,
     });
   }
 

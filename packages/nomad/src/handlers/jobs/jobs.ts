@@ -23,6 +23,7 @@ import {
 import { templateProblems } from "@steppe/template";
 
 import type { ServerContext } from "@steppe/server-context";
+import { domainRefusal, domainWarnings } from "../https/domains.js";
 import type { Handlers } from "../nomad-context.js";
 import { type ListSource, listSource, type ParsedRequest } from "@steppe/pipeline";
 import { errors } from "../../errors.js";
@@ -82,6 +83,8 @@ export const jobHandlers = {
         ...consulWarnings(context, job),
         ...names.refusals,
         ...names.warnings,
+        ...[domainRefusal(context.state, job)?.message ?? []].flat(),
+        ...domainWarnings(context.state, job),
         ...vault.warnings,
         ...(problems.length > 0 ? [] : [...driverFieldWarnings(job), ...missingFeatures(context.state, job)]),
       ]),

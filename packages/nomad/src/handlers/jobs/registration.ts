@@ -35,6 +35,7 @@ import { localRegionCopy, registerInOtherRegions, spansRegions } from "./multire
 import { submitterField } from "./submitter.js";
 import { jobEvaluation } from "@steppe/leader";
 import { admitPluginIDs } from "../csi/ownership.js";
+import { domainRefusal, domainWarnings } from "../https/domains.js";
 import { admitServiceNames, claimServiceNames } from "../services/service-ownership.js";
 
 /** The response fields for a job that was registered only in other regions. */
@@ -166,7 +167,9 @@ export function admitInNamespace(context: ServerContext, request: ParsedRequest,
     : [`job "${job.ID}" is in nonexistent namespace "${job.Namespace}"`];
   if (forbidden.length > 0) throw errors.invalidJob({ text: formatErrors(forbidden) });
   requireVolumes(request, job);
-  return [...admitPluginIDs(context.state, request.identity, job), ...admitServiceNames(context, job)];
+  const refusal = domainRefusal(context.state, job);
+  if (refusal) throw refusal;
+  return [...admitPluginIDs(context.state, request.identity, job), ...admitServiceNames(context, job), ...domainWarnings(context.state, job)];
 }
 
 /**

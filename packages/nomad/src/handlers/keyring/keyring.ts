@@ -1,4 +1,5 @@
 import { nowNs, NS_PER_MS, parseDuration } from "@steppe/shared";
+import { encryptsHttpsRows } from "@steppe/state";
 import { clientTerminal, type RootKey } from "@steppe/structs";
 
 import type { Handlers } from "../nomad-context.js";
@@ -83,7 +84,7 @@ export const keyringHandlers = {
 /**
  * A key cannot be deleted while a row is encrypted with it, or a task may hold an identity that it signed. Servers
  * do not record which key signed what, so every live allocation from before the key's retirement counts.
- * @throws `keyInUse`, `keyHoldsVolumes`, `keyHoldsRuns`, `keyHoldsAuthority`, `keySigned`
+ * @throws `keyInUse`, `keyHoldsVolumes`, `keyHoldsRuns`, `keyHoldsCertificates`, `keyHoldsAuthority`, `keySigned`
  */
 function checkUnused({ state, clock, config }: ServerContext, key: RootKey): void {
   const count = state.byIndex("variables", "byKey", key.KeyID).length;
@@ -92,6 +93,7 @@ function checkUnused({ state, clock, config }: ServerContext, key: RootKey): voi
   if (volumes.length > 0) throw keyringErrors.keyHoldsVolumes({ count: volumes.length });
   const runs = state.byIndex("jobRuns", "byKey", key.KeyID);
   if (runs.length > 0) throw keyringErrors.keyHoldsRuns({ count: runs.length });
+  if (encryptsHttpsRows(state, key.KeyID)) throw keyringErrors.keyHoldsCertificates();
   if (encryptsAuthority(state, key)) throw keyringErrors.keyHoldsAuthority();
   if (key.State === KeyState.prepublished) return;
   const keys = [...state.scan("rootKeys")];

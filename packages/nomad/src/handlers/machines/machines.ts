@@ -1,7 +1,7 @@
 import { certifiedMachine, machineErrors, regionServers, requireManagedTls } from "@steppe/access";
 import { nodesByMachine } from "@steppe/leader";
 import type { ServerContext } from "@steppe/server-context";
-import { clientTerminal, type Machine, MACHINE_ATTRIBUTE, MachineRole, type Node, NodeStatus } from "@steppe/structs";
+import { clientTerminal, isIngressAllocation, type Machine, MACHINE_ATTRIBUTE, MachineRole, type Node, NodeStatus } from "@steppe/structs";
 import { splitAddress } from "@steppe/api";
 import { sleep } from "@steppe/shared";
 
@@ -42,8 +42,9 @@ export const machineHandlers = {
 
 function checkDrained({ state }: ServerContext, { ID, Name }: Machine): void {
   for (const node of nodesByMachine(state).get(ID) ?? []) {
-    if (node.Status === NodeStatus.down || state.byIndex("allocations", "byNode", node.ID).every(clientTerminal))
-      continue;
+    // A drain leaves the ingress running.
+    const allocs = state.byIndex("allocations", "byNode", node.ID).filter((alloc) => !isIngressAllocation(alloc));
+    if (node.Status === NodeStatus.down || allocs.every(clientTerminal)) continue;
     throw errors.notDrained({ name: Name, nodeID: node.ID.slice(0, 8) });
   }
 }

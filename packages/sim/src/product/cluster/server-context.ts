@@ -87,6 +87,7 @@ export function makeContext(parts: ContextParts): { context: NomadContext; loops
     oidcRequests: new OidcRequests(clock),
     regions: { call: absent, names: () => [REGION] },
     keyring,
+    acme: { generateKeys: absent, generateCertificateKey: absent, account: absent },
     identities: new WorkloadIdentities(signing, { aud: [], ttl: 0, extra_claims: {} }),
     nodeIdentities: new NodeIdentities(signing),
     events: undefined,

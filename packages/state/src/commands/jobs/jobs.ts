@@ -11,6 +11,7 @@ import {
   type ScalingPolicy,
 } from "@steppe/structs";
 import { errors } from "../../errors.js";
+import { domainConflict } from "../../rules/https.js";
 import { forgetChildRun, forgetRuns } from "../../rules/jobs/job-history.js";
 import { changedSince, type LeaderDecision } from "../../rules/retention.js";
 import { deleteVolumeClaims } from "../../rules/volumes/volume-claims.js";
@@ -58,6 +59,8 @@ export const jobRegister = command<JobRegisterPayload, JobWriteResult>({
       throw errors.namespaceMissing({ jobID: job.ID, namespace: job.Namespace });
     const cycle = dependencyCycle(job, (namespace, id) => txn.get("jobs", jobKey(namespace, id)));
     if (cycle !== undefined) throw errors.dependencyCycle({ jobID: job.ID, cycle });
+    const conflict = domainConflict(txn, job);
+    if (conflict) throw conflict;
     if (existing && preserveCounts) keepCounts(job, existing);
     const written = upsertJob(txn, job, submission);
     putSubmitter(txn, written, submitter);

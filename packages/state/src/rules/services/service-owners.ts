@@ -34,7 +34,7 @@ export function serviceOwners(view: ReadView, name: string, provider = "consul")
 }
 
 /** `auto_revert` brings a stable version back without an admission. */
-const canRollBack = (job: Job | undefined): boolean =>
+export const canRollBack = (job: Job | undefined): boolean =>
   job !== undefined && !job.Stable && !job.Stop && job.TaskGroups.some(({ Update }) => Update?.AutoRevert);
 
 /** A name of this namespace that another would join, because the change drops the reservation that keeps it out. */

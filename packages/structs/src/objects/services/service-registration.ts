@@ -51,6 +51,8 @@ export const ServiceRegistrationSchema = struct("ServiceRegistration", {
   /** The service itself accepts connections of the mesh. */
   Native: omit(bool()),
   Proxy: omit(ptr(RegisteredProxySchema)),
+  /** The domains whose requests the ingress sends to it. */
+  HTTPS: omit(list(str())),
   /** Set by the servers: another namespace owned the name in Consul's catalog when this was first registered. */
   Unlisted: omit(bool()),
 });
@@ -70,7 +72,7 @@ export const ServiceUpdateRequestSchema = struct("ServiceUpdateRequest", {
 
 /** Returns an instance for the Nomad API, without the fields that only the Consul catalog shows. */
 export function toNomadService(row: ServiceRegistration): ServiceRegistration {
-  const { Provider: _, Meta: _meta, Checks: _checks, Weights: _weights, ...own } = row;
+  const { Provider: _, Meta: _meta, Checks: _checks, Weights: _weights, HTTPS: _domains, ...own } = row;
   const { TaggedAddresses: _addresses, EnableTagOverride: _override, Unlisted: _unlisted, ...rest } = own;
   return rest;
 }

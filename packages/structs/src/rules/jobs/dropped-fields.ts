@@ -10,6 +10,7 @@ const OWN_FIELDS: Fields = {
   max_running: (job) => usesFeature(job, "max_running"),
   start_first: (job) => usesFeature(job, "start_first"),
   resource: (job) => usesFeature(job, "resource"),
+  https: (job) => usesFeature(job, "https"),
   pre_stop: (job) => usesFeature(job, "pre_stop"),
   "a port's count": (job) => usesFeature(job, "port_count"),
 };

@@ -1,9 +1,11 @@
 import { CSI_LOG_VERSION } from "../../objects/csi/volume.js";
+import { HTTPS_LOG_VERSION } from "../../objects/https.js";
 import type { Job } from "../../objects/jobs/job.js";
 import type { TaskGroup } from "../../objects/jobs/task-group.js";
 import type { Task } from "../../objects/jobs/task.js";
 import { MESH_LOG_VERSION } from "../../objects/mesh.js";
 import type { NetworkResource } from "../../objects/network.js";
+import { httpsServicesOf } from "../https.js";
 import { connectKind } from "../mesh.js";
 
 /** The log version from which servers know the features below. */
@@ -25,6 +27,7 @@ const JOB_FEATURES: Readonly<Record<string, JobFeature>> = {
   pre_stop: { isUsedBy: ({ Tasks }) => Tasks.some(({ PreStop }) => PreStop), needsNode: true },
   rolling_restart: { isUsedBy: ({ Tasks }) => Tasks.some(restartsRolling), needsNode: true },
   port_count: { isUsedBy: ({ Networks }) => (Networks ?? []).some(hasPortRange), needsNode: true },
+  https: { isUsedBy: (group) => httpsServicesOf(group).length > 0, needsNode: true, since: HTTPS_LOG_VERSION },
   csi: {
     isUsedBy: ({ Tasks, Volumes }) =>
       Tasks.some(({ CSIPluginConfig }) => CSIPluginConfig) ||

@@ -1,0 +1,89 @@
+import { sleep, systemClock } from "@steppe/shared";
+import { INGRESS_JOB, type IngressSettings, type IngressStatus } from "@steppe/structs";
+
+import { errors } from "../../errors.js";
+import type { Invocation } from "../../invocation.js";
+import { confirmOverwrite } from "../../objects/confirmation.js";
+import { readThroughOutage } from "../../outage.js";
+import { byId } from "../../request.js";
+import { monitorEvaluation } from "../deployments/monitor.js";
+import { ingressJob, JOB_FLAGS, type JobChoices } from "./ingress-job.js";
+
+const LETS_ENCRYPT = "https://acme-v02.api.letsencrypt.org/directory";
+const MEMORY_MIN_MB = 64;
+const POLL_MS = 500;
+/** The deployment has waited for the proxies that it started. This is for one that was down before. */
+const PROXY_WAIT_MS = 30_000;
+const WHY = `\`steppe job why -namespace ${INGRESS_JOB.Namespace} ${INGRESS_JOB.ID}\` says why`;
+
+/** Each step can be repeated, so a run that was interrupted is completed by the next. */
+export async function setUpIngress(invocation: Invocation): Promise<number> {
+  const { api, flags, out } = invocation;
+  if (flags.switch("destroy")) return destroyIngress(invocation);
+  const settings = readSettings(invocation, await api.find("getIngress", {}));
+  const job = ingressJob(readChoices(invocation, (await api.find("getJob", byId(INGRESS_JOB)))?.Meta ?? {}));
+  const { Directory, Email, TermsOfService } = await api.request("setIngress", { body: settings });
+  out.line(`Certificates come from ${Directory}, for the account of ${Email}.`);
+  out.line(`This accepts the authority's terms of service${TermsOfService && `: ${TermsOfService}`}`);
+  const { Namespace: name } = INGRESS_JOB;
+  if (!(await api.find("getNamespace", { name })))
+    await api.request("putNamespace", { name, body: { Name: name, Description: "The proxies that serve HTTPS" } });
+  const { EvalID, Warnings } = await api.request("registerJob", { query: { namespace: name }, body: { Job: job } });
+  if (Warnings !== "") out.line(out.colour("yellow", `Job Warnings:\n${Warnings}\n`));
+  if (flags.switch("detach")) return 0;
+  const code = await monitorEvaluation(invocation, EvalID);
+  const proxies = await awaitProxies(invocation, code === 0 ? PROXY_WAIT_MS : 0);
+  out.line();
+  if (proxies.length === 0) throw errors.invalid({ reason: `no node runs a proxy: ${WHY}` });
+  out.table(
+    ["Node", "Proxy", "Addresses"],
+    proxies.map(({ NodeName, State, Addresses }) => [NodeName, State, (Addresses ?? []).join(" ")]),
+  );
+  out.line("\nPoint each domain's A and AAAA records at these addresses, or behind NAT at the nodes' public ones.");
+  out.line("Ports 80 and 443 must be open to the internet.");
+  if (code === 0 && !proxies.some(isStarting)) return 0;
+  invocation.note(`Not every proxy has started: ${WHY}`);
+  return code || 1;
+}
+
+function readSettings(invocation: Invocation, stored: IngressSettings | undefined): IngressSettings {
+  const { flags } = invocation;
+  const Email = flags.text("email") ?? stored?.Email;
+  if (Email === undefined) throw errors.usage({ expected: "-email ADDRESS", command: "steppe setup ingress" });
+  const Directory = flags.text("acme-directory") ?? stored?.Directory ?? LETS_ENCRYPT;
+  const caFile = flags.text("acme-ca-file");
+  const keptCA = Directory === stored?.Directory ? stored.DirectoryCA : "";
+  return { Email, Directory, DirectoryCA: caFile === undefined ? keptCA : caFile && invocation.readFile(caFile) };
+}
+
+/** An empty flag returns to the default. */
+function readChoices({ flags }: Invocation, stored: Readonly<Record<string, string>>): JobChoices {
+  const values = JOB_FLAGS.map((name) => [name, flags.text(name) ?? stored[name]] as const);
+  const choices: JobChoices = Object.fromEntries(values.filter(([, value]) => value));
+  const { driver, memory } = choices;
+  if (driver !== undefined && driver !== "docker" && driver !== "podman")
+    throw errors.flagValue({ flag: "driver", expected: "docker or podman", value: driver });
+  if (memory !== undefined && !(Number(memory) >= MEMORY_MIN_MB))
+    throw errors.flagValue({ flag: "memory", expected: `at least ${MEMORY_MIN_MB}`, value: memory });
+  return choices;
+}
+
+const isStarting = ({ State }: IngressStatus["Proxies"][number]): boolean => State === "starting";
+
+async function awaitProxies(invocation: Invocation, waitMs: number): Promise<IngressStatus["Proxies"]> {
+  const deadlineMs = systemClock.monotonicMs() + waitMs;
+  for (;;) {
+    const { Proxies } = await readThroughOutage(invocation, () => invocation.api.request("getIngress"));
+    if (!Proxies.some(isStarting) || systemClock.monotonicMs() >= deadlineMs) return Proxies;
+    await sleep(systemClock, POLL_MS);
+  }
+}
+
+async function destroyIngress(invocation: Invocation): Promise<number> {
+  const { api, out } = invocation;
+  await confirmOverwrite(invocation, "the ingress", "stops HTTPS for the domains of all jobs");
+  if (await api.find("getJob", byId(INGRESS_JOB))) await api.request("deregisterJob", byId(INGRESS_JOB, { purge: true }));
+  await api.request("deleteIngress");
+  out.line("The proxies are stopping, and no certificate is ordered any more.");
+  return 0;
+}

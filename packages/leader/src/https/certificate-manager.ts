@@ -1,0 +1,123 @@
+import { type AcmeAccount, hasRootKey, ingressKeysOf } from "@steppe/access";
+import { pause, SteppeError } from "@steppe/shared";
+import { type Change, type HttpsWrite, jobsWithDomain, type ReadView } from "@steppe/state";
+import { domainsOf, type Ingress, INGRESS_KEY, isIngressAllocation } from "@steppe/structs";
+
+import type { LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
+import { isDomainWanted, orderObstacle } from "./domain-status.js";
+import { type CertificateContext, OrderAttempt } from "./order-attempt.js";
+import { domainRows, dueTimeMs, forgetTimeMs } from "./order-schedule.js";
+import { namedDomains } from "./routes.js";
+
+/** Stored times are times of day, so a long wait looks at the clock again this often. */
+const WAIT_MAX_MS = 600_000;
+const PROXY_WAIT_MS = 30_000;
+/** Two workers with this pause stay below Let's Encrypt's limit on requests per second. */
+const STEP_PAUSE_MS = 250;
+
+/**
+ * Orders and renews the certificates of the domains that jobs name, and deletes those that have expired unused. A key
+ * is a domain. Each domain with future work is always queued, so the loop needs no full pass.
+ */
+export class CertificateManager implements Reconciler {
+  readonly name = "certificates";
+  readonly pace: Pace = { concurrency: 2 };
+  readonly #context: CertificateContext;
+  /** The domains that wait for the proxies. */
+  readonly #waiting = new Set<string>();
+  #account: { readonly ingress: Ingress; readonly client: AcmeAccount } | undefined;
+
+  constructor(context: CertificateContext) {
+    this.#context = context;
+  }
+
+  start(queue: LoopQueue): void {
+    for (const domain of knownDomains(this.#context.state)) queue.enqueue(domain);
+  }
+
+  stop(): void {
+    this.#waiting.clear();
+    this.#account = undefined;
+  }
+
+  observe(changes: readonly Change[], queue: LoopQueue): void {
+    for (const change of changes) for (const domain of this.#affectedBy(change)) queue.enqueue(domain);
+  }
+
+  #affectedBy(change: Change): Iterable<string> {
+    switch (change.table) {
+      case "ingress":
+        return knownDomains(this.#context.state);
+      case "rootKeys":
+        return change.after ? [] : knownDomains(this.#context.state);
+      case "jobs":
+        if (change.before?.JobModifyIndex === change.after?.JobModifyIndex) return [];
+        return [change.before, change.after].flatMap((job) => (job ? domainsOf(job) : []));
+      case "certificateOrders":
+        // A user has asked for a retry.
+        return change.after?.NextAttemptMs === 0 && change.before?.NextAttemptMs ? [change.after.Domain] : [];
+      case "allocations":
+        return change.after && isIngressAllocation(change.after) ? this.#waiting : [];
+      default:
+        return [];
+    }
+  }
+
+  async reconcile([domain = ""]: readonly string[], run: LoopRun): Promise<void> {
+    this.#waiting.delete(domain);
+    try {
+      const isWanted = isDomainWanted(this.#context.state, domain);
+      const waitMs = isWanted ? await this.#advance(domain, run.signal) : await this.#collect(domain);
+      if (waitMs !== undefined) run.enqueue(domain, Math.min(waitMs, WAIT_MAX_MS));
+    } catch (error) {
+      if (!(error instanceof SteppeError) || error.code !== "ingressChanged") throw error;
+      // A user's retry or the keyring has written the row meanwhile.
+      run.enqueue(domain, STEP_PAUSE_MS);
+    }
+  }
+
+  /** Returns how long to wait, or undefined if only `steppe setup ingress` can help. */
+  async #advance(domain: string, signal: AbortSignal): Promise<number | undefined> {
+    const { state, clock } = this.#context;
+    const ingress = state.get("ingress", INGRESS_KEY);
+    if (!ingress || !hasRootKey(state, ingress)) return undefined;
+    const rows = domainRows(state, domain, ingress.Directory);
+    const remainingMs = dueTimeMs(state, rows) - clock.nowMs();
+    if (remainingMs > 0) return remainingMs;
+    // A validation that no proxy responds to would count as a failure.
+    if (rows.order.Step !== "issuance" && orderObstacle(state, clock.nowMs()) !== undefined) {
+      this.#waiting.add(domain);
+      return PROXY_WAIT_MS;
+    }
+    const waitMs = await new OrderAttempt(this.#context, this.#accountOf(ingress), rows, signal).run();
+    await pause(clock, STEP_PAUSE_MS, signal);
+    return Math.max(0, waitMs - STEP_PAUSE_MS);
+  }
+
+  #accountOf(ingress: Ingress): AcmeAccount {
+    const { acme, keyring } = this.#context;
+    if (this.#account?.ingress !== ingress)
+      this.#account = { ingress, client: acme.account(ingress, ingressKeysOf(keyring, ingress).AccountKey) };
+    return this.#account.client;
+  }
+
+  /** A certificate stays until it expires, and the attempts while they count, in case the domain returns. */
+  async #collect(domain: string): Promise<number | undefined> {
+    const { state, clock, propose } = this.#context;
+    if (jobsWithDomain(state, domain).length > 0) return undefined;
+    const certificate = state.get("certificates", domain);
+    const orders = state.withPrefix("certificateOrders", `${domain}\0`);
+    const remainingMs = Math.max(certificate?.ExpiryTimeMs ?? 0, ...orders.map(forgetTimeMs)) - clock.nowMs();
+    if (remainingMs > 0) return remainingMs;
+    const writes: HttpsWrite[] = orders.map((row) => ({ table: "certificateOrders", row, remove: true }));
+    if (certificate) writes.push({ table: "certificates", row: certificate, remove: true });
+    if (writes.length > 0) await propose("httpsWrite", { writes });
+    return undefined;
+  }
+}
+
+const knownDomains = (view: ReadView): Set<string> =>
+  new Set([
+    ...namedDomains(view).keys(),
+    ...[...view.scan("certificates"), ...view.scan("certificateOrders")].map(({ Domain }) => Domain),
+  ]);

@@ -1,0 +1,38 @@
+import { INGRESS_JOB } from "../objects/https.js";
+import type { Job } from "../objects/jobs/job.js";
+import type { Service } from "../objects/jobs/service.js";
+import type { TaskGroup } from "../objects/jobs/task-group.js";
+
+const DOMAIN_CHARACTERS_MAX = 253;
+const LABEL = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/;
+
+/** A domain as DNS and certificates have it: lower case, in ASCII, without the final dot. Other text is unchanged. */
+export function canonicalDomain(text: string): string {
+  if (text.length > 4 * DOMAIN_CHARACTERS_MAX || !/^[\p{L}\p{M}\p{N}.-]+$/u.test(text)) return text;
+  // The URL parser has the rules for international names, in browsers too.
+  const url = `http://${text}`;
+  return (URL.canParse(url) ? new URL(url).hostname : text).replace(/(?<=[^.])\.$/, "");
+}
+
+/** Why a canonical domain cannot have a certificate, as the rest of a sentence. Undefined if it can. */
+export function domainProblem(domain: string): string | undefined {
+  if (domain.includes("*")) return "is a wildcard, which needs a DNS challenge. Steppe has none: list the names";
+  if (domain.includes("${")) return "has a variable of the node. Write the name, or use a variable of the job file";
+  if (/^[\d.]+$|^\[?[\da-f]*:[\da-f]*:[\da-f:.]*\]?$/i.test(domain)) return "is an IP address. Use a domain";
+  if (/[/:]/.test(domain)) return "must be only a domain, without a scheme, a port or a path";
+  const labels = domain.split(".");
+  if (domain.length > DOMAIN_CHARACTERS_MAX || !labels.every((label) => LABEL.test(label)))
+    return "is not a domain. Each part has 1 to 63 letters, digits and inner hyphens, and the whole at most 253";
+  if (/^\d+$/.test(labels.at(-1) ?? "")) return "is not a domain, because it ends in a number";
+  return labels.length < 2 ? "must be a full domain, such as shop.example.com" : undefined;
+}
+
+export const httpsServicesOf = (group: TaskGroup): Service[] =>
+  [group, ...(group.Tasks ?? [])].flatMap(({ Services }) => (Services ?? []).filter(({ HTTPS }) => HTTPS?.length));
+
+export const domainsOf = ({ TaskGroups }: Pick<Job, "TaskGroups">): string[] => [
+  ...new Set((TaskGroups ?? []).flatMap(httpsServicesOf).flatMap(({ HTTPS }) => HTTPS ?? [])),
+];
+
+export const isIngressAllocation = ({ Namespace, JobID }: { Namespace: string; JobID: string }): boolean =>
+  Namespace === INGRESS_JOB.Namespace && JobID === INGRESS_JOB.ID;

@@ -1,0 +1,26 @@
+import type { Job } from "../objects/jobs/job.js";
+import type { TaskGroup } from "../objects/jobs/task-group.js";
+import { JobType } from "../objects/status.js";
+import { domainProblem, httpsServicesOf } from "../rules/https.js";
+import { quote } from "./text.js";
+
+/** Every proxy holds every domain, so one team must not be able to add any number. */
+export const NAMESPACE_DOMAINS_MAX = 1000;
+
+export function validateHttps(job: Job, group: TaskGroup, errors: string[]): void {
+  for (const { Name, PortLabel, Address, HTTPS } of httpsServicesOf(group)) {
+    const refuse = (problem: string): number => errors.push(`Service ${Name}: ${problem}`);
+    if (job.Type !== JobType.service && job.Type !== JobType.system) refuse("https needs a service or system job");
+    if (PortLabel === "") refuse("https needs the port on which the service accepts plain HTTP: set port");
+    else if (/^\d+$/.test(PortLabel) && (Number(PortLabel) < 1 || Number(PortLabel) > 65535))
+      refuse("https needs a port from 1 to 65535");
+    // Otherwise a job could publish whatever the nodes reach, such as their loopback ports.
+    if (Address !== "") refuse("https serves only the job's own allocations: remove address");
+    const domains = HTTPS ?? [];
+    if (domains.length > NAMESPACE_DOMAINS_MAX) refuse(`https can have at most ${NAMESPACE_DOMAINS_MAX} domains`);
+    for (const domain of domains.slice(0, NAMESPACE_DOMAINS_MAX)) {
+      const problem = domainProblem(domain);
+      if (problem !== undefined) refuse(`https ${quote(domain)} ${problem}`);
+    }
+  }
+}
