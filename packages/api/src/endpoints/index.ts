@@ -13,6 +13,7 @@ import { clusterNetworkEndpoints } from "./cluster-network.js";
 import { csiEndpoints } from "./csi.js";
 import { deploymentEndpoints } from "./deployments.js";
 import { evaluationEndpoints } from "./evaluations.js";
+import { httpsEndpoints } from "./https.js";
 import { jobHistoryEndpoints } from "./jobs/job-history.js";
 import { jobOperationEndpoints, scalingEndpoints } from "./jobs/job-operations.js";
 import { jobParseEndpoints } from "./jobs/job-parse.js";
@@ -49,6 +50,7 @@ export const endpoints = {
   ...allocationEndpoints,
   ...clientEndpoints,
   ...serviceEndpoints,
+  ...httpsEndpoints,
   ...evaluationEndpoints,
   ...eventEndpoints,
   ...deploymentEndpoints,

@@ -1,10 +1,12 @@
 import { CLUSTER_MODE, CLUSTER_NETWORK_LOG_VERSION } from "../../objects/cluster-network.js";
 import { CSI_LOG_VERSION } from "../../objects/csi/volume.js";
+import { HTTPS_LOG_VERSION } from "../../objects/https.js";
 import type { Job } from "../../objects/jobs/job.js";
 import type { TaskGroup } from "../../objects/jobs/task-group.js";
 import type { Task } from "../../objects/jobs/task.js";
 import { MESH_LOG_VERSION } from "../../objects/mesh.js";
 import type { NetworkResource } from "../../objects/network.js";
+import { httpsServicesOf } from "../https.js";
 import { connectKind } from "../mesh.js";
 
 /** The log version from which servers know the features below. */
@@ -35,6 +37,7 @@ const JOB_FEATURES: Readonly<Record<string, JobFeature>> = {
     needsNode: true,
     since: CONTAINER_HEALTHCHECK_LOG_VERSION,
   },
+  https: { isUsedBy: (group) => httpsServicesOf(group).length > 0, needsNode: true, since: HTTPS_LOG_VERSION },
   csi: {
     isUsedBy: ({ Tasks, Volumes }) =>
       Tasks.some(({ CSIPluginConfig }) => CSIPluginConfig) ||
