@@ -15,7 +15,7 @@ const SHOP_FAULTS = { 1: "none", 2: "none", 3: "web", 4: "migrate" };
 
 /** For each archive of build-images.sh, the command that installs it on a machine from standard input. */
 const INSTALL = {
-  postgres: `docker import -c 'ENTRYPOINT ["entrypoint"]' -c 'CMD ["postgres"]' -c 'STOPSIGNAL SIGINT' - postgres:15`,
+  postgres: `docker import -c 'ENTRYPOINT ["entrypoint"]' -c 'CMD ["postgres"]' - postgres:15`,
   traefik: `docker import -c 'ENTRYPOINT ["traefik"]' - traefik:v3.7`,
   prometheus: `docker import -c 'ENTRYPOINT ["prometheus"]' -c 'USER nobody' - prom/prometheus:v3.5.0`,
   rsyslog: "docker import - rsyslog/rsyslog:2025-04",
@@ -29,7 +29,7 @@ const INSTALL = {
         -c 'ENV VERSION=${version} FAULT=${fault}' /tmp/shop.tar registry.example.com/shop:${version}`,
     ),
   ].join("\n"),
-  pebble: "tar -x -C /usr/local ./bin/pebble ./bin/pebble-challtestsrv",
+  pebble: "tar -x -C /usr ./bin/pebble ./bin/pebble-challtestsrv",
 };
 
 /** Why this host cannot make the images, or undefined if it can. */
