@@ -80,6 +80,7 @@ export const TIERS = {
       "test/cluster/node-agent/isolated-secrets.test.ts",
       "test/cluster/sample-jobs.test.ts",
       "test/compose/",
+      "test/compose-files/",
       "test/csi/",
       "test/consul/consul-template.test.ts",
       "test/consul/go-client.test.ts",

@@ -9,7 +9,8 @@ import { aclErrors } from "./errors.js";
 const RULES_CHARACTERS_MAX = 256 * 1024;
 const NAMESPACE_PATTERN = /^[a-zA-Z0-9*-]{1,128}$/;
 const POOL_PATTERN = /^[a-zA-Z0-9*_-]{1,128}$/;
-const VOLUME_PATTERN = /^[a-zA-Z0-9*_-]{1,128}$/;
+/** Nomad has no `.` and `@` here. The volumes of Compose projects have them. */
+const VOLUME_PATTERN = /^[a-zA-Z0-9*_.@-]{1,128}$/;
 
 type Block = Readonly<Record<string, unknown>>;
 type Report = (problem: string) => void;
