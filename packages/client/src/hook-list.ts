@@ -3,6 +3,7 @@ import { csiHooks, csiVolumeHook } from "./hooks/csi/hook.js";
 import { CSI_ENDPOINTS } from "./hooks/csi/server-calls.js";
 import { directoryHook } from "./hooks/directory/hook.js";
 import { gpusHook } from "./hooks/gpus/hook.js";
+import { httpsHook } from "./hooks/https/hook.js";
 import { identityHook } from "./hooks/identity/hook.js";
 import { meshHook } from "./hooks/mesh/hook.js";
 import { networkHook } from "./hooks/network/hook.js";
@@ -30,6 +31,7 @@ export const HOOKS: readonly HookFactory[] = [
   taskApiHook,
   identityHook,
   meshHook,
+  httpsHook,
   vaultHook,
   secretsHook,
   artifactsHook,
@@ -45,5 +47,6 @@ export const HOOK_STATE_DIRECTORIES: readonly string[] = ["csi"];
 
 // These need no operating system, so the simulator's node agents run them too.
 export { csiVolumeHook, previousAllocationHook, servicesHook, templatesHook };
+export { ClusterMembership } from "./hooks/network/cluster-membership.js";
 export type { TemplateStorage } from "./hooks/templates/template-files.js";
 export type { VolumeContext } from "./hooks/csi/context.js";

@@ -128,4 +128,5 @@ export const COMMAND_IDS = {
   180: "servicesUpdate",
   181: "serviceDelete",
   190: "clusterNetworkUpdate",
+  200: "httpsWrite",
 } as const;

@@ -167,3 +167,4 @@ export const NO_ROOT_KEY = "none";
 /** What an entry of the cluster network holds, if it holds anything. */
 export const assignmentKey = ({ Kind, Assigned }: { Kind: string; Assigned?: string }): string | undefined =>
   Assigned ? `${Kind}\0${Assigned}` : undefined;
+export const orderKey = (domain: string, directory: string): string => `${domain}\0${directory}`;

@@ -9,6 +9,7 @@ import { byId, type NamespacedId } from "../../request.js";
 import { printNames } from "../cluster-network.js";
 import { printDeployment } from "../deployments/deployment-output.js";
 import { failureLines, waitLines } from "../deployments/monitor.js";
+import { printDomains } from "../https/domains.js";
 import { isParameterized, nextLaunchText, printLaunches } from "./job-launches.js";
 import { printCollected, printRunSummary } from "./job-runs.js";
 
@@ -125,6 +126,7 @@ async function showJob(invocation: Invocation): Promise<number> {
   const deployment = await api.request("getJobDeployment", byId(name));
   if (deployment !== null) printDeployment(invocation, deployment, "Latest Deployment");
   await printNames(invocation, job);
+  await printDomains(invocation, job);
   printActions(invocation, job);
   if (job.Type.endsWith("batch") && job.ParentID === "") await printRunSummary(invocation, name);
   const allocations = await api.request("listJobAllocations", byId(name, { all: flags.switch("all-allocs") }));
