@@ -86,6 +86,7 @@ export const TIERS = {
       "test/consul/prometheus.test.ts",
       "test/controller/host-agent.test.ts",
       "test/controller/python-agent.test.ts",
+      "test/https/",
       "test/machines/",
       "test/manual/",
       "test/packages/",
