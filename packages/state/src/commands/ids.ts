@@ -127,5 +127,6 @@ export const COMMAND_IDS = {
   164: "machinesCollect",
   180: "servicesUpdate",
   181: "serviceDelete",
+  190: "clusterNetworkUpdate",
   200: "httpsWrite",
 } as const;

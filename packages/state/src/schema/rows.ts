@@ -165,3 +165,7 @@ export const CSI_INDEX_VALUE = "csi";
 export const NO_ROOT_KEY = "none";
 
 export const orderKey = (domain: string, directory: string): string => `${domain}\0${directory}`;
+
+/** What an entry of the cluster network holds, if it holds anything. */
+export const assignmentKey = ({ Kind, Assigned }: { Kind: string; Assigned?: string }): string | undefined =>
+  Assigned ? `${Kind}\0${Assigned}` : undefined;

@@ -87,8 +87,10 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     parentBlocks: "`group`",
     about: "[Ports and networks](../running-jobs/jobs.md#ports-and-networks).",
     fields: {
-      mode: ["`host`", "`host`, `bridge`, `none` or `cni/NAME`."],
-      hostname: ["", "With `bridge`: the group's host name."],
+      mode: ["`host`", "`host`, `bridge`, `cluster`, `none` or `cni/NAME`."],
+      hostname: ["", "With `bridge` or `cluster`: the group's host name."],
+      aliases: ["", "With `cluster`: more names of the group."],
+      search_job: ["", "With `cluster`: a job of the same namespace whose short names resolve too."],
     },
   },
   port: {
@@ -96,9 +98,12 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     about: "Tasks see the port `http` as `NOMAD_PORT_http` and `NOMAD_ADDR_http`.",
     fields: {
       static: ["one that is free", "A fixed port of the node."],
-      to: ["the same", "With `bridge` and in containers: the port that the task listens on."],
+      to: ["the same", "With `bridge`, `cluster` and in containers: the port that the task listens on."],
       count: ["`1`", "[A range](../running-jobs/jobs.md#ranges-of-ports) of so many ports, which begins at this one."],
-      host_network: ["`default`", "The node's `host_network` to open it on."],
+      host_network: [
+        "`default`",
+        "The node's `host_network` to open it on. With `bridge` and `cluster`, `loopback` is built in.",
+      ],
       ignore_collision: ["`false`", "Several groups can share this static port, with `SO_REUSEPORT`."],
     },
   },
@@ -160,6 +165,10 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       initial_status: ["`critical`", "The status before the first answer."],
       success_before_passing: ["`0`", "Successes in a row until it passes."],
       failures_before_critical: ["`0`", "Failures in a row to ignore."],
+      container_healthcheck: [
+        "",
+        "Script: every exit code but 0 is critical, the check runs every 2 seconds until it first passes, and without `command` it runs the image's `HEALTHCHECK`.",
+      ],
       failures_before_warning: ["`0`", "The same for warnings."],
       expose: [
         "`false`",
