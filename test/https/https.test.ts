@@ -28,6 +28,7 @@ unlessMissing(missingForSite).describe("the ingress", () => {
       update {
         min_healthy_time = "0s"
         healthy_deadline = "${release === "bad" ? "3s" : "5m"}"
+        progress_deadline = "${release === "bad" ? "4s" : "6m"}"
         auto_revert      = true
       }
       group "web" {

@@ -9,7 +9,7 @@ import { fileURLToPath } from "node:url";
 import { unmountAllIn } from "../../scripts/test/leaks.mjs";
 import { steppe } from "../cluster/processes.js";
 import { missingPrograms, missingRoot } from "../prerequisite.js";
-import { until, witnesses } from "../until.js";
+import { PATIENCE_MS, until, witnesses } from "../until.js";
 
 export const missingForSite =
   missingRoot ?? missingPrograms("dockerd", "docker", "caddy", "pebble", "pebble-challtestsrv", "curl", "iptables");
@@ -47,8 +47,8 @@ export class Site {
   run(...command: string[]): Promise<{ code: number; text: string }> {
     const env = { ...this.#environment, NOMAD_TOKEN: this.token };
     return new Promise((resolve) =>
-      execFile("nsenter", this.#inside(command), { env, maxBuffer: 1e8 }, (error, stdout, stderr) =>
-        resolve({ code: Number(error?.code ?? 0), text: stdout + stderr }),
+      execFile("nsenter", this.#inside(command), { env, maxBuffer: 1e8, timeout: PATIENCE_MS }, (error, stdout, stderr) =>
+        resolve({ code: error ? Number(error.code ?? -1) : 0, text: stdout + stderr }),
       ),
     );
   }
@@ -96,7 +96,9 @@ export class Site {
     await this.startAuthority(3600);
     await until(async () => (await this.run("docker", "version")).code === 0, "Docker");
     mkdirSync(this.file("image/bin"), { recursive: true });
-    const image = `cp -L "$(command -v caddy)" "$0/bin" && tar -C "$0" -c . | docker import -c "ENV PATH=/bin" - caddy:2.11.2`;
+    // conda-forge's build needs no library, but the loader.
+    const image = `cp -L "$(command -v caddy)" "$0/bin" && cp -L --parents /lib*/ld-linux* "$0"
+      tar -C "$0" -c . | docker import -c "ENV PATH=/bin" - caddy:2.11.2`;
     await this.must("sh", "-c", image, this.file("image"));
     await this.startAgent();
     const bootstrap = await until(async () => {

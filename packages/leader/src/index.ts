@@ -41,6 +41,6 @@ export { AbandonedRestores } from "./backup/abandoned-restores.js";
 export { dispatchedChild } from "./jobs/job-children.js";
 export { MachineManager, nodesByMachine, rotateMachineAuthority } from "./machines.js";
 export { CertificateManager } from "./https/certificate-manager.js";
-export { describeDomain, domainStatuses, ingressProblem, isDomainWanted } from "./https/domain-status.js";
+export { domainStatuses, ingressProblem, isDomainWanted } from "./https/domain-status.js";
 export { domainRows, usableCertificate } from "./https/order-schedule.js";
 export { instancesOf, isProxyServing, namedDomains, proxiesOf } from "./https/routes.js";

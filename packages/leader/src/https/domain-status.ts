@@ -52,7 +52,7 @@ export function domainStatuses(view: ReadView, job: Job, nowMs: number): DomainS
       return obstacle ?? (isWaiting ? "the order waits, to keep to the authority's rate limits" : "");
     };
     const missing = order.Error === "" ? DomainState.pending : DomainState.failed;
-    return {
+    const status = {
       Domain,
       State: !certificate ? missing : certificate.ExpiryTimeMs > nowMs ? DomainState.valid : DomainState.expired,
       Ordering: isWanted && isDue && !isWaiting && outage === undefined,
@@ -62,16 +62,17 @@ export function domainStatuses(view: ReadView, job: Job, nowMs: number): DomainS
       Instances: instancesOf(view, Domain, job.Namespace).length,
       Problem: outage ?? (isDue ? orderProblem() : ""),
     };
+    return { ...status, Summary: summaryOf(status) };
   });
 }
 
-/** A sentence for `job why`. */
-export function describeDomain({ Domain, State, ExpiryTimeMs, NextAttemptMs, Instances, Problem }: DomainStatus): string {
+function summaryOf(status: Omit<DomainStatus, "Summary">): string {
+  const { Domain, State, ExpiryTimeMs, NextAttemptMs, Instances, Problem } = status;
   const timeOf = (ms: number): string => formatTimestamp(Math.ceil(ms / 1000) * 1000);
   const certificate =
     ExpiryTimeMs === 0
       ? `has no certificate${Problem === "" ? " yet: it is being ordered" : ""}`
-      : `has a certificate that ${State === DomainState.valid ? "expires" : "has expired"} at ${timeOf(ExpiryTimeMs)}`;
+      : `has a certificate that ${State === DomainState.valid ? "is valid until" : "has expired at"} ${timeOf(ExpiryTimeMs)}`;
   return [
     `https://${Domain} ${certificate}${Problem === "" ? "" : `: ${Problem}`}`,
     ...(NextAttemptMs > 0 ? [`The next attempt is at ${timeOf(NextAttemptMs)}`] : []),

@@ -2,7 +2,8 @@ import { packedLayout } from "../collections/packed-list.js";
 import { isShared } from "../collections/shared-values.js";
 import type { ReadView } from "../schema/read-view.js";
 import type { AnyRow } from "../schema/table-data.js";
-import { type TableName, tableNames, tables, type TableSpec } from "../schema/tables.js";
+import type { TableSpec } from "../schema/table-spec.js";
+import { type TableName, tableNames, tables } from "../schema/tables.js";
 
 // Estimates of the heap that rows occupy in a 64-bit V8. Measuring it would need a full garbage collection, which
 // blocks the event loop for too long.

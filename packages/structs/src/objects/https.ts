@@ -101,6 +101,8 @@ export const DomainStatusSchema = struct("DomainStatus", {
   Instances: int(),
   /** Why it has no certificate, is not renewed or is not served. Empty if nothing is wrong. */
   Problem: str(),
+  /** All of the above in a few sentences. */
+  Summary: str(),
 });
 export type DomainStatus = Static<typeof DomainStatusSchema>;
 

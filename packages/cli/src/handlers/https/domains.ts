@@ -1,4 +1,4 @@
-import { NS_PER_MS, sleep, systemClock } from "@steppe/shared";
+import { namespaceFlag, NS_PER_MS, sleep, systemClock } from "@steppe/shared";
 import type { DomainStatus, JobInput } from "@steppe/structs";
 
 import { timeText } from "../../formatting.js";
@@ -43,18 +43,12 @@ export async function reportUrls(invocation: Invocation, job: JobInput & { ID: s
   if (!hasDomains(job)) return;
   const { api, out } = invocation;
   out.line();
-  const domains = await awaitOrders(invocation, { id: job.ID, query: { namespace: api.namespace ?? job.Namespace ?? undefined } });
-  for (const { Domain, State, ExpiryTimeMs, Instances, Problem } of domains) {
-    const certificate =
-      ExpiryTimeMs === 0
-        ? `has no certificate${Problem === "" ? " yet" : ""}`
-        : `has a certificate that ${State === "valid" ? "is valid until" : "has expired at"} ${timeOf(ExpiryTimeMs)}`;
-    const text = `https://${Domain} ${certificate}${Problem && `: ${Problem}`}`;
-    const line = Instances === 0 ? `${text}. No instance serves it yet` : text;
-    out.line(out.colour(State === "valid" && Problem === "" && Instances > 0 ? "green" : "yellow", line));
-  }
+  const Namespace = api.namespace ?? job.Namespace ?? "default";
+  const domains = await awaitOrders(invocation, byId({ ID: job.ID, Namespace }));
+  for (const { State, Instances, Problem, Summary } of domains)
+    out.line(out.colour(State === "valid" && Problem === "" && Instances > 0 ? "green" : "yellow", Summary));
   if (domains.some(({ State }) => State === "failed"))
-    out.line(`Steppe tries again by itself. Once DNS is right, \`steppe job domains -retry ${job.ID}\` is faster.`);
+    out.line(`To try earlier, run \`steppe job domains${namespaceFlag(Namespace)} -retry ${job.ID}\``);
 }
 
 async function awaitOrders(invocation: Invocation, request: ReturnType<typeof byId>): Promise<DomainStatus[]> {

@@ -51,7 +51,14 @@ export function ingressJob(choices: JobChoices): JobInput {
     RestartPolicy: { Mode: "delay", Attempts: 10, Interval: 60 * SECOND_NS, Delay: 2 * SECOND_NS },
     // A node that was out of touch keeps its proxy, also if it is drained and so could get no new one.
     Disconnect: { LostAfter: 7 * 24 * 3600 * SECOND_NS },
-    Update: { MaxParallel: 1, MinHealthyTime: 2 * SECOND_NS, AutoRevert: true },
+    // The deadlines leave time to pull the image.
+    Update: {
+      MaxParallel: 1,
+      MinHealthyTime: 2 * SECOND_NS,
+      HealthyDeadline: 170 * SECOND_NS,
+      ProgressDeadline: 180 * SECOND_NS,
+      AutoRevert: true,
+    },
     Tasks: [task],
   };
   return {

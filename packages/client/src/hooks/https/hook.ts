@@ -1,4 +1,5 @@
 import { randomBytes } from "node:crypto";
+import { existsSync } from "node:fs";
 import { readdir, rm } from "node:fs/promises";
 import * as os from "node:os";
 import * as path from "node:path";
@@ -75,7 +76,7 @@ class HttpsHook implements TaskHook {
     const [routes, certificates] = dependencies.map((one) => this.#queries.read(one).value);
     if (routes && certificates) return this.#write(routes as IngressRoutes, certificates as IngressCertificates);
     // The files of an earlier agent are still there, also for a restart of the task.
-    if (this.#given.value || this.#context.running) return;
+    if (this.#context.running || existsSync(path.join(this.#directory, INGRESS_CONFIGURATION_FILE))) return;
     const isMissing = dependencies.some((one) => this.#queries.read(one).known && !this.#queries.read(one).value);
     const failure = dependencies.map((one) => this.#queries.failureOf(one)).find(Boolean);
     const reason = isMissing ? "run `steppe setup ingress`" : failure;

@@ -272,6 +272,8 @@ export class AllocationServices {
     const meta = canary && service.CanaryMeta ? service.CanaryMeta : service.Meta;
     const { address, port } = this.#resolveAddress(service, service.PortLabel, service.AddressMode, env);
     const own = (this.#group.Services ?? []).includes(service);
+    // If the allocation has no address of its own, a number is a port of the node, which the ingress must not publish.
+    const isOwnPort = !/^\d+$/.test(service.PortLabel) || Object.values(this.#options.network()).includes(address);
     const row: ServiceRegistration = {
       ...this.#keyOf(defined, service),
       NodeID: node().ID,
@@ -290,7 +292,7 @@ export class AllocationServices {
         TaggedAddresses: env.interpolateValue(service.TaggedAddresses) as Record<string, string>,
       }),
       ...(service.EnableTagOverride && { EnableTagOverride: true }),
-      ...(service.HTTPS?.length && !sidecarOf ? { HTTPS: service.HTTPS } : {}),
+      ...(service.HTTPS?.length && isOwnPort && !sidecarOf ? { HTTPS: service.HTTPS } : {}),
       ...(own && meshFields(service, env)),
       ...(sidecarOf && sidecarFields(sidecarOf, this.#keyOf(defined, sidecarOf).ID, allocation, env)),
     };

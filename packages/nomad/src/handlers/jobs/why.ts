@@ -27,7 +27,7 @@ import { parseID } from "../ids.js";
 import { consulWarnings } from "../services/consul-checks.js";
 import { checkVaultUse } from "../vault.js";
 import { problemFacts } from "./job-statuses.js";
-import { describeDomain, describeMoves, describeRollingRestarts, domainStatuses, jobEvaluation } from "@steppe/leader";
+import { describeMoves, describeRollingRestarts, domainStatuses, jobEvaluation } from "@steppe/leader";
 import { describeServiceNames } from "../services/service-ownership.js";
 
 /** The default and the maximum of `?nodes=`: the number of near misses and placements to list. */
@@ -116,7 +116,7 @@ async function explainPlacement(
       ...vault.warnings,
       ...consulWarnings(context, job),
       ...describeServiceNames(view, job),
-      ...domainStatuses(view, job, scope.nowMs).map(describeDomain),
+      ...domainStatuses(view, job, scope.nowMs).map(({ Summary }) => Summary),
     ],
   };
 }
