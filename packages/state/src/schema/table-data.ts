@@ -2,14 +2,13 @@ import { assert } from "@steppe/shared";
 import { FlatEntries, GroupedEntries, type IndexEntries } from "../collections/index-entries.js";
 import { OrderedMap, type RangeOptions } from "../collections/ordered-map.js";
 import type { ReadView } from "./read-view.js";
+import type { IndexSpec, TableSpec } from "./table-spec.js";
 import {
   type IndexOf,
-  type IndexSpec,
   type RowOf,
   type TableName,
   tableNames,
   tables as tableSpecs,
-  type TableSpec,
 } from "./tables.js";
 
 /** A row of any table. `ReadView` and `Transaction` restore the specific types. */
