@@ -38,6 +38,17 @@ const SERVER = {
   read_header_timeout: "30s",
 };
 
+/**
+ * For a name without a certificate Caddy would order one itself, by default from Let's Encrypt, and any caller can send
+ * any name. So it must ask for permission at a URL that is always 404, and has no other authority than that URL.
+ */
+const REFUSING_URL = "https://127.0.0.1/";
+const NO_ISSUER = {
+  module: "acme",
+  ca: REFUSING_URL,
+  challenges: { http: { disabled: true }, "tls-alpn": { disabled: true } },
+};
+
 /** The domains must have passed `domainProblem`: Caddy expands the placeholders in nearly every value. */
 export function caddyConfiguration({ slots, password }: Layout): object {
   const domains = Object.keys(slots).sort();
@@ -57,7 +68,10 @@ export function caddyConfiguration({ slots, password }: Layout): object {
   const plain = { ...SERVER, listen: [":80"], protocols: ["h1"], routes: plainRoutes(domains) };
   const tls = {
     certificates: { load_files: [{ certificate: inTask(INGRESS_LOOPBACK_FILE), key: inTask(FILES.loopbackKey) }] },
-    automation: { policies: [{ get_certificate: [{ via: "http", url: `https://steppe:${password}@127.0.0.1/` }] }] },
+    automation: {
+      policies: [{ get_certificate: [{ via: "http", url: `https://steppe:${password}@127.0.0.1/` }], issuers: [NO_ISSUER] }],
+      on_demand: { permission: { module: "http", endpoint: REFUSING_URL } },
+    },
     disable_ocsp_stapling: true,
     disable_storage_clean: true,
   };
