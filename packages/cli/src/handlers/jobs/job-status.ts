@@ -125,8 +125,8 @@ async function showJob(invocation: Invocation): Promise<number> {
   printFailures(invocation, evaluations);
   const deployment = await api.request("getJobDeployment", byId(name));
   if (deployment !== null) printDeployment(invocation, deployment, "Latest Deployment");
-  await printNames(invocation, job);
   await printDomains(invocation, job);
+  await printNames(invocation, job);
   printActions(invocation, job);
   if (job.Type.endsWith("batch") && job.ParentID === "") await printRunSummary(invocation, name);
   const allocations = await api.request("listJobAllocations", byId(name, { all: flags.switch("all-allocs") }));
