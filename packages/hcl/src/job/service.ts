@@ -4,6 +4,7 @@ import {
   duration,
   durationOrNull,
   freeform,
+  extension,
   int,
   intOrNull,
   ints,
@@ -52,6 +53,7 @@ const CHECK: BlockSpec = {
     success_before_passing: int("SuccessBeforePassing"),
     failures_before_critical: int("FailuresBeforeCritical"),
     failures_before_warning: int("FailuresBeforeWarning"),
+    container_healthcheck: extension(bool("ContainerHealthcheck")),
     body: text("Body"),
     on_update: text("OnUpdate"),
   },
@@ -235,6 +237,7 @@ export const SERVICE: BlockSpec = {
     provider: text("Provider", "consul"),
     cluster: text("Cluster", "default"),
     kind: text("Kind"),
+    https: extension(texts("HTTPS")),
   },
   blocks: {
     check: list("Checks", CHECK),

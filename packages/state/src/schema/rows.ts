@@ -164,6 +164,8 @@ export const CSI_INDEX_VALUE = "csi";
 /** The value of `byKey` for a CSI volume whose secrets are not encrypted yet. */
 export const NO_ROOT_KEY = "none";
 
+export const orderKey = (domain: string, directory: string): string => `${domain}\0${directory}`;
+
 /** What an entry of the cluster network holds, if it holds anything. */
 export const assignmentKey = ({ Kind, Assigned }: { Kind: string; Assigned?: string }): string | undefined =>
   Assigned ? `${Kind}\0${Assigned}` : undefined;

@@ -4,6 +4,7 @@ import {
   type AclToken,
   type AuthMethod,
   type BindingRule,
+  type CertificateOrder,
   type CollectedEvents,
   type ConsulBindingRule,
   type ConsulPolicy,
@@ -12,11 +13,15 @@ import {
   type CSIClaim,
   type CSISnapshotRecord,
   type CSIVolume,
+  type DomainCertificate,
+  domainsOf,
   type DynamicHostVolume,
   type EncryptedVariable,
   hasVolumeSecrets,
   heldServiceNames,
   type ImportRecord,
+  type Ingress,
+  INGRESS_KEY,
   type JoinToken,
   type Machine,
   MACHINE_AUTHORITY_KEY,
@@ -82,6 +87,7 @@ import {
   type NodePool,
   type PreparedQuery,
   type PeriodicLaunch,
+  orderKey,
   queueKey,
   queuePrefix,
   type RestorePart,
@@ -102,55 +108,12 @@ import {
   versionKey,
   type WorkItem,
 } from "./rows.js";
-
-/** How rows are found by something other than their key. */
-export interface IndexSpec<Row> {
-  /** The row's value in this index, or several; undefined leaves the row out. Must depend only on the row. */
-  readonly value: (row: Row) => string | readonly string[] | undefined;
-  /** Older servers lack the index. Its removals are not stored or hashed, so `valueIndex` must not be used with it. */
-  readonly addedLater?: true;
-  /** No two rows have the same value. */
-  readonly unique?: boolean;
-  /** A row keeps its value for as long as it exists. */
-  readonly fixed?: boolean;
-  /** Saves memory in a large table whose rows share values. Such an index cannot be scanned by prefix or range. */
-  readonly grouped?: boolean;
-  /** The part of the value by which rows are counted, so that `countOf` needs no scan. */
-  readonly countedBy?: (row: Row) => string;
-}
-
-/** A table, as data. Everything else (indexes, watch keys, persistence, snapshots, hashing) is generic over this. */
-export interface TableSpec<Row, Indexes extends string = string> {
-  readonly name: string;
-  /** The primary key; parts are joined with NUL, which no part contains. */
-  readonly key: (row: Row) => string;
-  readonly indexes: Readonly<Record<Indexes, IndexSpec<Row>>>;
-  /** Whether a write sets the row's CreateIndex and ModifyIndex. */
-  readonly setsRowIndexes: boolean;
-  /** The form of the row on disk, in snapshots and in the hash. By default, the row itself. */
-  readonly persisted?: (row: Row) => unknown;
-  /** Replaces fields of a new row by equal values that take less memory. `before` is the row that it replaces. */
-  readonly compact?: (row: Row, before?: Row) => void;
-  /** How many recent changes are kept in memory for `StateStore.changesSince`; none by default. */
-  readonly changesKept?: number;
-  /** Older servers lack the table. The state's hash omits it while it is empty, so that all servers agree. */
-  readonly addedLater?: true;
-}
+import { table, type TableSpec } from "./table-spec.js";
 
 /** For tables that the UI shows as live lists. At forty changes a second this covers three minutes. */
 const CHANGES_KEPT = 8192;
 /** The same for tables whose rows can have many kilobytes. */
 const LONG_CHANGES_KEPT = 512;
-
-const table = <Row, Indexes extends string = never>(
-  name: string,
-  key: (row: Row) => string,
-  indexes: Record<Indexes, IndexSpec<Row>>,
-  options: Pick<
-    Partial<TableSpec<Row>>,
-    "setsRowIndexes" | "persisted" | "compact" | "changesKept" | "addedLater"
-  > = {},
-): TableSpec<Row, Indexes> => ({ name, key, indexes, setsRowIndexes: true, ...options });
 
 const byJob = { value: (row: { Namespace: string; JobID: string }) => jobKey(row.Namespace, row.JobID), fixed: true };
 const byCreate = { value: createKey, unique: true, fixed: true };
@@ -183,6 +146,10 @@ function heldNameKeys(job: Job): string[] | undefined {
 const listedNameKey = ({ Unlisted, NodeID, ServiceName, Namespace }: ServiceRegistration): string | undefined =>
   Unlisted || NodeID === MIRROR_NODE_ID ? undefined : `${ownedName(ServiceName)}\0${Namespace}`;
 
+const ifListed = (values: readonly string[] | null | undefined) => (values?.length ? values : undefined);
+
+const byRootKey = { value: ({ KeyID }: { KeyID: string }) => KeyID || undefined };
+
 const JOB_HISTORY = { setsRowIndexes: false, addedLater: true } as const;
 
 const byStorage = { value: storageKey, fixed: true };
@@ -205,6 +172,7 @@ export const tables = {
       onEveryNode: { value: ({ Type }: Job) => (Type === "system" || Type === "sysbatch" ? Type : undefined) },
       withCSIPlugin: { value: (row: Job) => (!row.Stop && runsCSIPlugin(row) ? CSI_INDEX_VALUE : undefined) },
       byOwnedName: { value: heldNameKeys, addedLater: true },
+      byDomain: { value: (row: Job) => ifListed(domainsOf(row)), addedLater: true },
     },
     { changesKept: CHANGES_KEPT },
   ),
@@ -212,7 +180,10 @@ export const tables = {
   jobVersions: table(
     "jobVersions",
     (row: Job) => versionKey(row.Namespace, row.ID, row.Version),
-    { byOwnedName: { value: (row: Job) => (row.Stable ? heldNameKeys(row) : undefined), addedLater: true } },
+    {
+      byOwnedName: { value: (row: Job) => (row.Stable ? heldNameKeys(row) : undefined), addedLater: true },
+      byDomain: { value: (row: Job) => (row.Stable ? ifListed(domainsOf(row)) : undefined), addedLater: true },
+    },
     { setsRowIndexes: false },
   ),
   jobSummaries: table(
@@ -436,8 +407,17 @@ export const tables = {
       byAlloc: { value: (row: ServiceRegistration) => row.AllocID },
       byNode: { value: (row: ServiceRegistration) => row.NodeID },
       byOwnedName: { value: listedNameKey, addedLater: true },
+      byDomain: { value: (row: ServiceRegistration) => ifListed([...new Set(row.HTTPS)]), addedLater: true },
     },
     { changesKept: CHANGES_KEPT },
+  ),
+  ingress: table("ingress", (_: Ingress) => INGRESS_KEY, { byKey: byRootKey }, { addedLater: true }),
+  certificates: table("certificates", (row: DomainCertificate) => row.Domain, { byKey: byRootKey }, { addedLater: true }),
+  certificateOrders: table(
+    "certificateOrders",
+    (row: CertificateOrder) => orderKey(row.Domain, row.Directory),
+    { byKey: byRootKey },
+    { addedLater: true },
   ),
   controllerHosts: table("controllerHosts", (row: ControllerHost) => row.ID, {
     byToken: { value: (row: ControllerHost) => row.TokenHash, unique: true },

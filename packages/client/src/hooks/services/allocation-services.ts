@@ -22,7 +22,7 @@ import {
 import { checkDefinition } from "../../consul/definitions.js";
 import type { CheckResult } from "../../tasks/check-result.js";
 import type { TaskEnvironment } from "../../tasks/task-environment.js";
-import { httpProbeResult, type ProbeResult, probeResult, probeScript } from "./check-probes.js";
+import { httpProbeResult, probeContainer, type ProbeResult, probeResult, probeScript } from "./check-probes.js";
 import { CheckRunner, type CheckRunnerOptions } from "./check-runner.js";
 import { ConsulCheck, type ConsulServices } from "./consul-services.js";
 import { meshFields, sidecarFields, sidecarServiceOf } from "./mesh.js";
@@ -201,8 +201,9 @@ export class AllocationServices {
       !this.#published.has(row.ID) &&
       checks.some(({ state }) => state === "pending") &&
       starts.split(",").every((time) => Date.parse(time) < this.#createdMs);
+    // The ingress reads the built-in catalog, so its instances are there also with an external Consul.
     const rows = all
-      .filter((service) => !this.#consulOf(service.row) && !awaitsResult(service))
+      .filter((service) => (!this.#consulOf(service.row) || service.row.HTTPS) && !awaitsResult(service))
       .map(({ row, checks }) => {
         const last = this.#published.get(row.ID)?.Checks ?? [];
         const kept = (check: CheckRunner) =>
@@ -271,6 +272,8 @@ export class AllocationServices {
     const meta = canary && service.CanaryMeta ? service.CanaryMeta : service.Meta;
     const { address, port } = this.#resolveAddress(service, service.PortLabel, service.AddressMode, env);
     const own = (this.#group.Services ?? []).includes(service);
+    // If the allocation has no address of its own, a number is a port of the node, which the ingress must not publish.
+    const isOwnPort = !/^\d+$/.test(service.PortLabel) || Object.values(this.#options.network()).includes(address);
     const row: ServiceRegistration = {
       ...this.#keyOf(defined, service),
       NodeID: node().ID,
@@ -289,6 +292,7 @@ export class AllocationServices {
         TaggedAddresses: env.interpolateValue(service.TaggedAddresses) as Record<string, string>,
       }),
       ...(service.EnableTagOverride && { EnableTagOverride: true }),
+      ...(service.HTTPS?.length && isOwnPort && !sidecarOf ? { HTTPS: service.HTTPS } : {}),
       ...(own && meshFields(service, env)),
       ...(sidecarOf && sidecarFields(sidecarOf, this.#keyOf(defined, sidecarOf).ID, allocation, env)),
     };
@@ -373,7 +377,7 @@ export class AllocationServices {
       // A script must not fail only because its task is restarting.
       probe: async (timeoutMs, signal) =>
         this.#options.handle(task) ? await options.probe(timeoutMs, signal) : undefined,
-      onChange: onCheckChange,
+      onChange: row.HTTPS ? options.onChange : onCheckChange,
     });
   }
 
@@ -401,8 +405,10 @@ export class AllocationServices {
       }
       case "tcp":
         return probeResult("tcp", await probeTcp(target.address, target.port, timeoutMs, signal));
-      case "script":
-        return probeScript(this.#options.handle(task), [check.Command, ...(check.Args ?? [])], timeoutMs);
+      case "script": {
+        const probe = check.ContainerHealthcheck ? probeContainer : probeScript;
+        return probe(this.#options.handle(task), [check.Command, ...(check.Args ?? [])], timeoutMs);
+      }
       case "grpc":
         return probeResult(
           "grpc",

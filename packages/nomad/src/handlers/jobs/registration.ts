@@ -25,7 +25,7 @@ import type { ServerContext } from "@steppe/server-context";
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
 import { errors } from "../../errors.js";
 import { requireVolumes } from "../authorization.js";
-import { defaultPool, governanceErrors } from "../namespaces/governance.js";
+import { defaultPool, governanceErrors, unlimitedMemoryErrors } from "../namespaces/governance.js";
 import { writeMeta } from "../response-meta.js";
 import { consulWarnings } from "../services/consul-checks.js";
 import { checkVaultUse } from "../vault.js";
@@ -35,6 +35,7 @@ import { localRegionCopy, registerInOtherRegions, spansRegions } from "./multire
 import { submitterField } from "./submitter.js";
 import { jobEvaluation } from "@steppe/leader";
 import { admitPluginIDs } from "../csi/ownership.js";
+import { domainRefusal, domainWarnings } from "../https/domains.js";
 import { admitServiceNames, claimServiceNames } from "../services/service-ownership.js";
 
 /** The response fields for a job that was registered only in other regions. */
@@ -164,9 +165,12 @@ export function admitInNamespace(context: ServerContext, request: ParsedRequest,
   const forbidden = namespace
     ? governanceErrors(job, namespace, context.state.get("nodePools", job.NodePool))
     : [`job "${job.ID}" is in nonexistent namespace "${job.Namespace}"`];
+  forbidden.push(...unlimitedMemoryErrors(context.state, job));
   if (forbidden.length > 0) throw errors.invalidJob({ text: formatErrors(forbidden) });
   requireVolumes(request, job);
-  return [...admitPluginIDs(context.state, request.identity, job), ...admitServiceNames(context, job)];
+  const refusal = domainRefusal(context.state, job);
+  if (refusal) throw refusal;
+  return [...admitPluginIDs(context.state, request.identity, job), ...admitServiceNames(context, job), ...domainWarnings(context.state, job)];
 }
 
 /**

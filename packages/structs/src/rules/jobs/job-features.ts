@@ -1,14 +1,17 @@
 import { CLUSTER_MODE, CLUSTER_NETWORK_LOG_VERSION } from "../../objects/cluster-network.js";
 import { CSI_LOG_VERSION } from "../../objects/csi/volume.js";
+import { HTTPS_LOG_VERSION } from "../../objects/https.js";
 import type { Job } from "../../objects/jobs/job.js";
 import type { TaskGroup } from "../../objects/jobs/task-group.js";
 import type { Task } from "../../objects/jobs/task.js";
 import { MESH_LOG_VERSION } from "../../objects/mesh.js";
 import type { NetworkResource } from "../../objects/network.js";
+import { httpsServicesOf } from "../https.js";
 import { connectKind } from "../mesh.js";
 
 /** The log version from which servers know the features below. */
 export const JOB_FEATURES_LOG_VERSION = 4;
+const CONTAINER_HEALTHCHECK_LOG_VERSION = 7;
 
 interface JobFeature {
   readonly isUsedBy: (group: TaskGroup, job: Job) => boolean;
@@ -26,6 +29,15 @@ const JOB_FEATURES: Readonly<Record<string, JobFeature>> = {
   pre_stop: { isUsedBy: ({ Tasks }) => Tasks.some(({ PreStop }) => PreStop), needsNode: true },
   rolling_restart: { isUsedBy: ({ Tasks }) => Tasks.some(restartsRolling), needsNode: true },
   port_count: { isUsedBy: ({ Networks }) => (Networks ?? []).some(hasPortRange), needsNode: true },
+  https: { isUsedBy: (group) => httpsServicesOf(group).length > 0, needsNode: true, since: HTTPS_LOG_VERSION },
+  container_healthcheck: {
+    isUsedBy: (group) =>
+      [group, ...group.Tasks]
+        .flatMap(({ Services }) => Services ?? [])
+        .some(({ Checks }) => Checks?.some(({ ContainerHealthcheck }) => ContainerHealthcheck)),
+    needsNode: true,
+    since: CONTAINER_HEALTHCHECK_LOG_VERSION,
+  },
   csi: {
     isUsedBy: ({ Tasks, Volumes }) =>
       Tasks.some(({ CSIPluginConfig }) => CSIPluginConfig) ||
