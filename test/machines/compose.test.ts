@@ -4,6 +4,7 @@ import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
 import { type Block, ROOT, sectionOf, typeBlock } from "../docs/blocks.js";
 import { unlessMissing } from "../prerequisite.js";
+import { IS_SOAK } from "../search.js";
 import { notYet, until } from "../until.js";
 import { Authority, ROOTS } from "./authority.js";
 import { installGuideImages, missingForImages } from "./guide-images.js";
@@ -16,8 +17,9 @@ const GUIDE = "compose-to-https.md";
 const DOMAIN = "shop.example.com";
 const CALLS = "/root/calls.jsonl";
 /** The first certificate is due for renewal while the releases run. */
-const FIRST_LIFETIME_SECONDS = 240;
+const FIRST_LIFETIME_SECONDS = 150;
 const LIFETIME_SECONDS = 90 * 86_400;
+const FAILOVER = IS_SOAK ? 'server {\n  failover_heartbeat_ttl = "1m"\n}\n' : "";
 
 interface Call {
   readonly address: string;
@@ -50,7 +52,7 @@ unlessMissing(missingForMachines ?? missingForImages).describe("a Compose file o
   }
 
   async function follow(heading: string): Promise<void> {
-    for (const block of sectionOf(GUIDE, heading)) process.stderr.write(await type(block));
+    for (const block of sectionOf(GUIDE, heading)) await type(block);
   }
 
   /** Asks the machines, not Steppe. */
@@ -108,7 +110,10 @@ unlessMissing(missingForMachines ?? missingForImages).describe("a Compose file o
   };
 
   beforeAll(async () => {
-    cluster = await ProductionCluster.start({ setup: "commands", configuration: HEARTBEAT_GRACE + PATIENT_RAFT });
+    cluster = await ProductionCluster.start({
+      setup: "commands",
+      configuration: HEARTBEAT_GRACE + PATIENT_RAFT + FAILOVER,
+    });
     await installGuideImages(cluster.servers, ["postgres", "caddy", "shop"]);
     await installGuideImages([cluster.desk], ["pebble"]);
     authority = await Authority.start(cluster, DOMAIN, FIRST_LIFETIME_SECONDS);
@@ -120,7 +125,7 @@ unlessMissing(missingForMachines ?? missingForImages).describe("a Compose file o
   test("two commands give a valid HTTPS answer on each machine", async () => {
     const flags = await authority.flagsOn(cluster.machine("server-1"));
     const [setup] = sectionOf(GUIDE, "Start the ingress");
-    process.stderr.write(await type(setup, (lines) => lines.replace("setup ingress", `$& ${flags}`)));
+    await type(setup, (lines) => lines.replace("setup ingress", `$& ${flags}`));
     await follow("Run the application");
 
     for (const server of cluster.servers) {
@@ -190,9 +195,9 @@ unlessMissing(missingForMachines ?? missingForImages).describe("a Compose file o
     }
     await machine.powerOff();
     await cluster.leader(living());
-    await waitForVersion(2);
+    // A new leader gives the nodes minutes to report, so only the soak tier waits for the replacement.
+    if (IS_SOAK) await waitForVersion(2);
     await expectNoFailedCall("killed leader");
-    await machine.powerOn();
   });
 
   test("after a reboot of all machines the application returns with its data", async () => {
