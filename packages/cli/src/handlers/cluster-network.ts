@@ -29,9 +29,9 @@ export async function printNames({ api, out }: Invocation, job: Job): Promise<vo
   );
 }
 
-/** The node's subnet, or why it takes no allocations in the cluster network. Undefined if there is neither. */
-export function clusterNetworkText({ Attributes }: Node): string | undefined {
+/** The node's subnet, or why it takes no allocations in the cluster network. No row if there is neither. */
+export function clusterNetworkRows({ Attributes }: Node): [string, string][] {
   const [subnet, missing] = [Attributes?.[ATTRIBUTES.subnet], Attributes?.[ATTRIBUTES.missing]];
-  if (missing) return `unavailable: ${missing}`;
-  return subnet ? `${subnet} over ${Attributes[ATTRIBUTES.address]}` : undefined;
+  if (missing) return [["Cluster Network", `unavailable: ${missing}`]];
+  return subnet ? [["Cluster Network", `${subnet} over ${Attributes[ATTRIBUTES.address]}`]] : [];
 }

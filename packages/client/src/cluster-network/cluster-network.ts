@@ -94,7 +94,8 @@ export class ClusterNetwork {
   get attributes(): Record<string, string> {
     const underlay = this.#underlay;
     if (typeof underlay === "string") return { [NETWORK_ATTRIBUTES.missing]: underlay };
-    return { [NETWORK_ATTRIBUTES.address]: underlay.address };
+    const subnet = this.#layout && { [NETWORK_ATTRIBUTES.subnet]: this.#layout.subnet };
+    return { [NETWORK_ATTRIBUTES.address]: underlay.address, ...subnet };
   }
 
   /** Sets up what was stored. A node that has never joined does nothing until `follow`. */

@@ -200,15 +200,19 @@ describe("a node's part", () => {
     expect(await join("first")).toBe(underlay);
     underlay = UNDERLAY;
     expect(await join("first")).toMatchObject({ address: "10.232.1.9" });
-    expect(Object.values(seen.attributes)).toEqual(["10.0.0.1", "", "10.232.1.0/24"]);
+    expect(Object.values(seen.attributes).sort()).toEqual(["", "10.0.0.1", "10.232.1.0/24"]);
   });
 
   test("a node for which no subnet is free says so, until it has one", async () => {
     const { send, seen } = start();
     network.follow();
     await send(entriesWith(""));
-    expect(Object.values(seen.attributes)).toEqual(["10.0.0.1", expect.stringContaining("no subnet is free"), ""]);
+    expect(Object.values(seen.attributes).sort()).toEqual([
+      "",
+      "10.0.0.1",
+      expect.stringContaining("no subnet is free"),
+    ]);
     await send(entriesWith("10.232.1.0"));
-    expect(Object.values(seen.attributes)).toEqual(["10.0.0.1", "", "10.232.1.0/24"]);
+    expect(Object.values(seen.attributes).sort()).toEqual(["", "10.0.0.1", "10.232.1.0/24"]);
   });
 });

@@ -13,6 +13,8 @@ const NEVER_USED = [
   [130, 139],
   [148, 149],
   [154, 179],
+  [182, 189],
+  [191, 199],
 ] as const;
 
 test("the id of a command that is gone stays taken: its row says so", () => {

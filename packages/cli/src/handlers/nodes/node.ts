@@ -15,7 +15,7 @@ import { findMatch, type Match, resolveId } from "../../objects/resolve.js";
 import { printAllocations } from "../../objects/tables.js";
 import { confirmMatch, targetId } from "../../objects/target.js";
 import type { Cell } from "../../output.js";
-import { clusterNetworkText } from "../cluster-network.js";
+import { clusterNetworkRows } from "../cluster-network.js";
 import { printSection } from "../csi/plugins.js";
 import { printAllocated, printHostStatistics, TERMINAL_STATUSES } from "./node-resources.js";
 
@@ -125,7 +125,7 @@ async function showNode(invocation: Invocation, id: string): Promise<number> {
         .sort()
         .join(","),
     ],
-    ["Cluster Network", clusterNetworkText(node)],
+    ...clusterNetworkRows(node),
     [
       flags.switch("short") ? "Drivers" : "Driver Status",
       drivers.map(([name, driver]) => (driver.Healthy ? name : `${name} (unhealthy)`)).join(","),
