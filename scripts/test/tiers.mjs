@@ -34,6 +34,7 @@ export const TIERS = {
       "packages/leader/test/leader-loops.test.ts",
       "packages/nomad/test/handlers/changes-property.test.ts",
       "packages/nomad/test/handlers/cluster-network.test.ts",
+      "packages/nomad/test/handlers/https.test.ts",
       "packages/peers/test/raft/driver.test.ts",
       "packages/pipeline/test/http/contract.test.ts",
       "packages/raft-ts/test/simulation.test.ts",

@@ -3,6 +3,7 @@ import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
 import type { DomainStatus } from "../../packages/structs/src/index.js";
 import { unlessMissing } from "../prerequisite.js";
+import { endAgentAtIngressSteps } from "../restarts/ingress.js";
 import { until } from "../until.js";
 import { ADDRESS, ADDRESS_IPV6, beside, type Call, DIRECTORY, missingForSite, Site } from "./site.js";
 
@@ -98,6 +99,8 @@ unlessMissing(missingForSite).describe("the ingress", () => {
     expect(text).toBe("No service has this domain.\n");
     const logs = await site.steppe("alloc", "logs", "-namespace=steppe-ingress", "-stderr", "-job", "ingress");
     expect(logs.text).toContain('"level"');
+    // Caddy has had a handshake for an unknown name, for which it must not order a certificate itself.
+    expect(logs.text).not.toMatch(/letsencrypt|obtain|"error"/);
     expect(logs.text + site.log("agent")).not.toMatch(/PRIVATE KEY|steppe:\w{64}/);
   });
 
@@ -123,6 +126,18 @@ unlessMissing(missingForSite).describe("the ingress", () => {
       await site.startAgent();
     });
     expect(failures(calls)).toEqual([]);
+  });
+
+  test("notices no end of its agent", async () => {
+    const proxyLog = async () =>
+      (await site.steppe("alloc", "logs", "-namespace=steppe-ingress", "-stderr", "-job", "ingress")).text;
+    const reloads = (text: string): number => text.split("admin endpoint disabled").length - 1;
+    const before = reloads(await proxyLog());
+    const calls = await site.whileCalling(SHOP, async () => {
+      expect(await endAgentAtIngressSteps(site, SHOP)).toContain(`before replace ${SHOP}`);
+    });
+    expect(failures(calls)).toEqual([]);
+    expect(await until(async () => reloads(await proxyLog()), "the proxy's log")).toBe(before);
   });
 
   test("keeps serving a domain whose instances have just reset some requests", async () => {

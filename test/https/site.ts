@@ -110,6 +110,12 @@ export class Site {
   }
 
   async startAgent(): Promise<void> {
+    this.spawnAgent(steppe);
+    witnesses.add(this.#witness);
+    await until(() => this.api<string>("/v1/status/leader"), "a leader");
+  }
+
+  spawnAgent(program: string, ...variables: string[]): void {
     const configuration = `data_dir = "${this.file("agent")}"
       acl { enabled = true }
       server {
@@ -123,9 +129,8 @@ export class Site {
       plugin "docker" {
         config { endpoint = "${this.#docker}" }
       }`;
-    this.#spawn("agent", process.execPath, steppe, "agent", `-config=${this.file("agent.hcl", configuration)}`);
-    witnesses.add(this.#witness);
-    await until(() => this.api<string>("/v1/status/leader"), "a leader");
+    const file = this.file("agent.hcl", configuration);
+    this.#spawn("agent", "env", ...variables, process.execPath, program, "agent", `-config=${file}`);
   }
 
   /** A new pebble has forgotten all accounts and orders, and has a new root. It rejects a third of the nonces. */
@@ -167,8 +172,12 @@ export class Site {
 
   async kill(name: string, signal: NodeJS.Signals): Promise<void> {
     const child = this.#processes.get(name);
-    this.#processes.delete(name);
-    if (child?.exitCode === null && child.kill(signal)) await once(child, "exit");
+    if (child && this.isRunning(name) && child.kill(signal)) await once(child, "exit");
+  }
+
+  isRunning(name: string): boolean {
+    const child = this.#processes.get(name);
+    return child?.exitCode === null && child.signalCode === null;
   }
 
   async stop(): Promise<void> {

@@ -11,7 +11,8 @@ import { basename, join } from "node:path";
 import { HOOKS } from "../../packages/client/dist/hook-list.js";
 import { AllocationRunner } from "../../packages/client/dist/runners/allocation-runner.js";
 
-const { directory, seed, share, unreachablePorts, outageMs, description } = JSON.parse(process.env.CRASH_POINTS);
+// `only` is a pattern that limits the steps.
+const { directory, seed, share, only, unreachablePorts, outageMs, description } = JSON.parse(process.env.CRASH_POINTS);
 const read = (name) => fs.readFileSync(join(directory, name), "utf8");
 const tried = new Set(
   read("tried")
@@ -27,7 +28,7 @@ const draw = (text) => createHash("sha256").update(`${seed} ${text}`).digest().r
 /** A step with `always` is tried once under that name, whatever the share. */
 function step(name, always) {
   const phase = read("phase");
-  if (isEnding || phase === "") return;
+  if (isEnding || phase === "" || !new RegExp(only).test(name)) return;
   const own = `${phase}: ${name}`;
   const label = always && !tried.has(always) ? always : own;
   if (tried.has(label) || (label === own && draw(own) >= share)) return;

@@ -19,12 +19,16 @@ describe("a whole simulated cluster keeps the manual's promises", () => {
     110101, 110164, 113378, 115295, 122403, 123053, 123898, 124297,
   ])("with seed %i", async (seed) => {
     expect(
-      (await run({ ...scriptOf(seed), hasController: true, hasClusterNetwork: false })).taskStarts,
+      (await run({ ...scriptOf(seed), hasController: true, hasClusterNetwork: false, hasIngress: false })).taskStarts,
     ).toBeGreaterThan(3);
   });
 
   test.each([3, 15, 43])("in the cluster network, with seed %i", async (seed) => {
-    expect((await run({ ...scriptOf(seed), hasClusterNetwork: true })).commands).toContain("clusterNetworkUpdate");
+    expect((await run({ ...scriptOf(seed), hasClusterNetwork: true, hasIngress: false })).commands).toContain("clusterNetworkUpdate");
+  });
+
+  test.each([3, 43, 133])("with an ingress, with seed %i", async (seed) => {
+    expect((await run({ ...scriptOf(seed), hasIngress: true })).commands).toContain("httpsWrite");
   });
 
   test("with a CSI plugin that has no controller", async () => {
@@ -98,6 +102,7 @@ describe("the simulation of whole clusters", () => {
         ...scriptOf(seed, { jobs, servers: 1 }),
         steps,
         hasClusterNetwork: jobs.includes("web"),
+        hasIngress: jobs.includes("web"),
         ...(logVersion && { logVersion }),
       };
       for (const name of (await run(script)).commands) missing.delete(name);

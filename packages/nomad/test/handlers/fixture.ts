@@ -147,6 +147,7 @@ export class TestServer {
       },
       oidcRequests: new OidcRequests(clock),
       keyring,
+      acme: { generateKeys: unused, generateCertificateKey: unused, account: unused },
       identities,
       nodeIdentities,
       clock,

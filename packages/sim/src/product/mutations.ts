@@ -159,6 +159,12 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     before: "scopes.add(networkScopeOf(entry));",
     after: 'if (entry.Kind !== "group" || entry.Targets.length === 0) scopes.add(networkScopeOf(entry));',
   },
+  {
+    name: "a retry ignores the limit on failed validations",
+    file: "packages/leader/src/https/order-schedule.ts",
+    before: "roomFromMs(order.ValidationTimesMs, VALIDATIONS),",
+    after: "roomFromMs([], VALIDATIONS),",
+  },
 ];
 
 export const productMutations: readonly Mutation[] = bugs.map((bug) => ({ ...bug, suite: "product" }));

@@ -3,14 +3,16 @@ import type { CommandName } from "@steppe/state";
 
 import { Faults } from "../faults.js";
 import { faultNames, type SimulationOptions, standardOptions } from "../options.js";
-import { SimulatedProcess } from "../process.js";
+import { EPOCH_MS, SimulatedProcess } from "../process.js";
 import { Violation } from "../violation.js";
 import { World } from "../world.js";
+import { SimulatedAuthority } from "./cluster/authority.js";
 import { Servers } from "./cluster/servers.js";
 import type { ApplicationObserver } from "./nodes/machine.js";
 import { Nodes } from "./nodes/nodes.js";
 import { CommittedState } from "./promises/committed-state.js";
 import { Promises } from "./promises/promises.js";
+import { setUpIngress, withDomains } from "./steps/https.js";
 import { inClusterNetwork, JOB_KINDS } from "./steps/jobs.js";
 import { saveSnapshot } from "./steps/operator-steps.js";
 import { submitFirstRelease } from "./steps/preparation.js";
@@ -22,6 +24,8 @@ import { Story } from "./story/story.js";
 const POLL_MS = 500;
 /** The time between the jobs' first submission and the first step. */
 const WARM_UP_MS = 4000;
+/** Short enough for several renewals in a run. */
+const CERTIFICATE_LIFETIME_MS = 30_000;
 /** No run takes this long, unless it hangs. */
 const RUN_MAX_MS = 900_000;
 
@@ -86,21 +90,28 @@ function assemble(world: World, script: Script): Scenario {
     observer,
     servers: () => servers,
   });
-  const promises: Promises = new Promises(state, nodes, story);
+  const authority = new SimulatedAuthority({
+    nowMs: () => EPOCH_MS + world.nowMs,
+    lifetimeMs: CERTIFICATE_LIFETIME_MS,
+    broken: (rule, text) => story.broken(rule, text),
+  });
+  const promises: Promises = new Promises(state, nodes, story, authority);
   const servers: Servers = new Servers({
     world,
     story,
     logVersion: script.logVersion,
     nodeAgents: nodes,
+    authority,
     faults: new Faults(serverOptions(script)),
     onCommit: (store, changes) => promises.onCommit(store, changes),
   });
   const names = new Set([...drawScript(script.seed, 0).jobs, ...script.jobs]);
   const chosenJobs = [...names]
     .map((name) => must(JOB_KINDS[name], `no job ${name}`)(world.randomFor(`job ${name}`)))
-    .map((job) => (script.hasClusterNetwork ? inClusterNetwork(job) : job));
+    .map((job) => (script.hasClusterNetwork ? inClusterNetwork(job) : job))
+    .map((job) => (script.hasIngress ? withDomains(job) : job));
   const jobs = chosenJobs.filter(({ id }) => script.jobs.includes(id));
-  return new Scenario({ world, story, servers, nodes, state, promises, chosenJobs, jobs });
+  return new Scenario({ world, story, servers, nodes, state, promises, authority, chosenJobs, jobs });
 }
 
 async function play(scenario: Scenario, script: Script): Promise<void> {
@@ -111,6 +122,7 @@ async function play(scenario: Scenario, script: Script): Promise<void> {
   inBackground(watchLoops(scenario));
   while (scenario.view.count("nodes") < script.nodes || scenario.view.count("rootKeys") === 0)
     await scenario.sleep(POLL_MS);
+  if (script.hasIngress) await setUpIngress(scenario);
   await Promise.all(jobs.map((job) => submitFirstRelease(scenario, job)));
   await scenario.sleep(world.randomFor("first snapshot").next() * WARM_UP_MS);
   if (script.steps.some(({ name }) => /restore/i.test(name))) await saveSnapshot(scenario);

@@ -12,6 +12,8 @@ const TONES: Readonly<Record<string, Tone>> = {
   eligible: "good",
   leader: "good",
   passing: "good",
+  valid: "good",
+  expired: "bad",
   allow: "good",
   deny: "bad",
   starting: "busy",

@@ -1,7 +1,8 @@
-import { NodeIdentities, OidcRequests, type ServerKeys, WorkloadIdentities } from "@steppe/access";
+import { type Acme, NodeIdentities, OidcRequests, type ServerKeys, WorkloadIdentities } from "@steppe/access";
 import { catalogLoops } from "@steppe/consul";
 import {
   AbandonedRestores,
+  CertificateManager,
   CSIClaimDriver,
   JobHistory,
   KeyringManager,
@@ -32,6 +33,7 @@ export interface ContextParts {
   readonly propose: Propose;
   readonly members: Members & { logVersionOf(id: string): number | undefined };
   readonly nodeAgents: NodeAgents;
+  readonly acme: Acme;
   readonly keys: ServerKeys;
   readonly clock: Clock;
   readonly random: Random;
@@ -87,7 +89,6 @@ export function makeContext(parts: ContextParts): { context: NomadContext; loops
     oidcRequests: new OidcRequests(clock),
     regions: { call: absent, names: () => [REGION] },
     keyring,
-    acme: { generateKeys: absent, generateCertificateKey: absent, account: absent },
     identities: new WorkloadIdentities(signing, { aud: [], ttl: 0, extra_claims: {} }),
     nodeIdentities: new NodeIdentities(signing),
     events: undefined,
@@ -100,6 +101,7 @@ export function makeContext(parts: ContextParts): { context: NomadContext; loops
     history: new JobHistory(context),
     more: [
       new KeyringManager(context),
+      new CertificateManager(context),
       new CSIClaimDriver(context),
       new AbandonedRestores(context),
       ...catalogLoops(context),

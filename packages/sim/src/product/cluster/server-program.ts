@@ -51,7 +51,7 @@ export interface Installation {
   recovered?: RecoveredCluster;
 }
 
-export interface Surroundings extends Pick<ContextParts, "members" | "nodeAgents" | "random"> {
+export interface Surroundings extends Pick<ContextParts, "acme" | "members" | "nodeAgents" | "random"> {
   readonly network: Network;
   readonly accepts: (peer: number) => boolean;
   readonly onPropose: (name: CommandName) => void;

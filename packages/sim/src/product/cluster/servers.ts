@@ -1,3 +1,4 @@
+import type { Acme } from "@steppe/access";
 import { type Member, versionRefusal } from "@steppe/peers";
 import type { NodeAgents } from "@steppe/server-context";
 import { errorMessage, must, SteppeError } from "@steppe/shared";
@@ -10,11 +11,14 @@ import { Operator } from "../../operator.js";
 import { type Environment, type OpenedServer, SimulatedServer } from "../../server.js";
 import type { World } from "../../world.js";
 import type { Story } from "../story/story.js";
+import type { SimulatedAuthority } from "./authority.js";
 import { newServerKeys } from "./keys.js";
 import { httpAddressOf, REGION } from "./server-context.js";
 import { type Installation, ProductServer } from "./server-program.js";
 
 const HASH_EVERY = 128;
+const AUTHORITY_DELAY_MAX_MS = 200;
+const AUTHORITY_LOSS = 0.02;
 /** Releases of a lower log version know no data format but 2. */
 export const FORMAT_3_LOG_VERSION = 6;
 
@@ -25,6 +29,7 @@ export interface ServersOptions {
   /** The log version that the first servers have. */
   readonly logVersion: number;
   readonly nodeAgents: NodeAgents;
+  readonly authority: SimulatedAuthority;
   /** Called once for each committed entry. `changes` is undefined if the whole state was replaced. */
   readonly onCommit: (state: StateStore, changes: readonly Change[] | undefined) => void;
 }
@@ -106,6 +111,15 @@ export class Servers {
     this.#committedIndex = Infinity;
   }
 
+  #acmeOf({ name }: SimulatedServer, { process }: OpenedServer): Acme {
+    const { world, authority, faults } = this.#options;
+    const random = world.randomFor(`authority ${name} ${world.steps}`);
+    return authority.client(async () => {
+      await process.sleep(random.next() * AUTHORITY_DELAY_MAX_MS);
+      if (!faults.quiet && random.next() < AUTHORITY_LOSS) throw new Error("the connection was reset");
+    });
+  }
+
   #add(server: SimulatedServer): void {
     this.#members.push(server);
     const installation = { keys: newServerKeys(), logVersion: LOG_VERSION, dataFormat: 2, hasPeersFile: false };
@@ -124,6 +138,7 @@ export class Servers {
       network: this.environment.network,
       random: world.randomFor(`handlers ${server.name} ${world.steps}`),
       nodeAgents,
+      acme: this.#acmeOf(server, opened),
       members: {
         members: () => this.all.map((other) => this.#memberOf(other)),
         self: () => this.#memberOf(server),

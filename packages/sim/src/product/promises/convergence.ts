@@ -5,10 +5,12 @@ import { jobKey, type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import { type Allocation, deploymentActive, type Job, needsEvaluation, nodeReady } from "@steppe/structs";
 
 import { EPOCH_MS } from "../../process.js";
+import type { SimulatedAuthority } from "../cluster/authority.js";
 import type { Application } from "../nodes/application.js";
 import type { Nodes } from "../nodes/nodes.js";
 import { wrongNames } from "./cluster-network.js";
 import { type CommittedState, describe, isLive } from "./committed-state.js";
+import { wrongDomains } from "./https.js";
 import { unrememberedRuns } from "./runs.js";
 
 /** Something that is not as it should be yet. It breaks a promise if it lasts. */
@@ -21,6 +23,7 @@ export interface Unsettled {
 export interface Cluster {
   readonly state: CommittedState;
   readonly nodes: Nodes;
+  readonly authority: SimulatedAuthority;
   /** The allocations whose registration an operator has deleted. As with Nomad, it does not return by itself. */
   readonly deregistered: ReadonlySet<string>;
 }
@@ -30,6 +33,7 @@ export function* unsettled(cluster: Cluster): Generator<Unsettled> {
   yield* wrongAllocations(cluster);
   yield* wrongServices(cluster);
   yield* wrongNames(cluster.state.view, cluster.nodes);
+  yield* wrongDomains(cluster.state.view, cluster.nodes, cluster.authority, EPOCH_MS + cluster.state.nowMs);
   yield* wrongVolumes(cluster);
   yield* unfinishedWork(cluster);
   yield* unrememberedRuns(cluster.state.view);

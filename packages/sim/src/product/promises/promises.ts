@@ -1,5 +1,6 @@
 import type { Change, StateStore } from "@steppe/state";
 
+import type { SimulatedAuthority } from "../cluster/authority.js";
 import type { Application } from "../nodes/application.js";
 import type { ApplicationObserver, Machine } from "../nodes/machine.js";
 import type { Nodes } from "../nodes/nodes.js";
@@ -7,6 +8,7 @@ import type { Story } from "../story/story.js";
 import { changedAddress, missingNetwork } from "./cluster-network.js";
 import type { CommittedState } from "./committed-state.js";
 import { DisruptionPromises } from "./disruptions.js";
+import { wastedCertificate } from "./https.js";
 import { launchProblem } from "./launches.js";
 import { PlacementPromises } from "./placements.js";
 import { RunPromises } from "./runs.js";
@@ -19,8 +21,10 @@ export class Promises implements ApplicationObserver {
   readonly #state: CommittedState;
   readonly #nodes: Nodes;
   readonly #story: Story;
+  readonly #authority: SimulatedAuthority;
 
-  constructor(state: CommittedState, nodes: Nodes, story: Story) {
+  constructor(state: CommittedState, nodes: Nodes, story: Story, authority: SimulatedAuthority) {
+    this.#authority = authority;
     this.#state = state;
     this.#nodes = nodes;
     this.#story = story;
@@ -36,9 +40,10 @@ export class Promises implements ApplicationObserver {
     for (const promises of [this.disruptions, this.placements, this.#runs])
       if (changes) promises.onCommit(changes);
       else promises.onRestore();
+    if (!changes) this.#authority.forgetCounts();
     for (const change of changes ?? []) {
       this.#tell(change);
-      const problem = changedAddress(change);
+      const problem = changedAddress(change) ?? wastedCertificate(change, this.#authority);
       if (problem) this.#story.broken(problem.rule, problem.text, problem.job);
     }
   }

@@ -1,4 +1,5 @@
 import type { Random } from "@steppe/shared";
+import { INGRESS_JOB } from "@steppe/structs";
 
 import { CONFIG_FILE } from "../nodes/application.js";
 import { chance, oneOf } from "./choices.js";
@@ -144,6 +145,12 @@ const mounting = (request: object): Parts => ({
   task: { VolumeMounts: "Sticky" in request ? null : [{ Volume: "data", Destination: "/data" }] },
 });
 const SINGLE_WRITER = { AccessMode: "single-node-writer", AttachmentMode: "file-system" };
+
+/** Stands in for Caddy. The servers know the job by its name, and the authority does not call it. */
+export const INGRESS = define(
+  { id: INGRESS_JOB.ID, namespace: INGRESS_JOB.Namespace, type: "system", summary: "the proxies" },
+  { group: { Update: { ...HEALTH, MaxParallel: 1, ProgressDeadline: 15 * SECOND } } },
+);
 
 /** The kinds of jobs. Each run has a few of them. */
 export const JOB_KINDS: Readonly<Record<string, (random: Random) => SimulatedJob>> = {

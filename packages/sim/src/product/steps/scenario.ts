@@ -4,6 +4,7 @@ import type { ReadView } from "@steppe/state";
 
 import { SimulatedProcess } from "../../process.js";
 import type { World } from "../../world.js";
+import type { SimulatedAuthority } from "../cluster/authority.js";
 import { SimulatedHttpClient } from "../cluster/http-client.js";
 import { httpAddressOf } from "../cluster/server-context.js";
 import type { Servers } from "../cluster/servers.js";
@@ -25,6 +26,7 @@ export interface ScenarioParts {
   readonly nodes: Nodes;
   readonly state: CommittedState;
   readonly promises: Promises;
+  readonly authority: SimulatedAuthority;
   /** The jobs that the seed has chosen, and those of them that this run has. */
   readonly chosenJobs: readonly SimulatedJob[];
   readonly jobs: readonly SimulatedJob[];

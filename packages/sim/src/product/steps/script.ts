@@ -55,6 +55,8 @@ export interface Script {
   readonly hasController: boolean;
   /** Whether the jobs are in the cluster network. Never with older servers, which would refuse them all. */
   readonly hasClusterNetwork: boolean;
+  /** Whether an ingress runs, and the services have domains. Never with older servers either. */
+  readonly hasIngress: boolean;
   /** How long the steps last. */
   readonly seconds: number;
   /** `number` names a step in a shrunk run, and seeds its choices. */
@@ -80,7 +82,8 @@ export function drawScript(seed: number, seconds = 30): Script {
     steps.push({ number: steps.length + 1, atMs, name: pickWeighted(random, enabled) });
   const hasController = chance(random, 0.75);
   const hasClusterNetwork = chance(random, 0.4) && logVersion === LOG_VERSION;
-  return { seed, ...shape, logVersion, jobs, seconds, steps, hasController, hasClusterNetwork };
+  const hasIngress = chance(random, 0.3) && logVersion === LOG_VERSION;
+  return { seed, ...shape, logVersion, jobs, seconds, steps, hasController, hasClusterNetwork, hasIngress };
 }
 
 function pickWeighted(random: Random, names: readonly string[]): string {

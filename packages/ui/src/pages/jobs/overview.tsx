@@ -20,6 +20,7 @@ import { lazy } from "../../lazy.js";
 import { paths } from "../../paths.js";
 import { Link } from "../../router.js";
 import { DeploymentCard } from "../deployments.js";
+import { Domains, hasDomains } from "./https.js";
 import { Images } from "./images.js";
 import { LastFailure } from "./last-failure.js";
 import { Problems } from "./problems.js";
@@ -59,6 +60,7 @@ export function Overview({ name, job, summary, health }: OverviewProps) {
       {starting !== undefined && <Checks id={starting.ID} title={`Health checks of ${starting.Name}`} />}
       {waiting && <Why name={name} />}
       {rolling && <DeploymentCard deployment={deployment} />}
+      {hasDomains(job) && <Domains name={name} />}
       {!isParent && (
         <Card title="Allocations">
           <div class="inside">

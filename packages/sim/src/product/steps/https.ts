@@ -1,0 +1,49 @@
+import { inBackground } from "@steppe/shared";
+import { INGRESS_JOB } from "@steppe/structs";
+
+import * as commands from "./commands.js";
+import { INGRESS, type Release, type SimulatedJob } from "./jobs.js";
+import type { Scenario } from "./scenario.js";
+
+const RETRY_MS = 1500;
+const misdirectedDomain = ({ id }: SimulatedJob): string => `typo.${id}.example.com`;
+
+/** The same job with two domains, of which the second has a wrong record in DNS. Only services get them. */
+export function withDomains(job: SimulatedJob): SimulatedJob {
+  if (job.type !== "service") return job;
+  const HTTPS = [`${job.id}.example.com`, misdirectedDomain(job)];
+  const specification = (release: Release): object => {
+    type Group = { Networks?: object[]; Tasks: { Services: object[] }[] };
+    const { TaskGroups, ...rest } = job.specification(release) as { TaskGroups: Group[] };
+    const groups = TaskGroups.map((group) => ({
+      ...group,
+      Networks: [{ ...group.Networks?.[0], DynamicPorts: [{ Label: "web" }] }],
+      ShutdownDelay: 0,
+      Tasks: group.Tasks.map((task) => ({ ...task, Services: [{ ...task.Services[0], PortLabel: "web", HTTPS }] })),
+    }));
+    return { ...rest, TaskGroups: groups };
+  };
+  return { ...job, summary: `${job.summary}, https`, specification };
+}
+
+/** Starts the ingress, and a user for each job who keeps asking for a retry without correcting DNS. */
+export async function setUpIngress(scenario: Scenario): Promise<void> {
+  const { authority, jobs } = scenario.parts;
+  const settings = { Email: "ops@example.com", Directory: "https://authority.example.com/" };
+  await scenario.insist({ text: "setup ingress", path: "/v1/ingress", body: settings });
+  const Name = INGRESS_JOB.Namespace;
+  await scenario.insist({ text: `namespace apply ${Name}`, path: "/v1/namespace", body: { Name } });
+  await scenario.insist(commands.runJob(scenario, INGRESS, { name: "r0" }));
+  for (const job of jobs.filter(({ type }) => type === "service")) {
+    authority.misdirected.add(misdirectedDomain(job));
+    inBackground(keepRetrying(scenario, job));
+  }
+}
+
+async function keepRetrying(scenario: Scenario, job: SimulatedJob): Promise<void> {
+  while (!scenario.haveFaultsEnded) {
+    // The request fails while the job or the leader is missing.
+    await scenario.request({ path: commands.jobPath(job, "/domains/retry") }).catch(() => undefined);
+    await scenario.sleep(RETRY_MS);
+  }
+}
