@@ -15,7 +15,8 @@ async function post(agent) {
   const [response] = await once(sent, "response");
   const serial = response.socket.getPeerCertificate().serialNumber;
   const body = await text(response);
-  if (response.statusCode !== 200 || JSON.parse(body).body !== "order") throw new Error(`${response.statusCode} ${body}`);
+  if (response.statusCode !== 200 || JSON.parse(body).body !== "order")
+    throw new Error(`${response.statusCode} ${body}`);
   return { serial, release: JSON.parse(body).release, allocation: JSON.parse(body).allocation };
 }
 

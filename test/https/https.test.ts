@@ -22,7 +22,8 @@ unlessMissing(missingForSite).describe("the ingress", () => {
 
   const setUp = (...flags: string[]) => site.steppe("setup", "ingress", ...flags);
   const domains = (job: string) => site.api<DomainStatus[]>(`/v1/job/${job}/domains`);
-  const dns = (action: string, body: object) => site.must("curl", "-fsS", "-d", JSON.stringify(body), `127.0.0.1:8055/${action}`);
+  const dns = (action: string, body: object) =>
+    site.must("curl", "-fsS", "-d", JSON.stringify(body), `127.0.0.1:8055/${action}`);
 
   function run(id: string, names: string[], { release = "1", count = 2, provider = "nomad" } = {}) {
     const job = `job "${id}" {
@@ -87,11 +88,17 @@ unlessMissing(missingForSite).describe("the ingress", () => {
       "x-forwarded-host": SHOP,
     });
     expect(await site.curl(`https://${SHOP}/`, "--connect-to", `::[${ADDRESS_IPV6}]:`)).toContain(`"${ADDRESS_IPV6}"`);
-    expect(await site.curl(`http://${SHOP}/a?b={env.HOME}`, "-gi")).toMatch(/308.*: https:\/\/shop.example.com\/a\?b=\{env.HOME\}/s);
+    expect(await site.curl(`http://${SHOP}/a?b={env.HOME}`, "-gi")).toMatch(
+      /308.*: https:\/\/shop.example.com\/a\?b=\{env.HOME\}/s,
+    );
     expect(await site.curl("http://other.example.com/")).toBe("No service has this domain.\n404");
-    expect(await site.curl(`https://${SHOP}/`, "-H", "Host: other.example.com")).toBe("No service has this domain.\n404");
+    expect(await site.curl(`https://${SHOP}/`, "-H", "Host: other.example.com")).toBe(
+      "No service has this domain.\n404",
+    );
     expect(await site.curl("https://other.example.com/")).toMatch(/alert/);
-    expect((await site.steppe("job", "status", "shop")).text).toMatch(/HTTPS\nDomain.*\nshop.example.com +valid +\S+Z +2\n/);
+    expect((await site.steppe("job", "status", "shop")).text).toMatch(
+      /HTTPS\nDomain.*\nshop.example.com +valid +\S+Z +2\n/,
+    );
   });
 
   test("gives the keys to no task that shares its network, and to no team", async () => {
@@ -181,6 +188,9 @@ unlessMissing(missingForSite).describe("the ingress", () => {
     await until(async () => (await site.curl(`https://${SHOP}/`)) === "No healthy instance serves this domain.\n503");
     expect(await setUp("-destroy", "-yes")).toMatchObject({ code: 0 });
     await until(async () => /Couldn't connect|Failed to connect/.test(await site.curl(`https://${SHOP}/`)));
-    expect((await domains("shop"))[0]).toMatchObject({ State: "valid", Problem: expect.stringContaining("no ingress") });
+    expect((await domains("shop"))[0]).toMatchObject({
+      State: "valid",
+      Problem: expect.stringContaining("no ingress"),
+    });
   });
 });

@@ -47,8 +47,11 @@ export class Site {
   run(...command: string[]): Promise<{ code: number; text: string }> {
     const env = { ...this.#environment, NOMAD_TOKEN: this.token };
     return new Promise((resolve) =>
-      execFile("nsenter", this.#inside(command), { env, maxBuffer: 1e8, timeout: PATIENCE_MS }, (error, stdout, stderr) =>
-        resolve({ code: error ? Number(error.code ?? -1) : 0, text: stdout + stderr }),
+      execFile(
+        "nsenter",
+        this.#inside(command),
+        { env, maxBuffer: 1e8, timeout: PATIENCE_MS },
+        (error, stdout, stderr) => resolve({ code: error ? Number(error.code ?? -1) : 0, text: stdout + stderr }),
       ),
     );
   }
@@ -64,7 +67,13 @@ export class Site {
   }
 
   async api<T>(path: string): Promise<T> {
-    const { code, text } = await this.run("curl", "-fsS", "-H", `X-Nomad-Token: ${this.token}`, `127.0.0.1:4646${path}`);
+    const { code, text } = await this.run(
+      "curl",
+      "-fsS",
+      "-H",
+      `X-Nomad-Token: ${this.token}`,
+      `127.0.0.1:4646${path}`,
+    );
     return (code === 0 ? JSON.parse(text) : undefined) as T;
   }
 

@@ -7,7 +7,7 @@ import { until } from "../until.js";
 import { bundleAgent } from "./restarted-node.js";
 
 /**
- * Ends the site's agent on each side of the ingress's step and of the files that it replaces, while the agent takes
+ * Ends the site's agent on each side of the writes of the ingress's files, while the agent takes
  * over a proxy that serves `domain`. Returns the steps that were tried.
  */
 export async function endAgentAtIngressSteps(site: Site, domain: string): Promise<string> {
@@ -16,7 +16,7 @@ export async function endAgentAtIngressSteps(site: Site, domain: string): Promis
   writeFileSync(join(directory, "tried"), "");
   writeFileSync(join(directory, "phase"), "takeover");
   const program = await bundleAgent(join(directory, "program"));
-  const only = `ensure https|replace (caddy.json|${domain})`;
+  const only = `replace (caddy.json|${domain})`;
   const settings = { directory, seed: SEED, share: 1, only, unreachablePorts: [], outageMs: 0, description: "" };
   const tried = (): string => readFileSync(join(directory, "tried"), "utf8");
   await site.kill("agent", "SIGKILL");

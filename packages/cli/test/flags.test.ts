@@ -11,6 +11,7 @@ import { accessAreas } from "./flags/access.js";
 import { allocationAreas } from "./flags/allocations.js";
 import { Caller, type Stage } from "./flags/caller.js";
 import { csiAreas } from "./flags/csi.js";
+import { httpsAreas } from "./flags/https.js";
 import { jobAreas } from "./flags/jobs.js";
 import { localAreas } from "./flags/local.js";
 import { machineAreas } from "./flags/machines.js";
@@ -31,6 +32,7 @@ const AREAS = [
   allocationAreas,
   nodeAreas,
   meshAreas,
+  httpsAreas,
   machineAreas,
   operatorAreas,
   csiAreas,

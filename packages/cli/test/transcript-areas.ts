@@ -190,6 +190,7 @@ async function jobKinds(stage: Stage): Promise<void> {
   await stage.cluster.until(async () => (await t.quietly("eval list -job big")).includes("blocked"));
   await t.look("job status big");
   await t.look("job why big");
+  await t.look("job domains big");
   await t.do("job rebalance big");
   const evaluation = await t.quietly("eval list -job big -status blocked -t '{{range .}}{{.ID}}{{end}}'");
   await t.look(`eval status ${evaluation.slice(0, 8)}`);

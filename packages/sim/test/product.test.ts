@@ -24,7 +24,9 @@ describe("a whole simulated cluster keeps the manual's promises", () => {
   });
 
   test.each([3, 15, 43])("in the cluster network, with seed %i", async (seed) => {
-    expect((await run({ ...scriptOf(seed), hasClusterNetwork: true, hasIngress: false })).commands).toContain("clusterNetworkUpdate");
+    expect((await run({ ...scriptOf(seed), hasClusterNetwork: true, hasIngress: false })).commands).toContain(
+      "clusterNetworkUpdate",
+    );
   });
 
   test.each([3, 43, 133])("with an ingress, with seed %i", async (seed) => {

@@ -135,6 +135,7 @@ export const WITHOUT_PREFIXES = [
 
 /** Commands that accept a prefix unconfirmed, because they themselves delete, stop and overwrite nothing. */
 export const HARMLESS = [
+  "job domains",
   "job tag apply",
   "job dispatch",
   "job periodic force",

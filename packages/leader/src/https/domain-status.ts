@@ -18,7 +18,8 @@ export const isDomainWanted = (view: ReadView, domain: string): boolean =>
 export function ingressProblem(view: ReadView): string | undefined {
   const ingress = view.get("ingress", INGRESS_KEY);
   if (!ingress) return NO_INGRESS;
-  if (!hasRootKey(view, ingress)) return "the keys of the ingress are lost: an operator must run `steppe setup ingress`";
+  if (!hasRootKey(view, ingress))
+    return "the keys of the ingress are lost: an operator must run `steppe setup ingress`";
   if (proxiesOf(view).some((alloc) => isProxyServing(view, alloc))) return undefined;
   return "no proxy of the ingress is serving: see `steppe job why -namespace steppe-ingress ingress`";
 }

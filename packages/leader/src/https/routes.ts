@@ -46,5 +46,4 @@ export const proxiesOf = (view: ReadView): Allocation[] =>
     .filter((alloc) => !terminalStatus(alloc));
 
 /** The health check of the ingress job requests a challenge, so a proxy that serves also responds to the authority. */
-export const isProxyServing = (view: ReadView, alloc: Allocation): boolean =>
-  isKnownToServe(view, alloc, Infinity);
+export const isProxyServing = (view: ReadView, alloc: Allocation): boolean => isKnownToServe(view, alloc, Infinity);

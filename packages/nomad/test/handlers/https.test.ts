@@ -65,7 +65,8 @@ async function setUp(options: { acl?: boolean; lifetimeMs?: number; isServing?: 
   server = new TestServer(clock, { acl, context: { acme: authority.client(() => Promise.resolve().then(travel)) } });
   // It saves the time for an RSA key.
   Object.assign(server.context, { keyring: new SimulatedKeyring(server.state, memoryKeys()) });
-  if (acl) headers = { "x-nomad-token": ((await ask("PUT", "/v1/acl/bootstrap")).json as { SecretID: string }).SecretID };
+  if (acl)
+    headers = { "x-nomad-token": ((await ask("PUT", "/v1/acl/bootstrap")).json as { SecretID: string }).SecretID };
   await server.makeRootKey();
   for (const id of [NODE, OTHER_NODE]) await server.addNode(id);
   for (const Name of [INGRESS_JOB.Namespace, "other"]) await ask("PUT", "/v1/namespace", { Name });
@@ -255,7 +256,12 @@ describe("the leader", () => {
     await setUp();
     const row = { Directory: SETTINGS.Directory, URL: "", KeyID: "", IssuanceTimesMs: [], RetryAfterMs: 0 };
     const OrderTimesMs = Array.from({ length: 20 }, () => clock.nowMs());
-    const rows = Array.from({ length: 14 }, (_, at) => ({ ...row, Domain: `${at}.test`, OrderTimesMs, ModifyIndex: 0 }));
+    const rows = Array.from({ length: 14 }, (_, at) => ({
+      ...row,
+      Domain: `${at}.test`,
+      OrderTimesMs,
+      ModifyIndex: 0,
+    }));
     server.apply("httpsWrite", { writes: rows.map((one) => ({ table: "certificateOrders", row: one })) as never });
     await run("shop", [SHOP]);
     await pass(2 * HOUR);

@@ -17,7 +17,8 @@ export function validateHttps(job: Job, group: TaskGroup, errors: string[]): voi
     if (PortLabel.includes("${")) refuse("https needs a port without variables");
     if (/^\d+$/.test(PortLabel)) {
       const hasOwnAddress = !["", "host"].includes(group.Networks?.[0]?.Mode ?? "") && AddressMode.startsWith("alloc");
-      if (!hasOwnAddress) refuse('https needs the label of a port. A number needs address_mode "alloc" in a network of the group\'s own');
+      if (!hasOwnAddress)
+        refuse('https needs the label of a port. A number needs address_mode "alloc" in a network of the group\'s own');
       if (Number(PortLabel) < 1 || Number(PortLabel) > 65535) refuse("https needs a port from 1 to 65535");
     }
     const domains = HTTPS ?? [];

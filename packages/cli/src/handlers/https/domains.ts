@@ -57,7 +57,8 @@ async function awaitOrders(invocation: Invocation, request: ReturnType<typeof by
     const domains = await readThroughOutage(invocation, () => invocation.api.request("listJobDomains", request));
     const ordered = domains.filter(({ Ordering }) => Ordering);
     if (ordered.length === 0 || systemClock.monotonicMs() >= deadlineMs) return domains;
-    if (isFirst) invocation.note(`Waiting for the certificate of ${ordered[0]?.Domain}${ordered[1] ? " and others" : ""}`);
+    if (isFirst)
+      invocation.note(`Waiting for the certificate of ${ordered[0]?.Domain}${ordered[1] ? " and others" : ""}`);
     await sleep(systemClock, POLL_MS);
   }
 }

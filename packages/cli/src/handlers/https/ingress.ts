@@ -82,7 +82,8 @@ async function awaitProxies(invocation: Invocation, waitMs: number): Promise<Ing
 async function destroyIngress(invocation: Invocation): Promise<number> {
   const { api, out } = invocation;
   await confirmOverwrite(invocation, "the ingress", "stops HTTPS for the domains of all jobs");
-  if (await api.find("getJob", byId(INGRESS_JOB))) await api.request("deregisterJob", byId(INGRESS_JOB, { purge: true }));
+  if (await api.find("getJob", byId(INGRESS_JOB)))
+    await api.request("deregisterJob", byId(INGRESS_JOB, { purge: true }));
   await api.request("deleteIngress");
   out.line("The proxies are stopping, and no certificate is ordered any more.");
   return 0;

@@ -69,7 +69,9 @@ export function caddyConfiguration({ slots, password }: Layout): object {
   const tls = {
     certificates: { load_files: [{ certificate: inTask(INGRESS_LOOPBACK_FILE), key: inTask(FILES.loopbackKey) }] },
     automation: {
-      policies: [{ get_certificate: [{ via: "http", url: `https://steppe:${password}@127.0.0.1/` }], issuers: [NO_ISSUER] }],
+      policies: [
+        { get_certificate: [{ via: "http", url: `https://steppe:${password}@127.0.0.1/` }], issuers: [NO_ISSUER] },
+      ],
       on_demand: { permission: { module: "http", endpoint: REFUSING_URL } },
     },
     disable_ocsp_stapling: true,
@@ -150,7 +152,12 @@ function domainRoute(domain: string, slots: number): object {
 const PROXY = {
   handler: "reverse_proxy",
   // A request is repeated if it has not been sent, or if it is a GET.
-  load_balancing: { selection_policy: { policy: "round_robin" }, retries: 8, try_duration: "30s", try_interval: "100ms" },
+  load_balancing: {
+    selection_policy: { policy: "round_robin" },
+    retries: 8,
+    try_duration: "30s",
+    try_interval: "100ms",
+  },
   // On a reused connection to a machine that has lost power, a request would wait for minutes. A new connection fails
   // within the timeout, before anything is sent. The probes end the requests that were open at that moment.
   transport: { protocol: "http", dial_timeout: "1500ms", keep_alive: { enabled: false, probe_interval: "1s" } },

@@ -19,9 +19,16 @@ test("only a new domain, or more instances than slots, changes the configuration
 });
 
 test("a bad domain or address is left out, and the others are served", () => {
-  const bad = ["{env.HOME}", "unix//run/docker.sock", "example.com", "fe80::1%{x}"].map((Address) => ({ Address, Port: 1 }));
+  const bad = ["{env.HOME}", "unix//run/docker.sock", "example.com", "fe80::1%{x}"].map((Address) => ({
+    Address,
+    Port: 1,
+  }));
   const good = [{ Address: "2001:db8::1", Port: 80 }, ...instances(1)];
-  const Routes = [route("../../x"), route("{env.A}.example"), route("a.example", [...bad, { ...good[0]!, Port: 0 }, ...good])];
+  const Routes = [
+    route("../../x"),
+    route("{env.A}.example"),
+    route("a.example", [...bad, { ...good[0]!, Port: 0 }, ...good]),
+  ];
   const files = servedFiles({ Routes }, certificatesOf("../../x", "a.example"), slotsFor({ Routes }, {}), 1);
   expect(Object.fromEntries(files)).toEqual({
     thumbprint: "thumbprint",

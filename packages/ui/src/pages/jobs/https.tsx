@@ -22,7 +22,8 @@ export const hasDomains = ({ TaskGroups }: Job): boolean =>
 
 /** The job's domains, those with a problem first. */
 export function Domains({ name }: { name: JobName }) {
-  const domains = useLive<DomainStatus[]>({ path: jobPath(name, "/domains"), topics: [], intervalMs: POLL_MS }).value ?? [];
+  const domains =
+    useLive<DomainStatus[]>({ path: jobPath(name, "/domains"), topics: [], intervalMs: POLL_MS }).value ?? [];
   const { busy, failure, start } = useAction(() => request(jobPath(name, "/domains/retry"), { method: "PUT" }));
   const mayRetry = usePermissions(name.namespace).can("retryJobDomains");
   if (domains.length === 0) return null;
