@@ -101,7 +101,7 @@ unlessMissing(missingForSite).describe("the ingress", () => {
     );
   });
 
-  test("gives the keys to no task that shares its network, and to no team", async () => {
+  test("gives the keys to no task that shares its network, and logs none", async () => {
     const { text } = await site.run("curl", "-sk", "-u", "steppe:guess", `https://127.0.0.1/?server_name=${SHOP}`);
     expect(text).toBe("No service has this domain.\n");
     const logs = await site.steppe("alloc", "logs", "-namespace=steppe-ingress", "-stderr", "-job", "ingress");

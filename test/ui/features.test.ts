@@ -51,4 +51,13 @@ describeWithBrowser("Steppe's own features in the web interface", () => {
     await until(async () => (await places()) === "n1,n2", "the move");
     expect(complaints).toEqual([]);
   });
+
+  test("a job's page says why its domain has no certificate", async () => {
+    const Services = [{ Name: "site", Provider: "nomad", PortLabel: "http", HTTPS: ["site.example.com"] }];
+    await cluster.run("site", "exec sleep 600", {
+      group: { Networks: [{ DynamicPorts: [{ Label: "http" }] }], Services },
+    });
+    await open("/jobs/site@default");
+    for (const text of ["site.example.com", /no ingress runs/, "1 instance"]) await sees(text);
+  });
 });

@@ -1,6 +1,6 @@
 import { isSecretNeeded } from "@steppe/access";
 import { yieldToEventLoop } from "@steppe/shared";
-import { type MetaRow, rowHeapBytes, snapshotRows } from "@steppe/state";
+import { HTTPS_TABLES, type MetaRow, rowHeapBytes, snapshotRows } from "@steppe/state";
 import type { CSIVolume, EncryptedVariable, RememberedRun, RootKey } from "@steppe/structs";
 
 /** What a restore must know about a snapshot before it loads the rows. */
@@ -40,7 +40,7 @@ export async function summarize(state: AsyncIterable<Uint8Array> | Iterable<Uint
       } else if (table === "jobRuns") {
         const { Output } = row as RememberedRun;
         if (Output) otherKeysInUse.add(Output.KeyID);
-      }
+      } else if (HTTPS_TABLES.some((name) => name === table)) otherKeysInUse.add((row as { KeyID: string }).KeyID);
     }
     await yieldToEventLoop();
   }
