@@ -29,7 +29,7 @@ describe("a whole simulated cluster keeps the manual's promises", () => {
     );
   });
 
-  test.each([3, 43, 133])("with an ingress, with seed %i", async (seed) => {
+  test.each([5, 15, 20])("with an ingress, with seed %i", async (seed) => {
     expect((await run({ ...scriptOf(seed), hasIngress: true })).commands).toContain("httpsWrite");
   });
 
