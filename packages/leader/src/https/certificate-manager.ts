@@ -5,15 +5,16 @@ import { domainsOf, type Ingress, INGRESS_KEY, isIngressAllocation } from "@step
 
 import type { LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
 import { isDomainWanted, orderObstacle } from "./domain-status.js";
-import { type CertificateContext, OrderAttempt } from "./order-attempt.js";
+import { type CertificateContext, OrderAttempt, POLL_MS } from "./order-attempt.js";
 import { domainRows, dueTimeMs, forgetTimeMs } from "./order-schedule.js";
 import { namedDomains } from "./routes.js";
 
 /** Stored times are times of day, so a long wait looks at the clock again this often. */
 const WAIT_MAX_MS = 600_000;
 const PROXY_WAIT_MS = 30_000;
-/** Two workers with this pause stay below Let's Encrypt's limit on requests per second. */
+/** With this pause and the polls, four orders at once stay below Let's Encrypt's limit on requests per second. */
 const STEP_PAUSE_MS = 250;
+const STEPS_PER_RUN = 10;
 
 /**
  * Orders and renews the certificates of the domains that jobs name, and deletes those that have expired unused. A key
@@ -21,7 +22,7 @@ const STEP_PAUSE_MS = 250;
  */
 export class CertificateManager implements Reconciler {
   readonly name = "certificates";
-  readonly pace: Pace = { concurrency: 2 };
+  readonly pace: Pace = { concurrency: 4 };
   readonly #context: CertificateContext;
   /** The domains that wait for the proxies. */
   readonly #waiting = new Set<string>();
@@ -45,35 +46,37 @@ export class CertificateManager implements Reconciler {
   }
 
   #affectedBy(change: Change): Iterable<string> {
-    switch (change.table) {
-      case "ingress":
-        return knownDomains(this.#context.state);
-      case "rootKeys":
-        return change.after ? [] : knownDomains(this.#context.state);
-      case "jobs":
-        if (change.before?.JobModifyIndex === change.after?.JobModifyIndex) return [];
-        return [change.before, change.after].flatMap((job) => (job ? domainsOf(job) : []));
-      case "certificateOrders":
-        // A user has asked for a retry.
-        return change.after?.NextAttemptMs === 0 && change.before?.NextAttemptMs ? [change.after.Domain] : [];
-      case "allocations":
-        return change.after && isIngressAllocation(change.after) ? this.#waiting : [];
-      default:
-        return [];
-    }
+    const isKeyDeleted = change.table === "rootKeys" && !change.after;
+    if (change.table === "ingress" || isKeyDeleted) return knownDomains(this.#context.state);
+    if (change.table === "jobs" && change.before?.JobModifyIndex !== change.after?.JobModifyIndex)
+      return [change.before, change.after].flatMap((job) => (job ? domainsOf(job) : []));
+    // A user has asked for a retry.
+    if (change.table === "certificateOrders" && change.after?.NextAttemptMs === 0 && change.before?.NextAttemptMs)
+      return [change.after.Domain];
+    return change.table === "allocations" && change.after && isIngressAllocation(change.after) ? this.#waiting : [];
   }
 
   async reconcile([domain = ""]: readonly string[], run: LoopRun): Promise<void> {
     this.#waiting.delete(domain);
     try {
-      const isWanted = isDomainWanted(this.#context.state, domain);
-      const waitMs = isWanted ? await this.#advance(domain, run.signal) : await this.#collect(domain);
+      const waitMs = await this.#takeSteps(domain, run.signal);
       if (waitMs !== undefined) run.enqueue(domain, Math.min(waitMs, WAIT_MAX_MS));
     } catch (error) {
       if (!(error instanceof SteppeError) || error.code !== "ingressChanged") throw error;
       // A user's retry or the keyring has written the row meanwhile.
       run.enqueue(domain, STEP_PAUSE_MS);
     }
+  }
+
+  /** One run usually finishes an order. Otherwise hundreds would be open at once, and all would end late. */
+  async #takeSteps(domain: string, signal: AbortSignal): Promise<number | undefined> {
+    const { state, clock } = this.#context;
+    for (let step = 1; !signal.aborted; step++) {
+      const waitMs = await (isDomainWanted(state, domain) ? this.#advance(domain, signal) : this.#collect(domain));
+      if (waitMs === undefined || waitMs > POLL_MS.min || step === STEPS_PER_RUN) return waitMs;
+      await pause(clock, Math.max(waitMs, STEP_PAUSE_MS), signal);
+    }
+    return undefined;
   }
 
   /** Returns how long to wait, or undefined if only `steppe setup ingress` can help. */
@@ -89,9 +92,7 @@ export class CertificateManager implements Reconciler {
       this.#waiting.add(domain);
       return PROXY_WAIT_MS;
     }
-    const waitMs = await new OrderAttempt(this.#context, this.#accountOf(ingress), rows, signal).run();
-    await pause(clock, STEP_PAUSE_MS, signal);
-    return Math.max(0, waitMs - STEP_PAUSE_MS);
+    return await new OrderAttempt(this.#context, this.#accountOf(ingress), rows, signal).run();
   }
 
   #accountOf(ingress: Ingress): AcmeAccount {
@@ -107,7 +108,8 @@ export class CertificateManager implements Reconciler {
     if (jobsWithDomain(state, domain).length > 0) return undefined;
     const certificate = state.get("certificates", domain);
     const orders = state.withPrefix("certificateOrders", `${domain}\0`);
-    const remainingMs = Math.max(certificate?.ExpiryTimeMs ?? 0, ...orders.map(forgetTimeMs)) - clock.nowMs();
+    const endMs = orders.reduce((ms, order) => Math.max(ms, forgetTimeMs(order)), certificate?.ExpiryTimeMs ?? 0);
+    const remainingMs = endMs - clock.nowMs();
     if (remainingMs > 0) return remainingMs;
     const writes: HttpsWrite[] = orders.map((row) => ({ table: "certificateOrders", row, remove: true }));
     if (certificate) writes.push({ table: "certificates", row: certificate, remove: true });

@@ -15,7 +15,7 @@ import {
 
 export type CertificateContext = Pick<ServerContext, "state" | "clock" | "logger" | "propose" | "keyring" | "acme">;
 
-const POLL_MS = { min: 1000, max: 60_000 };
+export const POLL_MS = { min: 1000, max: 60_000 };
 /** An order that the authority has not decided in this time is given up. */
 const UNDECIDED_MAX_MS = 3_600_000;
 /** An order that cannot be read this often is given up, because the authority may have moved. */

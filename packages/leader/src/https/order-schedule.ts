@@ -134,4 +134,4 @@ export function interruptionDelayMs(rows: DomainRows, nowMs: number): number {
 
 /** From when an order's row limits nothing any more. */
 export const forgetTimeMs = ({ OrderTimesMs, IssuanceTimesMs, RetryAfterMs }: CertificateOrder): number =>
-  Math.max(RetryAfterMs, Math.max(0, ...OrderTimesMs, ...IssuanceTimesMs) + DUPLICATES.windowMs);
+  Math.max(RetryAfterMs, Math.max(OrderTimesMs.at(-1) ?? 0, IssuanceTimesMs.at(-1) ?? 0) + DUPLICATES.windowMs);

@@ -1,5 +1,5 @@
 import { nowNs, NS_PER_MS, yieldToEventLoop } from "@steppe/shared";
-import { encryptsHttpsRows, HTTPS_TABLES, type HttpsWrite, NO_ROOT_KEY } from "@steppe/state";
+import { encryptsHttpsRows, HTTPS_TABLES, NO_ROOT_KEY } from "@steppe/state";
 import { type EncryptedVariable, MACHINE_AUTHORITY_KEY, MESH_AUTHORITY_KEY, type RootKey } from "@steppe/structs";
 
 import {
@@ -193,7 +193,7 @@ export class KeyringManager implements Reconciler {
         while (!signal.aborted) {
           const rows = state.byIndex(table, "byKey", KeyID).slice(0, CERTIFICATES_PER_COMMAND);
           if (rows.length === 0) break;
-          const stored = rows.map((row) => ({ table, row }) as HttpsWrite);
+          const stored = rows.map((row) => ({ table, row }));
           const writes = stored.map((write) => withHttpsSecret(keyring, write, httpsSecretOf(keyring, write)));
           await propose("httpsWrite", { writes });
         }

@@ -3,13 +3,7 @@ import { FlatEntries, GroupedEntries, type IndexEntries } from "../collections/i
 import { OrderedMap, type RangeOptions } from "../collections/ordered-map.js";
 import type { ReadView } from "./read-view.js";
 import type { IndexSpec, TableSpec } from "./table-spec.js";
-import {
-  type IndexOf,
-  type RowOf,
-  type TableName,
-  tableNames,
-  tables as tableSpecs,
-} from "./tables.js";
+import { type IndexOf, type RowOf, type TableName, tableNames, tables as tableSpecs } from "./tables.js";
 
 /** A row of any table. `ReadView` and `Transaction` restore the specific types. */
 export type AnyRow = { CreateIndex?: number; ModifyIndex?: number };

@@ -412,7 +412,12 @@ export const tables = {
     { changesKept: CHANGES_KEPT },
   ),
   ingress: table("ingress", (_: Ingress) => INGRESS_KEY, { byKey: byRootKey }, { addedLater: true }),
-  certificates: table("certificates", (row: DomainCertificate) => row.Domain, { byKey: byRootKey }, { addedLater: true }),
+  certificates: table(
+    "certificates",
+    (row: DomainCertificate) => row.Domain,
+    { byKey: byRootKey },
+    { addedLater: true },
+  ),
   certificateOrders: table(
     "certificateOrders",
     (row: CertificateOrder) => orderKey(row.Domain, row.Directory),

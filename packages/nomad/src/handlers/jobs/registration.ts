@@ -170,7 +170,11 @@ export function admitInNamespace(context: ServerContext, request: ParsedRequest,
   requireVolumes(request, job);
   const refusal = domainRefusal(context.state, job);
   if (refusal) throw refusal;
-  return [...admitPluginIDs(context.state, request.identity, job), ...admitServiceNames(context, job), ...domainWarnings(context.state, job)];
+  return [
+    ...admitPluginIDs(context.state, request.identity, job),
+    ...admitServiceNames(context, job),
+    ...domainWarnings(context.state, job),
+  ];
 }
 
 /**

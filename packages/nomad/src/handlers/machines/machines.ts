@@ -1,7 +1,15 @@
 import { certifiedMachine, machineErrors, regionServers, requireManagedTls } from "@steppe/access";
 import { nodesByMachine } from "@steppe/leader";
 import type { ServerContext } from "@steppe/server-context";
-import { clientTerminal, isIngressAllocation, type Machine, MACHINE_ATTRIBUTE, MachineRole, type Node, NodeStatus } from "@steppe/structs";
+import {
+  clientTerminal,
+  isIngressAllocation,
+  type Machine,
+  MACHINE_ATTRIBUTE,
+  MachineRole,
+  type Node,
+  NodeStatus,
+} from "@steppe/structs";
 import { splitAddress } from "@steppe/api";
 import { sleep } from "@steppe/shared";
 
