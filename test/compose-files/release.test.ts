@@ -63,7 +63,6 @@ unlessMissing(missingForDockerMachine).describe("a Compose file on Docker, with 
     return machine.shell(`cd ${Source}; ${script}`);
   };
   const succeeded = ({ code, output }: Outcome): string => {
-    if (process.env.SHOW && output[0] !== "{") process.stderr.write(output);
     expect({ code, output }).toMatchObject({ code: 0, output: expect.any(String) });
     return output;
   };
@@ -105,7 +104,7 @@ unlessMissing(missingForDockerMachine).describe("a Compose file on Docker, with 
     expect(HostConfig).toMatchObject({ Memory: 0, MemoryReservation: 128 * 2 ** 20 });
     expect(succeeded(await machine.steppe("job inspect shop", team))).not.toContain("s3cret");
     const reaches = (address: string) =>
-      machine.shell(`busybox wget -qO- -T 2 http://${address}:15432/ 2>/dev/null || echo refused`);
+      machine.shell(`curl -sf --max-time 20 http://${address}:15432/ 2>/dev/null || echo refused`);
     expect([reaches("127.0.0.1"), reaches("10.0.0.1")]).toEqual(["of the image\n", "refused\n"]);
   });
 
@@ -113,7 +112,6 @@ unlessMissing(missingForDockerMachine).describe("a Compose file on Docker, with 
     const [db, web] = [machine.containers("db"), machine.containers("web")];
     uploads("touch outage");
     const failed = await run({ RELEASE: "2" }).outcome;
-    if (process.env.SHOW) process.stderr.write(failed.output);
     expect(failed).toMatchObject({ code: 1, output: expect.stringMatching(/\| no connection\n.*migrate has failed/) });
     expect(machine.containers("web")).toEqual(web);
     uploads("rm outage");
@@ -127,7 +125,6 @@ unlessMissing(missingForDockerMachine).describe("a Compose file on Docker, with 
     succeeded(await machine.steppe("system gc"));
     const web = machine.containers("web");
     const failed = await run({ RELEASE: "2", FAULT: "out of luck", PASSWORD: "new" }).outcome;
-    if (process.env.SHOW) process.stderr.write(failed.output);
     expect(failed).toMatchObject({
       code: 1,
       output: expect.stringMatching(/\| out of luck[^]*the version before it runs/),
@@ -141,15 +138,21 @@ unlessMissing(missingForDockerMachine).describe("a Compose file on Docker, with 
     expect(uploads("cat migrations")).toBe("1\n2\n");
   });
 
-  test("the data is found again after a rename, and after a purge", async () => {
+  test("the data is found again after a rename", async () => {
     inside("db", "echo a row >/var/lib/postgresql/data/index.html");
     writeFileSync(machine.path("compose.yaml"), composeFile("database"));
     succeeded(await run({ RELEASE: "3" }).outcome);
     expect(machine.containers("db")).toEqual([]);
-    expect(succeeded(await machine.steppe("job stop -purge shop", team))).toContain('The volumes of "shop" stay');
-    expect(succeeded(await machine.steppe("var list -out terse", team))).toBe("nomad/jobs/shop/~compose\n");
-    expect(succeeded(await run({ RELEASE: "3" }).outcome)).not.toContain("Created");
     await onlyWeb();
     expect(inside("web", "wget -qO- http://database:5432/")).toBe("a row\n");
+  });
+
+  test("a drain says what it leaves down, and a purge keeps the volumes", async () => {
+    const drained = succeeded(await machine.steppe("node drain -self -enable -force -yes"));
+    expect(drained).toContain('"database" of job "shop" is down');
+    expect(drained).not.toContain('"migrate"');
+    expect(succeeded(await machine.steppe("job stop -purge shop", team))).toContain('The volumes of "shop" stay');
+    expect(succeeded(await machine.steppe("var list -out terse", team))).toBe("nomad/jobs/shop/~compose\n");
+    expect(machine.shell(`cat ${machine.directory}/data/host_volumes/*/index.html`)).toBe("a row\n");
   });
 });

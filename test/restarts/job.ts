@@ -11,6 +11,8 @@ export interface JobOptions {
   readonly needsRecords: boolean;
   /** Earlier releases find no GPU. */
   readonly gpu: boolean;
+  /** Earlier releases lack `container_healthcheck`. */
+  readonly containerCheck: boolean;
   /** Another value is an update in place. */
   readonly tag: string;
   /** Another value replaces the allocation. */
@@ -37,11 +39,22 @@ resources {
   ${device}
 }`;
 
+/** As a Compose file's check: it passes only with a value that the job does not hold. */
+const CONTAINER_CHECK = `check {
+  type                  = "script"
+  container_healthcheck = true
+  command               = "/bin/sh"
+  args                  = ["-c", "test $0 = \\"$(cut -d' ' -f1 /secrets/passwords)\\"", "\${secret.variable.value}"]
+  interval              = "5s"
+  timeout               = "30s"
+}`;
+
 const IDLE = "while :; do sleep 1 & wait $!; done";
 const digest = (text: string): string => `$(echo ${text} | md5sum | cut -c1-8)`;
 
 /** A job without restart attempts that uses every hook, each in the ways that a restart of the agent could disturb. */
-export function everyHookJob({ notes, artifacts, mesh, needsRecords, gpu, tag, generation }: JobOptions): string {
+export function everyHookJob(options: JobOptions): string {
+  const { notes, artifacts, mesh, needsRecords, gpu, containerCheck, tag, generation } = options;
   const main = [
     "trap 'cat /local/backend >>/notes/signals' HUP",
     "echo edited >>/local/edited",
@@ -157,6 +170,7 @@ export function everyHookJob({ notes, artifacts, mesh, needsRecords, gpu, tag, g
         provider = "nomad"
         port     = "http"
         tags     = ["host=\${DOMAIN}"]
+        ${containerCheck ? CONTAINER_CHECK : ""}
       }
       pre_stop { command = "/bin/true" }
     }

@@ -94,6 +94,7 @@ export class RestartedNode {
         ...places,
         needsRecords: !this.#isUpgraded,
         gpu: !this.#isUpgraded,
+        containerCheck: !this.#isUpgraded,
         mesh: !this.hasExternalConsul,
       }),
     );

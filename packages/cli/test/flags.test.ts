@@ -10,6 +10,7 @@ import { commands } from "../src/table.js";
 import { accessAreas } from "./flags/access.js";
 import { allocationAreas } from "./flags/allocations.js";
 import { Caller, type Stage } from "./flags/caller.js";
+import { composeAreas } from "./flags/compose.js";
 import { csiAreas } from "./flags/csi.js";
 import { jobAreas } from "./flags/jobs.js";
 import { localAreas } from "./flags/local.js";
@@ -28,6 +29,7 @@ const AREAS = [
   accessAreas,
   objectAreas,
   jobAreas,
+  composeAreas,
   allocationAreas,
   nodeAreas,
   meshAreas,

@@ -166,6 +166,18 @@ describe("a new version whose dependency is not met", () => {
     expect(state.releases).toEqual(before.map(() => "new2"));
   });
 
+  test("stops a renamed group whose static port is needed by a group that others wait for", () => {
+    const Networks = [{ ReservedPorts: [{ Label: "sql", Value: 5432 }] }];
+    const named = (name: string, release: number) => {
+      const app = groupOf("app", release, { DependsOn: [{ Group: name, Condition: "started" }] });
+      return makeJob({ job: { TaskGroups: [app, groupOf(name, release, { Networks })] } });
+    };
+    const state = new Release(named("old", 1));
+    state.becomeHealthy();
+    state.run(named("new", 2));
+    expect(state.releases).toEqual(["app1", "new2"]);
+  });
+
   test("begins no deployment for an unchanged group, and later deploys both", () => {
     const both = (release: number) =>
       makeJob({ job: { TaskGroups: [groupOf("app", release, { DependsOn }), groupOf("cache", 1)] } });

@@ -1,9 +1,9 @@
-import { errorMessage, StatusError } from "@steppe/shared";
+import { errorMessage, namespaceFlag, StatusError } from "@steppe/shared";
 import { jobValuesPrefix } from "@steppe/structs";
 
 import type { Invocation } from "../invocation.js";
 import { byId, type NamespacedId } from "../request.js";
-import { type ProjectJobRow, projectOf, statePath } from "./project-jobs.js";
+import { type ProjectJobRow, statePath } from "./project-jobs.js";
 
 /** The end of the paths that the translation makes. Somebody else's variable is never deleted. */
 const HASHED = /-[0-9a-f]{16}$/;
@@ -16,9 +16,8 @@ export async function deleteValues(
 ): Promise<void> {
   const { api } = invocation;
   try {
-    for (const { Path: path } of await api.request("listVariables", {
-      query: { namespace, prefix: jobValuesPrefix(ID) },
-    }))
+    const stored = await api.request("listVariables", { query: { namespace, prefix: jobValuesPrefix(ID) } });
+    for (const { Path: path } of stored)
       if (HASHED.test(path) && !isNeeded(path)) await api.request("deleteVariable", { path, query: { namespace } });
   } catch (error) {
     if (!(error instanceof StatusError) || error.statusCode !== 403) throw error;
@@ -26,29 +25,32 @@ export async function deleteValues(
   }
 }
 
-/** Its variables go first: after an interruption, only the job would lead to them. */
+/** The variables go when no task can start again, and while the job still leads to them after an interruption. */
 export async function purgeProjectJob(invocation: Invocation, job: NamespacedId): Promise<void> {
+  await invocation.api.request("deregisterJob", byId(job));
   await deleteValues(invocation, job);
   await invocation.api.request("deregisterJob", byId(job, { purge: true }));
 }
 
-/** The part of `job stop PROJECT` that is not about the job of that name, which the caller stops. */
-export async function stopProject(invocation: Invocation, jobs: readonly ProjectJobRow[]): Promise<void> {
+/** What `job stop PROJECT` does after it has stopped or purged the job of that name, if there is one. */
+export async function stopRestOfProject(
+  invocation: Invocation,
+  project: NamespacedId,
+  jobs: readonly ProjectJobRow[],
+): Promise<void> {
   const { api, flags } = invocation;
-  const [{ Namespace: namespace, ...first } = { Namespace: "" }] = jobs;
-  const project = projectOf(first) ?? "";
   const purges = flags.switch("purge");
+  if (purges) await deleteValues(invocation, project);
   // A batch job that has finished is the record that it need not run again, so only a purge removes it.
-  for (const job of jobs.filter(({ ID, Status }) => ID !== project && (purges || Status !== "dead"))) {
+  for (const job of jobs.filter(({ ID, Status }) => ID !== project.ID && (purges || Status !== "dead"))) {
     await (purges ? purgeProjectJob(invocation, job) : api.request("deregisterJob", byId(job)));
     invocation.note(`Job "${job.ID}" of the project ${purges ? "purged" : "stopped"}`);
   }
-  const request = { path: statePath(project), query: { namespace } };
+  const request = { path: statePath(project.ID), query: { namespace: project.Namespace } };
+  // The stop has succeeded, also for a token that may not use variables.
   const state = await api.find("getVariable", request).catch(() => undefined);
-  if (purges) await deleteValues(invocation, { ID: project, Namespace: namespace });
+  const list = `steppe volume status${namespaceFlag(project.Namespace)} -type host`;
   if (state?.Items?.["node"])
-    invocation.noteAtEnd(
-      `The volumes of "${project}" stay, with their data. \`steppe volume status -type host\` lists them`,
-    );
+    invocation.note(`The volumes of "${project.ID}" stay, with their data. \`${list}\` lists them`);
   else if (purges && state && !state.Lock) await api.request("deleteVariable", request).catch(() => undefined);
 }

@@ -11,6 +11,15 @@ export type GroupInput = Input<TaskGroup>;
 export type TaskInput = Input<Task>;
 export type ConstraintInput = NonNullable<GroupInput["Constraints"]>[number];
 
+/** A volume that has no name in the file, with what identifies it after its service has been renamed. */
+export interface AnonymousVolume {
+  readonly service: string;
+  /** Without its tag. */
+  readonly image: string;
+  readonly target: string;
+  readonly volume: string;
+}
+
 /** What the jobs depend on besides the file. */
 export interface Target {
   readonly namespace: string;
@@ -20,6 +29,8 @@ export interface Target {
   readonly nodeID: string;
   /** The IDs of the namespace's host volumes, by name. */
   readonly volumes: ReadonlyMap<string, string>;
+  /** The anonymous volumes of the last run. */
+  readonly anonymous?: readonly AnonymousVolume[];
   /** Whether the namespace may run containers without a memory limit. */
   readonly allowsUnlimitedMemory: boolean;
 }
@@ -31,6 +42,8 @@ export interface Context {
   readonly directory: string;
   readonly target: Target;
   readonly report: Report;
+  /** Collects the anonymous volumes. */
+  readonly anonymous: AnonymousVolume[];
 }
 
 /** One service, with messages that name it and the line of one of its keys. */

@@ -37,7 +37,7 @@ export const startsFirst = ({ service }: Subject): boolean => service.deploy?.up
 
 export function translateGroup(parts: GroupParts): GroupInput & { Name: string } {
   const { unit, members, tasks, aliases } = parts;
-  const [owner] = unit.members;
+  const { owner } = unit;
   const httpsPorts = members.flatMap(({ domains }) => [...domains.keys()]);
   const network = networkOf(unit, aliases, httpsPorts);
   if (owner.service.deploy?.mode?.startsWith("global"))
@@ -79,11 +79,11 @@ function groupConstraints(members: readonly Member[]): ConstraintInput[] {
  * The command waits for the services that run once, not the servers. Otherwise a failed migration of the next release
  * could keep this one from starting again.
  */
-function dependenciesOf({ awaits, runsOnce, members: [{ context }] }: Unit): GroupInput["DependsOn"] {
+function dependenciesOf({ awaits, runsOnce, owner }: Unit): GroupInput["DependsOn"] {
   return [...awaits]
-    .filter(([other]) => !other.runsOnce && other.members[0].replicas > 0)
+    .filter(([other]) => !other.runsOnce && other.owner.replicas > 0)
     .map(([other, condition]) => ({
-      ...(runsOnce && { Job: context.project.name }),
+      ...(runsOnce && { Job: owner.context.project.name }),
       Group: other.name,
       Condition: condition === "service_healthy" ? "healthy" : "started",
     }));
@@ -102,7 +102,11 @@ function volumeRequests({ members, sharedVolumes }: GroupParts): GroupInput["Vol
   );
 }
 
-function batchPolicies({ service: { restart = "", deploy } }: Subject): GroupInput {
+function batchPolicies(subject: Subject): GroupInput {
+  const { restart = "", deploy, healthcheck } = subject.service;
+  if (healthcheck?.test && !healthcheck.disable)
+    subject.warn(["healthcheck"], "runs once, so `healthcheck` has no effect.");
+  if (deploy?.update_config) subject.warn(["deploy", "update_config"], "runs once, so `update_config` has no effect.");
   const [policy, limit] = restart.split(":");
   const {
     condition,
@@ -119,7 +123,7 @@ function batchPolicies({ service: { restart = "", deploy } }: Subject): GroupInp
 
 function servicePolicies(parts: GroupParts, hasFixedPort: boolean): GroupInput {
   const { unit, members } = parts;
-  const [owner] = unit.members;
+  const { owner } = unit;
   const { restart_policy: restart, update_config: update } = owner.service.deploy ?? {};
   if (restart?.max_attempts)
     owner.warn(["deploy", "restart_policy"], "`max_attempts` has no effect: a service restarts without limit.");
@@ -152,7 +156,7 @@ function servicePolicies(parts: GroupParts, hasFixedPort: boolean): GroupInput {
 
 /** Whether the next copy starts before the old one stops. A worker that nobody calls may rely on being the only one. */
 function mayOverlap({ unit, members, awaitedAs }: GroupParts): boolean {
-  const [owner] = unit.members;
+  const { owner } = unit;
   const order = owner.service.deploy?.update_config?.order;
   if (order !== undefined) return order === "start-first";
   if (writes(members) && owner.replicas <= 1) return false;
@@ -161,15 +165,8 @@ function mayOverlap({ unit, members, awaitedAs }: GroupParts): boolean {
   return owner.service.network_mode !== "host" && (isCalled || awaitedAs.length > 0);
 }
 
-function releaseRules(
-  {
-    unit: {
-      members: [owner],
-    },
-    awaitedAs,
-  }: GroupParts,
-  hasCanary: boolean,
-): Input<UpdateStrategy> {
+function releaseRules({ unit, awaitedAs }: GroupParts, hasCanary: boolean): Input<UpdateStrategy> {
+  const { owner } = unit;
   const { parallelism = 1, failure_action: action = "rollback" } = owner.service.deploy?.update_config ?? {};
   if (action === "continue")
     owner.warn(["deploy", "update_config"], "`failure_action: continue` has no effect: a failed release stops.");

@@ -64,9 +64,10 @@ function collect(
 /** Whether a service probably writes what is there, and expects to find it again. */
 export function looksLikeData(source: string, target: string, files: readonly LocalFile[]): boolean {
   const isDirectory = files.some(({ path }) => path !== "");
-  if (files.some(({ path }) => DATA_FILE.test(basename(path || source)))) return true;
-  return (
-    isDirectory &&
-    (target.startsWith("/var/lib/") || [source, target].some((path) => DATA_DIRECTORY.test(basename(path))))
-  );
+  const isData = ({ path, content }: LocalFile): boolean => {
+    const name = basename(path || source);
+    // A zone file of DNS also ends in `.db`, but is text.
+    return DATA_FILE.test(name) && (!name.endsWith(".db") || content.length === 0 || content.includes(0));
+  };
+  return files.some(isData) || (isDirectory && [source, target].some((path) => DATA_DIRECTORY.test(basename(path))));
 }

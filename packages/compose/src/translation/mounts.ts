@@ -4,7 +4,7 @@ import { extname, posix, relative, sep } from "node:path";
 import type { KeyPath } from "../model/load-project.js";
 import { printable, quoted } from "../model/problems.js";
 import type { Mount, Texts, Volume } from "../model/project.js";
-import { type Context, safeName, type Subject, withoutEmpty } from "./context.js";
+import { type AnonymousVolume, type Context, safeName, type Subject, withoutEmpty } from "./context.js";
 import { databaseDirectory } from "./databases.js";
 import { declaredFiles, type FileCopy } from "./file-copies.js";
 import { looksLikeData, readLocalPath } from "./local-files.js";
@@ -128,7 +128,7 @@ function isProjectPath(subject: Subject, { mount: { source = "" }, path }: Writt
 }
 
 /** A node has one list of names for all namespaces. */
-export function volumeName({ target: { namespace } }: Pick<Context, "target">, name: string): string {
+export function volumeName({ target: { namespace } }: Context, name: string): string {
   const safe = /^[\w.-]+$/.test(name) && name.length <= VOLUME_NAME_MAX ? name : safeName(name, VOLUME_NAME_MAX);
   return namespace === "default" ? safe : `${safe}@${safeName(namespace, 127 - VOLUME_NAME_MAX)}`;
 }
@@ -138,15 +138,26 @@ function addVolume({ mount }: Written, name: string, mounts: Mounts, isExternal 
   mounts.volumes.push({ name, target, readOnly, isExternal, copies: !volume?.nocopy, selinux: bind?.selinux });
 }
 
+/** A service keeps the volume of its last run, or takes over that of a removed one with the same image and path. */
+function anonymousName(context: Context, service: string, target: string): string {
+  const { project, anonymous } = context;
+  const image = (project.services[service]?.image ?? "").replace(/(:[^:/@]*)?(@.*)?$/, "");
+  const earlier = [...anonymous, ...(context.target.anonymous ?? [])].filter((each) => each.target === target);
+  const isFree = ({ volume }: AnonymousVolume): boolean => anonymous.every((taken) => taken.volume !== volume);
+  const found =
+    earlier.find((each) => each.service === service) ??
+    earlier.find((each) => each.image === image && !project.services[each.service] && isFree(each));
+  let volume = found?.volume ?? volumeName(context, `${project.name}_${service}${target.replaceAll("/", "-")}`);
+  // A renamed service may still have the volume of this name.
+  while (!found && earlier.some((each) => each.volume === volume)) volume = volume.replace("_", "__");
+  if (!found || !anonymous.includes(found)) anonymous.push({ service, image, target, volume });
+  return volume;
+}
+
 function addAnonymous(subject: Subject, written: Written, mounts: Mounts): void {
   const { context, replicas } = subject;
   const { target } = written.mount;
-  if (replicas <= 1)
-    return addVolume(
-      written,
-      volumeName(context, `${context.project.name}_${written.owner}${target.replaceAll("/", "-")}`),
-      mounts,
-    );
+  if (replicas <= 1) return addVolume(written, anonymousName(context, written.owner, target), mounts);
   subject.warn(
     written.path,
     `each copy has its own ${printable(target)}, which a restart empties. To keep it, name a volume.`,

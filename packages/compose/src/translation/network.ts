@@ -78,14 +78,15 @@ function* wantedNames({ name, service }: Subject, all: readonly Subject[]): Gene
 
 /** `httpsPorts` are the ports behind the unit's `x-https`. */
 export function networkOf(unit: Unit, aliases: readonly string[], httpsPorts: readonly number[]): Network {
-  const [owner] = unit.members;
+  const { owner } = unit;
   const { network_mode: mode = "", hostname, dns, dns_search, dns_opt } = owner.service;
   const DNS = withoutEmpty<NonNullable<Network["DNS"]>>({ Servers: dns, Searches: dns_search, Options: dns_opt });
   for (const joined of unit.members.slice(1))
     for (const key of ["ports", "hostname", "dns", "dns_search", "dns_opt"] as const)
       if (joined.service[key]) joined.warn([key], `\`${key}\` has no effect: give it to ${quoted(owner.name)}.`);
   if (mode === "host" || mode === "none") {
-    if (owner.service.ports) owner.warn(["ports"], `\`ports\` has no effect with \`network_mode: ${mode}\`.`);
+    for (const key of ["ports", "hostname"] as const)
+      if (owner.service[key]) owner.warn([key], `\`${key}\` has no effect with \`network_mode: ${mode}\`.`);
     if (mode === "none") return { Mode: mode };
     owner.warn(
       ["network_mode"],
@@ -95,7 +96,7 @@ export function networkOf(unit: Unit, aliases: readonly string[], httpsPorts: re
     return withoutEmpty<Network>({ Mode: mode, DNS, ReservedPorts });
   }
   if (mode.startsWith("container:"))
-    owner.refuse(["network_mode"], "`container:` cannot work on several machines. Use `service:NAME`.");
+    owner.refuse(["network_mode"], "`container:` cannot work on several machines. Name a service of this file.");
   else if (!/^(|bridge|default|service:.*)$/.test(mode))
     owner.warn(["network_mode"], "`network_mode` has no effect. All services share one network.");
   const ports = portRanges(owner, httpsPorts.length > 0).map(({ published, target, isLoopback, count }) => ({

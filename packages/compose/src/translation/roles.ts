@@ -1,12 +1,14 @@
 // Decides which services run once, and which share a group.
 import { quoted } from "../model/problems.js";
-import type { Dependency } from "../model/project.js";
+import type { Dependency, Service } from "../model/project.js";
 import { type Context, Subject } from "./context.js";
 import { databaseDirectory } from "./databases.js";
 
-/** The services of one group. Those after the first have joined its network. */
+/** The services of one group. */
 export interface Unit {
-  readonly members: readonly [Subject, ...Subject[]];
+  readonly owner: Subject;
+  /** The owner, and after it those that have joined its network. */
+  readonly members: Subject[];
   readonly name: string;
   readonly runsOnce: boolean;
   /** The other units that it waits for. */
@@ -15,21 +17,19 @@ export interface Unit {
 
 /** The project's units, each after those that it waits for. */
 export function unitsOf(context: Context): Unit[] {
-  const subjects = new Map(
-    Object.entries(context.project.services)
-      .sort(([a], [b]) => (a < b ? -1 : 1))
-      .map(([name, service]) => [name, new Subject(context, name, service)]),
-  );
-  const all = [...subjects.values()];
+  const all = Object.entries(context.project.services)
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([name, service]) => new Subject(context, name, service));
   const once = new Set(all.filter((subject) => runsOnce(subject, all)));
-  const units = new Map<string, Unit & { members: Subject[] }>();
+  const units = new Map<string, Unit>();
   for (const subject of all) {
-    let owner = networkOwner(subject, subjects);
+    let owner = networkOwner(subject, all);
     if (owner !== subject && (once.has(subject) || once.has(owner))) {
       subject.refuse(["network_mode"], "a service that runs once cannot share a network. Call the other by its name.");
       owner = subject;
     }
     const unit = units.get(owner.name) ?? {
+      owner,
       members: [owner],
       name: owner.taskName,
       runsOnce: once.has(owner),
@@ -65,14 +65,21 @@ function addDependencies(subject: Subject, units: ReadonlyMap<string, Unit>): vo
   }
 }
 
-function networkOwner(subject: Subject, subjects: ReadonlyMap<string, Subject>): Subject {
+function networkOwner(subject: Subject, subjects: readonly Subject[]): Subject {
   const chain = new Set([subject]);
   let owner = subject;
   for (const { service } of chain) {
-    const next = subjects.get(/^service:(.*)/.exec(service.network_mode ?? "")?.[1] ?? "");
+    const next = joinedService(service, subjects);
     if (next) chain.add((owner = next));
   }
   return owner;
+}
+
+/** The service that `network_mode` names, by its own name or by that of its container. */
+function joinedService({ network_mode: mode }: Service, all: readonly Subject[]): Subject | undefined {
+  return all.find(
+    ({ name, service }) => mode === `service:${name}` || mode === `container:${service.container_name ?? name}`,
+  );
 }
 
 function runsOnce(subject: Subject, all: readonly Subject[]): boolean {
@@ -87,8 +94,8 @@ function runsOnce(subject: Subject, all: readonly Subject[]): boolean {
   const serves =
     conditions.includes("service_healthy") ||
     [service.ports, service.expose, service["x-https"], databaseDirectory(service)].some(Boolean) ||
-    service.network_mode?.startsWith("service:") === true ||
-    all.some((other) => other !== subject && calls(other, name));
+    joinedService(service, all) !== undefined ||
+    all.some((other) => other !== subject && (calls(other, name) || joinedService(other.service, all) === subject));
   if (serves) subject.warn(["restart"], '`restart: "no"` has no effect on a service that others call.');
   return !serves;
 }
@@ -98,5 +105,5 @@ function calls({ service }: Subject, host: string): boolean {
   const address = new RegExp(`(//|@)${name}([:/]|$)|^${name}:\\d`);
   const isNamed = ([key, value]: [string, string | null]): boolean =>
     address.test(value ?? "") || (value === host && /host|addr|server/i.test(key));
-  return service.network_mode === `service:${host}` || Object.entries(service.environment ?? {}).some(isNamed);
+  return Object.entries(service.environment ?? {}).some(isNamed);
 }

@@ -1,4 +1,6 @@
 // The `service` blocks of a task: its health check, its domains, and its labels as tags.
+import { canonicalDomain, domainProblem } from "@steppe/structs";
+
 import type { KeyPath } from "../model/load-project.js";
 import { quoted } from "../model/problems.js";
 import { commandWords, type labelsOf } from "./container.js";
@@ -8,7 +10,6 @@ import { mayHoldPassword, type Values } from "./values.js";
 type ServiceBlock = NonNullable<GroupInput["Services"]>[number];
 type Check = NonNullable<ServiceBlock["Checks"]>[number];
 
-const DOMAIN = /^([\p{L}\p{N}_-]+(?:\.[\p{L}\p{N}_-]+)+\.?)(?::(\d{1,5}))?$/u;
 const DNS_LABEL_MAX = 63;
 /** The defaults of a container's HEALTHCHECK. */
 const [INTERVAL_SECONDS, TIMEOUT_SECONDS, RETRIES] = [30, 30, 3];
@@ -27,18 +28,18 @@ export function domainsOf(subject: Subject, taken: Set<string>): Map<number, str
   // An empty value, such as that of an unset variable, turns HTTPS off.
   for (const [index, entry] of (Array.isArray(written) ? (written as unknown[]) : written ? [written] : []).entries()) {
     const path: KeyPath = Array.isArray(written) ? ["x-https", index] : ["x-https"];
-    const text = typeof entry === "string" ? entry : "";
-    const [, domain, given] = DOMAIN.exec(text) ?? [];
+    const [, name = "", given] = /^([^:]*)(?::(\d{1,5}))?$/.exec(typeof entry === "string" ? entry : "") ?? [];
+    const domain = canonicalDomain(name);
+    const problem = domainProblem(domain);
     const port = given === undefined && others.length === 0 ? only : Number(given);
-    if (text.includes("*"))
-      subject.refuse(path, "Wildcards need a DNS challenge, which Steppe does not do. List the names.");
-    else if (domain === undefined)
+    if (name === "")
       subject.refuse(path, "`x-https` must be NAME, NAME:PORT, or a list of them, such as `shop.example.com:8000`.");
+    else if (problem !== undefined) subject.refuse(path, `${quoted(name)} of \`x-https\` ${problem}.`);
     else if (!port || port > 65535)
-      subject.refuse(path, `\`x-https\` needs the container's port, as in ${quoted(`${domain}:8000`)}.`);
-    else if (taken.has(domain.toLowerCase())) subject.refuse(path, `${quoted(domain)} is in \`x-https\` twice.`);
+      subject.refuse(path, `\`x-https\` needs the container's port, as in ${quoted(`${name}:8000`)}.`);
+    else if (taken.has(domain)) subject.refuse(path, `${quoted(name)} is in \`x-https\` twice.`);
     else {
-      taken.add(domain.toLowerCase());
+      taken.add(domain);
       domains.set(port, [...(domains.get(port) ?? []), domain]);
     }
   }
@@ -75,15 +76,14 @@ function healthCheck(subject: Subject, values: Values): Check | undefined {
   });
 }
 
-export function serviceBlocks(
-  subject: Subject,
-  {
-    domains,
-    labels,
-    isInHostNetwork,
-  }: { domains: ReadonlyMap<number, string[]>; labels: ReturnType<typeof labelsOf>; isInHostNetwork: boolean },
-  values: Values,
-): ServiceBlock[] {
+interface ServiceParts {
+  readonly domains: ReadonlyMap<number, string[]>;
+  readonly labels: ReturnType<typeof labelsOf>;
+  readonly isInHostNetwork: boolean;
+}
+
+export function serviceBlocks(subject: Subject, parts: ServiceParts, values: Values): ServiceBlock[] {
+  const { domains, labels, isInHostNetwork } = parts;
   // Everybody who can read the job can read the catalog, so of the hidden labels it gets only those that Traefik needs.
   const tagged = labels.filter(({ key, isPlain }) => isPlain || key.startsWith("traefik."));
   for (const { key } of tagged.filter(

@@ -24,7 +24,7 @@ export function translateTask({ subject, mounts, domains }: Member, unit: Unit, 
   const values = new Values(jobID, subject.name, key);
   // Files have variables of their own, so that a release that changes only the environment does not store them again.
   const contents = new Values(jobID, subject.name, key);
-  const [owner] = unit.members;
+  const { owner } = unit;
   const isInHostNetwork = owner.service.network_mode === "host";
   const task = containerTask(subject, values);
   const labels = labelsOf(subject, values);

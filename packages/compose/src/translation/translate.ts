@@ -2,7 +2,7 @@ import type { JobInput } from "@steppe/structs";
 
 import type { LoadedProject } from "../model/load-project.js";
 import { FatalProblem, type Problem, Report } from "../model/problems.js";
-import { type Context, digest, type GroupInput, safeName, type Target } from "./context.js";
+import { type AnonymousVolume, type Context, digest, type GroupInput, safeName, type Target } from "./context.js";
 import { hasStorage, startsFirst, translateGroup } from "./group.js";
 import { checkKeys } from "./keys.js";
 import { mountsOf, volumeName } from "./mounts.js";
@@ -42,6 +42,8 @@ export interface Storage {
   /** The host volumes to create, unless they exist. */
   readonly volumes: readonly string[];
   readonly externalVolumes: readonly string[];
+  /** For `Target.anonymous` of the next run. */
+  readonly anonymous: readonly AnonymousVolume[];
   /** Whether a service mounts paths of the node. */
   readonly usesNode: boolean;
   /** The groups that wait for the project's node. */
@@ -65,7 +67,7 @@ export interface Translation {
 /** Translates a project into jobs. It reads the files that the project mounts from `directory`, and nothing else. */
 export function translateProject(loaded: LoadedProject, directory: string, target: Target): Translation {
   const { project } = loaded;
-  const context: Context = { loaded, project, directory, target, report: new Report() };
+  const context: Context = { loaded, project, directory, target, report: new Report(), anonymous: [] };
   const { problems, warnings } = context.report;
   let jobs: Jobs = { main: undefined, oneShots: [], storage: storageOf(context, new Map()) };
   try {
@@ -121,9 +123,9 @@ function translateUnits(context: Context, units: readonly Unit[]): Jobs {
   const services = units.filter(({ runsOnce }) => !runsOnce);
   const beforeRelease = new Set(services.flatMap((unit) => [...prerequisites(unit)]));
   const oneShots = units
-    .filter(({ runsOnce, members: [{ replicas }] }) => runsOnce && replicas > 0)
+    .filter(({ runsOnce, owner }) => runsOnce && owner.replicas > 0)
     .map((unit): OneShot => {
-      const [{ name: service }] = unit.members;
+      const service = unit.owner.name;
       const { job, variables } = jobOf(safeName(`${name}-${service}`, JOB_ID_MAX), "batch", [unit]);
       const needs = [...prerequisites(unit)];
       // A database on a new volume has lost what the last run did.
@@ -143,10 +145,10 @@ function translateUnits(context: Context, units: readonly Unit[]): Jobs {
   return { main, oneShots, storage: storageOf(context, members) };
 }
 
-function membersOf({ members, runsOnce }: Unit, taken: Set<string>): Member[] {
+function membersOf({ members, owner, runsOnce }: Unit, taken: Set<string>): Member[] {
   return members.map((subject) => {
     const domains = domainsOf(subject, taken);
-    if (domains.size > 0 && (runsOnce || members[0].service.network_mode === "none"))
+    if (domains.size > 0 && (runsOnce || owner.service.network_mode === "none"))
       subject.refuse(["x-https"], "`x-https` is for a service that keeps running, and has a network.");
     return { subject, mounts: mountsOf(subject, runsOnce), domains };
   });
@@ -157,14 +159,9 @@ const volumeUses = (members: readonly Member[]): Member["mounts"]["volumes"] =>
 
 function sharedVolumesOf(members: ReadonlyMap<Unit, readonly Member[]>): Set<string> {
   const [written, shared] = [new Set<string>(), new Set<string>()];
-  for (const [
-    {
-      members: [owner],
-    },
-    own,
-  ] of members)
+  for (const [unit, own] of members)
     for (const name of new Set(volumeUses(own).flatMap((use) => (use.readOnly ? [] : [use.name])))) {
-      if (written.has(name) || owner.replicas > 1 || startsFirst(owner)) shared.add(name);
+      if (written.has(name) || unit.owner.replicas > 1 || startsFirst(unit.owner)) shared.add(name);
       written.add(name);
     }
   return shared;
@@ -177,6 +174,7 @@ function storageOf(context: Context, members: ReadonlyMap<Unit, readonly Member[
   return {
     volumes: names(false),
     externalVolumes: names(true),
+    anonymous: context.anonymous,
     usesNode: all.some(({ mounts }) => mounts.usesNode),
     services: [...members].flatMap(([unit, own]) => (hasStorage(own) ? [unit.name] : [])),
     anchor: volumeName(context, `${context.project.name}_.node`),

@@ -1,4 +1,6 @@
-import { readFile } from "node:fs/promises";
+import { existsSync } from "node:fs";
+import { mkdir, readFile, writeFile } from "node:fs/promises";
+import { join } from "node:path";
 
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import { systemClock } from "@steppe/shared";
@@ -93,6 +95,28 @@ unlessMissing(missingForEngines).describe("what a task's fields do", () => {
     await handle.dispose?.();
     const output = await readFile(task.logs?.stdoutPath ?? "", "utf8");
     expect(output.trim().split("\n")).toEqual(effects.map(([, , shown]) => shown));
+  });
+
+  test.each(["docker", "podman"] as const)("%s: limits, and the image's files in a new volume", async (engine) => {
+    const script = "ls /bin/busybox; stat -c %a /bin /fresh";
+    const config = { command: "/bin/sh", args: ["-c", script], cpus: 0.5, memory_hard_limit: -1 };
+    const task = await taskOf({ ...config, copy_to_volumes: ["/bin", "/fresh"] });
+    const mounts = ["/bin", "/fresh"].map((taskPath) => {
+      return { hostPath: join(task.taskDirectory, taskPath), taskPath, readOnly: false, isCreated: true };
+    });
+    for (const { hostPath } of mounts) await mkdir(hostPath, { mode: 0o700 });
+    // An agent was killed in the middle of the copy.
+    await writeFile(join(mounts[0].hostPath, "busybox"), "a part");
+    await writeFile(`${mounts[0].hostPath}.copying`, "");
+    const handle = await driverOf(engine).start({ ...task, mounts });
+    expect(await handle.wait()).toMatchObject({ exitCode: 0 });
+    const path = `/containers/${task.taskName}-${task.allocationId}/json`;
+    expect(await new Engine(engines.endpoint(engine)).json({ path })).toMatchObject({
+      HostConfig: { CpuQuota: 50_000, Memory: 0 },
+    });
+    await handle.dispose?.();
+    expect(await readFile(task.logs?.stdoutPath ?? "", "utf8")).toBe("/bin/busybox\n755\n755\n");
+    expect(existsSync(`${mounts[0].hostPath}.copying`)).toBe(false);
   });
 
   test("docker: a task with a GPU gets NVIDIA's runtime, and cannot choose another", async () => {

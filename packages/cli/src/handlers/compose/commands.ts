@@ -12,7 +12,7 @@ import { checkOwnership } from "./ownership.js";
 import { withProjectLock } from "./project-lock.js";
 import { jobsOf, NO_NODE, Project } from "./project.js";
 import { Release } from "./release.js";
-import { findNode, missingVolumes, nodeName, readableNodes } from "./storage.js";
+import { checkDroppedVolumes, findNode, missingVolumes, nodeName, readableNodes } from "./storage.js";
 import { changedValues, missingValues } from "./values.js";
 
 type Plan = ResponseOf<"planJob">;
@@ -60,6 +60,7 @@ export async function planJob(invocation: Invocation): Promise<number> {
     await findNode(project, project.translate().storage, nodes);
     const translation = project.translate();
     const removed = await checkOwnership(project, translation);
+    for (const warning of await checkDroppedVolumes(project, translation)) invocation.note(warning);
     const volumes = missingVolumes(project, translation.storage);
     const plans = new Map<ProjectJob, Plan>();
     for (const each of jobsOf(translation)) plans.set(each, await planProjectJob(project, translation, each));

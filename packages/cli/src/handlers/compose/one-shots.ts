@@ -5,6 +5,7 @@ import { hasSucceeded, type Job } from "@steppe/structs";
 
 import { nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
+import { jobCommand } from "../../objects/project-jobs.js";
 import { readThroughOutage } from "../../outage.js";
 import { type AllocationRow, PLACEMENT_PATIENCE_MS, POLL_MS, printLastOutput, Progress } from "./progress.js";
 
@@ -50,7 +51,10 @@ export async function awaitEarlierRun(invocation: Invocation, oneShot: OneShot):
   while (oneShot.mustComplete) {
     const { status, job, allocations } = await lastRunOf(invocation, oneShot);
     if (status !== "due" || job?.Stop || !allocations.some(({ ClientStatus }) => ClientStatus === "running")) return;
-    progress.show(ID, `Waiting for the earlier run of ${oneShot.service}. \`steppe job stop ${ID}\` ends it`);
+    progress.show(
+      ID,
+      `Waiting for the earlier run of ${oneShot.service}. ${jobCommand(invocation.api, "stop", ID)} ends it`,
+    );
     await sleep(systemClock, POLL_MS);
   }
 }
@@ -74,19 +78,19 @@ export async function keepFromCollection(invocation: Invocation, id: string): Pr
 /** Resolves with the exit code: 1 for a failure, and 2 if it finds no node. */
 export async function followRun(invocation: Invocation, oneShot: OneShot): Promise<number> {
   const { out, flags } = invocation;
-  const {
-    service,
-    mustComplete,
-    isBeforeRelease,
-    job: { ID },
-  } = oneShot;
+  const { service, mustComplete, isBeforeRelease } = oneShot;
+  const { ID } = oneShot.job;
   const progress = new Progress(invocation);
-  const end = (code: number, text: string): number => (out.line(`==> ${nowText()}: ${service} ${text}`), code);
+  const end = (code: number, text: string): number => {
+    out.line(`==> ${nowText()}: ${service} ${text}`);
+    return code;
+  };
   const beganMs = systemClock.monotonicMs();
   let [placedMs, pendingMs] = [beganMs, beganMs];
   for (; ; await sleep(systemClock, POLL_MS)) {
     const { status, allocations } = await lastRunOf(invocation, oneShot);
     if (status === "complete") return end(0, "is complete");
+    if (allocations.some(({ ClientStatus }) => ClientStatus === "running")) progress.show(ID, `${service}: running`);
     for (const allocation of allocations) progress.showEvents(allocation);
     if (status === "due") {
       for (const allocation of allocations.filter((each) => !hasSucceeded(each)).slice(0, 1))
@@ -98,12 +102,11 @@ export async function followRun(invocation: Invocation, oneShot: OneShot): Promi
       );
     }
     const nowMs = systemClock.monotonicMs();
-    if (allocations.some(({ ClientStatus }) => ClientStatus === "running")) progress.show(ID, `${service}: running`);
-    else pendingMs = nowMs;
+    if (allocations.every(({ ClientStatus }) => ClientStatus !== "running")) pendingMs = nowMs;
     if (!mustComplete && !flags.switch("wait") && nowMs - pendingMs > UNAWAITED_PATIENCE_MS)
-      return end(0, `still runs. \`steppe job logs ${ID}\` shows its output`);
+      return end(0, `still runs. ${jobCommand(invocation.api, "logs", ID)} shows its output`);
     if (!(await progress.showObstacles(ID))) placedMs = nowMs;
     if (nowMs - placedMs > PLACEMENT_PATIENCE_MS || (allocations.length === 0 && nowMs - beganMs > START_PATIENCE_MS))
-      return end(2, `cannot start yet. See \`steppe job why ${ID}\`, and run the same command again`);
+      return end(2, `cannot start yet. See ${jobCommand(invocation.api, "why", ID)}, and run the same command again`);
   }
 }

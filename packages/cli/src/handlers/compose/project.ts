@@ -2,11 +2,13 @@ import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 
+import type { RowOf } from "@steppe/api";
 import {
   type LoadedProject,
   loadProject,
   type Problem,
   type ProjectJob,
+  type Storage,
   type Target,
   translateProject,
   type Translation,
@@ -14,7 +16,6 @@ import {
 import { errorMessage, StatusError } from "@steppe/shared";
 import { UNLIMITED_MEMORY_REFUSAL } from "@steppe/structs";
 
-import type { RowOf } from "@steppe/api";
 import { errors } from "../../errors.js";
 import { readFile } from "../../file.js";
 import type { Invocation } from "../../invocation.js";
@@ -28,6 +29,8 @@ export const NO_NODE = "NODE_ID";
 export interface ProjectState {
   readonly key?: string;
   readonly node?: string;
+  /** `Storage.anonymous` of the last run, as JSON. */
+  readonly anonymous?: string;
 }
 
 /** A Compose file, with what its translation needs to know of the cluster. */
@@ -60,9 +63,15 @@ export class Project {
     });
     const override = file.replace(/(\.ya?ml)$/i, ".override$1");
     if (existsSync(override))
-      invocation.note(`Warning: ${override} is not read. To use it, run \`docker compose config > merged.yaml\` first.`);
+      invocation.note(
+        `Warning: ${override} is not read. To use it, run \`docker compose config > merged.yaml\` first.`,
+      );
     this.name = this.#loaded.project.name;
     this.namespace = api.namespace ??= "default";
+  }
+
+  get isNamedAfterDirectory(): boolean {
+    return this.#loaded.isNamedAfterDirectory;
   }
 
   /**
@@ -106,6 +115,7 @@ export class Project {
       key: this.state.key ?? this.newKey,
       nodeID: this.nodeID,
       volumes: new Map(this.volumes.map(({ Name, ID }) => [Name, ID])),
+      anonymous: JSON.parse(this.state.anonymous ?? "[]") as Storage["anonymous"],
       allowsUnlimitedMemory: this.#allowsUnlimitedMemory,
     };
     return translateProject(this.#loaded, this.directory, target);

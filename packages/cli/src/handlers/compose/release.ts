@@ -7,6 +7,7 @@ import { errors } from "../../errors.js";
 import { nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { purgeProjectJob } from "../../objects/project-removal.js";
+import { reportUrls } from "../https/domains.js";
 import { preserved } from "../jobs/job-run.js";
 import {
   groupsDuring,
@@ -19,11 +20,11 @@ import {
 } from "./main-job.js";
 import { awaitEarlierRun, followRun, keepFromCollection, lastRunOf, nextAttempt } from "./one-shots.js";
 import { checkOwnership } from "./ownership.js";
+import { printPorts } from "./ports.js";
 import type { ProjectLock } from "./project-lock.js";
 import { jobsOf, type Project } from "./project.js";
 import { Rollout } from "./rollout.js";
-import { createStorage, findNode, readableNodes } from "./storage.js";
-import { printAddresses, warnOfUnusedVolumes } from "./summary.js";
+import { checkDroppedVolumes, createStorage, findNode, readableNodes } from "./storage.js";
 import { deleteUnusedValues, storeValues } from "./values.js";
 
 export class Release {
@@ -47,11 +48,14 @@ export class Release {
     const removed = await checkOwnership(project, draft);
     const nodes = await readableNodes(invocation.api);
     await findNode(project, draft.storage, nodes);
+    for (const warning of await checkDroppedVolumes(project, draft)) invocation.note(warning);
     await this.#checkJobs(draft);
-    if (project.state.key === undefined) await lock.save((project.state = { ...project.state, key: project.newKey }));
+    if (project.state.key === undefined) {
+      project.state = { ...project.state, key: project.newKey };
+      await lock.save(project.state);
+    }
     await createStorage(project, draft.storage, nodes, lock);
     const translation = project.translate();
-    await warnOfUnusedVolumes(project, translation);
     const code = await this.#runJobs(translation);
     for (const job of code === 0 ? removed : []) {
       lock.assertHeld();
@@ -62,9 +66,10 @@ export class Release {
       lock.assertHeld();
       await deleteUnusedValues(invocation, job.ID, project.namespace);
     }
-    if (code === 0 && translation.main && !invocation.flags.switch("detach"))
-      await printAddresses(invocation, translation.main.job);
-    return code;
+    if (code !== 0 || !translation.main || invocation.flags.switch("detach")) return code;
+    await printPorts(invocation, translation.main.job);
+    await reportUrls(invocation, translation.main.job);
+    return 0;
   }
 
   /** A migration must not run for a release that the servers will refuse. */
@@ -87,7 +92,7 @@ export class Release {
     const steps = [
       () => this.#shareVolumes(translation),
       ...oneShots.filter((each) => !later.includes(each)).map((each) => () => this.#runOnce(each, main, true)),
-      () => (main ? this.#deploy(main, main.job.TaskGroups, !detaches || later.length > 0) : 0),
+      () => (main ? this.#deploy(main, main.job.TaskGroups, !detaches || later.some(({ needs }) => needs.length > 0)) : 0),
       ...later.map((each) => () => this.#runOnce(each, undefined, !detaches || each !== later.at(-1))),
     ];
     for (const step of steps) {
@@ -164,7 +169,10 @@ export class Release {
     for (const warning of Warnings.split("\n* ")
       .slice(1)
       .filter((text) => !text.startsWith("waits ")))
-      if (this.#warnings.size < this.#warnings.add(warning).size) this.#invocation.note(`Warning: ${warning}`);
+      if (!this.#warnings.has(warning)) {
+        this.#warnings.add(warning);
+        this.#invocation.note(`Warning: ${warning}`);
+      }
   }
 
   #announce(text: string): void {

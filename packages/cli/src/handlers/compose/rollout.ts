@@ -6,6 +6,7 @@ import { deploymentActive, type Job, PresentHealth } from "@steppe/structs";
 
 import { nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
+import { jobCommand } from "../../objects/project-jobs.js";
 import { readThroughOutage } from "../../outage.js";
 import { type AllocationRow, PLACEMENT_PATIENCE_MS, POLL_MS, printLastOutput, Progress } from "./progress.js";
 
@@ -74,8 +75,12 @@ export class Rollout {
       if (!(await this.#progress.showObstacles(ID))) placedMs = nowMs;
       if (isDeploying) deployingMs = nowMs;
       if (nowMs - placedMs > PLACEMENT_PATIENCE_MS)
-        return this.#end(2, `waits for a node, and goes on when it finds one. See \`steppe job why ${ID}\``);
-      if (nowMs - deployingMs > PATIENCE_MAX_MS) return this.#end(1, `is not healthy. See \`steppe job why ${ID}\``);
+        return this.#end(
+          2,
+          `waits for a node, and goes on when it finds one. See ${jobCommand(this.invocation.api, "why", ID)}`,
+        );
+      if (nowMs - deployingMs > PATIENCE_MAX_MS)
+        return this.#end(1, `is not healthy. See ${jobCommand(this.invocation.api, "why", ID)}`);
     }
   }
 
@@ -183,7 +188,10 @@ export class Rollout {
       this.#progress.show("revert", "Returning to the version before");
       await sleep(systemClock, POLL_MS);
     }
-    return this.#end(1, `has failed, and the version before it is not healthy. See \`steppe job why ${this.job.ID}\``);
+    return this.#end(
+      1,
+      `has failed, and the version before it is not healthy. See ${jobCommand(this.invocation.api, "why", this.job.ID)}`,
+    );
   }
 
   #end(code: number, text: string): number {

@@ -1,11 +1,13 @@
 // Keeps all of a project's storage on one node.
 import type { RowOf } from "@steppe/api";
-import type { Storage } from "@steppe/compose";
+import type { ProjectJob, Storage, Translation } from "@steppe/compose";
 import { errorMessage, isUUID, StatusError } from "@steppe/shared";
+import type { Job } from "@steppe/structs";
 
 import type { Connection } from "../../connection.js";
 import { errors } from "../../errors.js";
 import { idText } from "../../formatting.js";
+import { jobCommand } from "../../objects/project-jobs.js";
 import { findMatch } from "../../objects/resolve.js";
 import type { ProjectLock } from "./project-lock.js";
 import { NO_NODE, type Project } from "./project.js";
@@ -87,6 +89,43 @@ async function findExternalVolumes(project: Project, storage: Storage, nodes: re
   }
 }
 
+/**
+ * Resolves with a warning for each volume that the running version mounts, and the file does not.
+ * @throws if a new volume would take its place, as after a rename: the service would start without its data
+ */
+export async function checkDroppedVolumes(project: Project, { main, storage }: Translation): Promise<string[]> {
+  const current = await project.invocation.api.find("getJob", { id: project.name });
+  const wanted = [...storage.volumes, ...storage.externalVolumes];
+  const created = missingVolumes(project, storage);
+  const warnings = new Set<string>();
+  for (const { Name } of project.volumes.filter((volume) => !wanted.includes(volume.Name)))
+    for (const old of mountsOf(current).filter(({ volume }) => volume === Name)) {
+      const keep = `To use its data, mount a volume with \`name: ${Name.replace(/@.*/, "")}\``;
+      const successors = mountsOf(main?.job).filter(({ task, image }) => task === old.task || image === old.image);
+      const next = successors.find(({ target, volume }) => target === old.target && created.includes(volume));
+      if (next && !current?.Stop) {
+        const stop = jobCommand(project.invocation.api, "stop", project.name);
+        throw errors.invalid({
+          reason: `the empty volume ${next.volume} would replace ${Name} at ${old.target}. ${keep}. To start without it, first run ${stop}`,
+        });
+      }
+      warnings.add(`Warning: no service mounts the volume ${Name} any more. It stays. ${keep}`);
+    }
+  return [...warnings];
+}
+
+function mountsOf(job: ProjectJob["job"] | Job | undefined): Record<"task" | "image" | "volume" | "target", string>[] {
+  const tasks = (job?.TaskGroups ?? []).flatMap(({ Tasks }) => Tasks ?? []);
+  return tasks.flatMap(({ Name, Config, VolumeMounts }) =>
+    (VolumeMounts ?? []).map(({ Volume, Destination }) => ({
+      task: Name ?? "",
+      image: String(Config?.["image"]),
+      volume: Volume ?? "",
+      target: Destination ?? "",
+    })),
+  );
+}
+
 /** Creates the volumes that are missing, and records the node. The first volume of a project decides it. */
 export async function createStorage(
   project: Project,
@@ -107,8 +146,8 @@ export async function createStorage(
     project.nodeID = await createVolume(project, name, storage, nodes);
     out.line(`Created the empty volume ${name}`);
   }
-  if (project.state.node !== project.nodeID)
-    await lock.save((project.state = { ...project.state, node: project.nodeID }));
+  project.state = { ...project.state, node: project.nodeID, anonymous: JSON.stringify(storage.anonymous) };
+  await lock.save(project.state);
   await project.readVolumes();
   out.line(
     `Storage is on node ${nodeName(nodes, project.nodeID)}. While that is down or drained, these wait: ${storage.services.join(", ")}`,

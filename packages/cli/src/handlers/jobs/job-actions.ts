@@ -25,30 +25,38 @@ async function follow(invocation: Invocation, response: { EvalID: string }, done
 }
 
 export async function stopJob(invocation: Invocation): Promise<number> {
-  const { api, flags, out } = invocation;
-  if (flags.switch("queued")) return stopQueued(invocation);
+  if (invocation.flags.switch("queued")) return stopQueued(invocation);
   let worst = 0;
   // After a purge, a repeated ID would be taken for the prefix of another job.
   for (const given of new Set(invocation.args)) {
-    const project = await findProject(api, given);
-    if (project.length > 0) await (await import("../../objects/project-removal.js")).stopProject(invocation, project);
-    if (project.length > 0 && !project.some(({ ID }) => ID === given)) continue;
-    const collected = flags.switch("purge") ? await findCollectedJob(api, given) : undefined;
-    const name = collected ?? (await targetJob(invocation, given));
-    const query = {
-      purge: flags.switch("purge"),
-      global: flags.switch("global") || undefined,
-      eval_priority: flags.number("eval-priority"),
-      no_shutdown_delay: flags.switch("no-shutdown-delay") || undefined,
-    };
-    const response = await api.request("deregisterJob", byId(name, query));
-    // Scripts read an evaluation's ID from stdout, and a periodic or parameterized job has none.
-    if (collected) invocation.note(`Deleted the remembered runs of job "${name.ID}"`);
-    else if (response.EvalID === "") invocation.note(`Job "${name.ID}" stopped`);
-    else if (flags.switch("detach")) out.line(response.EvalID);
-    else worst = Math.max(worst, await followEvaluation(invocation, response));
+    const jobs = await findProject(invocation.api, given);
+    const [first] = jobs;
+    // A Compose project may have only batch jobs left.
+    if (!first || jobs.some(({ ID }) => ID === given)) worst = Math.max(worst, await stopOne(invocation, given));
+    if (!first) continue;
+    const { stopRestOfProject } = await import("../../objects/project-removal.js");
+    await stopRestOfProject(invocation, { ID: given, Namespace: first.Namespace }, jobs);
   }
   return worst;
+}
+
+async function stopOne(invocation: Invocation, given: string): Promise<number> {
+  const { api, flags, out } = invocation;
+  const collected = flags.switch("purge") ? await findCollectedJob(api, given) : undefined;
+  const name = collected ?? (await targetJob(invocation, given));
+  const query = {
+    purge: flags.switch("purge"),
+    global: flags.switch("global") || undefined,
+    eval_priority: flags.number("eval-priority"),
+    no_shutdown_delay: flags.switch("no-shutdown-delay") || undefined,
+  };
+  const response = await api.request("deregisterJob", byId(name, query));
+  // Scripts read an evaluation's ID from stdout, and a periodic or parameterized job has none.
+  if (collected) invocation.note(`Deleted the remembered runs of job "${name.ID}"`);
+  else if (response.EvalID === "") invocation.note(`Job "${name.ID}" stopped`);
+  else if (flags.switch("detach")) out.line(response.EvalID);
+  else return followEvaluation(invocation, response);
+  return 0;
 }
 
 async function stopQueued(invocation: Invocation): Promise<number> {

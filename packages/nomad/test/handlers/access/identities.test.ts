@@ -54,6 +54,9 @@ test("a workload proves who it is, reads its own variables, and is refused when 
   expect(await status("/v1/var/nomad/jobs/web")).toBe(200);
   expect(await status("/v1/var/nomad/jobs/other")).toBe(403);
   expect(await status("/v1/var/app")).toBe(403);
+  expect(await status("/v1/var/nomad/jobs/web/~values/absent")).toBe(404);
+  for (const path of ["web/~compose", "web/~values/a/b", "other/~values/a"])
+    expect(await status(`/v1/var/nomad/jobs/${path}`)).toBe(403);
   expect(await status("/v1/nodes")).toBe(403);
   const policy = {
     Name: "p",

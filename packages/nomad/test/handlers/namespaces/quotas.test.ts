@@ -21,6 +21,19 @@ async function prepared(): Promise<TestServer> {
 }
 
 describe("quotas", () => {
+  test("on memory forbid containers without a memory limit, and so does a pool without oversubscription", async () => {
+    const server = await prepared();
+    const Tasks = [{ Name: "t", Driver: "docker", Config: { image: "app:1", memory_hard_limit: -1 } }];
+    const register = (NodePool: string) =>
+      server.ask("PUT", "/v1/jobs", { Job: { ID: "web", NodePool, TaskGroups: [{ Name: "g", Tasks }] } });
+    expect((await register("default")).text).toContain('the quota of namespace "default" limits memory');
+    await server.ask("PUT", "/v1/quota", spec("team", { CPU: 150 }));
+    expect((await register("default")).status).toBe(200);
+    const SchedulerConfiguration = { MemoryOversubscriptionEnabled: false };
+    await server.ask("PUT", "/v1/node/pool/strict", { Name: "strict", SchedulerConfiguration });
+    expect((await register("strict")).text).toContain('node pool "strict" forbids oversubscription');
+  });
+
   test("are written, read with their hashes, listed by prefix, and deleted once nobody has them", async () => {
     const server = await prepared();
     const read = (await server.get("/v1/quota/team")).json as { Hash: string; Limits: { Hash: string }[] };

@@ -1,0 +1,78 @@
+// These nodes have no Docker, so nothing starts. test/compose-files runs a project.
+import { mkdirSync, writeFileSync } from "node:fs";
+
+import { expect } from "@jest/globals";
+
+import type { Stage } from "./caller.js";
+
+const FILE = "store/compose.yaml";
+const TASK = { Name: "t", Driver: "mock_driver" };
+
+const write = (volume = "data", password = "hunter2"): void => {
+  mkdirSync("store", { recursive: true });
+  writeFileSync("store.env", `TAG=7\nPASSWORD=${password}`);
+  writeFileSync(
+    FILE,
+    `services:
+  db: { image: "db:\${TAG:?}", environment: { PASSWORD: "\${PASSWORD}" }, volumes: ["${volume}:/data"] }
+  debug: { image: debug:1, profiles: [tools] }
+  seed: { image: seed:1, profiles: [first], restart: "no" }
+volumes: { ${volume}: {} }`,
+  );
+};
+
+async function composeFiles({ steppe }: Stage): Promise<void> {
+  write();
+  for (const [line, code] of [
+    ["job validate", 0],
+    ["job plan", 1],
+    ["job run -output", 0],
+  ] as const) {
+    await steppe.fails(`${line} ${FILE}`, /compose.yaml:2: .*TAG/);
+    await steppe.fails(`${line} -var a=b ${FILE}`, "-var would have no effect with a Compose file");
+    const out = await steppe.ok(`${line} -env-file=store.env -profile=tools -project-name=other ${FILE}`, code);
+    const text = (steppe.requests + out).replaceAll(/\s/g, "");
+    for (const part of ['"image":"db:7"', '"Name":"debug"', '"ID":"other"']) expect(text).toContain(part);
+    expect(text).not.toContain("hunter2");
+    expect(steppe.requests).not.toMatch(/^(PUT|POST|DELETE) (?!\S*\/(plan|validate))/m);
+  }
+  await steppe.fails("job run -profile=tools web.hcl", "-profile would have no effect without a Compose file");
+  writeFileSync("taken.json", JSON.stringify({ ID: "taken", TaskGroups: [{ Name: "g", Count: 0, Tasks: [TASK] }] }));
+  await steppe.ok("job run -detach taken.json");
+  await steppe.fails(`job run -env-file=store.env -project-name=taken ${FILE}`, '"taken" exists, and is no part');
+  await steppe.ok("job stop -purge -detach taken");
+}
+
+async function composeStorage({ steppe }: Stage): Promise<void> {
+  const [first, second] = await steppe.json("node status");
+  const [plan, run] = ["job plan", "job run -detach"].map((command) => `${command} -env-file=store.env`);
+  expect(await steppe.ok(`${plan} -node=${second.Name} ${FILE}`, 1)).toContain(
+    `"store_data", empty, on node ${second.Name}`,
+  );
+  await steppe.shows(`${run} -node=${second.Name} ${FILE}`, `Storage is on node ${second.Name}`);
+  await steppe.shows(`${run} ${FILE}`, 'Job "store" is unchanged');
+  await steppe.fails(`${run} -node=${first.Name} ${FILE}`, "-node does not move data");
+  write("renamed");
+  await steppe.fails(`${run} ${FILE}`, "the empty volume store_renamed would replace store_data at /data");
+  write("data", "changed");
+  expect((await steppe.run(`${plan} ${FILE}`)).out).toContain("Changed values of db: environment.PASSWORD");
+
+  const storedValues = async () => JSON.parse(await steppe.ok("var list -out=json nomad/jobs/store/~values/")).length;
+  for (let release = 1; release <= 8; release++) {
+    write("data", `password-${release}`);
+    await steppe.ok(`${run} ${FILE}`);
+  }
+  // The servers keep seven versions.
+  expect(await storedValues()).toBe(7);
+
+  await steppe.ok(`${run} -profile=first ${FILE}`);
+  await steppe.shows(`${run} ${FILE}`, 'Removed the job "store-seed"');
+  await steppe.ok("job stop -purge -detach store");
+  expect(await storedValues()).toBe(0);
+  await steppe.shows(`${run} ${FILE}`, new RegExp(`^Storage is on node ${second.Name}`));
+  await steppe.ok("job stop -purge -detach store");
+  await steppe.ok("volume delete store_data");
+  await steppe.ok("var purge nomad/jobs/store/~compose");
+}
+
+export const composeAreas = [composeFiles, composeStorage];
