@@ -29,6 +29,7 @@ const JOB_FEATURES: Readonly<Record<string, JobFeature>> = {
   pre_stop: { isUsedBy: ({ Tasks }) => Tasks.some(({ PreStop }) => PreStop), needsNode: true },
   rolling_restart: { isUsedBy: ({ Tasks }) => Tasks.some(restartsRolling), needsNode: true },
   port_count: { isUsedBy: ({ Networks }) => (Networks ?? []).some(hasPortRange), needsNode: true },
+  https: { isUsedBy: (group) => httpsServicesOf(group).length > 0, needsNode: true, since: HTTPS_LOG_VERSION },
   container_healthcheck: {
     isUsedBy: (group) =>
       [group, ...group.Tasks]
@@ -37,7 +38,6 @@ const JOB_FEATURES: Readonly<Record<string, JobFeature>> = {
     needsNode: true,
     since: CONTAINER_HEALTHCHECK_LOG_VERSION,
   },
-  https: { isUsedBy: (group) => httpsServicesOf(group).length > 0, needsNode: true, since: HTTPS_LOG_VERSION },
   csi: {
     isUsedBy: ({ Tasks, Volumes }) =>
       Tasks.some(({ CSIPluginConfig }) => CSIPluginConfig) ||
