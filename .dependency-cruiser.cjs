@@ -32,7 +32,7 @@ const MAY_IMPORT = {
   testing: "agent api structs shared",
   migrate: "shared structs",
   cli: "api agent controller peers shared structs hcl job compose template migrate",
-  sim: "shared raft-ts storage structs state scheduler peers pipeline access server-context leader api nomad consul drivers client backup",
+  sim: "shared raft-ts storage structs state scheduler peers pipeline access server-context leader api nomad consul drivers client backup compose",
 };
 
 const arrows = Object.entries(MAY_IMPORT).map(([name, allowed]) => ({

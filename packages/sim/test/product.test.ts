@@ -2,6 +2,7 @@ import { describe, expect, test } from "@jest/globals";
 
 import { IS_SOAK, SEARCH_SECONDS, SEED } from "../../../test/search.js";
 import { COMMAND_IDS } from "../../state/src/commands/ids.js";
+import { LOG_VERSION } from "../../state/src/commands/index.js";
 import { replayCommand, type Script, scriptOf, shrinkScript, simulateProduct, STEPS } from "../src/index.js";
 
 async function run(script: Script) {
@@ -19,12 +20,17 @@ describe("a whole simulated cluster keeps the manual's promises", () => {
     110101, 110164, 113378, 115295, 122403, 123053, 123898, 124297,
   ])("with seed %i", async (seed) => {
     expect(
-      (await run({ ...scriptOf(seed), hasController: true, hasClusterNetwork: false })).taskStarts,
+      (await run({ ...scriptOf(seed), hasController: true, hasClusterNetwork: false, hasProject: false })).taskStarts,
     ).toBeGreaterThan(3);
   });
 
   test.each([3, 15, 43])("in the cluster network, with seed %i", async (seed) => {
     expect((await run({ ...scriptOf(seed), hasClusterNetwork: true })).commands).toContain("clusterNetworkUpdate");
+  });
+
+  test.each([3, 15, 43])("with the releases of a Compose file, and seed %i", async (seed) => {
+    const script = { ...scriptOf(seed, { jobs: ["api"] }), logVersion: LOG_VERSION, hasProject: true };
+    expect((await run(script)).story.join("\n")).toContain("from a Compose file");
   });
 
   test("with a CSI plugin that has no controller", async () => {

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 
 import { NS_PER_SECOND, parseDuration } from "@steppe/shared";
-import type { Input, Task, TaskGroup } from "@steppe/structs";
+import { type Input, isReservedName, type Task, type TaskGroup } from "@steppe/structs";
 
 import type { KeyPath, LoadedProject } from "../model/load-project.js";
 import { printable, type Report } from "../model/problems.js";
@@ -66,11 +66,10 @@ export class Subject {
     return this.context.loaded.isInterpolated(["services", this.name, ...path]);
   }
 
-  /** A task's name is a directory's name beside `alloc`, and a key in stored rows. */
+  /** A task's name is a directory's name beside `alloc`, a key in stored rows, and the start of a container's name. */
   get taskName(): string {
-    return ["alloc", ".", ".."].includes(this.name) || this.name in Object.prototype
-      ? `${this.name}-service`
-      : this.name;
+    const isUsable = /^[a-z0-9]/i.test(this.name) && this.name !== "alloc" && !isReservedName(this.name);
+    return isUsable ? this.name : `service-${this.name}`;
   }
 
   get replicas(): number {

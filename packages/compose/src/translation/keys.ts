@@ -52,7 +52,7 @@ const SERVICE = {
   cpus: translated,
   cpuset: translated,
   credential_spec: refused("is for containers of Windows, which Steppe does not run."),
-  depends_on: { "*": { restart: noEffect("A service is replaced only if it has changed itself.") } },
+  depends_on: translated,
   deploy: {
     endpoint_mode: noEffect(),
     placement: { preferences: noEffect("Copies are spread over the nodes.") },

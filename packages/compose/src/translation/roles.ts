@@ -52,9 +52,12 @@ export function prerequisites(unit: Unit, found = new Set<Unit>()): Set<Unit> {
 
 function addDependencies(subject: Subject, units: ReadonlyMap<string, Unit>): void {
   const unit = units.get(subject.name);
-  for (const [name, { condition }] of Object.entries(subject.service.depends_on ?? {})) {
+  for (const [name, { condition, restart }] of Object.entries(subject.service.depends_on ?? {})) {
     const other = units.get(name);
     if (!unit || !other || other === unit) continue;
+    // Compose sets `restart` by itself for a link.
+    if (restart && !subject.service.links?.some((link) => link.split(":")[0] === name))
+      subject.warn(["depends_on", name], "`restart` has no effect. A service is replaced only if it has changed itself.");
     // The loader refuses cycles of services, but joining two of them into a group can make one.
     if (prerequisites(other).has(unit))
       subject.warn(

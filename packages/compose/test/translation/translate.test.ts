@@ -195,8 +195,8 @@ test("services that share a network share a group, and odd names become valid on
     'App.1: { image: app, network_mode: "container:tunnel" }',
     'set.up: { image: app, restart: "no" }',
   ]);
-  expect(group("alloc-service").Tasks.map(({ Name }) => Name)).toEqual(["alloc-service", "App.1"]);
-  expect(group("alloc-service").Networks[0].Aliases).toEqual(["App.1", "alloc", "tunnel"]);
+  expect(group("service-alloc").Tasks.map(({ Name }) => Name)).toEqual(["service-alloc", "App.1"]);
+  expect(group("service-alloc").Networks[0].Aliases).toEqual(["App.1", "alloc", "tunnel"]);
   expect(oneShots[0].job.ID).toMatch(/^shop-set-up-\w{6}$/);
 });
 

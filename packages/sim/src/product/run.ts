@@ -11,6 +11,7 @@ import type { ApplicationObserver } from "./nodes/machine.js";
 import { Nodes } from "./nodes/nodes.js";
 import { CommittedState } from "./promises/committed-state.js";
 import { Promises } from "./promises/promises.js";
+import { asProject } from "./steps/compose.js";
 import { inClusterNetwork, JOB_KINDS } from "./steps/jobs.js";
 import { saveSnapshot } from "./steps/operator-steps.js";
 import { submitFirstRelease } from "./steps/preparation.js";
@@ -98,6 +99,7 @@ function assemble(world: World, script: Script): Scenario {
   const names = new Set([...drawScript(script.seed, 0).jobs, ...script.jobs]);
   const chosenJobs = [...names]
     .map((name) => must(JOB_KINDS[name], `no job ${name}`)(world.randomFor(`job ${name}`)))
+    .map((job) => (script.hasProject && job.needs ? asProject(job, job.needs) : job))
     .map((job) => (script.hasClusterNetwork ? inClusterNetwork(job) : job));
   const jobs = chosenJobs.filter(({ id }) => script.jobs.includes(id));
   return new Scenario({ world, story, servers, nodes, state, promises, chosenJobs, jobs });

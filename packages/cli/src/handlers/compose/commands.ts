@@ -37,7 +37,7 @@ async function printJobs(project: Project, failure: { error: unknown } | undefin
   const translation = project.translate();
   const lacking = failure ? [] : missingVolumes(project, translation.storage);
   for (const each of jobsOf(translation)) {
-    invocation.out.json({ Job: each.job });
+    invocation.out.json({ Job: failure ? each.job : await nextVersionOf(invocation, translation, each) });
     if (!failure) lacking.push(...(await missingValues(invocation, each)).map(({ path }) => path));
   }
   if (failure)
@@ -87,13 +87,18 @@ export async function planJob(invocation: Invocation): Promise<number> {
 /** A group that waits is not in the scheduler's counts. */
 const replacesLater = ({ AwaitedJobs }: Plan): boolean => Boolean(AwaitedJobs?.length);
 
-async function planProjectJob(project: Project, { oneShots, storage }: Translation, each: ProjectJob): Promise<Plan> {
-  const { invocation } = project;
+/** The job as a run would register it now. */
+async function nextVersionOf(invocation: Invocation, { oneShots }: Translation, each: ProjectJob): Promise<ProjectJob["job"]> {
   const oneShot = oneShots.find((other) => other === each);
-  const job = oneShot
-    ? nextAttempt(oneShot, await lastRunOf(invocation, oneShot))
-    : (await successorOf(invocation, each.job, (await readRunning(invocation, each.job.ID)).current)).job;
-  const plan = await planOf(invocation, job);
+  if (oneShot) return nextAttempt(oneShot, await lastRunOf(invocation, oneShot));
+  const { current } = await readRunning(invocation, each.job.ID);
+  return (await successorOf(invocation, each.job, current)).job;
+}
+
+async function planProjectJob(project: Project, translation: Translation, each: ProjectJob): Promise<Plan> {
+  const { invocation } = project;
+  const { storage } = translation;
+  const plan = await planOf(invocation, await nextVersionOf(invocation, translation, each));
   // The scheduler cannot know of the volumes that the run creates first.
   if (plan.FailedTGAllocs && (project.nodeID === NO_NODE || missingVolumes(project, storage).length > 0))
     for (const name of storage.services) delete plan.FailedTGAllocs[name];

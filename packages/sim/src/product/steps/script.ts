@@ -55,6 +55,8 @@ export interface Script {
   readonly hasController: boolean;
   /** Whether the jobs are in the cluster network. Never with older servers, which would refuse them all. */
   readonly hasClusterNetwork: boolean;
+  /** Whether the job with a migration comes from a Compose file. Never with older servers. */
+  readonly hasProject: boolean;
   /** How long the steps last. */
   readonly seconds: number;
   /** `number` names a step in a shrunk run, and seeds its choices. */
@@ -80,7 +82,8 @@ export function drawScript(seed: number, seconds = 30): Script {
     steps.push({ number: steps.length + 1, atMs, name: pickWeighted(random, enabled) });
   const hasController = chance(random, 0.75);
   const hasClusterNetwork = chance(random, 0.4) && logVersion === LOG_VERSION;
-  return { seed, ...shape, logVersion, jobs, seconds, steps, hasController, hasClusterNetwork };
+  const hasProject = seededRandom(seed + 1).next() < 0.5 && logVersion === LOG_VERSION;
+  return { seed, ...shape, logVersion, jobs, seconds, steps, hasController, hasProject, hasClusterNetwork };
 }
 
 function pickWeighted(random: Random, names: readonly string[]): string {
