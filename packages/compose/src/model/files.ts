@@ -9,7 +9,6 @@ import { FatalProblem } from "./problems.js";
 
 export type ReadFile = (path: string) => string | Uint8Array | undefined;
 
-/** Reads one byte more than the limit, so that `decodeFile` can tell that the file is too large. */
 export function readRegularFile(path: string): Uint8Array | undefined {
   // People name /dev/null to mean "no variables".
   if (path === "/dev/null") return new Uint8Array();
@@ -21,14 +20,30 @@ export function readRegularFile(path: string): Uint8Array | undefined {
   const descriptor = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
   try {
     if (!fstatSync(descriptor).isFile()) throw notRegular;
-    const buffer = Buffer.allocUnsafe(FILE_BYTES_MAX + 1);
-    let length = 0;
-    for (let read = -1; read !== 0 && length < buffer.length; length += read)
-      read = readSync(descriptor, buffer, length, buffer.length - length, null);
-    return buffer.subarray(0, length);
+    return readBounded(descriptor);
   } finally {
     closeSync(descriptor);
   }
+}
+
+/** For a file that the user names, as in `-env-file <(sops -d secrets.env)`. One that a Compose file names must not block. */
+export function readFileOrPipe(path: string): Uint8Array | undefined {
+  if (!statSync(path, { throwIfNoEntry: false })?.isFIFO()) return readRegularFile(path);
+  const descriptor = openSync(path, constants.O_RDONLY);
+  try {
+    return readBounded(descriptor);
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+/** Reads one byte more than the limit, so that `decodeFile` can tell that the file is too large. */
+function readBounded(descriptor: number): Uint8Array {
+  const buffer = Buffer.allocUnsafe(FILE_BYTES_MAX + 1);
+  let length = 0;
+  for (let read = -1; read !== 0 && length < buffer.length; length += read)
+    read = readSync(descriptor, buffer, length, buffer.length - length, null);
+  return buffer.subarray(0, length);
 }
 
 /** Gives the same text however an editor has saved the file: its encoding, line ends and markers do not matter. */

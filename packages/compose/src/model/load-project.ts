@@ -4,7 +4,7 @@ import { basename, isAbsolute, join, resolve, win32 } from "node:path";
 import { compareTexts } from "@steppe/shared";
 
 import { checkDependencies, isActive } from "./dependencies.js";
-import { decodeFile, type ReadFile, readRegularFile } from "./files.js";
+import { decodeFile, type ReadFile, readFileOrPipe, readRegularFile } from "./files.js";
 import { inlineFilesAsConfigs } from "./inline-files.js";
 import { interpolateTree } from "./interpolation.js";
 import { Budget } from "./limits.js";
@@ -93,7 +93,8 @@ export function loadProject(options: LoadOptions): LoadedProject {
 }
 
 function readProject(options: LoadOptions, report: Report): Node {
-  const { file, directory, environment, readFile = readRegularFile } = options;
+  const { file, directory, environment, envFiles = [] } = options;
+  const { readFile = (path) => (envFiles.includes(path) ? readFileOrPipe(path) : readRegularFile(path)) } = options;
   const documents = readYaml(decodeFile(options.content, file), file, report);
   const variables = new Variables({ file, directory, environment, readFile }, report);
   variables.readProjectFiles(options.envFiles ?? []);

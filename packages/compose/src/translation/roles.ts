@@ -57,7 +57,10 @@ function addDependencies(subject: Subject, units: ReadonlyMap<string, Unit>): vo
     if (!unit || !other || other === unit) continue;
     // Compose sets `restart` by itself for a link.
     if (restart && !subject.service.links?.some((link) => link.split(":")[0] === name))
-      subject.warn(["depends_on", name], "`restart` has no effect. A service is replaced only if it has changed itself.");
+      subject.warn(
+        ["depends_on", name],
+        "`restart` has no effect. A service is replaced only if it has changed itself.",
+      );
     // The loader refuses cycles of services, but joining two of them into a group can make one.
     if (prerequisites(other).has(unit))
       subject.warn(

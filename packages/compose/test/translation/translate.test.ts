@@ -1,3 +1,5 @@
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
 import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -252,4 +254,15 @@ test.each([
     problems: "",
     warnings: expect.stringContaining(warning),
   });
+});
+
+test("a file of -env-file can be a pipe", async () => {
+  const directory = mkdtempSync(join(tmpdir(), "project-"));
+  const pipe = join(directory, "pipe");
+  execFileSync("mkfifo", [pipe]);
+  const writer = once(spawn("sh", ["-c", 'echo TAG=7 >"$0"', pipe]), "close");
+  const content = 'services: { web: { image: "web:${TAG}" } }';
+  const { project } = loadProject({ content, file: "compose.yaml", directory, environment: {}, envFiles: [pipe] });
+  await writer;
+  expect(project.services.web.image).toBe("web:7");
 });

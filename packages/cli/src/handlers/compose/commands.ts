@@ -88,7 +88,11 @@ export async function planJob(invocation: Invocation): Promise<number> {
 const replacesLater = ({ AwaitedJobs }: Plan): boolean => Boolean(AwaitedJobs?.length);
 
 /** The job as a run would register it now. */
-async function nextVersionOf(invocation: Invocation, { oneShots }: Translation, each: ProjectJob): Promise<ProjectJob["job"]> {
+async function nextVersionOf(
+  invocation: Invocation,
+  { oneShots }: Translation,
+  each: ProjectJob,
+): Promise<ProjectJob["job"]> {
   const oneShot = oneShots.find((other) => other === each);
   if (oneShot) return nextAttempt(oneShot, await lastRunOf(invocation, oneShot));
   const { current } = await readRunning(invocation, each.job.ID);

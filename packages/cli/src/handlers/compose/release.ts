@@ -92,7 +92,8 @@ export class Release {
     const steps = [
       () => this.#shareVolumes(translation),
       ...oneShots.filter((each) => !later.includes(each)).map((each) => () => this.#runOnce(each, main, true)),
-      () => (main ? this.#deploy(main, main.job.TaskGroups, !detaches || later.some(({ needs }) => needs.length > 0)) : 0),
+      () =>
+        main ? this.#deploy(main, main.job.TaskGroups, !detaches || later.some(({ needs }) => needs.length > 0)) : 0,
       ...later.map((each) => () => this.#runOnce(each, undefined, !detaches || each !== later.at(-1))),
     ];
     for (const step of steps) {

@@ -40,6 +40,9 @@ const hasStarted = (allocation: AllocationRow): boolean =>
   statesOf(allocation).some(({ StartedAt, Restarts }) => StartedAt ?? Restarts);
 const isHealthy = (allocation: AllocationRow): boolean =>
   allocation.ClientStatus === "running" && statesOf(allocation).some(({ Health }) => Health === PresentHealth.healthy);
+const isDown = (allocation: AllocationRow): boolean =>
+  allocation.ClientStatus !== "running" ||
+  statesOf(allocation).some(({ Health }) => Health === PresentHealth.unhealthy);
 
 export class Rollout {
   readonly #progress: Progress;
@@ -112,7 +115,9 @@ export class Rollout {
       const healthy = own.filter(isHealthy).length;
       const created = own.filter(({ CreateIndex }) => CreateIndex > this.job.JobModifyIndex);
       if (!this.job.Stable) for (const allocation of created) this.#progress.showEvents(allocation);
-      const text = created.length === 0 && healthy >= Count ? "unchanged" : `${healthy} of ${Count} healthy`;
+      // A copy that is updated in place has no health for a moment, while its checks start again.
+      const isUnchanged = created.length === 0 && own.filter((each) => !isDown(each)).length >= Count;
+      const text = isUnchanged ? "unchanged" : `${healthy} of ${Count} healthy`;
       if (own.length > 0) this.#progress.show(Name, `${Name}: ${text}`);
       isComplete &&= healthy >= Count;
     }
