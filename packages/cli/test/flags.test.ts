@@ -10,6 +10,7 @@ import { commands } from "../src/table.js";
 import { accessAreas } from "./flags/access.js";
 import { allocationAreas } from "./flags/allocations.js";
 import { Caller, type Stage } from "./flags/caller.js";
+import { composeAreas } from "./flags/compose.js";
 import { csiAreas } from "./flags/csi.js";
 import { httpsAreas } from "./flags/https.js";
 import { jobAreas } from "./flags/jobs.js";
@@ -29,6 +30,7 @@ const AREAS = [
   accessAreas,
   objectAreas,
   jobAreas,
+  composeAreas,
   allocationAreas,
   nodeAreas,
   meshAreas,

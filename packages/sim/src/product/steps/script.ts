@@ -57,6 +57,8 @@ export interface Script {
   readonly hasClusterNetwork: boolean;
   /** Whether an ingress runs, and the services have domains. Never with older servers either. */
   readonly hasIngress: boolean;
+  /** Whether the job with a migration comes from a Compose file. Never with older servers. */
+  readonly hasProject: boolean;
   /** How long the steps last. */
   readonly seconds: number;
   /** `number` names a step in a shrunk run, and seeds its choices. */
@@ -83,7 +85,8 @@ export function drawScript(seed: number, seconds = 30): Script {
   const hasController = chance(random, 0.75);
   const hasClusterNetwork = chance(random, 0.4) && logVersion === LOG_VERSION;
   const hasIngress = chance(random, 0.3) && logVersion === LOG_VERSION;
-  return { seed, ...shape, logVersion, jobs, seconds, steps, hasController, hasClusterNetwork, hasIngress };
+  const hasProject = seededRandom(seed + 1).next() < 0.5 && logVersion === LOG_VERSION;
+  return { seed, ...shape, logVersion, jobs, seconds, steps, hasController, hasProject, hasClusterNetwork, hasIngress };
 }
 
 function pickWeighted(random: Random, names: readonly string[]): string {
