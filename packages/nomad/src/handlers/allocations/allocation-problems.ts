@@ -12,6 +12,7 @@ import {
   findGroup,
   type Job,
   JobStatus,
+  JobType,
   serverTerminal,
   type ServiceRegistration,
   TaskStateName,
@@ -40,9 +41,20 @@ type Finding = Pick<AllocationProblem, "Kind" | "Task" | "Message">;
  * `start_first`, or when its node reconnects.
  */
 export function currentAllocations(allocations: readonly Allocation[]): Allocation[] {
-  const wanted = allocations.filter((alloc) => !serverTerminal(alloc));
+  const wanted = withoutEarlierRuns(allocations).filter((alloc) => !serverTerminal(alloc));
   const latest = new Set(wanted.filter((alloc) => !alloc.NextAllocation).map(({ Name }) => Name));
   return wanted.filter((alloc) => !alloc.NextAllocation || (!clientTerminal(alloc) && !latest.has(alloc.Name)));
+}
+
+/** A new version of a batch job runs again, and the scheduler neither stops nor replaces what had ended before. */
+function withoutEarlierRuns(allocations: readonly Allocation[]): Allocation[] {
+  const newestVersion = allocations.reduce((newest, { Job }) => Math.max(newest, Job.JobModifyIndex), 0);
+  const repeated = new Set(
+    allocations.filter(({ Job }) => Job.JobModifyIndex === newestVersion).map(({ Name }) => Name),
+  );
+  const isEarlierRun = (alloc: Allocation): boolean =>
+    alloc.Job.Type === JobType.batch && alloc.Job.JobModifyIndex < newestVersion && repeated.has(alloc.Name);
+  return allocations.filter((alloc) => !clientTerminal(alloc) || !isEarlierRun(alloc));
 }
 
 /** The main problem of each current allocation that has one, in the order of their names. */

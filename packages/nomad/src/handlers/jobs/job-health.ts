@@ -115,7 +115,8 @@ function crashed({ crashing, failure }: Findings): Finding | undefined {
   const [first] = crashing;
   if (first === undefined) return undefined;
   const others = crashing.size === 1 ? "" : ` and ${crashing.size - 1} more`;
-  const because = failure === undefined ? "" : `: ${failure.Message}`;
+  const cause = lastFailure([first]) ?? failure;
+  const because = cause === undefined ? "" : `: ${cause.Message}`;
   const restarts = restartsOf(first);
   const history = restarts === 0 ? "will be rescheduled" : `restarted ${times(restarts)}`;
   return [JobHealthState.crashing, `${first.Name}${others} ${history}${because}`];

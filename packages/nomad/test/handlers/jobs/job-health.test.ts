@@ -21,7 +21,7 @@ const event = (Type: string, seconds: number, more: object = {}) => ({
 /** An allocation whose task has these events. */
 const allocation = (ClientStatus: string, Restarts = 0, Events: object[] = [], more: object = {}): Allocation =>
   ({
-    ...{ ID: "a1", Name: "web.g[0]", DesiredStatus: "run", ClientStatus },
+    ...{ ID: "a1", Name: "web.g[0]", DesiredStatus: "run", ClientStatus, Job: job() },
     TaskStates: { t: { State: ClientStatus === "pending" ? "pending" : "running", Restarts, Events } },
     ...more,
   }) as unknown as Allocation;
@@ -53,6 +53,21 @@ describe("how a job is", () => {
     const both = [old, allocation("running", 0, [], { ID: "a2" })];
     const TaskGroups = [{ ...job().TaskGroups[0], Count: 2 }];
     expect(state({ job: job({ TaskGroups }), allocations: both })[1]).toMatch(/^1 of 2 run/);
+  });
+
+  test("a batch job is judged by the run of its newest version", () => {
+    const version = (JobModifyIndex: number) => job({ Type: "batch", Status: "dead", JobModifyIndex });
+    const run = (status: string, index: number) => allocation(status, 0, [], { ID: `a${index}`, Job: version(index) });
+    expect(state({ job: version(2), allocations: [run("failed", 1), run("complete", 2)] })[0]).toBe("complete");
+    expect(state({ job: version(2), allocations: [run("complete", 1), run("failed", 2)] })[0]).toBe("failed");
+  });
+
+  test("the cause of a crash is that of the allocation that it names", () => {
+    const crash = (ID: string, seconds: number, code: number) =>
+      allocation("pending", 2, [ended(seconds, code), event("Restarting", seconds)], { ID, Name: ID });
+    expect(state({ allocations: [crash("a", 3, 7), crash("b", 2, 9)] })[1]).toBe(
+      "a and 1 more restarted 2 times: t exited with code 7",
+    );
   });
 
   test("a service that ends and is started again and again is crashing, also while it runs or waits", () => {
