@@ -139,7 +139,7 @@ unlessMissing(missingForSite).describe("the ingress", () => {
     const proxyLog = async () =>
       (await site.steppe("alloc", "logs", "-namespace=steppe-ingress", "-stderr", "-job", "ingress")).text;
     const reloads = (text: string): number => text.split("admin endpoint disabled").length - 1;
-    const before = reloads(await proxyLog());
+    const before = await until(async () => reloads(await proxyLog()), "the proxy's log");
     const calls = await site.whileCalling(SHOP, async () => {
       expect(await endAgentAtIngressSteps(site, SHOP)).toContain(`before replace ${SHOP}`);
     });

@@ -32,6 +32,7 @@ test.each(Object.entries(NOMAD_OBJECTS))("a %s reads back as written, and can be
 
 /** Objects that can be read and written at one path, but are not among those above. */
 const OTHERS = {
+  setIngress: "it needs a certificate authority; cli/test/flags/https.ts sends back what it has read",
   registerJob: "test/conformance compares jobs field by field",
   updateJob: "the same",
   scaleJob: "the read is a status, not what was written",
