@@ -27,7 +27,8 @@ export async function startMockAuthority() {
   const server = createServer({ cert: keys.LoopbackCertificate, key: keys.LoopbackKey }, (request, response) => {
     void text(request).then((sent) => {
       const [status, body, headers] = respond(request.url ?? "", sent);
-      response.writeHead(status, { "Replay-Nonce": `nonce-${++nonces}`, ...headers });
+      // A busy machine could close a kept connection just as the client uses it again.
+      response.writeHead(status, { Connection: "close", "Replay-Nonce": `nonce-${++nonces}`, ...headers });
       response.end(typeof body === "string" ? body : JSON.stringify(body));
     });
   });

@@ -133,6 +133,13 @@ describe("a domain", () => {
   });
 });
 
+test("a job that wants a port of the ingress is told so", async () => {
+  await setUp();
+  const group = { ...jobInput("nginx").TaskGroups?.[0], Networks: [{ ReservedPorts: [{ Label: "web", Value: 80 }] }] };
+  const { text } = await ask("PUT", "/v1/jobs", { Job: jobInput("nginx", { TaskGroups: [group] }) });
+  expect(text).toContain("needs port 80, which the ingress has");
+});
+
 describe("the leader", () => {
   test("orders once a proxy serves, and renews at two thirds while the old certificate stays", async () => {
     await setUp({ isServing: false });

@@ -1,6 +1,6 @@
 import { domainRows, domainStatuses, ingressProblem } from "@steppe/leader";
 import { domainConflict, type HttpsWrite, jobKey, jobsWithDomain, type ReadView } from "@steppe/state";
-import { domainsOf, INGRESS_KEY, type Job, NAMESPACE_DOMAINS_MAX } from "@steppe/structs";
+import { domainsOf, INGRESS_JOB, INGRESS_KEY, type Job, NAMESPACE_DOMAINS_MAX } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
 import type { Handlers } from "../nomad-context.js";
@@ -50,5 +50,19 @@ export function domainWarnings(view: ReadView, job: Job): string[] {
   return [
     ...(problem === undefined ? [] : [`https has no effect yet, because ${problem}`]),
     ...shared.slice(0, SHARED_DOMAINS_SHOWN),
+    ...portWarnings(view, job),
   ];
+}
+
+function portWarnings(view: ReadView, job: Job): string[] {
+  const ingress = view.get("jobs", jobKey(INGRESS_JOB.Namespace, INGRESS_JOB.ID));
+  if (!ingress || ingress.Stop || job.Namespace === INGRESS_JOB.Namespace) return [];
+  return job.TaskGroups.flatMap(({ Name, Networks }) => {
+    const ports = (Networks ?? []).flatMap(({ ReservedPorts }) => ReservedPorts ?? []);
+    const taken = ports.find(({ Value }) => Value === 80 || Value === 443);
+    return taken
+      ? `group "${Name}" needs port ${taken.Value}, which the ingress has on its nodes: ` +
+          "drop that port and name a domain with https (x-https in a Compose file), or choose another port"
+      : [];
+  });
 }
