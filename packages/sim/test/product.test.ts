@@ -2,6 +2,7 @@ import { describe, expect, test } from "@jest/globals";
 
 import { IS_SOAK, SEARCH_SECONDS, SEED } from "../../../test/search.js";
 import { COMMAND_IDS } from "../../state/src/commands/ids.js";
+import { LOG_VERSION } from "../../state/src/commands/index.js";
 import { replayCommand, type Script, scriptOf, shrinkScript, simulateProduct, STEPS } from "../src/index.js";
 
 async function run(script: Script) {
@@ -19,7 +20,15 @@ describe("a whole simulated cluster keeps the manual's promises", () => {
     110101, 110164, 113378, 115295, 122403, 123053, 123898, 124297,
   ])("with seed %i", async (seed) => {
     expect(
-      (await run({ ...scriptOf(seed), hasController: true, hasClusterNetwork: false, hasIngress: false })).taskStarts,
+      (
+        await run({
+          ...scriptOf(seed),
+          hasController: true,
+          hasClusterNetwork: false,
+          hasProject: false,
+          hasIngress: false,
+        })
+      ).taskStarts,
     ).toBeGreaterThan(3);
   });
 
@@ -31,6 +40,11 @@ describe("a whole simulated cluster keeps the manual's promises", () => {
 
   test.each([5, 15, 20])("with an ingress, with seed %i", async (seed) => {
     expect((await run({ ...scriptOf(seed), hasIngress: true })).commands).toContain("httpsWrite");
+  });
+
+  test.each([3, 15, 43])("with the releases of a Compose file, and seed %i", async (seed) => {
+    const script = { ...scriptOf(seed, { jobs: ["api"] }), logVersion: LOG_VERSION, hasProject: true };
+    expect((await run(script)).story.join("\n")).toContain("from a Compose file");
   });
 
   test("with a CSI plugin that has no controller", async () => {

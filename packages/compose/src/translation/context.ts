@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 
 import { NS_PER_SECOND, parseDuration } from "@steppe/shared";
-import type { Input, Task, TaskGroup } from "@steppe/structs";
+import { type Input, isReservedName, type Task, type TaskGroup } from "@steppe/structs";
 
 import type { KeyPath, LoadedProject } from "../model/load-project.js";
 import { printable, type Report } from "../model/problems.js";
@@ -10,6 +10,15 @@ import type { Project, Service } from "../model/project.js";
 export type GroupInput = Input<TaskGroup>;
 export type TaskInput = Input<Task>;
 export type ConstraintInput = NonNullable<GroupInput["Constraints"]>[number];
+
+/** A volume that has no name in the file, with what identifies it after its service has been renamed. */
+export interface AnonymousVolume {
+  readonly service: string;
+  /** Without its tag. */
+  readonly image: string;
+  readonly target: string;
+  readonly volume: string;
+}
 
 /** What the jobs depend on besides the file. */
 export interface Target {
@@ -20,6 +29,8 @@ export interface Target {
   readonly nodeID: string;
   /** The IDs of the namespace's host volumes, by name. */
   readonly volumes: ReadonlyMap<string, string>;
+  /** The anonymous volumes of the last run. */
+  readonly anonymous?: readonly AnonymousVolume[];
   /** Whether the namespace may run containers without a memory limit. */
   readonly allowsUnlimitedMemory: boolean;
 }
@@ -31,6 +42,8 @@ export interface Context {
   readonly directory: string;
   readonly target: Target;
   readonly report: Report;
+  /** Collects the anonymous volumes. */
+  readonly anonymous: AnonymousVolume[];
 }
 
 /** One service, with messages that name it and the line of one of its keys. */
@@ -53,11 +66,10 @@ export class Subject {
     return this.context.loaded.isInterpolated(["services", this.name, ...path]);
   }
 
-  /** A task's name is a directory's name beside `alloc`, and a key in stored rows. */
+  /** A task's name is a directory's name beside `alloc`, a key in stored rows, and the start of a container's name. */
   get taskName(): string {
-    return ["alloc", ".", ".."].includes(this.name) || this.name in Object.prototype
-      ? `${this.name}-service`
-      : this.name;
+    const isUsable = /^[a-z0-9]/i.test(this.name) && this.name !== "alloc" && !isReservedName(this.name);
+    return isUsable ? this.name : `service-${this.name}`;
   }
 
   get replicas(): number {

@@ -1,12 +1,14 @@
 // Decides which services run once, and which share a group.
 import { quoted } from "../model/problems.js";
-import type { Dependency } from "../model/project.js";
+import type { Dependency, Service } from "../model/project.js";
 import { type Context, Subject } from "./context.js";
 import { databaseDirectory } from "./databases.js";
 
-/** The services of one group. Those after the first have joined its network. */
+/** The services of one group. */
 export interface Unit {
-  readonly members: readonly [Subject, ...Subject[]];
+  readonly owner: Subject;
+  /** The owner, and after it those that have joined its network. */
+  readonly members: Subject[];
   readonly name: string;
   readonly runsOnce: boolean;
   /** The other units that it waits for. */
@@ -15,21 +17,19 @@ export interface Unit {
 
 /** The project's units, each after those that it waits for. */
 export function unitsOf(context: Context): Unit[] {
-  const subjects = new Map(
-    Object.entries(context.project.services)
-      .sort(([a], [b]) => (a < b ? -1 : 1))
-      .map(([name, service]) => [name, new Subject(context, name, service)]),
-  );
-  const all = [...subjects.values()];
+  const all = Object.entries(context.project.services)
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([name, service]) => new Subject(context, name, service));
   const once = new Set(all.filter((subject) => runsOnce(subject, all)));
-  const units = new Map<string, Unit & { members: Subject[] }>();
+  const units = new Map<string, Unit>();
   for (const subject of all) {
-    let owner = networkOwner(subject, subjects);
+    let owner = networkOwner(subject, all);
     if (owner !== subject && (once.has(subject) || once.has(owner))) {
       subject.refuse(["network_mode"], "a service that runs once cannot share a network. Call the other by its name.");
       owner = subject;
     }
     const unit = units.get(owner.name) ?? {
+      owner,
       members: [owner],
       name: owner.taskName,
       runsOnce: once.has(owner),
@@ -52,9 +52,15 @@ export function prerequisites(unit: Unit, found = new Set<Unit>()): Set<Unit> {
 
 function addDependencies(subject: Subject, units: ReadonlyMap<string, Unit>): void {
   const unit = units.get(subject.name);
-  for (const [name, { condition }] of Object.entries(subject.service.depends_on ?? {})) {
+  for (const [name, { condition, restart }] of Object.entries(subject.service.depends_on ?? {})) {
     const other = units.get(name);
     if (!unit || !other || other === unit) continue;
+    // Compose sets `restart` by itself for a link.
+    if (restart && !subject.service.links?.some((link) => link.split(":")[0] === name))
+      subject.warn(
+        ["depends_on", name],
+        "`restart` has no effect. A service is replaced only if it has changed itself.",
+      );
     // The loader refuses cycles of services, but joining two of them into a group can make one.
     if (prerequisites(other).has(unit))
       subject.warn(
@@ -65,14 +71,21 @@ function addDependencies(subject: Subject, units: ReadonlyMap<string, Unit>): vo
   }
 }
 
-function networkOwner(subject: Subject, subjects: ReadonlyMap<string, Subject>): Subject {
+function networkOwner(subject: Subject, subjects: readonly Subject[]): Subject {
   const chain = new Set([subject]);
   let owner = subject;
   for (const { service } of chain) {
-    const next = subjects.get(/^service:(.*)/.exec(service.network_mode ?? "")?.[1] ?? "");
+    const next = joinedService(service, subjects);
     if (next) chain.add((owner = next));
   }
   return owner;
+}
+
+/** The service that `network_mode` names, by its own name or by that of its container. */
+function joinedService({ network_mode: mode }: Service, all: readonly Subject[]): Subject | undefined {
+  return all.find(
+    ({ name, service }) => mode === `service:${name}` || mode === `container:${service.container_name ?? name}`,
+  );
 }
 
 function runsOnce(subject: Subject, all: readonly Subject[]): boolean {
@@ -87,8 +100,8 @@ function runsOnce(subject: Subject, all: readonly Subject[]): boolean {
   const serves =
     conditions.includes("service_healthy") ||
     [service.ports, service.expose, service["x-https"], databaseDirectory(service)].some(Boolean) ||
-    service.network_mode?.startsWith("service:") === true ||
-    all.some((other) => other !== subject && calls(other, name));
+    joinedService(service, all) !== undefined ||
+    all.some((other) => other !== subject && (calls(other, name) || joinedService(other.service, all) === subject));
   if (serves) subject.warn(["restart"], '`restart: "no"` has no effect on a service that others call.');
   return !serves;
 }
@@ -98,5 +111,5 @@ function calls({ service }: Subject, host: string): boolean {
   const address = new RegExp(`(//|@)${name}([:/]|$)|^${name}:\\d`);
   const isNamed = ([key, value]: [string, string | null]): boolean =>
     address.test(value ?? "") || (value === host && /host|addr|server/i.test(key));
-  return service.network_mode === `service:${host}` || Object.entries(service.environment ?? {}).some(isNamed);
+  return Object.entries(service.environment ?? {}).some(isNamed);
 }

@@ -13,6 +13,7 @@ import { Nodes } from "./nodes/nodes.js";
 import { CommittedState } from "./promises/committed-state.js";
 import { Promises } from "./promises/promises.js";
 import { setUpIngress, withDomains } from "./steps/https.js";
+import { asProject } from "./steps/compose.js";
 import { inClusterNetwork, JOB_KINDS } from "./steps/jobs.js";
 import { saveSnapshot } from "./steps/operator-steps.js";
 import { submitFirstRelease } from "./steps/preparation.js";
@@ -108,6 +109,7 @@ function assemble(world: World, script: Script): Scenario {
   const names = new Set([...drawScript(script.seed, 0).jobs, ...script.jobs]);
   const chosenJobs = [...names]
     .map((name) => must(JOB_KINDS[name], `no job ${name}`)(world.randomFor(`job ${name}`)))
+    .map((job) => (script.hasProject && job.needs ? asProject(job, job.needs) : job))
     .map((job) => (script.hasClusterNetwork ? inClusterNetwork(job) : job))
     .map((job) => (script.hasIngress ? withDomains(job) : job));
   const jobs = chosenJobs.filter(({ id }) => script.jobs.includes(id));

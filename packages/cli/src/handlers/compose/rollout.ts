@@ -6,6 +6,7 @@ import { deploymentActive, type Job, PresentHealth } from "@steppe/structs";
 
 import { nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
+import { jobCommand } from "../../objects/project-jobs.js";
 import { readThroughOutage } from "../../outage.js";
 import { type AllocationRow, PLACEMENT_PATIENCE_MS, POLL_MS, printLastOutput, Progress } from "./progress.js";
 
@@ -39,6 +40,9 @@ const hasStarted = (allocation: AllocationRow): boolean =>
   statesOf(allocation).some(({ StartedAt, Restarts }) => StartedAt ?? Restarts);
 const isHealthy = (allocation: AllocationRow): boolean =>
   allocation.ClientStatus === "running" && statesOf(allocation).some(({ Health }) => Health === PresentHealth.healthy);
+const isDown = (allocation: AllocationRow): boolean =>
+  allocation.ClientStatus !== "running" ||
+  statesOf(allocation).some(({ Health }) => Health === PresentHealth.unhealthy);
 
 export class Rollout {
   readonly #progress: Progress;
@@ -74,8 +78,12 @@ export class Rollout {
       if (!(await this.#progress.showObstacles(ID))) placedMs = nowMs;
       if (isDeploying) deployingMs = nowMs;
       if (nowMs - placedMs > PLACEMENT_PATIENCE_MS)
-        return this.#end(2, `waits for a node, and goes on when it finds one. See \`steppe job why ${ID}\``);
-      if (nowMs - deployingMs > PATIENCE_MAX_MS) return this.#end(1, `is not healthy. See \`steppe job why ${ID}\``);
+        return this.#end(
+          2,
+          `waits for a node, and goes on when it finds one. See ${jobCommand(this.invocation.api, "why", ID)}`,
+        );
+      if (nowMs - deployingMs > PATIENCE_MAX_MS)
+        return this.#end(1, `is not healthy. See ${jobCommand(this.invocation.api, "why", ID)}`);
     }
   }
 
@@ -107,7 +115,9 @@ export class Rollout {
       const healthy = own.filter(isHealthy).length;
       const created = own.filter(({ CreateIndex }) => CreateIndex > this.job.JobModifyIndex);
       if (!this.job.Stable) for (const allocation of created) this.#progress.showEvents(allocation);
-      const text = created.length === 0 && healthy >= Count ? "unchanged" : `${healthy} of ${Count} healthy`;
+      // A copy that is updated in place has no health for a moment, while its checks start again.
+      const isUnchanged = created.length === 0 && own.filter((each) => !isDown(each)).length >= Count;
+      const text = isUnchanged ? "unchanged" : `${healthy} of ${Count} healthy`;
       if (own.length > 0) this.#progress.show(Name, `${Name}: ${text}`);
       isComplete &&= healthy >= Count;
     }
@@ -183,7 +193,10 @@ export class Rollout {
       this.#progress.show("revert", "Returning to the version before");
       await sleep(systemClock, POLL_MS);
     }
-    return this.#end(1, `has failed, and the version before it is not healthy. See \`steppe job why ${this.job.ID}\``);
+    return this.#end(
+      1,
+      `has failed, and the version before it is not healthy. See ${jobCommand(this.invocation.api, "why", this.job.ID)}`,
+    );
   }
 
   #end(code: number, text: string): number {
