@@ -38,6 +38,8 @@ export function domainStatuses(view: ReadView, job: Job, nowMs: number): DomainS
   if (domains.length === 0) return [];
   const directory = view.get("ingress", INGRESS_KEY)?.Directory ?? "";
   const [outage, obstacle] = [ingressProblem(view), orderObstacle(view, nowMs)];
+  // A proxy that is starting, or has missed one check, holds an order back only for a moment.
+  const hasProxies = directory !== "" && proxiesOf(view).length > 0;
   return domains.map((Domain) => {
     const rows = domainRows(view, Domain, directory);
     const { certificate, order } = rows;
@@ -56,7 +58,7 @@ export function domainStatuses(view: ReadView, job: Job, nowMs: number): DomainS
     const status = {
       Domain,
       State: !certificate ? missing : certificate.ExpiryTimeMs > nowMs ? DomainState.valid : DomainState.expired,
-      Ordering: isWanted && isDue && !isWaiting && outage === undefined,
+      Ordering: isWanted && isDue && !isWaiting && hasProxies,
       ExpiryTimeMs: certificate?.ExpiryTimeMs ?? 0,
       RenewalTimeMs: renewalTimeMs(rows),
       NextAttemptMs: isWanted && isDue && isWaiting ? Math.ceil(dueMs) : 0,

@@ -146,6 +146,7 @@ describe("the leader", () => {
     expect((await run("shop", [SHOP])).text).toContain("no proxy of the ingress is serving");
     await pass(HOUR);
     expect(authority.orders).toEqual([]);
+    expect(await statusOf()).toMatchObject({ State: "pending", Ordering: true });
     expect(certificateGauges(server.state, clock.nowMs()).map(({ value }) => value)).toEqual([0, 0]);
     start(INGRESS_JOB.ID, INGRESS_JOB.Namespace, PROXY);
     await pass(0);

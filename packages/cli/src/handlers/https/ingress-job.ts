@@ -44,7 +44,7 @@ export function ingressJob(choices: JobChoices): JobInput {
         Name: "steppe-ingress",
         Provider: "nomad",
         PortLabel: "http",
-        Checks: [{ ...check, Interval: 2 * SECOND_NS, Timeout: 2 * SECOND_NS }],
+        Checks: [{ ...check, Interval: 2 * SECOND_NS, Timeout: 5 * SECOND_NS }],
       },
     ],
     ShutdownDelay: 0,
