@@ -133,12 +133,20 @@ describe("a domain", () => {
   });
 });
 
+test("a job that wants a port of the ingress is told so", async () => {
+  await setUp();
+  const group = { ...jobInput("nginx").TaskGroups?.[0], Networks: [{ ReservedPorts: [{ Label: "web", Value: 80 }] }] };
+  const { text } = await ask("PUT", "/v1/jobs", { Job: jobInput("nginx", { TaskGroups: [group] }) });
+  expect(text).toContain("needs port 80, which the ingress has");
+});
+
 describe("the leader", () => {
   test("orders once a proxy serves, and renews at two thirds while the old certificate stays", async () => {
     await setUp({ isServing: false });
     expect((await run("shop", [SHOP])).text).toContain("no proxy of the ingress is serving");
     await pass(HOUR);
     expect(authority.orders).toEqual([]);
+    expect(await statusOf()).toMatchObject({ State: "pending", Ordering: true });
     expect(certificateGauges(server.state, clock.nowMs()).map(({ value }) => value)).toEqual([0, 0]);
     start(INGRESS_JOB.ID, INGRESS_JOB.Namespace, PROXY);
     await pass(0);
