@@ -26,7 +26,7 @@ export function readRegularFile(path: string): Uint8Array | undefined {
   }
 }
 
-/** For a file that the user names, as in `-env-file <(sops -d secrets.env)`. One that a Compose file names must not block. */
+/** For `-env-file <(sops -d secrets.env)`. A file that a Compose file names must not be able to block the command. */
 export function readFileOrPipe(path: string): Uint8Array | undefined {
   if (!statSync(path, { throwIfNoEntry: false })?.isFIFO()) return readRegularFile(path);
   const descriptor = openSync(path, constants.O_RDONLY);

@@ -133,9 +133,10 @@ function servicePolicies(parts: GroupParts, hasFixedPort: boolean): GroupInput {
   const hasCanary = overlaps && (!hasFixedPort || hasHttps || startsFirst(owner));
   const Delay = durationNs(restart?.delay, 3);
   const hasCheck = parts.tasks.some(({ services }) => services.some(({ Checks }) => Checks));
+  const longestStartNs = unit.members.reduce((longest, member) => Math.max(longest, startTimeNs(member)), 0);
   const health = {
     MinHealthyTime: durationNs(update?.monitor, hasCheck ? 5 : 10),
-    HealthyDeadline: PULL_TIME_NS + durationNs(update?.monitor, 0) + Math.max(...unit.members.map(startTimeNs)),
+    HealthyDeadline: PULL_TIME_NS + durationNs(update?.monitor, 0) + longestStartNs,
   };
   return withoutEmpty<GroupInput>({
     // With the mode `fail`, a copy that crashes during its first deployment would never be replaced.

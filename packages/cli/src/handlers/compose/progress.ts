@@ -12,7 +12,7 @@ import { failureLines, waitLines } from "../deployments/monitor.js";
 export type AllocationRow = RowOf<"listJobAllocations">;
 
 export const POLL_MS = 500;
-/** An old copy may hold a port or a volume until it has stopped. After this time, a lack of room is taken as lasting. */
+/** An old copy may hold a port or a volume until it has stopped. After this time, a lack of room will last. */
 export const PLACEMENT_PATIENCE_MS = 45_000;
 const SHOWN_EVENTS = /^(Driver|Driver Failure|Setup Failure|Template|Terminated|Alloc Unhealthy)$/;
 const OUTPUT_BYTES = 4096;

@@ -21,7 +21,7 @@ export interface ProjectLock {
   save(state: ProjectState): Promise<void>;
 }
 
-/** Runs `work` while no other run of the project does. Two would undo each other's steps, and delete their variables. */
+/** Runs `work` while no other run of the project does. Two would undo each other's steps and variables. */
 export async function withProjectLock<T>(
   invocation: Invocation,
   project: string,

@@ -55,7 +55,7 @@ export function governanceErrors(job: Job, namespace: Namespace, pool: NodePool 
   return [...found, ...unwrittenNetworkErrors(job, namespace)];
 }
 
-/** A container without a memory limit would make a quota on memory, or a pool's ban on oversubscription, meaningless. */
+/** A container without a memory limit would defeat a quota on memory, or a pool's ban on oversubscription. */
 export function unlimitedMemoryErrors(view: ReadView, job: Job): string[] {
   const tasks = job.TaskGroups.flatMap(({ Tasks }) => Tasks);
   if (!tasks.some(({ Config }) => Number(Config?.["memory_hard_limit"]) === -1)) return [];
