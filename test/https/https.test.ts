@@ -3,6 +3,7 @@ import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
 import type { DomainStatus } from "../../packages/structs/src/index.js";
 import { unlessMissing } from "../prerequisite.js";
+import { endAgentAtIngressSteps } from "../restarts/ingress.js";
 import { until } from "../until.js";
 import { ADDRESS, ADDRESS_IPV6, beside, type Call, DIRECTORY, missingForSite, Site } from "./site.js";
 
@@ -21,7 +22,8 @@ unlessMissing(missingForSite).describe("the ingress", () => {
 
   const setUp = (...flags: string[]) => site.steppe("setup", "ingress", ...flags);
   const domains = (job: string) => site.api<DomainStatus[]>(`/v1/job/${job}/domains`);
-  const dns = (action: string, body: object) => site.must("curl", "-fsS", "-d", JSON.stringify(body), `127.0.0.1:8055/${action}`);
+  const dns = (action: string, body: object) =>
+    site.must("curl", "-fsS", "-d", JSON.stringify(body), `127.0.0.1:8055/${action}`);
 
   function run(id: string, names: string[], { release = "1", count = 2, provider = "nomad" } = {}) {
     const job = `job "${id}" {
@@ -86,18 +88,26 @@ unlessMissing(missingForSite).describe("the ingress", () => {
       "x-forwarded-host": SHOP,
     });
     expect(await site.curl(`https://${SHOP}/`, "--connect-to", `::[${ADDRESS_IPV6}]:`)).toContain(`"${ADDRESS_IPV6}"`);
-    expect(await site.curl(`http://${SHOP}/a?b={env.HOME}`, "-gi")).toMatch(/308.*: https:\/\/shop.example.com\/a\?b=\{env.HOME\}/s);
+    expect(await site.curl(`http://${SHOP}/a?b={env.HOME}`, "-gi")).toMatch(
+      /308.*: https:\/\/shop.example.com\/a\?b=\{env.HOME\}/s,
+    );
     expect(await site.curl("http://other.example.com/")).toBe("No service has this domain.\n404");
-    expect(await site.curl(`https://${SHOP}/`, "-H", "Host: other.example.com")).toBe("No service has this domain.\n404");
+    expect(await site.curl(`https://${SHOP}/`, "-H", "Host: other.example.com")).toBe(
+      "No service has this domain.\n404",
+    );
     expect(await site.curl("https://other.example.com/")).toMatch(/alert/);
-    expect((await site.steppe("job", "status", "shop")).text).toMatch(/HTTPS\nDomain.*\nshop.example.com +valid +\S+Z +2\n/);
+    expect((await site.steppe("job", "status", "shop")).text).toMatch(
+      /HTTPS\nDomain.*\nshop.example.com +valid +\S+Z +2\n/,
+    );
   });
 
-  test("gives the keys to no task that shares its network, and to no team", async () => {
+  test("gives the keys to no task that shares its network, and logs none", async () => {
     const { text } = await site.run("curl", "-sk", "-u", "steppe:guess", `https://127.0.0.1/?server_name=${SHOP}`);
     expect(text).toBe("No service has this domain.\n");
     const logs = await site.steppe("alloc", "logs", "-namespace=steppe-ingress", "-stderr", "-job", "ingress");
     expect(logs.text).toContain('"level"');
+    // Caddy has had a handshake for an unknown name, for which it must not order a certificate itself.
+    expect(logs.text).not.toMatch(/letsencrypt|obtain|"error"/);
     expect(logs.text + site.log("agent")).not.toMatch(/PRIVATE KEY|steppe:\w{64}/);
   });
 
@@ -123,6 +133,18 @@ unlessMissing(missingForSite).describe("the ingress", () => {
       await site.startAgent();
     });
     expect(failures(calls)).toEqual([]);
+  });
+
+  test("notices no end of its agent", async () => {
+    const proxyLog = async () =>
+      (await site.steppe("alloc", "logs", "-namespace=steppe-ingress", "-stderr", "-job", "ingress")).text;
+    const reloads = (text: string): number => text.split("admin endpoint disabled").length - 1;
+    const before = reloads(await proxyLog());
+    const calls = await site.whileCalling(SHOP, async () => {
+      expect(await endAgentAtIngressSteps(site, SHOP)).toContain(`before replace ${SHOP}`);
+    });
+    expect(failures(calls)).toEqual([]);
+    expect(await until(async () => reloads(await proxyLog()), "the proxy's log")).toBe(before);
   });
 
   test("keeps serving a domain whose instances have just reset some requests", async () => {
@@ -166,6 +188,9 @@ unlessMissing(missingForSite).describe("the ingress", () => {
     await until(async () => (await site.curl(`https://${SHOP}/`)) === "No healthy instance serves this domain.\n503");
     expect(await setUp("-destroy", "-yes")).toMatchObject({ code: 0 });
     await until(async () => /Couldn't connect|Failed to connect/.test(await site.curl(`https://${SHOP}/`)));
-    expect((await domains("shop"))[0]).toMatchObject({ State: "valid", Problem: expect.stringContaining("no ingress") });
+    expect((await domains("shop"))[0]).toMatchObject({
+      State: "valid",
+      Problem: expect.stringContaining("no ingress"),
+    });
   });
 });

@@ -12,6 +12,7 @@ import { allocationAreas } from "./flags/allocations.js";
 import { Caller, type Stage } from "./flags/caller.js";
 import { composeAreas } from "./flags/compose.js";
 import { csiAreas } from "./flags/csi.js";
+import { httpsAreas } from "./flags/https.js";
 import { jobAreas } from "./flags/jobs.js";
 import { localAreas } from "./flags/local.js";
 import { machineAreas } from "./flags/machines.js";
@@ -33,6 +34,7 @@ const AREAS = [
   allocationAreas,
   nodeAreas,
   meshAreas,
+  httpsAreas,
   machineAreas,
   operatorAreas,
   csiAreas,

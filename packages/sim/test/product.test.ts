@@ -20,12 +20,26 @@ describe("a whole simulated cluster keeps the manual's promises", () => {
     110101, 110164, 113378, 115295, 122403, 123053, 123898, 124297,
   ])("with seed %i", async (seed) => {
     expect(
-      (await run({ ...scriptOf(seed), hasController: true, hasClusterNetwork: false, hasProject: false })).taskStarts,
+      (
+        await run({
+          ...scriptOf(seed),
+          hasController: true,
+          hasClusterNetwork: false,
+          hasProject: false,
+          hasIngress: false,
+        })
+      ).taskStarts,
     ).toBeGreaterThan(3);
   });
 
   test.each([3, 15, 43])("in the cluster network, with seed %i", async (seed) => {
-    expect((await run({ ...scriptOf(seed), hasClusterNetwork: true })).commands).toContain("clusterNetworkUpdate");
+    expect((await run({ ...scriptOf(seed), hasClusterNetwork: true, hasIngress: false })).commands).toContain(
+      "clusterNetworkUpdate",
+    );
+  });
+
+  test.each([5, 15, 20])("with an ingress, with seed %i", async (seed) => {
+    expect((await run({ ...scriptOf(seed), hasIngress: true })).commands).toContain("httpsWrite");
   });
 
   test.each([3, 15, 43])("with the releases of a Compose file, and seed %i", async (seed) => {
@@ -104,6 +118,7 @@ describe("the simulation of whole clusters", () => {
         ...scriptOf(seed, { jobs, servers: 1 }),
         steps,
         hasClusterNetwork: jobs.includes("web"),
+        hasIngress: jobs.includes("web"),
         ...(logVersion && { logVersion }),
       };
       for (const name of (await run(script)).commands) missing.delete(name);
