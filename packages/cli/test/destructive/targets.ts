@@ -135,6 +135,9 @@ export const WITHOUT_PREFIXES = [
 
 /** Commands that accept a prefix unconfirmed, because they themselves delete, stop and overwrite nothing. */
 export const HARMLESS = [
+  // Their -node only chooses where a Compose project's volumes are created.
+  "job run",
+  "job plan",
   "job domains",
   "job tag apply",
   "job dispatch",

@@ -1,10 +1,9 @@
 // What an engine does for its own volumes, for the host volumes of a group.
 import { existsSync } from "node:fs";
-import { chmod, opendir, rm, stat } from "node:fs/promises";
+import { chmod, chown, lstat, mkdir, opendir, readdir, rename, rm, stat } from "node:fs/promises";
 import * as path from "node:path";
 
 import { errorMessage, KeyedMutex } from "@steppe/shared";
-import { writeDurably } from "@steppe/shared/small-file";
 
 import type { ConfigReader } from "../config/config-reader.js";
 import { mountTargets } from "../container/container-mounts.js";
@@ -16,7 +15,7 @@ import { errors } from "../contract/errors.js";
 import { handOverNewVolumes } from "../contract/new-volumes.js";
 import { type Engine, engineStatus } from "../engine/engine.js";
 
-/** Where the container that serves the copy has the volume. */
+/** Where the container that receives a copy has its directory. */
 const STAGING = "/.steppe-volume";
 /** By the volume's path, because several tasks can start on one new volume at once. */
 const copies = new KeyedMutex();
@@ -32,6 +31,8 @@ export async function copyToVolumes(
   task: TaskConfig,
   destinations: readonly string[],
 ): Promise<void> {
+  // Only root can move the files that the engine has written.
+  if (process.getuid?.() !== 0) return;
   for (const mount of task.mounts) {
     if (!mount.isCreated || mount.readOnly || !destinations.includes(mount.taskPath)) continue;
     try {
@@ -44,56 +45,68 @@ export async function copyToVolumes(
 }
 
 async function copyIfNew(engine: Engine, spec: ContainerSpec, task: TaskConfig, mount: TaskMount): Promise<void> {
-  // This file marks a copy that has begun, so that one which was interrupted is not taken for a task's data.
-  const marker = `${mount.hostPath}.copying`;
-  if (!existsSync(marker) && !(await isEmpty(mount.hostPath))) return;
-  const name = `${containerName(task)}-copy`;
-  const directory = path.posix.basename(mount.taskPath);
-  const body = {
-    Image: spec["Image"],
-    // The container is never started, but an engine refuses one without a command.
-    Entrypoint: ["none"],
-    User: spec["User"],
-    Labels: spec["Labels"],
-    HostConfig: { NetworkMode: "none", Binds: [`${mount.hostPath}:${STAGING}/${directory}`] },
-  };
-  await removeContainer(engine, name);
-  await engine.json({ method: "POST", path: `/containers/create?name=${name}`, body });
+  // The files arrive here first. While it exists, a volume that is not empty holds a part of a copy, not a task's data.
+  const staging = `${mount.hostPath}.copy`;
+  if (!existsSync(staging) && !(await isEmpty(mount.hostPath))) return;
+  await rm(`${staging}/files`, { recursive: true, force: true });
+  // Docker locks a container while it sends an archive, so a second one has to receive it.
+  const [source, target] = [`${containerName(task)}-source`, `${containerName(task)}-copy`];
   try {
+    await createIdleContainer(engine, source, spec, []);
     // This remains if the image lacks the directory. A program that changes its user needs the engine's usual mode.
-    await handOverNewVolumes([mount], () => containerUser(engine, name));
-    const archive = await readDirectory(engine, name, mount.taskPath);
-    if (archive === undefined) return await openUp(mount.hostPath);
-    await writeDurably(marker, "");
+    await handOverNewVolumes([mount], () => containerUser(engine, source));
+    if (!(await hasDirectory(engine, source, mount.taskPath))) {
+      await rm(staging, { recursive: true, force: true });
+      return await openUp(mount.hostPath);
+    }
+    await mkdir(`${staging}/files`, { recursive: true });
+    await createIdleContainer(engine, target, spec, [`${staging}/files:${STAGING}`]);
+    const transfer = { endless: true, signal: task.abort };
+    const body = await engine.stream({ path: archivePath(source, mount.taskPath), ...transfer });
     const headers = { "Content-Type": "application/x-tar" };
-    const target = `/containers/${name}/archive?path=${STAGING}&copyUIDGID=false`;
-    (
-      await engine.stream({ method: "PUT", path: target, headers, body: archive, endless: true, signal: task.abort })
-    ).resume();
-    await rm(marker);
+    const upload = `${archivePath(target, STAGING)}&copyUIDGID=false`;
+    await engine.json({ method: "PUT", path: upload, headers, body, ...transfer }).finally(() => body.destroy());
+    await moveContents(path.join(staging, "files", path.basename(mount.taskPath)), mount.hostPath);
+    await rm(staging, { recursive: true });
   } finally {
-    await removeContainer(engine, name);
+    for (const name of [source, target]) await removeContainer(engine, name);
   }
 }
 
-/** An archive whose top entry is the directory. Undefined if the image has nothing there, or a file or a link. */
-async function readDirectory(
-  engine: Engine,
-  container: string,
-  directory: string,
-): Promise<NodeJS.ReadableStream | undefined> {
+/** The container is never started, but an engine refuses one without a command. */
+async function createIdleContainer(engine: Engine, name: string, spec: ContainerSpec, Binds: string[]): Promise<void> {
+  const { Image, User, Labels } = spec;
+  const body = { Image, User, Labels, Entrypoint: ["none"], HostConfig: { NetworkMode: "none", Binds } };
+  await removeContainer(engine, name);
+  await engine.json({ method: "POST", path: `/containers/create?name=${name}`, body });
+}
+
+const archivePath = (container: string, file: string): string =>
+  `/containers/${container}/archive?path=${encodeURIComponent(file)}`;
+
+/** The volume's directory stays, because a reader may have mounted it. What an earlier attempt has moved is whole. */
+async function moveContents(copy: string, volume: string): Promise<void> {
+  const status = await lstat(copy);
+  if (!status.isDirectory()) throw new Error("the engine has not written a directory");
+  const present = new Set(await readdir(volume));
+  for (const name of await readdir(copy))
+    if (!present.has(name)) await rename(path.join(copy, name), path.join(volume, name));
+  await chown(volume, status.uid, status.gid);
+  await chmod(volume, status.mode & 0o7777);
+}
+
+/** False also for a file or a link. */
+async function hasDirectory(engine: Engine, container: string, directory: string): Promise<boolean> {
   try {
-    const archive = await engine.stream({
-      path: `/containers/${container}/archive?path=${encodeURIComponent(directory)}`,
-    });
-    const status = Buffer.from(String(archive.headers["x-docker-container-path-stat"]), "base64").toString();
+    const response = await engine.stream({ method: "HEAD", path: archivePath(container, directory) });
+    response.resume();
+    const status = Buffer.from(String(response.headers["x-docker-container-path-stat"]), "base64").toString();
     // Go's `ModeDir` is the highest of 32 bits.
-    if ((JSON.parse(status) as { mode: number }).mode >= 2 ** 31) return archive;
-    archive.destroy();
+    return (JSON.parse(status) as { mode: number }).mode >= 2 ** 31;
   } catch (error) {
     if (engineStatus(error) !== 404) throw error;
+    return false;
   }
-  return undefined;
 }
 
 /** Changes only the default mode, not one that a task has chosen. */
@@ -102,9 +115,8 @@ async function openUp(volume: string): Promise<void> {
 }
 
 async function isEmpty(volume: string): Promise<boolean> {
-  // An agent that is not root cannot look into a volume that a task's user has taken over.
-  const directory = await opendir(volume).catch(() => undefined);
-  return directory !== undefined && (await directory.read().finally(() => directory.close())) === null;
+  const directory = await opendir(volume);
+  return (await directory.read().finally(() => directory.close())) === null;
 }
 
 /** The engine removes such a volume with the container, and every start of a task has a new container. */

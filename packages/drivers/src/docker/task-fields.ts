@@ -106,7 +106,7 @@ export const DOCKER_TASK_FIELDS: TaskFields<"docker"> = {
   copy_to_volumes: {
     kind: "strings",
     about:
-      "Destinations of `volume_mount`s. While such a created volume is empty, it gets the image's files and owner.",
+      "Destinations of `volume_mount`s. While such a created volume is empty, it gets the image's files and owner, if the agent is root.",
   },
   warn_of_image_volumes: {
     kind: "boolean",

@@ -18,7 +18,7 @@ const CONNECT_TIMEOUT_MS = 10_000;
 const BODY_BYTES_MAX = 16 * 1024 * 1024;
 
 export interface EngineRequest {
-  readonly method?: "GET" | "POST" | "PUT" | "DELETE";
+  readonly method?: "GET" | "HEAD" | "POST" | "PUT" | "DELETE";
   /** The path and query, without the API version prefix. */
   readonly path: string;
   readonly body?: unknown;

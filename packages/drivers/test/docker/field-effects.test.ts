@@ -1,5 +1,5 @@
 import { existsSync } from "node:fs";
-import { mkdir, readFile, writeFile } from "node:fs/promises";
+import { mkdir, readFile, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
@@ -106,8 +106,9 @@ unlessMissing(missingForEngines).describe("what a task's fields do", () => {
     });
     for (const { hostPath } of mounts) await mkdir(hostPath, { mode: 0o700 });
     // An agent was killed in the middle of the copy.
-    await writeFile(join(mounts[0].hostPath, "busybox"), "a part");
-    await writeFile(`${mounts[0].hostPath}.copying`, "");
+    await symlink("busybox", join(mounts[0].hostPath, "ls"));
+    await mkdir(`${mounts[0].hostPath}.copy/files/bin`, { recursive: true });
+    await writeFile(`${mounts[0].hostPath}.copy/files/bin/busybox`, "a part");
     const handle = await driverOf(engine).start({ ...task, mounts });
     expect(await handle.wait()).toMatchObject({ exitCode: 0 });
     const path = `/containers/${task.taskName}-${task.allocationId}/json`;
@@ -116,7 +117,7 @@ unlessMissing(missingForEngines).describe("what a task's fields do", () => {
     });
     await handle.dispose?.();
     expect(await readFile(task.logs?.stdoutPath ?? "", "utf8")).toBe("/bin/busybox\n755\n755\n");
-    expect(existsSync(`${mounts[0].hostPath}.copying`)).toBe(false);
+    expect(existsSync(`${mounts[0].hostPath}.copy`)).toBe(false);
   });
 
   test("docker: a task with a GPU gets NVIDIA's runtime, and cannot choose another", async () => {
