@@ -5,7 +5,7 @@ import { expect, test } from "@jest/globals";
 
 const ROOT = join(import.meta.dirname, "../..");
 const section = /## Areas\n(.*?)\n## /s.exec(readFileSync(join(ROOT, "docs/architecture.md"), "utf8"))![1]!;
-const areas = [...section.matchAll(/^\| `(\w+)`/gm)].map(([, name]) => name!);
+const areas = [...section.matchAll(/^\| `([\w-]+)`/gm)].map(([, name]) => name!);
 const dividedFolders = [...section.matchAll(/`(\w+\/src[\w/]*)`/g)].map(([, path]) => path!);
 const entries = dividedFolders.flatMap((folder) =>
   readdirSync(join(ROOT, "packages", folder), { withFileTypes: true }).map((entry) => ({ folder, entry })),
