@@ -25,6 +25,7 @@ async function ingress({ steppe, cluster }: Stage): Promise<void> {
       TaskGroups: [{ Tasks }],
     });
     await steppe.shows(`${own} -email=new@example.com`, "for the account of new@example.com");
+    await steppe.fails(`${own} -node-class=typo`, 'no node of the class "typo" is ready');
     expect((await job()).Version).toBe(0);
     await steppe.fails(`setup ingress -acme-directory=${Directory} -image=`, "no node runs a proxy");
     expect((await job()).TaskGroups[0].Tasks[0].Config.image).toBe("docker.io/library/caddy:2.11.2");

@@ -21,7 +21,10 @@ export async function setUpIngress(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
   if (flags.switch("destroy")) return destroyIngress(invocation);
   const settings = readSettings(invocation, await api.find("getIngress", {}));
-  const job = ingressJob(readChoices(invocation, (await api.find("getJob", byId(INGRESS_JOB)))?.Meta ?? {}));
+  const current = await api.find("getJob", byId(INGRESS_JOB));
+  const choices = readChoices(invocation, current?.Meta ?? {});
+  if (current && !current.Stop) await requireNode(invocation, choices);
+  const job = ingressJob(choices);
   const { Directory, Email, TermsOfService } = await api.request("setIngress", { body: settings });
   out.line(`Certificates come from ${Directory}, for the account of ${Email}.`);
   out.line(`This accepts the authority's terms of service${TermsOfService && `: ${TermsOfService}`}`);
@@ -66,6 +69,18 @@ function readChoices({ flags }: Invocation, stored: Readonly<Record<string, stri
   if (memory !== undefined && !(Number(memory) >= MEMORY_MIN_MB))
     throw errors.flagValue({ flag: "memory", expected: `at least ${MEMORY_MIN_MB}`, value: memory });
   return choices;
+}
+
+/** The proxies on nodes that no longer match would stop at once, and no deployment would bring them back. */
+async function requireNode({ api, flags }: Invocation, choices: JobChoices): Promise<void> {
+  if (!flags.has("node-pool") && !flags.has("node-class")) return;
+  const { "node-pool": pool = "default", "node-class": nodeClass } = choices;
+  const inPool = (await api.request("listNodes")).filter(({ NodePool }) => pool === "all" || NodePool === pool);
+  if (inPool.some(({ Status, NodeClass }) => Status === "ready" && NodeClass === (nodeClass ?? NodeClass))) return;
+  const ofClass = nodeClass === undefined ? "" : ` of the class "${nodeClass}"`;
+  throw errors.invalid({
+    reason: `no node${ofClass} is ready in the pool "${pool}", so all proxies would stop. Nothing was changed`,
+  });
 }
 
 const isStarting = ({ State }: IngressStatus["Proxies"][number]): boolean => State === "starting";
