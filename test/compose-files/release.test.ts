@@ -138,6 +138,17 @@ unlessMissing(missingForDockerMachine).describe("a Compose file on Docker, with 
     expect(uploads("cat migrations")).toBe("1\n2\n");
   });
 
+  test("a release that finds no node is reverted, so that the old version can start again", async () => {
+    const web = machine.containers("web");
+    writeFileSync(machine.path("compose.yaml"), composeFile().replace("expose:", "mem_reservation: 900g\n    expose:"));
+    expect(await run({ RELEASE: "2" }).outcome).toMatchObject({
+      code: 2,
+      output: expect.stringMatching(/has found no node[^]*the version before it runs/),
+    });
+    expect(await onlyWeb()).toEqual(web);
+    expect(succeeded(await machine.steppe("job inspect shop", team))).not.toContain("921600");
+  });
+
   test("the data is found again after a rename", async () => {
     inside("db", "echo a row >/var/lib/postgresql/data/index.html");
     writeFileSync(machine.path("compose.yaml"), composeFile("database"));

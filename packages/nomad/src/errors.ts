@@ -182,6 +182,7 @@ export const errors = defineErrors({
   noSuchFile: { message: "There is no file {file}", status: 404 },
   volumeNotFound: { message: "volume not found", status: 404 },
   volumeInvalid: { message: "volume validation failed: {reason}", status: 400 },
+  volumeUnlisted: { message: "no volume was created. {notices}", status: 412 },
   volumeInUse: { message: "volume {id} in use by allocations: {allocations}", status: 409 },
   volumeNoNode: {
     message:

@@ -34,6 +34,8 @@ async function composeFiles({ steppe }: Stage): Promise<void> {
     const text = (steppe.requests + out).replaceAll(/\s/g, "");
     for (const part of ['"image":"db:7"', '"Name":"debug"', '"ID":"other"']) expect(text).toContain(part);
     expect(text).not.toContain("hunter2");
+    if (line === "job validate")
+      expect((await steppe.run(`${line} -env-file=store.env ${FILE}`)).err).not.toMatch(/NODE_ID|store_data/);
     expect(steppe.requests).not.toMatch(/^(PUT|POST|DELETE) (?!\S*\/(plan|validate))/m);
   }
   await steppe.fails("job run -profile=tools web.hcl", "-profile would have no effect without a Compose file");
@@ -50,10 +52,25 @@ async function composeStorage({ steppe }: Stage): Promise<void> {
     `"store_data", empty, on node ${second.Name}`,
   );
   await steppe.shows(`${run} -node=${second.Name} ${FILE}`, `Storage is on node ${second.Name}`);
+  expect(steppe.requests).toContain('"RefuseIfUnlisted":true');
   await steppe.shows(`${run} ${FILE}`, 'Job "store" is unchanged');
   await steppe.fails(`${run} -node=${first.Name} ${FILE}`, "-node does not move data");
   write("renamed");
   await steppe.fails(`${run} ${FILE}`, "the empty volume store_renamed would replace store_data at /data");
+  const database = (mount: string, environment = "{}") =>
+    writeFileSync(
+      FILE,
+      `services:\n  db: { image: "postgres:15", environment: ${environment}, volumes: ["data:${mount}"] }\nvolumes: { data: {} }`,
+    );
+  database("/var/lib/postgresql/data");
+  await steppe.ok(`${run} ${FILE}`);
+  expect(steppe.requests).not.toContain("/v1/volume/host/create");
+  database("/var/lib/postgresql");
+  await steppe.fails(`${run} ${FILE}`, "would replace store_data at /var/lib/postgresql/data");
+  database("/var/lib/postgresql/data", "{ PGDATA: /elsewhere }");
+  await steppe.fails(`${run} ${FILE}`, "would replace store_data at /elsewhere");
+  write();
+  await steppe.ok(`${run} ${FILE}`);
   write("data", "changed");
   expect((await steppe.run(`${plan} ${FILE}`)).out).toContain("Changed values of db: environment.PASSWORD");
 

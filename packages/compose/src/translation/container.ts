@@ -21,8 +21,8 @@ const KILL_TIMEOUT_MAX_SECONDS = 30;
 const ALLOWED_CAPABILITIES =
   /^(CAP_)?(AUDIT_WRITE|CHOWN|DAC_OVERRIDE|FOWNER|FSETID|KILL|MKNOD|NET_BIND_SERVICE|SET(FCAP|GID|PCAP|UID)|SYS_CHROOT)$/i;
 const HARMLESS_OPTION = /^(no-new-privileges([:=]true)?|apparmor[:=](?!unconfined$).+)$/;
-/** The short flags with which the clients of MySQL, Redis and HTTP take a password. */
-const PASSWORD_FLAG = /(^|\s)-[pau]/;
+/** The short flags with which the clients of databases and HTTP take a password. */
+const PASSWORD_FLAG = /(^|\s)-[pPauw]/;
 
 /**
  * A command stays readable in the job only if nothing suggests that it holds a password. The decision must not depend

@@ -79,14 +79,27 @@ function groupConstraints(members: readonly Member[]): ConstraintInput[] {
  * The command waits for the services that run once, not the servers. Otherwise a failed migration of the next release
  * could keep this one from starting again.
  */
-function dependenciesOf({ awaits, runsOnce, owner }: Unit): GroupInput["DependsOn"] {
-  return [...awaits]
-    .filter(([other]) => !other.runsOnce && other.owner.replicas > 0)
+function dependenciesOf(unit: Unit): GroupInput["DependsOn"] {
+  const { runsOnce, owner } = unit;
+  return [...awaitedServices(unit)]
+    .filter(([other]) => other.owner.replicas > 0)
     .map(([other, condition]) => ({
       ...(runsOnce && { Job: owner.context.project.name }),
       Group: other.name,
       Condition: condition === "service_healthy" ? "healthy" : "started",
     }));
+}
+
+/** A finished migration does not run at the next start, so who waits for it must wait for its database instead. */
+function awaitedServices(unit: Unit): Unit["awaits"] {
+  const services: Unit["awaits"] = new Map();
+  const waiting = new Set([unit]);
+  for (const { awaits } of waiting)
+    for (const [other, condition] of awaits) {
+      if (other.runsOnce) waiting.add(other);
+      else if (services.get(other) !== "service_healthy") services.set(other, condition);
+    }
+  return services;
 }
 
 function volumeRequests({ members, sharedVolumes }: GroupParts): GroupInput["Volumes"] {

@@ -22,6 +22,8 @@ export interface VolumeUse {
 
 export interface Mounts {
   readonly volumes: VolumeUse[];
+  /** The one of `volumes` that the file does not ask for, because it is for the data of a database. */
+  impliedVolume?: string | undefined;
   readonly copies: FileCopy[];
   /** Paths of the node, as `SOURCE:TARGET:OPTIONS`. The engine creates a missing source, as it does for Compose. */
   readonly binds: string[];
@@ -59,6 +61,7 @@ export function mountsOf(subject: Subject, runsOnce: boolean): Mounts {
       `nothing is mounted at ${printable(data)}, where the image has its data, so it gets a volume.`,
     );
     addAnonymous(subject, { mount: { type: "volume", target: data }, owner: subject.name, path: ["image"] }, mounts);
+    mounts.impliedVolume = mounts.volumes.find(({ target }) => target === data)?.name;
   }
   return mounts;
 }

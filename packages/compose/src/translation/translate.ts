@@ -42,6 +42,8 @@ export interface Storage {
   /** The host volumes to create, unless they exist. */
   readonly volumes: readonly string[];
   readonly externalVolumes: readonly string[];
+  /** Those of `volumes` that databases get for a data directory at which the file mounts nothing. */
+  readonly impliedVolumes: readonly string[];
   /** For `Target.anonymous` of the next run. */
   readonly anonymous: readonly AnonymousVolume[];
   /** Whether a service mounts paths of the node. */
@@ -174,6 +176,7 @@ function storageOf(context: Context, members: ReadonlyMap<Unit, readonly Member[
   return {
     volumes: names(false),
     externalVolumes: names(true),
+    impliedVolumes: all.flatMap(({ mounts }) => mounts.impliedVolume ?? []),
     anonymous: context.anonymous,
     usesNode: all.some(({ mounts }) => mounts.usesNode),
     services: [...members].flatMap(([unit, own]) => (hasStorage(own) ? [unit.name] : [])),

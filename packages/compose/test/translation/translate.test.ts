@@ -103,6 +103,7 @@ describe("services that run once", () => {
       ["shop-seed", ["db", "web"], false],
     ]);
     expect(group("migrate").Networks[0].SearchJob).toBe("shop");
+    expect(group("web").DependsOn).toMatchObject([{ Group: "db", Condition: "healthy" }]);
     // The database is awaited, and the file has no check for it.
     expect(group("db").Services[0].Checks).toMatchObject([{ ContainerHealthcheck: true, Command: "" }]);
   });

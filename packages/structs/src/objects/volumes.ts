@@ -54,7 +54,11 @@ export const VolumeClaimSchema = struct("TaskGroupHostVolumeClaim", {
 export interface VolumeClaim extends Static<typeof VolumeClaimSchema> {}
 
 /** Body of PUT /v1/volume/host/create and /v1/volume/host/register. */
-export const HostVolumeRequestSchema = struct("HostVolumeRequest", { Volume: DynamicHostVolumeSchema });
+export const HostVolumeRequestSchema = struct("HostVolumeRequest", {
+  Volume: DynamicHostVolumeSchema,
+  /** Refuse the request, instead of warning, if a node has a volume of this name that the servers do not list. */
+  RefuseIfUnlisted: omit(bool()),
+});
 
 /** A server's request to a node agent to create, register or delete a volume. The response is a `HostVolumeReport`. */
 export interface HostVolumeOperation {

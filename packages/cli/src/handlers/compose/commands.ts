@@ -11,7 +11,7 @@ import { lastRunOf, nextAttempt } from "./one-shots.js";
 import { checkOwnership } from "./ownership.js";
 import { withProjectLock } from "./project-lock.js";
 import { jobsOf, NO_NODE, Project } from "./project.js";
-import { Release } from "./release.js";
+import { Release, splitWarnings } from "./release.js";
 import { checkDroppedVolumes, findNode, missingVolumes, nodeName, readableNodes } from "./storage.js";
 import { changedValues, missingValues } from "./values.js";
 
@@ -122,9 +122,13 @@ export async function validateJob(invocation: Invocation): Promise<number> {
   const { out } = invocation;
   const project = new Project(invocation);
   await project.check();
-  for (const { job } of jobsOf(project.translate())) {
+  const translation = project.translate();
+  // Only a run chooses the node and creates the volumes.
+  const placeholders = [NO_NODE, ...missingVolumes(project, translation.storage).map((name) => `"${name}"`)];
+  for (const { job } of jobsOf(translation)) {
     const response = await validate(invocation, job);
-    if (response.Warnings) out.line(out.colour("yellow", `Job Warnings:\n${response.Warnings}\n`));
+    for (const warning of splitWarnings(response.Warnings))
+      if (!placeholders.some((text) => warning.includes(text))) invocation.note(`Warning: ${warning}`);
     if (response.Error) throw errors.invalid({ reason: `the job "${job.ID}" is not valid: ${response.Error}` });
   }
   out.line(out.colour("green", "Job validation successful"));

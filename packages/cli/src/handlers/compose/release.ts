@@ -27,6 +27,9 @@ import { Rollout } from "./rollout.js";
 import { checkDroppedVolumes, createStorage, findNode, readableNodes } from "./storage.js";
 import { deleteUnusedValues, storeValues } from "./values.js";
 
+/** The items of the servers' list of warnings, without its heading. */
+export const splitWarnings = (text: string): string[] => text.split("\n* ").slice(1);
+
 export class Release {
   readonly #invocation: Invocation;
   readonly #warnings = new Set<string>();
@@ -167,9 +170,7 @@ export class Release {
     const body = { Job, EnforceIndex: true, JobModifyIndex, EvalPriority, ...preserved(flags) };
     const { Warnings } = await api.request("registerJob", { body });
     // The progress shows what waits.
-    for (const warning of Warnings.split("\n* ")
-      .slice(1)
-      .filter((text) => !text.startsWith("waits ")))
+    for (const warning of splitWarnings(Warnings).filter((text) => !text.startsWith("waits ")))
       if (!this.#warnings.has(warning)) {
         this.#warnings.add(warning);
         this.#invocation.note(`Warning: ${warning}`);

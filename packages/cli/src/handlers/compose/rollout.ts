@@ -73,15 +73,13 @@ export class Rollout {
       const isDeploying = deployment !== undefined && deploymentActive(deployment);
       if (this.#showHealth(allocations) && !isDeploying) return this.#end(0, `version ${Version} is healthy`);
       const nowMs = systemClock.monotonicMs();
+      const lacksNode = await this.#progress.showObstacles(ID);
       const fault = this.#findFault(allocations, isDeploying, nowMs);
-      if (fault) return this.#giveUp(fault, isDeploying ? deployment : undefined);
-      if (!(await this.#progress.showObstacles(ID))) placedMs = nowMs;
+      // While a service has no node, others may crash only because they miss it.
+      if (fault && !lacksNode) return this.#giveUp(fault, isDeploying ? deployment : undefined);
+      if (!lacksNode) placedMs = nowMs;
       if (isDeploying) deployingMs = nowMs;
-      if (nowMs - placedMs > PLACEMENT_PATIENCE_MS)
-        return this.#end(
-          2,
-          `waits for a node, and goes on when it finds one. See ${jobCommand(this.invocation.api, "why", ID)}`,
-        );
+      if (nowMs - placedMs > PLACEMENT_PATIENCE_MS) return this.#giveUpPlacing(isDeploying ? deployment : undefined);
       if (nowMs - deployingMs > PATIENCE_MAX_MS)
         return this.#end(1, `is not healthy. See ${jobCommand(this.invocation.api, "why", ID)}`);
     }
@@ -157,12 +155,30 @@ export class Rollout {
   }
 
   async #giveUp({ allocation, text }: Fault, deployment: Deployment | undefined): Promise<number> {
-    const { api, out } = this.invocation;
-    out.line(`==> ${nowText()}: ${allocation.TaskGroup} ${text}`);
+    this.invocation.out.line(`==> ${nowText()}: ${allocation.TaskGroup} ${text}`);
     await printLastOutput(this.invocation, allocation);
 
     if (!deployment || !this.#ranBefore(allocation.TaskGroup))
       return this.#end(1, "keeps trying. Correct the file, and run it again");
+    return this.#revert(deployment);
+  }
+
+  /** A version without a node has no deadline. While it is the job's, a stopped copy of the old one would not return. */
+  async #giveUpPlacing(deployment: Deployment | undefined): Promise<number> {
+    const { api, out } = this.invocation;
+    const isRelease = this.stable !== undefined && this.stable.Version !== this.job.Version;
+    if (!deployment || !isRelease)
+      return this.#end(
+        2,
+        `waits for a node, and goes on when it finds one. See ${jobCommand(api, "why", this.job.ID)}`,
+      );
+    out.line(`==> ${nowText()}: Version ${this.job.Version} has found no node`);
+    await this.#revert(deployment);
+    return 2;
+  }
+
+  async #revert(deployment: Deployment): Promise<number> {
+    const { api } = this.invocation;
     try {
       await api.request("failDeployment", { id: deployment.ID, body: { DeploymentID: deployment.ID } });
     } catch (error) {

@@ -62,6 +62,10 @@ export async function findNode(project: Project, storage: Storage, nodes: readon
     });
   }
   project.nodeID = found ?? preferred ?? NO_NODE;
+  for (const other of candidates.filter((id) => id !== found))
+    project.invocation.note(
+      `Warning: node ${nodeName(nodes, other)} has volumes of the same names, which are not used. -node chooses them`,
+    );
   if (given !== undefined && !wanted && project.nodeID !== NO_NODE)
     project.invocation.note(
       `Warning: this token cannot read the names of nodes, so the storage stays on ${project.nodeID}`,
@@ -91,27 +95,30 @@ async function findExternalVolumes(project: Project, storage: Storage, nodes: re
 
 /**
  * Resolves with a warning for each volume that the running version mounts, and the file does not.
- * @throws if a new volume would take its place, as after a rename: the service would start without its data
+ * @throws if a new volume would take the place of one, as after a rename: the service would start without its data
  */
 export async function checkDroppedVolumes(project: Project, { main, storage }: Translation): Promise<string[]> {
-  const current = await project.invocation.api.find("getJob", { id: project.name });
-  const wanted = [...storage.volumes, ...storage.externalVolumes];
+  const { api } = project.invocation;
+  const current = await api.find("getJob", { id: project.name });
+  const oldMounts = mountsOf(current).filter(({ volume }) => project.volumes.some(({ Name }) => Name === volume));
+  const keep = (volume: string): string =>
+    `To use its data, mount a volume with \`name: ${volume.replace(/@.*/, "")}\``;
   const created = missingVolumes(project, storage);
-  const warnings = new Set<string>();
-  for (const { Name } of project.volumes.filter((volume) => !wanted.includes(volume.Name)))
-    for (const old of mountsOf(current).filter(({ volume }) => volume === Name)) {
-      const keep = `To use its data, mount a volume with \`name: ${Name.replace(/@.*/, "")}\``;
-      const successors = mountsOf(main?.job).filter(({ task, image }) => task === old.task || image === old.image);
-      const next = successors.find(({ target, volume }) => target === old.target && created.includes(volume));
-      if (next && !current?.Stop) {
-        const stop = jobCommand(project.invocation.api, "stop", project.name);
-        throw errors.invalid({
-          reason: `the empty volume ${next.volume} would replace ${Name} at ${old.target}. ${keep}. To start without it, first run ${stop}`,
-        });
-      }
-      warnings.add(`Warning: no service mounts the volume ${Name} any more. It stays. ${keep}`);
-    }
-  return [...warnings];
+  for (const next of current?.Stop ? [] : mountsOf(main?.job).filter(({ volume }) => created.includes(volume))) {
+    const own = oldMounts.filter(({ task, image }) => task === next.task || image === next.image);
+    // A database whose directory has moved out of its volume gets an implied one, at a path that is new.
+    const old =
+      own.find(({ target }) => target === next.target) ??
+      own.find(({ task }) => task === next.task && storage.impliedVolumes.includes(next.volume));
+    if (old === undefined) continue;
+    const stop = jobCommand(api, "stop", project.name);
+    throw errors.invalid({
+      reason: `the empty volume ${next.volume} would replace ${old.volume} at ${next.target}. ${keep(old.volume)} there. To start without it, first run ${stop}`,
+    });
+  }
+  const wanted = [...storage.volumes, ...storage.externalVolumes];
+  const dropped = new Set(oldMounts.map(({ volume }) => volume).filter((volume) => !wanted.includes(volume)));
+  return [...dropped].map((name) => `Warning: no service mounts the volume ${name} any more. It stays. ${keep(name)}`);
 }
 
 function mountsOf(job: ProjectJob["job"] | Job | undefined): Record<"task" | "image" | "volume" | "target", string>[] {
@@ -173,11 +180,11 @@ async function createVolume(project: Project, Name: string, storage: Storage, no
   const NodeID = isFirst ? (storage.usesNode || flags.has("node") ? "" : emptiestNode(project, nodes, pool)) : nodeID;
   try {
     const Volume = { ID, Name, Namespace: project.namespace, PluginID: "mkdir", NodeID, NodePool: pool, Constraints };
-    const response = await api.request("createHostVolume", { body: { Volume } });
+    const response = await api.request("createHostVolume", { body: { Volume, RefuseIfUnlisted: true } });
     if (response.Warnings) invocation.note(`Volume ${Name}: ${response.Warnings}`);
     return response.Volume.NodeID;
   } catch (error) {
-    if (!(error instanceof StatusError) || error.statusCode === 403) throw error;
+    if (!(error instanceof StatusError) || [403, 412].includes(error.statusCode)) throw error;
     const need = isFirst
       ? `It needs a node with Docker${storage.usesNode ? " and `volumes { enabled = true }`" : ""}`
       : `The project's storage is on node ${nodeName(nodes, nodeID)}, which must be up`;

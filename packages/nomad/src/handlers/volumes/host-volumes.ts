@@ -103,7 +103,7 @@ async function deleteVolume(context: ServerContext, volume: DynamicHostVolume, f
 }
 
 async function putVolume(context: ServerContext, request: ParsedRequest, verb: VolumeVerb): Promise<WriteResult> {
-  const { Volume: given } = decode(HostVolumeRequestSchema, request.body ?? {});
+  const { Volume: given, RefuseIfUnlisted } = decode(HostVolumeRequestSchema, request.body ?? {});
   const { namespace } = request;
   if (!context.state.get("namespaces", namespace))
     throw errors.volumeInvalid({ reason: `no namespace "${namespace}"` });
@@ -123,6 +123,7 @@ async function putVolume(context: ServerContext, request: ParsedRequest, verb: V
   checkVolume(volume, verb);
   if (existing) checkUpdate(context.state, existing, volume, verb);
   const notices = unlisted.filter((other) => other !== adopted).map(describeUnlisted);
+  if (RefuseIfUnlisted && notices.length > 0) throw errors.volumeUnlisted({ notices: notices.join(". ") });
   const node = nodeFor(context, existing === undefined ? volume : { ...volume, NodeID: existing.NodeID }, notices);
   const timeNs = nowNs(context.clock);
   const pending: DynamicHostVolume = {

@@ -51,6 +51,16 @@ describe("host volumes", () => {
     ]);
   });
 
+  test("that only their node knows cause a warning, or a refusal for a caller who asks for one", async () => {
+    const node = { ...server.state.get("nodes", NODE)!, HostVolumes: { data: { ID: uuid("d"), Path: "/volumes/d" } } };
+    server.apply("nodeRegister", { node, nowMs: 1, evaluations: [] });
+    const wayOut = expect.stringContaining('host_path = "/volumes/d"');
+    const body = { Volume: { Name: "data" }, RefuseIfUnlisted: true };
+    expect(await server.ask("PUT", "/v1/volume/host/create", body)).toMatchObject({ status: 412, text: wayOut });
+    expect([orders, (await server.get("/v1/volumes?type=host")).json]).toEqual([[], []]);
+    expect(await put("create", { Name: "data" })).toMatchObject({ status: 200, json: { Warnings: wayOut } });
+  });
+
   test("are filtered, paged and read in reverse as other lists are", async () => {
     for (const Name of ["a", "b", "c"]) await create({ Name });
     const list = async (query: string) => server.get(`/v1/volumes?type=host${query}`);
