@@ -2,6 +2,8 @@
 import { spawnSync } from "node:child_process";
 import { parseArgs } from "node:util";
 
+import { INTERVAL_ROUNDS_MIN } from "./statistics.mjs";
+
 export const USAGE = `Usage: npm run bench -- [options]
 
   --only NAME[,NAME]   only these: nomad, secure (with TLS and ACLs), consul and node-agent, which measure Steppe
@@ -12,7 +14,8 @@ export const USAGE = `Usage: npm run bench -- [options]
                        nodes; ten minutes), backlog (a new job beside 100,000 blocked ones), and comparison
                        (this checkout against BENCH_AGENT, both at the same time)
   --node FILE[,FILE]   beside Nomad and Consul, run Steppe on each of these Node programs (default: this one)
-  --rounds N           repeat each measurement N times (default 3)
+  --rounds N           repeat each measurement N times (default 3, and 9 beside Nomad and Consul, where a ratio
+                       needs ${INTERVAL_ROUNDS_MIN} for its interval)
   --quick              small sizes and one repetition: a check that all works, not a measurement
   --addr URL[,URL]     measure running agents of the same API instead of starting some; what needs
                        processes of its own (placements, failover, start) is left out
@@ -50,7 +53,7 @@ const FULL = {
   enduranceSeconds: 600,
   mesh: { requests: 30_000, connections: 200, megabytes: 500 },
   fleet: { nodes: 5000, allocationsPerNode: 20, watchSeconds: 360 },
-  beside: { few: 1000, many: 10_000, watchers: 5000, seconds: 2, instances: [20, 500], tasks: 50 },
+  beside: { rounds: 9, few: 1000, many: 10_000, watchers: 5000, seconds: 1, instances: [20, 500], tasks: 50 },
 };
 const QUICK = {
   ...FULL,
@@ -74,7 +77,7 @@ const QUICK = {
   enduranceSeconds: 20,
   mesh: { requests: 3000, connections: 30, megabytes: 50 },
   fleet: { nodes: 300, allocationsPerNode: 10, watchSeconds: 5 },
-  beside: { few: 100, many: 300, watchers: 200, seconds: 2, instances: [20, 50], tasks: 5 },
+  beside: { rounds: 1, few: 100, many: 300, watchers: 200, seconds: 1, instances: [20, 50], tasks: 5 },
 };
 
 /**
@@ -116,6 +119,9 @@ export function readArguments(argv, measures) {
   const repetitions = Number(values.rounds ?? sizes.repetitions);
   if (!Number.isInteger(repetitions) || repetitions < 1) return fail("--rounds wants a whole number above 0.");
   if (values.quick && values.write) return fail("--quick takes no measurements that are worth writing down.");
+  const rounds = Number(values.rounds ?? sizes.beside.rounds);
+  if (values.write && rounds < INTERVAL_ROUNDS_MIN && only.some((name) => BESIDE.includes(name)))
+    return fail(`--write wants at least ${INTERVAL_ROUNDS_MIN} rounds: a ratio is published only with its interval.`);
   if (values.addr !== undefined && values.write) return fail("--write is for the agents of this checkout.");
   const addresses = values.addr?.split(",").map((address) => address.replace(/\/$/, ""));
   const wrong = addresses?.find((address) => !/^http:\/\/[^/]+$/.test(address));
@@ -130,7 +136,7 @@ export function readArguments(argv, measures) {
     write: values.write,
     quick: values.quick,
     basePort,
-    sizes: { ...sizes, repetitions },
+    sizes: { ...sizes, repetitions, beside: { ...sizes.beside, rounds } },
   };
 }
 

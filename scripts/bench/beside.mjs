@@ -17,7 +17,7 @@ export const count = (number) => number.toLocaleString("en-US");
  * further versions of Node. The stage starts the cluster, which has `options`.
  * Its figures go to `context.beside`, unless a round fails.
  */
-export async function alternate(context, { peer, stage, rounds = context.sizes.repetitions, options = {} }) {
+export async function alternate(context, { peer, stage, options = {} }) {
   const { addresses, basePort, directory, nodes, beside, sizes } = context;
   if (addresses !== undefined) throw new Skipped("needs servers of its own, which --addr does not give");
   beside.versions.Steppe = JSON.parse(readFileSync(join(root, "package.json"), "utf8")).version;
@@ -31,7 +31,7 @@ export async function alternate(context, { peer, stage, rounds = context.sizes.r
     { title: peer, start: { script: peer }, valuesOf: (row) => row.peer },
   ];
   const rows = new Map();
-  for (let round = 0; round < rounds; round++) {
+  for (let round = 0; round < sizes.beside.rounds; round++) {
     const measured = round === 0 ? programs : [programs[0], programs.at(-1)];
     // The order alternates, so that a machine which slows down favours no program.
     for (const { title, start, valuesOf } of round % 2 === 0 ? measured : measured.toReversed()) {

@@ -1,6 +1,6 @@
 // Steppe's figures beside Nomad's and Consul's from the same run, as tables for the terminal,
 // docs/internals/benchmarks.md and the README.
-import { formatFigure, median } from "./statistics.mjs";
+import { formatFigure, INTERVAL_ROUNDS_MIN, median, medianInterval } from "./statistics.mjs";
 
 /**
  * @typedef {{ id: string, label: string, unit: string, steppe: number[][], peer: number[] }} Row `peer` has one value
@@ -62,10 +62,16 @@ const HEADLINES = [
 const ratiosOf = ({ unit, steppe, peer }, node = 0) =>
   steppe[node].map((value, round) => (unit === "/s" ? value / peer[round] : peer[round] / value));
 
-/** Rounds down, so that no ratio appears to reach a target that it misses. */
-function formatRatio(ratio) {
+/** By default rounds down, so that no ratio appears to reach a target that it misses. */
+function formatRatio(ratio, round = Math.floor) {
   const digits = ratio < 1 ? 2 : 1;
-  return Number.isFinite(ratio) ? (Math.floor(ratio * 10 ** digits + 1e-9) / 10 ** digits).toFixed(digits) : "-";
+  const scaled = Number((ratio * 10 ** digits).toFixed(6));
+  return Number.isFinite(ratio) ? (round(scaled) / 10 ** digits).toFixed(digits) : "-";
+}
+
+function formatInterval(row) {
+  const interval = medianInterval(ratiosOf(row));
+  return interval && `${formatRatio(interval[0])} to ${formatRatio(interval[1], Math.ceil)}`;
 }
 
 const figuresOf = (row) => [row.steppe[0], row.peer].map((values) => formatFigure(median(values), row.unit));
@@ -84,15 +90,13 @@ function tablesOf(rows) {
 export function ratioTables({ nodes, rows }) {
   const others = nodes.slice(1).map((version) => `Ratio on Node ${version.split(".")[0]}`);
   const cellsOf = (row) => {
-    const ratios = ratiosOf(row);
-    const [low, high] = [Math.min(...ratios), Math.max(...ratios)].map(formatRatio);
     const [ratio, ...otherRatios] = nodes.map((_, node) => formatRatio(median(ratiosOf(row, node))));
-    const range = ratios.length === 1 ? "1 round" : `${low} to ${high} in ${ratios.length} rounds`;
-    return [row.label, ...figuresOf(row), ratio, range, row.target?.toFixed(1) ?? "", ...otherRatios];
+    const spread = [formatInterval(row) ?? "-", String(row.peer.length)];
+    return [row.label, ...figuresOf(row), ratio, ...spread, row.target?.toFixed(1) ?? "", ...otherRatios];
   };
   return tablesOf(rows).map(({ title, peer, rows: own }) => ({
     title,
-    cells: [["", "Steppe", peer, "Ratio", "Range", "Target", ...others], ...own.map(cellsOf)],
+    cells: [["", "Steppe", peer, "Ratio", "Interval", "Rounds", "Target", ...others], ...own.map(cellsOf)],
   }));
 }
 
@@ -103,7 +107,7 @@ function markdownTable([headings, ...rows]) {
 
 export function describeRun({ versions: { Steppe, ...peers } }, { commit, date, machine }) {
   const others = Object.entries(peers).map(([name, version]) => `${name} ${version}`);
-  return `Steppe ${Steppe} (commit ${commit}) beside ${others.join(" and ")}, measured alternately in one run on ${date}. Three servers and the load generator share one machine: ${machine}. A ratio above 1 means that Steppe is better.`;
+  return `Steppe ${Steppe} (commit ${commit}) beside ${others.join(" and ")}, measured alternately in one run on ${date}. Three servers and the load generator share one machine: ${machine}. A ratio above 1 means that Steppe is better, and its interval has a confidence of 95%.`;
 }
 
 /** The project's targets are for the terminal: they tell a reader of the manual nothing about the product. */
@@ -126,10 +130,12 @@ export function readmeSection(beside, measured) {
       .filter((row) => HEADLINES.includes(row.id) || median(ratiosOf(row)) < 1)
       .map((row) => {
         const [own, other] = figuresOf(row);
-        return [row.label + suffix, own, `${peer}: ${other}`, formatRatio(median(ratiosOf(row)))];
+        const interval = formatInterval(row);
+        if (!interval) throw new Error(`"${row.label}" has no interval: measure ${INTERVAL_ROUNDS_MIN} rounds or more`);
+        return [row.label + suffix, own, `${peer}: ${other}`, formatRatio(median(ratiosOf(row))), interval];
       }),
   );
-  const table = markdownTable([["", "Steppe", "Beside it", "Ratio"], ...cells]);
+  const table = markdownTable([["", "Steppe", "Beside it", "Ratio", "Interval"], ...cells]);
   return `${describeRun(beside, measured)}\n\n${table}\n\nEvery row in which Steppe is worse is shown. [Benchmarks](docs/internals/benchmarks.md) has the others, and the method.`;
 }
 

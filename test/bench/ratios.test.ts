@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { expect, test } from "@jest/globals";
 
 import { pageSection, ratioTables, readmeSection, withSection } from "../../scripts/bench/ratios.mjs";
+import { medianInterval } from "../../scripts/bench/statistics.mjs";
 
 const rows = [
   { id: "start", label: "start", unit: "ms", steppe: [[400], [500]], peer: [100] },
@@ -25,14 +26,14 @@ const measured = { commit: "abc1234", date: "2026-01-01", machine: "2 x CPU" };
 test("a ratio is above 1 where Steppe is better, for rates and for times, and is never rounded up to its target", () => {
   expect(ratioTables(beside).map(({ cells }) => cells)).toEqual([
     [
-      ["", "Steppe", "Nomad", "Ratio", "Range", "Target", "Ratio on Node 20"],
-      ["stale", "300/s", "100/s", "3.0", "2.0 to 9.0 in 3 rounds", "", "1.5"],
-      ["failover", "500 ms", "3,000 ms", "6.0", "1 round", "", "5.0"],
-      ["start", "400 ms", "100 ms", "0.25", "1 round", "", "0.20"],
+      ["", "Steppe", "Nomad", "Ratio", "Interval", "Rounds", "Target", "Ratio on Node 20"],
+      ["stale", "300/s", "100/s", "3.0", "-", "3", "", "1.5"],
+      ["failover", "500 ms", "3,000 ms", "6.0", "-", "1", "", "5.0"],
+      ["start", "400 ms", "100 ms", "0.25", "-", "1", "", "0.20"],
     ],
     [
-      ["", "Steppe", "Consul", "Ratio", "Range", "Target", "Ratio on Node 20"],
-      ["get", "149/s", "100/s", "1.4", "1 round", "1.5", "1.2"],
+      ["", "Steppe", "Consul", "Ratio", "Interval", "Rounds", "Target", "Ratio on Node 20"],
+      ["get", "149/s", "100/s", "1.4", "-", "1", "1.5", "1.2"],
     ],
   ]);
 });
@@ -40,14 +41,33 @@ test("a ratio is above 1 where Steppe is better, for rates and for times, and is
 test("the manual shows no targets", () => {
   const section = pageSection(beside, measured);
   expect(section).not.toContain("Target");
-  expect(section).toContain("| get | 149/s | 100/s | 1.4 | 1 round | 1.2 |");
+  expect(section).toContain("| get | 149/s | 100/s | 1.4 | - | 1 | 1.2 |");
 });
 
 test("the README shows the headlines and every row that Steppe loses, with versions and hardware", () => {
-  const section = readmeSection(beside, measured);
+  const repeat = (values) => [1, 1, 1, 1, 0.9, 1.11].map((factor) => factor * values[0]);
+  const repeated = rows.map((row) => ({ ...row, steppe: row.steppe.map(repeat), peer: Array(6).fill(row.peer[0]) }));
+  const section = readmeSection({ ...beside, rows: repeated }, measured);
   expect(section).toMatch(/Nomad 1\.11\.3 and Consul 1\.7\.3.*2 x CPU[^]*\| failover \|/);
-  expect(section).toContain("| start | 400 ms | Nomad: 100 ms | 0.25 |");
+  expect(section).toContain("| start | 400 ms | Nomad: 100 ms | 0.25 | 0.22 to 0.28 |");
   expect(section).not.toContain("stale");
+});
+
+test("the README gets no ratio without an interval", () => {
+  expect(() => readmeSection(beside, measured)).toThrow("measure 6 rounds or more");
+});
+
+// The ranks are those of the sign test's tables.
+test.each([
+  [5, undefined],
+  [6, [1, 6]],
+  [8, [1, 8]],
+  [9, [2, 8]],
+  [12, [3, 10]],
+  [20, [6, 15]],
+  [100, [40, 61]],
+])("the interval of the median of %i rounds has the ranks %j", (length, ranks) => {
+  expect(medianInterval(Array.from({ length }, (_, i) => length - i))).toEqual(ranks);
 });
 
 test.each(["README.md", "docs/internals/benchmarks.md"])(

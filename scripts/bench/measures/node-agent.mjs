@@ -15,7 +15,7 @@ const TIMEOUT_MS = 120_000;
 
 export async function run(context) {
   if (process.getuid?.() !== 0) throw new Skipped("Nomad's node agent needs root");
-  await alternate(context, { peer: NOMAD, stage, rounds: 1, options: { count: 1 } });
+  await alternate(context, { peer: NOMAD, stage, options: { count: 1 } });
 }
 
 async function stage(cluster, { tasks, seconds }, record) {

@@ -11,7 +11,7 @@ import { watch } from "./watchers.mjs";
 export const name = "nomad";
 
 export async function run(context) {
-  await alternate(context, { peer: NOMAD, stage: manyJobs, rounds: 1 });
+  await alternate(context, { peer: NOMAD, stage: manyJobs });
   await alternate(context, { peer: NOMAD, stage: fewJobs });
 }
 
