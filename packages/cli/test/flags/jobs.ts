@@ -205,6 +205,7 @@ async function deployments(stage: Stage): Promise<void> {
     await steppe.formats(`${list} -filter 'Status == running'`, "0.ID", id);
   await steppe.adds("deployment list", "-verbose", id);
   await steppe.pages("deployment list");
+  await steppe.fails("job scale web a 5", `end it with \`steppe deployment fail ${id.slice(0, 8)}\``);
   await steppe.shows(`deployment pause -detach -verbose ${id}`, `"${id}" paused`);
   await steppe.shows(`deployment resume -detach ${id}`, `"${id}" resumed`);
   await steppe.shows(`deployment resume -verbose ${id}`, FULL_ID_IN_QUOTES);

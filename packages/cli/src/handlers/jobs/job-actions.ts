@@ -1,4 +1,5 @@
 import type { BodyOf, ResponseOf } from "@steppe/api";
+import { namespaceFlag, StatusError } from "@steppe/shared";
 import type { TaskGroup } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
@@ -157,7 +158,16 @@ export async function scaleJob(invocation: Invocation): Promise<number> {
     Message: "submitted using the Nomad CLI",
     ...(checkIndex !== undefined && { EnforceIndex: true, JobModifyIndex: checkIndex }),
   };
-  return followEvaluation(invocation, await api.request("scaleJob", { ...byId(name), body }), { action: "scale" });
+  const response = await api.request("scaleJob", { ...byId(name), body }).catch(async (error: unknown) => {
+    const isBlocked = error instanceof StatusError && error.message.includes("due to active deployment");
+    const deployment = isBlocked ? await api.request("getJobDeployment", byId(name)).catch(() => null) : null;
+    if (deployment === null) throw error;
+    const fail = `steppe deployment fail${namespaceFlag(name.Namespace)} ${idText(deployment.ID, invocation.verbose)}`;
+    throw errors.invalid({
+      reason: `job scaling blocked due to active deployment. Wait for its end, or end it with \`${fail}\``,
+    });
+  });
+  return followEvaluation(invocation, response, { action: "scale" });
 }
 
 export async function dispatchJob(invocation: Invocation): Promise<number> {
