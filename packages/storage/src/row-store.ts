@@ -45,6 +45,8 @@ const TEXTS = { keyEncoding: "utf8", valueEncoding: "utf8" } as const;
 const META_KEY = Buffer.from("!meta");
 /** How many rows go into one LevelDB batch of a restore. */
 const RESTORE_BATCH_ROWS = 500;
+/** The same for large rows, 500 of which would take hundreds of MiB of heap and block the event loop. */
+const RESTORE_BATCH_CHARACTERS = 2 * 1024 * 1024;
 /** How many rows are added to a batch between two yields to the event loop. */
 const SLICE_ROWS = 500;
 
@@ -150,10 +152,12 @@ export class RowStore {
     await this.#attempt(async () => {
       const checksums = new RowChecksums();
       let pending: RowWrite[] = [];
+      let characters = 0;
       for await (const row of rows) {
-        if (pending.push(row) < RESTORE_BATCH_ROWS) continue;
+        characters += row.value?.length ?? 0;
+        if (pending.push(row) < RESTORE_BATCH_ROWS && characters < RESTORE_BATCH_CHARACTERS) continue;
         await this.#writeRows(meta.generation, pending, checksums);
-        pending = [];
+        [pending, characters] = [[], 0];
       }
       await this.#writeRows(meta.generation, pending, checksums);
       await this.#flushToTables();
