@@ -25,4 +25,5 @@ export { Glob, matchesGlob } from "./glob.js";
 export { KeyedMutex, KeyedSemaphore, Mutex, mutexesOf } from "./mutex.js";
 export { namespaceFlag } from "./namespace-flag.js";
 export { PendingMap } from "./pending-map.js";
+export { acceptProgress, PROGRESS_HEADER, PROGRESS_OPTION } from "./progress.js";
 export type { Logger } from "./logger.js";

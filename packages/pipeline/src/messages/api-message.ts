@@ -29,6 +29,8 @@ export interface ApiRequest {
   headers(): Readonly<Record<string, string | string[] | undefined>>;
   /** Set if the client requests a protocol upgrade (a WebSocket). */
   readonly upgrade?: Upgrade | undefined;
+  /** Sends one line of ASCII ahead of the response, if the client accepts reports. See `PROGRESS_OPTION`. */
+  reportProgress?(text: string): void;
 }
 
 /** The arguments of Node's `upgrade` event. A handler that takes over the socket returns `TAKEN_OVER`. */
@@ -222,6 +224,10 @@ class ChangedRequest implements ApiRequest {
 
   get certifiedNames(): readonly string[] | undefined {
     return this.#changes.certifiedNames ?? this.#source.certifiedNames;
+  }
+
+  reportProgress(text: string): void {
+    this.#source.reportProgress?.(text);
   }
 
   readBody(): Promise<Buffer | undefined> {

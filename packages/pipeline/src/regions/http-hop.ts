@@ -5,7 +5,7 @@ import { type Duplex, pipeline as pipeStream, type Readable } from "node:stream"
 
 import { type OutboundTls, type PeerName, ResumingAgent, splitAddress, withoutDelay } from "@steppe/api";
 
-import { systemClock } from "@steppe/shared";
+import { acceptProgress, type Clock, systemClock } from "@steppe/shared";
 
 import { type ApiRequest, type ApiResponse, TAKEN_OVER, type Upgrade, VIA_HEADER } from "../messages/api-message.js";
 import { httpErrors } from "../errors.js";
@@ -29,7 +29,10 @@ const BUFFER_BYTES_MAX = 64 * 1024;
 const CONNECT_TIMEOUT_MS = 2000;
 /** How often a pending request is checked for a timeout or a failed peer. */
 const CHECK_INTERVAL_MS = 250;
-/** The timeout for the response headers. A blocking query waits for up to ten minutes, plus jitter. */
+/**
+ * The timeout for the response headers. A blocking query waits for up to ten minutes, plus jitter. Work that takes
+ * longer reports its progress, and each report restarts the timeout.
+ */
 const RESPONSE_TIMEOUT_MS = 660_000;
 /** No route is half as long. The limit also ends a loop of forwarders that each exist for one request only. */
 const HOPS_MAX = 12;
@@ -38,6 +41,8 @@ const AGENT_OPTIONS = { keepAlive: true, maxSockets: 1024, maxFreeSockets: 64, s
 export interface HopOptions {
   /** The connect timeout. Default: 2 s. */
   readonly connectTimeoutMs?: number;
+  /** Measures the timeouts. Default: the system's clock. */
+  readonly clock?: Clock;
   /** The TLS settings for reaching agents. Without them, plain HTTP is used. */
   readonly tls?: OutboundTls | undefined;
 }
@@ -49,6 +54,7 @@ export class HttpHop {
   /** Marks the requests that this forwarder has sent, so that it recognizes one that comes back. */
   readonly #id = randomUUID().slice(0, 8);
   readonly #connectTimeoutMs: number;
+  readonly #clock: Clock;
   readonly #tls: OutboundTls | undefined;
   readonly #plain = new http.Agent(AGENT_OPTIONS);
   /** By the peer's role: a connection on which a node's certificate was accepted must not be reused for a server. */
@@ -56,6 +62,7 @@ export class HttpHop {
 
   constructor(options: HopOptions = {}) {
     this.#connectTimeoutMs = options.connectTimeoutMs ?? CONNECT_TIMEOUT_MS;
+    this.#clock = options.clock ?? systemClock;
     this.#tls = options.tls;
   }
 
@@ -84,9 +91,14 @@ export class HttpHop {
       const { outgoing, readyEvent } = this.#open(request, address, marked, peer);
       let connected = false;
       let responded = false;
-      const startMs = performance.now();
-      const timer = systemClock.every(Math.min(CHECK_INTERVAL_MS, this.#connectTimeoutMs), () => {
-        const waitedMs = performance.now() - startMs;
+      let startMs = this.#clock.monotonicMs();
+      if (upgrade === undefined)
+        acceptProgress(outgoing, (text) => {
+          startMs = this.#clock.monotonicMs();
+          request.reportProgress?.(text);
+        });
+      const timer = this.#clock.every(Math.min(CHECK_INTERVAL_MS, this.#connectTimeoutMs), () => {
+        const waitedMs = this.#clock.monotonicMs() - startMs;
         if (!connected && waitedMs >= this.#connectTimeoutMs)
           outgoing.destroy(new Error(`${address} does not accept a connection`));
         else if (connected && (!isAlive() || waitedMs >= RESPONSE_TIMEOUT_MS))

@@ -1,9 +1,9 @@
-import type { IncomingMessage } from "node:http";
+import { type IncomingMessage, ServerResponse } from "node:http";
 import type { Readable, Writable } from "node:stream";
 
 import { certifiedNames } from "@steppe/peers";
 
-import { inBackground, systemClock } from "@steppe/shared";
+import { inBackground, PROGRESS_HEADER, PROGRESS_OPTION, systemClock } from "@steppe/shared";
 
 import type { ApiRequest, Upgrade } from "../messages/api-message.js";
 import { httpErrors } from "../errors.js";
@@ -81,6 +81,16 @@ export class HttpRequest implements ApiRequest {
         });
     }
     return this.#controller.signal;
+  }
+
+  reportProgress(text: string): void {
+    const response = this.#response;
+    if (!(response instanceof ServerResponse) || response.headersSent) return;
+    if (this.header("connection")?.includes(PROGRESS_OPTION) !== true) return;
+    // A pipelined response has no socket until those before it are sent. `writeProcessing` cannot send a header.
+    const { socket } = response;
+    if (socket?.writable === true && !socket.writableNeedDrain)
+      socket.write(`HTTP/1.1 102 Processing\r\n${PROGRESS_HEADER}: ${text}\r\n\r\n`, "latin1");
   }
 
   readBody(): Promise<Buffer | undefined> {
