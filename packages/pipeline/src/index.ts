@@ -1,5 +1,6 @@
 export { AuditLog } from "./audit/audit-log.js";
 export type { AuditSettings } from "./audit/settings.js";
+export { gzipAround } from "./lists/gzip-member.js";
 export {
   type AccessControl,
   ANONYMOUS_ACCESSOR_ID,

@@ -48,19 +48,34 @@ export function storedPart(text: string): DeflatedPart {
 
 /** Assembles the member: header, parts, an empty final block, CRC and length. */
 export function joinParts(parts: readonly DeflatedPart[]): Buffer {
+  return Buffer.concat([HEADER, ...parts.map(({ deflated }) => deflated), LAST_BLOCK, trailerOf(parts)]);
+}
+
+/**
+ * The bytes before and after a part that is too long for memory, which make one member of the three texts. The caller
+ * compresses that part as raw deflate that ends with a full flush.
+ */
+export function gzipAround(
+  before: Buffer,
+  middle: Pick<DeflatedPart, "crc" | "lengthBytes">,
+  after: Buffer,
+): { head: Buffer; tail: Buffer } {
+  const [first, last] = [deflatePart(before), deflatePart(after)];
+  const trailer = trailerOf([first, { ...middle, shift: shiftOf(middle.lengthBytes) }, last]);
+  return { head: Buffer.concat([HEADER, first.deflated]), tail: Buffer.concat([last.deflated, LAST_BLOCK, trailer]) };
+}
+
+function trailerOf(parts: readonly Omit<DeflatedPart, "deflated">[]): Buffer {
   let crc = 0;
   let lengthBytes = 0;
-  const pieces: Buffer[] = [HEADER];
   for (const part of parts) {
     crc = (multiply(part.shift, crc) ^ part.crc) >>> 0;
     lengthBytes += part.lengthBytes;
-    pieces.push(part.deflated);
   }
   const trailer = Buffer.alloc(8);
   trailer.writeUInt32LE(crc, 0);
   trailer.writeUInt32LE(lengthBytes % 2 ** 32, 4);
-  pieces.push(LAST_BLOCK, trailer);
-  return Buffer.concat(pieces);
+  return trailer;
 }
 
 function describe(text: Buffer, deflated: Buffer): DeflatedPart {
@@ -85,10 +100,10 @@ function multiply(a: number, b: number): number {
   return product >>> 0;
 }
 
-/** x^(8 * 2^k) modulo P for each k: x^8, and its squares. */
+/** x^(8 * 2^k) modulo P for each bit k of a safe integer: x^8, and its squares. */
 const SQUARES: readonly number[] = (() => {
   const squares = [ONE >>> 8];
-  for (let k = 1; k < 32; k++) squares.push(multiply(squares[k - 1] ?? 0, squares[k - 1] ?? 0));
+  for (let k = 1; k < 53; k++) squares.push(multiply(squares[k - 1] ?? 0, squares[k - 1] ?? 0));
   return squares;
 })();
 

@@ -3,7 +3,7 @@ import zlib from "node:zlib";
 import { describe, expect, test } from "@jest/globals";
 import fc from "fast-check";
 
-import { deflatePart, deflatePartAsync, joinParts, storedPart } from "../../src/lists/gzip-member.js";
+import { deflatePart, deflatePartAsync, gzipAround, joinParts, storedPart } from "../../src/lists/gzip-member.js";
 
 describe("one gzip member out of parts", () => {
   test("any parts, compressed apart, unpack to their texts in a row", () => {
@@ -14,6 +14,14 @@ describe("one gzip member out of parts", () => {
         expect(zlib.gunzipSync(joinParts(made)).toString()).toBe(parts.map(([, text]) => text).join(""));
       }),
     );
+  });
+
+  test("the checksum and the length are right around a part of more than 4 GiB", () => {
+    const [before, after] = [Buffer.from("before"), Buffer.from("after")];
+    // Computed once with zlib.crc32: over 2^32 + 5 zero bytes, and over the same between the two texts.
+    const [middleCrc, wholeCrc] = [0xb1c2a1a3, 0xb29ca7a0];
+    const { tail } = gzipAround(before, { crc: middleCrc, lengthBytes: 2 ** 32 + 5 }, after);
+    expect([tail.readUInt32LE(tail.length - 8), tail.readUInt32LE(tail.length - 4)]).toEqual([wholeCrc, 16]);
   });
 
   test("long parts, compressed on the thread pool", async () => {
