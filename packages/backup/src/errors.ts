@@ -7,8 +7,13 @@ export const archiveErrors = defineErrors({
     message: "failed to restore from snapshot: its state has {bytes} bytes, the limit is {limitBytes}",
     status: 413,
   },
-  stateTooLarge: {
-    message: "no snapshot was made: the state has {bytes} bytes, and more than {limitBytes} cannot be restored",
+  diskTooFull: {
+    message: "the snapshot needs at least {neededMiB} MiB of free disk space in {directory}, which has {freeMiB} MiB",
+    status: 507,
+  },
+  heapTooSmall: {
+    message:
+      "failed to restore from snapshot: it needs more than {budgetMiB} MiB of heap. Give the servers more memory",
     status: 507,
   },
   restoreTooLarge: {
@@ -24,4 +29,5 @@ export const archiveErrors = defineErrors({
     status: 400,
   },
   archiveCanceled: { message: "failed to restore from snapshot: the client has gone", status: 499 },
+  saveCanceled: { message: "no snapshot was made: the save was canceled", status: 499 },
 });

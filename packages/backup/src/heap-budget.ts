@@ -1,6 +1,6 @@
 import { getHeapStatistics } from "node:v8";
 
-import { STATE_BYTES_MAX } from "./archive.js";
+import { reserveFor } from "./disk-space.js";
 
 const MIB = 1024 * 1024;
 /** The heap of a server without any state: code, schemas and buffers. */
@@ -9,6 +9,11 @@ const RESERVED_BYTES = 40 * MIB;
 const USABLE_SHARE = 0.85;
 /** V8 counts the young generation into its limit, but rows cannot stay there. */
 const YOUNG_GENERATION_BYTES = 48 * MIB;
+/** Far above any real state: allocations have 2.5 bytes of JSON for each byte of heap, escaped text up to 6. */
+const JSON_PER_HEAP_MAX = 64;
+/** The free disk that a restore needs for each byte of heap: for the archive, the staged rows and the state's JSON. */
+const DISK_PER_HEAP = 4;
+const ALLOCATION_COPY_BYTES = 380;
 
 /** How much of this process's heap states may fill. During a restore there are two. */
 export function heapBudgetBytes(): number {
@@ -16,8 +21,21 @@ export function heapBudgetBytes(): number {
   return Math.max(0, Math.floor(Math.min(heapBytes - RESERVED_BYTES, heapBytes * USABLE_SHARE)));
 }
 
-/** The largest state that this server can replace by a snapshot of the same size. */
-export const stateLimitBytes = (): number => Math.min(Math.floor(heapBudgetBytes() / 2), STATE_BYTES_MAX);
+/** The largest state that this server can replace by a snapshot of the same size: by its heap, or by its free disk. */
+export function stateLimitBytes(freeDiskBytes = Infinity): number {
+  const byDisk = (freeDiskBytes - reserveFor(freeDiskBytes / 2)) / DISK_PER_HEAP;
+  return Math.floor(Math.min(heapBudgetBytes() / 2, byDisk));
+}
+
+/**
+ * The heap that the last step of a restore needs beside the estimates of both states. That step copies the top level of
+ * each staged allocation. The estimates have slack for half of a copy in each allocation of either state.
+ */
+export const swapBytes = (savedAllocations: number, liveAllocations: number): number =>
+  (Math.max(0, savedAllocations - liveAllocations) * ALLOCATION_COPY_BYTES) / 2;
+
+/** A state with more JSON than this cannot fit into the heap, so an archive's header is enough to refuse it. */
+export const stateJsonBytesMax = (): number => heapBudgetBytes() * JSON_PER_HEAP_MAX;
 
 function oldSpaceBytes(): number {
   // The young generation is larger in later versions of Node, so the flag is more exact. Its last use counts.

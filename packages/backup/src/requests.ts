@@ -16,6 +16,7 @@ import {
 } from "@steppe/pipeline";
 import type { Envelope } from "./archive.js";
 import { archiveErrors } from "./errors.js";
+import { withProgress } from "./progress.js";
 import { restoreArchive } from "./restore.js";
 import { saveState } from "./save.js";
 
@@ -38,7 +39,8 @@ export async function saveSnapshot(
     if (forwarded !== undefined) return forwarded;
     await raft.readIndex();
   }
-  const { stream, digest, sizeBytes, index, recoveryKey = "none" } = await saveState(context, envelope);
+  const saved = await withProgress(context.clock, request.source, (progress) => saveState(context, progress, envelope));
+  const { stream, digest, sizeBytes, index, recoveryKey = "none" } = saved;
   const { knownLeader, lastContactMs } = staleMeta(raft);
   return {
     stream,
@@ -60,7 +62,9 @@ export async function restoreSnapshot(context: ServerContext, { source, query }:
   if (forwarded !== undefined) return forwarded;
   const body = source.bodyStream ?? Readable.from(source.body === undefined ? [] : [source.body]);
   const options = { keys: parseKeys(source.header(KEYS_HEADER) ?? ""), force: query.bool("force") ?? false };
-  const { index, unreadable } = await restoreArchive(context, body, options);
+  const { index, unreadable } = await withProgress(context.clock, source, (progress) =>
+    restoreArchive(context, body, { ...options, progress }),
+  );
   return bodyResponse(200, Buffer.alloc(0), "", {
     "X-Nomad-Index": String(index),
     "X-Steppe-Unreadable-Keys": String(unreadable.keys),

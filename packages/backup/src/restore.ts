@@ -13,11 +13,15 @@ import {
   stateHeapBytes,
 } from "@steppe/state";
 
-import { type OpenArchive, openArchive } from "./archive.js";
+import type { ArchiveMetadata } from "./archive.js";
 import { restoredCSIRows } from "./csi/restored-claims.js";
+import { checkDiskSpace } from "./disk-space.js";
 import { archiveErrors } from "./errors.js";
-import { heapBudgetBytes } from "./heap-budget.js";
+import { followerPace } from "./follower-pace.js";
+import { heapBudgetBytes, stateJsonBytesMax, swapBytes } from "./heap-budget.js";
 import { machineRowsOf, restoredMachineRows } from "./machines.js";
+import { openArchive } from "./open-archive.js";
+import { type Progress, tracked } from "./progress.js";
 import {
   isOwnSnapshot,
   PART_BYTES,
@@ -31,12 +35,14 @@ import {
 import { type SnapshotSummary, summarize, type Unreadable } from "./summary.js";
 
 const NEWLINE = 10;
+const PARTS_PER_DISK_CHECK = 16;
 
 export interface RestoreOptions {
   /** Recovery keys, or keys of the servers that saved the snapshot. */
   readonly keys: readonly KeyObject[];
   /** Restore even if `keys` leave variables unreadable. Without any key that is not refused either. */
   readonly force: boolean;
+  readonly progress?: Progress;
 }
 
 export interface RestoreResult {
@@ -45,8 +51,13 @@ export interface RestoreResult {
 }
 
 /** What a restore reads of an archive. */
-export interface SavedRows extends Pick<OpenArchive, "state"> {
-  readonly metadata: Pick<OpenArchive["metadata"], "Index" | "Size">;
+export interface SavedRows {
+  readonly metadata: Pick<ArchiveMetadata, "Index" | "Size">;
+  /** Without it, the state is read once more. */
+  readonly summary?: SnapshotSummary;
+  state(): AsyncIterable<Buffer>;
+  /** Rejects unless the disk has room to write all rows once more. */
+  checkDisk?(): Promise<void>;
 }
 
 /** The servers that are running a restore. A second one at the same time would need a third copy of the state. */
@@ -65,8 +76,19 @@ export async function restoreArchive(
   options: RestoreOptions,
 ): Promise<RestoreResult> {
   const restoreID = context.random.uuid();
-  const archive = await openArchive(source, context.operations.archiveDirectory, restoreID);
-  return await restoreOpenArchive(context, restoreID, archive, options).finally(() => archive.close());
+  const { progress = { text: "" } } = options;
+  const directory = context.operations.archiveDirectory;
+  const archive = await openArchive(source, {
+    directory,
+    id: restoreID,
+    stateBytesMax: stateJsonBytesMax(),
+    summarize: (state, totalBytes) =>
+      summarize(tracked(state, progress, { step: "Step 1 of 4, receiving", totalBytes }), heapBudgetBytes()),
+  });
+  const checkDisk = (): Promise<void> => checkDiskSpace(directory, archive.metadata.Size);
+  return await restoreOpenArchive(context, restoreID, { ...archive, checkDisk }, options).finally(() =>
+    archive.close(),
+  );
 }
 
 /** The same for an archive whose checksums have been checked. */
@@ -85,17 +107,22 @@ async function restore(
   context: ServerContext,
   restoreID: string,
   archive: SavedRows,
-  { keys, force }: RestoreOptions,
+  { keys, force, progress = { text: "" } }: RestoreOptions,
 ): Promise<RestoreResult> {
   const { logger, state } = context;
-  const summary = await summarize(archive.state());
-  await checkFits(context, summary.heapBytes);
+  const summary = archive.summary ?? (await summarize(archive.state()));
+  await archive.checkDisk?.();
+  await checkFits(context, summary.heapBytes + swapBytes(summary.allocations, state.count("allocations")));
   const { rootKeys, unreadable } = resealedRootKeys(context, summary, keys);
   if (unreadable.keys > 0 && keys.length > 0 && !force) throw archiveErrors.keyDoesNotFit({ ...unreadable });
   // The check builds the second copy of the state.
   state.dropHistory();
   const firstIndex = restoredIndex(context, summary);
-  const saved = await checkSnapshot(archive.state(), yieldToEventLoop, async (view) => ({
+  const checked = tracked(archive.state(), progress, {
+    step: "Step 2 of 4, checking",
+    totalBytes: archive.metadata.Size,
+  });
+  const saved = await checkSnapshot(checked, yieldToEventLoop, async (view) => ({
     index: view.index,
     imports: await new EventLoopSlices(context.clock).run(restoredImports(view, firstIndex)),
     builtIns: restoredBuiltIns(view, firstIndex),
@@ -120,12 +147,13 @@ async function restore(
       csiClaims: claims,
     };
   };
+  const staging = { context, restoreID, archive, progress };
   let index: number;
   try {
-    index = await proposeRows(context, restoreID, archive, { index: firstIndex, replaced }).catch((error: unknown) => {
+    index = await proposeRows(staging, firstIndex, replaced).catch((error: unknown) => {
       const hasOlderServer = error instanceof SteppeError && error.code === "olderServer";
       if (!hasOlderServer || keys.length > 0 || !isOwnSnapshot(context, summary)) throw error;
-      return proposeText(context, restoreID, archive, summary);
+      return proposeText(staging, summary);
     });
   } catch (error) {
     if (state.count("restoreParts") > 0) abandon(context, restoreID);
@@ -157,29 +185,50 @@ async function checkFits({ state, clock, members, raft, config }: ServerContext,
   }
 }
 
-async function proposeRows(
-  context: ServerContext,
-  restoreID: string,
-  archive: SavedRows,
-  { index, replaced }: { index: number; replaced: () => Promise<ReplacedTables> },
+interface Staging {
+  readonly context: ServerContext;
+  readonly restoreID: string;
+  readonly archive: SavedRows;
+  readonly progress: Progress;
+}
+
+/** Proposes the parts that `split` makes of the state, and returns their number if the last entry may follow. */
+async function stage<Part>(
+  { context, archive, progress }: Staging,
+  split: (state: AsyncIterable<Buffer>) => AsyncIterable<Part>,
+  propose: (part: Part, number: number) => Promise<unknown>,
 ): Promise<number> {
+  const waitForFollowers = followerPace(context);
+  const pass = { step: "Step 3 of 4, replicating", totalBytes: archive.metadata.Size };
   let parts = 0;
-  for await (const { table, rows } of restoredParts(archive.state(), replaced, index))
-    await context.propose("restoreStageRows", { restoreID, number: parts++, table, rows });
+  for await (const part of split(tracked(archive.state(), progress, pass))) {
+    await propose(part, parts++);
+    await waitForFollowers();
+    // The staged rows stay on the disk until the restored rows have been written beside them.
+    if (parts % PARTS_PER_DISK_CHECK === 0) await archive.checkDisk?.();
+  }
+  if (progress.signal?.aborted === true) throw archiveErrors.archiveCanceled();
+  progress.text = "Step 4 of 4, replacing the state";
+  return parts;
+}
+
+async function proposeRows(staging: Staging, index: number, replaced: () => Promise<ReplacedTables>): Promise<number> {
+  const { context, restoreID } = staging;
+  const parts = await stage(
+    staging,
+    (state) => restoredParts(state, replaced, index),
+    ({ table, rows }, number) => context.propose("restoreStageRows", { restoreID, number, table, rows }),
+  );
   return (await context.propose("restoreCommit", { restoreID, parts, index })).result.index;
 }
 
 /** Restores with the commands that older servers know, during an upgrade. Their staged text is one more copy. */
-async function proposeText(
-  context: ServerContext,
-  restoreID: string,
-  archive: SavedRows,
-  summary: SnapshotSummary,
-): Promise<number> {
+async function proposeText(staging: Staging, summary: SnapshotSummary): Promise<number> {
+  const { context, restoreID, archive } = staging;
   await checkFits(context, summary.heapBytes + archive.metadata.Size);
-  let parts = 0;
-  for await (const lines of wholeLines(archive.state()))
-    await context.propose("restoreStage", { restoreID, number: parts++, lines });
+  const parts = await stage(staging, wholeLines, (lines, number) =>
+    context.propose("restoreStage", { restoreID, number, lines }),
+  );
   const { index } = await context.propose("restoreSnapshot", { restoreID, parts });
   // See `restoredAt`.
   await context.propose("metaSet", { key: ORIGIN_KEY, value: originOf(context.state) });

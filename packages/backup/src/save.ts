@@ -2,6 +2,8 @@ import { recoveryStatus } from "@steppe/access";
 import type { ServerContext } from "@steppe/server-context";
 
 import { type Archive, createArchive, type Envelope } from "./archive.js";
+import { archiveErrors } from "./errors.js";
+import { type Progress, tracked } from "./progress.js";
 
 export interface SavedState extends Archive {
   readonly index: number;
@@ -12,6 +14,7 @@ export interface SavedState extends Archive {
 /** Archives this server's state as it is at the time of the call. The caller must consume or destroy the stream. */
 export async function saveState(
   { raft, state, clock, random, operations }: ServerContext,
+  progress: Progress,
   envelope: Envelope = "steppe",
 ): Promise<SavedState> {
   const chunks = state.snapshotChunks();
@@ -25,7 +28,7 @@ export async function saveState(
   const archive = await createArchive({
     directory: operations.archiveDirectory,
     id: random.uuid(),
-    chunks,
+    chunks: tracked(chunks, progress, { step: "Compressing the state", canceled: archiveErrors.saveCanceled }),
     envelope,
     metadata: {
       Version: 1,

@@ -6,11 +6,14 @@ import type { ServerContext } from "@steppe/server-context";
 import { clusterOf } from "@steppe/peers";
 import { BACKGROUND, errorMessage, type Timer } from "@steppe/shared";
 
+import { checkDiskSpace } from "./disk-space.js";
 import { saveState } from "./save.js";
 
 /** The schedule polls the wall clock instead of setting one long timer, because the clock can jump. */
 const CHECK_MS = 1000;
 const RETRY_MS = 60_000;
+/** How long a stopping server waits for a save. A large state takes minutes. */
+const STOP_GRACE_MS = 5000;
 /** The end of a file's name: the time in UTC, and the state's index. */
 const NAME_SUFFIX = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z-(\d+)\.snap$/;
 
@@ -34,6 +37,7 @@ export class SnapshotSchedule {
   readonly #context: ServerContext;
   readonly #settings: ScheduleSettings;
   readonly #startedMs: number;
+  readonly #stopped = new AbortController();
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
   /** When the newest snapshot was saved: null if there is none, undefined until the directory has been read. */
@@ -61,7 +65,9 @@ export class SnapshotSchedule {
 
   async stop(): Promise<void> {
     this.#timer?.clear();
+    const grace = this.#context.clock.after(STOP_GRACE_MS, () => this.#stopped.abort());
     await this.#running;
+    grace.clear();
   }
 
   #tick(): void {
@@ -101,10 +107,12 @@ export class SnapshotSchedule {
     const { directory } = this.#settings;
     await mkdir(directory, { recursive: true, mode: 0o700 });
     const savedMs = clock.nowMs();
-    const { stream, index, recoveryKey } = await saveState(this.#context);
+    const progress = { text: "", signal: this.#stopped.signal };
+    const { stream, sizeBytes, index, recoveryKey } = await saveState(this.#context, progress);
     const name = `${prefix}${new Date(savedMs).toISOString().replace(/[-:]|\.\d+/g, "")}-${index}.snap`;
     const unfinished = join(directory, `${prefix}unfinished`);
     try {
+      await checkDiskSpace(directory, sizeBytes);
       await writeFile(unfinished, stream, { mode: 0o600 });
       await sync(unfinished);
       await rename(unfinished, join(directory, name));

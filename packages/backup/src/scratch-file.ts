@@ -1,6 +1,12 @@
 import { mkdir, open, unlink, type FileHandle } from "node:fs/promises";
 import { join } from "node:path";
 
+import { requireFreeBytes, reserveFor } from "./disk-space.js";
+
+/** Files are read, and zlib's output is passed on, in pieces of this size. Parsing one takes a few milliseconds. */
+export const CHUNK_BYTES = 256 * 1024;
+const CHECK_EVERY_BYTES = 4 * 1024 * 1024;
+
 /**
  * Opens a temporary file and unlinks it, so that the kernel frees it with the last handle even after a crash. `name`
  * must be unique only among concurrent calls.
@@ -18,13 +24,24 @@ export async function openScratchFile(directory: string, name: string): Promise<
   }
 }
 
-const READ_BYTES = 256 * 1024;
+/** Returns a function that appends to the empty file, and rejects with `diskTooFull` before the disk is full. */
+export function appenderTo(file: FileHandle, directory: string): (chunk: Buffer) => Promise<void> {
+  let [writtenBytes, checkedBytes] = [0, 0];
+  return async (chunk) => {
+    writtenBytes += chunk.byteLength;
+    if (writtenBytes - checkedBytes >= CHECK_EVERY_BYTES) {
+      checkedBytes = writtenBytes;
+      await requireFreeBytes(directory, CHECK_EVERY_BYTES + reserveFor(writtenBytes));
+    }
+    await file.writeFile(chunk);
+  };
+}
 
 /** The file's content from its beginning; the handle stays open. */
 export async function* readFileHandle(handle: FileHandle): AsyncGenerator<Buffer> {
   for (let position = 0; ;) {
     // Allocate a new buffer for each chunk, because the consumer may retain it.
-    const { bytesRead, buffer } = await handle.read(Buffer.allocUnsafe(READ_BYTES), 0, READ_BYTES, position);
+    const { bytesRead, buffer } = await handle.read(Buffer.allocUnsafe(CHUNK_BYTES), 0, CHUNK_BYTES, position);
     if (bytesRead === 0) return;
     position += bytesRead;
     yield buffer.subarray(0, bytesRead);

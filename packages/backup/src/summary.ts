@@ -3,10 +3,17 @@ import { yieldToEventLoop } from "@steppe/shared";
 import { HTTPS_TABLES, type MetaRow, rowHeapBytes, snapshotRows } from "@steppe/state";
 import type { CSIVolume, EncryptedVariable, RememberedRun, RootKey } from "@steppe/structs";
 
+import { archiveErrors } from "./errors.js";
+import { withRowLimits } from "./row-limits.js";
+
+/** The share of the heap budget for one row while it is parsed, and again for all rows that a summary retains. */
+const WORKING_SHARE = 0.25;
+
 /** What a restore must know about a snapshot before it loads the rows. */
 export interface SnapshotSummary {
   /** The estimated heap of its state. */
   readonly heapBytes: number;
+  readonly allocations: number;
   /** The highest index in any row. */
   readonly highestIndex: number;
   readonly meta: ReadonlyMap<string, MetaRow>;
@@ -17,19 +24,30 @@ export interface SnapshotSummary {
   readonly otherKeysInUse: ReadonlySet<string>;
 }
 
-/** Reads a snapshot's state without holding it in memory. Rejects with `snapshotInvalid`. */
-export async function summarize(state: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<SnapshotSummary> {
-  let [heapBytes, highestIndex] = [0, 0];
+/**
+ * Reads a snapshot's state without holding it in memory. Rejects with `snapshotInvalid` or `archiveInvalid`, and with
+ * `heapTooSmall` as soon as the rows exceed `budgetBytes`.
+ */
+export async function summarize(
+  state: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+  budgetBytes = Infinity,
+): Promise<SnapshotSummary> {
+  let [heapBytes, retainedBytes, allocations, highestIndex] = [0, 0, 0, 0];
   const meta = new Map<string, MetaRow>();
   const rootKeys: RootKey[] = [];
   const variableCounts = new Map<string, number>();
   const otherKeysInUse = new Set<string>();
-  for await (const batch of snapshotRows(state)) {
+  const retainedCount = (): number => meta.size + rootKeys.length + variableCounts.size + otherKeysInUse.size;
+  for await (const batch of snapshotRows(withRowLimits(state, budgetBytes * WORKING_SHARE))) {
     for (const { table, row } of batch) {
-      heapBytes += rowHeapBytes(table, row);
+      // A snapshot contains these if it was saved during a restore. They are not restored.
+      if (table === "restoreParts") continue;
+      const [rowBytes, countBefore] = [rowHeapBytes(table, row), retainedCount()];
+      heapBytes += rowBytes;
       for (const index of [row.CreateIndex, row.ModifyIndex])
         if (Number.isSafeInteger(index)) highestIndex = Math.max(highestIndex, index ?? 0);
-      if (table === "meta") meta.set((row as MetaRow).Key, row as MetaRow);
+      if (table === "allocations") allocations++;
+      else if (table === "meta") meta.set((row as MetaRow).Key, row as MetaRow);
       else if (table === "rootKeys") rootKeys.push(row as RootKey);
       else if (table === "variables") {
         const { KeyID } = row as EncryptedVariable;
@@ -41,10 +59,13 @@ export async function summarize(state: AsyncIterable<Uint8Array> | Iterable<Uint
         const { Output } = row as RememberedRun;
         if (Output) otherKeysInUse.add(Output.KeyID);
       } else if (HTTPS_TABLES.some((name) => name === table)) otherKeysInUse.add((row as { KeyID: string }).KeyID);
+      if (table === "meta" || retainedCount() > countBefore) retainedBytes += rowBytes;
     }
+    if (heapBytes > budgetBytes || retainedBytes > budgetBytes * WORKING_SHARE)
+      throw archiveErrors.heapTooSmall({ budgetMiB: Math.round(budgetBytes / 2 ** 20) });
     await yieldToEventLoop();
   }
-  return { heapBytes, highestIndex, meta, rootKeys, variableCounts, otherKeysInUse };
+  return { heapBytes, allocations, highestIndex, meta, rootKeys, variableCounts, otherKeysInUse };
 }
 
 /** How many needed root keys stay sealed, and how many variables are therefore unreadable. */

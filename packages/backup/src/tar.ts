@@ -18,15 +18,24 @@ export interface TarFile {
   readonly content: AsyncIterable<Buffer> | Iterable<Buffer>;
 }
 
-/** Encodes one plain file: header, content and padding. The name has fewer than 100 bytes. */
-export async function* tarEntry({ name, sizeBytes, content }: TarFile, modifiedMs: number): AsyncGenerator<Buffer> {
+/** The header of a plain file whose name has fewer than 100 bytes. A size from 8 GiB on is binary, as in GNU tar. */
+export async function tarHeader(name: string, sizeBytes: number, modifiedMs: number): Promise<Buffer> {
   const { Header } = await import("tar");
   const header = Buffer.alloc(BLOCK_BYTES);
   const mtime = new Date(modifiedMs);
   new Header({ path: name, type: "File", mode: 0o600, uid: 0, gid: 0, size: sizeBytes, mtime }).encode(header);
-  yield header;
+  return header;
+}
+
+/** The bytes that follow the content of a file of this size. */
+export const tarPadding = (sizeBytes: number): Buffer =>
+  Buffer.alloc((BLOCK_BYTES - (sizeBytes % BLOCK_BYTES)) % BLOCK_BYTES);
+
+/** Encodes one plain file: header, content and padding. */
+export async function* tarEntry({ name, sizeBytes, content }: TarFile, modifiedMs: number): AsyncGenerator<Buffer> {
+  yield await tarHeader(name, sizeBytes, modifiedMs);
   yield* content;
-  yield Buffer.alloc((BLOCK_BYTES - (sizeBytes % BLOCK_BYTES)) % BLOCK_BYTES);
+  yield tarPadding(sizeBytes);
 }
 
 /** Streams the plain files of an uncompressed archive. Throws `archiveInvalid` if it is damaged or truncated. */

@@ -3,7 +3,7 @@ import { gzipSync } from "node:zlib";
 import { expect, test } from "@jest/globals";
 import fc from "fast-check";
 
-import { readTar, TAR_END, tarEntry } from "../src/tar.js";
+import { readTar, TAR_END, tarEntry, tarHeader } from "../src/tar.js";
 
 async function collect(chunks) {
   const all = [];
@@ -78,4 +78,14 @@ test("the source is read no faster than the content is consumed, and to its end"
       expect(sent - received).toBeLessThanOrEqual(2048);
     }
   expect([received, sent]).toEqual([100 * 1024, whole.length]);
+});
+
+test("a header carries any size, also beyond the 8 GiB of its octal field", async () => {
+  const sizes = fc.oneof(fc.constantFrom(2 ** 32, 2 ** 33 - 1, 2 ** 33), fc.integer({ min: 1, max: 2 ** 50 }));
+  await fc.assert(
+    fc.asyncProperty(sizes, async (sizeBytes) => {
+      const { value } = await readTar(inChunks(await tarHeader("state.bin", sizeBytes, 0), 512)).next();
+      expect(value).toMatchObject({ name: "state.bin", sizeBytes });
+    }),
+  );
 });

@@ -75,6 +75,8 @@ export interface ClusterOperations {
   serverHealth(): readonly ServerHealth[];
   /** Forwards a request and streams its body, which an RPC frame cannot do. Rejects with `noLeader`. */
   forwardToLeader(request: ApiRequest): Promise<ApiResponse>;
+  /** The first entry of the log that a responding follower lacks. Infinity if there is no such follower. */
+  firstNeededEntry(): number;
   /** The directory in which snapshot archives are assembled. */
   readonly archiveDirectory: string;
 }

@@ -4,7 +4,7 @@ import type { ServerContext } from "@steppe/server-context";
 import type { MetricsRegistry } from "@steppe/nomad";
 import { EventLoopSlices } from "@steppe/shared";
 import { stateHeapBytes } from "@steppe/state";
-import { SnapshotSchedule, stateLimitBytes } from "@steppe/backup";
+import { freeDiskBytes, SnapshotSchedule, stateLimitBytes } from "@steppe/backup";
 
 /** The size of the state is estimated from this many rows of each table, which keeps a metrics report cheap. */
 const SAMPLES_PER_TABLE = 500;
@@ -24,14 +24,22 @@ export function startSnapshotSchedule(
   return schedule;
 }
 
-/** Reports how near the state is to the size at which a restore stops fitting into the heap. */
-export function registerStateSizeGauges({ state, clock }: ServerContext, metrics: MetricsRegistry): void {
+/** Reports how near the state is to the size at which a restore stops fitting into the heap or onto the disk. */
+export function registerStateSizeGauges(
+  { state, clock }: ServerContext,
+  metrics: MetricsRegistry,
+  dataDirectory: string,
+): void {
   let measuredIndex = -1;
   metrics.onCollect(async () => {
     if (state.index === measuredIndex) return;
     measuredIndex = state.index;
     const bytes = await new EventLoopSlices(clock).run(stateHeapBytes(state.snapshotView(), SAMPLES_PER_TABLE));
     metrics.gauge("steppe.state.size_bytes", bytes);
-    metrics.gauge("steppe.state.limit_bytes", stateLimitBytes());
+  });
+  metrics.onCollect(async () => {
+    // A disk that cannot be measured must not fail the other metrics.
+    const freeBytes = await freeDiskBytes(dataDirectory).catch(() => Infinity);
+    metrics.gauge("steppe.state.limit_bytes", stateLimitBytes(freeBytes));
   });
 }

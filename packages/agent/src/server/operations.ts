@@ -56,6 +56,7 @@ export function makeOperations(options: OperationsOptions): ClusterOperations & 
       return reconciler.servers();
     },
     forwardToLeader: (request) => forwarder.forward(request, parts.configuration.region),
+    firstNeededEntry: () => raft.firstNeededEntry(),
     archiveDirectory: parts.directory.subdirectory("archives"),
     close: () => forwarder.close(),
   };

@@ -276,7 +276,7 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
   const jobSummaries = { withoutDispatched: telemetry.disable_dispatched_job_summary_metrics };
   registerServerGauges(metrics, { context, raft, loops, jobSummaries, waitingQueries: () => apis.waiting });
   registerClientGauges(metrics, client, telemetry, clock);
-  registerStateSizeGauges(context, metrics);
+  registerStateSizeGauges(context, metrics, parts.directory.path);
   registerCertificateGauge(metrics, parts);
   late.apis = apis;
   late.http = http;

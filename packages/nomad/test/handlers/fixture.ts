@@ -184,6 +184,7 @@ export class TestServer {
         transferLeadership: (id) => Promise.resolve(void this.transferred.push(id)),
         serverHealth: () => this.health,
         forwardToLeader: unused,
+        firstNeededEntry: () => Infinity,
         archiveDirectory: join(tmpdir(), "steppe-test-archives"),
       },
       nodeAgents: { serve: unused },

@@ -92,7 +92,10 @@ export class RaftDriver implements Raft {
     this.#outbox = new Outbox({ transport: options.transport, snapshots: this.#snapshots, clock });
     this.#appendWorker = this.#makeAppendWorker();
     this.#applyWorker = this.#makeApplyWorker();
-    this.#flusher = makeFlusher(options, { neededFrom: () => this.#neededFrom(), fail: (error) => this.#fail(error) });
+    this.#flusher = makeFlusher(options, {
+      neededFrom: () => this.firstNeededEntry(),
+      fail: (error) => this.#fail(error),
+    });
     this.#machine = new MachineWatch(clock, options.logger, this.#timing);
     this.#ticker = new Ticker({
       clock,
@@ -347,7 +350,7 @@ export class RaftDriver implements Raft {
   }
 
   /** The first entry that a follower still needs from this server's log. */
-  #neededFrom(): number {
+  firstNeededEntry(): number {
     const status = this.#loop.node?.status();
     return status === undefined ? 0 : firstNeeded(status, this.#snapshots.oldestSending);
   }

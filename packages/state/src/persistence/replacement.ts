@@ -10,6 +10,9 @@ import { freshRowHash, rowHash } from "./content-hash.js";
 import { encodeText, TableLoader } from "./row-codec.js";
 import { SnapshotDecoder, SnapshotParser } from "./snapshot.js";
 
+/** The parts of a restore that was under way when the snapshot was taken. */
+const NOT_RESTORED = "restoreParts";
+
 /** The state that a restore installs. */
 export interface Replacement {
   readonly tables: TableSet;
@@ -63,7 +66,7 @@ function* tablesFromText(
   appliedIndex: number,
   freezeMode: FreezeMode,
 ): Generator<void, TableSet> {
-  const decoder = new SnapshotDecoder(freezeMode);
+  const decoder = new SnapshotDecoder(freezeMode, NOT_RESTORED);
   for (const text of texts) {
     decoder.add(encodeText(text));
     yield;
@@ -71,8 +74,6 @@ function* tablesFromText(
   return yield* decoder.finish({
     appliedIndex,
     tableIndexes: allChangedAt(live, appliedIndex, live.indexOffset),
-    // Parts of a restore that was under way when the snapshot was taken.
-    without: "restoreParts",
     amend: (table, row) => stampIfChanged(live, table, row, appliedIndex + live.indexOffset),
   });
 }
@@ -111,7 +112,7 @@ export async function checkSnapshot<T = { index: number }>(
   yieldNow: () => Promise<void>,
   inspect: (saved: ReadView) => T | Promise<T> = ({ index }) => ({ index }) as T,
 ): Promise<T> {
-  const decoder = new SnapshotDecoder("none");
+  const decoder = new SnapshotDecoder("none", NOT_RESTORED);
   for await (const chunk of chunks) {
     asInputError(() => decoder.add(chunk));
     await yieldNow();

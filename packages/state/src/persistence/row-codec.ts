@@ -21,8 +21,6 @@ export const decodeText = (bytes: Uint8Array): string => decoder.decode(bytes);
 export interface LoadTarget {
   readonly appliedIndex: number;
   readonly tableIndexes: Readonly<Record<string, number>>;
-  /** A table whose rows are left out. */
-  readonly without?: TableName;
   /** Can modify each row before it is frozen, while an allocation's `Job` is still the stored reference. */
   readonly amend?: (table: TableName, row: AnyRow) => void;
 }
@@ -48,9 +46,8 @@ export class TableLoader {
   }
 
   /** Links, freezes and stamps the rows in steps of bounded work, and returns the tables. */
-  *finish({ appliedIndex, tableIndexes, without, amend }: LoadTarget): Generator<void, TableSet> {
+  *finish({ appliedIndex, tableIndexes, amend }: LoadTarget): Generator<void, TableSet> {
     let steps = 0;
-    if (without !== undefined) this.empty(without);
     for (const [name, data] of Object.entries(this.tables.tables) as [TableName, TableData][]) {
       for (const [, row] of data.rows.entries()) {
         amend?.(name, row);
@@ -63,11 +60,6 @@ export class TableLoader {
     this.tables.appliedIndex = appliedIndex;
     this.tables.setTableIndexes(tableIndexes);
     return this.tables;
-  }
-
-  private empty(table: TableName): void {
-    const data = this.tables.tables[table];
-    for (const [key, row] of data.rows.clone().entries()) data.replace(key, row, undefined);
   }
 }
 

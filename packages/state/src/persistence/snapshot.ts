@@ -65,10 +65,14 @@ function* pieces(bytes: Uint8Array): Generator<Uint8Array> {
 /** Builds tables from a snapshot's chunks. Throws like `SnapshotParser`. */
 export class SnapshotDecoder {
   private readonly loader: TableLoader;
-  private readonly parser = new SnapshotParser((table, text) => this.loader.add(table, text));
+  private readonly parser: SnapshotParser;
 
-  constructor(freezeMode: FreezeMode) {
+  /** The rows of the table `without` are left out. */
+  constructor(freezeMode: FreezeMode, without?: TableName) {
     this.loader = new TableLoader(freezeMode);
+    this.parser = new SnapshotParser((table, text) => {
+      if (table !== without) this.loader.add(table, text);
+    });
   }
 
   add(chunk: Uint8Array): void {

@@ -2,12 +2,13 @@ import { generateKeyPairSync, type KeyObject } from "node:crypto";
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { Readable } from "node:stream";
 
 import { describe, expect, test } from "@jest/globals";
 import { AbandonedRestores, LoopRunner } from "@steppe/leader";
 import { clusterOf, exportKey, makePropose, originOf } from "@steppe/peers";
 import { tableNames } from "@steppe/state";
-import { SnapshotSchedule } from "@steppe/backup";
+import { restoreOpenArchive, SnapshotSchedule } from "@steppe/backup";
 
 import { until } from "../../../../../test/until.js";
 import { ManualClock } from "../../../../shared/test/manual-clock.js";
@@ -139,6 +140,40 @@ describe("a restore", () => {
     expect([state.count("jobs"), state.index]).toEqual([1, state.appliedIndex]);
   });
 
+  test.each(["the client has gone", "the disk fills up"])("changes and leaves nothing if %s", async (event) => {
+    const source = emptyCluster("a");
+    const Meta = { text: "x".repeat(270_000) };
+    for (let n = 0; n < 10; n++) await source.ask("PUT", "/v1/jobs", { Job: jobInput(`job-${n}`, { Meta }) });
+    const chunks = (await Readable.from(source.state.snapshotChunks()).toArray()) as Uint8Array[];
+    const server = await clusterWithJob();
+    const client = new AbortController();
+    const isStaging = (): boolean => server.state.count("restoreParts") > 1;
+    server.state.subscribe(() => {
+      if (event === "the client has gone" && isStaging()) client.abort();
+    });
+    const archive = {
+      metadata: { Index: source.state.index, Size: 0 },
+      state: () => Readable.from(chunks),
+      checkDisk: () => (isStaging() ? Promise.reject(new Error("the disk fills up")) : Promise.resolve()),
+    };
+    const options = { keys: [], force: false, progress: { text: "", signal: client.signal } };
+    await expect(restoreOpenArchive(server.context, "r", archive, options)).rejects.toThrow(event);
+    await until(() => server.state.count("restoreParts") === 0);
+    expect([...server.state.scan("jobs")].map(({ ID }) => ID)).toEqual(["web"]);
+  });
+
+  test("needs no heap for the parts of another restore that a snapshot contains", async () => {
+    const server = await clusterWithJob();
+    const rows = [{ Key: "k", Value: "x".repeat(2_000_000) }];
+    server.apply("restoreStageRows", { restoreID: "r", number: 0, table: "meta", rows });
+    const { raw } = await server.get(SNAPSHOT);
+    const small = { ...server.context.members.self(), id: "small", name: "small.global", heapBudgetBytes: 1_000_000 };
+    server.peers = [...server.peers, { id: "small", name: "small", address: "", voter: true }];
+    Object.assign(server.context.members, { members: () => [small] });
+    expect((await server.ask("PUT", SNAPSHOT, raw)).status).toBe(200);
+    expect([server.state.count("jobs"), server.state.count("restoreParts")]).toEqual([1, 0]);
+  });
+
   test("that its leader did not finish is deleted by the next leader", async () => {
     const server = emptyCluster("a");
     server.apply("restoreStageRows", { restoreID: "r", number: 0, table: "meta", rows: [] });
@@ -183,6 +218,22 @@ test("scheduled snapshots keep the newest, also across restarts and a wrong cloc
     clock.advance(HOUR_MS);
     expect([await check(), savedIndexes()]).toEqual([HOUR_MS + 1000, [5, 6]]);
     expect(readdirSync(directory)).toEqual(expect.arrayContaining(others));
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+});
+
+test("a stopping server cancels a scheduled snapshot that takes too long, and leaves no file", async () => {
+  const clock = new ManualClock();
+  const directory = mkdtempSync(join(tmpdir(), "steppe-scheduled-"));
+  const schedule = new SnapshotSchedule(emptyCluster("a", clock).context, { intervalMs: 1000, retain: 1, directory });
+  try {
+    schedule.start();
+    clock.advance(1000);
+    const stopped = schedule.stop();
+    clock.advance(5000);
+    await stopped;
+    expect(readdirSync(directory)).toEqual([]);
   } finally {
     rmSync(directory, { recursive: true });
   }

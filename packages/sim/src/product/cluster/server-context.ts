@@ -77,6 +77,7 @@ export function makeContext(parts: ContextParts): { context: NomadContext; loops
       transferLeadership: (id) => raft.transferLeadership(id),
       serverHealth: absent,
       forwardToLeader: absent,
+      firstNeededEntry: () => raft.firstNeededEntry(),
       archiveDirectory: "",
     },
     acl: {

@@ -1,0 +1,30 @@
+import { statfs } from "node:fs/promises";
+
+import { archiveErrors } from "./errors.js";
+
+const MIB = 1024 * 1024;
+const RESERVED_BYTES = 256 * MIB;
+
+/**
+ * What a snapshot of this size leaves free, because a server exits if it cannot write its log or its state. A small
+ * snapshot needs only a small reserve, so it can still be saved from a disk that is nearly full.
+ */
+export const reserveFor = (bytes: number): number => Math.min(bytes, RESERVED_BYTES);
+
+export async function freeDiskBytes(directory: string): Promise<number> {
+  const { bavail, bsize, blocks } = await statfs(directory);
+  // Some network file systems report no size at all.
+  return blocks === 0 ? Infinity : bavail * bsize;
+}
+
+/** Rejects with `diskTooFull` unless so many bytes are free. */
+export async function requireFreeBytes(directory: string, neededBytes: number): Promise<void> {
+  const freeBytes = await freeDiskBytes(directory);
+  if (freeBytes >= neededBytes) return;
+  const [neededMiB, freeMiB] = [Math.ceil(neededBytes / MIB), Math.floor(freeBytes / MIB)];
+  throw archiveErrors.diskTooFull({ directory, neededMiB, freeMiB });
+}
+
+/** Rejects with `diskTooFull` unless `bytes` fit together with their reserve. */
+export const checkDiskSpace = (directory: string, bytes: number): Promise<void> =>
+  requireFreeBytes(directory, bytes + reserveFor(bytes));
