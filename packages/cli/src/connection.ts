@@ -3,7 +3,7 @@ import type { Readable } from "node:stream";
 import type { TLSSocketOptions } from "node:tls";
 
 import type { EndpointName, EndpointsWith, ListResponse, ListEndpointName, ResponseOf, RowOf } from "@steppe/api";
-import { errorMessage, StatusError } from "@steppe/shared";
+import { acceptProgress, errorMessage, StatusError } from "@steppe/shared";
 
 import { type ConnectionSettings, tlsOptions } from "./connection-settings.js";
 import { errors, fileReason, unreachable } from "./errors.js";
@@ -24,6 +24,8 @@ interface HttpRequest extends RequestOptions {
   readonly body?: unknown;
   /** A body that is sent unchanged. */
   readonly raw?: Readable;
+  /** Receives the server's reports while it works on the request. */
+  readonly onProgress?: (text: string) => void;
 }
 
 const TIMEOUT_MS = 60_000;
@@ -116,7 +118,7 @@ export class Connection {
   /** Like `request`, but returns the response body as a stream. */
   stream<N extends EndpointName>(
     name: N,
-    ...[request]: RequestArgument<N, Pick<HttpRequest, "raw">>
+    ...[request]: RequestArgument<N, Pick<HttpRequest, "raw" | "onProgress">>
   ): Promise<IncomingMessage> {
     const { method, path } = route(name, request);
     return this.open(method, path, request);
@@ -203,6 +205,7 @@ export class Connection {
         } as HttpOptions,
         resolve,
       );
+      if (options.onProgress !== undefined) acceptProgress(outgoing, options.onProgress);
       outgoing.on("timeout", () =>
         outgoing.destroy(errors.timedOut({ address: this.address, seconds: timeoutMs / 1000 })),
       );

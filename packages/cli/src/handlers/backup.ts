@@ -13,6 +13,7 @@ import { refuseDash } from "../file.js";
 import type { Invocation } from "../invocation.js";
 import { printRow } from "../objects/object-output.js";
 import type { Row } from "../objects/row.js";
+import { type ShowProgress, withByteCount, withProgressLine } from "../progress-line.js";
 import { readPrivateKey } from "./keyring/recovery-key.js";
 
 /** An archive's first file, its metadata, ends within this many bytes. */
@@ -20,6 +21,8 @@ const HEAD_BYTES = 64 * 1024;
 const TAR_HEADER_BYTES = 512;
 /** The first tar header ends within this many bytes of the compressed file. */
 const COMPRESSED_HEADER_BYTES = 4096;
+const GUNZIP_CHUNK_BYTES = 256 * 1024;
+const INTERRUPTS = ["SIGINT", "SIGTERM"] as const;
 
 interface SnapshotMetadata extends Row {
   readonly Configuration: { readonly Servers: readonly { readonly Address: string }[] };
@@ -35,13 +38,14 @@ export async function saveSnapshot(invocation: Invocation): Promise<number> {
       path,
       reason: "it exists, and is not a snapshot: choose another name, or delete it first",
     });
-  const response = await api.stream("saveSnapshot", { timeoutMs: 0 });
-  if (path === "-") await pipeToEnd(response, out.stream, { end: false });
-  else {
-    await writeAtomically(path, response);
-    out.line(`State file written to ${path}`);
-  }
-  if ((response.headers["x-steppe-recovery-key"] ?? "none") === "none")
+  const headers = await withProgressLine(async (onProgress) => {
+    const response = await api.stream("saveSnapshot", { timeoutMs: 0, onProgress });
+    if (path === "-") await pipeToEnd(withByteCount(response, "Downloading", onProgress), out.stream, { end: false });
+    else await writeAtomically(path, response, onProgress);
+    return response.headers;
+  });
+  if (path !== "-") out.line(`State file written to ${path}`);
+  if ((headers["x-steppe-recovery-key"] ?? "none") === "none")
     invocation.note(
       "Warning: no recovery key opens this snapshot, so its variables are lost if all servers are. " +
         "Run `steppe operator recovery-key create FILE`, and save again.",
@@ -63,18 +67,26 @@ async function isReplaceable(path: string): Promise<boolean> {
 }
 
 /** A download that fails leaves the previous file intact. A device such as /dev/stdout is written directly. */
-async function writeAtomically(path: string, source: Readable): Promise<void> {
+async function writeAtomically(path: string, source: Readable, show: ShowProgress): Promise<void> {
   const isFile = lstatSync(path, { throwIfNoEntry: false })?.isFile() ?? true;
   const unfinished = isFile ? `${path}.unfinished` : path;
+  const interrupt = (signal: NodeJS.Signals): void => {
+    rmSync(unfinished, { force: true });
+    // The listener is gone by now, so the signal ends the process.
+    process.kill(process.pid, signal);
+  };
+  if (isFile) for (const signal of INTERRUPTS) process.once(signal, interrupt);
   try {
     // A stream opens its file later, which could be after a failed download has tried to delete it.
     const target = isFile ? { fd: openSync(unfinished, "w", 0o600) } : { mode: 0o600 };
-    await pipeToEnd(source, createWriteStream(unfinished, target));
+    await pipeToEnd(withByteCount(source, "Downloading", show), createWriteStream(unfinished, target));
     if (isFile) renameSync(unfinished, path);
   } catch (error) {
     source.destroy();
     if (isFile) rmSync(unfinished, { force: true });
     throw errors.unwritten({ path, reason: fileReason(error) }, error);
+  } finally {
+    for (const signal of INTERRUPTS) process.off(signal, interrupt);
   }
 }
 
@@ -92,12 +104,13 @@ export async function restoreSnapshot(invocation: Invocation): Promise<number> {
   const path = invocation.arg(0);
   const keys = flags.list("key").map(readPrivateKey);
   const encodedKeys = keys.map((key) => key.export({ type: "pkcs8", format: "der" }).toString("base64"));
-  const response = await api.stream("restoreSnapshot", {
+  const request = {
     raw: await openSnapshot(path),
     query: { force: flags.switch("force") || undefined },
     headers: keys.length > 0 ? { "x-steppe-keys": encodedKeys.join(",") } : {},
     timeoutMs: 0,
-  });
+  };
+  const response = await withProgressLine((onProgress) => api.stream("restoreSnapshot", { ...request, onProgress }));
   response.resume();
   out.line("Snapshot Restored");
   const { "x-steppe-unreadable-keys": rootKeys, "x-steppe-unreadable-variables": variables } = response.headers;
@@ -116,8 +129,8 @@ export async function inspectSnapshot(invocation: Invocation): Promise<number> {
   const keys = invocation.flags.list("key").map(readPrivateKey);
   // The check of the keys reads the snapshot a second time.
   if (keys.length > 0) refuseDash(path, "with -key, the snapshot");
-  const metadata = await readMetadata(path);
-  const contents = keys.length > 0 ? await tryKeys(path, keys) : undefined;
+  const metadata = await withProgressLine((show) => readMetadata(path, show));
+  const contents = keys.length > 0 ? await withProgressLine((show) => tryKeys(path, keys, show)) : undefined;
   if (!(await invocation.printed({ ...metadata, ...contents }))) {
     const { Configuration, RecoveryKey = "none", ...rest } = metadata;
     const Servers = Configuration.Servers.map((server) => server.Address);
@@ -130,12 +143,17 @@ export async function inspectSnapshot(invocation: Invocation): Promise<number> {
 }
 
 const gunzip = (path: string): AsyncIterable<Buffer> =>
-  pipeline(path === "-" ? process.stdin : createReadStream(path), createGunzip(), () => undefined);
+  pipeline(
+    path === "-" ? process.stdin : createReadStream(path),
+    createGunzip({ chunkSize: GUNZIP_CHUNK_BYTES }),
+    () => undefined,
+  );
 
-async function tryKeys(path: string, keys: readonly KeyObject[]) {
+async function tryKeys(path: string, keys: readonly KeyObject[], show: ShowProgress) {
   // The server's code takes long to load, so only `-key` pays for it.
   const { inspectArchive } = await import("@steppe/agent");
-  const { heapBytes, variables, unreadable } = await inspectArchive(gunzip(path), keys).catch((error: unknown) => {
+  const tar = withByteCount(gunzip(path), "Trying the keys", show);
+  const { heapBytes, variables, unreadable } = await inspectArchive(tar, keys).catch((error: unknown) => {
     throw errors.file({ path, reason: errorMessage(error) }, error);
   });
   return {
@@ -158,11 +176,11 @@ async function metadataSize(head: Buffer): Promise<number | undefined> {
 }
 
 /** Reads the whole file, so that gzip's checksum reveals any damage. */
-async function readMetadata(path: string): Promise<SnapshotMetadata> {
+async function readMetadata(path: string, show: ShowProgress): Promise<SnapshotMetadata> {
   const chunks: Buffer[] = [];
   let length = 0;
   try {
-    for await (const chunk of gunzip(path)) {
+    for await (const chunk of withByteCount(gunzip(path), "Checking", show)) {
       if (length < HEAD_BYTES) chunks.push(chunk);
       length += chunk.length;
     }
