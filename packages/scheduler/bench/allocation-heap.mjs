@@ -1,5 +1,7 @@
 // The heap of a running allocation, as applied and as loaded from a snapshot:
 // `node --expose-gc packages/scheduler/bench/allocation-heap.mjs [allocations]`. Needs the build.
+import { fileURLToPath } from "node:url";
+
 import { seededRandom } from "@steppe/shared";
 import { StateStore, stateHeapBytes } from "@steppe/state";
 import { AllocClientUpdateSchema, decode } from "@steppe/structs";
@@ -44,7 +46,7 @@ function runJob({ store, apply }, id, cache) {
   apply("allocClientUpdate", { allocs: allocsPlaced.map(report), evaluations: [], nowNs: nowMs * 1e6 });
 }
 
-function runJobs(state, prefix, count) {
+export function runJobs(state, prefix, count) {
   const cache = new SchedulerCache();
   for (let placed = 0; placed < count; placed += JOB_SIZE) runJob(state, `${prefix}-${placed}`, cache);
   // The history of recent changes has a fixed limit.
@@ -79,10 +81,14 @@ async function snapshotOf(store) {
   return chunks;
 }
 
-const { applied, estimated, before, after } = await measureStates();
-const restarted = new StateStore();
-await restarted.restore(before);
-const empty = heapBytes();
-await restarted.restore(after);
-const loaded = (heapBytes() - empty) / total;
-console.log(JSON.stringify({ applied, loaded, estimated, allocations: restarted.count("allocations") }));
+async function main() {
+  const { applied, estimated, before, after } = await measureStates();
+  const restarted = new StateStore();
+  await restarted.restore(before);
+  const empty = heapBytes();
+  await restarted.restore(after);
+  const loaded = (heapBytes() - empty) / total;
+  console.log(JSON.stringify({ applied, loaded, estimated, allocations: restarted.count("allocations") }));
+}
+
+if (process.argv[1] === fileURLToPath(import.meta.url)) await main();
