@@ -15,6 +15,7 @@ import {
 
 import type { DisruptionTurns } from "../evaluations/disruption-turns.js";
 import { jobEvaluation } from "../evaluations/job-evaluation.js";
+import { scanAllocations } from "../loops/allocation-scan.js";
 import type { LeaderContext } from "../loops/leader-context.js";
 import type { FullPass, LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
 import {
@@ -52,8 +53,7 @@ export class RestartCoordinator implements Reconciler {
   }
 
   start(queue: LoopQueue): void {
-    for (const alloc of this.#context.state.scan("allocations"))
-      if (hasOpenRequest(alloc)) queue.enqueue(this.#track(alloc));
+    scanAllocations(this.#context, queue, hasOpenRequest, (alloc) => queue.enqueue(this.#track(alloc)));
   }
 
   stop(): void {

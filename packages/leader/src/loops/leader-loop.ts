@@ -53,6 +53,8 @@ export interface FullPass {
 }
 
 export interface LoopQueue {
+  /** Aborts when the loop stops. Undefined while it is stopped. */
+  readonly signal: AbortSignal | undefined;
   /** Queues a key to run after `delayMs`, by default with the current coalescing window. The earliest time wins. */
   enqueue(key: string, delayMs?: number): void;
   /** Whether the key is queued, waits for a retry, or is running. */

@@ -25,6 +25,7 @@ import { PluginDrainOrder } from "../csi/drain-order.js";
 import type { DisruptionTurns } from "../evaluations/disruption-turns.js";
 import { hasDueEvaluation } from "../evaluations/due-evaluation.js";
 import type { PlanApplier } from "../evaluations/plan-applier.js";
+import { scanAllocations } from "../loops/allocation-scan.js";
 import type { LeaderContext } from "../loops/leader-context.js";
 import { type LoopQueue, type LoopRun, type Pace, type Reconciler, TICK } from "../loops/leader-loop.js";
 
@@ -73,7 +74,7 @@ export class Drainer implements Reconciler {
 
   start(queue: LoopQueue): void {
     for (const node of this.#context.state.scan("nodes")) this.#track(node.ID, node.DrainStrategy);
-    for (const alloc of this.#context.state.scan("allocations")) if (isMarked(alloc)) this.#marked.add(alloc.ID);
+    scanAllocations(this.#context, queue, isMarked, ({ ID }) => this.#marked.add(ID));
     if (this.#draining.size > 0) queue.enqueue(TICK);
   }
 
