@@ -4,6 +4,15 @@ import { closedLoop } from "./load.mjs";
 
 export const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
+/** Calls `holds` until it returns something truthy, and returns that. */
+export async function until(what, holds, { intervalMs = 200, timeoutMs = 120_000 } = {}) {
+  for (const startedAt = performance.now(); ; await pause(intervalMs)) {
+    const result = await holds();
+    if (result) return result;
+    if (performance.now() - startedAt > timeoutMs) throw new Error(`waited ${timeoutMs / 1000} s for ${what}`);
+  }
+}
+
 /** A small service job. With `count` 0 there is nothing to place, so that the figures need no clients. */
 export function jobBody(id, { meta, count = 0, cpu = 20 } = {}) {
   const task = {
@@ -104,6 +113,13 @@ export async function checkedGet(address, path, headers = "") {
   const answer = await requestOnce(address, "GET", path, { headers, timeoutMs: 30_000 });
   if (answer.status !== 200) throw new Error(`GET ${path}: ${answer.status} ${answer.body.slice(0, 200)}`);
   return answer;
+}
+
+/** One write that must succeed. Returns the parsed response. */
+export async function checkedPut(address, path, body, headers = "") {
+  const response = await requestOnce(address, "PUT", path, { body: JSON.stringify(body), headers, timeoutMs: 30_000 });
+  if (response.status !== 200) throw new Error(`PUT ${path}: ${response.status} ${response.body}`);
+  return response.json;
 }
 
 /**

@@ -63,7 +63,7 @@ export class Cluster {
         address: `${tls ? "https" : "http"}://127.0.0.1:${port}`,
         rpc: `127.0.0.1:${port + 1}`,
         serf: `127.0.0.1:${port + 2}`,
-        consul: `http://127.0.0.1:${script === CONSUL ? port : port + 3}`,
+        consul: `${tls ? "https" : "http"}://127.0.0.1:${script === CONSUL ? port : port + 3}`,
         file: join(this.directory, `${i + 1}.json`),
         log: join(this.directory, `${i + 1}.log`),
         dataDir: join(this.directory, `data-${i + 1}`),
@@ -83,8 +83,13 @@ export class Cluster {
     return this;
   }
 
+  /** The program of the agents and of the command line, with its first arguments. */
+  get program() {
+    return [NOMAD, CONSUL].includes(this.script) ? [this.script] : [this.node, this.script];
+  }
+
   startServer(server) {
-    const [command, ...args] = [NOMAD, CONSUL].includes(this.script) ? [this.script] : [this.node, this.script];
+    const [command, ...args] = this.program;
     const flag = this.script === CONSUL ? "-config-file" : "-config";
     server.process = startProcess(command, [...args, "agent", `${flag}=${server.file}`], server.log);
   }
@@ -117,7 +122,10 @@ export class Cluster {
     const [http, rpc, serf] = [server.address, server.rpc, server.serf].map((address) =>
       Number(address.split(":").at(-1)),
     );
-    if (this.script === CONSUL) return this.#consulConfiguration(server, { http, server: rpc, serf_lan: serf });
+    if (this.script === CONSUL) {
+      const shared = this.consulConfiguration(server, { http, server: rpc, serf_lan: serf });
+      return { ...shared, server: true, bootstrap_expect: this.servers.length };
+    }
     return {
       name: server.name,
       region: this.region,
@@ -143,16 +151,24 @@ export class Cluster {
     };
   }
 
-  #consulConfiguration(server, ports) {
+  /** The configuration of a Consul agent that joins these servers, with their settings for TLS and ACLs. */
+  consulConfiguration({ name, dataDir }, { http, ...ports }, { tls, acl } = this.extra) {
     return {
-      node_name: server.name,
-      data_dir: server.dataDir,
+      node_name: name,
+      data_dir: dataDir,
       bind_addr: "127.0.0.1",
       log_level: "ERROR",
       disable_update_check: true,
-      ports: { ...ports, serf_wan: -1, dns: -1, grpc: -1 },
-      server: true,
-      bootstrap_expect: this.servers.length,
+      ports: { ...(tls ? { http: -1, https: http } : { http }), serf_wan: -1, dns: -1, grpc: -1, ...ports },
+      ...(tls && {
+        ca_file: tls.ca_file,
+        cert_file: tls.cert_file,
+        key_file: tls.key_file,
+        verify_incoming_rpc: true,
+        verify_outgoing: true,
+        verify_server_hostname: true,
+      }),
+      ...(acl && { acl: { ...acl, default_policy: "deny" } }),
       retry_join: this.servers.map((peer) => peer.serf),
       retry_interval: "1s",
       // The timing that Consul's documentation recommends for production.

@@ -1,6 +1,10 @@
 // The processes that a run starts: each is remembered and ended by its id, whatever happens to the run.
-import { spawn } from "node:child_process";
-import { openSync, closeSync, readdirSync, readFileSync } from "node:fs";
+import { spawn, spawnSync } from "node:child_process";
+import { openSync, closeSync, readdirSync, readFileSync, rmSync } from "node:fs";
+
+import { killProcessesOf, listMountsIn } from "../test/leaks.mjs";
+
+const KILL_PASSES_MAX = 100;
 
 /** @type {Set<import("node:child_process").ChildProcess>} */
 const running = new Set();
@@ -8,7 +12,8 @@ const running = new Set();
 /** Starts a process whose output goes to `log`. */
 export function startProcess(command, args, log) {
   const output = openSync(log, "a");
-  const env = { ...process.env, CHECKPOINT_DISABLE: "1" }; // Nomad must not look for updates
+  // Nomad must not look for updates. Descendants inherit the log's path, by which `withCleanUp` finds them.
+  const env = { ...process.env, CHECKPOINT_DISABLE: "1", BENCH_LOG: log };
   const child = spawn(command, args, { stdio: ["ignore", output, output], env });
   closeSync(output);
   running.add(child);
@@ -34,10 +39,38 @@ export function endProcess(child, signal = "SIGTERM") {
   });
 }
 
+/** The directories of the calls of `withCleanUp` that have not finished. */
+const directoriesInUse = new Set();
+
+/**
+ * Runs `use`, and then removes the directory with its mounts and all processes that were started for it, also after a
+ * signal. Tasks, containers and their helper processes outlive the agent or the engine that started them.
+ */
+export async function withCleanUp(directory, use) {
+  directoriesInUse.add(directory);
+  try {
+    return await use();
+  } finally {
+    cleanUp(directory);
+  }
+}
+
+/** This is synchronous, because it also runs while the process exits. */
+function cleanUp(directory) {
+  const killAll = () => killProcessesOf(`${directory}/`);
+  // A process may start another one before it is killed.
+  for (let pass = 0; pass < KILL_PASSES_MAX && killAll() > 0; pass++) spawnSync("sleep", ["0.05"]);
+  const mounts = listMountsIn(directory);
+  if (mounts.length > 0) spawnSync("umount", ["--lazy", ...mounts.toReversed()]);
+  if (listMountsIn(directory).length === 0) rmSync(directory, { recursive: true, force: true });
+  directoriesInUse.delete(directory);
+}
+
 process.on("exit", () => {
   for (const child of running) child.kill("SIGKILL");
+  for (const directory of directoriesInUse) cleanUp(directory);
 });
-for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(130));
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => process.exit(130));
 
 /** Resident memory in MiB; undefined where the system does not say. */
 export function residentMiB(pid) {

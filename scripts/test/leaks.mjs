@@ -52,14 +52,17 @@ function listProcessesOf(directory) {
     });
 }
 
+/** Returns how many processes it has found. */
 export function killProcessesOf(directory) {
-  for (const { pid } of listProcessesOf(directory)) {
+  const processes = listProcessesOf(directory);
+  for (const { pid } of processes) {
     try {
       process.kill(pid, "SIGKILL");
     } catch (error) {
       if (error.code !== "ESRCH") throw error;
     }
   }
+  return processes.length;
 }
 
 export function listMountsIn(directory) {

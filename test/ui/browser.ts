@@ -1,25 +1,16 @@
-import { existsSync, mkdirSync } from "node:fs";
+import { mkdirSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { readFileSync } from "node:fs";
 
 import { type Browser, chromium, type Page } from "playwright-core";
+import { CHROMIUM_OPTIONS, MISSING_CHROMIUM } from "../../scripts/test/chromium.mjs";
 import { unlessMissing } from "../prerequisite.js";
 
-const CANDIDATES = ["/usr/bin/chromium", "/usr/bin/chromium-browser", "/usr/bin/google-chrome"];
-
-/** The browser of this machine; undefined where there is none. */
-const executablePath = [process.env["CHROMIUM"] ?? "", ...CANDIDATES].find((path) => existsSync(path));
-
-export const describeWithBrowser = unlessMissing(
-  executablePath === undefined ? "there is no Chromium: install it, or set CHROMIUM" : undefined,
-).describe;
+export const describeWithBrowser = unlessMissing(MISSING_CHROMIUM).describe;
 
 export async function launch(): Promise<Browser> {
-  const browser = await chromium.launch({
-    executablePath: executablePath as string,
-    args: ["--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--disable-background-networking"],
-  });
+  const browser = await chromium.launch(CHROMIUM_OPTIONS);
   const newContext = browser.newContext.bind(browser);
   browser.newContext = async (options) => (await newContext(options)).on("page", reloadAfterNetworkChange);
   return browser;
