@@ -25,6 +25,7 @@ import * as reads from "./bench/measures/reads.mjs";
 import * as registrations from "./bench/measures/registrations.mjs";
 import * as secure from "./bench/measures/secure.mjs";
 import * as start from "./bench/measures/start.mjs";
+import * as waiting from "./bench/measures/waiting.mjs";
 import * as watchers from "./bench/measures/watchers.mjs";
 import { terminalRatios, terminalTable, writeReport } from "./bench/report.mjs";
 import { prepare, root, steppe } from "./prepare.mjs";
@@ -34,6 +35,7 @@ const measures = [
   nomad,
   secure,
   consul,
+  waiting,
   reads,
   lists,
   registrations,

@@ -10,7 +10,8 @@ export const USAGE = `Usage: npm run bench -- [options]
                        mesh (sidecars and the proxies of the consul on the PATH, alternately);
                        only where they are named: endurance (ten minutes of full load), fleet (5,000 simulated
                        nodes; ten minutes), backlog (a new job beside 100,000 blocked ones), and comparison
-                       (this checkout against BENCH_AGENT, both at the same time)
+                       (this checkout against BENCH_AGENT, both at the same time);
+                       waiting (what people wait for, with real nodes, beside nomad and consul; also only by name)
   --node FILE[,FILE]   beside Nomad and Consul, run Steppe on each of these Node programs (default: this one)
   --rounds N           repeat each measurement N times (default 3)
   --quick              small sizes and one repetition: a check that all works, not a measurement
@@ -24,6 +25,8 @@ export const USAGE = `Usage: npm run bench -- [options]
 
 wrk is used for plain GETs where it is installed; BENCH_ENGINE=node takes the built-in client instead.
 BENCH_FLEET=NODES,ALLOCATIONS_PER_NODE,SECONDS sizes the fleet, and the time for which it is watched after a failover.
+BENCH_WAITING=ROW[,ROW] measures only these rows of waiting: process, container, drain, update, variable, dispatch,
+status, page, dns.
 BENCH_AGENT=FILE starts that script (as FILE agent -config=...) instead of this checkout's.`;
 
 const BESIDE = ["nomad", "secure", "consul", "node-agent"];
@@ -51,6 +54,7 @@ const FULL = {
   mesh: { requests: 30_000, connections: 200, megabytes: 500 },
   fleet: { nodes: 5000, allocationsPerNode: 20, watchSeconds: 360 },
   beside: { few: 1000, many: 10_000, watchers: 5000, seconds: 2, instances: [20, 500], tasks: 50 },
+  waiting: { copies: 50, parallel: 10, dispatches: 1000, jobs: 5000, samples: 5 },
 };
 const QUICK = {
   ...FULL,
@@ -75,6 +79,7 @@ const QUICK = {
   mesh: { requests: 3000, connections: 30, megabytes: 50 },
   fleet: { nodes: 300, allocationsPerNode: 10, watchSeconds: 5 },
   beside: { few: 100, many: 300, watchers: 200, seconds: 2, instances: [20, 50], tasks: 5 },
+  waiting: { copies: 4, parallel: 2, dispatches: 10, jobs: 100, samples: 1 },
 };
 
 /**

@@ -46,6 +46,21 @@ const TABLES = [
   },
   { title: "Consul's API", peer: "Consul", targets: { "consul.put": 1.5, "consul.get": 1.5, "consul.health": 1.5 } },
   { title: "The node agent", peer: "Nomad", targets: { agent: undefined } },
+  {
+    title: "Waiting, beside Nomad",
+    peer: "Nomad",
+    targets: {
+      "waiting.process": 2,
+      "waiting.container": 2,
+      "waiting.update": 2,
+      "waiting.variable": 2,
+      "waiting.drain": 2,
+      "waiting.dispatch": 2,
+      "waiting.status": 2,
+      "waiting.page": 2,
+    },
+  },
+  { title: "Waiting, beside Consul", peer: "Consul", targets: { "waiting.dns": 2 } },
 ];
 const HEADLINES = [
   "read.leader",

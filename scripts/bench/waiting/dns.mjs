@@ -1,0 +1,93 @@
+// From a check's first failed request until DNS no longer has the instance. The service is registered with a node's
+// agent through Consul's API, and that agent runs the check and responds to the DNS queries.
+import { Resolver } from "node:dns/promises";
+import { once } from "node:events";
+import { createServer } from "node:http";
+
+import { checkedPut, until } from "../api.mjs";
+import { CONSUL } from "../cluster.mjs";
+import { describeNode, startAgent, startNodeAgent } from "../node-agents.mjs";
+import { nodeSecurity } from "../security.mjs";
+import { durationMs, medianOf } from "./timing.mjs";
+
+const SERVICE = "web";
+const RULES = 'service_prefix "" { policy = "write" }\nnode_prefix "" { policy = "write" }';
+const POLL = { intervalMs: 1 };
+
+const tokenHeader = (token) => `X-Consul-Token: ${token}\r\n`;
+/** The first write to an agent fails until it has started. Consul's ACLs start some seconds after its election. */
+const putWhenReady = (address, path, ...rest) =>
+  until(`PUT ${path}`, () =>
+    checkedPut(address, path, ...rest).then(
+      (json) => json ?? true,
+      () => false,
+    ),
+  );
+
+export async function startCatalog(cluster) {
+  await cluster.start();
+  const token = await createConsulToken((await cluster.leaderFirst())[0]);
+  const node = describeNode(cluster);
+  const [serf, http, dnsPort] = [node.port + 2, node.port + 3, node.port + 4];
+  if (cluster.script === CONSUL) {
+    const { tls, acl } = nodeSecurity(cluster);
+    const security = { tls, acl: { ...acl, tokens: { default: token } } };
+    startAgent(cluster, node, cluster.consulConfiguration(node, { http, serf_lan: serf, dns: dnsPort }, security));
+  } else {
+    const api = { enabled: true, port: http, acl_token: token, dns: { port: dnsPort } };
+    startNodeAgent(cluster, { extra: { consul_api: api } });
+  }
+  return { agent: `https://127.0.0.1:${http}`, nameServer: `127.0.0.1:${dnsPort}`, token };
+}
+
+async function createConsulToken({ address, consul }) {
+  const management = tokenHeader((await putWhenReady(address, "/v1/acl/bootstrap", {})).SecretID);
+  await checkedPut(consul, "/v1/acl/policy", { Name: "bench", Rules: RULES }, management);
+  return (await checkedPut(consul, "/v1/acl/token", { Policies: [{ Name: "bench" }] }, management)).SecretID;
+}
+
+export const dns = {
+  name: "dns",
+  label: () => "a failed check until DNS drops the instance",
+  async measure({ agent, nameServer, token }, { samples }) {
+    const resolver = new Resolver();
+    resolver.setServers([nameServer]);
+    const listedPorts = async () => (await resolver.resolveSrv(`${SERVICE}.service.consul`)).map(({ port }) => port);
+    // Each sample fails one more instance, and the last one stays, so that an error never counts as a dropped instance.
+    const instances = await Promise.all(Array.from({ length: samples + 1 }, startInstance));
+    try {
+      for (const { port } of instances)
+        await putWhenReady(agent, "/v1/agent/service/register", definition(port), tokenHeader(token));
+      await until(
+        "all instances in DNS",
+        async () => (await listedPorts().catch(() => [])).length === instances.length,
+      );
+      return await medianOf(samples, async (index) => {
+        const { port, fail } = instances[index];
+        await fail();
+        return durationMs(() => until("DNS without it", async () => !(await listedPorts()).includes(port), POLL));
+      });
+    } finally {
+      for (const { server } of instances) server.close().closeAllConnections();
+    }
+  },
+};
+
+const definition = (port) => ({
+  ID: `${SERVICE}-${port}`,
+  Name: SERVICE,
+  Port: port,
+  Check: { HTTP: `http://127.0.0.1:${port}/`, Interval: "1s" },
+});
+
+/** A web server that passes its check until `fail` is called. `fail` resolves when a check has got the first error. */
+async function startInstance() {
+  let status = 200;
+  const server = createServer((_, response) => response.writeHead(status).end());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const fail = () => {
+    status = 500;
+    return once(server, "request", { signal: AbortSignal.timeout(30_000) });
+  };
+  return { server, port: server.address().port, fail };
+}
