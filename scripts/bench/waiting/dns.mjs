@@ -10,19 +10,22 @@ import { describeNode, startAgent, startNodeAgent } from "../node-agents.mjs";
 import { nodeSecurity } from "../security.mjs";
 import { durationMs, medianOf } from "./timing.mjs";
 
-const SERVICE = "web";
 const RULES = 'service_prefix "" { policy = "write" }\nnode_prefix "" { policy = "write" }';
 const POLL = { intervalMs: 1 };
 
 const tokenHeader = (token) => `X-Consul-Token: ${token}\r\n`;
-/** The first write to an agent fails until it has started. Consul's ACLs start some seconds after its election. */
-const putWhenReady = (address, path, ...rest) =>
-  until(`PUT ${path}`, () =>
-    checkedPut(address, path, ...rest).then(
-      (json) => json ?? true,
-      () => false,
-    ),
-  );
+
+/** An agent refuses writes until it has started, and Consul's ACLs start some seconds after its election. */
+async function putWhenReady(...request) {
+  let cause;
+  const attempt = () =>
+    checkedPut(...request).then(
+      (json) => ({ json }),
+      (error) => void (cause = error),
+    );
+  const { json } = await until("an agent", attempt).catch(() => Promise.reject(cause));
+  return json;
+}
 
 export async function startCatalog(cluster) {
   await cluster.start();
@@ -49,36 +52,27 @@ async function createConsulToken({ address, consul }) {
 export const dns = {
   name: "dns",
   label: () => "a failed check until DNS drops the instance",
-  async measure({ agent, nameServer, token }, { samples }) {
+  measure({ agent, nameServer, token }, { samples }) {
     const resolver = new Resolver();
     resolver.setServers([nameServer]);
-    const listedPorts = async () => (await resolver.resolveSrv(`${SERVICE}.service.consul`)).map(({ port }) => port);
-    // Each sample fails one more instance, and the last one stays, so that an error never counts as a dropped instance.
-    const instances = await Promise.all(Array.from({ length: samples + 1 }, startInstance));
-    try {
-      for (const { port } of instances)
-        await putWhenReady(agent, "/v1/agent/service/register", definition(port), tokenHeader(token));
-      await until(
-        "all instances in DNS",
-        async () => (await listedPorts().catch(() => [])).length === instances.length,
-      );
-      return await medianOf(samples, async (index) => {
-        const { port, fail } = instances[index];
+    const register = (service) => putWhenReady(agent, "/v1/agent/service/register", service, tokenHeader(token));
+    return medianOf(samples, async (index) => {
+      const Name = `web-${index}`;
+      const listedPorts = async () => (await resolver.resolveSrv(`${Name}.service.consul`)).map(({ port }) => port);
+      const { server, port, fail } = await startInstance();
+      try {
+        // A second instance stays, so that an error never counts as a dropped instance.
+        await register({ Name, ID: `${Name}-other`, Port: 1 });
+        await register({ Name, Port: port, Check: { HTTP: `http://127.0.0.1:${port}/`, Interval: "1s" } });
+        await until("two instances in DNS", async () => (await listedPorts().catch(() => [])).length === 2);
         await fail();
-        return durationMs(() => until("DNS without it", async () => !(await listedPorts()).includes(port), POLL));
-      });
-    } finally {
-      for (const { server } of instances) server.close().closeAllConnections();
-    }
+        return await durationMs(() => until("DNS without it", async () => !(await listedPorts()).includes(port), POLL));
+      } finally {
+        server.close().closeAllConnections();
+      }
+    });
   },
 };
-
-const definition = (port) => ({
-  ID: `${SERVICE}-${port}`,
-  Name: SERVICE,
-  Port: port,
-  Check: { HTTP: `http://127.0.0.1:${port}/`, Interval: "1s" },
-});
 
 /** A web server that passes its check until `fail` is called. `fail` resolves when a check has got the first error. */
 async function startInstance() {
