@@ -1,4 +1,4 @@
-import { parseUntrustedJson } from "@steppe/structs";
+import { parseUntrustedJson } from "@steppe/structs/json-limits";
 import { CsvError, parse } from "csv-parse/sync";
 import { isMap, parseAllDocuments, visit } from "yaml";
 
