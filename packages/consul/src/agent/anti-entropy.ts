@@ -13,7 +13,7 @@ export interface AntiEntropyOptions {
   readonly logger: Logger;
 }
 
-/** How long changes are batched before they are synced. */
+/** The pause after a sync, in which changes are batched. A change that comes later is synced at once. */
 const BATCH_DELAY_MS = 20;
 /** The interval of the full sync, which repairs anything that the incremental syncs have missed. */
 const FULL_INTERVAL_MS = 60_000;
@@ -46,6 +46,7 @@ export class AntiEntropy {
   /** Whether the next run is a full sync, which first reads the catalog. */
   #needsFullSync = true;
   #busy = false;
+  #pauseEndMs = -Infinity;
   #runAgain = false;
   #stopped = false;
 
@@ -76,7 +77,9 @@ export class AntiEntropy {
       this.#runAgain = true;
       return;
     }
-    this.#timer ??= this.#options.clock.after(BATCH_DELAY_MS, () => inBackground(this.#run()), BACKGROUND);
+    const { clock } = this.#options;
+    const delayMs = Math.max(0, this.#pauseEndMs - clock.monotonicMs());
+    this.#timer ??= clock.after(delayMs, () => inBackground(this.#run()), BACKGROUND);
   }
 
   async #run(): Promise<void> {
@@ -92,13 +95,10 @@ export class AntiEntropy {
       this.#options.logger.debug(`consul: cannot sync this agent to the catalog yet: ${errorMessage(error)}`);
     }
     this.#busy = false;
-    if (this.#stopped || !(failed || this.#runAgain)) return;
+    this.#pauseEndMs = this.#options.clock.monotonicMs() + (failed ? RETRY_MS : BATCH_DELAY_MS);
+    if (!(failed || this.#runAgain)) return;
     this.#runAgain = false;
-    this.#timer = this.#options.clock.after(
-      failed ? RETRY_MS : BATCH_DELAY_MS,
-      () => inBackground(this.#run()),
-      BACKGROUND,
-    );
+    this.changed();
   }
 
   /**

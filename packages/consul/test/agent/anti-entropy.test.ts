@@ -5,6 +5,7 @@ import { afterEach, beforeEach, expect, test } from "@jest/globals";
 import { systemClock } from "@steppe/shared";
 
 import { until } from "../../../../test/until.js";
+import { ManualClock } from "../../../shared/test/manual-clock.js";
 import { AntiEntropy } from "../../src/agent/anti-entropy.js";
 import { TestConsul } from "../fixture.js";
 
@@ -131,6 +132,28 @@ test("a service that the catalog refuses keeps no other out of it", async () => 
   antiEntropy.start();
   await until(() => told.length > 0, "a service in the catalog").finally(() => antiEntropy.stop());
   expect(told).toEqual(["accepted"]);
+});
+
+test("a change after a quiet time is synced at once, and those that follow it wait for the end of a pause", async () => {
+  const synced: string[] = [];
+  const callCatalog = (_: string, path: string, body?: unknown): Promise<unknown> => {
+    const id = (body as Partial<Instance> | undefined)?.Service?.ID;
+    if (id !== undefined) synced.push(id);
+    return Promise.resolve(path.includes("health") ? [] : null);
+  };
+  const [clock, { logger }] = [new ManualClock(), consul.server.context];
+  const antiEntropy = new AntiEntropy({ agent: consul.api.agent, callCatalog, clock, logger });
+  const register = async (Name: string, thenMs: number): Promise<string[]> => {
+    await consul.ask("PUT", "/v1/agent/service/register", { Name });
+    antiEntropy.changed();
+    await clock.pass(thenMs);
+    return synced.splice(0);
+  };
+  expect(await register("first", 0)).toEqual(["first"]);
+  expect(await register("second", 19)).toEqual([]);
+  expect(await register("third", 21)).toEqual(["second", "third"]);
+  expect(await register("fourth", 0)).toEqual(["fourth"]);
+  antiEntropy.stop();
 });
 
 test("many checks of a service with many tags are refused by the agent, the catalog and transactions", async () => {
