@@ -10,7 +10,7 @@ export const idText = (id: string | undefined | null, verbose: boolean): string 
 /** RFC 3339 in UTC, in whole seconds. An unset time becomes "". */
 export function timeText(ns: number | undefined | null): string {
   if (ns === undefined || ns === null || ns <= 0) return "";
-  return new Date(ns / NS_PER_MS).toISOString().replace(/\.\d+Z$/, "Z");
+  return `${new Date(ns / NS_PER_MS).toISOString().slice(0, -".000Z".length)}Z`;
 }
 
 /** The current time, for progress lines. */

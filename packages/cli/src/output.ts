@@ -65,7 +65,8 @@ export class Output {
   table(headings: readonly string[], rows: readonly (readonly Cell[])[]): void {
     const [first = [], ...others] = tableLines([headings, ...rows.map((row) => row.map(cellText))], this.width);
     for (const line of first) this.heading(line);
-    for (const line of others.flat()) this.line(line);
+    // One write, because each is a system call.
+    if (others.length > 0) this.line(others.flat().join("\n"));
   }
 }
 

@@ -3,15 +3,16 @@ import { isUUID } from "@steppe/shared";
 /** Lays out rows in aligned columns within `total` characters. Long cells wrap, and are never truncated. */
 export function tableLines(rows: readonly (readonly string[])[], total: number): string[][] {
   const widths = fittingWidths(rows, total);
+  const join = (texts: readonly string[]): string =>
+    texts
+      .map((text, column) => text.padEnd(widths[column] ?? 0))
+      .join(GAP)
+      .trimEnd();
   return rows.map((row) => {
+    if (row.every((cell, column) => cell.length <= (widths[column] ?? Infinity))) return [join(row)];
     const cells = row.map((cell, column) => wrapped(cell, widths[column] ?? cell.length));
     const height = Math.max(1, ...cells.map((lines) => lines.length));
-    return Array.from({ length: height }, (_, line) =>
-      cells
-        .map((lines, column) => (lines[line] ?? "").padEnd(widths[column] ?? 0))
-        .join(GAP)
-        .trimEnd(),
-    );
+    return Array.from({ length: height }, (_, line) => join(cells.map((lines) => lines[line] ?? "")));
   });
 }
 
@@ -27,9 +28,10 @@ const BEFORE_COMMIT = /(?<=^\d+\.\d+\.\d+\+)/;
 function fittingWidths(rows: readonly (readonly string[])[], total: number): number[] {
   const columns = rows[0]?.map((_, column) => rows.map((row) => row[column] ?? "")) ?? [];
   const widths = columns.map((cells) => longest(cells));
+  let excess = widths.reduce((sum, width) => sum + width, 0) + GAP.length * (widths.length - 1) - total;
+  if (excess <= 0) return widths;
   const words = columns.map((cells) => longest(cells.flatMap((cell) => cell.replace(BEFORE_COMMIT, " ").split(" "))));
   const parts = columns.map((cells) => Math.max(0, ...cells.map(smallestWidth)));
-  let excess = widths.reduce((sum, width) => sum + width, 0) + GAP.length * (widths.length - 1) - total;
   for (const least of [words, parts]) {
     while (excess > 0) {
       const shrinking = widths.map((width, column) => (width > (least[column] ?? 0) ? width : 0));

@@ -4,7 +4,8 @@ import { JobStatusSchema, JobStatusesRequestSchema } from "@steppe/structs";
 import { defineEndpoints } from "../../endpoint.js";
 
 const SUMMARY =
-  "Jobs with allocations, newest deployment and `Health`, latest changes first. `brief` only counts allocations.";
+  "Jobs with allocations, newest deployment and `Health`, latest changes first. `brief` only counts allocations. " +
+  "`problems` lists only the jobs that have one.";
 
 export const jobStatusEndpoints = defineEndpoints({
   listJobStatuses: {

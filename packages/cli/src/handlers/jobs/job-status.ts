@@ -1,5 +1,6 @@
 import type { ResponseOf, RowOf } from "@steppe/api";
 import type { Evaluation, Job } from "@steppe/structs";
+import { hasProblem } from "@steppe/structs/job-problems";
 
 import { idText, timeText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
@@ -20,11 +21,11 @@ export async function showStatus(invocation: Invocation): Promise<number> {
 
 async function listJobs(invocation: Invocation): Promise<number> {
   const { api, out } = invocation;
-  const jobs = await api.request("listJobs");
-  if (wantsJson(invocation)) return printReports(invocation, jobs);
+  if (wantsJson(invocation)) return printReports(invocation, await api.request("listJobs"));
+  const [jobs, problems] = await Promise.all([api.request("listJobs"), describeProblems(invocation)]);
   if (jobs.length === 0) out.line("No running jobs");
   else printJobs(invocation, jobs);
-  if (jobs.length > 0) await noteUnhealthyJobs(invocation);
+  for (const line of problems) invocation.note(line);
   return 0;
 }
 
@@ -34,18 +35,18 @@ const UNHEALTHY_JOBS_SHOWN = 20;
  * A job's status is `running` even if no task runs. Scripts parse the table by position, so the jobs that have a
  * problem are named on standard error.
  */
-async function noteUnhealthyJobs(invocation: Invocation): Promise<void> {
-  const { api } = invocation;
-  const query = { brief: true, include_children: true, filter: 'ParentID == "" or Status != "dead"' };
+async function describeProblems({ api }: Invocation): Promise<string[]> {
+  const filter = 'ParentID == "" or Status != "dead"';
+  const query = { brief: true, problems: true, include_children: true, filter };
   // A token that can list jobs may lack the permission to read them.
   const statuses = await api.request("listJobStatuses", { query }).catch(() => []);
   const lines = statuses.flatMap(({ ID, Namespace, Health }) => {
-    if (!Health || !(Health.Problems || ["failed", "crashing", "degraded"].includes(Health.State))) return [];
+    // Older servers ignore the parameter `problems`.
+    if (!Health || !hasProblem(Health)) return [];
     return `Job "${ID}"${api.namespace === "*" ? ` in ${Namespace}` : ""}: ${Health.State} (${Health.Description})`;
   });
-  for (const line of lines.sort().slice(0, UNHEALTHY_JOBS_SHOWN)) invocation.note(line);
-  if (lines.length > UNHEALTHY_JOBS_SHOWN)
-    invocation.note(`${lines.length - UNHEALTHY_JOBS_SHOWN} more jobs have problems`);
+  const shown = lines.sort().slice(0, UNHEALTHY_JOBS_SHOWN);
+  return lines.length > shown.length ? [...shown, `${lines.length - shown.length} more jobs have problems`] : shown;
 }
 
 export function printJobs({ api, out }: Invocation, jobs: readonly JobStub[]): void {

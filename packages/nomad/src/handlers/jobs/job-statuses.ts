@@ -14,6 +14,7 @@ import {
   needsEvaluation,
   RunStatus,
 } from "@steppe/structs";
+import { hasProblem } from "@steppe/structs/job-problems";
 
 import {
   type ChangingList,
@@ -54,7 +55,7 @@ const DEPENDS_ON = {
   serviceRegistrations: keyOfJob,
 } satisfies ChangingList["dependsOn"];
 
-function statuses(view: ReadView, request: ParsedRequest, nowMs: number): CustomList {
+function statuses(view: ReadView, request: ParsedRequest, nowMs: number): ReadResult | CustomList {
   const { query, namespace, identity, endpoint } = request;
   const wanted = parseSelection(request);
   const text = query.get("filter");
@@ -68,6 +69,11 @@ function statuses(view: ReadView, request: ParsedRequest, nowMs: number): Custom
     return identity.allows(endpoint.capability, job.Namespace);
   };
   const render = (job: Job): object => (brief ? briefStatusOf(view, job, nowMs) : statusOf(view, job, nowMs));
+  if (query.bool("problems")) {
+    // Any job can enter this list without a change of its own row, so `?changes` gets the whole list too.
+    const page = pageOfStatuses(view, query, (job) => includes(job) && hasProblem(healthIn(view, job, nowMs)), render);
+    return { ...page, index: view.tableIndex("jobs", ...RELATED_TABLES) };
+  }
   const whole = (): ReadResult => pageOfStatuses(view, query, includes, render);
   return customList({ table: "jobs", dependsOn: DEPENDS_ON, includes, render, whole });
 }

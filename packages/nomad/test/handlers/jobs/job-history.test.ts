@@ -41,6 +41,19 @@ describe("remembered runs", () => {
     expect(Health.Description).toBe("its last run has failed: t exited with code 3");
   });
 
+  test("`problems` lists a job from a failed run until a successful one, also with `changes`", async () => {
+    await start();
+    await cluster.register(parentJob("q"));
+    const listed = async (query = ""): Promise<string[]> =>
+      (await cluster.ok("GET", `/v1/jobs/statuses?problems=true${query}`)).map(({ ID }: { ID: string }) => ID);
+    expect(await listed()).toEqual([]);
+    await cluster.runAll("p", [1]);
+    expect(await listed()).toEqual(["p"]);
+    const { index } = cluster.server.state;
+    await cluster.runAll("p", [0]);
+    expect(await listed(`&changes=true&index=${index}`)).toEqual([]);
+  });
+
   test("the last failure outlives later successes, and a new leader records no dropped run again", async () => {
     await start({ limits: { runs_per_job: 3 } });
     await cluster.runAll("p", [1, 1, 0, 0, 0, 0]);
