@@ -58,6 +58,7 @@ if (options.addresses === undefined && (agentScript === steppe || options.only.i
 
 const directory = join(root, `data/bench-${process.pid}`);
 mkdirSync(directory, { recursive: true });
+process.on("exit", () => rmSync(directory, { recursive: true, force: true }));
 const context = new Context({ ...options, directory });
 const busy = loadavg()[0];
 if (busy > cpus().length / 2)
@@ -74,7 +75,6 @@ for (const { name, run } of measures.filter((measure) => options.only.includes(m
     }
   }
 }
-rmSync(directory, { recursive: true, force: true });
 
 context.say("");
 if (context.results.size > 0) console.log(terminalTable(context.results).join("\n"));
