@@ -29,7 +29,7 @@ export const jobEndpoints = defineEndpoints({
     list: list(),
     rowKey: ["Namespace", "ID"],
     responseSchema: Type.Array(JobListStubSchema),
-    summary: "Lists jobs. `meta=true` adds metadata, `counts=true` group counts.",
+    summary: "Lists jobs. `meta=true` adds metadata, `counts=true` group counts. `summary=false` omits `JobSummary`.",
   },
   registerJob: {
     method: "PUT",

@@ -22,7 +22,8 @@ export async function showStatus(invocation: Invocation): Promise<number> {
 async function listJobs(invocation: Invocation): Promise<number> {
   const { api, out } = invocation;
   if (wantsJson(invocation)) return printReports(invocation, await api.request("listJobs"));
-  const [jobs, problems] = await Promise.all([api.request("listJobs"), describeProblems(invocation)]);
+  const listing = api.request("listJobs", { query: { summary: false } });
+  const [jobs, problems] = await Promise.all([listing, describeProblems(invocation)]);
   if (jobs.length === 0) out.line("No running jobs");
   else printJobs(invocation, jobs);
   for (const line of problems) invocation.note(line);

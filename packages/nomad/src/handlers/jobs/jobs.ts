@@ -25,7 +25,7 @@ import { templateProblems } from "@steppe/template";
 import type { ServerContext } from "@steppe/server-context";
 import { domainRefusal, domainWarnings } from "../https/domains.js";
 import type { Handlers } from "../nomad-context.js";
-import { type ListSource, listSource, type ParsedRequest } from "@steppe/pipeline";
+import { type ListSource, listSource, type ParsedRequest, type Query } from "@steppe/pipeline";
 import { errors } from "../../errors.js";
 import { writeMeta } from "../response-meta.js";
 import { consulWarnings } from "../services/consul-checks.js";
@@ -38,24 +38,24 @@ import { checkServiceNames } from "../services/service-ownership.js";
 import { checkedInput, register } from "./registration.js";
 import { submitterField } from "./submitter.js";
 
-const jobList = (options: { meta?: boolean; counts?: boolean }): ListSource =>
-  listSource({
+function jobList(query: Query): ListSource {
+  const [meta, counts, summaries] = [
+    query.bool("meta") ?? false,
+    query.bool("counts") ?? false,
+    query.bool("summary") ?? true,
+  ];
+  return listSource({
     table: "jobs",
-    join: "jobSummaries",
+    ...(summaries && { join: "jobSummaries" as const }),
     order: "namespace",
-    stub: (job, summary) => jobListStub(job, summary, options),
-    variant: Object.keys(options).join(),
+    stub: (job, summary) => jobListStub(job, summary, { meta, counts }),
+    variant: [meta, counts, summaries].join(),
   });
-
-/** The list sources, indexed by `?counts=` and then by `?meta=`. */
-const JOB_LISTS = [
-  [jobList({}), jobList({ meta: true })],
-  [jobList({ counts: true }), jobList({ counts: true, meta: true })],
-] as const;
+}
 
 /** Jobs: list, register, validate, stop and evaluate. */
 export const jobHandlers = {
-  listJobs: (_view, { query }) => JOB_LISTS[query.bool("counts") ? 1 : 0][query.bool("meta") ? 1 : 0],
+  listJobs: (_view, { query }) => jobList(query),
 
   registerJob: (context, request) => register(context, request),
 

@@ -8,6 +8,16 @@ import { addWorker, settle } from "../scheduling.js";
 const register = (server: TestServer, id: string, extra = {}, request = {}) =>
   server.ask("PUT", "/v1/jobs", { Job: jobInput(id, extra), ...request });
 
+test("`summary=false` lists the jobs without their summaries, and changes no other list", async () => {
+  const server = new TestServer();
+  await register(server, "web", { Meta: { team: "shop" } });
+  const list = async (query: string) => (await server.get(`/v1/jobs?${query}`)).json;
+  expect(await list("summary=false")).toMatchObject([{ ID: "web", JobSummary: null, Meta: null }]);
+  expect(await list("summary=false&meta=true")).toMatchObject([{ JobSummary: null, Meta: { team: "shop" } }]);
+  expect(await list("summary=true")).toMatchObject([{ JobSummary: { JobID: "web" }, Meta: null }]);
+  expect(await list("")).toMatchObject([{ JobSummary: { JobID: "web" }, Meta: null }]);
+});
+
 describe("registering", () => {
   test("answers with the evaluation; the job can be read under its ModifyIndex", async () => {
     const server = new TestServer();
