@@ -4,7 +4,7 @@
 // UI that /docs needs. Its whole package is four times as large and reports installations, so it is not a runtime
 // dependency.
 import { copyFile, mkdir, readFile, rm, writeFile } from "node:fs/promises";
-import { basename, dirname, join } from "node:path";
+import { basename, dirname, join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
 
@@ -17,16 +17,32 @@ const out = join(here, "dist/static");
 /** The limit for the compressed scripts that must load before the first render. */
 const FIRST_SCRIPT_BYTES_MAX = 150_000;
 
-await rm(out, { recursive: true, force: true });
-const { metafile } = await build({
+/**
+ * esbuild makes a chunk for each set of entry points that share code, which would split the first script into 20 files.
+ * Here every lazily loaded script also imports the application, which is loaded by then, so all share the same chunk.
+ */
+const oneSharedChunk = {
+  name: "one-shared-chunk",
+  setup: ({ onResolve, onLoad }) => {
+    onResolve({ filter: /^\..*\.js$/ }, ({ kind, path, resolveDir }) =>
+      kind === "dynamic-import"
+        ? { path: `./${relative(here, join(resolveDir, path))}`, namespace: "lazy" }
+        : undefined,
+    );
+    onLoad({ filter: /./, namespace: "lazy" }, ({ path }) => ({
+      contents: `import "./src/app.js"; export * from ${JSON.stringify(path)};`,
+      resolveDir: here,
+    }));
+  },
+};
+
+const common = {
   absWorkingDir: here,
-  entryPoints: ["src/main.tsx", "src/data/live-worker.ts", "src/style/index.css"],
   outdir: out,
   entryNames: "[name]-[hash]",
   chunkNames: "[name]-[hash]",
   assetNames: "[name]-[hash]",
   bundle: true,
-  splitting: true,
   format: "esm",
   target: ["es2022"],
   minify: true,
@@ -36,10 +52,23 @@ const { metafile } = await build({
   loader: { ".woff2": "file", ".svg": "dataurl", ".md": "text" },
   legalComments: "none",
   logLevel: "warning",
-});
+};
+
+await rm(out, { recursive: true, force: true });
+const builds = await Promise.all([
+  build({
+    ...common,
+    entryPoints: ["src/main.tsx", "src/style/index.css"],
+    splitting: true,
+    plugins: [oneSharedChunk],
+  }),
+  // The worker is one file, because the first query waits for all of it.
+  build({ ...common, entryPoints: ["src/data/live-worker.ts"] }),
+]);
+const outputs = Object.assign({}, ...builds.map(({ metafile }) => metafile.outputs));
 
 const outputOf = (entry) => {
-  const found = Object.entries(metafile.outputs).find(([, output]) => output.entryPoint === entry);
+  const found = Object.entries(outputs).find(([, output]) => output.entryPoint === entry);
   if (found === undefined) throw new Error(`esbuild made nothing of ${entry}`);
   return found[0];
 };
@@ -53,9 +82,10 @@ if (bytes > FIRST_SCRIPT_BYTES_MAX)
   throw new Error(`the first script is ${bytes} bytes compressed, more than ${FIRST_SCRIPT_BYTES_MAX}`);
 
 const swagger = dirname(fileURLToPath(import.meta.resolve("swagger-ui-dist/package.json")));
-await writeFile(join(here, "dist", NOTICES), packageNotices([...bundledPackages(metafile, here), swagger]));
+const packages = builds.flatMap(({ metafile }) => bundledPackages(metafile, here));
+await writeFile(join(here, "dist", NOTICES), packageNotices([...packages, swagger]));
 
-const font = Object.keys(metafile.outputs).find((path) => /inter-latin-wght.*\.woff2$/.test(path));
+const font = Object.keys(outputs).find((path) => /inter-latin-wght.*\.woff2$/.test(path));
 const { version } = JSON.parse(await readFile(join(here, "package.json"), "utf8"));
 const page = (await readFile(join(here, "src/index.html"), "utf8"))
   .replace("{{version}}", version)
@@ -79,7 +109,7 @@ for (const file of ["swagger-ui.css", "swagger-ui-bundle.js"])
 
 /** The chunks that a script imports statically, directly or indirectly. */
 function staticImports(path, seen = new Set()) {
-  for (const { path: imported, kind } of metafile.outputs[path].imports) {
+  for (const { path: imported, kind } of outputs[path].imports) {
     if (kind !== "import-statement" || seen.has(imported)) continue;
     seen.add(imported);
     staticImports(imported, seen);
