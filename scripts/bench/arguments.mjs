@@ -54,7 +54,7 @@ const FULL = {
   mesh: { requests: 30_000, connections: 200, megabytes: 500 },
   fleet: { nodes: 5000, allocationsPerNode: 20, watchSeconds: 360 },
   beside: { few: 1000, many: 10_000, watchers: 5000, seconds: 2, instances: [20, 500], tasks: 50 },
-  waiting: { copies: 50, parallel: 10, dispatches: 1000, jobs: 5000, samples: 5 },
+  waiting: { copies: 50, parallel: 10, dispatches: 1000, jobs: 5000, samples: 5, slowSamples: 3 },
 };
 const QUICK = {
   ...FULL,
@@ -79,7 +79,7 @@ const QUICK = {
   mesh: { requests: 3000, connections: 30, megabytes: 50 },
   fleet: { nodes: 300, allocationsPerNode: 10, watchSeconds: 5 },
   beside: { few: 100, many: 300, watchers: 200, seconds: 2, instances: [20, 50], tasks: 5 },
-  waiting: { copies: 4, parallel: 2, dispatches: 10, jobs: 100, samples: 1 },
+  waiting: { copies: 4, parallel: 2, dispatches: 10, jobs: 100, samples: 1, slowSamples: 1 },
 };
 
 /**

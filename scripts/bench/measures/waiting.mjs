@@ -34,6 +34,7 @@ const STAGES = [
 
 export async function run(context) {
   const chosen = chosenNames();
+  const failed = [];
   for (const stage of STAGES) {
     const rows = stage.rows.filter((row) => chosen.includes(row.name) && isPossible(context, row));
     const measure = (engine) => measureStage(context, { ...stage, rows }, engine);
@@ -41,10 +42,12 @@ export async function run(context) {
       if (rows.includes(container)) await withEngine(measure);
       else if (rows.length > 0) await measure();
     } catch (error) {
-      if (!(error instanceof Skipped)) throw error;
       for (const row of rows) leaveOut(context, row, error.message);
+      // The other stages still run, because a run takes long.
+      if (!(error instanceof Skipped)) failed.push(error);
     }
   }
+  if (failed.length > 0) throw failed[0];
 }
 
 function chosenNames() {

@@ -66,8 +66,7 @@ export const variable = {
       const { dataDir } = site.nodes.find(({ id }) => id === NodeID);
       return FILES.map((file) => join(dataDir, "alloc", ID, "t", file));
     });
-    // Fewer samples than in other rows, because Nomad takes seconds for each.
-    return medianOf(Math.ceil(sizes.samples / 2), (index) =>
+    return medianOf(sizes.slowSamples, (index) =>
       durationMs(async () => {
         await write(`value-${index}`);
         await untilAllHave(files, `value-${index}`);

@@ -52,30 +52,34 @@ async function createConsulToken({ address, consul }) {
 export const dns = {
   name: "dns",
   label: () => "a failed check until DNS drops the instance",
-  measure({ agent, nameServer, token }, { samples }) {
+  async measure({ agent, nameServer, token }, { samples }) {
     const resolver = new Resolver();
     resolver.setServers([nameServer]);
     const register = (service) => putWhenReady(agent, "/v1/agent/service/register", service, tokenHeader(token));
-    return medianOf(samples, async (index) => {
-      const Name = `web-${index}`;
-      const listedPorts = async () => (await resolver.resolveSrv(`${Name}.service.consul`)).map(({ port }) => port);
-      const { server, port, fail } = await startInstance();
-      try {
+    const listedPorts = async (name) => (await resolver.resolveSrv(`${name}.service.consul`)).map(({ port }) => port);
+    const instances = await Promise.all(Array.from({ length: samples }, (_, index) => startInstance(`web-${index}`)));
+    try {
+      for (const { name, port } of instances) {
         // A second instance stays, so that an error never counts as a dropped instance.
-        await register({ Name, ID: `${Name}-other`, Port: 1 });
-        await register({ Name, Port: port, Check: { HTTP: `http://127.0.0.1:${port}/`, Interval: "1s" } });
-        await until("two instances in DNS", async () => (await listedPorts().catch(() => [])).length === 2);
-        await fail();
-        return await durationMs(() => until("DNS without it", async () => !(await listedPorts()).includes(port), POLL));
-      } finally {
-        server.close().closeAllConnections();
+        await register({ Name: name, ID: `${name}-other`, Port: 1 });
+        await register({ Name: name, Port: port, Check: { HTTP: `http://127.0.0.1:${port}/`, Interval: "1s" } });
       }
-    });
+      for (const { name } of instances)
+        await until(`${name} twice in DNS`, async () => (await listedPorts(name).catch(() => [])).length === 2);
+      return await medianOf(samples, async (index) => {
+        const { name, port, fail } = instances[index];
+        const isDropped = async () => !(await listedPorts(name)).includes(port);
+        await fail();
+        return durationMs(() => until(`${name} once in DNS`, isDropped, POLL));
+      });
+    } finally {
+      for (const { server } of instances) server.close().closeAllConnections();
+    }
   },
 };
 
 /** A web server that passes its check until `fail` is called. `fail` resolves when a check has got the first error. */
-async function startInstance() {
+async function startInstance(name) {
   let status = 200;
   const server = createServer((_, response) => response.writeHead(status).end());
   await once(server.listen(0, "127.0.0.1"), "listening");
@@ -83,5 +87,5 @@ async function startInstance() {
     status = 500;
     return once(server, "request", { signal: AbortSignal.timeout(30_000) });
   };
-  return { server, port: server.address().port, fail };
+  return { name, server, port: server.address().port, fail };
 }

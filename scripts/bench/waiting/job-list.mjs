@@ -1,5 +1,5 @@
 // The list of many jobs, on the command line and in the web interface.
-import { MISSING_CHROMIUM, CHROMIUM_OPTIONS } from "../../test/chromium.mjs";
+import { CHROMIUM_OPTIONS, MISSING_CHROMIUM } from "../../test/chromium.mjs";
 import { seedJobs } from "../api.mjs";
 import { count } from "../beside.mjs";
 import { Site } from "./site.mjs";
@@ -34,11 +34,11 @@ export const page = {
   name: "page",
   label: ({ jobs }) => `the web interface's first page with ${count(jobs)} jobs`,
   missing: () => MISSING_CHROMIUM,
-  async measure(site, { samples }) {
+  async measure(site, { slowSamples }) {
     const { chromium } = await import("playwright-core");
     const browser = await chromium.launch({ ...CHROMIUM_OPTIONS, args: [...CHROMIUM_OPTIONS.args, ONLY_LOOPBACK] });
     try {
-      return await medianOf(samples, () => timeToFirstRows(browser, site));
+      return await medianOf(slowSamples, () => timeToFirstRows(browser, site));
     } finally {
       await browser.close();
     }
