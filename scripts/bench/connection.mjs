@@ -23,9 +23,9 @@ export class Connection {
     this.headLine = `Host: ${url.host}\r\n${token ? `X-Nomad-Token: ${token}\r\n` : ""}`;
   }
 
-  static async open(address) {
+  static async open(address, timeoutMs) {
     const connection = new Connection(address);
-    await connection.connect();
+    await connection.connect(timeoutMs);
     return connection;
   }
 
@@ -184,9 +184,11 @@ export class Connection {
 /** `count` connections, opened in batches that a listen backlog holds. */
 export async function openConnections(address, count) {
   const connections = [];
+  // On a busy machine, the TLS handshakes of one batch take many seconds.
+  const open = () => Connection.open(address, 60_000);
   while (connections.length < count) {
     const batch = Math.min(200, count - connections.length);
-    connections.push(...(await Promise.all(Array.from({ length: batch }, () => Connection.open(address)))));
+    connections.push(...(await Promise.all(Array.from({ length: batch }, open))));
   }
   return connections;
 }

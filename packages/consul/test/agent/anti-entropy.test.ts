@@ -134,7 +134,7 @@ test("a service that the catalog refuses keeps no other out of it", async () => 
   expect(told).toEqual(["accepted"]);
 });
 
-test("a change after a quiet time is synced at once, and those that follow it wait for the end of a pause", async () => {
+test("a change after a quiet time is synced at once, and the next ones wait for the end of a pause", async () => {
   const synced: string[] = [];
   const callCatalog = (_: string, path: string, body?: unknown): Promise<unknown> => {
     const id = (body as Partial<Instance> | undefined)?.Service?.ID;
