@@ -25,6 +25,7 @@ import * as reads from "./bench/measures/reads.mjs";
 import * as registrations from "./bench/measures/registrations.mjs";
 import * as secure from "./bench/measures/secure.mjs";
 import * as start from "./bench/measures/start.mjs";
+import * as waiting from "./bench/measures/waiting.mjs";
 import * as watchers from "./bench/measures/watchers.mjs";
 import { terminalRatios, terminalTable, writeReport } from "./bench/report.mjs";
 import { prepare, root, steppe } from "./prepare.mjs";
@@ -34,6 +35,7 @@ const measures = [
   nomad,
   secure,
   consul,
+  waiting,
   reads,
   lists,
   registrations,
@@ -56,6 +58,7 @@ if (options.addresses === undefined && (agentScript === steppe || options.only.i
 
 const directory = join(root, `data/bench-${process.pid}`);
 mkdirSync(directory, { recursive: true });
+process.on("exit", () => rmSync(directory, { recursive: true, force: true }));
 const context = new Context({ ...options, directory });
 const busy = loadavg()[0];
 if (busy > cpus().length / 2)
@@ -72,7 +75,6 @@ for (const { name, run } of measures.filter((measure) => options.only.includes(m
     }
   }
 }
-rmSync(directory, { recursive: true, force: true });
 
 context.say("");
 if (context.results.size > 0) console.log(terminalTable(context.results).join("\n"));
