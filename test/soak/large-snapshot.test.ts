@@ -1,5 +1,5 @@
 // Restores a large state into a new server, saves it from there, and compares the rows of both archives. The server's
-// heap has room for the state once, but not twice. STEPPE_ALLOCATIONS=1000000 gives more than 4 GiB of JSON.
+// heap has room for the state once, but not twice. STEPPE_ALLOCATIONS=1025000 gives more than 4 GiB of JSON.
 import { execFile } from "node:child_process";
 import { statSync } from "node:fs";
 import { join } from "node:path";

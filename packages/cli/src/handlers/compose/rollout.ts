@@ -163,7 +163,7 @@ export class Rollout {
     return this.#revert(deployment);
   }
 
-  /** A version without a node has no deadline. While it is the job's, a stopped copy of the old one would not return. */
+  /** A version without a node has no deadline. While it is pending, a stopped copy of the old one cannot return. */
   async #giveUpPlacing(deployment: Deployment | undefined): Promise<number> {
     const { api, out } = this.invocation;
     const isRelease = this.stable !== undefined && this.stable.Version !== this.job.Version;

@@ -165,7 +165,7 @@ export function admitInNamespace(context: ServerContext, request: ParsedRequest,
   const forbidden = namespace
     ? governanceErrors(job, namespace, context.state.get("nodePools", job.NodePool))
     : [`job "${job.ID}" is in nonexistent namespace "${job.Namespace}"`];
-  forbidden.push(...unlimitedMemoryErrors(context.state, job));
+  for (const error of unlimitedMemoryErrors(context.state, job)) forbidden.push(error);
   if (forbidden.length > 0) throw errors.invalidJob({ text: formatErrors(forbidden) });
   requireVolumes(request, job);
   const refusal = domainRefusal(context.state, job);
