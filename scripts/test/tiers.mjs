@@ -73,6 +73,7 @@ export const TIERS = {
       "packages/drivers/test/exec-driver.test.ts",
       "packages/client/test/network/allocation-network.test.ts",
       "packages/controller/test/host-agent.test.ts",
+      "packages/testing/test/forwarded-ports.test.ts",
       "test/clients/",
       "test/cluster-network/",
       "test/cluster/advertised-address.test.ts",
