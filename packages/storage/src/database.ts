@@ -20,7 +20,7 @@ export interface DatabaseBatch {
   put(key: string, value: string, options: TextRecord): unknown;
   del(key: Uint8Array): unknown;
   del(key: string, options: TextKey): unknown;
-  /** With `sync` it resolves when this batch and all earlier writes would survive a power failure. */
+  /** Ends the batch. With `sync` it resolves when this batch and all earlier writes would survive a power failure. */
   write(options?: { readonly sync: boolean }): Promise<void>;
 }
 

@@ -5,6 +5,7 @@ import { Level } from "level";
 
 import type { Database, DatabaseTuning } from "./database.js";
 import { storageErrors } from "./errors.js";
+import { reusedBatches } from "./reused-batches.js";
 
 const GROUP_AND_OTHERS = 0o077;
 const UNUSED_KEY = Buffer.from([0xff, 0xff, 0xff]);
@@ -40,7 +41,7 @@ export async function openDatabase(path: string, tuning: DatabaseTuning): Promis
     // LevelDB drops the error of a manual compaction, and reports it with the next write.
     await database.del(UNUSED_KEY, { sync: true });
   };
-  return opened;
+  return Object.assign(opened, { batch: reusedBatches(database) });
 }
 
 function isLocked(error: unknown): boolean {
