@@ -47,7 +47,9 @@ export class SimulatedNode {
     const beganAt = performance.now();
     try {
       const response = await pending;
-      if (path.endsWith("/allocations")) counts.reported += body.Allocs.filter(isLastReport).length;
+      // The leader refuses a node's first report in each term, and the node sends it again.
+      const isAccepted = path.endsWith("/allocations") && response.data?.RepeatInTerm === undefined;
+      if (isAccepted) counts.reported += body.Allocs.filter(isLastReport).length;
       if (path.includes("/assignments")) for (const row of response.data) if (row.NodeID) this.#noteFullRow(row);
       return response;
     } catch (error) {
