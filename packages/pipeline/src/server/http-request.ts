@@ -102,7 +102,12 @@ export class HttpRequest implements ApiRequest {
     return new Promise((resolve, reject) => {
       const chunks: Buffer[] = [];
       let length = 0;
-      const readEnd = (): void => resolve((this.#body = chunks.length === 1 ? chunks[0] : Buffer.concat(chunks)));
+      const readEnd = (): void => {
+        this.#body = chunks.length === 1 ? chunks[0] : Buffer.concat(chunks);
+        // The listeners stay until the response, and would keep a second copy of each body that waits in a queue.
+        chunks.length = 0;
+        resolve(this.#body);
+      };
       message.on("data", (chunk: Buffer) => {
         length += chunk.length;
         if (length > limitBytes) {
