@@ -22,7 +22,7 @@ if (process.env.npm_package_resolved !== undefined) {
   recordRevision(join(out, "program"));
   cpSync(join(cli, "bin/program.mjs"), join(out, "program.mjs"));
   cpSync(join(cli, "bin/package.json"), join(out, "package.json"));
-  cpSync(join(cli, "bin/heap-size.sh"), join(out, "heap-size.sh"));
+  cpSync(join(cli, "bin/node-flags.sh"), join(out, "node-flags.sh"));
   cpSync(join(cli, "bin/installed.js"), join(out, "steppe.js"));
   chmodSync(join(out, "steppe.js"), 0o755);
 }

@@ -2,9 +2,9 @@
 # Starts the program with the Node that came with it.
 here=$(dirname "$(readlink -f "$0")")
 steppe_program=$here/../lib/node_modules/steppe/dist
-steppe_heap=
+steppe_flags=
 if [ "$1" = agent ]; then
-  . "$steppe_program/heap-size.sh"
-  steppe_size_heap ""
+  . "$steppe_program/node-flags.sh"
+  steppe_choose_flags ""
 fi
-exec "$here/node" $steppe_heap "$steppe_program/steppe.js" "$@"
+exec "$here/node" $steppe_flags "$steppe_program/steppe.js" "$@"

@@ -2,8 +2,8 @@
 // The `steppe` command of an installed package, which contains only the bundles. A checkout uses steppe.js.
 // It is CommonJS, because starting Node's loader of ES modules would take most of a short command's time.
 async function startAgent() {
-  const { resizeHeap, runProgram } = await import("./program.mjs");
-  await resizeHeap();
+  const { restartWithNodeFlags, runProgram } = await import("./program.mjs");
+  await restartWithNodeFlags();
   runProgram(`${__dirname}/program/agent.cjs`);
 }
 

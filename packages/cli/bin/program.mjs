@@ -10,19 +10,21 @@ import { crc32 } from "node:zlib";
 const CHECKSUM_BYTES = 4;
 
 /**
- * Replaces this process with one whose heap follows the machine's memory, unless the user has chosen a size. Node 20
- * cannot replace a process, so its default applies there. The launcher of the packages passes the size itself.
+ * Replaces this process with one whose heap and threads fit the machine, unless the user has chosen their sizes.
+ * Node 20 cannot replace a process, so its defaults apply there. The launcher of the packages passes the flags itself.
  */
-export async function resizeHeap() {
+export async function restartWithNodeFlags() {
   const { execPath, execArgv, argv, platform, connected } = process;
   // The channel to a parent that forked this process would not survive.
   if (process.execve === undefined || platform !== "linux" || connected) return;
   if (execArgv.some((flag) => /^--max[-_]old[-_]space[-_]size/.test(flag))) return;
   const { spawnSync } = await import("node:child_process");
-  const script = '. "$0"; steppe_size_heap ""; printf %s "$steppe_heap"';
-  const file = fileURLToPath(new URL("heap-size.sh", import.meta.url));
-  const { stdout: flag } = spawnSync("/bin/sh", ["-c", script, file], { encoding: "utf8" });
-  if (flag) process.execve(execPath, [execPath, flag, ...execArgv, ...argv.slice(1)], process.env);
+  const script = '. "$0"; steppe_choose_flags ""; printf %s "$steppe_flags"';
+  const file = fileURLToPath(new URL("node-flags.sh", import.meta.url));
+  // The new process runs this function too, and must find no flag missing.
+  const env = { NODE_OPTIONS: [process.env.NODE_OPTIONS, ...execArgv].join(" ") };
+  const { stdout: flags } = spawnSync("/bin/sh", ["-c", script, file], { env, encoding: "utf8" });
+  if (flags) process.execve(execPath, [execPath, ...flags.split(" "), ...execArgv, ...argv.slice(1)], process.env);
 }
 
 /** Runs the bundle at this path. */

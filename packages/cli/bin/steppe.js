@@ -17,8 +17,8 @@ if (bundledMs === 0 && compiledMs === 0) {
 
 /** An agent needs most of the program at once. Any other command loads only a few chunks. */
 async function startAgent() {
-  const { resizeHeap, runProgram } = await import("./program.mjs");
-  await resizeHeap();
+  const { restartWithNodeFlags, runProgram } = await import("./program.mjs");
+  await restartWithNodeFlags();
   if (bundledMs > compiledMs) runProgram(join(packages, "cli/dist/program/agent.cjs"));
   else await import("../dist/process.js");
 }

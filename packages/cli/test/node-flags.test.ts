@@ -21,9 +21,9 @@ function write(files: Record<string, string | number>): void {
   }
 }
 
-function heapFlag(env: Record<string, string> = {}): string {
-  const script = '. "$0"; steppe_size_heap "$1"; printf %s "$steppe_heap"';
-  return execFileSync("/bin/sh", ["-c", script, bin("heap-size.sh"), root], { env, encoding: "utf8" });
+function chosenFlags(env: Record<string, string> = {}): string {
+  const script = '. "$0"; steppe_choose_flags "$1"; printf %s "$steppe_flags"';
+  return execFileSync("/bin/sh", ["-c", script, bin("node-flags.sh"), root], { env, encoding: "utf8" });
 }
 
 test.each([
@@ -42,31 +42,48 @@ test.each([
 ])("the heap of %s", (_, cgroup, limits, mebibytes) => {
   write({ "proc/meminfo": "MemTotal:       16777216 kB\nMemFree: 1 kB", "proc/self/cgroup": cgroup });
   for (const [path, limit] of Object.entries(limits)) write({ [`sys/fs/cgroup/${path}`]: limit });
-  expect(heapFlag()).toBe(`--max-old-space-size=${mebibytes}`);
-  expect(heapFlag({ NODE_OPTIONS: "--no-warnings --max_old_space_size=100" })).toBe("");
+  expect(chosenFlags()).toBe(`--max-old-space-size=${mebibytes}`);
+  expect(chosenFlags({ NODE_OPTIONS: "--no-warnings --max_old_space_size=100" })).toBe("");
+});
+
+test.each([
+  [1, " --v8-pool-size=0"],
+  [4, " --v8-pool-size=0"],
+  [5, ""],
+])("on %i processors, V8's threads leave one for the event loop", (processors, flag) => {
+  write({ "proc/meminfo": "MemTotal: 1048576 kB", "proc/self/cgroup": "0::/" });
+  for (let cpu = 0; cpu < processors; cpu++) write({ [`sys/devices/system/cpu/cpu${cpu}/online`]: 1 });
+  expect(chosenFlags()).toBe(`--max-old-space-size=512${flag}`);
+  expect(chosenFlags({ NODE_OPTIONS: "--max-old-space-size=100" })).toBe(flag.trim());
+  expect(chosenFlags({ NODE_OPTIONS: "--v8-pool-size=2" })).toBe("--max-old-space-size=512");
 });
 
 test("without /proc, Node's default applies", () => {
-  expect(heapFlag()).toBe("");
+  expect(chosenFlags()).toBe("");
 });
 
 /** Runs the command through a link. A stand-in for `process.execve`, which Node 20 lacks, prints its arguments. */
-function restartsWith(flags, ...args) {
+function restartsWith(flags, args, options = "") {
   write({
     "execve.cjs": "process.execve = (_, args) => { console.log(JSON.stringify(args.slice(1))); process.exit(); };",
   });
   const link = join(mkdtempSync(join(root, "bin-")), "nomad");
   symlinkSync(bin("steppe.js"), link);
-  const env = { NODE_OPTIONS: `--require=${join(root, "execve.cjs")}` };
+  const env = { NODE_OPTIONS: `--require=${join(root, "execve.cjs")} ${options}` };
   const { stdout } = spawnSync(process.execPath, [...flags, link, ...args], { env, encoding: "utf8" });
   return stdout.startsWith("[") ? JSON.parse(stdout.replaceAll(link, "LINK")) : undefined;
 }
 
 test("the command restarts an agent with a sized heap, unless the user has chosen a size", () => {
   const flag = expect.stringMatching(/^--max-old-space-size=\d+$/);
-  expect(restartsWith([], "agent", "-help", "a b")).toEqual([flag, "LINK", "agent", "-help", "a b"]);
-  expect(restartsWith(["--max-old-space-size=300"], "agent", "-help")).toBeUndefined();
-  expect(restartsWith([], "version")).toBeUndefined();
+  const args = ["agent", "-help", "a b"];
+  expect(restartsWith([], args, "--v8-pool-size=2")).toEqual([flag, "LINK", ...args]);
+  expect(restartsWith(["--max-old-space-size=300"], args)).toBeUndefined();
+  expect(restartsWith([], ["version"])).toBeUndefined();
+});
+
+test("an agent that was restarted for its threads alone is not restarted again", () => {
+  expect(restartsWith(["--v8-pool-size=0"], ["agent", "-help"], "--max-old-space-size=300")).toBeUndefined();
 });
 
 test("the command is run by Node itself: a shell would drop variables such as NOMAD_VAR_my-name", () => {
