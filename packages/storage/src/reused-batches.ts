@@ -2,7 +2,7 @@ import type { DatabaseBatch } from "./database.js";
 
 type Bytes = Uint8Array | string;
 
-/** The methods that `abstract-level` documents for implementations of a batch. Unlike `write`, none of them closes it. */
+/** The methods that `abstract-level` documents for implementations of a batch. Unlike `write`, none closes it. */
 interface NativeBatch {
   _put(key: Bytes, value: Bytes): void;
   _del(key: Bytes): void;
