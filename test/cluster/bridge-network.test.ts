@@ -8,6 +8,7 @@ import { findNodeNetworks } from "../../packages/client/src/network/node-network
 import { quietLogger } from "../../packages/client/test/fixtures.js";
 import { until } from "../until.js";
 import { type AgentPlan, Processes } from "./processes.js";
+import { freeNetworkNumber } from "../ports.js";
 import { unlessMissing } from "../prerequisite.js";
 
 const { attributes } = await findNodeNetworks({}, quietLogger);
@@ -15,7 +16,7 @@ const missing = attributes["steppe.bridge.missing"] ?? (existsSync("/usr/sbin/ip
 const withBridge = unlessMissing(missing).describe;
 
 /** Runs of this test on one machine share its interfaces: each has names and addresses of its own. */
-const NUMBER = process.pid % 250;
+const NUMBER = await freeNetworkNumber();
 const BRIDGE = `steppe${NUMBER}`;
 const SUBNET = `10.213.${NUMBER}`;
 const SUBNET_IPV6 = `fd6e:6f6d:${NUMBER}:`;

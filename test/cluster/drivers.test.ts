@@ -10,6 +10,7 @@ import { afterAll, afterEach, beforeAll, expect, test } from "@jest/globals";
 import { Engine } from "../../packages/drivers/src/engine/engine.js";
 import { Engines, missingForEngines } from "../engines.js";
 import { buildGuest, missingForGuests } from "../guest.js";
+import { freeNetworkNumber } from "../ports.js";
 import { unlessMissing } from "../prerequisite.js";
 import { until } from "../until.js";
 import { Processes } from "./processes.js";
@@ -17,7 +18,8 @@ import { Processes } from "./processes.js";
 const sample = (name: string) =>
   JSON.parse(readFileSync(new URL(`../../cluster/jobs/${name}.json`, import.meta.url), "utf8")).Job;
 
-const BRIDGE = `steppe-g${process.pid % 250}`;
+const NUMBER = await freeNetworkNumber();
+const BRIDGE = `steppe-g${NUMBER}`;
 const PAUSE_IMAGE = "localhost/pause:1";
 const RESTART_AT_ONCE = { Attempts: 5, Delay: 100e6, Interval: 3_600e9, Mode: "fail" };
 
@@ -38,7 +40,7 @@ unlessMissing(missingForEngines || missingForGuests).describe("drivers on a node
       "nomad-driver-podman": { config: { socket } },
       qemu: { config: { image_paths: [images] } },
     };
-    const client = { bridge_network_name: BRIDGE, bridge_network_subnet: `10.215.${process.pid % 250}.0/24` };
+    const client = { bridge_network_name: BRIDGE, bridge_network_subnet: `10.215.${NUMBER}.0/24` };
     cluster = await Processes.layOut(
       [
         { name: "s", region: "global", role: "server" },

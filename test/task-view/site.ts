@@ -22,6 +22,7 @@ import { Machine } from "../cluster/node-agent/machine.js";
 import { Engines, missingForEngines } from "../engines.js";
 import { startPeer } from "../peers/peer.js";
 import { Target } from "../peers/target.js";
+import { freeNetworkNumber } from "../ports.js";
 import { missingPrograms } from "../prerequisite.js";
 import { until } from "../until.js";
 
@@ -31,7 +32,7 @@ export const missingForSite =
   (missingPrograms("docker", "java", "javac", "ip") ?? (existsSync(CNI_PATH) ? undefined : "needs the CNI plugins"));
 
 /** Runs on one machine share its interfaces, so each has its own names and addresses. */
-const NUMBER = process.pid % 250;
+const NUMBER = await freeNetworkNumber();
 const network = (name: string, second: number) => ({ name: `${name}${NUMBER}`, prefix: `10.${second}.${NUMBER}` });
 export const BRIDGES = { group: network("view", 214), cni: network("viewc", 215), engine: network("viewd", 216) };
 

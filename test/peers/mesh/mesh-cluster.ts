@@ -10,7 +10,7 @@ import type { Allocation, Job } from "@steppe/structs";
 import { findNodeNetworks } from "../../../packages/client/src/network/node-networks.js";
 import { quietLogger } from "../../../packages/client/test/fixtures.js";
 import { Processes } from "../../cluster/processes.js";
-import { freePorts } from "../../ports.js";
+import { freeNetworkNumber, freePorts } from "../../ports.js";
 import { until } from "../../until.js";
 import { Target } from "../target.js";
 
@@ -19,7 +19,7 @@ export const missingBridge =
   attributes["steppe.bridge.missing"] ?? (existsSync("/usr/sbin/ip") ? undefined : "iproute2 is not installed");
 
 /** Runs of this test on one machine share its interfaces: each has names and addresses of its own. */
-const NUMBER = process.pid % 250;
+const NUMBER = await freeNetworkNumber();
 const INTERFACE = `mesh${NUMBER}`;
 const NODES = ["a", "b"];
 export const NODE_ADDRESS = `198.19.${NUMBER}.1`;

@@ -34,6 +34,7 @@ import {
   removeTemporaryDirectories,
   temporaryDirectory,
 } from "../fixtures.js";
+import { freeNetworkNumber } from "../../../../test/ports.js";
 import { unlessMissing } from "../../../../test/prerequisite.js";
 
 afterEach(removeTemporaryDirectories);
@@ -196,7 +197,8 @@ withNamespaces("a group with no network but its own", () => {
 
   const withBridge = unlessMissing(found.attributes["steppe.bridge.missing"]);
   withBridge.test("leaves no rules, addresses and namespace where a plugin fails", async () => {
-    const [name, subnet] = [`steppe-f${process.pid % 250}`, `10.212.${process.pid % 250}`];
+    const number = await freeNetworkNumber();
+    const [name, subnet] = [`steppe-f${number}`, `10.212.${number}`];
     const list = bridgeList({ bridge_network_name: name, bridge_network_subnet: `${subnet}.0/24` });
     const directory = await temporaryDirectory();
     await writeFile(path.join(directory, "broken"), '#!/bin/sh\ncat >/dev/null; test "$CNI_COMMAND" = DEL');

@@ -25,12 +25,13 @@ import {
 } from "../fixtures.js";
 import { findEngine, IMAGE } from "../../../drivers/test/docker/engine-socket.js";
 import { until } from "../../../../test/until.js";
+import { freeNetworkNumber, freePorts } from "../../../../test/ports.js";
 import { unlessMissing } from "../../../../test/prerequisite.js";
 
 const run = promisify(execFile);
 const found = await findEngine();
 const endpoint = "endpoint" in found ? found.endpoint : "";
-const number = process.pid % 250;
+const number = await freeNetworkNumber();
 const bridge = `steppe-d${number}`;
 const networks = await findNodeNetworks(
   { bridge_network_name: bridge, bridge_network_subnet: `10.214.${number}.0/24` },
@@ -40,7 +41,7 @@ const missing = "missing" in found ? found.missing : networks.attributes["steppe
 const withBoth = unlessMissing(missing).describe;
 
 const INFRA_IMAGE = `localhost/steppe-test-pause:${process.pid}`;
-const HOST_PORT = 33_000 + number;
+const HOST_PORT = await freePorts();
 const options = { owner: `test-${process.pid}`, clock: systemClock, logger: quietLogger };
 const docker = createDockerDriver({
   config: { plugin: { docker: { config: { endpoint, infra_image: INFRA_IMAGE } } } },
