@@ -77,10 +77,10 @@ export class Transaction implements Txn {
       (row as AnyRow).CreateIndex = before?.CreateIndex ?? this.index;
       (row as AnyRow).ModifyIndex = this.index;
     }
-    data.spec.compact?.(row as AnyRow, before);
-    freeze(row as object, this.freezeMode);
-    this.write(table, key, before, row as AnyRow);
-    return row;
+    const stored = data.spec.compact?.(row as AnyRow, before) ?? (row as AnyRow);
+    freeze(stored, this.freezeMode);
+    this.write(table, key, before, stored);
+    return stored as RowOf<T>;
   }
 
   delete(table: TableName, key: string): boolean {

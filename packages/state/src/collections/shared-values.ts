@@ -2,8 +2,8 @@ import { jsonText } from "./json-text.js";
 
 // Rows share one copy of equal values, to save memory. The content stays the same, so servers may share differently.
 
-/** Longer texts rarely repeat, and V8 hashes very long ones by their length alone. */
-const TEXT_LENGTH_MAX = 4096;
+/** V8 hashes longer texts by their length alone, so a lookup would compare with all others of that length. */
+const TEXT_LENGTH_MAX = 16_000;
 const CACHE_CHARACTERS_MAX = 1024 * 1024;
 const DEPTH_MAX = 3;
 
@@ -13,9 +13,37 @@ export function sharedString(text: string): string {
   return Object.keys({ __proto__: null, [text]: 0 })[0] as string;
 }
 
-const objectsByJson = new Map<string, object>();
-let cachedCharacters = 0;
 const repeated = new WeakSet<object>();
+
+/** Whether a `SharedCache` has returned this object more than once. */
+export const isShared = (value: object): boolean => repeated.has(value);
+
+/** Recently used objects by a text that determines their content. Its size is bounded. */
+export class SharedCache<T extends object> {
+  readonly #byText = new Map<string, T>();
+  #characters = 0;
+
+  /** The cached object for this text, or else a new one. */
+  shared(text: string, create: () => T): T {
+    const known = this.#byText.get(text);
+    if (known !== undefined) {
+      repeated.add(known);
+      return known;
+    }
+    const value = create();
+    if (text.length > TEXT_LENGTH_MAX) return value;
+    this.#characters += text.length;
+    // A full cache is emptied to drop the values that never repeat. One that repeats is cached again on its next use.
+    if (this.#characters > CACHE_CHARACTERS_MAX) {
+      this.#byText.clear();
+      this.#characters = text.length;
+    }
+    this.#byText.set(text, value);
+    return value;
+  }
+}
+
+const objects = new SharedCache<object>();
 
 /**
  * Returns an object with the same JSON as `value`, from the cache if possible. The caller must not change it.
@@ -23,22 +51,7 @@ const repeated = new WeakSet<object>();
  * resources unique, but the resources of its tasks repeat.
  */
 export function sharedObject<T extends object>(value: T, depth = 0): T {
-  const json = jsonText(value);
-  const known = objectsByJson.get(json);
-  if (known !== undefined) {
-    repeated.add(known);
-    return known as T;
-  }
-  const copy = depth < DEPTH_MAX ? withSharedParts(value, depth + 1) : value;
-  if (json.length > TEXT_LENGTH_MAX) return copy;
-  cachedCharacters += json.length;
-  // A full cache is emptied to drop the values that never repeat. A value that repeats is cached again on its next use.
-  if (cachedCharacters > CACHE_CHARACTERS_MAX) {
-    objectsByJson.clear();
-    cachedCharacters = json.length;
-  }
-  objectsByJson.set(json, copy);
-  return copy;
+  return objects.shared(jsonText(value), () => (depth < DEPTH_MAX ? withSharedParts(value, depth + 1) : value)) as T;
 }
 
 function withSharedParts<T extends object>(value: T, depth: number): T {
@@ -49,6 +62,3 @@ function withSharedParts<T extends object>(value: T, depth: number): T {
   }
   return copy as T;
 }
-
-/** Whether `sharedObject` has returned this object more than once. */
-export const isShared = (value: object): boolean => repeated.has(value);

@@ -52,8 +52,7 @@ function* tablesFromRows(
 ): Generator<void, TableSet> {
   const loader = new TableLoader(freezeMode);
   for (const { Table, Rows } of parts) {
-    // The loader writes into allocations, but the staged rows belong to the live state until it is replaced.
-    for (const row of Rows) loader.addRow(Table as TableName, Table === "allocations" ? { ...row } : row);
+    for (const row of Rows) loader.addRow(Table as TableName, row);
     yield;
   }
   const indexOffset = Math.max(live.indexOffset, index - appliedIndex);

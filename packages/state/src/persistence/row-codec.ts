@@ -36,10 +36,10 @@ export class TableLoader {
     this.addRow(table, JSON.parse(text) as AnyRow);
   }
 
-  /** Adds a parsed row. `finish` freezes it and, if it is an allocation, replaces its `Job`. */
-  addRow(table: TableName, row: AnyRow): void {
+  /** Adds a parsed row, which `finish` freezes. An allocation is copied, so the given one stays as it is. */
+  addRow(table: TableName, given: AnyRow): void {
     const data = this.tables.tables[table];
-    data.spec.compact?.(row);
+    const row = data.spec.compact?.(given) ?? given;
     const key = data.spec.key(row);
     // A hand-edited snapshot may contain a row twice. The last one wins, in the indexes too.
     data.replace(key, data.get(key), row);

@@ -24,8 +24,8 @@ export interface TableSpec<Row, Indexes extends string = string> {
   readonly setsRowIndexes: boolean;
   /** The form of the row on disk, in snapshots and in the hash. By default, the row itself. */
   readonly persisted?: (row: Row) => unknown;
-  /** Replaces fields of a new row by equal values that take less memory. `before` is the row that it replaces. */
-  readonly compact?: (row: Row, before?: Row) => void;
+  /** An equal copy of a new row that takes less memory, which is stored instead. `before` is the row it replaces. */
+  readonly compact?: (row: Row, before?: Row) => object;
   /** How many recent changes are kept in memory for `StateStore.changesSince`; none by default. */
   readonly changesKept?: number;
   /** Older servers lack the table. The state's hash omits it while it is empty, so that all servers agree. */

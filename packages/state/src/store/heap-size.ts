@@ -1,5 +1,5 @@
-import { packedLayout } from "../collections/packed-list.js";
 import { isShared } from "../collections/shared-values.js";
+import { encodedValuesOf, isEncodedField } from "../schema/compact-allocation.js";
 import type { ReadView } from "../schema/read-view.js";
 import type { AnyRow } from "../schema/table-data.js";
 import type { TableSpec } from "../schema/table-spec.js";
@@ -21,20 +21,26 @@ const BOXED_NUMBER_BYTES = 16;
 const TREE_ENTRY_BYTES = 80;
 const TWO_BYTE_CHARACTER = /[\u0100-\uffff]/;
 
+type Fields = Record<string, unknown>;
+
 const specOf = (table: TableName): TableSpec<AnyRow> => tables[table] as unknown as TableSpec<AnyRow>;
 
 /** The approximate heap of a row of a snapshot once it is stored, with its entries in the table's indexes. */
 export function rowHeapBytes(table: TableName, row: object): number {
-  const { compact } = specOf(table);
-  if (compact === undefined) return storedRowBytes(table, row);
-  const copy = { ...row };
-  compact(copy);
-  return storedRowBytes(table, copy);
+  return storedRowBytes(table, specOf(table).compact?.(row) ?? row);
 }
 
 function storedRowBytes(table: TableName, row: object): number {
   const entries = Object.values(specOf(table).indexes).map(({ grouped }) => (grouped ? WORD_BYTES : TREE_ENTRY_BYTES));
-  return entries.reduce<number>((sum, bytes) => sum + bytes, TREE_ENTRY_BYTES) + objectBytes(row);
+  return entries.reduce<number>((sum, bytes) => sum + bytes, TREE_ENTRY_BYTES) + rowBytes(row);
+}
+
+function rowBytes(row: object): number {
+  const encoded = encodedValuesOf(row);
+  if (encoded === undefined) return objectBytes(row);
+  // The job of an allocation is a row of its own.
+  const fields = Object.keys(row).filter((field) => field !== "Job" && !isEncodedField(row, field));
+  return objectBytes([encoded.variables, encoded.template, ...fields.map((field) => (row as Fields)[field])]);
 }
 
 /** The approximate heap of a JSON value. It is not recursive, because a client can nest values deeply. */
@@ -43,9 +49,7 @@ export function objectBytes(root: object): number {
   const pending = [root];
   for (let next = pending.pop(); next !== undefined; next = pending.pop()) {
     bytes += Array.isArray(next) ? ARRAY_BYTES : OBJECT_BYTES;
-    const packed = packedLayout(next);
-    if (packed !== undefined) bytes += 2 * ARRAY_BYTES + packed.slots * WORD_BYTES;
-    for (const value of packed?.values ?? ((Array.isArray(next) ? next : Object.values(next)) as unknown[])) {
+    for (const value of (Array.isArray(next) ? next : Object.values(next)) as unknown[]) {
       bytes += WORD_BYTES;
       if (typeof value === "string") bytes += stringBytes(value);
       else if (typeof value === "number") bytes += value === (value | 0) ? 0 : BOXED_NUMBER_BYTES;
@@ -69,13 +73,12 @@ export function* stateHeapBytes(view: ReadView, samplesMax = Infinity): Generato
   for (const table of tableNames) {
     const count = view.count(table);
     if (count === 0 || table === "restoreParts") continue;
-    const { persisted } = specOf(table);
     const stride = Math.max(1, Math.ceil(count / samplesMax));
     let [position, samples, bytes] = [0, 0, 0];
     for (const row of view.scan(table) as Iterable<AnyRow>) {
       if (position++ % stride !== 0) continue;
       samples++;
-      bytes += storedRowBytes(table, persisted ? (persisted(row) as object) : row);
+      bytes += storedRowBytes(table, row);
       yield;
     }
     total += (bytes * count) / samples;

@@ -1,3 +1,4 @@
+import { encodedValuesOf, isEncodedField } from "../schema/compact-allocation.js";
 import type { Change } from "../transaction.js";
 import { objectBytes, stringBytes, WORD_BYTES } from "./heap-size.js";
 
@@ -17,8 +18,9 @@ export class RetainedBytes {
   of({ table, before, after }: Change): number {
     if (before === undefined) return CHANGE_BYTES;
     const [oldRow, newRow] = [before, after] as unknown as [Record<string, unknown>, Record<string, unknown>?];
-    let bytes = CHANGE_BYTES;
+    let bytes = CHANGE_BYTES + stringBytes(encodedValuesOf(oldRow)?.variables ?? "");
     for (const field in oldRow) {
+      if (isEncodedField(oldRow, field)) continue;
       const value = oldRow[field];
       bytes += WORD_BYTES;
       // Equal strings may be separate copies, so they always count.

@@ -1,10 +1,9 @@
 import { expect, test } from "@jest/globals";
 import fc from "fast-check";
 
-import { compactAllocation } from "../../src/schema/compact-allocation.js";
+import { compactAllocation, encodedValuesOf } from "../../src/schema/compact-allocation.js";
 import { freshRowHash } from "../../src/persistence/content-hash.js";
 import { FlatEntries, GroupedEntries, type IndexEntries } from "../../src/collections/index-entries.js";
-import { isPacked } from "../../src/collections/packed-list.js";
 import type { Allocation } from "../../src/schema/rows.js";
 import { TableSet } from "../../src/schema/table-data.js";
 import { allocation, job, uuid } from "../fixtures.js";
@@ -14,6 +13,7 @@ const { value: json } = fc.letrec((tie) => ({
   value: fc.oneof(
     { maxDepth: 6 },
     fc.constantFrom(0, 1, null, true, "", "00000000-0000-0000-0000-000000000000", uuid(1), "__proto__", "7"),
+    fc.constantFrom("2026-01-01T00:00:58.827Z", "12,34", "10\n20\t30", `"${uuid(2)}"`, 1e21, -1.5e-17),
     fc.double({ noNaN: true, noDefaultInfinity: true }),
     fc.string({ unit: "binary" }),
     fc.array(tie("value"), { maxLength: 3 }),
@@ -28,20 +28,23 @@ test("a compacted allocation has the same JSON and the same hash, whatever its f
     NodeName: json,
     AllocatedResources: json,
     NetworkStatus: json,
+    DeploymentStatus: json,
+    TaskResources: json,
     Metrics: withList("ScoreMetaData"),
-    TaskStates: fc.dictionary(fc.string(), withList("Events"), { maxKeys: 2 }),
+    TaskStates: fc.oneof(
+      json,
+      fc.dictionary(fc.oneof(fc.constantFrom("__proto__", "12"), fc.string()), withList("Events"), { maxKeys: 3 }),
+    ),
   });
   const tables = new TableSet();
   fc.assert(
     fc.property(fields, (given) => {
       const text = JSON.stringify({ ...allocation({ Job: job() }), ...given });
       const original = JSON.parse(text) as Allocation;
-      const row = { ...original };
-      // Twice, as a restore does it.
-      for (let pass = 0; pass < 2; pass++) {
-        compactAllocation(row);
-        expect(JSON.stringify(row)).toBe(text);
-      }
+      const first = compactAllocation(original);
+      // A restore copies a compact row, and a command spreads one.
+      const row = compactAllocation(first);
+      for (const copy of [first, row, compactAllocation({ ...row }, row)]) expect(JSON.stringify(copy)).toBe(text);
       expect(freshRowHash(tables, "allocations", row)).toEqual(freshRowHash(tables, "allocations", original));
       expect(JSON.stringify(original)).toBe(text);
     }),
@@ -49,17 +52,17 @@ test("a compacted allocation has the same JSON and the same hash, whatever its f
   );
 });
 
-test("allocations share equal resources, and pack their events", () => {
+test("allocations share equal resources, and all of their task states but the numbers", () => {
   const [a, b] = [20_001, 20_002].map((Value) => {
     const AllocatedResources = { Tasks: { t: { Cpu: { CpuShares: 100 } } }, Shared: { Ports: [{ Value }] } };
     const TaskStates = { t: { State: "running", Events: [{ Type: "Started", Time: Value }] } };
-    const row = allocation({ AllocatedResources, TaskStates } as never);
-    compactAllocation(row);
-    return row;
+    return compactAllocation(allocation({ AllocatedResources, TaskStates } as never));
   }) as [Allocation, Allocation];
   expect(a.AllocatedResources.Tasks).toBe(b.AllocatedResources.Tasks);
   expect(b.AllocatedResources.Shared.Ports).toEqual([{ Value: 20_002 }]);
-  expect(isPacked(b.TaskStates?.["t"] ?? {})).toBe(true);
+  expect(encodedValuesOf(b)?.template).toBe(encodedValuesOf(a)?.template);
+  expect(encodedValuesOf(b)?.variables.trim()).toBe("20002");
+  expect(a.TaskStates?.["t"]?.Events).toEqual([{ Type: "Started", Time: 20_001 }]);
   expect(b.TaskStates).toEqual({ t: { State: "running", Events: [{ Type: "Started", Time: 20_002 }] } });
 });
 

@@ -1,5 +1,6 @@
 import { beforeEach, describe, expect, test } from "@jest/globals";
 import { decodeCommand, encodeCommand, jobKey, versionKey } from "../../../src/index.js";
+import { encodedValuesOf } from "../../../src/schema/compact-allocation.js";
 import { allocation, deployment, evaluation, job, plan, TestStore, uuid } from "../../fixtures.js";
 
 let store: TestStore;
@@ -76,7 +77,9 @@ describe("planApply", () => {
       AllocModifyIndex: 2,
     });
     expect(alloc(2)).toMatchObject({ ID: uuid(2, "a"), NodeName: "other", Resources: { CPU: 20, MemoryMB: 10 } });
-    expect(alloc(2)?.Resources).toBe(alloc(1)?.Resources);
+    const [first, second] = [1, 2].map((id) => encodedValuesOf(alloc(id) ?? {})?.template);
+    expect(first?.join()).toContain('"MemoryMB"');
+    expect(second).toBe(first);
   });
 
   test("allocations share their job's row, of the version they name", () => {
