@@ -9,6 +9,7 @@ import { readArguments } from "./bench/arguments.mjs";
 import { agentScript } from "./bench/cluster.mjs";
 import { Context, Skipped } from "./bench/context.mjs";
 import * as backlog from "./bench/measures/backlog.mjs";
+import * as capacity from "./bench/measures/capacity.mjs";
 import * as comparison from "./bench/measures/comparison.mjs";
 import * as consul from "./bench/measures/consul.mjs";
 import * as endurance from "./bench/measures/endurance.mjs";
@@ -48,6 +49,7 @@ const measures = [
   mesh,
   endurance,
   fleet,
+  capacity,
   backlog,
   comparison,
 ];

@@ -11,8 +11,9 @@ export const USAGE = `Usage: npm run bench -- [options]
                        reads, lists, registrations, raft, watchers, kv, placements, failover, start,
                        mesh (sidecars and the proxies of the consul on the PATH, alternately);
                        only where they are named: endurance (ten minutes of full load), fleet (5,000 simulated
-                       nodes; ten minutes), backlog (a new job beside 100,000 blocked ones), and comparison
-                       (this checkout against BENCH_AGENT, both at the same time);
+                       nodes; ten minutes), capacity (a million running allocations; 40 minutes, 16 GiB), backlog
+                       (a new job beside 100,000 blocked ones), and comparison (this checkout against BENCH_AGENT,
+                       both at the same time);
                        waiting (what people wait for, with real nodes, beside nomad and consul; also only by name)
   --node FILE[,FILE]   beside Nomad and Consul, run Steppe on each of these Node programs (default: this one)
   --rounds N           repeat each measurement N times (default 3, and 9 beside Nomad and Consul, where a ratio
@@ -28,6 +29,7 @@ export const USAGE = `Usage: npm run bench -- [options]
 
 wrk is used for plain GETs where it is installed; BENCH_ENGINE=node takes the built-in client instead.
 BENCH_FLEET=NODES,ALLOCATIONS_PER_NODE,SECONDS sizes the fleet, and the time for which it is watched after a failover.
+BENCH_CAPACITY=NODES,ALLOCATIONS_PER_NODE,SERVERS sizes the measurement of capacity.
 BENCH_WAITING=ROW[,ROW] measures only these rows of waiting: process, container, drain, update, variable, dispatch,
 status, page, dns.
 BENCH_AGENT=FILE starts that script (as FILE agent -config=...) instead of this checkout's.`;
@@ -56,6 +58,8 @@ const FULL = {
   enduranceSeconds: 600,
   mesh: { requests: 30_000, connections: 200, megabytes: 500 },
   fleet: { nodes: 5000, allocationsPerNode: 20, watchSeconds: 360 },
+  capacity: { nodes: 10_000, allocationsPerNode: 100, servers: 3 },
+  capacityRestSeconds: 60,
   beside: { rounds: 9, few: 1000, many: 10_000, watchers: 5000, seconds: 1, instances: [20, 500], tasks: 50 },
   waiting: { copies: 50, parallel: 10, dispatches: 1000, jobs: 5000, samples: 5, slowSamples: 3 },
 };
@@ -81,6 +85,8 @@ const QUICK = {
   enduranceSeconds: 20,
   mesh: { requests: 3000, connections: 30, megabytes: 50 },
   fleet: { nodes: 300, allocationsPerNode: 10, watchSeconds: 5 },
+  capacity: { nodes: 100, allocationsPerNode: 10, servers: 3 },
+  capacityRestSeconds: 1,
   beside: { rounds: 1, few: 100, many: 300, watchers: 200, seconds: 1, instances: [20, 50], tasks: 5 },
   waiting: { copies: 4, parallel: 2, dispatches: 10, jobs: 100, samples: 1, slowSamples: 1 },
 };

@@ -158,6 +158,25 @@ section("A fleet of simulated node agents on 3 servers", [
   ["fleet.restart", "the killed server is back after", "ms", undefined, true],
   ["fleet.restart.allocation", "  its heap for a running allocation", "B", 2_048, true],
 ]);
+
+section("The largest state: a simulated fleet in which every allocation runs", [
+  ...[
+    ["place", "allocations placed", "/s"],
+    ["deliver", "allocations fetched and reported by nodes", "/s"],
+    ["rest", "at rest for", "ms"],
+    ["save", "snapshot saved in", "ms"],
+  ].flatMap(([id, label, unit]) => [
+    [`capacity.${id}`, label, unit, undefined, unit === "ms"],
+    [`capacity.${id}.stall`, "  longest stall of a server", "ms", 1_000, true],
+    [`capacity.${id}.elections`, "  elections", "", 0, true],
+    [`capacity.${id}.memory`, "  memory of the largest server", "MiB", undefined, true],
+  ]),
+  ["capacity.file", "size of the snapshot", "MiB", undefined, true],
+  ["capacity.restore", "restored into a new server in", "ms", undefined, true],
+  ["capacity.restore.stall", "  its longest stall", "ms", 1_000, true],
+  ["capacity.restore.memory", "  its memory", "MiB", undefined, true],
+  ["capacity.heap", "  its heap after a full collection", "MiB", undefined, true],
+]);
 section("The mesh: processor time of two sidecars together, and against two of consul connect proxy", [
   ["mesh.request", "a request, 32 connections", "µs", undefined, true],
   ["mesh.request.ratio", "  against Consul's", "×", 2.5, true],
