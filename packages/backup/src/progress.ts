@@ -26,7 +26,7 @@ export async function withProgress<T>(
 }
 
 /** Passes the chunks of a state through and counts them. Throws `canceled()` once the signal is aborted. */
-export async function* tracked<Chunk extends Uint8Array>(
+export async function* countedChunks<Chunk extends Uint8Array>(
   chunks: AsyncIterable<Chunk>,
   progress: Progress,
   { step, totalBytes, canceled = archiveErrors.archiveCanceled }: Pass,

@@ -21,7 +21,7 @@ import { followerPace } from "./follower-pace.js";
 import { heapBudgetBytes, stateJsonBytesMax, swapBytes } from "./heap-budget.js";
 import { machineRowsOf, restoredMachineRows } from "./machines.js";
 import { openArchive } from "./open-archive.js";
-import { type Progress, tracked } from "./progress.js";
+import { type Progress, countedChunks } from "./progress.js";
 import {
   isOwnSnapshot,
   PART_BYTES,
@@ -83,7 +83,7 @@ export async function restoreArchive(
     id: restoreID,
     stateBytesMax: stateJsonBytesMax(),
     summarize: (state, totalBytes) =>
-      summarize(tracked(state, progress, { step: "Step 1 of 4, receiving", totalBytes }), heapBudgetBytes()),
+      summarize(countedChunks(state, progress, { step: "Step 1 of 4, receiving", totalBytes }), heapBudgetBytes()),
   });
   const checkDisk = (): Promise<void> => checkDiskSpace(directory, archive.metadata.Size);
   return await restoreOpenArchive(context, restoreID, { ...archive, checkDisk }, options).finally(() =>
@@ -118,7 +118,7 @@ async function restore(
   // The check builds the second copy of the state.
   state.dropHistory();
   const firstIndex = restoredIndex(context, summary);
-  const checked = tracked(archive.state(), progress, {
+  const checked = countedChunks(archive.state(), progress, {
     step: "Step 2 of 4, checking",
     totalBytes: archive.metadata.Size,
   });
@@ -201,7 +201,7 @@ async function stage<Part>(
   const waitForFollowers = followerPace(context);
   const pass = { step: "Step 3 of 4, replicating", totalBytes: archive.metadata.Size };
   let parts = 0;
-  for await (const part of split(tracked(archive.state(), progress, pass))) {
+  for await (const part of split(countedChunks(archive.state(), progress, pass))) {
     await propose(part, parts++);
     await waitForFollowers();
     // The staged rows stay on the disk until the restored rows have been written beside them.

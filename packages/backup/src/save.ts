@@ -3,7 +3,7 @@ import type { ServerContext } from "@steppe/server-context";
 
 import { type Archive, createArchive, type Envelope } from "./archive.js";
 import { archiveErrors } from "./errors.js";
-import { type Progress, tracked } from "./progress.js";
+import { type Progress, countedChunks } from "./progress.js";
 
 export interface SavedState extends Archive {
   readonly index: number;
@@ -28,7 +28,7 @@ export async function saveState(
   const archive = await createArchive({
     directory: operations.archiveDirectory,
     id: random.uuid(),
-    chunks: tracked(chunks, progress, { step: "Compressing the state", canceled: archiveErrors.saveCanceled }),
+    chunks: countedChunks(chunks, progress, { step: "Compressing the state", canceled: archiveErrors.saveCanceled }),
     envelope,
     metadata: {
       Version: 1,
