@@ -9,7 +9,7 @@ const RESERVED_BYTES = 40 * MIB;
 const USABLE_SHARE = 0.85;
 /** V8 counts the young generation into its limit, but rows cannot stay there. */
 const YOUNG_GENERATION_BYTES = 48 * MIB;
-/** Far above any real state: allocations have 2.5 bytes of JSON for each byte of heap, escaped text up to 6. */
+/** Far above any real state: allocations have 3.5 bytes of JSON for each byte of heap, escaped text up to 6. */
 const JSON_PER_HEAP_MAX = 64;
 /** The free disk that a restore needs for each byte of heap: for the archive, the staged rows and the state's JSON. */
 const DISK_PER_HEAP = 4;

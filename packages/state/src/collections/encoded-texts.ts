@@ -1,4 +1,3 @@
-import { jsonText } from "./json-text.js";
 import { SharedCache, sharedString } from "./shared-values.js";
 
 // The time of a garbage collection depends on the number of objects, not on their size. Values that are rarely read
@@ -9,47 +8,47 @@ import { SharedCache, sharedString } from "./shared-values.js";
 const VARIABLE = /("[\da-f]{8}-[\da-f-]{27}"|\d[\d.:TZ-]+)/;
 const BETWEEN_VARIABLES = ",";
 /** JSON text has no line break. */
-const BETWEEN_VALUES = "\n";
+const BETWEEN_TEXTS = "\n";
 
-/** For each value, the parts of its JSON text before, between and after its variables. */
+/** For each text, its parts before, between and after its variables. */
 export type Template = readonly (readonly string[])[];
 
-export interface EncodedValues {
+export interface EncodedTexts {
   readonly template: Template;
   readonly variables: string;
 }
 
 const templates = new SharedCache<Template>();
-const valueTemplates = new SharedCache<Template[number]>();
+const textTemplates = new SharedCache<Template[number]>();
 
-/** Encodes a list of JSON values, so that each of them can be decoded without the others. */
-export function encodeValues(values: readonly unknown[]): EncodedValues {
+/** Encodes a list of JSON texts, so that each of them can be decoded without the others. */
+export function encodeTexts(texts: readonly string[]): EncodedTexts {
   const constants: string[][] = [];
   const variables: string[] = [];
-  for (const value of values) {
-    const parts = jsonText(value).split(VARIABLE);
+  for (const text of texts) {
+    const parts = text.split(VARIABLE);
     constants.push(parts.filter((_, at) => at % 2 === 0));
     variables.push(parts.filter((_, at) => at % 2 === 1).join(BETWEEN_VARIABLES));
   }
-  return { template: sharedTemplate(constants), variables: variables.join(BETWEEN_VALUES) };
+  return { template: sharedTemplate(constants), variables: variables.join(BETWEEN_TEXTS) };
 }
 
 /** Templates that differ, for example in the name of a task, still share the parts that are equal. */
 function sharedTemplate(constants: Template): Template {
   // JSON text has no tab either, so different templates have different keys.
   const keys = constants.map((parts) => parts.join("\t"));
-  return templates.shared(keys.join(BETWEEN_VALUES), () =>
-    constants.map((parts, at) => valueTemplates.shared(keys[at] as string, () => parts.map(sharedString))),
+  return templates.shared(keys.join(BETWEEN_TEXTS), () =>
+    constants.map((parts, at) => textTemplates.shared(keys[at] as string, () => parts.map(sharedString))),
   );
 }
 
-/** A new copy of the value at this position of the encoded list. */
-export function decodeValue({ template, variables }: EncodedValues, position: number): unknown {
+/** The text at this position of the encoded list. */
+export function textAt({ template, variables }: EncodedTexts, position: number): string {
   let start = 0;
-  for (let skipped = 0; skipped < position; skipped++) start = variables.indexOf(BETWEEN_VALUES, start) + 1;
-  const end = variables.indexOf(BETWEEN_VALUES, start);
+  for (let skipped = 0; skipped < position; skipped++) start = variables.indexOf(BETWEEN_TEXTS, start) + 1;
+  const end = variables.indexOf(BETWEEN_TEXTS, start);
   const own = variables.slice(start, end < 0 ? undefined : end).split(BETWEEN_VARIABLES);
   let text = "";
   for (const [at, constant] of (template[position] ?? []).entries()) text += constant + (own[at] ?? "");
-  return JSON.parse(text);
+  return text;
 }

@@ -11,6 +11,16 @@ export function jsonText(value: unknown): string {
   }
 }
 
+/** Like `jsonText`, for an object of which some fields are text already: `knownText` returns it for those. */
+export function objectText(object: object, knownText: (field: string) => string | undefined): string {
+  const parts: string[] = [];
+  for (const field of Object.keys(object)) {
+    const text = knownText(field) ?? (jsonText((object as Record<string, unknown>)[field]) as string | undefined);
+    if (text !== undefined) parts.push(`${JSON.stringify(field)}:${text}`);
+  }
+  return `{${parts.join(",")}}`;
+}
+
 /** The slower fallback, which uses an explicit stack instead of recursion. */
 export function deepJsonText(value: unknown): string {
   const parts: string[] = [];

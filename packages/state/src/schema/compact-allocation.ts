@@ -1,5 +1,6 @@
 import { isRecord } from "@steppe/shared";
-import { decodeValue, type EncodedValues, encodeValues, type Template } from "../collections/encoded-values.js";
+import { type EncodedTexts, encodeTexts, type Template, textAt } from "../collections/encoded-texts.js";
+import { jsonText, objectText } from "../collections/json-text.js";
 import { sharedObject, sharedString } from "../collections/shared-values.js";
 import type { Allocation, RestorePart } from "./rows.js";
 
@@ -28,7 +29,7 @@ const SHARED_OBJECTS = new Set<string>([
   "NetworkStatus",
 ] satisfies (keyof Allocation)[]);
 
-/** The encoded values are these fields, and then each task's events, which most readers of a task's state skip. */
+/** The encoded texts are these fields, and then each task's events, which most readers of a task's state skip. */
 const ENCODED_FIELDS: readonly string[] = [
   "DeploymentStatus",
   "TaskStates",
@@ -37,6 +38,8 @@ const ENCODED_FIELDS: readonly string[] = [
   "SharedResources",
   "TaskResources",
 ] satisfies (keyof Allocation)[];
+
+const TASK_STATES = ENCODED_FIELDS.indexOf("TaskStates");
 
 /**
  * Lets a subclass add private fields to a plain object that exists already: in JavaScript, an object that a base
@@ -52,19 +55,19 @@ class EncodedRow extends Existing {
   readonly #template: Template;
   readonly #variables: string;
 
-  constructor({ template, variables }: EncodedValues) {
+  constructor({ template, variables }: EncodedTexts) {
     super({});
     this.#template = template;
     this.#variables = variables;
   }
 
-  static valuesOf(row: object): EncodedValues | undefined {
+  static textsOf(row: object): EncodedTexts | undefined {
     return #template in row ? { template: row.#template, variables: row.#variables } : undefined;
   }
 }
 
 /** The encoded part of a compact allocation. Undefined for any other object. */
-export const encodedValuesOf = (row: object): EncodedValues | undefined => EncodedRow.valuesOf(row);
+export const encodedTextsOf = (row: object): EncodedTexts | undefined => EncodedRow.textsOf(row);
 
 /** Whether the field is a getter, which holds no memory of its own. */
 export const isEncodedField = (row: object, field: string): boolean =>
@@ -85,47 +88,49 @@ let lastRead: { readonly row: object; readonly fields: unknown[] } | undefined;
 
 function decodedField(row: object, position: number): unknown {
   if (lastRead?.row !== row) lastRead = { row, fields: [] };
-  const values = encodedValuesOf(row) as EncodedValues;
+  const texts = encodedTextsOf(row) as EncodedTexts;
   return (lastRead.fields[position] ??=
-    ENCODED_FIELDS[position] === "TaskStates"
-      ? withEventGetters(decodeValue(values, position) as Fields, values)
-      : decodeValue(values, position));
+    position === TASK_STATES ? decodedTaskStates(texts) : JSON.parse(textAt(texts, position)));
 }
 
+/** In the encoded task states, `Events` is the position of the text that has the events. */
 const hasEvents = (state: unknown): state is Fields => isRecord(state) && state["Events"] !== undefined;
 
-function withEventGetters(states: Fields, values: EncodedValues): Fields {
+function decodedTaskStates(texts: EncodedTexts): Fields {
+  const states = JSON.parse(textAt(texts, TASK_STATES)) as Fields;
   for (const state of Object.values(states).filter(hasEvents)) {
     const position = state["Events"] as number;
     let events: unknown;
-    Object.defineProperty(state, "Events", { get: () => (events ??= decodeValue(values, position)) });
+    Object.defineProperty(state, "Events", { get: () => (events ??= JSON.parse(textAt(texts, position))) });
   }
   return states;
 }
 
-function encodeFields(row: Fields): EncodedValues {
-  const values = ENCODED_FIELDS.map((field): unknown => (isRecord(row[field]) ? row[field] : null));
-  const states = row["TaskStates"];
-  if (isRecord(states)) {
-    const withPosition = (state: unknown): unknown =>
-      hasEvents(state) ? { ...state, Events: values.push(state["Events"]) - 1 } : state;
-    const entries = Object.entries(states).map(([task, state]): [string, unknown] => [task, withPosition(state)]);
-    values[ENCODED_FIELDS.indexOf("TaskStates")] = Object.fromEntries(entries);
-  }
-  return encodeValues(values);
+function encodeFields(fields: Fields): EncodedTexts {
+  const events: string[] = [];
+  const withPosition = ([task, state]: [string, unknown]): [string, unknown] => {
+    if (!hasEvents(state)) return [task, state];
+    return [task, { ...state, Events: ENCODED_FIELDS.length + events.push(jsonText(state["Events"])) - 1 }];
+  };
+  const texts = ENCODED_FIELDS.map((field, position) => {
+    const value = fields[field];
+    if (!isRecord(value)) return "null";
+    return jsonText(position === TASK_STATES ? Object.fromEntries(Object.entries(value).map(withPosition)) : value);
+  });
+  return encodeTexts([...texts, ...events]);
 }
 
 /**
- * A copy of the allocation with the same JSON, in less memory and fewer objects. `before` is the
- * row that it replaces. The copy of a compact allocation shares its encoded part.
+ * A copy of the allocation with the same JSON, in less memory and fewer objects. `before` is the row that it replaces.
+ * The copy of a compact allocation shares its encoded part.
  */
 export function compactAllocation(allocation: Allocation, before?: Allocation): Allocation {
   const [fields, known] = [allocation, before] as unknown as [Fields, Fields?];
-  const encoded = encodedValuesOf(fields);
-  const row = new EncodedRow(encoded ?? encodeFields(fields));
+  const texts = encodedTextsOf(fields);
+  const row = new EncodedRow(texts ?? encodeFields(fields));
   for (const name of Object.keys(fields)) {
     const getter = GETTERS.get(name);
-    const isEncoded = getter !== undefined && (encoded ? isEncodedField(fields, name) : isRecord(fields[name]));
+    const isEncoded = getter !== undefined && (texts ? isEncodedField(fields, name) : isRecord(fields[name]));
     // After many assignments with computed names, V8 would keep the properties in a hash table, which is larger.
     Object.defineProperty(row, name, isEncoded ? getter : dataProperty(sharedValue(name, fields[name], known)));
   }
@@ -143,6 +148,26 @@ function sharedValue(name: string, value: unknown, known: Fields | undefined): u
   if (typeof value === "string" && SHARED_STRINGS.has(name))
     return value === known?.[name] ? known[name] : sharedString(value);
   return SHARED_OBJECTS.has(name) && isRecord(value) && value !== known?.[name] ? sharedObject(value) : value;
+}
+
+/** The JSON text of an allocation with this value as its `Job`. The encoded texts become parts of it unparsed. */
+export function allocationText(allocation: Allocation, job: unknown): string {
+  const texts = encodedTextsOf(allocation);
+  if (texts === undefined) return jsonText({ ...allocation, Job: job });
+  return objectText(allocation, (field) => {
+    if (field === "Job") return jsonText(job);
+    if (!isEncodedField(allocation, field)) return undefined;
+    return field === "TaskStates" ? taskStatesText(texts) : textAt(texts, ENCODED_FIELDS.indexOf(field));
+  });
+}
+
+function taskStatesText(texts: EncodedTexts): string {
+  const states = JSON.parse(textAt(texts, TASK_STATES)) as Fields;
+  return objectText(states, (task) => {
+    const state = states[task];
+    if (!hasEvents(state)) return undefined;
+    return objectText(state, (field) => (field === "Events" ? textAt(texts, state[field] as number) : undefined));
+  });
 }
 
 /** Staged rows are compacted too. Otherwise a restore would need more memory than the state that it replaces. */

@@ -45,7 +45,7 @@ import {
   type VirtualAddress,
   type VolumeClaim,
 } from "@steppe/structs";
-import { compactAllocation, compactRestorePart } from "./compact-allocation.js";
+import { allocationText, compactAllocation, compactRestorePart } from "./compact-allocation.js";
 import {
   type Allocation,
   allocJobKey,
@@ -122,10 +122,7 @@ const byCreate = { value: createKey, unique: true, fixed: true };
  * In memory, an allocation's `Job` references the row of that job version. On disk it is replaced by the two numbers
  * that identify the row. They keep the field's position, so that key order is the same after a restart.
  */
-const allocationWithoutJob = (row: Allocation): unknown => ({
-  ...row,
-  Job: { CreateIndex: row.Job.CreateIndex, Version: row.Job.Version },
-});
+const jobReference = ({ Job: { CreateIndex, Version } }: Allocation): unknown => ({ CreateIndex, Version });
 
 /** Indexes finished rows by the time at which they finished. */
 const endKey = (row: { EndedAtMs: number; ID: string }): string | undefined =>
@@ -220,7 +217,12 @@ export const tables = {
       byDeployment: { value: (row: Allocation) => row.DeploymentID || undefined, grouped: true },
       byCreate,
     },
-    { persisted: allocationWithoutJob, compact: compactAllocation, changesKept: CHANGES_KEPT },
+    {
+      persisted: (row) => ({ ...row, Job: jobReference(row) }),
+      persistedText: (row) => allocationText(row, jobReference(row)),
+      compact: compactAllocation,
+      changesKept: CHANGES_KEPT,
+    },
   ),
   evaluations: table("evaluations", (row: Evaluation) => row.ID, { byJob, byCreate }, { changesKept: CHANGES_KEPT }),
   deployments: table("deployments", (row: Deployment) => row.ID, { byJob, byCreate }, { changesKept: CHANGES_KEPT }),

@@ -1,5 +1,5 @@
 import { isShared } from "../collections/shared-values.js";
-import { encodedValuesOf, isEncodedField } from "../schema/compact-allocation.js";
+import { encodedTextsOf, isEncodedField } from "../schema/compact-allocation.js";
 import type { ReadView } from "../schema/read-view.js";
 import type { AnyRow } from "../schema/table-data.js";
 import type { TableSpec } from "../schema/table-spec.js";
@@ -36,7 +36,7 @@ function storedRowBytes(table: TableName, row: object): number {
 }
 
 function rowBytes(row: object): number {
-  const encoded = encodedValuesOf(row);
+  const encoded = encodedTextsOf(row);
   if (encoded === undefined) return objectBytes(row);
   // The job of an allocation is a row of its own.
   const fields = Object.keys(row).filter((field) => field !== "Job" && !isEncodedField(row, field));

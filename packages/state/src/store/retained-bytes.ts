@@ -1,4 +1,4 @@
-import { encodedValuesOf, isEncodedField } from "../schema/compact-allocation.js";
+import { encodedTextsOf, isEncodedField } from "../schema/compact-allocation.js";
 import type { Change } from "../transaction.js";
 import { objectBytes, stringBytes, WORD_BYTES } from "./heap-size.js";
 
@@ -18,7 +18,7 @@ export class RetainedBytes {
   of({ table, before, after }: Change): number {
     if (before === undefined) return CHANGE_BYTES;
     const [oldRow, newRow] = [before, after] as unknown as [Record<string, unknown>, Record<string, unknown>?];
-    let bytes = CHANGE_BYTES + stringBytes(encodedValuesOf(oldRow)?.variables ?? "");
+    let bytes = CHANGE_BYTES + stringBytes(encodedTextsOf(oldRow)?.variables ?? "");
     for (const field in oldRow) {
       if (isEncodedField(oldRow, field)) continue;
       const value = oldRow[field];

@@ -1,7 +1,12 @@
 import { expect, test } from "@jest/globals";
 import fc from "fast-check";
 
-import { compactAllocation, encodedValuesOf } from "../../src/schema/compact-allocation.js";
+import {
+  allocationText,
+  changedAllocation,
+  compactAllocation,
+  encodedTextsOf,
+} from "../../src/schema/compact-allocation.js";
 import { freshRowHash } from "../../src/persistence/content-hash.js";
 import { FlatEntries, GroupedEntries, type IndexEntries } from "../../src/collections/index-entries.js";
 import type { Allocation } from "../../src/schema/rows.js";
@@ -45,6 +50,7 @@ test("a compacted allocation has the same JSON and the same hash, whatever its f
       // A restore copies a compact row, and a command spreads one.
       const row = compactAllocation(first);
       for (const copy of [first, row, compactAllocation({ ...row }, row)]) expect(JSON.stringify(copy)).toBe(text);
+      expect(allocationText(row, original.Job)).toBe(text);
       expect(freshRowHash(tables, "allocations", row)).toEqual(freshRowHash(tables, "allocations", original));
       expect(JSON.stringify(original)).toBe(text);
     }),
@@ -60,8 +66,8 @@ test("allocations share equal resources, and all of their task states but the nu
   }) as [Allocation, Allocation];
   expect(a.AllocatedResources.Tasks).toBe(b.AllocatedResources.Tasks);
   expect(b.AllocatedResources.Shared.Ports).toEqual([{ Value: 20_002 }]);
-  expect(encodedValuesOf(b)?.template).toBe(encodedValuesOf(a)?.template);
-  expect(encodedValuesOf(b)?.variables.trim()).toBe("20002");
+  expect(encodedTextsOf(b)?.template).toBe(encodedTextsOf(a)?.template);
+  expect(encodedTextsOf(b)?.variables.trim()).toBe("20002");
   expect(a.TaskStates?.["t"]?.Events).toEqual([{ Type: "Started", Time: 20_001 }]);
   expect(b.TaskStates).toEqual({ t: { State: "running", Events: [{ Type: "Started", Time: 20_002 }] } });
 });

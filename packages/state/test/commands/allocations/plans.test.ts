@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from "@jest/globals";
 import { decodeCommand, encodeCommand, jobKey, versionKey } from "../../../src/index.js";
-import { encodedValuesOf } from "../../../src/schema/compact-allocation.js";
+import { encodedTextsOf } from "../../../src/schema/compact-allocation.js";
 import { allocation, deployment, evaluation, job, plan, TestStore, uuid } from "../../fixtures.js";
 
 let store: TestStore;
@@ -77,7 +77,7 @@ describe("planApply", () => {
       AllocModifyIndex: 2,
     });
     expect(alloc(2)).toMatchObject({ ID: uuid(2, "a"), NodeName: "other", Resources: { CPU: 20, MemoryMB: 10 } });
-    const [first, second] = [1, 2].map((id) => encodedValuesOf(alloc(id) ?? {})?.template);
+    const [first, second] = [1, 2].map((id) => encodedTextsOf(alloc(id) ?? {})?.template);
     expect(first?.join()).toContain('"MemoryMB"');
     expect(second).toBe(first);
   });
