@@ -12,7 +12,7 @@ const YOUNG_GENERATION_BYTES = 48 * MIB;
 /** Far above any real state: allocations have 3.5 bytes of JSON for each byte of heap, escaped text up to 6. */
 const JSON_PER_HEAP_MAX = 64;
 /** The free disk that a restore needs for each byte of heap: for the archive, the staged rows and the state's JSON. */
-const DISK_PER_HEAP = 4;
+const DISK_PER_HEAP = 5;
 const ALLOCATION_COPY_BYTES = 380;
 
 /** How much of this process's heap states may fill. During a restore there are two. */
