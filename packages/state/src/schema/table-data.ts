@@ -12,8 +12,8 @@ export const indexValues = (value: ReturnType<IndexSpec<AnyRow>["value"]>): read
   typeof value === "string" ? [value] : (value ?? []);
 
 /**
- * A secondary index: the keys of the rows by their values. It does not hold the rows, so a write that changes no
- * indexed value, which is the common case, touches no index.
+ * A secondary index: the keys of the rows by their values. A write that changes no indexed value, which is the common
+ * case, touches only the indexes with `holdsRows`.
  */
 class IndexData {
   /** The index of the last entry that removed a row from this index, or changed its value. */
@@ -23,7 +23,7 @@ class IndexData {
 
   constructor(
     readonly spec: IndexSpec<AnyRow>,
-    readonly entries: IndexEntries = spec.grouped ? new GroupedEntries() : new FlatEntries(spec.unique === true),
+    readonly entries: IndexEntries,
     /** The number of rows of each kind, for an index with `countedBy`. */
     private readonly counts: OrderedMap<number> | undefined = spec.countedBy && new OrderedMap(),
   ) {}
@@ -36,18 +36,25 @@ class IndexData {
 
   /** Updates the index for a row that changes from `before` to `after`. */
   replace(key: string, before: AnyRow | undefined, after: AnyRow | undefined): void {
-    if (before && after && this.spec.fixed) return;
+    if (before && after && this.spec.fixed && !this.spec.holdsRows) return;
     const oldValue = before && this.spec.value(before);
     const newValue = after && this.spec.value(after);
-    if (oldValue === newValue) return;
+    if (oldValue === newValue) {
+      if (after && this.spec.holdsRows) this.add(key, after, newValue);
+      return;
+    }
     if (oldValue !== undefined) {
       for (const value of indexValues(oldValue)) this.entries.delete(value, key);
       this.removing = true;
     }
-    for (const value of indexValues(newValue)) this.entries.add(value, key);
+    if (after) this.add(key, after, newValue);
     if (this.counts === undefined) return;
     if (before && oldValue !== undefined) this.count(this.counts, before, -1);
     if (after && newValue !== undefined) this.count(this.counts, after, 1);
+  }
+
+  private add(key: string, row: AnyRow, values: Parameters<typeof indexValues>[0]): void {
+    for (const value of indexValues(values)) this.entries.add(value, key, row);
   }
 
   private count(counts: OrderedMap<number>, row: AnyRow, change: number): void {
@@ -67,6 +74,11 @@ class IndexData {
   }
 }
 
+function emptyIndex(table: TableSpec<AnyRow>, spec: IndexSpec<AnyRow>): IndexData {
+  if (!spec.grouped) return new IndexData(spec, new FlatEntries(spec.unique === true));
+  return new IndexData(spec, new GroupedEntries(spec.holdsRows ? table.key : undefined));
+}
+
 /** Rows and indexes of one table. */
 export class TableData {
   /** The index of the last entry that changed the table; 0 if none did. */
@@ -81,7 +93,7 @@ export class TableData {
     readonly spec: TableSpec<AnyRow>,
     readonly rows: OrderedMap<AnyRow> = new OrderedMap(),
     readonly indexes: Readonly<Record<string, IndexData>> = Object.fromEntries(
-      Object.entries(spec.indexes).map(([name, indexSpec]) => [name, new IndexData(indexSpec)]),
+      Object.entries(spec.indexes).map(([name, indexSpec]) => [name, emptyIndex(spec, indexSpec)]),
     ),
     private readonly indexList: readonly IndexData[] = Object.values(indexes),
   ) {}
@@ -121,7 +133,8 @@ export class TableData {
   /** Rows with this value in key order. */
   withValue(index: string, value: string): AnyRow[] {
     const found: AnyRow[] = [];
-    for (const key of this.index(index).entries.withValue(value)) found.push(this.rows.get(key) as AnyRow);
+    for (const item of this.index(index).entries.withValue(value))
+      found.push(typeof item === "string" ? (this.rows.get(item) as AnyRow) : item);
     return found;
   }
 

@@ -212,7 +212,8 @@ export const tables = {
     (row: Allocation) => row.ID,
     {
       byJob: { ...byJob, grouped: true },
-      byNode: { value: (row: Allocation) => row.NodeID, fixed: true, grouped: true },
+      /** Every placement on a node, and every query of its agent, reads all of the node's allocations. */
+      byNode: { value: (row: Allocation) => row.NodeID, fixed: true, grouped: true, holdsRows: true },
       byEval: { value: (row: Allocation) => row.EvalID, grouped: true },
       byDeployment: { value: (row: Allocation) => row.DeploymentID || undefined, grouped: true },
       byCreate,

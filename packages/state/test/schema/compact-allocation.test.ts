@@ -73,6 +73,7 @@ test("allocations share equal resources, and all of their task states but the nu
 });
 
 test("a grouped index finds what a flat one finds, and so do its earlier clones", () => {
+  const keyOf = (row: object) => (row as { key: string }).key;
   const run = fc.record({
     value: fc.constantFrom("a", "b"),
     first: fc.nat(400),
@@ -81,19 +82,24 @@ test("a grouped index finds what a flat one finds, and so do its earlier clones"
   });
   fc.assert(
     fc.property(fc.array(run, { maxLength: 8 }), (runs) => {
-      const live: IndexEntries[] = [new FlatEntries(false), new GroupedEntries()];
-      const clones = runs.map(({ value, first, count, adds }) => {
-        const before = live.map((entries) => entries.clone());
-        for (const entries of live)
-          for (let n = first; n < first + count; n++) entries[adds ? "add" : "delete"](value, String(n));
+      const live: IndexEntries[] = [new FlatEntries(false), new GroupedEntries(), new GroupedEntries(keyOf)];
+      const rows = new Map<string, object>();
+      const copy = () => ({ indexes: live.map((entries) => entries.clone()), rows: new Map(rows) });
+      const clones = runs.map(({ value, first, count, adds }, write) => {
+        const before = copy();
+        for (let n = first; n < first + count; n++) {
+          const row = { key: String(n), write };
+          if (value === "a" && adds) rows.set(row.key, row);
+          for (const entries of live) entries[adds ? "add" : "delete"](value, row.key, row);
+        }
         return before;
       });
-      for (const pair of [...clones, live]) {
-        const [flat, grouped] = pair.map((entries) => [
-          entries.withValue("a").join(),
+      for (const { indexes, rows: newest } of [...clones, copy()]) {
+        const [flat, ...grouped] = indexes.map((entries) => [
+          JSON.stringify(entries.withValue("a").map((item) => (typeof item === "string" ? newest.get(item) : item))),
           Array.from(entries.range({}), ([, key]) => key).join(),
         ]);
-        expect(grouped).toEqual(flat);
+        expect(grouped).toEqual([flat, flat]);
       }
     }),
     { numRuns: 40 },
