@@ -53,6 +53,8 @@ export class WaitGroups<F extends IndexedResult> {
   readonly #groups = new Map<string, Group<F>>();
   readonly #woken = new Set<Group<F>>();
   readonly #deliveries: { readonly waiter: Waiter<F>; readonly outcome: () => F }[] = [];
+  /** For each waiter whose time is up, the function that resolves it with the current result. */
+  readonly #expired = new Set<() => void>();
   readonly #slices = new EventLoopSlices(systemClock);
   #scheduled = false;
 
@@ -117,6 +119,7 @@ export class WaitGroups<F extends IndexedResult> {
     return new Promise((resolve, reject) => {
       const settle = (outcome: () => F): void => {
         timer.clear();
+        this.#expired.delete(expire);
         group.waiters.delete(waiter);
         this.#closeIfEmpty(group);
         try {
@@ -127,7 +130,12 @@ export class WaitGroups<F extends IndexedResult> {
       };
       const cancel = (): void => settle(throwCanceled);
       const waiter: Waiter<F> = { minIndex, settle };
-      const timer = this.#clock.after(timeoutMs, () => settle(() => options.evaluate(this.#state)), BACKGROUND);
+      const expire = (): void => settle(() => options.evaluate(this.#state));
+      const onTimeout = (): void => {
+        this.#expired.add(expire);
+        this.#schedule();
+      };
+      const timer = this.#clock.after(timeoutMs, onTimeout, BACKGROUND);
       group.waiters.add(waiter);
       if (signal?.aborted === true) return cancel();
       // The listener is not removed, because the signal belongs to this request and is collected with it.
@@ -157,7 +165,13 @@ export class WaitGroups<F extends IndexedResult> {
       if (this.#slices.isOver()) break;
     }
     for (const { waiter, outcome } of this.#deliveries.splice(0, WAKES_PER_ITERATION)) waiter.settle(outcome);
-    if (this.#deliveries.length + this.#woken.size > 0) this.#schedule();
+    // The longer an iteration of the event loop takes, the more queries expire in it, which must not prolong the next.
+    if (this.#expired.size > 0) this.#slices.begin();
+    for (const expire of this.#expired) {
+      expire();
+      if (this.#slices.isOver()) break;
+    }
+    if (this.#deliveries.length + this.#woken.size + this.#expired.size > 0) this.#schedule();
   }
 
   /** Evaluates a group's read again. Waiters with an older index are resolved, and the others keep waiting. */
