@@ -11,7 +11,7 @@ export const USAGE = `Usage: npm run bench -- [options]
                        reads, lists, registrations, raft, watchers, kv, placements, failover, start,
                        mesh (sidecars and the proxies of the consul on the PATH, alternately);
                        only where they are named: endurance (ten minutes of full load), fleet (5,000 simulated
-                       nodes; ten minutes), capacity (a million running allocations; 40 minutes, 16 GiB), backlog
+                       nodes; ten minutes), capacity (a million running allocations; an hour, 16 GiB), backlog
                        (a new job beside 100,000 blocked ones), and comparison (this checkout against BENCH_AGENT,
                        both at the same time);
                        waiting (what people wait for, with real nodes, beside nomad and consul; also only by name)

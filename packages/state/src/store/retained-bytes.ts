@@ -18,7 +18,8 @@ export class RetainedBytes {
   of({ table, before, after }: Change): number {
     if (before === undefined) return CHANGE_BYTES;
     const [oldRow, newRow] = [before, after] as unknown as [Record<string, unknown>, Record<string, unknown>?];
-    let bytes = CHANGE_BYTES + stringBytes(encodedTextsOf(oldRow)?.variables ?? "");
+    const encoded = encodedTextsOf(oldRow);
+    let bytes = CHANGE_BYTES + (encoded ? objectBytes(encoded) : 0);
     for (const field in oldRow) {
       if (isEncodedField(oldRow, field)) continue;
       const value = oldRow[field];

@@ -1,12 +1,7 @@
 import { expect, test } from "@jest/globals";
 import fc from "fast-check";
 
-import {
-  allocationText,
-  changedAllocation,
-  compactAllocation,
-  encodedTextsOf,
-} from "../../src/schema/compact-allocation.js";
+import { allocationText, compactAllocation, encodedTextsOf } from "../../src/schema/compact-allocation.js";
 import { freshRowHash } from "../../src/persistence/content-hash.js";
 import { FlatEntries, GroupedEntries, type IndexEntries } from "../../src/collections/index-entries.js";
 import type { Allocation } from "../../src/schema/rows.js";
