@@ -15,7 +15,7 @@ export function jsonText(value: unknown): string {
 export function objectText(object: object, knownText: (field: string) => string | undefined): string {
   const parts: string[] = [];
   for (const field of Object.keys(object)) {
-    const text = knownText(field) ?? (jsonText((object as Record<string, unknown>)[field]) as string | undefined);
+    const text: string | undefined = knownText(field) ?? jsonText((object as Record<string, unknown>)[field]);
     if (text !== undefined) parts.push(`${JSON.stringify(field)}:${text}`);
   }
   return `{${parts.join(",")}}`;

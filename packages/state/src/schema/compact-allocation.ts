@@ -101,7 +101,7 @@ function decodedTaskStates(texts: EncodedTexts): Fields {
   for (const state of Object.values(states).filter(hasEvents)) {
     const position = state["Events"] as number;
     let events: unknown;
-    Object.defineProperty(state, "Events", { get: () => (events ??= JSON.parse(textAt(texts, position))) });
+    Object.defineProperty(state, "Events", { get: (): unknown => (events ??= JSON.parse(textAt(texts, position))) });
   }
   return states;
 }
