@@ -1,5 +1,7 @@
 // The command line of `npm run bench`.
 import { spawnSync } from "node:child_process";
+import { existsSync } from "node:fs";
+import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 
 import { INTERVAL_ROUNDS_MIN } from "./statistics.mjs";
@@ -16,6 +18,7 @@ export const USAGE = `Usage: npm run bench -- [options]
                        both at the same time);
                        waiting (what people wait for, with real nodes, beside nomad and consul; also only by name)
   --node FILE[,FILE]   beside Nomad and Consul, run Steppe on each of these Node programs (default: this one)
+  --baseline FILE      in the four of "beside", also measure another build's steppe.js, and print the ratios to it
   --rounds N           repeat each measurement N times (default 3, and 9 beside Nomad and Consul, where a ratio
                        needs ${INTERVAL_ROUNDS_MIN} for its interval)
   --quick              small sizes and one repetition: a check that all works, not a measurement
@@ -102,6 +105,7 @@ export function readArguments(argv, measures) {
   const options = {
     only: text,
     node: text,
+    baseline: text,
     rounds: text,
     addr: text,
     region: text,
@@ -139,9 +143,14 @@ export function readArguments(argv, measures) {
   if (wrong !== undefined) return fail(`"${wrong}" is no address such as http://127.0.0.1:4646.`);
   const nodes = (values.node?.split(",") ?? [process.execPath]).map((path) => ({ path, version: nodeVersion(path) }));
   if (new Set(nodes.map(({ version }) => version)).size < nodes.length) return fail("--node names one version twice.");
+  if (values.baseline !== undefined && !existsSync(values.baseline))
+    return fail(
+      `--baseline: there is no file "${values.baseline}". Name packages/cli/bin/steppe.js of a built checkout.`,
+    );
   return {
     only,
     nodes,
+    baseline: values.baseline && resolve(values.baseline),
     addresses,
     region: values.region,
     write: values.write,

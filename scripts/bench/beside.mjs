@@ -13,12 +13,12 @@ import { formatFigure } from "./statistics.mjs";
 export const count = (number) => number.toLocaleString("en-US");
 
 /**
- * Runs `stage(cluster, sizes, record)` for Steppe and for the peer in each round, and in the first round also on the
- * further versions of Node. The stage starts the cluster, which has `options`.
+ * Runs `stage(cluster, sizes, record)` for Steppe, the peer and any baseline in each round, and in the first round also
+ * on the further versions of Node. The stage starts the cluster, which has `options`.
  * Its figures go to `context.beside`, unless a round fails.
  */
-export async function alternate(context, { peer, stage, options = {} }) {
-  const { addresses, basePort, directory, nodes, beside, sizes } = context;
+export async function alternate(context, { peer, stage, options = {}, withBaseline = true }) {
+  const { addresses, basePort, directory, nodes, baseline, beside, sizes } = context;
   if (addresses !== undefined) throw new Skipped("needs servers of its own, which --addr does not give");
   beside.versions.Steppe = JSON.parse(readFileSync(join(root, "package.json"), "utf8")).version;
   beside.versions[peer === CONSUL ? "Consul" : "Nomad"] = versionOf(peer);
@@ -27,12 +27,17 @@ export async function alternate(context, { peer, stage, options = {} }) {
       title: `steppe on Node ${version}`,
       start: { node: path },
       valuesOf: (row) => row.steppe[at],
+      isOnlyInFirstRound: at > 0,
     })),
     { title: peer, start: { script: peer }, valuesOf: (row) => row.peer },
   ];
+  if (withBaseline && baseline !== undefined) {
+    const start = { node: nodes[0].path, script: baseline };
+    programs.unshift({ title: "the baseline", start, valuesOf: (row) => (row.baseline ??= []) });
+  }
   const rows = new Map();
   for (let round = 0; round < sizes.beside.rounds; round++) {
-    const measured = round === 0 ? programs : [programs[0], programs.at(-1)];
+    const measured = programs.filter(({ isOnlyInFirstRound }) => round === 0 || !isOnlyInFirstRound);
     // The order alternates, so that a machine which slows down favours no program.
     for (const { title, start, valuesOf } of round % 2 === 0 ? measured : measured.toReversed()) {
       const record = (id, label, unit, value) => {

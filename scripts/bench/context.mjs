@@ -14,8 +14,8 @@ export class Context {
   /** @type {import("./ratios.mjs").Beside} Steppe beside Nomad and Consul. It has no rows if neither was measured. */
   beside;
 
-  constructor({ sizes, directory, addresses, region, basePort, nodes }) {
-    Object.assign(this, { sizes, directory, addresses, region, basePort, nodes });
+  constructor({ sizes, directory, addresses, region, basePort, nodes, baseline }) {
+    Object.assign(this, { sizes, directory, addresses, region, basePort, nodes, baseline });
     this.beside = { versions: {}, nodes: nodes.map(({ version }) => version), rows: [] };
   }
 

@@ -4,7 +4,8 @@ import { formatFigure, INTERVAL_ROUNDS_MIN, median, medianInterval } from "./sta
 
 /**
  * @typedef {{ id: string, label: string, unit: string, steppe: number[][], peer: number[] }} Row `peer` has one value
- * for each round, and `steppe` such a list for each version of Node. Only the first version is in all rounds
+ * for each round, and `steppe` such a list for each version of Node. Only the first version is in all rounds. With
+ * --baseline, a row also has `baseline`, which is like `peer`
  * @typedef {{ versions: Record<string, string>, nodes: string[], rows: Row[] }} Beside the first of `nodes` is the one
  * whose figures are shown
  */
@@ -113,6 +114,15 @@ export function ratioTables({ nodes, rows }) {
     title,
     cells: [["", "Steppe", peer, "Ratio", "Interval", "Rounds", "Target", ...others], ...own.map(cellsOf)],
   }));
+}
+
+/** Like `ratioTables`, with another build of Steppe in place of the peer. */
+export function baselineTables({ nodes, rows }) {
+  const compared = rows.filter(({ baseline }) => baseline).map((row) => ({ ...row, peer: row.baseline }));
+  return ratioTables({ nodes: nodes.slice(0, 1), rows: compared }).map(({ title, cells }) => {
+    const [headings, ...figures] = withoutTargets(cells);
+    return { title: `${title}, beside the baseline`, cells: [headings.with(2, "Baseline"), ...figures] };
+  });
 }
 
 function markdownTable([headings, ...rows]) {

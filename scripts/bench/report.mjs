@@ -6,7 +6,7 @@ import { execFileSync } from "node:child_process";
 
 import { FIGURES } from "./figures.mjs";
 import { hasWrk } from "./load.mjs";
-import { describeRun, pageSection, ratioTables, readmeSection, withSection } from "./ratios.mjs";
+import { baselineTables, describeRun, pageSection, ratioTables, readmeSection, withSection } from "./ratios.mjs";
 import { formatFigure } from "./statistics.mjs";
 
 /** The figure against its anchor: a share of the bare rate, or how many times the bare time or size. */
@@ -42,7 +42,7 @@ export function terminalTable(results) {
 
 /** The comparison with Nomad and Consul, for the terminal. */
 export function terminalRatios(root, beside) {
-  const tables = ratioTables(beside).flatMap(({ title, cells }) => {
+  const tables = [...ratioTables(beside), ...baselineTables(beside)].flatMap(({ title, cells }) => {
     const widths = cells[0].map((_, column) => Math.max(...cells.map((row) => row[column].length)));
     const pad = (cell, column) => (column === 0 ? cell.padEnd(widths[0]) : cell.padStart(widths[column]));
     return ["", title, ...cells.map((row) => row.map(pad).join("  "))];
@@ -65,7 +65,8 @@ export function writeReport(root, { results, beside }) {
   if (beside.rows.length > 0) {
     const run = circumstances(root, beside.nodes[0]);
     const rounded = (_, value) => (typeof value === "number" ? Number(value.toPrecision(4)) : value);
-    const stored = JSON.parse(JSON.stringify({ ...run, ...beside }, rounded));
+    const rows = beside.rows.map((row) => ({ ...row, baseline: undefined }));
+    const stored = JSON.parse(JSON.stringify({ ...run, ...beside, rows }, rounded));
     rewrite("docs/internals/benchmarks.json", (text) =>
       JSON.stringify({ ...JSON.parse(text), beside: stored }, null, 2),
     );

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 
 import { expect, test } from "@jest/globals";
 
-import { pageSection, ratioTables, readmeSection, withSection } from "../../scripts/bench/ratios.mjs";
+import { baselineTables, pageSection, ratioTables, readmeSection, withSection } from "../../scripts/bench/ratios.mjs";
 import { medianInterval } from "../../scripts/bench/statistics.mjs";
 
 const rows = [
@@ -34,6 +34,16 @@ test("a ratio is above 1 where Steppe is better, for rates and for times, and is
     [
       ["", "Steppe", "Consul", "Ratio", "Interval", "Rounds", "Target", "Ratio on Node 20"],
       ["get", "149/s", "100/s", "1.4", "-", "1", "1.5", "1.2"],
+    ],
+  ]);
+});
+
+test("the rows that were measured on a baseline are also compared with that", () => {
+  const compared = rows.map((row) => (row.id === "start" ? { ...row, baseline: [320] } : row));
+  expect(baselineTables({ ...beside, rows: compared }).map(({ cells }) => cells)).toEqual([
+    [
+      ["", "Steppe", "Baseline", "Ratio", "Interval", "Rounds"],
+      ["start", "400 ms", "320 ms", "0.80", "-", "1"],
     ],
   ]);
 });
