@@ -1,5 +1,5 @@
-import { nowNs, NS_PER_MS, parseDuration } from "@steppe/shared";
-import { encryptsHttpsRows } from "@steppe/state";
+import { EventLoopSlices, nowNs, NS_PER_MS, parseDuration } from "@steppe/shared";
+import { encryptsHttpsRows, type ReadView } from "@steppe/state";
 import { clientTerminal, type RootKey } from "@steppe/structs";
 
 import type { Handlers } from "../nomad-context.js";
@@ -48,7 +48,7 @@ export const keyringHandlers = {
     const force = query.bool("force") ?? query.has("force");
     // Without the authority, every certificate would expire, and with them the cluster.
     if (machineAuthorityOf(context.state)?.KeyID === key.KeyID) throw keyringErrors.keyHoldsAuthority();
-    if (!force) checkUnused(context, key);
+    if (!force) await checkUnused(context, key);
     const { index } = await context.propose("rootKeyDelete", { keyIDs: [key.KeyID], force });
     return { data: { Index: index }, index };
   },
@@ -86,7 +86,7 @@ export const keyringHandlers = {
  * do not record which key signed what, so every live allocation from before the key's retirement counts.
  * @throws `keyInUse`, `keyHoldsVolumes`, `keyHoldsRuns`, `keyHoldsCertificates`, `keyHoldsAuthority`, `keySigned`
  */
-function checkUnused({ state, clock, config }: ServerContext, key: RootKey): void {
+async function checkUnused({ state, clock, config }: ServerContext, key: RootKey): Promise<void> {
   const count = state.byIndex("variables", "byKey", key.KeyID).length;
   if (count > 0) throw keyringErrors.keyInUse({ count });
   const volumes = state.byIndex("csiVolumes", "byKey", key.KeyID);
@@ -100,11 +100,18 @@ function checkUnused({ state, clock, config }: ServerContext, key: RootKey): voi
   if (signaturesEndMs(key, keys, config.settings.root_key_rotation_threshold) <= clock.nowMs()) return;
   // The successor's timestamp precedes its commit, and the old key kept signing until that commit.
   const signedUntilNs = (retiredAtMs(key, keys) + COMMIT_MARGIN_MS) * NS_PER_MS;
-  const holders = [...state.scan("allocations")].filter(
-    (alloc) => !clientTerminal(alloc) && alloc.CreateTime <= signedUntilNs,
-  );
+  const holders = await new EventLoopSlices(clock).run(liveAllocationIDs(state.snapshotView(), signedUntilNs));
   const [first] = holders;
-  if (first !== undefined) throw keyringErrors.keySigned({ count: holders.length, id: first.ID });
+  if (first !== undefined) throw keyringErrors.keySigned({ count: holders.length, id: first });
+}
+
+function* liveAllocationIDs(view: ReadView, createdUntilNs: number): Generator<void, string[]> {
+  const ids: string[] = [];
+  for (const alloc of view.scan("allocations")) {
+    if (!clientTerminal(alloc) && alloc.CreateTime <= createdUntilNs) ids.push(alloc.ID);
+    yield;
+  }
+  return ids;
 }
 
 /** Nomad's clients send the time of publication in nanoseconds. Returns it as a delay, or "" if there is none. */
