@@ -27,6 +27,7 @@ export type { PlanPayload } from "./commands/allocations/plans.js";
 export { checkWorkIDs, queuesOf, waitsForResult, type WorkSettlement } from "./commands/controller/work-items.js";
 export { namespaceOfEngine, namespaceOfInstance, queueState } from "./rules/controller/engines.js";
 export { errors as stateErrors } from "./errors.js";
+export { mayHaveTaskField } from "./schema/compact-allocation.js";
 export type { RangeOptions, ReadView } from "./schema/read-view.js";
 export type { RowWrite } from "./persistence/row-store.js";
 export {

@@ -1,4 +1,5 @@
 import { DisruptionBudget, isRestarting } from "@steppe/scheduler";
+import { mayHaveTaskField } from "@steppe/state";
 import {
   type Allocation,
   type Job,
@@ -11,8 +12,13 @@ import {
 
 const { waiting, failed } = RollingRestartStatus;
 
-const restartRequests = (alloc: Allocation | undefined, status: string): RollingRestart[] =>
-  Object.values(alloc?.TaskStates ?? {}).flatMap(({ RollingRestart: one }) => (one?.Status === status ? one : []));
+function restartRequests(alloc: Allocation | undefined, status: string): RollingRestart[] {
+  // The leader asks this of every allocation once a minute, and few have ever made a request.
+  if (alloc === undefined || !mayHaveTaskField(alloc, "RollingRestart")) return [];
+  return Object.values(alloc.TaskStates ?? {}).flatMap(({ RollingRestart: one }) =>
+    one?.Status === status ? one : [],
+  );
+}
 
 /** The number of the newest request with this status; 0 if there is none. */
 export const newestRequest = (alloc: Allocation | undefined, status: string): number =>

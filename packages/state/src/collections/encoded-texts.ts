@@ -42,13 +42,15 @@ function sharedTemplate(constants: Template): Template {
   );
 }
 
-/** The text at this position of the encoded list. */
-export function textAt({ template, variables }: EncodedTexts, position: number): string {
-  let start = 0;
-  for (let skipped = 0; skipped < position; skipped++) start = variables.indexOf(BETWEEN_TEXTS, start) + 1;
-  const end = variables.indexOf(BETWEEN_TEXTS, start);
-  const own = variables.slice(start, end < 0 ? undefined : end).split(BETWEEN_VARIABLES);
-  let text = "";
-  for (const [at, constant] of (template[position] ?? []).entries()) text += constant + (own[at] ?? "");
-  return text;
+/** Decodes the text at a position of an encoded list. */
+export type TextAt = (position: number) => string;
+
+export function textDecoder({ template, variables }: EncodedTexts): TextAt {
+  const variablesByText = variables.split(BETWEEN_TEXTS);
+  return (position) => {
+    const own = variablesByText[position]?.split(BETWEEN_VARIABLES) ?? [];
+    let text = "";
+    for (const [at, constant] of (template[position] ?? []).entries()) text += constant + (own[at] ?? "");
+    return text;
+  };
 }

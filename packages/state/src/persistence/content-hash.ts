@@ -76,7 +76,7 @@ export function rowHash(tables: TableSet, table: (typeof tableNames)[number], ro
 export function freshRowHash(tables: TableSet, table: (typeof tableNames)[number], row: AnyRow): RowHash {
   const { persisted } = tables.tables[table].spec;
   const content = new ContentHash();
-  content.value(persisted ? persisted(row) : row);
+  content.value(persisted ? persisted.value(row) : row);
   return content.lanes();
 }
 

@@ -10,8 +10,7 @@ const decoder = new TextDecoder();
 
 /** The JSON text of the row's persisted form. */
 export function rowText(live: TableSet, table: TableName, row: AnyRow): string {
-  const { persisted, persistedText } = live.tables[table].spec;
-  return persistedText?.(row) ?? jsonText(persisted ? persisted(row) : row);
+  return live.tables[table].spec.persisted?.text(row) ?? jsonText(row);
 }
 
 export const encodeText = (text: string): Uint8Array => encoder.encode(text);

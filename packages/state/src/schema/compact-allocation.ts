@@ -1,5 +1,12 @@
 import { isRecord } from "@steppe/shared";
-import { type EncodedTexts, encodeTexts, type Template, textAt } from "../collections/encoded-texts.js";
+import type { TaskState } from "@steppe/structs";
+import {
+  type EncodedTexts,
+  encodeTexts,
+  type Template,
+  type TextAt,
+  textDecoder,
+} from "../collections/encoded-texts.js";
 import { jsonText, objectText } from "../collections/json-text.js";
 import { sharedObject, sharedString } from "../collections/shared-values.js";
 import type { Allocation, RestorePart } from "./rows.js";
@@ -84,24 +91,28 @@ const GETTERS = new Map<string, PropertyDescriptor>(
 );
 
 /** The fields of the row that was read last. Code often reads a field of one row many times in succession. */
-let lastRead: { readonly row: object; readonly fields: unknown[] } | undefined;
+let lastRead: { readonly row: object; readonly textAt: TextAt; readonly fields: unknown[] } | undefined;
 
 function decodedField(row: object, position: number): unknown {
-  if (lastRead?.row !== row) lastRead = { row, fields: [] };
-  const texts = encodedTextsOf(row) as EncodedTexts;
-  return (lastRead.fields[position] ??=
-    position === TASK_STATES ? decodedTaskStates(texts) : JSON.parse(textAt(texts, position)));
+  if (lastRead?.row !== row) lastRead = { row, textAt: textDecoder(encodedTextsOf(row) as EncodedTexts), fields: [] };
+  const { fields, textAt } = lastRead;
+  return (fields[position] ??= position === TASK_STATES ? decodedTaskStates(textAt) : JSON.parse(textAt(position)));
+}
+
+/** False only if none of the allocation's task states has this field. It decodes nothing, so it suits scans. */
+export function mayHaveTaskField(allocation: Allocation, field: keyof TaskState): boolean {
+  return encodedTextsOf(allocation)?.template[TASK_STATES]?.some((constant) => constant.includes(field)) ?? true;
 }
 
 /** In the encoded task states, `Events` is the position of the text that has the events. */
 const hasEvents = (state: unknown): state is Fields => isRecord(state) && state["Events"] !== undefined;
 
-function decodedTaskStates(texts: EncodedTexts): Fields {
-  const states = JSON.parse(textAt(texts, TASK_STATES)) as Fields;
+function decodedTaskStates(textAt: TextAt): Fields {
+  const states = JSON.parse(textAt(TASK_STATES)) as Fields;
   for (const state of Object.values(states).filter(hasEvents)) {
     const position = state["Events"] as number;
     let events: unknown;
-    Object.defineProperty(state, "Events", { get: (): unknown => (events ??= JSON.parse(textAt(texts, position))) });
+    Object.defineProperty(state, "Events", { get: (): unknown => (events ??= JSON.parse(textAt(position))) });
   }
   return states;
 }
@@ -154,19 +165,20 @@ function sharedValue(name: string, value: unknown, known: Fields | undefined): u
 export function allocationText(allocation: Allocation, job: unknown): string {
   const texts = encodedTextsOf(allocation);
   if (texts === undefined) return jsonText({ ...allocation, Job: job });
+  const textAt = textDecoder(texts);
   return objectText(allocation, (field) => {
     if (field === "Job") return jsonText(job);
     if (!isEncodedField(allocation, field)) return undefined;
-    return field === "TaskStates" ? taskStatesText(texts) : textAt(texts, ENCODED_FIELDS.indexOf(field));
+    return field === "TaskStates" ? taskStatesText(textAt) : textAt(ENCODED_FIELDS.indexOf(field));
   });
 }
 
-function taskStatesText(texts: EncodedTexts): string {
-  const states = JSON.parse(textAt(texts, TASK_STATES)) as Fields;
+function taskStatesText(textAt: TextAt): string {
+  const states = JSON.parse(textAt(TASK_STATES)) as Fields;
   return objectText(states, (task) => {
     const state = states[task];
     if (!hasEvents(state)) return undefined;
-    return objectText(state, (field) => (field === "Events" ? textAt(texts, state[field] as number) : undefined));
+    return objectText(state, (field) => (field === "Events" ? textAt(state[field] as number) : undefined));
   });
 }
 

@@ -27,10 +27,8 @@ export interface TableSpec<Row, Indexes extends string = string> {
   readonly indexes: Readonly<Record<Indexes, IndexSpec<Row>>>;
   /** Whether a write sets the row's CreateIndex and ModifyIndex. */
   readonly setsRowIndexes: boolean;
-  /** The form of the row on disk, in snapshots and in the hash. By default, the row itself. */
-  readonly persisted?: (row: Row) => unknown;
-  /** A faster way to the JSON text of that form. */
-  readonly persistedText?: (row: Row) => string;
+  /** The form of the row on disk, in snapshots and in the hash, and its JSON. By default, the row itself. */
+  readonly persisted?: { readonly value: (row: Row) => unknown; readonly text: (row: Row) => string };
   /** An equal copy of a new row that takes less memory, which is stored instead. `before` is the row it replaces. */
   readonly compact?: (row: Row, before?: Row) => object;
   /** How many recent changes are kept in memory for `StateStore.changesSince`; none by default. */
@@ -45,6 +43,6 @@ export const table = <Row, Indexes extends string = never>(
   indexes: Record<Indexes, IndexSpec<Row>>,
   options: Pick<
     Partial<TableSpec<Row>>,
-    "setsRowIndexes" | "persisted" | "persistedText" | "compact" | "changesKept" | "addedLater"
+    "setsRowIndexes" | "persisted" | "compact" | "changesKept" | "addedLater"
   > = {},
 ): TableSpec<Row, Indexes> => ({ name, key, indexes, setsRowIndexes: true, ...options });

@@ -219,8 +219,10 @@ export const tables = {
       byCreate,
     },
     {
-      persisted: (row) => ({ ...row, Job: jobReference(row) }),
-      persistedText: (row) => allocationText(row, jobReference(row)),
+      persisted: {
+        value: (row) => ({ ...row, Job: jobReference(row) }),
+        text: (row) => allocationText(row, jobReference(row)),
+      },
       compact: compactAllocation,
       changesKept: CHANGES_KEPT,
     },

@@ -1,7 +1,12 @@
 import { expect, test } from "@jest/globals";
 import fc from "fast-check";
 
-import { allocationText, compactAllocation, encodedTextsOf } from "../../src/schema/compact-allocation.js";
+import {
+  allocationText,
+  compactAllocation,
+  encodedTextsOf,
+  mayHaveTaskField,
+} from "../../src/schema/compact-allocation.js";
 import { freshRowHash } from "../../src/persistence/content-hash.js";
 import { FlatEntries, GroupedEntries, type IndexEntries } from "../../src/collections/index-entries.js";
 import type { Allocation } from "../../src/schema/rows.js";
@@ -51,6 +56,20 @@ test("a compacted allocation has the same JSON and the same hash, whatever its f
     }),
     { numRuns: 300 },
   );
+});
+
+test("a scan can skip the allocations whose tasks lack a field, and only those", () => {
+  const RollingRestart = { Request: 12, Status: "waiting" };
+  const withTasks = (TaskStates: unknown) => allocation({ TaskStates } as never);
+  const mayHave = (row: Allocation) => mayHaveTaskField(row, "RollingRestart");
+  fc.assert(
+    fc.property(fc.dictionary(fc.string(), withList("Events"), { maxKeys: 3 }), (others) => {
+      const original = withTasks({ ...others, asking: { State: "running", RollingRestart } });
+      expect([mayHave(original), mayHave(compactAllocation(original))]).toEqual([true, true]);
+    }),
+  );
+  for (const without of [null, {}, { t: { State: "running", Events: [{ Type: "RollingRestart" }] } }])
+    expect(mayHave(compactAllocation(withTasks(without)))).toBe(false);
 });
 
 test("allocations share equal resources, and all of their task states but the numbers", () => {
