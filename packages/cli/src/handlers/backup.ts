@@ -1,4 +1,4 @@
-import type { KeyObject } from "node:crypto";
+import { type KeyObject, randomBytes } from "node:crypto";
 import { createReadStream, createWriteStream, lstatSync, openSync, renameSync, rmSync, statSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { pipeline, type Readable } from "node:stream";
@@ -69,7 +69,8 @@ async function isReplaceable(path: string): Promise<boolean> {
 /** A download that fails leaves the previous file intact. A device such as /dev/stdout is written directly. */
 async function writeAtomically(path: string, source: Readable, show: ShowProgress): Promise<void> {
   const isFile = lstatSync(path, { throwIfNoEntry: false })?.isFile() ?? true;
-  const unfinished = isFile ? `${path}.unfinished` : path;
+  // Two saves to one path may overlap, also from different machines or containers.
+  const unfinished = isFile ? `${path}.${randomBytes(4).toString("hex")}.unfinished` : path;
   const interrupt = (signal: NodeJS.Signals): void => {
     rmSync(unfinished, { force: true });
     // The listener is gone by now, so the signal ends the process.
@@ -78,7 +79,8 @@ async function writeAtomically(path: string, source: Readable, show: ShowProgres
   if (isFile) for (const signal of INTERRUPTS) process.once(signal, interrupt);
   try {
     // A stream opens its file later, which could be after a failed download has tried to delete it.
-    const target = isFile ? { fd: openSync(unfinished, "w", 0o600) } : { mode: 0o600 };
+    // Without the flush, a power failure after the rename could leave neither the old snapshot nor the new one.
+    const target = isFile ? { fd: openSync(unfinished, "wx", 0o600), flush: true } : { mode: 0o600 };
     await pipeToEnd(withByteCount(source, "Downloading", show), createWriteStream(unfinished, target));
     if (isFile) renameSync(unfinished, path);
   } catch (error) {
