@@ -4,6 +4,8 @@ import { archiveErrors } from "./errors.js";
 
 const MIB = 1024 * 1024;
 const RESERVED_BYTES = 256 * MIB;
+/** The archive, the entries in the log, the staged rows and the restored rows. */
+const RESTORE_COPIES = 4;
 
 /**
  * What a snapshot of this size leaves free, because a server exits if it cannot write its log or its state. A small
@@ -28,3 +30,14 @@ export async function requireFreeBytes(directory: string, neededBytes: number): 
 /** Rejects with `diskTooFull` unless `bytes` fit together with their reserve. */
 export const checkDiskSpace = (directory: string, bytes: number): Promise<void> =>
   requireFreeBytes(directory, bytes + reserveFor(bytes));
+
+/**
+ * Rejects with `restoreDiskTooFull` unless the restored rows fit. A restore checks this before and while it stages them.
+ * The error names what is enough for rows that do not compress, because the staged rows use up space too.
+ */
+export async function checkRestoreSpace(directory: string, stateBytes: number): Promise<void> {
+  const reserveBytes = reserveFor(stateBytes);
+  if ((await freeDiskBytes(directory)) >= stateBytes + reserveBytes) return;
+  const neededMiB = Math.ceil((RESTORE_COPIES * stateBytes + reserveBytes) / MIB);
+  throw archiveErrors.restoreDiskTooFull({ directory, neededMiB });
+}

@@ -11,6 +11,11 @@ export const archiveErrors = defineErrors({
     message: "the snapshot needs at least {neededMiB} MiB of free disk space in {directory}, which has {freeMiB} MiB",
     status: 507,
   },
+  restoreDiskTooFull: {
+    message:
+      "failed to restore from snapshot: it needs up to {neededMiB} MiB of disk space in {directory}, and too little of that is free. Free some space, and restore again",
+    status: 507,
+  },
   heapTooSmall: {
     message:
       "failed to restore from snapshot: it needs more than {budgetMiB} MiB of heap. Give the servers more memory",

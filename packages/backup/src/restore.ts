@@ -15,7 +15,7 @@ import {
 
 import type { ArchiveMetadata } from "./archive.js";
 import { restoredCSIRows } from "./csi/restored-claims.js";
-import { checkDiskSpace } from "./disk-space.js";
+import { checkRestoreSpace } from "./disk-space.js";
 import { archiveErrors } from "./errors.js";
 import { followerPace } from "./follower-pace.js";
 import { heapBudgetBytes, stateJsonBytesMax, swapBytes } from "./heap-budget.js";
@@ -85,7 +85,7 @@ export async function restoreArchive(
     summarize: (state, totalBytes) =>
       summarize(countedChunks(state, progress, { step: "Step 1 of 4, receiving", totalBytes }), heapBudgetBytes()),
   });
-  const checkDisk = (): Promise<void> => checkDiskSpace(directory, archive.metadata.Size);
+  const checkDisk = (): Promise<void> => checkRestoreSpace(directory, archive.metadata.Size);
   return await restoreOpenArchive(context, restoreID, { ...archive, checkDisk }, options).finally(() =>
     archive.close(),
   );
@@ -156,6 +156,7 @@ async function restore(
       return proposeText(staging, summary);
     });
   } catch (error) {
+    logger.warn(`the restore of index ${saved.index} ended with an error: ${errorMessage(error)}`);
     if (state.count("restoreParts") > 0) abandon(context, restoreID);
     throw error;
   }

@@ -10,7 +10,7 @@ import { afterEach, beforeEach, expect, test } from "@jest/globals";
 import fc from "fast-check";
 
 import { createArchive } from "../src/archive.js";
-import { checkDiskSpace } from "../src/disk-space.js";
+import { checkDiskSpace, checkRestoreSpace } from "../src/disk-space.js";
 import { openArchive } from "../src/open-archive.js";
 import { summarize } from "../src/summary.js";
 import { TAR_END, tarHeader } from "../src/tar.js";
@@ -146,4 +146,9 @@ test("what does not fit onto the disk is refused with both sizes", async () => {
   await expect(checkDiskSpace(directory, 2 ** 60)).rejects.toThrow(
     new RegExp(`needs at least ${2 ** 40 + 256} MiB of free disk space in .*, which has \\d+ MiB`),
   );
+});
+
+test("a restore that does not fit onto the disk names the space for all of its copies", async () => {
+  await checkRestoreSpace(directory, 1);
+  await expect(checkRestoreSpace(directory, 2 ** 60)).rejects.toThrow(`needs up to ${4 * 2 ** 40 + 256} MiB`);
 });

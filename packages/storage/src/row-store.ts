@@ -104,6 +104,7 @@ export class RowStore {
   #meta: StoredMeta;
   /** Undefined until all rows have been read once. */
   #checksums: RowChecksums | undefined;
+  #reclaiming: Promise<void> | undefined;
 
   constructor(path: string, database: Database, meta: StoredMeta) {
     this.path = path;
@@ -165,7 +166,22 @@ export class RowStore {
       this.#meta = { ...meta, totals: checksums.totals };
       this.#checksums = checksums;
       await this.dropOtherGenerations();
+      this.#reclaimRange(generationPrefix(0), generationPrefix(meta.generation));
     });
+  }
+
+  /** Starts to free the disk space of the table's deleted rows. */
+  reclaim(table: string): void {
+    const start = `${generationPrefix(this.#meta.generation).toString()}${table}`;
+    this.#reclaimRange(Buffer.from(`${start}\0`), Buffer.from(`${start}\x01`));
+  }
+
+  /** LevelDB keeps deleted rows until their keys are compacted, which in a range without writes may never happen. */
+  #reclaimRange(from: Uint8Array, to: Uint8Array): void {
+    // LevelDB reports a failed compaction again with every later write.
+    this.#reclaiming = Promise.allSettled([this.#reclaiming, this.#database.compactRange(from, to)]).then(
+      () => undefined,
+    );
   }
 
   /** Resolves when all earlier writes would survive a power failure. Call it before compacting the Raft log. */
@@ -180,8 +196,9 @@ export class RowStore {
     await this.#database.clear({ gte: generationPrefix(current + 1) });
   }
 
-  close(): Promise<void> {
-    return this.#database.close();
+  async close(): Promise<void> {
+    await this.#reclaiming;
+    await this.#database.close();
   }
 
   /**

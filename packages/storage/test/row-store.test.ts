@@ -1,3 +1,4 @@
+import { createHash } from "node:crypto";
 import { cp, readdir, readFile, stat, truncate, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
@@ -40,6 +41,29 @@ describe("RowStore", () => {
       expect(await contents(store)).toEqual(["jobs/default\0web=1", "jobs/ä=3"]);
       await store.close();
     }));
+
+  test.each(["replaced", "deleted and reclaimed"])("frees the disk space of rows that are %s", (how) =>
+    withDirectory(async (path) => {
+      const store = await openRowStore(path);
+      const incompressible = (seed: number) => createHash("shake256", { outputLength: 30_000 }).update(`${seed}`);
+      const rows = Array.from({ length: 100 }, (_, i) => row("parts", `${i}`, incompressible(i).digest("base64")));
+      const kept = row("parts2", "k", "v");
+      await store.write([...rows, kept], 1, {});
+      await store.sync();
+      if (how === "replaced") await store.replaceAll([kept], 2, {});
+      else {
+        const deletions = rows.map((one) => ({ ...one, value: null }));
+        await store.write(deletions, 2, {});
+        store.reclaim("parts");
+      }
+      await store.close();
+      const files = await Promise.all((await readdir(path)).map((name) => stat(join(path, name))));
+      expect(files.reduce((sum, { size }) => sum + size, 0)).toBeLessThan(100_000);
+      const again = await openRowStore(path);
+      expect(await contents(again)).toEqual(["parts2/k=v"]);
+      await again.close();
+    }),
+  );
 
   test("loads more rows than one batch", () =>
     withDirectory(async (path) => {

@@ -72,6 +72,8 @@ export class Persistence {
         this.dirty = dirty;
         throw error;
       }
+      // The parts of a failed restore can be as large as the state.
+      if (dirty.has("restoreParts") && snapshot.count("restoreParts") === 0) rowStore.reclaim?.("restoreParts");
     }
     this.durableIndex = snapshot.appliedIndex;
   }

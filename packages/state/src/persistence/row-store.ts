@@ -22,6 +22,8 @@ export interface RowStore {
    */
   write(batch: RowWrite[], appliedIndex: number, tableIndexes: Readonly<Record<string, number>>): Promise<void>;
   load(): LoadedRows;
+  /** Starts to free the disk space of the table's deleted rows, in a store that would keep it. */
+  reclaim?(table: string): void;
   /** Atomically replaces all rows. No write may run meanwhile. */
   replaceAll(
     rows: AsyncIterable<RowWrite>,

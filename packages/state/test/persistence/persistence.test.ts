@@ -6,6 +6,7 @@ import { MemoryRowStore } from "../memory-row-store.js";
 /** A row store that remembers batches, can hold a write until it is let go, and can fail. */
 class ProbedRowStore extends MemoryRowStore {
   readonly batches: RowWrite[][] = [];
+  readonly reclaimed: string[] = [];
   failing = false;
   gate: Promise<void> = Promise.resolve();
 
@@ -14,6 +15,10 @@ class ProbedRowStore extends MemoryRowStore {
     if (this.failing) throw new Error("disk full");
     this.batches.push([...batch]);
     await super.write(batch, index, indexes);
+  }
+
+  reclaim(table: string): void {
+    this.reclaimed.push(table);
   }
 }
 
@@ -118,4 +123,15 @@ test("restore replaces what is on disk", async () => {
   await store.restore(source.snapshotChunks());
   expect([store.appliedIndex, store.durableIndex, restored, again]).toEqual([100, 100, 1, 1]);
   expect((await reloaded(rowStore)).hash()).toBe(source.hash());
+});
+
+test("the disk space of a failed restore's parts is freed when their deletion is written", async () => {
+  const rowStore = new ProbedRowStore();
+  const store = new TestStore({ rowStore });
+  store.run("restoreStageRows", { restoreID: "r", number: 0, table: "meta", rows: [] });
+  await store.flush();
+  store.run("restoreAbandon", { restoreID: "r" });
+  expect(rowStore.reclaimed).toEqual([]);
+  await store.flush();
+  expect(rowStore.reclaimed).toEqual(["restoreParts"]);
 });
