@@ -38,9 +38,9 @@ export class Backlogs {
   /** Backlogs whose first batch has yet to start, with the number of the `wake` call. */
   readonly #due = new Map<Backlog, number>();
   readonly #batches = new Map<Backlog, Batch>();
-  /** For each namespace, the value of `#departures` when one of its evaluations last left a backlog. */
+  /** For each namespace, the value of `#turns` when one of its waiting jobs last got room. */
   readonly #lastServed = new Map<string, number>();
-  #departures = 0;
+  #turns = 0;
   #wakeNumber = 0;
 
   constructor(broker: EvaluationBroker) {
@@ -83,12 +83,17 @@ export class Backlogs {
     return backlog;
   }
 
+  /** Notes that a job has got an allocation. If it was waiting, its namespace has had its turn. */
+  notePlacement(job: string): void {
+    const backlog = this.#byJob.get(job);
+    if (backlog) this.#lastServed.set(backlog.newest.Namespace, ++this.#turns);
+  }
+
   delete(job: string): void {
     const backlog = this.#byJob.get(job);
     if (!backlog) return;
     this.#byJob.delete(job);
     backlog.evaluations.delete(job);
-    this.#lastServed.set(backlog.newest.Namespace, ++this.#departures);
     if (backlog.evaluations.size > 0) return;
     for (const map of [this.#due, this.#batches]) map.delete(backlog);
     this.#byKey.delete(backlog.key);

@@ -32,6 +32,8 @@ const CONFLICT_RETRY_MS = 60_000;
 const COMPARED_NODES_MAX = 8;
 /** The end of a batch normally shows as a change of its evaluations. This covers a batch that wrote nothing. */
 const BATCH_CHECK_MS = 1000;
+/** Finding an evaluation's backlog takes up to 0.1 ms, so a new leader does that in steps of this many. */
+const JOINS_PER_STEP = 200;
 
 /**
  * Tracks blocked evaluations, at most one per job. When a node becomes ready or frees resources, the backlogs that
@@ -49,8 +51,10 @@ export class BlockedEvaluations implements Reconciler {
   readonly #dryRuns: DryRuns;
   readonly #usages: UsageCache;
   readonly #byJob = new Map<string, Evaluation>();
-  /** Those of `#byJob` that capacity or a quota can help. After a start, each joins when it is blocked again. */
+  /** Those of `#byJob` that capacity or a quota can help. */
   readonly #backlogs: Backlogs;
+  /** The jobs that were blocked before the start and have yet to join their backlogs, by priority and age. */
+  readonly #inherited = new Set<string>();
   /** The index at which each computed class last gained capacity. */
   readonly #capacityIndex = new Map<string, number>();
   readonly #pendingClasses = new Set<string>();
@@ -92,6 +96,7 @@ export class BlockedEvaluations implements Reconciler {
   isAboutToWake(key: string): boolean {
     const evaluation = this.#byJob.get(key);
     if (evaluation === undefined) return false;
+    if (this.#inherited.has(key)) return true;
     const awaited = (evaluation.AwaitedJobs ?? []).map(({ Namespace, JobID }) => jobKey(Namespace, JobID));
     const backlog = this.#backlogs.of(key);
     if (backlog && (this.#backlogs.isAwake(backlog) || this.#gainTest()(backlog))) return true;
@@ -102,15 +107,17 @@ export class BlockedEvaluations implements Reconciler {
     this.#queue = queue;
     const evaluations = [...this.#context.state.snapshotView().scan("evaluations")];
     const blocked = evaluations.filter(({ Status }) => Status === EvalStatus.blocked);
-    for (const evaluation of blocked.sort(byAgeOfJob)) this.#track(evaluation);
-    // Capacity may have appeared while there was no leader, so each evaluation is retried once.
-    this.#wakeAll();
+    for (const evaluation of blocked.sort((a, b) => b.Priority - a.Priority || byAgeOfJob(a, b)))
+      this.#track(evaluation);
+    for (const key of this.#byJob.keys()) this.#inherited.add(key);
+    this.#joinInherited();
   }
 
   stop(): void {
     this.#unchecked = [];
     this.#byJob.clear();
     this.#backlogs.clear();
+    this.#inherited.clear();
     this.#pendingNodes.clear();
     this.#capacityIndex.clear();
     this.#pendingClasses.clear();
@@ -121,6 +128,8 @@ export class BlockedEvaluations implements Reconciler {
   }
 
   observe(changes: readonly Change[], _queue: LoopQueue, index: number): void {
+    // The same entry may end the evaluation, which takes the job out of its backlog.
+    if (this.#byJob.size > 0) this.#notePlacements(changes);
     for (const change of changes) {
       if (change.table === "evaluations") this.#evaluationChanged(change);
       else if (change.table === "nodes") this.#nodeChanged(change, index);
@@ -155,6 +164,30 @@ export class BlockedEvaluations implements Reconciler {
     const evaluation = this.#byJob.get(key);
     const plan = evaluation && (yield* this.#dryRuns.missedPlan(evaluation));
     return (plan?.placed.size ?? 0) > 0;
+  }
+
+  #notePlacements(changes: readonly Change[]): void {
+    for (const change of changes)
+      if (change.table === "allocations" && change.after && !change.before)
+        this.#backlogs.notePlacement(jobKey(change.after.Namespace, change.after.JobID));
+  }
+
+  /** Capacity may have appeared while there was no leader, so each backlog is woken, and each other job retried. */
+  #joinInherited(): void {
+    const joined = new Set<Backlog>();
+    let count = 0;
+    for (const key of this.#inherited) {
+      if (count++ === JOINS_PER_STEP) break;
+      this.#inherited.delete(key);
+      const evaluation = this.#byJob.get(key);
+      if (evaluation === undefined) continue;
+      this.#joinBacklog(evaluation);
+      const backlog = this.#backlogs.of(key);
+      if (backlog) joined.add(backlog);
+      else this.#broker.enqueue(evaluation);
+    }
+    this.#wake(joined);
+    if (this.#inherited.size > 0) this.#schedule();
   }
 
   #wakeAll(): void {
@@ -304,6 +337,7 @@ export class BlockedEvaluations implements Reconciler {
   }
 
   #flush(): void {
+    if (this.#inherited.size > 0) this.#joinInherited();
     const gains = [this.#pendingClasses, this.#pendingNodes, this.#pendingQuotas];
     if (gains.some(({ size }) => size > 0)) this.#backlogs.wake([...this.#backlogs.all()].filter(this.#gainTest()));
     for (const pending of gains) pending.clear();

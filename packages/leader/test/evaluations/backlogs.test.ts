@@ -102,6 +102,34 @@ test("namespaces take turns at freed room", async () => {
   );
 });
 
+test("a namespace keeps its turn when one of its waiting jobs is stopped", async () => {
+  const namespace = leader.state.get("namespaces", "default")!;
+  leader.applyNow("namespaceUpsert", { namespaces: [{ ...namespace, Name: "other" }] });
+  await submit("first", 3);
+  await submit("second", 3, () => ({ job: { Namespace: "other" } }));
+  expect([await complete("running-0"), await complete("running-1")]).toEqual([["first-0"], ["second-0"]]);
+  leader.register({ ...jobs.find(({ ID }) => ID === "first-1")!, Stop: true });
+  await settled();
+  expect(await complete("running-2")).toEqual(["first-2"]);
+});
+
+test("a new leader evaluates only the oldest of a backlog, which gets the room that is freed meanwhile", async () => {
+  await submit("waiting", 450);
+  loops.stop();
+  startLoops();
+  expect(await complete("running-0")).toEqual(["waiting-0"]);
+  expect(schedulerRuns).toBeLessThanOrEqual(12);
+});
+
+test("a new leader fills the room that appeared while there was no leader", async () => {
+  await submit("waiting", 350);
+  loops.stop();
+  for (let count = 0; count < 51; count++) leader.addNode();
+  startLoops();
+  await until(() => running().length >= 208, "all 52 nodes to be full");
+  expect(running()).toHaveLength(208);
+});
+
 test("a new leader wakes the backlog in the same order, and as cheaply", async () => {
   await submit("waiting", 30);
   loops.stop();
