@@ -19,8 +19,11 @@ import type { RoundPacer } from "./round-pacer.js";
 
 /** How many evaluations run before the worker checks that the plan applier keeps up. */
 const EVALUATIONS_PER_ROUND = 256;
-/** How often an evaluation is tried again because parts of its plan did not fit any more. */
-const MAX_PLAN_ATTEMPTS = 5;
+/**
+ * How often an evaluation is tried because parts of its plan did not fit any more. The jobs of a burst all choose the
+ * fullest nodes, so the last of them loses once for each node that the others fill.
+ */
+const MAX_PLAN_ATTEMPTS = 50;
 /** An evaluation that reached the delivery limit gets a follow-up after one to ten minutes. */
 const FAILED_FOLLOW_UP_MS = 60_000;
 const FAILED_FOLLOW_UP_SPREAD_MS = 540_000;

@@ -164,7 +164,9 @@ export class PlanApplier {
       metrics.increment("nomad.nomad.plan.node_rejected", rejected.size);
       metrics.increment("nomad.plan.node_rejected", rejected.size);
     }
-    const parts = plan.allAtOnce && !complete ? [] : splitPlan(plan, rejected);
+    // An empty part waits for the plans that took the room. Before that, the scheduler would choose the same nodes.
+    const nothing = [{ payload: emptyPayload(plan.evalID, plan.snapshotIndex), stopped: [] }];
+    const parts = plan.allAtOnce && !complete ? nothing : splitPlan(plan, rejected);
     const last = parts[parts.length - 1];
     if (complete && last) last.payload.evaluations = evaluations;
     for (const part of parts) this.#reserve(part);

@@ -122,12 +122,19 @@ test("a new leader evaluates only the oldest of a backlog, which gets the room t
 });
 
 test("a new leader fills the room that appeared while there was no leader", async () => {
-  await submit("waiting", 350);
+  await submit("waiting", 230);
   loops.stop();
   for (let count = 0; count < 51; count++) leader.addNode();
   startLoops();
-  await until(() => running().length >= 208, "all 52 nodes to be full");
+  await settled();
   expect(running()).toHaveLength(208);
+});
+
+test("no evaluation of a burst of jobs fails because the others took the node that it chose", async () => {
+  for (let count = 0; count < 25; count++) leader.addNode();
+  await submit("burst", 100);
+  expect([...leader.state.scan("evaluations")].filter(({ Status }) => Status !== "complete")).toEqual([]);
+  expect(running()).toHaveLength(104);
 });
 
 test("a new leader wakes the backlog in the same order, and as cheaply", async () => {

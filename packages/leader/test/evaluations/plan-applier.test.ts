@@ -35,6 +35,17 @@ describe("plans that were made on the same state", () => {
     expect(outcomes).toEqual(["applied", "partial", "partial"]);
   });
 
+  test.each([false, true])(
+    "the loser is told only when the state has the winner (all_at_once %s)",
+    async (AllAtOnce) => {
+      const { leader, applier, plan } = setUp(1);
+      const [winner, loser] = ["a", "b"].map((id) => plan(makeJob({ id, cpu: 3000, job: { AllAtOnce } })));
+      const applied = applier.apply(winner!);
+      expect([await applier.apply(loser!), leader.state.count("allocations")]).toEqual(["partial", 1]);
+      expect(await applied).toBe("applied");
+    },
+  );
+
   test("an in-place update does not revive an allocation that another plan stops", async () => {
     const { leader, applier, plan } = setUp(1);
     await applier.apply(plan(makeJob()));
