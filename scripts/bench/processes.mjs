@@ -109,3 +109,9 @@ function read(path) {
     return "";
   }
 }
+
+/** How many connections a server that this process starts will accept. It keeps up to a quarter of its files free. */
+export function connectionsMax() {
+  const files = Number(/Max open files\s+(\d+)/.exec(readFileSync("/proc/self/limits", "utf8"))?.[1] ?? Infinity);
+  return Math.floor(files * 0.75);
+}

@@ -1,11 +1,12 @@
 // Servers with a simulated fleet: starting them, filling them with running allocations, and watching them meanwhile.
+import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
 import { checkedGet, pause } from "../api.mjs";
 import { Cluster } from "../cluster.mjs";
 import { requestOnce } from "../connection.mjs";
 import { Skipped } from "../context.mjs";
-import { isRunning } from "../processes.mjs";
+import { connectionsMax, isRunning } from "../processes.mjs";
 import { Fleet } from "./fleet.mjs";
 import { serviceJob } from "./jobs.mjs";
 
@@ -15,6 +16,8 @@ const JOBS_AT_ONCE = 8;
 const DELIVERY_STEP = 2000;
 const DELIVERY_BACKLOG_MAX = 6000;
 const REQUEST_MAX_MS = 600_000;
+const CONNECTIONS_PER_NODE = 2;
+const LOG_END_CHARACTERS = 2000;
 
 /** The defaults, or the numbers that this environment variable lists in their order. */
 export function sizesFrom(variable, defaults) {
@@ -34,6 +37,9 @@ export function probedCluster({ basePort, directory, nodes }, options) {
 /** Runs `use(setup)` when all nodes have registered. The other functions of this file take that `setup`. */
 export async function withFleet(context, sizes, use) {
   if (context.addresses !== undefined) throw new Skipped("needs servers of its own, which --addr does not give");
+  const connections = Math.ceil((CONNECTIONS_PER_NODE * sizes.nodes) / sizes.servers);
+  if (connections > connectionsMax())
+    throw new Error(`each server needs ${connections} connections: raise ulimit -n, or use fewer nodes`);
   const cluster = probedCluster(context, { name: "fleet", count: sizes.servers });
   let fleet;
   try {
@@ -43,6 +49,11 @@ export async function withFleet(context, sizes, use) {
     fleet = new Fleet({ nodes: sizes.nodes, servers, tasksMax: Math.ceil(sizes.allocationsPerNode * 1.1) });
     await fleet.until("registered", sizes.nodes);
     await use({ context, cluster, fleet, ...sizes });
+  } catch (error) {
+    // The logs are deleted with the cluster.
+    for (const { name, log } of cluster.servers.filter(({ process }) => process !== undefined))
+      context.say(`the end of the log of ${name}:\n${readFileSync(log, "utf8").slice(-LOG_END_CHARACTERS)}\n`);
+    throw error;
   } finally {
     await fleet?.stop();
     await cluster.remove();

@@ -1,21 +1,20 @@
 // Thousands of blocking queries and one write: how long until the last of them has its answer, and that no other is woken.
-import { readFileSync } from "node:fs";
-
 import { bareHeld } from "../anchors.mjs";
 import { checkedGet, pause, registration, seedJobs, seededId, untilEvaluated } from "../api.mjs";
 import { Connection, openConnections } from "../connection.mjs";
+import { connectionsMax } from "../processes.mjs";
 
 export const name = "watchers";
 const MAX_WAIT_MS = 10_000;
 
 export async function run(context) {
-  const allowed = Number(/Max open files\s+(\d+)/.exec(readFileSync("/proc/self/limits", "utf8"))?.[1] ?? Infinity);
+  const allowed = connectionsMax();
   await context.withServers(3, async ([leader]) => {
     await seedJobs(leader.address, 0, 10);
     const rewrite = (i) => registration(seededId(i), { meta: { v: `${Date.now()}-${Math.random()}` } });
     for (const watchers of context.sizes.watchers) {
       if (allowed < watchers + 100) {
-        context.warn(`${watchers} watchers need more than the ${allowed} files this process may open (ulimit -n)`);
+        context.warn(`${watchers} watchers need more than the ${allowed} connections that ulimit -n allows`);
         continue;
       }
       for (const [kind, path, job] of [
