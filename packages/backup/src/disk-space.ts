@@ -32,7 +32,7 @@ export const checkDiskSpace = (directory: string, bytes: number): Promise<void> 
   requireFreeBytes(directory, bytes + reserveFor(bytes));
 
 /**
- * Rejects with `restoreDiskTooFull` unless the restored rows fit. A restore checks this before and while it stages them.
+ * Rejects with `restoreDiskTooFull` unless the restored rows fit. A restore checks this until all are staged.
  * The error names what is enough for rows that do not compress, because the staged rows use up space too.
  */
 export async function checkRestoreSpace(directory: string, stateBytes: number): Promise<void> {

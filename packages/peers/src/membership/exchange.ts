@@ -1,7 +1,8 @@
 import type { AddressInfo, Socket } from "node:net";
 
-import { BACKGROUND, type Clock, defineErrors, errorMessage, Mutex } from "@steppe/shared";
+import { BACKGROUND, type Clock, defineErrors, errorMessage, type Logger, Mutex } from "@steppe/shared";
 
+import { reserveOpenFiles } from "../rpc/open-files.js";
 import { dial, listen, parseAddress } from "../rpc/sockets.js";
 import type { PeerConnections } from "../tls/agent-tls.js";
 import type { GossipKeys } from "./gossip-keys.js";
@@ -73,7 +74,7 @@ export async function listenForMembers(
   host: string,
   port: number,
   handle: (request: unknown, refuses: RejectsRegion, remoteHost: string) => unknown,
-  { peers, keys }: Protection = {},
+  { peers, keys, logger }: Protection & { readonly logger: Pick<Logger, "warn"> },
 ): Promise<MemberListener> {
   const listening = { host, port, purpose: "the exchange of members", setting: "ports.serf", peers };
   const { server, close } = await listen(listening, (socket) => {
@@ -97,6 +98,7 @@ export async function listenForMembers(
       },
     );
   });
+  reserveOpenFiles(server, "server", logger);
   // Failed handshakes from unknown clients are not worth logging.
   server.on("tlsClientError", () => undefined);
   return { port: (server.address() as AddressInfo).port, close };

@@ -84,7 +84,7 @@ export class Membership {
       bindHost,
       bindPort,
       (request, refuses, host) => this.#handleRequest(request, refuses, host),
-      this.#protection,
+      { ...this.#protection, logger: this.#options.logger },
     );
     this.#timers.push(clock.every(probeIntervalMs, () => this.#probeAll(), BACKGROUND));
     this.#timers.push(clock.every(NOTICE_INTERVAL_MS, () => this.#sendNotices(), BACKGROUND));

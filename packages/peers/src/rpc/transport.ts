@@ -8,6 +8,7 @@ import { ConnectionLimit } from "./connection-limit.js";
 import type { PeerConnections } from "../tls/agent-tls.js";
 import { rpcErrors } from "./errors.js";
 import { InboundConnection } from "./inbound-connection.js";
+import { reserveOpenFiles } from "./open-files.js";
 import { type LinkOptions, OutboundLink } from "./outbound-link.js";
 import { listen, type PeerListener } from "./sockets.js";
 import type { RpcHandlers, RpcIdentity, RpcRequest, RpcResponse } from "./types.js";
@@ -48,6 +49,7 @@ export class RpcTransport {
       if (limit.admit(socket)) new InboundConnection(socket, { identity, handlers, clock, logger, httpServer, peers });
       else socket.destroy();
     });
+    reserveOpenFiles(this.#listener.server, "server", logger);
     this.#listener.server.on("error", (error) => logger.error(`rpc: accepting connections: ${errorMessage(error)}`));
     this.#listener.server.on("tlsClientError", (error) => logger.debug(`rpc: ${errorMessage(error)}`));
   }

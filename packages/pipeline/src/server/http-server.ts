@@ -7,7 +7,7 @@ import compression from "compression";
 import { assert, errorMessage, systemClock } from "@steppe/shared";
 import express, { type Express, type NextFunction } from "express";
 
-import type { ServerTls } from "@steppe/peers";
+import { reserveOpenFiles, type ServerTls } from "@steppe/peers";
 import { type ApiOptions, createApiMiddleware, fail, type Middleware, send } from "./api-middleware.js";
 import { httpErrors } from "../errors.js";
 import { noteAcceptedConnection } from "../request-queue.js";
@@ -31,6 +31,7 @@ export function createHttpServer(options: HttpServerOptions): Server {
   const server = createServer(createApp(options), options.tls);
   options.limiter?.watch(server);
   server.on("connection", noteAcceptedConnection);
+  reserveOpenFiles(server, "client", options.logger);
   acceptUpgrades(server, options);
   server.maxRequestsPerSocket = 0;
   server.timeout = 0;

@@ -1,0 +1,53 @@
+import { readFileSync } from "node:fs";
+import type { Server, Socket } from "node:net";
+
+import { type Logger, systemClock } from "@steppe/shared";
+
+// A server exits if it cannot open the next file of its log. Accepted connections must therefore not use up the
+// process's file descriptors. All listeners of a process share them, so they share one count.
+
+const [RESERVED_FILES_MIN, RESERVED_FILES_MAX] = [256, 4096];
+const WARNING_INTERVAL_MS = 60_000;
+
+/** The share of the reserve that a kind of connection may use. Clients must not lock the other servers out. */
+const RESERVE_SHARES = { client: 0, server: 0.25 } as const;
+
+const connections = new Set<Socket>();
+let warnedAtMs = -Infinity;
+
+/** Infinity on a system that does not tell. */
+function openFilesMax(): number {
+  try {
+    return Number(/^Max open files +(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8"))?.[1] ?? Infinity);
+  } catch {
+    return Infinity;
+  }
+}
+
+/** Makes the listener close each new connection while the process is close to its limit on open files. */
+export function reserveOpenFiles(
+  listener: Server,
+  kind: keyof typeof RESERVE_SHARES,
+  logger: Pick<Logger, "warn">,
+): void {
+  const filesMax = openFilesMax();
+  const reserved = Math.min(Math.max(filesMax / 4, RESERVED_FILES_MIN), RESERVED_FILES_MAX, filesMax / 2);
+  const connectionsMax = Math.floor(filesMax - reserved * (1 - RESERVE_SHARES[kind]));
+  listener.on("connection", (socket: Socket) => {
+    // The RPC listener passes some of its connections on to the HTTP server.
+    if (connections.has(socket)) return;
+    if (connections.size < connectionsMax) {
+      connections.add(socket);
+      socket.once("close", () => connections.delete(socket));
+      return;
+    }
+    socket.destroy();
+    const nowMs = systemClock.monotonicMs();
+    if (nowMs - warnedAtMs < WARNING_INTERVAL_MS) return;
+    warnedAtMs = nowMs;
+    logger.warn(
+      `refusing new connections: ${connections.size} are open, and the agent may have ${filesMax} open files. ` +
+        "Raise that limit (LimitNOFILE, or ulimit -n), or set limits.http_max_conns_per_client",
+    );
+  });
+}
