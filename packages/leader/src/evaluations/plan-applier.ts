@@ -165,8 +165,7 @@ export class PlanApplier {
       metrics.increment("nomad.plan.node_rejected", rejected.size);
     }
     // An empty part waits for the plans that took the room. Before that, the scheduler would choose the same nodes.
-    const nothing = [{ payload: emptyPayload(plan.evalID, plan.snapshotIndex), stopped: [] }];
-    const parts = plan.allAtOnce && !complete ? nothing : splitPlan(plan, rejected);
+    const parts = plan.allAtOnce && !complete ? [emptyPart(plan)] : splitPlan(plan, rejected);
     const last = parts[parts.length - 1];
     if (complete && last) last.payload.evaluations = evaluations;
     for (const part of parts) this.#reserve(part);
@@ -379,8 +378,12 @@ function splitPlan(plan: Plan, rejected: ReadonlySet<string>): Omit<Part, "done"
   return parts;
 }
 
+function emptyPart(plan: Plan): Omit<Part, "done"> {
+  return { payload: emptyPayload(plan.evalID, plan.snapshotIndex), stopped: [] };
+}
+
 function addPart(parts: Omit<Part, "done">[], plan: Plan): Omit<Part, "done"> {
-  const part = { payload: emptyPayload(plan.evalID, plan.snapshotIndex), stopped: [] };
+  const part = emptyPart(plan);
   parts.push(part);
   return part;
 }
