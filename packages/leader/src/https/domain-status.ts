@@ -3,7 +3,7 @@ import { NS_PER_MS } from "@steppe/shared";
 import { formatTimestamp, jobsWithDomain, type ReadView } from "@steppe/state";
 import { DomainState, domainsOf, type DomainStatus, INGRESS_KEY, type Job } from "@steppe/structs";
 
-import { domainRows, dueTimeMs, renewalTimeMs } from "./order-schedule.js";
+import { domainRows, dueTimeMs, renewalTimeMs, SHORTEST_DELAY_MS } from "./order-schedule.js";
 import { instancesOf, isProxyServing, proxiesOf } from "./routes.js";
 
 /** Orders wait this long for a new proxy, because DNS may send the authority to its node. */
@@ -49,6 +49,7 @@ export function domainStatuses(view: ReadView, job: Job, nowMs: number): DomainS
     // Before it creates an order, the leader stores a short back-off for its successor.
     const isCreating = order.NextAttemptMs > nowMs && order.Step === "creation";
     const isWaiting = dueMs > nowMs && !isCreating;
+    const isImminent = !isWaiting || dueMs - nowMs <= SHORTEST_DELAY_MS;
     const orderProblem = (): string => {
       if (!isWanted) return "the job is stopped, so no certificate is ordered";
       if (order.Error !== "") return certificate ? `the renewal has failed: ${order.Error}` : order.Error;
@@ -58,7 +59,7 @@ export function domainStatuses(view: ReadView, job: Job, nowMs: number): DomainS
     const status = {
       Domain,
       State: !certificate ? missing : certificate.ExpiryTimeMs > nowMs ? DomainState.valid : DomainState.expired,
-      Ordering: isWanted && isDue && !isWaiting && hasProxies,
+      Ordering: isWanted && isDue && isImminent && hasProxies,
       ExpiryTimeMs: certificate?.ExpiryTimeMs ?? 0,
       RenewalTimeMs: renewalTimeMs(rows),
       NextAttemptMs: isWanted && isDue && isWaiting ? Math.ceil(dueMs) : 0,

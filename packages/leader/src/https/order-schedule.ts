@@ -26,7 +26,8 @@ const FAILURES_BEFORE_DAILY = 100;
 
 /** The delay after the first, second and each further failure. The first hour leaves room for a user's retry. */
 const FAILURE_DELAYS_MS = [MINUTE_MS, 5 * MINUTE_MS, 15 * MINUTE_MS, HOUR_MS, 2 * HOUR_MS, 4 * HOUR_MS, 8 * HOUR_MS];
-const INTERRUPTION_DELAY_MS = { first: 5000, max: 15 * MINUTE_MS };
+export const SHORTEST_DELAY_MS = 5000;
+const INTERRUPTION_DELAY_MS = { first: SHORTEST_DELAY_MS, max: 15 * MINUTE_MS };
 
 /** What the state has about one domain, for the present authority. */
 export interface DomainRows {
@@ -124,8 +125,11 @@ function withinRenewal(rows: DomainRows, delayMs: number, nowMs: number): number
   return isValid ? Math.min(delayMs, Math.max(INTERRUPTION_DELAY_MS.first, lifetimeMs(rows) / 30)) : delayMs;
 }
 
-export const failureDelayMs = (rows: DomainRows, nowMs: number): number =>
-  withinRenewal(rows, FAILURE_DELAYS_MS[rows.order.Failures] ?? DAY_MS, nowMs);
+export function failureDelayMs(rows: DomainRows, nowMs: number): number {
+  // A new domain reloads the proxies while it is validated, and a reload can close the authority's connection.
+  if (!rows.certificate && rows.order.Failures === 0) return SHORTEST_DELAY_MS;
+  return withinRenewal(rows, FAILURE_DELAYS_MS[rows.order.Failures] ?? DAY_MS, nowMs);
+}
 
 export function interruptionDelayMs(rows: DomainRows, nowMs: number): number {
   const { first, max } = INTERRUPTION_DELAY_MS;

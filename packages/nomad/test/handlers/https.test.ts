@@ -37,6 +37,10 @@ const ofNode = (part: string, id = NODE) => server.get(`/v1/node/${id}/ingress/$
 const served = async () => ((await ofNode("certificates")).json as IngressCertificates).Certificates;
 const issued = () => authority.issuances.get(SHOP)?.length ?? 0;
 
+function resetConnection(): never {
+  throw new Error("connection reset");
+}
+
 /** Starts the loops as a new leader does. */
 function lead(): void {
   runner?.stop();
@@ -206,7 +210,35 @@ describe("the leader", () => {
       await pass(waitMs);
       waitMs = (await statusOf()).NextAttemptMs - clock.nowMs();
     }
-    expect(delays).toEqual([1, 5, 15, 60, 120, 240, 480, 1440, 1440]);
+    expect(delays).toEqual([5, 15, 60, 120, 240, 480, 1440, 1440, 1440]);
+  });
+
+  test.each([
+    ["a failed validation", () => authority.misdirected.add(SHOP)],
+    ["a lost connection to the authority", () => (travel = resetConnection)],
+  ])("repeats a new domain's order after %s, and reports it as under way meanwhile", async (_, disturb) => {
+    await setUp();
+    disturb();
+    await run("shop", [SHOP]);
+    let status = await statusOf();
+    for (let poll = 0; poll < 30 && status.Ordering; poll++) {
+      if (status.Problem !== "") {
+        authority.misdirected.clear();
+        travel = () => undefined;
+      }
+      await clock.pass(SECOND / 2);
+      status = await statusOf();
+    }
+    expect([status.State, status.Ordering, issued()]).toEqual(["valid", false, 1]);
+  });
+
+  test("reports no order as under way after a new domain's second failure", async () => {
+    await setUp();
+    authority.misdirected.add(SHOP);
+    await run("shop", [SHOP]);
+    await pass(0);
+    expect(authority.failures.get(SHOP)).toHaveLength(2);
+    expect(await statusOf()).toMatchObject({ State: "failed", Ordering: false });
   });
 
   test("keeps to Retry-After, against a retry and after a change of the leader", async () => {
