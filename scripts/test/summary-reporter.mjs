@@ -1,5 +1,6 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { relative } from "node:path";
+import { stripVTControlCharacters } from "node:util";
 
 import { root } from "../prepare.mjs";
 
@@ -8,6 +9,15 @@ const REASON = / \[skipped: (.*)\]/s;
 
 /** Reads what runs have recorded: for each file its `seconds`, and the outcomes of its `tests` by name. */
 export const readResults = (file) => (existsSync(file) ? JSON.parse(readFileSync(file, "utf8")) : {});
+
+/** The last lines of an error's message, without its stack. Quoted output of a command usually ends with the cause. */
+const endOf = (failure = "") =>
+  stripVTControlCharacters(failure)
+    .split(/\n\s+at /)[0]
+    .trimEnd()
+    .split("\n")
+    .slice(-4)
+    .map((line) => line.slice(0, 300));
 
 /**
  * Records the result of every test in the file that STEPPE_TEST_RESULTS names. A run adds to what the file has, so a
@@ -40,13 +50,14 @@ export default class SummaryReporter {
   *#listOutcomes({ testResults, testExecError }) {
     if (testExecError) yield ["the file as a whole", { status: "failed" }];
     const counts = new Map();
-    for (const { fullName, status } of testResults) {
+    for (const { failureMessages, fullName, status } of testResults) {
       const [suffix = "", reason] = REASON.exec(fullName) ?? [];
       const title = fullName.replace(suffix, "");
       // Tests of one name are told apart by their order.
       counts.set(title, (counts.get(title) ?? 0) + 1);
       const name = counts.get(title) === 1 ? title : `${title} (${counts.get(title)})`;
-      if (status === "passed" || status === "failed") yield [name, { status }];
+      if (status === "passed") yield [name, { status }];
+      else if (status === "failed") yield [name, { status, ending: endOf(failureMessages[0]) }];
       // Jest also reports as skipped the tests that `-t` did not select.
       else if (reason !== undefined || !this.#isFiltered)
         yield [name, { status: "skipped", reason: reason ?? "no reason given: use test/prerequisite.ts" }];

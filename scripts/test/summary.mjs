@@ -3,9 +3,11 @@
 /** The recordings in ../shared are no part of a clone, and no installation brings them. */
 const WITHOUT_SHARED = /^\.\.\/shared\b/;
 
-/** Lists tests by name, under the names of their files. */
+/** Lists tests by name, under the names of their files. Only a file's first failure is quoted. */
 const listByFile = (tests) =>
-  tests.flatMap(({ file, name }, index) => [...(file === tests[index - 1]?.file ? [] : [file]), `  ${name}`]);
+  tests.flatMap(({ file, name, ending = [] }, index) =>
+    file === tests[index - 1]?.file ? [`  ${name}`] : [file, `  ${name}`, ...ending.map((line) => `    | ${line}`)],
+  );
 
 /**
  * Formats the results of `summary-reporter.mjs`. With `skipsFail`, as in CI, a missing prerequisite is a failure.

@@ -28,6 +28,13 @@ test("in CI a missing prerequisite fails, unless it is ../shared", () => {
   expect(text).toMatch(/\n1 passed, 1 failed, 1 skipped$/);
 });
 
+test("the summary quotes the end of each file's first failure", () => {
+  const failed = (line) => ({ status: "failed", ending: [line] });
+  const tests = { starts: failed("no certificate"), renews: failed("not started") };
+  const { text } = summarize({ "a.test.ts": { seconds: 1, tests } }, { skipsFail: false });
+  expect(text).toContain("Failed:\n  a.test.ts\n    starts\n      | no certificate\n    renews\n\n");
+});
+
 test.each([
   ["packages/new/test/a.test.ts", "quick"],
   ["test/cluster/a.test.ts", "cluster"],
