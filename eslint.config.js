@@ -15,12 +15,14 @@ const NO_LITERAL_SPREAD = {
 /** Prettier does not wrap comments. */
 const COMMENT_WIDTH = ["error", { code: Number.MAX_SAFE_INTEGER, comments: 120, ignoreUrls: true }];
 
+const typedBy = (project) => ({ parserOptions: { project, tsconfigRootDir: import.meta.dirname } });
+
 export default tseslint.config(
   { ignores: ["**/dist/**", "dist-packages/**", "**/node_modules/**", "coverage/**", ...unlinted] },
   {
     files: ["packages/*/src/**/*.{ts,tsx}"],
     extends: [...tseslint.configs.recommendedTypeChecked, prettier],
-    languageOptions: { parserOptions: { projectService: true, tsconfigRootDir: import.meta.dirname } },
+    languageOptions: typedBy("tsconfig.tests.json"),
     rules: {
       "@typescript-eslint/no-floating-promises": "error",
       "@typescript-eslint/no-misused-promises": "error",
@@ -37,6 +39,7 @@ export default tseslint.config(
       "no-restricted-syntax": ["error", NO_LITERAL_SPREAD],
     },
   },
+  { files: ["packages/ui/src/**/*.{ts,tsx}"], languageOptions: typedBy("packages/ui/tsconfig.json") },
   {
     // In an agent, work without a caller goes through the error boundary of `shared`: `inBackground`, or a `Clock`.
     files: ["packages/*/src/**/*.ts"],
@@ -90,7 +93,7 @@ export default tseslint.config(
     // Tests and scripts need no type annotations. The linter uses their types only to find a forgotten `await`.
     files: ["{test,scripts,cluster}/**/*.{ts,mjs}", "packages/*/test/**/*.{ts,mjs}"],
     extends: [...tseslint.configs.recommended, prettier],
-    languageOptions: { parserOptions: { project: "tsconfig.tests.json", tsconfigRootDir: import.meta.dirname } },
+    languageOptions: typedBy("tsconfig.tests.json"),
     rules: {
       "@typescript-eslint/no-floating-promises": "error",
       "@typescript-eslint/no-misused-promises": "error",
