@@ -78,7 +78,7 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
       inBackground(reload().catch((error: unknown) => logger.error(`Nothing was reloaded: ${errorMessage(error)}`)));
     process.on("SIGHUP", onHangUp);
     process.on("SIGUSR1", () => inBackground(printMetrics(agent)));
-    tuneGarbageCollector();
+    tuneV8();
     logger.info(`Steppe agent ${configuration.name} (${agent.roles.join(" and ")}) listens on ${address}`);
     serviceManager.ready(`listens on ${address}`);
     const stopped = Promise.race([untilSignal(), stopRequested]).then(async (reason) => {
@@ -126,14 +126,19 @@ async function stopOrTimeOut(agent: RunningAgent, leave: boolean): Promise<numbe
 }
 
 /** Runs only after start-up, which creates little garbage. */
-function tuneGarbageCollector(): void {
+function tuneV8(): void {
   // The heap may double between two collections. By default V8 lets a heap of 60 MiB grow fourfold, with garbage.
   // With 10,000 jobs this saves 35 MiB, and costs one percent of the CPU time of registering them.
   setFlagsFromString("--heap-growing-percent=100");
   // After a burst of waiting requests, V8 would allocate some of each request's objects in the old generation. From
   // there they keep the rest of the request alive until a full collection.
   setFlagsFromString("--no-allocation-site-pretenuring");
+  // Other versions may not know the remaining flags.
+  if (!process.versions.v8.startsWith("14.")) return;
   // By default, once 64 MiB of buffers have been allocated, each further buffer makes V8 mark a part of the heap. Under
-  // load, the whole heap is then marked in one iteration of the event loop. Other versions may not know the flag.
-  if (process.versions.v8.startsWith("14.")) setFlagsFromString("--external-memory-accounted-in-global-limit");
+  // load, the whole heap is then marked in one iteration of the event loop.
+  setFlagsFromString("--external-memory-accounted-in-global-limit");
+  // A compiler thread frees its finished jobs only when no other job waits. Under the first load they would add up to
+  // 60 MiB, which the allocator then keeps.
+  setFlagsFromString("--no-maglev-destroy-on-background");
 }
