@@ -1,6 +1,7 @@
-import { expect, test } from "@jest/globals";
+import { expect, jest, test } from "@jest/globals";
 import { decode, TaskSchema } from "@steppe/structs";
 
+import { followLog } from "../src/logging/log-stream.js";
 import { createLogger } from "../src/logging/logger.js";
 import { withoutSecrets } from "../src/logging/redaction.js";
 
@@ -38,10 +39,21 @@ test.each<[string, (value: string) => object]>([
 test("the log hides the marked fields of an object, and does not change the object", () => {
   const { format } = createLogger({ logLevel: "OFF", logJson: true });
   const node = Object.freeze({ ID: "n", SecretID: "marker" });
-  const line = format.transform({ level: "info", message: "m", node, secretID: "marker" })[Symbol.for("message")];
+  const line = format.transform({ level: "error", message: "m", node, secretID: "marker" })[Symbol.for("message")];
   expect(JSON.parse(line)).toMatchObject({
     message: "m",
     node: { ID: "n", SecretID: "redacted" },
     secretID: "redacted",
   });
+});
+
+test("the log does not read the fields of a line that nobody follows", () => {
+  const logger = createLogger({ logLevel: "OFF", logJson: true });
+  const toJSON = jest.fn();
+  logger.debug("m", { field: { toJSON } });
+  expect(toJSON).not.toHaveBeenCalled();
+  const follower = followLog(logger, { level: "debug", format: "json" });
+  logger.debug("m", { field: { toJSON } });
+  follower.destroy();
+  expect(toJSON).toHaveBeenCalled();
 });

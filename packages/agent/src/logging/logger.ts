@@ -35,10 +35,12 @@ export function createLogger(
 ): winston.Logger {
   const { combine, timestamp, json } = winston.format;
   const silent = configuration.logLevel === "OFF";
-  return winston.createLogger({
+  // Winston formats a line before it compares the levels, which for a debug line is usually wasted.
+  const wantedOnly = winston.format((line) => logger.isLevelEnabled(line.level) && line);
+  const logger: winston.Logger = winston.createLogger({
     levels: LOG_LEVELS,
     level: silent ? "error" : configuration.logLevel.toLowerCase(),
-    format: combine(redaction(), timestamp(), configuration.logJson ? json() : lineFormat),
+    format: combine(wantedOnly(), redaction(), timestamp(), configuration.logJson ? json() : lineFormat),
     transports: [
       configuration.logFile === undefined
         ? new winston.transports.Console({ stderrLevels: [], silent })
@@ -48,4 +50,5 @@ export function createLogger(
           }),
     ],
   });
+  return logger;
 }
