@@ -115,9 +115,14 @@ export async function observe({ context, cluster, fleet }, work, { expectsFailur
   const ms = performance.now() - beganAt;
   const after = await sample();
   if (after.outdated > 0) throw new Error(`nodes received ${after.outdated} lists that were older than earlier ones`);
-  const [failures, elections] = [after.failures - before.failures, after.term - before.term];
-  if (failures + elections > 0 && !expectsFailures)
-    context.warn(`${failures} requests of nodes failed, and there were ${elections} elections`);
+  const elections = after.term - before.term;
+  if (!expectsFailures) {
+    if (elections > 0) context.warn(`there were ${elections} elections`);
+    for (const [reason, count] of Object.entries(after.failures)) {
+      const added = count - (before.failures[reason] ?? 0);
+      if (added > 0) context.warn(`${added} requests of nodes failed: ${reason}`);
+    }
+  }
   return { ...after, ms, elections, sentTwice: after.sentTwice - before.sentTwice };
 }
 

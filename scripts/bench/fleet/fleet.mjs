@@ -23,11 +23,15 @@ export class Fleet {
     }
   }
 
-  /** `reported` counts the allocations whose last report a server has accepted. */
+  /** `reported` counts the allocations whose last report a server has accepted. `failures` are by reason. */
   async counts() {
     const all = await this.#request({});
-    const names = ["registered", "reported", "sentTwice", "outdated", "failures"];
-    return Object.fromEntries(names.map((name) => [name, all.reduce((sum, counts) => sum + counts[name], 0)]));
+    const names = ["registered", "reported", "sentTwice", "outdated"];
+    const sums = names.map((name) => [name, all.reduce((sum, counts) => sum + counts[name], 0)]);
+    const failures = {};
+    for (const [reason, count] of all.flatMap((counts) => Object.entries(counts.failures)))
+      failures[reason] = (failures[reason] ?? 0) + count;
+    return { ...Object.fromEntries(sums), failures };
   }
 
   /** Lets this share of the nodes, from 0 to 1, query the servers for work. Until then they only send heartbeats. */

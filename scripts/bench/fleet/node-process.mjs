@@ -3,7 +3,7 @@ import { SimulatedNode } from "./simulated-node.mjs";
 
 const REGISTERING_MAX = 32;
 const { prefix, count, servers, tasksMax } = JSON.parse(process.argv[2]);
-const counts = { registered: 0, reported: 0, sentTwice: 0, outdated: 0, failures: 0, heartbeatMs: 0 };
+const counts = { registered: 0, reported: 0, sentTwice: 0, outdated: 0, failures: {}, heartbeatMs: 0 };
 const nodes = [];
 let watching = 0;
 

@@ -53,11 +53,17 @@ export class SimulatedNode {
       if (path.includes("/assignments")) for (const row of response.data) if (row.NodeID) this.#noteFullRow(row);
       return response;
     } catch (error) {
-      if (!signal?.aborted) counts.failures++;
+      if (!signal?.aborted) this.#noteFailure(error);
       throw error;
     } finally {
       if (path.endsWith("/heartbeat")) counts.heartbeatMs = Math.max(counts.heartbeatMs, performance.now() - beganAt);
     }
+  }
+
+  /** Counts failures by their reason, without the request line and the numbers that differ between requests. */
+  #noteFailure({ message }) {
+    const reason = message.replace(/^[A-Z]+ \S+: /, "").replaceAll(/[\da-f-]{36}|[\d.]+:\d+/g, "...");
+    this.#counts.failures[reason] = (this.#counts.failures[reason] ?? 0) + 1;
   }
 
   #noteFullRow({ ID, AllocModifyIndex }) {
