@@ -1,9 +1,9 @@
 #!/usr/bin/env node
 // Bundles the compiled `steppe` program into dist/program; otherwise Node would load 800 modules to start an agent.
-// There are two bundles: one script for agents, with a V8 code cache, and lazily loaded chunks for all other commands.
+// There are two bundles: one script for agents, and lazily loaded chunks for all other commands, with V8 code caches.
 // bin/steppe.js chooses between them. esbuild takes a few seconds, so every build runs this.
 import { isAscii } from "node:buffer";
-import { cpSync, mkdirSync, readFileSync, renameSync, rmSync, utimesSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -12,7 +12,7 @@ import { build, transform } from "esbuild";
 
 import { bundledPackages, NOTICES, packageNotices } from "../../scripts/package/notices.mjs";
 import { recordRevision } from "../../scripts/package/revision.mjs";
-import { writeCompiled } from "./bin/program.mjs";
+import { writeCodeCaches } from "./bin/code-cache.js";
 
 const here = fileURLToPath(new URL(".", import.meta.url));
 const out = join(here, "dist/program");
@@ -90,21 +90,19 @@ async function bundleAgent() {
     define: { "import.meta.url": "urlOfThisProgram" },
     banner: { js: 'const urlOfThisProgram = require("node:url").pathToFileURL(__filename).href;' },
   });
-  const program = join(next, "agent.cjs");
-  // bin/program.mjs reads the bundle as ASCII. esbuild escapes other characters, except in regular expressions.
-  if (!isAscii(readFileSync(program)))
-    throw new Error("the bundle is not ASCII: escape what is not in regular expressions");
-  writeCompiled(program);
   return metafile;
 }
 
-/** `$load ` has the length of `import`, so that the source map stays right. The URL is computed only if it is used. */
-const CHUNK_BANNER = `"use strict";const $load = async (name) => require(name),
+/**
+ * `$load ` replaces `import`, which a script with a code cache cannot call. It has the same length, so that the source
+ * map stays right. The URL is computed only if it is used.
+ */
+const CHUNK_BANNER = `"use strict";const $load = async (name) => /^(\\.\\/|node:)/.test(name) ? require(name) : require.importModule?.(name) ?? import(name),
 $chunkUrl = { get href() { return require("node:url").pathToFileURL(__filename).href; } };`;
 
 /** esbuild can split only ES modules into chunks, but Node loads CommonJS in a third of the time. */
 async function writeAsCommonJs({ path, text }) {
-  const { code, map } = await transform(text.replaceAll(/\bimport\((?="(\.\/|node:))/g, "$$load ("), {
+  const { code, map } = await transform(text.replaceAll(/\bimport\((?=")|(?<=\bawait )import\(/g, "$$load ("), {
     format: "cjs",
     target: common.target,
     banner: CHUNK_BANNER,
@@ -158,6 +156,13 @@ async function addPackageFiles() {
   return metafile;
 }
 
+/** bin/code-cache.js reads the bundles as ASCII. esbuild escapes other characters, except in regular expressions. */
+function requireAscii() {
+  for (const file of readdirSync(next).filter((name) => name.endsWith(".cjs")))
+    if (!isAscii(readFileSync(join(next, file))))
+      throw new Error(`${file} is not ASCII: escape the other characters in regular expressions`);
+}
+
 function writeNotices(metafiles) {
   const program = packageNotices(metafiles.flatMap((metafile) => bundledPackages(metafile, here)));
   const webInterface = readFileSync(new URL(import.meta.resolve(`@steppe/ui/dist/${NOTICES}`)), "utf8");
@@ -168,6 +173,8 @@ const startedAt = new Date();
 try {
   mkdirSync(next, { recursive: true });
   const metafiles = [await bundleAgent(), await bundleCommands(), await addPackageFiles()];
+  requireAscii();
+  writeCodeCaches(next);
   writeNotices(metafiles);
   recordRevision(next);
   // Date the bundle to the start of bundling, so that any compiler output written since then counts as newer.
