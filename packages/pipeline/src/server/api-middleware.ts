@@ -146,9 +146,13 @@ function sendPieces(response: ServerResponse, pieces: readonly Buffer[]): void {
   response.end();
 }
 
+/** Node's `pipeline` adds most of the ten listeners for "close" above which Node would warn of a leak. */
+const STREAM_LISTENERS_MAX = 20;
+
 function sendStream(response: ServerResponse, body: Readable, logger: Logger): void {
   response.flushHeaders();
   endWithClient(response.req, response);
+  response.setMaxListeners(STREAM_LISTENERS_MAX);
   pipeStream(body, response, (error) => {
     if (error?.code !== undefined && error.code !== "ERR_STREAM_PREMATURE_CLOSE")
       logger.debug(`a streamed response ended early: ${error.message}`);
