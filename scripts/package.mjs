@@ -3,7 +3,7 @@
 // for each processor, and SHA256SUMS. The Debian packages and the archives include Node.
 // `--arch=x64` or `--arch=arm64` builds for one processor. `--version=V` gives the Debian packages another version.
 import { createHash } from "node:crypto";
-import { appendFileSync, cpSync, mkdirSync, readFileSync, rmSync } from "node:fs";
+import { appendFileSync, copyFileSync, cpSync, mkdirSync, readFileSync, rmSync } from "node:fs";
 import { basename, join, relative } from "node:path";
 import { parseArgs } from "node:util";
 
@@ -76,7 +76,7 @@ function assembleProgram(directory, arch) {
 function installNode(directory, arch) {
   const { strip, libatomic } = toolchainOf(arch);
   const { node, notice } = fetchNode(join(directory, "bin"), arch);
-  cpSync(libatomic.path, join(directory, "lib/libatomic.so.1"), { dereference: true });
+  copyFileSync(libatomic.path, join(directory, "lib/libatomic.so.1"));
   run(strip.path, node);
   run("patchelf", "--set-rpath", "$ORIGIN/../lib", node);
   const copyright = readFileSync(copyrightOf(libatomic).path, "utf8");
