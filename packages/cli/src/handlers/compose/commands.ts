@@ -44,7 +44,7 @@ async function printJobs(project: Project, failure: { error: unknown } | undefin
     invocation.note(`The names of the variables and the node are placeholders: ${errorMessage(failure.error)}`);
   else if (lacking.length > 0)
     invocation.note(
-      `These jobs need ${lacking.length} variables and volumes that do not exist yet. Run the file once, and print them again`,
+      `Variables or volumes of these jobs do not exist yet (${lacking.length}). Run the file once, and print the jobs again`,
     );
   return 0;
 }
