@@ -2,8 +2,7 @@
 // Bundles the compiled `steppe` program into dist/program; otherwise Node would load 800 modules to start an agent.
 // There are two bundles: one script for agents, and lazily loaded chunks for all other commands, with V8 code caches.
 // bin/steppe.js chooses between them. esbuild takes a few seconds, so every build runs this.
-import { isAscii } from "node:buffer";
-import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, utimesSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, readFileSync, renameSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -156,13 +155,6 @@ async function addPackageFiles() {
   return metafile;
 }
 
-/** bin/code-cache.js reads the bundles as ASCII. esbuild escapes other characters, except in regular expressions. */
-function requireAscii() {
-  for (const file of readdirSync(next).filter((name) => name.endsWith(".cjs")))
-    if (!isAscii(readFileSync(join(next, file))))
-      throw new Error(`${file} is not ASCII: escape the other characters in regular expressions`);
-}
-
 function writeNotices(metafiles) {
   const program = packageNotices(metafiles.flatMap((metafile) => bundledPackages(metafile, here)));
   const webInterface = readFileSync(new URL(import.meta.resolve(`@steppe/ui/dist/${NOTICES}`)), "utf8");
@@ -173,7 +165,6 @@ const startedAt = new Date();
 try {
   mkdirSync(next, { recursive: true });
   const metafiles = [await bundleAgent(), await bundleCommands(), await addPackageFiles()];
-  requireAscii();
   writeCodeCaches(next);
   writeNotices(metafiles);
   recordRevision(next);

@@ -1,5 +1,6 @@
 // Loads the program's bundles with V8 code caches. Without them, compiling takes 0.3 s of an agent's start, and a
 // quarter of a command such as `job run`.
+const { isAscii } = require("node:buffer");
 const { readdirSync, readFileSync, writeFileSync } = require("node:fs");
 const { createRequire } = require("node:module");
 const { compileFunction } = require("node:vm");
@@ -42,6 +43,8 @@ function writeCodeCaches(directory) {
   for (const file of readdirSync(directory).filter((name) => name.endsWith(".cjs"))) {
     const path = `${directory}/${file}`;
     const source = readFileSync(path);
+    // esbuild escapes other characters, except in regular expressions.
+    if (!isAscii(source)) throw new Error(`${file} is not ASCII: escape the other characters in regular expressions`);
     const compiled = compile(path, source, { produceCachedData: true }).cachedData;
     const checksum = Buffer.alloc(CHECKSUM_BYTES);
     checksum.writeUInt32BE(checksumOf(source, compiled));

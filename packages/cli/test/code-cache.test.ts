@@ -14,7 +14,7 @@ beforeEach(() => void (directory = mkdtempSync(join(tmpdir(), "steppe-code-cache
 afterEach(() => rmSync(directory, { recursive: true }));
 
 const write = (name, text) => writeFileSync(join(directory, name), text);
-const node = (...args) => execFileSync(process.execPath, args, { encoding: "utf8", env: {} }).trim();
+const node = (...args) => execFileSync(process.execPath, args, { encoding: "utf8", env: {}, stdio: "pipe" }).trim();
 const call = (name, ...args) => `require(${JSON.stringify(LOADER)}).${name}(...${JSON.stringify(args)})`;
 const runMain = () => node("-e", call("runBundle", directory, "main.cjs"));
 
@@ -30,6 +30,10 @@ test("a chunk runs once, however many others require it, and again after it has 
     "b.cjs": 'module.exports = require("./a.cjs");',
   });
   expect(runMain()).toBe("2 2");
+});
+
+test("a bundle that is not ASCII gets no cache, because it would be read as Latin-1", () => {
+  expect(() => build({ "main.cjs": "/é/;" })).toThrow("main.cjs is not ASCII");
 });
 
 test("a chunk can import an ES module", () => {
