@@ -21,7 +21,6 @@ if (process.env.npm_package_resolved !== undefined) {
   // A commit changes no source file, so the bundle can be current and still name an earlier revision.
   recordRevision(join(out, "program"));
   cpSync(join(cli, "bin/program.mjs"), join(out, "program.mjs"));
-  cpSync(join(cli, "bin/code-cache.js"), join(out, "code-cache.js"));
   cpSync(join(cli, "bin/package.json"), join(out, "package.json"));
   cpSync(join(cli, "bin/node-flags.sh"), join(out, "node-flags.sh"));
   cpSync(join(cli, "bin/installed.js"), join(out, "steppe.js"));

@@ -68,7 +68,7 @@ function assembleProgram(directory, arch) {
   const program = installProgram(tarball, directory, arch);
   const node = installNode(directory, arch);
   cpSync(join(root, "scripts/package/steppe.sh"), join(directory, "bin/steppe"));
-  // Only the package's own Node can write its code caches. Without them, the program is compiled at every start.
+  // Only the package's own Node can write its code cache. Without one, the agent compiles the bundle when it starts.
   if (arch === process.arch) compileProgram(node, program);
 }
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 // Bundles the compiled `steppe` program into dist/program; otherwise Node would load 800 modules to start an agent.
-// There are two bundles: one script for agents, and lazily loaded chunks for all other commands, with V8 code caches.
+// There are two bundles: one script for agents, with a V8 code cache, and lazily loaded chunks for all other commands.
 // bin/steppe.js chooses between them. esbuild takes a few seconds, so every build runs this.
 import { cpSync, mkdirSync, readFileSync, renameSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
@@ -11,7 +11,7 @@ import { build, transform } from "esbuild";
 
 import { bundledPackages, NOTICES, packageNotices } from "../../scripts/package/notices.mjs";
 import { recordRevision } from "../../scripts/package/revision.mjs";
-import { writeCodeCaches } from "./bin/code-cache.js";
+import { writeCompiled } from "./bin/program.mjs";
 
 const here = fileURLToPath(new URL(".", import.meta.url));
 const out = join(here, "dist/program");
@@ -89,19 +89,17 @@ async function bundleAgent() {
     define: { "import.meta.url": "urlOfThisProgram" },
     banner: { js: 'const urlOfThisProgram = require("node:url").pathToFileURL(__filename).href;' },
   });
+  writeCompiled(join(next, "agent.cjs"));
   return metafile;
 }
 
-/**
- * `$load ` replaces `import`, which a script with a code cache cannot call. It has the same length, so that the source
- * map stays right. The URL is computed only if it is used.
- */
-const CHUNK_BANNER = `"use strict";const $load = async (name) => /^(\\.\\/|node:)/.test(name) ? require(name) : require.importModule?.(name) ?? import(name),
+/** `$load ` has the length of `import`, so that the source map stays right. The URL is computed only if it is used. */
+const CHUNK_BANNER = `"use strict";const $load = async (name) => require(name),
 $chunkUrl = { get href() { return require("node:url").pathToFileURL(__filename).href; } };`;
 
 /** esbuild can split only ES modules into chunks, but Node loads CommonJS in a third of the time. */
 async function writeAsCommonJs({ path, text }) {
-  const { code, map } = await transform(text.replaceAll(/\bimport\((?=")|(?<=\bawait )import\(/g, "$$load ("), {
+  const { code, map } = await transform(text.replaceAll(/\bimport\((?="(\.\/|node:))/g, "$$load ("), {
     format: "cjs",
     target: common.target,
     banner: CHUNK_BANNER,
@@ -165,7 +163,6 @@ const startedAt = new Date();
 try {
   mkdirSync(next, { recursive: true });
   const metafiles = [await bundleAgent(), await bundleCommands(), await addPackageFiles()];
-  writeCodeCaches(next);
   writeNotices(metafiles);
   recordRevision(next);
   // Date the bundle to the start of bundling, so that any compiler output written since then counts as newer.

@@ -1,11 +1,10 @@
 // Puts the installed program together: lib/node_modules with what `npm pack` makes, and the packages that it needs as the lock file has them.
 // `node scripts/package/program.mjs DIRECTORY` is what the container image is built with; it has a Node of its own.
 import { execFileSync } from "node:child_process";
-import { chmodSync, cpSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { chmodSync, cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join, relative, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 
-import { CACHE_SUFFIX } from "../../packages/cli/bin/code-cache.js";
 import { root } from "../prepare.mjs";
 import { downloadPackage } from "./download.mjs";
 import { NOTICES, packageNotices } from "./notices.mjs";
@@ -18,9 +17,8 @@ export function installProgram(tarball, directory, arch = process.arch) {
   const program = join(directory, "lib/node_modules/steppe");
   mkdirSync(program, { recursive: true });
   run("tar", "-C", program, "--strip-components=1", "-xzf", tarball);
-  // These code caches are for the Node that ran the bundler.
-  for (const file of readdirSync(join(program, "dist/program")))
-    if (file.endsWith(CACHE_SUFFIX)) rmSync(join(program, "dist/program", file));
+  // This code cache is for the Node that ran the bundler.
+  rmSync(join(program, "dist/program/agent.cjs.compiled"));
   const needed = run("npm", "ls", "--omit=dev", "--all", "--parseable", "--workspaces=false")
     .toString()
     .trim()
@@ -53,8 +51,8 @@ function installModule(path, lib, arch) {
 
 /** Keeps what V8 makes of the program, for the same V8 only. */
 export function compileProgram(node, program) {
-  const [loader, bundles] = ["dist/code-cache.js", "dist/program"].map((file) => JSON.stringify(join(program, file)));
-  run(node, "-e", `require(${loader}).writeCodeCaches(${bundles})`);
+  const [loader, script] = ["dist/program.mjs", "dist/program/agent.cjs"].map((file) => join(program, file));
+  run(node, "-e", `import(${JSON.stringify(loader)}).then((m) => m.writeCompiled(${JSON.stringify(script)}))`);
 }
 
 /** Addons for other systems, and what only compilers read, are most of some packages. */

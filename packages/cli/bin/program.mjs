@@ -1,8 +1,14 @@
-// Starts an agent, with the flags of Node that fit the machine.
+// Runs the agent's bundle with a V8 code cache. Without the cache, compiling 5 MB takes 0.3 s of every start.
+import { isAscii } from "node:buffer";
+import { readFileSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { dirname } from "node:path";
 import { fileURLToPath } from "node:url";
 import { setFlagsFromString } from "node:v8";
+import { compileFunction } from "node:vm";
+import { crc32 } from "node:zlib";
 
-import { runBundle } from "./code-cache.js";
+const CHECKSUM_BYTES = 4;
 
 /**
  * Replaces this process with one whose heap and threads fit the machine, unless the user has chosen their sizes.
@@ -22,9 +28,56 @@ export async function restartWithNodeFlags() {
   if (flags) process.execve(execPath, [execPath, ...flags.split(" "), ...execArgv, ...argv.slice(1)], process.env);
 }
 
-/** Runs the agent's bundle in this directory. */
-export function runAgentBundle(directory) {
+/** Runs the bundle at this path. */
+export function runProgram(path) {
+  const require = createRequire(path);
+  // Node applies source maps only to files that it loads itself.
+  if (process.sourceMapsEnabled) return void require(path);
   // V8 rejects cached code if any flag differs from when it was compiled. The heap keeps the size that it has by now.
   setFlagsFromString("--max-old-space-size=0");
-  runBundle(directory, "agent.cjs");
+  const source = readFileSync(path);
+  const module = { exports: {} };
+  const run = compile(path, source, { cachedData: readCompiled(path, source) });
+  run.call(module.exports, module.exports, require, module, path, dirname(path));
+}
+
+/** Writes the bundle's code cache. Another version of V8 rejects it, and compiles the bundle as usual. */
+export function writeCompiled(path) {
+  const source = readFileSync(path);
+  // esbuild escapes other characters, except in regular expressions.
+  if (!isAscii(source)) throw new Error(`${path} is not ASCII: escape the other characters in regular expressions`);
+  const compiled = compile(path, source, { produceCachedData: true }).cachedData;
+  const checksum = Buffer.alloc(CHECKSUM_BYTES);
+  checksum.writeUInt32BE(checksumOf(source, compiled));
+  writeFileSync(compiledPath(path), Buffer.concat([checksum, compiled]));
+}
+
+function compile(filename, source, options) {
+  // The bundle is ASCII, so it can be read as Latin-1, which V8 need not copy.
+  return compileFunction(source.latin1Slice(), ["exports", "require", "module", "__filename", "__dirname"], {
+    filename,
+    ...options,
+  });
+}
+
+/** V8 checks only its version and the source's length. The checksum proves that the cache belongs to this source. */
+function readCompiled(path, source) {
+  let stored;
+  try {
+    stored = readFileSync(compiledPath(path));
+  } catch (error) {
+    if (error.code === "ENOENT") return undefined;
+    throw error;
+  }
+  const compiled = stored.subarray(CHECKSUM_BYTES);
+  if (stored.byteLength < CHECKSUM_BYTES || stored.readUInt32BE(0) !== checksumOf(source, compiled)) return undefined;
+  return compiled;
+}
+
+function checksumOf(source, compiled) {
+  return crc32(compiled, crc32(source));
+}
+
+function compiledPath(path) {
+  return `${path}.compiled`;
 }

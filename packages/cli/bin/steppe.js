@@ -6,7 +6,6 @@ const { readdirSync, statSync } = require("node:fs");
 const { join } = require("node:path");
 
 const packages = join(__dirname, "../..");
-const bundles = join(packages, "cli/dist/program");
 const writtenMs = (path) => statSync(`${packages}/${path}`, { throwIfNoEntry: false })?.mtimeMs ?? 0;
 
 const bundledMs = writtenMs("cli/dist/program/steppe.cjs");
@@ -18,12 +17,12 @@ if (bundledMs === 0 && compiledMs === 0) {
 
 /** An agent needs most of the program at once. Any other command loads only a few chunks. */
 async function startAgent() {
-  const { restartWithNodeFlags, runAgentBundle } = await import("./program.mjs");
+  const { restartWithNodeFlags, runProgram } = await import("./program.mjs");
   await restartWithNodeFlags();
-  if (bundledMs > compiledMs) runAgentBundle(bundles);
+  if (bundledMs > compiledMs) runProgram(join(packages, "cli/dist/program/agent.cjs"));
   else await import("../dist/process.js");
 }
 
 if (process.argv[2] === "agent") startAgent();
-else if (bundledMs > compiledMs) require("./code-cache.js").runBundle(bundles, "steppe.cjs");
+else if (bundledMs > compiledMs) require("../dist/program/steppe.cjs");
 else import("../dist/process.js");
