@@ -1,6 +1,7 @@
 /* Which package may import which. docs/architecture.md has a line about each. */
 const MAY_IMPORT = {
   shared: "",
+  "job-logs": "shared",
   probes: "shared",
   sidecar: "shared",
   template: "shared",
@@ -20,18 +21,18 @@ const MAY_IMPORT = {
   backup: "access peers pipeline server-context shared state structs",
   leader: "shared structs state scheduler peers pipeline access server-context backup",
   // Three APIs on one state stand side by side: none knows of another.
-  nomad: "shared structs state scheduler api hcl template peers pipeline access server-context leader backup",
+  nomad: "shared structs state scheduler api hcl template peers pipeline access server-context leader backup job-logs",
   linux: "shared",
-  drivers: "shared structs linux",
-  client: "linux drivers api structs shared probes sidecar template",
-  ui: "api structs hcl shared",
+  drivers: "shared structs linux job-logs",
+  client: "linux drivers api structs shared probes sidecar template job-logs",
+  ui: "api structs hcl shared job-logs",
   controller: "drivers shared structs state api pipeline access server-context leader",
   consul: "shared structs state api hcl probes peers pipeline access server-context leader backup",
   agent:
     "shared raft-ts storage structs state scheduler api linux drivers client hcl peers pipeline access server-context leader nomad consul controller template ui backup",
   testing: "agent api structs shared",
   migrate: "shared structs",
-  cli: "api agent controller peers shared structs hcl job compose template migrate",
+  cli: "api agent controller peers shared structs hcl job compose template migrate job-logs",
   sim: "shared raft-ts storage structs state scheduler peers pipeline access server-context leader api nomad consul drivers client backup compose",
 };
 

@@ -22,7 +22,7 @@ export { defineErrors, errorMessage, StatusError, SteppeError } from "./errors.j
 export { isUUID, type Random, seededRandom, shuffle, systemRandom } from "./random.js";
 export { EventLoopSlices, EVENT_LOOP_BUDGET_MS, yieldToEventLoop } from "./event-loop-slices.js";
 export { Glob, matchesGlob } from "./glob.js";
-export { KeyedMutex, KeyedSemaphore, Mutex, mutexesOf } from "./mutex.js";
+export { KeyedMutex, KeyedSemaphore, Mutex, mutexesOf, Semaphore } from "./mutex.js";
 export { namespaceFlag } from "./namespace-flag.js";
 export { PendingMap } from "./pending-map.js";
 export { acceptProgress, PROGRESS_HEADER, PROGRESS_OPTION } from "./progress.js";

@@ -1,9 +1,9 @@
 import { constants, lstatSync } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
 
+import type { LogFile } from "@steppe/job-logs";
 import { descriptorPath, openDirectoryInside, openFileNoFollow } from "@steppe/linux";
 import { type Clock, SteppeError } from "@steppe/shared";
-import type { LogFile } from "@steppe/shared/job-logs";
 
 import type { AllocationDirectory } from "./allocation-directory.js";
 import { logFile, logFileIndexes, type LogStream } from "./log-files.js";

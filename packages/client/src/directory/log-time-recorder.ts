@@ -2,8 +2,8 @@ import { type FSWatcher, watch } from "node:fs";
 import * as path from "node:path";
 
 import { type LogRotation, LogTimes } from "@steppe/drivers";
+import { EXACT_WITHIN_MS, LOG_TYPES, type LogFile, type LogType } from "@steppe/job-logs";
 import { BACKGROUND, type Clock, errorMessage, inBackground, type Logger, Mutex, type Timer } from "@steppe/shared";
-import { EXACT_WITHIN_MS, LOG_TYPES, type LogFile, type LogType } from "@steppe/shared/job-logs";
 
 import type { AllocationDirectory } from "./allocation-directory.js";
 import { LogDirectory } from "./log-directory.js";

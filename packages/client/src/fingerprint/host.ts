@@ -5,8 +5,8 @@ import { promisify } from "node:util";
 import { gunzip } from "node:zlib";
 
 import { NODE_PROOF_ATTRIBUTE } from "@steppe/api";
+import { NODE_LOGS_ATTRIBUTE } from "@steppe/job-logs";
 import { GO_ARCHITECTURE } from "@steppe/linux";
-import { NODE_LOGS_ATTRIBUTE } from "@steppe/shared/job-logs";
 
 import { formatRanges, type Processor, readProcessors } from "./processors.js";
 

@@ -2,7 +2,6 @@ import * as path from "node:path";
 
 import type { Endpoint } from "@steppe/api";
 import { readTimeMarks } from "@steppe/drivers";
-import { type Clock, errorMessage, type Logger } from "@steppe/shared";
 import {
   isRunOf,
   LOG_TYPES,
@@ -14,7 +13,8 @@ import {
   parseLogQuery,
   readNodeLogs,
   writeFrames,
-} from "@steppe/shared/job-logs";
+} from "@steppe/job-logs";
+import { type Clock, errorMessage, type Logger } from "@steppe/shared";
 
 import { LogDirectory } from "../directory/log-directory.js";
 import type { AllocationSet } from "../node/allocation-set.js";

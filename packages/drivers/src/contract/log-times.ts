@@ -2,8 +2,8 @@ import { constants } from "node:fs";
 import { type FileHandle, mkdir, open, readdir, rename, rm, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
+import { EXACT_WITHIN_MS, type TimeMark } from "@steppe/job-logs";
 import { EventLoopSlices, systemClock } from "@steppe/shared";
-import { EXACT_WITHIN_MS, type TimeMark } from "@steppe/shared/job-logs";
 
 import type { LogRotation } from "./task-logs.js";
 

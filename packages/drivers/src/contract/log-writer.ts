@@ -2,8 +2,8 @@ import { constants } from "node:fs";
 import { type FileHandle, readdir, rm } from "node:fs/promises";
 import * as path from "node:path";
 
+import type { TimeMark } from "@steppe/job-logs";
 import { descriptorPath, openDirectory, openFileNoFollow, openLog } from "@steppe/linux";
-import type { TimeMark } from "@steppe/shared/job-logs";
 
 import { LogTimes } from "./log-times.js";
 import { type LogRotation, parseLogName } from "./task-logs.js";

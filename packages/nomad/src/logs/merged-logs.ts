@@ -1,4 +1,3 @@
-import { EventLoopSlices, groupBy, inBackground, namespaceFlag, pause } from "@steppe/shared";
 import {
   BATCH_BYTES,
   FRAME_BYTES,
@@ -7,7 +6,8 @@ import {
   type LogLine,
   type LogNotice,
   TimeQueue,
-} from "@steppe/shared/job-logs";
+} from "@steppe/job-logs";
+import { EventLoopSlices, groupBy, inBackground, namespaceFlag, pause } from "@steppe/shared";
 import { jobKey } from "@steppe/state";
 import { type Allocation, terminalStatus } from "@steppe/structs";
 

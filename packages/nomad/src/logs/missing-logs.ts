@@ -1,4 +1,4 @@
-import type { LogQuery } from "@steppe/shared/job-logs";
+import type { LogQuery } from "@steppe/job-logs";
 import { type Allocation, failureIn, findGroup } from "@steppe/structs";
 
 /** Why these allocations can have no line for the query, if their rows show that. */

@@ -1,8 +1,5 @@
 import { Readable } from "node:stream";
 
-import { type ApiRequest, withChanges, withUrl } from "@steppe/pipeline";
-import type { ServerContext } from "@steppe/server-context";
-import { BACKGROUND, StatusError } from "@steppe/shared";
 import {
   LOG_TYPES,
   type LogFile,
@@ -15,7 +12,10 @@ import {
   type NodeLogFrame,
   readFrames,
   readNodeLogs,
-} from "@steppe/shared/job-logs";
+} from "@steppe/job-logs";
+import { type ApiRequest, withChanges, withUrl } from "@steppe/pipeline";
+import type { ServerContext } from "@steppe/server-context";
+import { BACKGROUND, StatusError } from "@steppe/shared";
 import { type Allocation, clientTerminal, type Node, TaskStateName } from "@steppe/structs";
 
 /** Each look at an older node costs a request for each output. */

@@ -1,4 +1,3 @@
-import { errorMessage, formatDuration, NS_PER_MS, pause, SteppeError, type Timer } from "@steppe/shared";
 import {
   EXACT_WITHIN_MS,
   type LogFailure,
@@ -7,7 +6,8 @@ import {
   type LogOpening,
   LogResume,
   type NodeLogFrame,
-} from "@steppe/shared/job-logs";
+} from "@steppe/job-logs";
+import { errorMessage, formatDuration, NS_PER_MS, pause, SteppeError, type Timer } from "@steppe/shared";
 import { clientTerminal, NodeStatus } from "@steppe/structs";
 
 import { connectToNode, type JobLogsRequest } from "./node-connection.js";

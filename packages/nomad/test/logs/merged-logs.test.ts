@@ -1,8 +1,8 @@
 import { Readable } from "node:stream";
 
 import { expect, test } from "@jest/globals";
+import { NODE_LOGS_ATTRIBUTE, parseLogQuery } from "@steppe/job-logs";
 import { makeRequest } from "@steppe/pipeline";
-import { NODE_LOGS_ATTRIBUTE, parseLogQuery } from "@steppe/shared/job-logs";
 
 import { ManualClock } from "../../../shared/test/manual-clock.js";
 import { LeaderLoops } from "../../../leader/src/leader-loops.js";

@@ -1,4 +1,4 @@
-import { allocationLabel, type LogFrame, type LogLine, logLineText } from "@steppe/shared/job-log-frames";
+import { allocationLabel, type LogFrame, type LogLine, logLineText } from "@steppe/job-logs/frames";
 
 import { withoutTerminalCodes } from "../format.js";
 import { RequestError } from "./failure.js";

@@ -1,4 +1,4 @@
-import type { LogNotice } from "@steppe/shared/job-log-frames";
+import type { LogNotice } from "@steppe/job-logs/frames";
 
 import { followLog, textOf } from "./allocation-requests.js";
 import { send } from "./request.js";

@@ -1,7 +1,7 @@
 import { once } from "node:events";
 
+import { type LogLine, logLineText, LogResume, type NodeLogFrame, readFrames } from "@steppe/job-logs";
 import { namespaceFlag, sleep, StatusError, SteppeError, systemClock } from "@steppe/shared";
-import { type LogLine, logLineText, LogResume, type NodeLogFrame, readFrames } from "@steppe/shared/job-logs";
 
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";

@@ -1,6 +1,6 @@
 import type { ResponseOf } from "@steppe/api";
+import { isRunOf } from "@steppe/job-logs/frames";
 import { namespaceFlag } from "@steppe/shared";
-import { isRunOf } from "@steppe/shared/job-log-frames";
 
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";

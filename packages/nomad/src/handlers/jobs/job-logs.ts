@@ -1,5 +1,5 @@
+import { parseLogQuery, writeFrames } from "@steppe/job-logs";
 import { errorMessage } from "@steppe/shared";
-import { parseLogQuery, writeFrames } from "@steppe/shared/job-logs";
 import { jobKey } from "@steppe/state";
 
 import { errors } from "../../errors.js";

@@ -1,4 +1,4 @@
-import type { LogNotice } from "@steppe/shared/job-log-frames";
+import type { LogNotice } from "@steppe/job-logs/frames";
 
 /** A job on hundreds of nodes must still leave room for its log. */
 const SHOWN_MAX = 4;

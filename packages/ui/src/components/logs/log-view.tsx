@@ -1,5 +1,5 @@
+import type { LogNotice } from "@steppe/job-logs/frames";
 import { pause, systemClock } from "@steppe/shared/clock";
-import type { LogNotice } from "@steppe/shared/job-log-frames";
 import type { ComponentChildren } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 

@@ -1,7 +1,5 @@
-import { parseBool } from "../bool.js";
-import { NS_PER_MS } from "../clock.js";
-import { parseDuration } from "../duration.js";
-import { defineErrors, errorMessage } from "../errors.js";
+import { defineErrors, errorMessage, NS_PER_MS, parseBool, parseDuration } from "@steppe/shared";
+
 import type { LogType } from "./frames.js";
 
 const errors = defineErrors({

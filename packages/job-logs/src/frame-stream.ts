@@ -1,8 +1,8 @@
 import { once } from "node:events";
 import { PassThrough, type Readable } from "node:stream";
 
-import { BACKGROUND, type Clock } from "../clock.js";
-import { defineErrors } from "../errors.js";
+import { BACKGROUND, type Clock, defineErrors } from "@steppe/shared";
+
 import type { NodeLogFrame } from "./frames.js";
 
 const errors = defineErrors({ logFrameTooLong: { message: "a frame of the log is too long" } });

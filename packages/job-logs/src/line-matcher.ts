@@ -1,9 +1,6 @@
 import { Worker } from "node:worker_threads";
 
-import { BACKGROUND, type Clock, type Timer } from "../clock.js";
-import { inBackground } from "../error-boundary.js";
-import { defineErrors } from "../errors.js";
-import { Mutex } from "../mutex.js";
+import { BACKGROUND, type Clock, defineErrors, inBackground, Mutex, type Timer } from "@steppe/shared";
 
 const errors = defineErrors({
   slowLogPattern: {

@@ -1,10 +1,10 @@
 import { expect, test } from "@jest/globals";
+import { systemClock } from "@steppe/shared";
 import fc from "fast-check";
 
-import { systemClock } from "../src/clock.js";
-import { LogResume, parseLogQuery, readFrames, readNodeLogs, writeFrames } from "../src/job-logs/index.js";
-import { LineMatcher } from "../src/job-logs/line-matcher.js";
-import { ManualClock } from "./manual-clock.js";
+import { ManualClock } from "../../shared/test/manual-clock.js";
+import { LogResume, parseLogQuery, readFrames, readNodeLogs, writeFrames } from "../src/index.js";
+import { LineMatcher } from "../src/line-matcher.js";
 
 const START_MS = 1_700_000_000_000;
 const never = new AbortController().signal;

@@ -1,7 +1,5 @@
-import { type Clock, pause } from "../clock.js";
-import { errorMessage, SteppeError } from "../errors.js";
-import { EventLoopSlices } from "../event-loop-slices.js";
-import { Semaphore } from "../mutex.js";
+import { type Clock, errorMessage, EventLoopSlices, pause, Semaphore, SteppeError } from "@steppe/shared";
+
 import {
   allocationLabel,
   BATCH_BYTES,
