@@ -28,11 +28,12 @@ export async function prepare() {
     .filter((path) => existsSync(join(path, "tsconfig.json")));
   const stale = packages.some((path) => isOlder(join(path, "dist/.tsbuildinfo"), sources(join(path, "src"))));
   const ui = join(root, "packages/ui");
-  const page = isOlder(join(ui, "dist/static/index.html"), [join(ui, "bundle.mjs"), ...sources(join(ui, "src"))]);
+  const pageInputs = [join(root, "scripts/build/ui.mjs"), ...sources(join(ui, "src"))];
+  const page = isOlder(join(ui, "dist/static/index.html"), pageInputs);
   const cli = join(root, "packages/cli");
   const compiled = packages.map((path) => join(path, "dist/.tsbuildinfo")).filter((path) => existsSync(path));
   // The program contains the version and the libraries that the lock file names.
-  const inputs = [join(cli, "bundle.mjs"), join(root, "package-lock.json"), ...compiled];
+  const inputs = [join(root, "scripts/build/cli.mjs"), join(root, "package-lock.json"), ...compiled];
   const program = isOlder(join(cli, "dist/program/steppe.cjs"), inputs);
   if (stale || page || program) await step("Building", "npm", ["run", "--silent", "build"]);
 }

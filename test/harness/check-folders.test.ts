@@ -5,13 +5,13 @@ import { dirname, join } from "node:path";
 
 import { expect, test } from "@jest/globals";
 
-/** Checks one package whose files each import one other file. */
-function check(imports) {
+/** Checks one package whose files each import one other file. The paths are relative to its `src`. */
+function check(imports, statement = (specifier) => `import type { T } from "${specifier}";`) {
   const packages = mkdtempSync(join(tmpdir(), "folders-"));
   for (const [path, specifier] of Object.entries(imports)) {
     const file = join(packages, "p/src", path);
     mkdirSync(dirname(file), { recursive: true });
-    writeFileSync(file, `import type { T } from "${specifier}";\n`);
+    writeFileSync(file, statement(specifier));
   }
   const script = join(import.meta.dirname, "../../scripts/check-folders.mjs");
   return spawnSync(process.execPath, [script, packages], { encoding: "utf8" });
@@ -28,4 +28,17 @@ test.each([
 ])("a cycle through %s fails, and names its imports", (_, imports) => {
   const { status, stderr } = check(imports);
   expect([status, stderr]).toEqual([1, expect.stringContaining("p/src/a/x.ts imports p/src/b/y.js")]);
+});
+
+test.each([
+  ["a source file", "x.ts", (specifier) => `export * from "${specifier}";`],
+  ["a test", "../test/x.test.ts", (specifier) => `await import(\n  "${specifier}"\n);`],
+  ["a launcher", "../bin/x.js", (specifier) => `require("${specifier}");`],
+])("%s of a package that imports from scripts/ fails", (_, path, statement) => {
+  const { status, stderr } = check({ [path]: "../../../scripts/y.mjs" }, statement);
+  expect([status, stderr]).toEqual([1, expect.stringContaining(`${join("p/src", path)} imports ../scripts/y.mjs`)]);
+});
+
+test("a package may import from its own folder named scripts", () => {
+  expect(check({ "x.ts": "./scripts/y.js", "../test/x.test.ts": "../src/scripts/y.js" }).status).toBe(0);
 });

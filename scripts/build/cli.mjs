@@ -1,7 +1,7 @@
 #!/usr/bin/env node
-// Bundles the compiled `steppe` program into dist/program; otherwise Node would load 800 modules to start an agent.
-// There are two bundles: one script for agents, with a V8 code cache, and lazily loaded chunks for all other commands.
-// bin/steppe.js chooses between them. esbuild takes a few seconds, so every build runs this.
+// Bundles the compiled `steppe` program into packages/cli/dist/program; otherwise Node would load 800 modules to start
+// an agent. There are two bundles: one script for agents, with a V8 code cache, and lazily loaded chunks for all other
+// commands. The package's bin/steppe.js chooses between them. esbuild takes a few seconds, so every build runs this.
 import { cpSync, mkdirSync, readFileSync, renameSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -9,12 +9,13 @@ import { fileURLToPath } from "node:url";
 import { checksModule } from "@steppe/structs/checks-module";
 import { build, transform } from "esbuild";
 
-import { bundledPackages, NOTICES, packageNotices } from "../../scripts/package/notices.mjs";
-import { recordRevision } from "../../scripts/package/revision.mjs";
-import { writeCompiled } from "./bin/program.mjs";
+import { writeCompiled } from "../../packages/cli/bin/program.mjs";
+import { bundledPackages, NOTICES, packageNotices } from "../package/notices.mjs";
+import { recordRevision } from "../package/revision.mjs";
+import { root } from "../prepare.mjs";
 
-const here = fileURLToPath(new URL(".", import.meta.url));
-const out = join(here, "dist/program");
+const cli = join(root, "packages/cli");
+const out = join(cli, "dist/program");
 const next = `${out}-${process.pid}`;
 /** Packages that load files of their own (a native addon, a binary, protocol definitions) are not bundled. */
 const PACKAGES = ["classic-level", "msgpackr-extract", "esbuild", "@grpc/grpc-js"];
@@ -60,7 +61,7 @@ const compiledChecks = {
 };
 
 const common = {
-  absWorkingDir: here,
+  absWorkingDir: cli,
   outdir: next,
   bundle: true,
   platform: "node",
@@ -127,7 +128,7 @@ async function bundleCommands() {
     const commonJs = entryPoint.includes("node_modules/") && exports.join() === "default";
     if (commonJs && !BY_DEFAULT.some((name) => entryPoint.includes(`node_modules/${name}/`)))
       throw new Error(
-        `${entryPoint} is CommonJS: import("...") of it has only a default here; use that, and name it in bundle.mjs`,
+        `${entryPoint} is CommonJS: import("...") of it has only a default here; use that, and name it in scripts/build/cli.mjs`,
       );
   }
   return metafile;
@@ -154,7 +155,7 @@ async function addPackageFiles() {
 }
 
 function writeNotices(metafiles) {
-  const program = packageNotices(metafiles.flatMap((metafile) => bundledPackages(metafile, here)));
+  const program = packageNotices(metafiles.flatMap((metafile) => bundledPackages(metafile, cli)));
   const webInterface = readFileSync(new URL(import.meta.resolve(`@steppe/ui/dist/${NOTICES}`)), "utf8");
   writeFileSync(join(next, NOTICES), program + webInterface);
 }

@@ -1,19 +1,20 @@
 #!/usr/bin/env node
-// Bundles the web application into dist/static: files with hashed names, and the page that loads them. esbuild takes
-// less than a second, so every build runs this; `tsc -b` checks the types. dist/reference gets the two files of Swagger
-// UI that /docs needs. Its whole package is four times as large and reports installations, so it is not a runtime
-// dependency.
+// Bundles the web application into packages/ui/dist/static: files with hashed names, and the page that loads them.
+// esbuild takes less than a second, so every build runs this; `tsc -b` checks the types. dist/reference gets the two
+// files of Swagger UI that /docs needs. Its whole package is four times as large and reports installations, so it is
+// not a runtime dependency.
 import { copyFile, mkdir, readFile, rm, writeFile } from "node:fs/promises";
+import { createRequire } from "node:module";
 import { basename, dirname, join, relative } from "node:path";
-import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
 
 import { build } from "esbuild";
 
-import { bundledPackages, NOTICES, packageNotices } from "../../scripts/package/notices.mjs";
+import { bundledPackages, NOTICES, packageNotices } from "../package/notices.mjs";
+import { root } from "../prepare.mjs";
 
-const here = fileURLToPath(new URL(".", import.meta.url));
-const out = join(here, "dist/static");
+const ui = join(root, "packages/ui");
+const out = join(ui, "dist/static");
 /** The limit for the compressed scripts that must load before the first render. */
 const FIRST_SCRIPT_BYTES_MAX = 150_000;
 
@@ -25,19 +26,17 @@ const oneSharedChunk = {
   name: "one-shared-chunk",
   setup: ({ onResolve, onLoad }) => {
     onResolve({ filter: /^\..*\.js$/ }, ({ kind, path, resolveDir }) =>
-      kind === "dynamic-import"
-        ? { path: `./${relative(here, join(resolveDir, path))}`, namespace: "lazy" }
-        : undefined,
+      kind === "dynamic-import" ? { path: `./${relative(ui, join(resolveDir, path))}`, namespace: "lazy" } : undefined,
     );
     onLoad({ filter: /./, namespace: "lazy" }, ({ path }) => ({
       contents: `import "./src/app.js"; export * from ${JSON.stringify(path)};`,
-      resolveDir: here,
+      resolveDir: ui,
     }));
   },
 };
 
 const common = {
-  absWorkingDir: here,
+  absWorkingDir: ui,
   outdir: out,
   entryNames: "[name]-[hash]",
   chunkNames: "[name]-[hash]",
@@ -75,19 +74,19 @@ const outputOf = (entry) => {
 const fileOf = (entry) => basename(outputOf(entry));
 const main = outputOf("src/main.tsx");
 const first = [main, ...staticImports(main)];
-const bytes = (await Promise.all(first.map(async (path) => gzipSync(await readFile(join(here, path))).length))).reduce(
+const bytes = (await Promise.all(first.map(async (path) => gzipSync(await readFile(join(ui, path))).length))).reduce(
   (sum, size) => sum + size,
 );
 if (bytes > FIRST_SCRIPT_BYTES_MAX)
   throw new Error(`the first script is ${bytes} bytes compressed, more than ${FIRST_SCRIPT_BYTES_MAX}`);
 
-const swagger = dirname(fileURLToPath(import.meta.resolve("swagger-ui-dist/package.json")));
-const packages = builds.flatMap(({ metafile }) => bundledPackages(metafile, here));
-await writeFile(join(here, "dist", NOTICES), packageNotices([...packages, swagger]));
+const swagger = dirname(createRequire(join(ui, "package.json")).resolve("swagger-ui-dist/package.json"));
+const packages = builds.flatMap(({ metafile }) => bundledPackages(metafile, ui));
+await writeFile(join(ui, "dist", NOTICES), packageNotices([...packages, swagger]));
 
 const font = Object.keys(outputs).find((path) => /inter-latin-wght.*\.woff2$/.test(path));
-const { version } = JSON.parse(await readFile(join(here, "package.json"), "utf8"));
-const page = (await readFile(join(here, "src/index.html"), "utf8"))
+const { version } = JSON.parse(await readFile(join(ui, "package.json"), "utf8"));
+const page = (await readFile(join(ui, "src/index.html"), "utf8"))
   .replace("{{version}}", version)
   .replace("{{main}}", fileOf("src/main.tsx"))
   .replace("{{worker}}", fileOf("src/data/live-worker.ts"))
@@ -102,7 +101,7 @@ const page = (await readFile(join(here, "src/index.html"), "utf8"))
 await writeFile(join(out, "index.html"), page.replace("{{api}}", "nomad"));
 await writeFile(join(out, "consul.html"), page.replace("{{api}}", "consul"));
 
-const reference = join(here, "dist/reference");
+const reference = join(ui, "dist/reference");
 await mkdir(reference, { recursive: true });
 for (const file of ["swagger-ui.css", "swagger-ui-bundle.js"])
   await copyFile(join(swagger, file), join(reference, file));
