@@ -27,6 +27,7 @@ function record(file, target) {
 
 /** The imports of the shortest cycle through the folder, or undefined. */
 function findCycle(start) {
+  /** @type {Map<string, string[]>} */
   const paths = new Map([[start, []]]);
   for (const [folder, path] of paths) {
     for (const [sibling, example] of imports.get(folder) ?? []) {

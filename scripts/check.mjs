@@ -12,6 +12,7 @@ const steps = {
   format: "prettier --check --cache --log-level warn .",
   build: "npm run --silent build",
   lint: "eslint .",
+  scripts: "node scripts/check-types.mjs",
   exports: "knip --no-progress",
   arrows: "npm run --silent arrows",
   generated: "node scripts/generate.mjs --check",

@@ -15,8 +15,8 @@ import { compileProgram, installProgram, run } from "./package/program.mjs";
 import { prepare, root } from "./prepare.mjs";
 
 const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
-const options = { version: { type: "string", default: manifest.version }, arch: { type: "string" } };
-const { version, arch: chosen } = parseArgs({ options }).values;
+const { values } = parseArgs({ options: { version: { type: "string" }, arch: { type: "string" } } });
+const { version = manifest.version, arch: chosen } = values;
 const known = Object.keys(PROCESSORS);
 const arches = chosen === undefined ? known : [chosen];
 const out = join(root, "dist-packages");

@@ -67,7 +67,7 @@ function step(title, command, args) {
       clearInterval(timer);
       if (code === 0) {
         process.stderr.write(isTerminal ? `\r${title} ... done in ${elapsed()}\n` : `${title}: done in ${elapsed()}\n`);
-        return resolve();
+        return resolve(undefined);
       }
       process.stderr.write(`\n${Buffer.concat(output).toString()}\n${title} failed (${command} ${args.join(" ")}).\n`);
       process.exit(1);

@@ -60,6 +60,7 @@ const compiledChecks = {
   },
 };
 
+/** @satisfies {import("esbuild").BuildOptions} */
 const common = {
   absWorkingDir: cli,
   outdir: next,

@@ -35,6 +35,7 @@ const oneSharedChunk = {
   },
 };
 
+/** @satisfies {import("esbuild").BuildOptions} */
 const common = {
   absWorkingDir: ui,
   outdir: out,

@@ -5,7 +5,7 @@ import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 
 /** Unpacks the package into the directory: all of it, or only `files`. `integrity` is as in the lock file. */
-export function downloadPackage({ name, version, integrity }, directory, files = []) {
+export function downloadPackage({ name, version, integrity = "" }, directory, files = []) {
   mkdirSync(directory, { recursive: true });
   const pack = ["pack", "--loglevel=error", "--pack-destination", directory, `${name}@${version}`];
   const packed = join(directory, execFileSync("npm", pack, { encoding: "utf8" }).trim());

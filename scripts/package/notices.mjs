@@ -28,7 +28,7 @@ export function bundledPackages(metafile, base) {
 const manifestOf = (directory) => JSON.parse(readFileSync(join(directory, "package.json"), "utf8"));
 
 function dependenciesOf(directory) {
-  const searched = createRequire(join(directory, "package.json")).resolve.paths("any-package");
+  const searched = createRequire(join(directory, "package.json")).resolve.paths("any-package") ?? [];
   return Object.keys(manifestOf(directory).dependencies ?? {})
     .filter((name) => !name.startsWith("@types/"))
     .flatMap((name) => searched.map((modules) => join(modules, name)).find(existsSync) ?? []);
