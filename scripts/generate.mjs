@@ -20,6 +20,6 @@ function run(args, environment = {}) {
 await prepare();
 const routes = run(["scripts/cli-routes.mjs", ...check]);
 const pages = run(["scripts/reference.mjs", ...check]);
-const transcriptTest = ["scripts/test.mjs", "cluster", "packages/cli/test/transcripts.test.ts"];
+const transcriptTest = ["scripts/test.mjs", "cluster", "packages/cli/test/transcripts.cluster.test.ts"];
 const transcripts = check.length > 0 || run(transcriptTest, { STEPPE_UPDATE_TRANSCRIPTS: "1" });
 process.exit(routes && pages && transcripts ? 0 : 1);

@@ -20,7 +20,7 @@ const trial = positionals.length > 0 ? (await import(resolve(positionals[0]))).d
 
 await prepare();
 const outfile = join(root, "node_modules/.cache/production-cluster.mjs");
-const entryPoints = [join(root, "test/machines/production-cluster.ts")];
+const entryPoints = [join(root, "test/support/machines/production-cluster.ts")];
 await build({ entryPoints, outfile, bundle: true, format: "esm", packages: "external", plugins: [ownLocations] });
 const { ProductionCluster } = await import(outfile);
 

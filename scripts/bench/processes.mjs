@@ -2,7 +2,7 @@
 import { spawn, spawnSync } from "node:child_process";
 import { openSync, closeSync, readdirSync, readFileSync, rmSync } from "node:fs";
 
-import { killProcessesOf, listMountsIn } from "../test/leaks.mjs";
+import { killProcessesOf, listMountsIn } from "../../test/support/leaks.mjs";
 
 const KILL_PASSES_MAX = 100;
 

@@ -8,7 +8,7 @@ import { transform } from "esbuild";
 import { TestEnvironment } from "jest-environment-node";
 
 import { provideSources } from "./bundles.mjs";
-import { countResources, findLeaks, killProcessesOf, listMountsIn } from "./leaks.mjs";
+import { countResources, findLeaks, killProcessesOf, listMountsIn } from "../../test/support/leaks.mjs";
 import { shareRsaKeys } from "./rsa-keys.mjs";
 
 /** Globals that hot code reads, and that no test replaces. */

@@ -4,7 +4,7 @@ import { stripVTControlCharacters } from "node:util";
 
 import { root } from "../prepare.mjs";
 
-/** How test/prerequisite.ts gives the reason of a skip in the name of a test or a group of tests. */
+/** How test/support/prerequisite.ts gives the reason of a skip in the name of a test or a group of tests. */
 const REASON = / \[skipped: (.*)\]/s;
 
 /** Reads what runs have recorded: for each file its `seconds`, and the outcomes of its `tests` by name. */
@@ -60,7 +60,7 @@ export default class SummaryReporter {
       else if (status === "failed") yield [name, { status, ending: endOf(failureMessages[0]) }];
       // Jest also reports as skipped the tests that `-t` did not select.
       else if (reason !== undefined || !this.#isFiltered)
-        yield [name, { status: "skipped", reason: reason ?? "no reason given: use test/prerequisite.ts" }];
+        yield [name, { status: "skipped", reason: reason ?? "no reason given: use test/support/prerequisite.ts" }];
     }
   }
 }

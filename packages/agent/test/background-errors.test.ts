@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from "@jest/globals";
 import { inBackground, InvariantError, onBackgroundError, systemClock } from "@steppe/shared";
 
-import { until } from "../../../test/until.js";
+import { until } from "../../../test/support/until.js";
 import { ManualClock } from "../../shared/test/manual-clock.js";
 import { backgroundErrorHandler } from "../src/logging/background-errors.js";
 

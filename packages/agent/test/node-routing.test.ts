@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import { createCluster } from "@steppe/testing";
 
-import { jsonOf, until } from "../../../test/until.js";
+import { jsonOf, until } from "../../../test/support/until.js";
 
 let cluster, nodes;
 beforeAll(async () => {

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterAll, expect, test } from "@jest/globals";
 import type { Logger } from "winston";
 
-import { until } from "../../../test/until.js";
+import { until } from "../../../test/support/until.js";
 import { ServiceManager } from "../src/service-manager.js";
 
 const directory = mkdtempSync(join(tmpdir(), "steppe-service-manager-"));

@@ -14,7 +14,7 @@ import { checkDiskSpace, checkRestoreSpace } from "../src/disk-space.js";
 import { openArchive } from "../src/open-archive.js";
 import { summarize } from "../src/summary.js";
 import { TAR_END, tarHeader } from "../src/tar.js";
-import { until } from "../../../test/until.js";
+import { until } from "../../../test/support/until.js";
 
 let directory: string;
 beforeEach(() => {

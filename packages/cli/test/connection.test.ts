@@ -7,7 +7,7 @@ import { afterEach, expect, test } from "@jest/globals";
 import { createAuthority, issueCertificate } from "../src/certificates.js";
 import { parseFlags } from "../src/flags.js";
 import { allocationCommands } from "../src/commands/allocations.js";
-import { until } from "../../../test/until.js";
+import { until } from "../../../test/support/until.js";
 import { call } from "./transcript.js";
 
 const servers: Server[] = [];

@@ -9,8 +9,8 @@ import { promisify } from "node:util";
 
 import { expect, test } from "@jest/globals";
 
-import { steppe } from "../../../test/cluster/processes.js";
-import { until } from "../../../test/until.js";
+import { steppe } from "../../../test/support/processes/processes.js";
+import { until } from "../../../test/support/until.js";
 
 test("each of two overlapping saves to one path leaves its whole snapshot there", async () => {
   const directory = mkdtempSync(join(tmpdir(), "steppe-save-"));

@@ -3,7 +3,7 @@ import { join } from "node:path";
 
 import type { Cluster } from "@steppe/testing";
 
-import { withFakeNode } from "../../../test/csi/fake-node.js";
+import { withFakeNode } from "../../../test/support/csi/fake-node.js";
 import type { Transcript } from "./transcript.js";
 
 export interface Stage {

@@ -1,7 +1,7 @@
 import { seededRandom, systemClock } from "@steppe/shared";
 import { expect, test } from "@jest/globals";
 
-import { until } from "../../../test/until.js";
+import { until } from "../../../test/support/until.js";
 import { AssignmentWatch } from "../src/servers/assignment-watch.js";
 import type { ServerPool } from "../src/servers/server-pool.js";
 import { quietLogger } from "./fixtures.js";

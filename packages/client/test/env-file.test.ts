@@ -6,7 +6,7 @@ import { textOfBytes } from "@steppe/template";
 import fc from "fast-check";
 
 import { parseVariables } from "../src/hooks/templates/env-file.js";
-import { withShared } from "../../../test/prerequisite.js";
+import { withShared } from "../../../test/support/prerequisite.js";
 
 describe("variables from a template", () => {
   test.each([

@@ -1,4 +1,4 @@
-// What needs no real Consul. test/peers/external-consul.test.ts has the rest.
+// What needs no real Consul. test/release/services/external-consul.test.ts has the rest.
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type RequestListener, type Server } from "node:http";
 import { tmpdir } from "node:os";
@@ -8,7 +8,7 @@ import { afterEach, beforeEach, expect, test } from "@jest/globals";
 import { CONSUL_PREFIX } from "@steppe/api";
 import { systemClock } from "@steppe/shared";
 
-import { until } from "../../../test/until.js";
+import { until } from "../../../test/support/until.js";
 import { CONSUL } from "../src/config/consul-settings.js";
 import { ExternalConsul } from "../src/consul/external-consul.js";
 import { WatchedQueries } from "../src/servers/watched-queries.js";

@@ -2,7 +2,7 @@ import * as http from "node:http";
 import type { AddressInfo } from "node:net";
 
 import type { AllocClientUpdate, Allocation, Node, ServiceKey } from "@steppe/structs";
-import { until } from "../../../test/until.js";
+import { until } from "../../../test/support/until.js";
 
 /** The routes that servers have for node agents, on one changeable list of allocations. */
 export class FakeServer {

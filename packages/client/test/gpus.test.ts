@@ -2,7 +2,7 @@ import { expect, test } from "@jest/globals";
 import { attributeText } from "@steppe/structs/devices";
 import fc from "fast-check";
 
-import { smiReport } from "../../../test/nvidia-smi.js";
+import { smiReport } from "../../../test/support/containers/nvidia-smi.js";
 import { customResources } from "../src/fingerprint/custom-resources.js";
 import { type Gpu, parseGpus } from "../src/hooks/gpus/nvidia-smi.js";
 

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from "@jest/globals";
 import type { Node, TaskGroup } from "@steppe/structs";
 
-import { until } from "../../../test/until.js";
+import { until } from "../../../test/support/until.js";
 import { ManualClock } from "../../shared/test/manual-clock.js";
 import { RunLimit } from "../src/runners/run-limit.js";
 import { inheritedVariables } from "../src/config/config.js";

@@ -5,7 +5,7 @@ import { afterEach, expect, test } from "@jest/globals";
 import { type Clock, systemClock } from "@steppe/shared";
 
 import { currentLogFile, logFileIndexes, LogRotator } from "../src/directory/log-files.js";
-import { until } from "../../../test/until.js";
+import { until } from "../../../test/support/until.js";
 import { quietLogger, removeTemporaryDirectories, temporaryDirectory } from "./fixtures.js";
 
 afterEach(removeTemporaryDirectories);

@@ -6,7 +6,7 @@ import { afterEach, expect, test } from "@jest/globals";
 import { readTimeMarks } from "@steppe/drivers";
 import { systemClock } from "@steppe/shared";
 
-import { until } from "../../../test/until.js";
+import { until } from "../../../test/support/until.js";
 import { AllocationDirectory } from "../src/directory/allocation-directory.js";
 import { LogDirectory } from "../src/directory/log-directory.js";
 import { LogTimeRecorder } from "../src/directory/log-time-recorder.js";

@@ -2,7 +2,7 @@ import { expect, test } from "@jest/globals";
 import { seededRandom, systemClock } from "@steppe/shared";
 import type { Node } from "@steppe/structs";
 
-import { until } from "../../../test/until.js";
+import { until } from "../../../test/support/until.js";
 import type { NodeProof } from "../src/servers/node-proof.js";
 import { Registration } from "../src/servers/registration.js";
 import type { ServerPool } from "../src/servers/server-pool.js";

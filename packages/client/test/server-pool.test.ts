@@ -2,7 +2,7 @@ import type { JsonRequest, JsonTransport } from "@steppe/api";
 import { seededRandom, systemClock } from "@steppe/shared";
 import { describe, expect, test } from "@jest/globals";
 
-import { until } from "../../../test/until.js";
+import { until } from "../../../test/support/until.js";
 import { unexpectedResponse } from "../../api/src/client/errors.js";
 import { AssignmentWatch } from "../src/servers/assignment-watch.js";
 import { reconnectDelayMs } from "../src/servers/fleet-pace.js";

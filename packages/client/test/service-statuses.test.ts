@@ -5,7 +5,7 @@ import { afterAll, expect, test } from "@jest/globals";
 import { systemClock } from "@steppe/shared";
 import { decode, type Node, ServiceSchema, type TaskState } from "@steppe/structs";
 
-import { until } from "../../../test/until.js";
+import { until } from "../../../test/support/until.js";
 import { AllocationServices } from "../src/hooks/services/allocation-services.js";
 import { NO_ADDRESS } from "../src/network/no-address.js";
 import { TaskEnvironment } from "../src/tasks/task-environment.js";

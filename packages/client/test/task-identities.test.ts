@@ -8,7 +8,7 @@ import { identityHook } from "../src/hooks/identity/hook.js";
 import { ManualClock } from "../../shared/test/manual-clock.js";
 import { preparedTask, removeTemporaryDirectories } from "./fixtures.js";
 import { setUpTask } from "./task-setup.js";
-import { until } from "../../../test/until.js";
+import { until } from "../../../test/support/until.js";
 
 const LIFETIME_MS = 3_600_000;
 const identity = { Audience: null, ChangeMode: "", ChangeSignal: "", Env: false, File: false, Filepath: "", TTL: 0 };

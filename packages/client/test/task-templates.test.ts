@@ -13,7 +13,7 @@ import type { NodeContext } from "../src/hooks/node-context.js";
 import { templatesHook } from "../src/hooks/templates/hook.js";
 import { describeMissing, render, type RenderSources } from "../src/hooks/templates/render.js";
 import { ManualClock } from "../../shared/test/manual-clock.js";
-import { until } from "../../../test/until.js";
+import { until } from "../../../test/support/until.js";
 import { preparedTask, removeTemporaryDirectories } from "./fixtures.js";
 import { setUpTask } from "./task-setup.js";
 

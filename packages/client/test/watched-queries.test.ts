@@ -5,7 +5,7 @@ import { afterEach, expect, test } from "@jest/globals";
 import { createJsonTransport, type JsonTransport } from "@steppe/api";
 import { systemClock } from "@steppe/shared";
 
-import { until } from "../../../test/until.js";
+import { until } from "../../../test/support/until.js";
 import { ServerPool } from "../src/servers/server-pool.js";
 import { WatchedQueries } from "../src/servers/watched-queries.js";
 import { quietLogger, random, recordingLogger } from "./fixtures.js";

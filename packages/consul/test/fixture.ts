@@ -9,7 +9,7 @@ import { type Clock, systemClock } from "@steppe/shared";
 
 import { TestServer } from "../../nomad/test/handlers/fixture.js";
 import { ConsulApi } from "../src/consul-api.js";
-import { statusError } from "../../../test/until.js";
+import { statusError } from "../../../test/support/until.js";
 
 export interface Answer {
   readonly status: number;

@@ -4,7 +4,7 @@ import * as path from "node:path";
 
 import { type Logger, type Random, seededRandom } from "@steppe/shared";
 
-import { unmountSecretsIn } from "../../../scripts/test/leaks.mjs";
+import { unmountSecretsIn } from "../../../test/support/leaks.mjs";
 import type { TaskConfig } from "../src/contract/driver.js";
 
 export const quietLogger: Logger = {

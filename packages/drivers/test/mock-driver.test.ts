@@ -8,7 +8,7 @@ import type { TaskConfig } from "../src/contract/driver.js";
 import { MockDriver } from "../src/mock/mock-driver.js";
 import { ManualClock } from "../../shared/test/manual-clock.js";
 import { quietLogger, removeTemporaryDirectories, temporaryDirectory } from "./fixtures.js";
-import { until } from "../../../test/until.js";
+import { until } from "../../../test/support/until.js";
 
 afterEach(removeTemporaryDirectories);
 

@@ -8,7 +8,7 @@ import type { TaskConfig, TaskHandle } from "../src/contract/driver.js";
 import { RawExecDriver } from "../src/process/raw-exec.js";
 import { readSupervisor } from "../src/process/supervisor.js";
 import { quietLogger, removeTemporaryDirectories, taskConfig, temporaryDirectory } from "./fixtures.js";
-import { until } from "../../../test/until.js";
+import { until } from "../../../test/support/until.js";
 
 const driver = new RawExecDriver({ enabled: true, clock: systemClock, logger: quietLogger });
 const handles: TaskHandle[] = [];

@@ -4,7 +4,7 @@ import * as path from "node:path";
 import { afterEach, describe, expect, test } from "@jest/globals";
 import { systemClock } from "@steppe/shared";
 
-import { until } from "../../../test/until.js";
+import { until } from "../../../test/support/until.js";
 import type { TaskConfig } from "../src/contract/driver.js";
 import { LogWriter } from "../src/contract/log-writer.js";
 import { RawExecDriver } from "../src/process/raw-exec.js";

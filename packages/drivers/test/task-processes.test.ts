@@ -8,7 +8,7 @@ import { afterEach, expect, test } from "@jest/globals";
 import { findTrackingCgroup, readProcessStat } from "@steppe/linux";
 import { systemClock } from "@steppe/shared";
 
-import { until } from "../../../test/until.js";
+import { until } from "../../../test/support/until.js";
 import type { ExecProcess, TaskConfig, TaskHandle } from "../src/contract/driver.js";
 import { closeDescriptors, prepareLaunch } from "../src/process/launch.js";
 import { RawExecDriver } from "../src/process/raw-exec.js";

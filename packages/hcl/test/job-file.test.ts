@@ -7,7 +7,7 @@ import { describe, expect, test } from "@jest/globals";
 import { compareSync } from "bcryptjs";
 
 import { HclError, type JobFileOptions, parseJobFile } from "../src/index.js";
-import { withShared } from "../../../test/prerequisite.js";
+import { withShared } from "../../../test/support/prerequisite.js";
 
 const parse = (text: string, options: Partial<JobFileOptions> = {}): Record<string, unknown> =>
   parseJobFile(text, { filename: "job.hcl", nowMs: () => Date.UTC(2026, 10, 22, 16), ...options });

@@ -5,7 +5,7 @@ import { LeaderLoops } from "../src/leader-loops.js";
 import { launchPeriodic } from "../src/jobs/periodic-launch.js";
 import { ManualClock } from "../../shared/test/manual-clock.js";
 import { makeJob, TestLeader } from "./fixtures.js";
-import { until } from "../../../test/until.js";
+import { until } from "../../../test/support/until.js";
 
 // The leader decides on one state, and its command is applied to a later one, or is refused.
 

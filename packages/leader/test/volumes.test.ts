@@ -2,7 +2,7 @@ import { expect, test } from "@jest/globals";
 import { UsageCache } from "@steppe/scheduler";
 import { CSIVolumeSchema, decode, type Evaluation, type Job } from "@steppe/structs";
 
-import { pluginReports } from "../../../test/csi/fake-controller.js";
+import { pluginReports } from "../../../test/support/csi/fake-controller.js";
 import { run } from "../../scheduler/test/fixtures.js";
 import { makeVolume, volumeJob } from "../../scheduler/test/volume-fixtures.js";
 import { ManualClock } from "../../shared/test/manual-clock.js";

@@ -6,7 +6,7 @@ import * as net from "node:net";
 
 import { afterEach, describe, expect, test } from "@jest/globals";
 
-import { until } from "../../../test/until.js";
+import { until } from "../../../test/support/until.js";
 import { probeGrpc } from "../src/grpc-probe.js";
 import { probeHttp } from "../src/http-probe.js";
 import { probeHttp2 } from "../src/http2-probe.js";

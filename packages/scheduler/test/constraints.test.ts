@@ -4,7 +4,7 @@ import { matchesGlob } from "@steppe/shared";
 
 import { constraintHolds, describeConstraint, matchesRegex, resolveTarget } from "../src/index.js";
 import { makeNode } from "./fixtures.js";
-import { IS_SOAK } from "../../../test/search.js";
+import { IS_SOAK } from "../../../test/support/search.js";
 
 const node = makeNode(seededRandom(1), {
   Name: "n1",

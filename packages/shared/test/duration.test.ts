@@ -4,7 +4,7 @@ import * as path from "node:path";
 import { expect, test } from "@jest/globals";
 
 import { formatDuration, parseDuration } from "../src/index.js";
-import { withShared } from "../../../test/prerequisite.js";
+import { withShared } from "../../../test/support/prerequisite.js";
 
 test.each([
   ["1h15m30.5s", 4_530_500_000_000, "1h15m30.5s"],

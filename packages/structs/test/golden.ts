@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { withShared } from "../../../test/prerequisite.js";
+import { withShared } from "../../../test/support/prerequisite.js";
 
 /** Recordings of a real agent live beside the repository and are not part of it. */
 const SHARED = fileURLToPath(new URL("../../../../shared/", import.meta.url));

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 
 import { expect, test } from "@jest/globals";
 
-import { withShared } from "../../../test/prerequisite.js";
+import { withShared } from "../../../test/support/prerequisite.js";
 import { canonicalizeJob, decodeJob, type Job, newestFeatureOf, validateJob } from "../src/index.js";
 
 const registered = (input: unknown): Job => canonicalizeJob(decodeJob(JSON.parse(JSON.stringify(input))), { nowNs: 1 });

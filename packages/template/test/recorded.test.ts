@@ -4,7 +4,7 @@ import * as path from "node:path";
 import { describe, expect, test } from "@jest/globals";
 
 import { evaluate, parseTemplate, PURE_FUNCTIONS, scratchFunctions, textOf } from "../src/index.js";
-import { withShared } from "../../../test/prerequisite.js";
+import { withShared } from "../../../test/support/prerequisite.js";
 
 interface Recorded {
   readonly in: string;

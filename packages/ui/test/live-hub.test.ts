@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, test } from "@jest/globals";
 
 import { LiveHub } from "../src/data/live-hub.js";
 import type { FromWorker } from "../src/data/live-messages.js";
-import { until } from "../../../test/until.js";
+import { until } from "../../../test/support/until.js";
 
 let server: Server;
 let hub: LiveHub;

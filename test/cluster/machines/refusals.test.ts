@@ -8,8 +8,8 @@ import { connect } from "node:tls";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "@jest/globals";
 import { endpointEntries } from "@steppe/api";
 
-import { until } from "../../until.js";
-import { LocalMachine } from "./local-machines.js";
+import { until } from "../../support/until.js";
+import { LocalMachine } from "../../support/processes/local-machines.js";
 
 let server, node, other, fresh, usedToken, nodeToken;
 

@@ -15,7 +15,7 @@ function* settings(block: Setting, path: readonly string[] = []): Iterable<{ nam
   else for (const [name, row] of Object.entries(properties)) yield* settings(row, [...path, name]);
 }
 
-// test/specification/fields-are-read.test.ts checks that each of them is read.
+// test/cluster/jobs/fields-are-read.test.ts checks that each of them is read.
 test("every setting says what it does, or what there is instead", () => {
   const silent = [...settings(SETTINGS)].filter(({ row }) => row.about === "" && row.instead === undefined);
   expect(silent.map(({ name }) => name)).toEqual([]);

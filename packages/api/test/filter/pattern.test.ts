@@ -1,6 +1,6 @@
 import { expect, test } from "@jest/globals";
 import { compilePattern } from "../../src/filter/pattern.js";
-import { IS_SOAK } from "../../../../test/search.js";
+import { IS_SOAK } from "../../../../test/support/search.js";
 
 test("patterns that make a backtracking engine run away finish at once", () => {
   const long = `${"a".repeat(5_000)}!`;

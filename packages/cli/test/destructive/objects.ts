@@ -1,7 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 import { running, type Stage } from "../flags/caller.js";
 
 let count = 0;

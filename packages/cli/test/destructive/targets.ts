@@ -1,8 +1,8 @@
 import { mkdtempSync } from "node:fs";
 import { resolve } from "node:path";
 
-import { FAKE_NODE } from "../../../../test/csi/fake-node.js";
-import { until } from "../../../../test/until.js";
+import { FAKE_NODE } from "../../../../test/support/csi/fake-node.js";
+import { until } from "../../../../test/support/until.js";
 import type { Stage } from "../flags/caller.js";
 import { CSI_MODES, csiVolume, hostVolume, jobWithCanary, newName, registerJob, runningJob } from "./objects.js";
 

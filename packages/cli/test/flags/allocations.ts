@@ -4,7 +4,7 @@ import { writeFileSync } from "node:fs";
 import { expect } from "@jest/globals";
 import { WebSocket } from "ws";
 
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 import { FULL_ID_IN_QUOTES, running, type Stage } from "./caller.js";
 
 const UNKNOWN = "11111111-2222-3333-4444-555555555555";

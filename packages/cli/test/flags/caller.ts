@@ -5,7 +5,7 @@ import type { AddressInfo } from "node:net";
 import { expect, jest } from "@jest/globals";
 import type { Cluster } from "@steppe/testing";
 
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 import { CONNECTION_FLAGS } from "../../src/command.js";
 import { Connection } from "../../src/connection.js";
 import { Flags } from "../../src/flags.js";

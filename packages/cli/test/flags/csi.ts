@@ -2,7 +2,7 @@ import { writeFileSync } from "node:fs";
 
 import { expect } from "@jest/globals";
 
-import { FAKE_NODE, withFakeNode } from "../../../../test/csi/fake-node.js";
+import { FAKE_NODE, withFakeNode } from "../../../../test/support/csi/fake-node.js";
 import type { Stage } from "./caller.js";
 
 const VOLUME = `id = "data"

@@ -2,7 +2,7 @@ import { writeFileSync } from "node:fs";
 
 import { expect } from "@jest/globals";
 
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 import { FULL_ID_IN_QUOTES, running, type Stage, UUID, withServer } from "./caller.js";
 
 const group = (name: string): string => `group "${name}" {

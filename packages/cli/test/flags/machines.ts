@@ -3,8 +3,8 @@ import { join } from "node:path";
 
 import { expect } from "@jest/globals";
 
-import { LocalMachine } from "../../../../test/cluster/machines/local-machines.js";
-import { until } from "../../../../test/until.js";
+import { LocalMachine } from "../../../../test/support/processes/local-machines.js";
+import { until } from "../../../../test/support/until.js";
 import { type Caller, type Stage, UUID } from "./caller.js";
 
 async function machinesAndContexts({ steppe }: Stage): Promise<void> {

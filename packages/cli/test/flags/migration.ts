@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { expect } from "@jest/globals";
 import { type Cluster, createCluster } from "@steppe/testing";
 
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 import type { Caller, Stage } from "./caller.js";
 import { withTlsProxy } from "./local.js";
 

@@ -2,7 +2,7 @@ import { writeFileSync } from "node:fs";
 
 import { expect } from "@jest/globals";
 
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 import { running, type Stage, withServer } from "./caller.js";
 import { namedList } from "./lists.js";
 

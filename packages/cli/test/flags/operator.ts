@@ -8,7 +8,7 @@ import { promisify } from "node:util";
 import { expect } from "@jest/globals";
 import { createCluster } from "@steppe/testing";
 
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 import { type Stage, UUID } from "./caller.js";
 
 async function agents({ steppe }: Stage): Promise<void> {

@@ -7,7 +7,7 @@ import { addressText, isClusterRange, type NetworkEntry, parseRange } from "@ste
 import fc from "fast-check";
 
 import { editClusterNames, writeHostLines } from "../../../drivers/src/contract/hosts-file.js";
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 import { ClusterNetwork, type ClusterNetworkState } from "../../src/cluster-network/cluster-network.js";
 import { layoutOf } from "../../src/cluster-network/layout.js";
 import { namesFor } from "../../src/cluster-network/names.js";

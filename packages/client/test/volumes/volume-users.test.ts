@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterEach, expect, test } from "@jest/globals";
 import type { Allocation, Node, TaskGroup } from "@steppe/structs";
 
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 import type { NodeRequest } from "../../src/http/message.js";
 import type { TaskEnvironment } from "../../src/tasks/task-environment.js";
 import { hostMounts } from "../../src/hooks/volumes/host-mounts.js";

@@ -12,7 +12,7 @@ import { loadProject } from "../../src/model/load-project.js";
 import { normalizeBytes, normalizeDuration } from "../../src/model/quantities.js";
 import { resolvePlainScalar } from "../../src/model/yaml-scalars.js";
 
-// test/peers/compose-model.test.ts compares the long forms with those of the real program.
+// test/release/compose/compose-model.test.ts compares the long forms with those of the real program.
 
 function load(content, { files = {}, ...options } = {}) {
   const readFile = (path) => files[path.replace("/srv/shop/", "")];

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from "@jest/globals";
 import { canonicalizeJob, nodeToken } from "@steppe/structs";
 
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 import { jobInput, secretOf, uuid } from "../../../nomad/test/handlers/fixture.js";
 import { TestConsul } from "../fixture.js";
 

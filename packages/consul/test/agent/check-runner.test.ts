@@ -6,7 +6,7 @@ import { parseCheck } from "../../src/agent/check-definition.js";
 import { CheckRunner } from "../../src/agent/check-runner.js";
 import { probe } from "../../src/agent/probes.js";
 import { Fields } from "../../src/fields.js";
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 
 test("failures in a row make a check warn first, and critical later", async () => {
   const clock = new ManualClock();

@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from "@jest/globals";
 import { seededRandom } from "@steppe/shared";
 
-import { SEED } from "../../../../test/search.js";
+import { SEED } from "../../../../test/support/search.js";
 import { TestConsul } from "../fixture.js";
 
 const READS = [

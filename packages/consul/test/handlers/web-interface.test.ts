@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from "@jest/globals";
 import type { KeyDetails, KeyList, ServiceOverview, ServiceRegistration, VisibleRows } from "@steppe/structs";
 
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 import { uuid } from "../../../nomad/test/handlers/fixture.js";
 import { TestConsul } from "../fixture.js";
 

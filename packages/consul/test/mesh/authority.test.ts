@@ -6,7 +6,7 @@ import { connect, createServer } from "node:tls";
 import { afterEach, expect, test } from "@jest/globals";
 import { canonicalizeJob, type MeshLeaf, type MeshRoots, nodeToken } from "@steppe/structs";
 
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 import { jobInput, secretOf, uuid } from "../../../nomad/test/handlers/fixture.js";
 import { ManualClock } from "../../../shared/test/manual-clock.js";
 import { maintainAuthority } from "../../src/mesh/authority.js";

@@ -4,7 +4,7 @@ import type { Allocation, Deployment, Job } from "@steppe/structs";
 import { ManualClock } from "../../../shared/test/manual-clock.js";
 import { LeaderLoops } from "../../src/leader-loops.js";
 import { makeJob, TestLeader } from "../fixtures.js";
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 
 let leader: TestLeader;
 let loops: LeaderLoops;

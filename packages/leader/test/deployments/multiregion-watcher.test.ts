@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from "@jest/globals";
 import type { RegionCalls } from "@steppe/pipeline";
 import type { Deployment, Job } from "@steppe/structs";
 
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 import { LeaderLoops } from "../../src/leader-loops.js";
 import { MultiregionWatcher } from "../../src/deployments/multiregion-watcher.js";
 import { makeJob, TestLeader } from "../fixtures.js";

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from "@jest/globals";
 import type { Job } from "@steppe/structs";
 
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 import { LeaderLoops } from "../../src/leader-loops.js";
 import { makeJob, TestLeader } from "../fixtures.js";
 

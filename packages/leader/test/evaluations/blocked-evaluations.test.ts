@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, test } from "@jest/globals";
 import { DEFAULT_SCHEDULER_CONFIG } from "@steppe/structs";
 import { LeaderLoops } from "../../src/leader-loops.js";
 import { makeJob, TestLeader } from "../fixtures.js";
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 
 let leader: TestLeader;
 let loops: LeaderLoops;

@@ -4,7 +4,7 @@ import { canonicalizeJob, type Job } from "@steppe/structs";
 import { LeaderLoops } from "../../src/leader-loops.js";
 import { ManualClock } from "../../../shared/test/manual-clock.js";
 import { TestLeader } from "../fixtures.js";
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 
 let clock: ManualClock;
 let leader: TestLeader;

@@ -3,7 +3,7 @@ import type { Readable } from "node:stream";
 import { afterEach, describe, expect, test } from "@jest/globals";
 import { systemClock } from "@steppe/shared";
 
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 import { EventBroker } from "../../src/events/event-broker.js";
 import { EventStream, jsonLines } from "../../src/events/event-stream.js";
 import { parseTopics, Subscription } from "../../src/events/subscription.js";

@@ -28,7 +28,7 @@ import { handlers } from "../../src/handlers/index.js";
 import type { NomadContext } from "../../src/handlers/nomad-context.js";
 import { makeRequest, openAccess, Pipeline } from "@steppe/pipeline";
 import { Router } from "../../../api/src/router.js";
-import { withShared } from "../../../../test/prerequisite.js";
+import { withShared } from "../../../../test/support/prerequisite.js";
 
 const SHARED = fileURLToPath(new URL("../../../../../shared/", import.meta.url));
 

@@ -10,8 +10,8 @@ import { GossipKeys, type GossipOperation } from "../../src/membership/gossip-ke
 import { Membership, type MembershipOptions } from "../../src/membership/membership.js";
 import { RememberedPeers } from "../../src/membership/remembered-peers.js";
 import { MemberList } from "../../src/membership/member-list.js";
-import { until } from "../../../../test/until.js";
-import { freePorts } from "../../../../test/ports.js";
+import { until } from "../../../../test/support/until.js";
+import { freePorts } from "../../../../test/support/ports.js";
 
 const random = seededRandom(104);
 

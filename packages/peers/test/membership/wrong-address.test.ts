@@ -1,8 +1,8 @@
 import { expect, test } from "@jest/globals";
 import { seededRandom, systemClock } from "@steppe/shared";
 
-import { freePorts } from "../../../../test/ports.js";
-import { until } from "../../../../test/until.js";
+import { freePorts } from "../../../../test/support/ports.js";
+import { until } from "../../../../test/support/until.js";
 import { Membership } from "../../src/membership/membership.js";
 
 const random = seededRandom(7);

@@ -10,8 +10,8 @@ import { snapshotDirectory } from "../../src/raft/snapshot-files.js";
 import type { AppliedEntry, RaftStateMachine } from "../../src/raft/state-machine.js";
 import { RpcTransport } from "../../src/rpc/transport.js";
 import { silentLogger } from "../rpc/fixtures.js";
-import { until } from "../../../../test/until.js";
-import { freePorts } from "../../../../test/ports.js";
+import { until } from "../../../../test/support/until.js";
+import { freePorts } from "../../../../test/support/ports.js";
 
 const random = seededRandom(105);
 

@@ -5,7 +5,7 @@ import type { Message } from "raft-ts";
 
 import { RpcTransport } from "../../src/rpc/transport.js";
 import type { RpcHandlers } from "../../src/rpc/types.js";
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 
 const random = seededRandom(103);
 

@@ -7,7 +7,7 @@ import { EntryType, type Message, MessageType, newMessage } from "raft-ts";
 
 import type { RpcCall, RpcRequest } from "../../src/rpc/types.js";
 import { startTransport, withPair } from "./fixtures.js";
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 
 const request = (url: string, body?: Buffer): RpcRequest => ({
   method: "PUT",

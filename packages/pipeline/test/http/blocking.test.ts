@@ -3,7 +3,7 @@ import http from "node:http";
 import { afterEach, beforeEach, describe, expect, test } from "@jest/globals";
 
 import { ask, Cluster, idsOf, run, type Running } from "./fixture.js";
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 
 let server: Running;
 beforeEach(async () => {

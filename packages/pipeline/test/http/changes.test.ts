@@ -3,7 +3,7 @@ import fc from "fast-check";
 
 import { CHANGES_TYPE } from "@steppe/api";
 import { type Answer, Cluster, run, type Running } from "./fixture.js";
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 
 interface Row {
   readonly ID: string;

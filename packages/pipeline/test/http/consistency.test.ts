@@ -8,7 +8,7 @@ import type { RpcCall } from "../../../peers/src/rpc/types.js";
 import { httpErrors } from "../../src/errors.js";
 import type { CallLeader } from "../../src/dispatch/leader-calls.js";
 import { Cluster, FakeRaft, idsOf, makePipeline, run, type Running, type RunOptions } from "./fixture.js";
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 
 const running: Running[] = [];
 afterEach(() => Promise.all(running.splice(0).map((server) => server.stop())));

@@ -1,7 +1,7 @@
 import { afterEach, expect, jest, test } from "@jest/globals";
 
 import { ManualClock } from "../../../shared/test/manual-clock.js";
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 import type { RpcCall } from "../../../peers/src/rpc/types.js";
 import { fromWireRequest } from "../../src/messages/api-message.js";
 import { noteAcceptedConnection } from "../../src/request-queue.js";

@@ -9,7 +9,7 @@ import { type ApiRequest, type ApiResponse, withChanges } from "../../src/messag
 import { HttpHop } from "../../src/regions/http-hop.js";
 import { closeServer, createHttpServer, listen } from "../../src/server/http-server.js";
 import { ManualClock } from "../../../shared/test/manual-clock.js";
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 
 const DONE: ApiResponse = { status: 200, headers: { "Content-Length": "4" }, body: "done" };
 const ignore = (): undefined => undefined;

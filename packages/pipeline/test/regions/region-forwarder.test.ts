@@ -5,7 +5,7 @@ import { seededRandom } from "@steppe/shared";
 
 import { RegionForwarder } from "../../src/regions/region-forwarder.js";
 import { idsOf, run, type Running, type RunOptions } from "../http/fixture.js";
-import { until } from "../../../../test/until.js";
+import { until } from "../../../../test/support/until.js";
 
 const running: Running[] = [];
 const forwarders: RegionForwarder[] = [];

@@ -8,7 +8,7 @@ import { Interaction } from "./interaction.js";
 import { MembershipScript } from "./membership-script.js";
 import { QuorumScript } from "./quorum-script.js";
 import { comparable, parseScript, type Case } from "./script.js";
-import { withShared } from "../../../../test/prerequisite.js";
+import { withShared } from "../../../../test/support/prerequisite.js";
 
 const beside = fileURLToPath(new URL("../../../../../shared/raft-transcripts", import.meta.url));
 const directory = resolve(process.env["RAFT_TRANSCRIPTS"] ?? beside);

@@ -1,5 +1,5 @@
 // Fields that a job may have for compatibility with Nomad, but that have no effect here, always or in some cases.
-// test/specification/fields-are-read.test.ts fails for a field that no code reads and that has no row here.
+// test/cluster/jobs/fields-are-read.test.ts fails for a field that no code reads and that has no row here.
 import { DEFAULT_UPDATE } from "../defaults.js";
 import type { WorkloadIdentity } from "../objects/access/identity.js";
 import type { Job, JobInput } from "../objects/jobs/job.js";

@@ -3,7 +3,7 @@ import type { AddressInfo } from "node:net";
 
 import { afterEach, expect, jest, test } from "@jest/globals";
 
-import { until } from "../../../../../test/until.js";
+import { until } from "../../../../../test/support/until.js";
 import { TestConsul } from "../../fixture.js";
 
 let consul: TestConsul;

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from "@jest/globals";
 import { StateStore } from "@steppe/state";
 
 import { uuid } from "../../../../nomad/test/handlers/fixture.js";
-import { until } from "../../../../../test/until.js";
+import { until } from "../../../../../test/support/until.js";
 import { TestConsul } from "../../fixture.js";
 
 /** The name of the test's only member. */

@@ -4,7 +4,7 @@ import type { ApiRequest, ApiResponse } from "@steppe/pipeline";
 import { REPLICATED_TABLES } from "@steppe/access";
 import { AclReplication } from "@steppe/leader";
 import { TestServer, uuid } from "../fixture.js";
-import { until } from "../../../../../test/until.js";
+import { until } from "../../../../../test/support/until.js";
 
 interface Token {
   readonly AccessorID: string;

@@ -10,7 +10,7 @@ import { clusterOf, exportKey, makePropose, originOf } from "@steppe/peers";
 import { tableNames } from "@steppe/state";
 import { restoreOpenArchive, SnapshotSchedule } from "@steppe/backup";
 
-import { until } from "../../../../../test/until.js";
+import { until } from "../../../../../test/support/until.js";
 import { ManualClock } from "../../../../shared/test/manual-clock.js";
 import { jobInput, TestServer, uuid } from "../fixture.js";
 

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from "@jest/globals";
 import { seededRandom } from "@steppe/shared";
 import { type Allocation, clientTerminal, serverTerminal } from "@steppe/structs";
 
-import { SEED } from "../../../../../test/search.js";
+import { SEED } from "../../../../../test/support/search.js";
 import { capabilities, PASSWORD, StorageCluster, userJob } from "./fixture.js";
 import { uuid } from "../fixture.js";
 

@@ -7,7 +7,7 @@ import { SERVER_SETTINGS } from "@steppe/server-context";
 import { jobKey } from "@steppe/state";
 import { type Allocation, type CSIClaimResponse, type Node, terminalStatus } from "@steppe/structs";
 
-import { FakeController, pluginReports } from "../../../../../test/csi/fake-controller.js";
+import { FakeController, pluginReports } from "../../../../../test/support/csi/fake-controller.js";
 import { textResponse } from "../../../../pipeline/src/messages/response.js";
 import { ManualClock } from "../../../../shared/test/manual-clock.js";
 import { type Answer, secretOf, TestServer, uuid } from "../fixture.js";

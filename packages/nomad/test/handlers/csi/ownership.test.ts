@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from "@jest/globals";
 
-import { until } from "../../../../../test/until.js";
+import { until } from "../../../../../test/support/until.js";
 import { capabilities, StorageCluster, WRITER } from "./fixture.js";
 
 let cluster: StorageCluster;

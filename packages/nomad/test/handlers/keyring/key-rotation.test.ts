@@ -3,7 +3,7 @@ import type { ServerConfig } from "@steppe/server-context";
 import { KeyringManager, LoopRunner } from "@steppe/leader";
 import { systemClock } from "@steppe/shared";
 
-import { until } from "../../../../../test/until.js";
+import { until } from "../../../../../test/support/until.js";
 import { jobInput, TestServer, uuid } from "../fixture.js";
 
 const DAY_MS = 86_400_000;

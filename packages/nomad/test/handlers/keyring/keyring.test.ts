@@ -9,7 +9,7 @@ import type { RootKey } from "@steppe/structs";
 import { Keyring, openServerKeys } from "@steppe/access";
 import { KeyringManager, LoopRunner } from "@steppe/leader";
 import { golden, goldenTest, memoryKeys, shapeOf, TestServer } from "../fixture.js";
-import { until } from "../../../../../test/until.js";
+import { until } from "../../../../../test/support/until.js";
 
 let directory: string;
 beforeAll(async () => {

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from "@jest/globals";
 import { type Clock, systemClock, type Timer } from "@steppe/shared";
 
-import { until } from "../../../../../test/until.js";
+import { until } from "../../../../../test/support/until.js";
 import { VariableLocks } from "../../../../leader/src/variables/variable-locks.js";
 import { golden, goldenTest, shapeOf, TestServer } from "../fixture.js";
 

@@ -3,7 +3,7 @@ import * as path from "node:path";
 
 import { describe, expect, test } from "@jest/globals";
 import { canonicalizeJob, nextCron, nextPeriodicLaunch, parseCron, validateJob } from "../../../src/index.js";
-import { withShared } from "../../../../../test/prerequisite.js";
+import { withShared } from "../../../../../test/support/prerequisite.js";
 
 const after = (spec: string, from: string, zone?: string): string | undefined => {
   const next = nextCron(parseCron(spec), Date.parse(from), zone);

@@ -1,0 +1,2 @@
+// Strikes three servers with random faults while clients read and write.
+import "../../cluster/cluster/nemesis.test.js";

@@ -1,0 +1,2 @@
+// Runs the simulator with fresh seeds.
+import "../../../packages/sim/test/simulation.cluster.test.js";

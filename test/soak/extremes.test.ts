@@ -1,2 +1,0 @@
-// Sends random extreme requests, and limits how long a small job may wait meanwhile.
-import "../cluster/extremes.test.js";

@@ -1,2 +1,0 @@
-// Kills the leader under 200 hosts and 1,000 instances.
-import "../controller/leader-kill.test.js";

@@ -1,2 +1,0 @@
-// `steppe cluster join` is killed at ten moments.
-import "../machines/joining.test.js";

@@ -1,2 +1,0 @@
-// Strikes three servers with random faults while clients read and write.
-import "../cluster/nemesis.test.js";

@@ -1,2 +1,0 @@
-// Limits how long a name takes to follow Patroni's new primary. This installs Patroni with pip.
-import "../consul/patroni.test.js";

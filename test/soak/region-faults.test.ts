@@ -1,2 +1,0 @@
-// Strikes two regions with random faults while work is dispatched through both.
-import "../cluster/region-faults.test.js";

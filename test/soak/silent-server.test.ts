@@ -1,2 +1,0 @@
-// Also limits how long the queries take to move.
-import "../cluster/silent-server.test.js";

@@ -1,2 +1,0 @@
-// Runs the simulator with fresh seeds.
-import "../../packages/sim/test/simulation.test.js";
