@@ -5,20 +5,26 @@
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 
-import { build } from "esbuild";
-
 import { prepare, root } from "./prepare.mjs";
-import { ownLocations } from "./test/bundles.mjs";
 
-const options = { setup: { type: "string" }, release: { type: "string" }, configuration: { type: "string" } };
-const { values, positionals } = parseArgs({ options, allowPositionals: true });
-if (process.getuid() !== 0) {
+const { values, positionals } = parseArgs({
+  options: { setup: { type: "string" }, release: { type: "string" }, configuration: { type: "string" } },
+  allowPositionals: true,
+});
+if (values.setup !== undefined && !["by-hand", "commands", "none"].includes(values.setup)) {
+  console.error("--setup takes by-hand, commands or none.");
+  process.exit(1);
+}
+if (process.getuid?.() !== 0) {
   console.error("The machines need root.");
   process.exit(1);
 }
 const trial = positionals.length > 0 ? (await import(resolve(positionals[0]))).default : waitForever;
 
 await prepare();
+// These need the dependencies, which a fresh clone has only now.
+const { build } = await import("esbuild");
+const { ownLocations } = await import("./test/bundles.mjs");
 const outfile = join(root, "node_modules/.cache/production-cluster.mjs");
 const entryPoints = [join(root, "test/support/machines/production-cluster.ts")];
 await build({ entryPoints, outfile, bundle: true, format: "esm", packages: "external", plugins: [ownLocations] });
