@@ -4,8 +4,9 @@
 // steps, and `npm run check -- changed` only the quick ones.
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
+import { delimiter, join } from "node:path";
 
-import { root } from "./prepare.mjs";
+import { install, root } from "./prepare.mjs";
 
 /** Those below `build` read what it has made. */
 const steps = {
@@ -51,8 +52,11 @@ async function run(name, files = []) {
   const [command, title] = files.length > 0 ? [stepsForFiles[name], `${name} of changed files`] : [steps[name], name];
   const startedMs = Date.now();
   const output = [];
-  const child = spawn("npx", ["--no-install", ...command.split(" "), ...files], {
+  const [program = "", ...words] = command.split(" ");
+  // npx would look up `node` in the registry, and wait a minute where there is no network.
+  const child = spawn(program, [...words, ...files], {
     cwd: root,
+    env: { ...process.env, PATH: join(root, "node_modules/.bin") + delimiter + process.env.PATH },
     stdio: ["ignore", "pipe", "pipe"],
   });
   for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk) => output.push(chunk));
@@ -67,6 +71,7 @@ async function runWanted(names) {
   for (const name of names.filter(isWanted)) await run(name);
 }
 
+await install();
 const changed = isWanted("changed") ? listChangedFiles() : [];
 if (changed.length > 0) await run("format", changed);
 if (isWanted("build") || isWanted("changed")) await run("build");
