@@ -4,6 +4,9 @@
  */
 export const IS_SOAK = process.env["STEPPE_TEST_TIER"] === "soak";
 
+/** Whether the tests run in the release tier. A file there may import one of another tier, which then does more. */
+export const IS_RELEASE = process.env["STEPPE_TEST_TIER"] === "release";
+
 /** The seed of all random choices. The soak tier draws a new one for each run, and prints it. */
 export const SEED = Number(process.env["STEPPE_TEST_SEED"] ?? 1);
 

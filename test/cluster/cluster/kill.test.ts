@@ -1,10 +1,12 @@
+// Tags: never-repeat
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
 import { THREE_SERVERS } from "../../../cluster/topology.mjs";
 import { type AgentPlan, Processes } from "../../support/processes/processes.js";
 import { NotYet, until } from "../../support/until.js";
+import { IS_RELEASE } from "../../support/search.js";
 
-const ROUNDS = 20;
+const ROUNDS = IS_RELEASE ? 20 : 5;
 const servers = (THREE_SERVERS as AgentPlan[]).map((server) => server.name);
 
 let cluster: Processes;

@@ -5,7 +5,12 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect } from "@jest/globals";
 
 import { type AgentPlan, Processes } from "../../support/processes/processes.js";
-import { buildReleased, RELEASES, withoutReleased } from "../../support/processes/released.js";
+import {
+  buildReleased,
+  FORMAT_2_RELEASES,
+  RELEASES_OF_THIS_TIER,
+  withoutReleased,
+} from "../../support/processes/released.js";
 import { statusError, until } from "../../support/until.js";
 import { unlessMissing } from "../../support/prerequisite.js";
 
@@ -25,14 +30,15 @@ const programs = new Map<string, string>();
 beforeAll(async () => {
   if (withoutReleased !== undefined) return;
   directory = mkdtempSync(join(tmpdir(), "steppe-released-"));
-  for (const commit of RELEASES) programs.set(commit, await buildReleased(commit, join(directory, commit)));
+  for (const commit of RELEASES_OF_THIS_TIER)
+    programs.set(commit, await buildReleased(commit, join(directory, commit)));
 });
 afterAll(() => {
   if (withoutReleased === undefined) rmSync(directory, { recursive: true, force: true });
 });
 
-function upgradeTest(name: string, run: (released: string) => Promise<void>, from: readonly string[] = RELEASES): void {
-  for (const commit of from)
+function upgradeTest(name: string, run: (released: string) => Promise<void>, from = RELEASES_OF_THIS_TIER): void {
+  for (const commit of from.filter((one) => RELEASES_OF_THIS_TIER.includes(one)))
     unlessMissing(withoutReleased).test(`from ${commit}: ${name}`, () => run(programs.get(commit) as string));
 }
 
@@ -127,8 +133,9 @@ upgradeTest("servers are upgraded one by one, whichever version leads, and tasks
   const meshAnswer = async (path: string): Promise<string> =>
     (await fetch(`http://${cluster.agent("one").consul}/v1/connect/${path}`)).text();
   // The releases before 71f135ec have no mesh.
-  const rootsWhileMixed =
-    released === programs.get("71f135ec") ? "BEGIN CERTIFICATE" : "upgrade all servers of the region first";
+  const hasMesh = !["b0c3332", "06cd51e"].some((commit) => released === programs.get(commit));
+  const rootsWhileMixed = hasMesh ? "BEGIN CERTIFICATE" : "upgrade all servers of the region first";
+  const version = FORMAT_2_RELEASES.some((commit) => released === programs.get(commit)) ? "0\\.1\\.0" : "0\\.2\\.0";
   try {
     for (const { name } of cluster.agents) cluster.start(name, { program: released });
     await cluster.waitForLeader("global");
@@ -154,7 +161,7 @@ upgradeTest("servers are upgraded one by one, whichever version leads, and tasks
     expect(await meshAnswer("intentions/check?source=web&destination=0-two-two")).toContain('"Allowed":false');
     await until(async () => (await meshAnswer("ca/roots")).includes("BEGIN CERTIFICATE"), "the mesh's root");
     await until(
-      async () => /: 0\.1\.0 \(1 node\), \S+ \(3 servers\)$/.test(await mixedBuilds(cluster)),
+      async () => new RegExp(`: ${version} \\(1 node\\), \\S+ \\(3 servers\\)$`).test(await mixedBuilds(cluster)),
       "one old node",
     );
     await upgrade("node");

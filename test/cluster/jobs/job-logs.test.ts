@@ -1,133 +1,27 @@
-import { type ChildProcess, spawn } from "node:child_process";
-import { once } from "node:events";
-import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 
-import { afterAll, afterEach, beforeAll, expect, test } from "@jest/globals";
+import { expect, test } from "@jest/globals";
 
-import { unlessMissing } from "../../support/prerequisite.js";
 import { until } from "../../support/until.js";
-import { Processes, steppe } from "../../support/processes/processes.js";
-import { buildReleased, withoutReleased } from "../../support/processes/released.js";
 import { runJob, steppeAt } from "../../support/processes/shell-tasks.js";
-
-const SERVERS = ["s1", "s2", "s3"];
-const NODES = ["a", "b"];
-
-let cluster: Processes;
-const followers: ChildProcess[] = [];
-
-beforeAll(async () => {
-  cluster = await Processes.layOut(
-    [
-      ...SERVERS.map((name) => ({ name, region: "global", role: "server" as const })),
-      ...[...NODES, "old"].map((name) => ({ name, region: "global", role: "client" as const })),
-    ],
-    // On a busy machine an agent may take longer to come back than its node is waited for.
-    { server: { heartbeat_grace: "1h" } },
-  );
-  for (const name of [...SERVERS, ...NODES]) cluster.start(name);
-  await cluster.waitForLeader("global");
-  await cluster.waitForNodes("s1", NODES.length);
-});
-
-afterEach(async () => {
-  const running = followers.splice(0).filter(({ exitCode }) => exitCode === null);
-  await Promise.all(running.map((child) => (child.kill(), once(child, "close"))));
-});
-
-afterAll(() => cluster.dispose());
-
-/** A job whose groups each run the script on one node. */
-function shellJob(id: string, script: string, counts: Record<string, number>, settings = ""): string {
-  const file = join(cluster.directory, `${id}.sh`);
-  writeFileSync(file, script);
-  const group = ([node, count]: [string, number]): string => `group "${node}" {
-    count = ${count}
-    constraint {
-      attribute = "\${node.unique.name}"
-      value     = "${node}"
-    }
-    restart { attempts = 0 }
-    task "t" {
-      driver = "raw_exec"
-      config {
-        command = "/bin/sh"
-        args    = ["${file}", "first"]
-      }
-      logs { max_file_size = 1 }
-      resources {
-        cpu    = 20
-        memory = 16
-      }
-    }
-  }`;
-  return `job "${id}" {\n${settings}\n${Object.entries(counts).map(group).join("\n")}\n}`;
-}
-
-const parse = (text: string) =>
-  text
-    .split("\n")
-    .slice(0, -1)
-    .map((line) => JSON.parse(line));
-
-async function jobLogsOnce(...words: string[]) {
-  const { stdout, stderr, code = 0 } = await steppeAt(cluster, "s1", "job", "logs", ...words).catch((error) => error);
-  return { stdout, stderr, code };
-}
-
-/** On a busy machine a node can miss its three seconds. The command then exits with 2, and is repeated. */
-const jobLogs = (...words: string[]) =>
-  until(async () => {
-    const result = await jobLogsOnce(...words);
-    return result.code !== 2 && result;
-  }, "all nodes to answer");
-
-/** Runs `job logs -json` against one agent, without a limit on its output. */
-function startReading(agent: string, ...words: string[]) {
-  const env = { ...process.env, NOMAD_ADDR: `http://${cluster.agent(agent).http}` };
-  const child = spawn(process.execPath, [steppe, "job", "logs", "-json", ...words], { env });
-  followers.push(child);
-  const reader = { lines: [], stderr: "", closed: once(child, "close") };
-  let rest = "";
-  child.stdout.setEncoding("utf8").on("data", (chunk: string) => {
-    reader.lines.push(...parse(rest + chunk));
-    rest = (rest + chunk).slice((rest + chunk).lastIndexOf("\n") + 1);
-  });
-  child.stderr.on("data", (chunk) => (reader.stderr += String(chunk)));
-  return reader;
-}
-
-const allocationsOf = (id: string) => cluster.json("b", `/v1/job/${id}/allocations`);
-const logsOf = ({ NodeName, ID }) => join(cluster.agent(NodeName).dataDir, "alloc", ID, "alloc/logs");
-
-/** What a task has written, from its files. */
-function written(allocation, type: string): string {
-  const file = (index: number): string => join(logsOf(allocation), `t.${type}.${index}`);
-  let text = "";
-  for (let index = 0; existsSync(file(index)); index++) text += readFileSync(file(index), "utf8");
-  return text;
-}
-
-const lineCount = (allocation, type = "stderr"): number => written(allocation, type).split("\n").length - 1;
-const timesOf = (lines): string[] => lines.map(({ Time }) => Time);
-const expectInOrder = (lines): void => expect(timesOf(lines)).toEqual(timesOf(lines).sort());
-
-async function untilRunning(id: string, version: number, count: number) {
-  return await until(async () => {
-    const all = await allocationsOf(id);
-    const running = all.filter(({ ClientStatus, JobVersion }) => ClientStatus === "running" && JobVersion === version);
-    return running.length === count && running.every((one) => lineCount(one) > 0) && running;
-  }, `${count} allocations of version ${version} of ${id}`);
-}
-
-/** Each line has its number and the task's own time. The first ones are long enough to fill a file. */
-const NUMBERED = `pad=$(printf '%8000s' x); i=0
-while :; do
-  i=$((i + 1)); now=$(date +%s%3N)
-  echo "out $i $now $pad"; echo "err $i $now" >&2
-  if [ $i -ge 140 ] || [ $1 = second ]; then pad=; sleep 0.2; fi
-done`;
+import {
+  allocationsOf,
+  cluster,
+  expectInOrder,
+  jobLogs,
+  jobLogsOnce,
+  lineCount,
+  logsOf,
+  NODES,
+  NUMBERED,
+  parse,
+  shellJob,
+  startReading,
+  timesOf,
+  untilRunning,
+  written,
+} from "../../support/processes/logging-cluster.js";
 
 test("five copies on two nodes: each line once and in order, through rotation, deployment and restarts", async () => {
   const update = 'update {\nmax_parallel = 3\nmin_healthy_time = "0s"\n}';
@@ -259,20 +153,4 @@ test("a periodic job has the logs of its runs until they are collected", async (
     await cluster.request("b", "/v1/client/gc", { method: "PUT" });
     return !existsSync(times);
   }, "the node to remove the times with the logs");
-});
-
-unlessMissing(withoutReleased).test("an older node's lines are estimated, and exact after its upgrade", async () => {
-  cluster.start("old", { program: await buildReleased("71f135ec", join(cluster.directory, "released")) });
-  const script = 'i=0; while :; do i=$((i + 1)); echo "line $i" >&2; sleep 0.2; done';
-  await runJob(cluster, "s1", shellJob("legacy", script, { old: 1 }));
-  await untilRunning("legacy", 0, 1);
-  const follower = startReading("s1", "-f", "legacy");
-  await until(() => follower.lines.length >= 5, "lines from the older node");
-  expect(follower.lines[0]).toMatchObject({ Data: "line 1\n", Estimated: true });
-  expect((await jobLogs("-n=1", "-grep=e [23]$", "legacy")).stdout).toMatch(/^\S+Z~ .* \| line 3\n$/);
-
-  await cluster.kill("old", "SIGTERM");
-  cluster.start("old");
-  await until(() => follower.lines.filter(({ Estimated }) => !Estimated).length >= 3, "lines with exact times");
-  expect(follower.lines.map(({ Data }) => Data)).toEqual(follower.lines.map((_, at) => `line ${at + 1}\n`));
 });

@@ -7,8 +7,15 @@ import { afterAll, afterEach, expect } from "@jest/globals";
 import { unlessMissing } from "../../support/prerequisite.js";
 import { until } from "../../support/until.js";
 import { Processes } from "../../support/processes/processes.js";
-import { buildReleased, RELEASES, withoutReleased } from "../../support/processes/released.js";
-import { livingPids, putVariable, runJob, runningAllocation, sleepingJob, startedPids } from "../../support/processes/shell-tasks.js";
+import { buildReleased, FORMAT_2_RELEASES, withoutReleased } from "../../support/processes/released.js";
+import {
+  livingPids,
+  putVariable,
+  runJob,
+  runningAllocation,
+  sleepingJob,
+  startedPids,
+} from "../../support/processes/shell-tasks.js";
 
 const SERVERS = ["s1", "s2", "s3"];
 const directory = mkdtempSync(join(tmpdir(), "steppe-released-"));
@@ -36,7 +43,7 @@ async function expectToFollow(name, value) {
   await until(async () => (await valueOn(name)) === value, `${name} to have the value ${value}`);
 }
 
-for (const commit of RELEASES)
+for (const commit of FORMAT_2_RELEASES)
   unlessMissing(withoutReleased).test(
     `a server can go back to ${commit} until all are upgraded, and not after`,
     async () => {

@@ -5,8 +5,14 @@ import { fileURLToPath } from "node:url";
 
 import { build, stop } from "esbuild";
 
+import { IS_RELEASE } from "../search.js";
+
+/** The releases that store format 2. They all have the version 0.1.0. */
+export const FORMAT_2_RELEASES = ["b0c3332", "06cd51e", "71f135ec"];
 /** The versions that clusters are upgraded from. What they have stored must open, and their servers must work with today's. */
-export const RELEASES = ["b0c3332", "06cd51e", "71f135ec"] as const;
+const RELEASES = [...FORMAT_2_RELEASES, "4a4472b5"];
+/** Every run of CI upgrades from the newest release, and the release tier from the others. */
+export const RELEASES_OF_THIS_TIER = IS_RELEASE ? RELEASES.slice(0, -1) : RELEASES.slice(-1);
 const root = fileURLToPath(new URL("../../../", import.meta.url));
 
 /** Why the released versions cannot be had: an archive or a shallow clone has no history. */
@@ -14,7 +20,7 @@ export const withoutReleased = RELEASES.every(
   (commit) => spawnSync("git", ["cat-file", "-e", `${commit}^{commit}`], { cwd: root }).status === 0,
 )
   ? undefined
-  : `the repository's history does not have the released versions, ${RELEASES.join(" and ")}`;
+  : `the repository's history does not have the released versions, ${RELEASES.join(", ")}`;
 
 /** Takes a released version out of the history, compiles it into the directory, and returns its program. */
 export async function buildReleased(commit: string, directory: string): Promise<string> {

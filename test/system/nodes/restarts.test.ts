@@ -1,16 +1,10 @@
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-
 import { expect } from "@jest/globals";
 
-import { buildReleased, withoutReleased } from "../../support/processes/released.js";
 import { missingForTwoNodes } from "../../support/cluster-network/two-nodes.js";
 import { unlessMissing } from "../../support/prerequisite.js";
 import { checkRestartsInClusterNetwork } from "../../support/restarts/cluster-network.js";
-import { Life, liveOn } from "../../support/restarts/life.js";
 import { checkRestarts } from "../../support/restarts/property.js";
-import { missingForRestarts, RestartedNode } from "../../support/restarts/restarted-node.js";
+import { missingForRestarts } from "../../support/restarts/restarted-node.js";
 
 const { test } = unlessMissing(missingForRestarts);
 
@@ -19,36 +13,6 @@ test("a job that uses every hook notices no end of its agent, with the built-in 
   await checkRestarts({ externalConsul: false, share: 0.02 });
 });
 
-test("a job that uses every hook notices no end of its agent, with a real Consul", async () => {
-  await checkRestarts({ externalConsul: true, share: 0 });
-});
-
 unlessMissing(missingForTwoNodes).test("a group in the cluster network notices no end of its agent", async () => {
   expect((await checkRestartsInClusterNetwork(0.015)).join("\n")).toContain("hook networkHook");
 });
-
-unlessMissing(missingForRestarts ?? withoutReleased).test(
-  "such a job that 71f135ec has started is taken over",
-  async () => {
-    const directory = mkdtempSync(join(tmpdir(), "steppe-released-"));
-    const program = await buildReleased("71f135ec", directory);
-    const node = await RestartedNode.start({ externalConsul: false, share: 0, program });
-    try {
-      const life = new Life(node);
-      await life.start();
-      const before = await life.observe();
-      node.enter("");
-      await node.restart("SIGTERM", ["servers", "Vault"]);
-      await life.settle();
-      const after = await life.observe();
-      // That release kept no identity, so the task's file gets a new one.
-      const kept = (files: string[]) => files.filter((line) => !line.startsWith("side/secrets/nomad_token"));
-      expect(kept(after.files)).toEqual(kept(before.files));
-      expect([after.processes, after.registrations]).toEqual([before.processes, before.registrations]);
-      await liveOn(life);
-    } finally {
-      await node.dispose();
-      rmSync(directory, { recursive: true, force: true });
-    }
-  },
-);

@@ -1,0 +1,2 @@
+// Upgrades from each release before the newest.
+import "../../cluster/cluster/upgrade.test.js";

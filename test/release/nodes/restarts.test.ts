@@ -1,0 +1,9 @@
+import { unlessMissing } from "../../support/prerequisite.js";
+import { checkRestarts } from "../../support/restarts/property.js";
+import { missingForRestarts } from "../../support/restarts/restarted-node.js";
+
+const { test } = unlessMissing(missingForRestarts);
+
+test("a job that uses every hook notices no end of its agent, with a real Consul", async () => {
+  await checkRestarts({ externalConsul: true, share: 0 });
+});
