@@ -1,87 +1,78 @@
 #!/usr/bin/env node
-// `npm test` and `npm run test:TIER`: installs and builds if needed, runs the tiers of the first argument in order, and
-// stops after the first that fails. Further arguments go to Jest: parts of paths select files, `-t NAME` selects tests.
-import { spawnSync } from "node:child_process";
-import { randomInt } from "node:crypto";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+// `npm test` and `npm run test:TIER`: installs and builds if needed, and runs the tiers of the first argument.
+import { parseArgs } from "node:util";
 
-import { prepare, root } from "./prepare.mjs";
-import { readResults } from "./test/summary-reporter.mjs";
-import { summarize } from "./test/summary.mjs";
-import { listTestFiles, tierOf, TIERS } from "./test/tiers.mjs";
+import { prepare } from "./prepare.mjs";
+import { listChanges } from "./test/changes.mjs";
+import { readCosts } from "./test/costs.mjs";
+import { describeParts, selectFiles, UsageError } from "./test/selection.mjs";
 
-const NODE_FLAGS = [
-  "--experimental-vm-modules",
-  "--no-warnings",
-  // With a larger young generation, less of what a test file allocates is copied to the old one.
-  "--min-semi-space-size=64",
-  "--max-semi-space-size=64",
-];
-/** The quick tier keeps every processor busy, and most of its files end within a second or two. */
-const QUICK_FLAGS = [
-  // Helper threads would find no idle processor.
-  "--single-threaded-gc",
-  // The next file needs the same functions of the bundle.
-  "--no-flush-bytecode",
-  // Optimized code is lost with its file's context, so only long work should get it. Later versions lack this flag.
-  ...(process.versions.node.startsWith("20.") ? ["--interrupt-budget=1000000"] : []),
-];
-const JEST = [...NODE_FLAGS, join(root, "node_modules/jest/bin/jest.js")];
+const USAGE = `Usage: npm test -- [PATH...] [options], or npm run test:TIER -- [PATH...] [options]
 
-const [tierList, ...jestArguments] = process.argv.slice(2);
-const tiers = tierList.split(",");
+  PATH           runs only the files that have this in their path
+  -t PATTERN     runs only the tests whose name matches
+  --list         lists the files instead of running them
+  --verbose      prints the name of every test, and what it has logged
+  --record       writes the times of the files into test/costs.tsv
+  --parts        lists the parts of the release tier
+  --part=NUMBER  runs one part of the release tier; "sample" is the small part that CI runs for this commit`;
 
-/** Exits with the right command if an argument names test files, and none of them is in the tiers to run. */
-function refuseFilesOfOtherTiers() {
-  const files = listTestFiles();
-  for (const argument of jestArguments.filter((word) => word.includes("/"))) {
-    const found = files.filter((file) => file.includes(argument)).map(tierOf);
-    if (found.length === 0 || found.some((tier) => tiers.includes(tier))) continue;
-    const remedy = found[0] === undefined ? "add it to scripts/test/tiers.mjs" : `run ${TIERS[found[0]].command}`;
-    console.error(`${argument} is not in this tier of tests: ${remedy}${found[0] ? ` -- ${argument}` : ""}`);
-    process.exit(1);
+function readArguments() {
+  try {
+    return parseArgs({
+      allowPositionals: true,
+      options: {
+        testNamePattern: { type: "string", short: "t" },
+        part: { type: "string" },
+        help: { type: "boolean" },
+        list: { type: "boolean" },
+        parts: { type: "boolean" },
+        record: { type: "boolean" },
+        verbose: { type: "boolean" },
+      },
+    });
+  } catch (error) {
+    throw new UsageError(`${Object(error).message.split(". ")[0]}\n\n${USAGE}`);
   }
 }
 
-/** The arguments of each run of Jest that a tier needs. */
-function listRuns(tier) {
-  // Chromium cancels its requests when an address of the machine changes, and tests of containers and bridges change them.
-  if (tier === "system" && jestArguments.length === 0)
-    return [["--testPathIgnorePatterns=<rootDir>/test/ui/"], ["./test/ui/"]];
-  return [tiers.length > 1 ? ["--passWithNoTests", ...jestArguments] : jestArguments];
+function checkPattern(pattern) {
+  try {
+    new RegExp(pattern);
+  } catch {
+    throw new UsageError(`-t takes a regular expression, and "${pattern}" is none: escape its brackets with \\.`);
+  }
 }
 
-function runTier(tier, directory, resultsFile) {
-  const env = { ...process.env, STEPPE_TEST_TIER: tier, STEPPE_TEST_RESULTS: resultsFile };
-  if (tier === "soak") {
-    env.STEPPE_TEST_SEED ??= String(randomInt(2 ** 30));
-    console.log(`To repeat this search: STEPPE_TEST_SEED=${env.STEPPE_TEST_SEED} ${TIERS.soak.command}\n`);
-  }
-  const statuses = listRuns(tier).map((words) => {
-    const all = [
-      ...(tier === "quick" ? QUICK_FLAGS : []),
-      ...JEST,
-      `--cacheDirectory=${join(directory, "cache")}`,
-      ...words,
-    ];
-    return spawnSync(process.execPath, all, { cwd: root, stdio: "inherit", env }).status;
+async function main() {
+  const { values, positionals } = readArguments();
+  const [tierList = "quick", ...paths] = positionals;
+  const { testNamePattern: testName, part, record, verbose } = values;
+  if (values.help) return console.log(USAGE);
+  if (values.parts) return console.log(describeParts(readCosts()));
+  if (testName !== undefined) checkPattern(testName);
+  if (record && testName !== undefined) throw new UsageError("--record needs whole files: leave out -t.");
+  const { files, description } = selectFiles({ tiers: tierList.split(","), paths, part }, readCosts());
+  if (values.list) return console.log(files.join("\n"));
+  if (description !== undefined) console.log(`${description}\n`);
+
+  await prepare();
+  // It needs the dependencies, which a fresh clone has only now.
+  const { runTests } = await import("./test/run.mjs");
+  const changedFiles = tierList === "quick" ? [] : listChanges()?.files;
+  const passed = await runTests(files, {
+    changedFiles,
+    testName,
+    record,
+    verbose,
   });
-  return statuses.every((status) => status === 0);
+  process.exitCode = passed ? 0 : 1;
 }
 
-refuseFilesOfOtherTiers();
-for (const { notice } of tiers.map((tier) => TIERS[tier])) if (notice !== undefined) console.log(`${notice}\n`);
-await prepare();
-
-const directory = mkdtempSync(join(tmpdir(), "steppe-test-"));
-// Ctrl-C stops Jest, which is in the same process group. This process goes on, and removes the directory.
-process.on("SIGINT", () => undefined);
-const resultsFile = process.env.STEPPE_TEST_RESULTS ?? join(directory, "results.json");
-const passed = tiers.every((tier) => runTier(tier, directory, resultsFile));
-const { text, ok } = summarize(readResults(resultsFile), { skipsFail: Boolean(process.env.CI) });
-rmSync(directory, { recursive: true, force: true });
-if (!passed && ok) console.error("\nJest failed or was stopped before it had run all tests.");
-console.log(text);
-process.exitCode = passed && ok ? 0 : 1;
+try {
+  await main();
+} catch (error) {
+  if (!(error instanceof UsageError)) throw error;
+  console.error(error.message);
+  process.exitCode = 1;
+}

@@ -1,7 +1,7 @@
 // How tests load code. Jest needs about 2 ms for each module and loads all of them again for each test file, and a
-// server has 1,000 modules. So the sources are bundled once for a run, and V8 compiles that bundle once for each
-// worker. A test file still gets fresh instances, of only those modules that it imports. Each test file is a small
-// bundle of its own.
+// server has 1,000 modules. So the sources are bundled once for a run. The test files of a process share one instance
+// of that bundle, which evaluates only the modules that they import. Each test file is a small bundle of its own, with
+// fresh instances of its helpers.
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
@@ -11,6 +11,7 @@ import { build, transform } from "esbuild";
 
 import { root } from "../prepare.mjs";
 
+/** @satisfies {import("esbuild").BuildOptions} */
 const COMMON = {
   absWorkingDir: root,
   bundle: true,
@@ -22,7 +23,9 @@ const COMMON = {
   logLevel: "silent",
 };
 
-const SEEDED_FAST_CHECK = fileURLToPath(new URL("seeded-fast-check.mjs", import.meta.url));
+const SEEDED_FAST_CHECK = fileURLToPath(new URL("seeded-fast-check.ts", import.meta.url));
+/** Helpers that are slow to load, and that all files of a process can share as they share the sources. */
+const SHARED_HELPERS = [join(root, "packages/api/test/contract.ts")];
 const PACKAGES = readdirSync(join(root, "packages")).map((name) => join(root, "packages", name));
 
 /** Maps each export of our packages to its TypeScript source. */
@@ -40,8 +43,10 @@ const ALIASES = Object.fromEntries(
 
 /** The source file that an import of a test names. Undefined for test helpers and libraries. */
 function findSource(specifier, importer) {
+  if (specifier === "fast-check") return SEEDED_FAST_CHECK;
   if (!specifier.startsWith(".")) return ALIASES[specifier];
   const file = resolve(dirname(importer), specifier).replace(/\.js$/, ".ts");
+  if (SHARED_HELPERS.includes(file)) return file;
   return PACKAGES.some((directory) => file.startsWith(`${directory}/src/`)) && existsSync(file) ? file : undefined;
 }
 
@@ -130,29 +135,27 @@ export async function bundleSources(directory) {
   });
 }
 
-let sourcesScript;
-
-/** Gives a test file's global object the bundle of the sources, where `bundleTest` expects it. */
+/** Gives the tests' global object the bundle of the sources, where `bundleTest` expects it. */
 export function provideSources(directory, context) {
   const filename = sourcesFile(directory);
   const importModuleDynamically = constants.USE_MAIN_CONTEXT_DEFAULT_LOADER;
-  sourcesScript ??= new Script(readFileSync(filename, "utf8"), { filename, importModuleDynamically });
-  context.instantiateSources = sourcesScript.runInContext(context);
+  const instantiate = new Script(readFileSync(filename, "utf8"), { filename, importModuleDynamically }).runInContext(
+    context,
+  );
+  let sources;
+  context.instantiateSources = (require) => (sources ??= instantiate(require));
 }
 
 const testImports = {
   name: "test-imports",
   setup({ onResolve, onLoad }) {
-    onResolve({ filter: /\/src\/|^@steppe\/|^raft-ts$/ }, ({ path, importer }) => {
+    onResolve({ filter: /^\.|^@steppe\/|^raft-ts$|^fast-check$/ }, ({ path, importer }) => {
       const source = findSource(path, importer);
       return source && { path: source, namespace: "source" };
     });
     onLoad({ filter: /./, namespace: "source" }, ({ path }) => ({
       contents: `module.exports = bundledSources[${JSON.stringify(path)}]();`,
     }));
-    onResolve({ filter: /^fast-check$/ }, ({ importer }) =>
-      importer === SEEDED_FAST_CHECK ? undefined : { path: SEEDED_FAST_CHECK },
-    );
   },
 };
 

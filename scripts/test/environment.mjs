@@ -1,60 +1,133 @@
-// The environment of every test file: it has a temporary directory of its own, and fails if it leaves anything running.
-import { chmodSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+// The environment of the test files of one process. Each file has a temporary directory and environment variables of
+// its own, and fails if it leaves anything running. What Jest does not report about a file goes into `files.json`.
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { runInContext } from "node:vm";
 
 import { transform } from "esbuild";
 import { TestEnvironment } from "jest-environment-node";
 
+import { countResources, findLeaks } from "../../test/support/leaks.mjs";
 import { provideSources } from "./bundles.mjs";
-import { countResources, findLeaks, killProcessesOf, listMountsIn } from "../../test/support/leaks.mjs";
 import { shareRsaKeys } from "./rsa-keys.mjs";
+
+/**
+ * @typedef {object} TestFiles
+ * @property {string[]} paths
+ * @property {(file: string, importFile: (path: string) => Promise<unknown>) => Promise<void>} load
+ */
 
 /** Globals that hot code reads, and that no test replaces. */
 const BUILT_INS = `Array, ArrayBuffer, BigInt, Boolean, Buffer, DataView, Error, Float64Array, Int32Array, JSON, Map, Math,
   Number, Object, Promise, Reflect, RegExp, Set, String, Symbol, Uint8Array, Uint32Array, WeakMap, WeakSet`;
 
-const SYSTEM_TMPDIR = tmpdir();
+const outputDirectory = process.env.STEPPE_TEST_OUTPUT ?? "";
+/** jest-process.mjs describes the work of this process, and removes the directories afterwards. */
+const { directories, repository, runDirectory } = JSON.parse(readFileSync(join(outputDirectory, "work.json"), "utf8"));
+const files = Object.keys(directories);
+
+/** The age of this process, and the processor time of it and of the children that it has waited for. */
+function readTimes() {
+  const fields = readFileSync("/proc/self/stat", "utf8").split(") ").at(-1)?.split(" ") ?? [];
+  const ticks = fields.slice(11, 15).reduce((sum, field) => sum + Number(field), 0);
+  return { seconds: process.uptime(), cpuSeconds: ticks / 100 };
+}
 
 export default class Environment extends TestEnvironment {
-  #directory = mkdtempSync(join(SYSTEM_TMPDIR, "st-"));
-  #cacheDirectory;
-  #resourcesBefore;
-
-  constructor(config, context) {
-    super(config, context);
-    this.#cacheDirectory = config.projectConfig.cacheDirectory;
-  }
+  /** For each file its directory, its environment variables, its cost so far and its errors outside of tests. */
+  #files = new Map();
+  #circus;
+  #initialVariables;
+  #initialResources;
+  #current;
 
   async setup() {
     await super.setup();
+    const context = /** @type {import("node:vm").Context} */ (this.getVmContext());
     // In Jest's sandbox each read of a global calls into Node, which V8 cannot optimize. It can optimize constants.
-    runInContext(`const { ${BUILT_INS} } = globalThis;`, this.getVmContext());
-    provideSources(this.#cacheDirectory, this.getVmContext());
-    shareRsaKeys(this.#cacheDirectory);
-    // Tasks run as other users, who must be able to use the directory as they use /tmp.
-    chmodSync(this.#directory, 0o1777);
-    // Starts the bundler's process now. It serves all files of this worker, and must not count as this file's.
+    runInContext(`const { ${BUILT_INS} } = globalThis;`, context);
+    provideSources(runDirectory, context);
+    // Starts the bundler's process now. It serves all files, and must not count as a leak of the first.
     await transform("");
-    process.env.TMPDIR = this.global.process.env.TMPDIR = this.#directory;
-    this.#resourcesBefore = countResources();
+    this.#initialVariables = { ...this.global.process.env };
+    this.#initialResources = countResources();
+    this.global.testFiles = { paths: files, load: (file, importFile) => this.#load(file, importFile) };
   }
 
   async handleTestEvent(event, state) {
-    if (event.name !== "run_finish") return;
-    const leaks = await findLeaks(this.#resourcesBefore, this.#directory);
-    if (leaks.length === 0) return;
-    const message = `This test file left something behind. Stop it in afterEach or afterAll:\n${leaks.join("\n")}`;
-    state.unhandledErrors.push(Object.assign(new Error(message), { stack: message }));
+    this.#circus = state;
+    const isFile = event.describeBlock?.parent === state.rootDescribeBlock;
+    // Jest reports this for the process as a whole.
+    if (event.name === "hook_failure" && event.hook.type === "afterAll") this.#recordError(event.error);
+    if (event.name === "run_describe_start" && isFile) this.#enter(event.describeBlock.name);
+    if (event.name === "run_describe_finish" && isFile) await this.#finish(event.describeBlock.name);
   }
 
   async teardown() {
-    process.env.TMPDIR = SYSTEM_TMPDIR;
-    killProcessesOf(this.#directory);
-    // A mount may show files of the machine, which must not be deleted with the directory.
-    if (listMountsIn(this.#directory).length === 0)
-      rmSync(this.#directory, { recursive: true, force: true, maxRetries: 5 });
+    const report = [...this.#files].map(([file, { seconds, cpuSeconds, errors }]) => [
+      file,
+      { seconds, cpuSeconds, errors },
+    ]);
+    const text = JSON.stringify({ cpuSeconds: readTimes().cpuSeconds, files: Object.fromEntries(report) });
+    writeFileSync(join(outputDirectory, "files.json"), text);
     await super.teardown();
+  }
+
+  /** Imports a file into the group that entry.mjs has just declared. `describe` itself cannot wait for an import. */
+  async #load(file, importFile) {
+    const directory = directories[file];
+    const variables = { ...this.#initialVariables, TMPDIR: directory };
+    this.#files.set(file, { directory, variables, seconds: 0, cpuSeconds: 0, errors: [] });
+    const { rootDescribeBlock } = this.#circus;
+    this.#circus.currentDescribeBlock = rootDescribeBlock.children.at(-1);
+    this.#enter(file);
+    try {
+      await importFile(join(repository, file));
+    } catch (error) {
+      this.#recordError(error);
+    }
+    if (this.#circus.hasFocusedTests && files.length > 1) {
+      this.#circus.hasFocusedTests = false;
+      this.#recordError("`.only` would skip the tests of other files: remove it, or run this file alone.");
+    }
+    this.#leave();
+    this.#circus.currentDescribeBlock = rootDescribeBlock;
+  }
+
+  #recordError(error) {
+    this.#current?.record.errors.push(String(Object(error).stack ?? error));
+  }
+
+  #enter(file) {
+    const record = this.#files.get(file);
+    const { env } = this.global.process;
+    for (const name of Object.keys(env)) delete env[name];
+    Object.assign(env, record.variables);
+    process.env.TMPDIR = record.directory;
+    shareRsaKeys(runDirectory);
+    this.#current = { record, start: readTimes(), resources: countResources() };
+  }
+
+  #leave() {
+    const { record, start } = this.#current;
+    const end = readTimes();
+    record.seconds += end.seconds - start.seconds;
+    record.cpuSeconds += end.cpuSeconds - start.cpuSeconds;
+    record.variables = { ...this.global.process.env };
+  }
+
+  async #finish(file) {
+    const { record, resources } = this.#current;
+    // Synchronous tests never return to the event loop. What they have not awaited must fail now, while Jest listens.
+    await sleep(5);
+    // The last file also answers for what any file has started while it was loaded, unless a leak is known already.
+    const isLast = file === files.at(-1) && [...this.#files.values()].every(({ errors }) => errors.length === 0);
+    const leaks = await findLeaks(isLast ? this.#initialResources : resources, record.directory);
+    const culprit =
+      isLast && files.length > 1 ? "This test file, or the top level of one before it," : "This test file";
+    if (leaks.length > 0)
+      record.errors.push(`${culprit} left something behind. Stop it in afterEach or afterAll:\n${leaks.join("\n")}`);
+    this.#leave();
   }
 }

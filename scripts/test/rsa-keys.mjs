@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 
 const { generateKeyPair } = crypto;
+/** @type {(type: "rsa", options: crypto.RSAKeyPairKeyObjectOptions) => Promise<crypto.KeyPairKeyObjectResult>} */
 const generate = promisify(generateKeyPair);
 
 /** Replaces the promisified `generateKeyPair` for the next test file. The keys are kept in the run's directory. */
@@ -23,5 +24,6 @@ export function shareRsaKeys(directory) {
     const privateKey = crypto.createPrivateKey(await readFile(file));
     return { privateKey, publicKey: crypto.createPublicKey(privateKey) };
   }
-  crypto.generateKeyPair = Object.assign((...args) => generateKeyPair(...args), { [promisify.custom]: generateOnce });
+  const replacement = Object.assign(generateKeyPair.bind(crypto), { [promisify.custom]: generateOnce });
+  Object.assign(crypto, { generateKeyPair: replacement });
 }

@@ -1,44 +1,59 @@
-// The tiers of tests, and which file belongs to which. CONTRIBUTING.md says what each tier may use.
-import { readdirSync } from "node:fs";
+// What a test file's path and first lines say about it: its tier, its area, and whether a failure may be repeated.
+// CONTRIBUTING.md says what each tier may use.
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { root } from "../prepare.mjs";
 
-export const TIERS = {
-  quick: {
-    command: "npm test",
-  },
-  cluster: {
-    command: "npm run test:cluster",
-  },
-  system: {
-    command: "npm run test:system",
-    notice: `These tests change the machine. As far as its programs and your rights allow, they
-  - install Python packages and build Go modules, in temporary directories and in pip's and Go's caches,
-  - start Chromium, PostgreSQL, Prometheus, Traefik, dnsmasq, and the nomad, consul, vault and tofu on the PATH,
-  - build an image, replace the tag steppe:local, and use the ports 4646 to 4696,
-  - as root: start dockerd, podman and QEMU, mount file systems, add network interfaces and firewall rules,
-    download Debian into /var/cache/steppe-tests, and boot it in namespaces.`,
-  },
-  release: {
-    command: "npm run test:release",
-  },
-  soak: {
-    command: "npm run test:soak",
-  },
-};
+export const TIERS = ["quick", "cluster", "system", "release", "soak"];
+
+/** Folders for the tests of what all areas of docs/architecture.md share. */
+export const SHARED_AREAS = ["api", "manual", "packaging", "tooling", "ui"];
+
+const IN_TEST_TREE = new RegExp(`^test/(${TIERS.join("|")})/([^/]+)/.*\\.test\\.ts$`);
+const IN_PACKAGE = /^packages\/[^/]+\/test\/.*\.test\.ts$/;
+
+export const commandOf = (tier) => (tier === "quick" ? "npm test" : `npm run test:${tier}`);
 
 /** The tier of a file, whose path is relative to the repository. Undefined if it has none. */
 export function tierOf(file) {
-  if (!/^packages\/[^/]+\/test\//.test(file)) return Object.keys(TIERS).find((tier) => file.startsWith(`test/${tier}/`));
-  return Object.keys(TIERS).find((tier) => file.endsWith(`.${tier}.test.ts`)) ?? "quick";
+  const bySuffix = TIERS.find((tier) => file.endsWith(`.${tier}.test.ts`));
+  if (IN_PACKAGE.test(file)) return bySuffix ?? "quick";
+  return bySuffix === undefined ? IN_TEST_TREE.exec(file)?.[1] : undefined;
 }
 
-/** Lists every test file of the repository, wherever it is. */
+/** The area of a file in `test/`. */
+export const areaOf = (file) => IN_TEST_TREE.exec(file)?.[2];
+
+export function listAreas() {
+  const [, section = ""] = /## Areas\n(.*?)\n## /s.exec(readFileSync(join(root, "docs/architecture.md"), "utf8")) ?? [];
+  return [...[...section.matchAll(/^\| `([\w-]+)`/gm)].map(([, name]) => name), ...SHARED_AREAS];
+}
+
+/** Lists every file that is named like a test, wherever it is. Examples for users are run by a test of their own. */
 export function listTestFiles(directory = "") {
   return readdirSync(join(root, directory), { withFileTypes: true }).flatMap((entry) => {
     const path = join(directory, entry.name);
-    if (!entry.isDirectory()) return /\.test\.tsx?$/.test(path) ? [path] : [];
-    return /^(\..*|node_modules|dist|dist-packages|data)$/.test(entry.name) ? [] : listTestFiles(path);
+    if (!entry.isDirectory()) return /\.(test|spec)(\.\w+)?\.[cm]?[jt]sx?$/.test(path) ? [path] : [];
+    return /^(\..*|node_modules|dist|dist-packages|data|examples)$/.test(entry.name) ? [] : listTestFiles(path);
   });
+}
+
+/** `guard`: the file fails for a row that is missing from a list. `never-repeat`: see `mayRepeat`. */
+export const TAGS = ["guard", "never-repeat"];
+
+/** The tags of a line such as `// Tags: guard, never-repeat`. */
+export const tagsOf = (file) =>
+  /^\/\/ Tags: (.*)$/m.exec(readFileSync(join(root, file), "utf8"))?.[1]?.split(", ") ?? [];
+
+const PERMISSIONS_OR_SIMULATION = /\/access\/|^packages\/(sim|raft-ts)\//;
+const IMPORTS_CHECKER = /from "(@steppe\/sim|[^"]*\/(support\/nemesis|packages\/sim)\/[^"]*)"/;
+
+/**
+ * Whether a file that has failed gets a second attempt. A rare failure of a simulation, a history check or a permission
+ * test is the fault that the test exists for, so a second attempt would hide it. The soak tier looks for such faults.
+ */
+export function mayRepeat(file) {
+  if (["quick", "soak"].includes(tierOf(file) ?? "") || PERMISSIONS_OR_SIMULATION.test(file)) return false;
+  return tagsOf(file).every((tag) => tag === "guard") && !IMPORTS_CHECKER.test(readFileSync(join(root, file), "utf8"));
 }

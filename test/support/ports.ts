@@ -24,15 +24,3 @@ export async function freePorts(count = 1): Promise<number> {
   unused = { first: first + count, count: unused.count - count };
   return first;
 }
-
-/**
- * Returns a number below 251 that no other test file gets until this one ends. Tests share the machine's interfaces
- * and routes, so the number goes into the names and subnets of their bridges. Process IDs do not serve: two workers
- * can have equal remainders.
- */
-export async function freeNetworkNumber(): Promise<number> {
-  const ports = await reservePorts(1);
-  reservations.push(ports);
-  // There are fewer than 251 blocks of ports, and 251 is prime, so the first ports of two blocks differ in this.
-  return ports.first % 251;
-}

@@ -1,3 +1,4 @@
+// Tags: guard
 import { mkdtempSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

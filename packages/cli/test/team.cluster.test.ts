@@ -1,3 +1,4 @@
+// Tags: never-repeat
 import { mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

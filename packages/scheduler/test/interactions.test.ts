@@ -1,4 +1,4 @@
-// Cases that need more than the two nodes, or other jobs than those, of the table in test/interactions.
+// Cases that need more than the two nodes, or other jobs than those, of the table in test/support/interactions.
 import { describe, expect, test } from "@jest/globals";
 import type { Allocation, Deployment, Job, Node } from "@steppe/structs";
 import { unmetReason } from "../src/reconciliation/dependencies.js";

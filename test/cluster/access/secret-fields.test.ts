@@ -1,3 +1,4 @@
+// Tags: guard
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
@@ -45,7 +46,8 @@ function unmarkedFields(): Set<string> {
 }
 
 test("every text in a row or a command is marked with secret(...), or listed in public-fields.txt", () => {
-  const listed = readFileSync(new URL("../../support/access/public-fields.txt", import.meta.url), "utf8").match(/\S+/g) ?? [];
+  const listed =
+    readFileSync(new URL("../../support/access/public-fields.txt", import.meta.url), "utf8").match(/\S+/g) ?? [];
   const unmarked = unmarkedFields();
   expect({
     undecided: [...unmarked].filter((name) => !listed.includes(name)),

@@ -244,7 +244,7 @@ describe("names", () => {
     expect(await resolver.resolve4("blue.named.service.global.consul")).toEqual(["127.0.0.9"]);
     await expect(resolver.resolve4("red.named.service.consul")).rejects.toMatchObject({ code: "ENOTFOUND" });
     const name = "7f000009.addr.global.consul";
-    expect(await resolver.resolveSrv("_named._tcp.service.consul")).toEqual([
+    expect(await resolver.resolveSrv("_named._tcp.service.consul")).toMatchObject([
       { name, port: 4321, priority: 1, weight: 1 },
     ]);
     expect(await resolver.resolve4(name)).toEqual(["127.0.0.9"]);

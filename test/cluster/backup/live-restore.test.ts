@@ -6,7 +6,14 @@ import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
 import { jsonOf, until } from "../../support/until.js";
 import { Processes } from "../../support/processes/processes.js";
-import { livingPids, putVariable, runJob, runningAllocation, sleepingJob, steppeAt } from "../../support/processes/shell-tasks.js";
+import {
+  livingPids,
+  putVariable,
+  runJob,
+  runningAllocation,
+  sleepingJob,
+  steppeAt,
+} from "../../support/processes/shell-tasks.js";
 
 /** The paths of the checks that fail. */
 const sick = new Set();

@@ -1,3 +1,4 @@
+// Tags: never-repeat
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
 import { type AgentPlan, Processes } from "../../support/processes/processes.js";

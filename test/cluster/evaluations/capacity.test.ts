@@ -1,3 +1,4 @@
+// Tags: never-repeat
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
 import { THREE_SERVERS } from "../../../cluster/topology.mjs";

@@ -1,3 +1,4 @@
+// Tags: never-repeat
 import { expect, test } from "@jest/globals";
 
 import { runRound } from "../../support/interactions/round.js";

@@ -1,3 +1,4 @@
+// Tags: guard
 // Every field of a job or volume, and every setting, is read by code that gives it an effect, or users are warned.
 // The check follows types, so a comment or another property of the same name does not count as a read. Its limit:
 // rows that one helper makes for several blocks, such as `wait` and `wait_bounds`, have one declaration, and a read of

@@ -1,3 +1,4 @@
+// Tags: never-repeat
 import { once } from "node:events";
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:https";

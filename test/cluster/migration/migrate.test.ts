@@ -1,4 +1,4 @@
-// `steppe migrate` with a second Steppe in the place of Nomad and Consul. test/peers/migration has the real ones.
+// `steppe migrate` with a second Steppe in the place of Nomad and Consul. test/release/migration has the real ones.
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { request } from "node:http";

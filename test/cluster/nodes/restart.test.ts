@@ -5,7 +5,12 @@ import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
 import { freePorts } from "../../support/ports.js";
 import { until } from "../../support/until.js";
 import { block, IDLE, Machine, NO_ATTEMPTS, template, valueOf } from "../../support/node-agent/machine.js";
-import { expectUndisturbed, runUndisturbed, UNDISTURBED, type UndisturbedName } from "../../support/node-agent/undisturbed.js";
+import {
+  expectUndisturbed,
+  runUndisturbed,
+  UNDISTURBED,
+  type UndisturbedName,
+} from "../../support/node-agent/undisturbed.js";
 
 let machine: Machine;
 beforeAll(async () => {

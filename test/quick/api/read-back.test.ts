@@ -33,7 +33,7 @@ test.each(Object.entries(NOMAD_OBJECTS))("a %s reads back as written, and can be
 /** Objects that can be read and written at one path, but are not among those above. */
 const OTHERS = {
   setIngress: "it needs a certificate authority; cli/test/flags/https.ts sends back what it has read",
-  registerJob: "test/conformance compares jobs field by field",
+  registerJob: "test/cluster/api/conformance.test.ts compares jobs field by field",
   updateJob: "the same",
   scaleJob: "the read is a status, not what was written",
   updateNodeAllocations: "only node agents write it",
@@ -41,7 +41,7 @@ const OTHERS = {
   setAutopilotConfiguration: "omitted settings stay, as docs/moving-in/compatibility.md says",
   putQuota: "only Nomad's paid edition has quotas",
   rebalance: "the read is a new plan",
-  importObjects: "test/peers compares what steppe migrate has copied",
+  importObjects: "test/release/migration compares what steppe migrate has copied",
   createJoinToken: "it needs tls.managed: packages/nomad/test/handlers/machines.test.ts reads tokens back",
   setRecoveryKey: "the read is a fingerprint",
   setSchedulerWorkers: "Steppe has one worker",

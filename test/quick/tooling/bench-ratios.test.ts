@@ -2,7 +2,13 @@ import { readFileSync } from "node:fs";
 
 import { expect, test } from "@jest/globals";
 
-import { baselineTables, pageSection, ratioTables, readmeSection, withSection } from "../../../scripts/bench/ratios.mjs";
+import {
+  baselineTables,
+  pageSection,
+  ratioTables,
+  readmeSection,
+  withSection,
+} from "../../../scripts/bench/ratios.mjs";
 import { medianInterval } from "../../../scripts/bench/statistics.mjs";
 
 const rows = [

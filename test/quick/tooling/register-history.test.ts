@@ -1,6 +1,12 @@
 import { describe, expect, test } from "@jest/globals";
 
-import { checkHistory, type CompareAndSet, type Operation, type Read, type StaleRead } from "../../support/nemesis/register.js";
+import {
+  checkHistory,
+  type CompareAndSet,
+  type Operation,
+  type Read,
+  type StaleRead,
+} from "../../support/nemesis/register.js";
 
 const asked = { register: "r", client: 0, server: "one" };
 const times = (calledAt: number) => ({ calledAt, answeredAt: calledAt + 1 });

@@ -1,7 +1,6 @@
 import { expect, test } from "@jest/globals";
 
-import { summarize } from "../../../scripts/test/summary.mjs";
-import { tierOf } from "../../../scripts/test/tiers.mjs";
+import { mergeResults, summarize } from "../../../scripts/test/summary.mjs";
 
 const results = {
   "a.test.ts": {
@@ -35,12 +34,38 @@ test("the summary quotes the end of each file's first failure", () => {
   expect(text).toContain("Failed:\n  a.test.ts\n    starts\n      | no certificate\n    renews\n\n");
 });
 
-test.each([
-  ["packages/new/test/a.test.ts", "quick"],
-  ["test/cluster/a.test.ts", "cluster"],
-  ["test/system/allocations/engines.test.ts", "system"],
-  ["test/new/a.test.ts", undefined],
-  ["packages/new/src/a.test.ts", undefined],
-])("the tier of %s is %s", (file, tier) => {
-  expect(tierOf(file)).toBe(tier);
+const passed = { status: "passed" };
+const withoutShared = results["a.test.ts"].tests.replays;
+
+test("the summary of many files fits a screen, with one line for the tests that need ../shared", () => {
+  const file = (index) => [
+    `packages/p/test/${index}.test.ts`,
+    { seconds: index, cpuSeconds: 1, tests: { runs: passed, replays: withoutShared } },
+  ];
+  const { text } = summarize(Object.fromEntries(Array.from({ length: 400 }, (_, index) => file(index))), {
+    skipsFail: true,
+  });
+  expect(text.split("\n").length).toBeLessThan(24);
+  expect(text).toMatch(
+    /79800.0 s +400.0 s {2}sum of the quick tier, 400 of its files\n +399.0 s +1.0 s {2}.*399.test.ts/,
+  );
+  expect(text).toContain("\nSkipped: 400 that replay recordings from ../shared.\n");
+});
+
+test("a file that passes at its second attempt does not fail the run, and is named with its first failure", () => {
+  const firstAttempt = { starts: { status: "failed", ending: ["No cluster leader"] }, stops: passed };
+  const { text, ok } = summarize(
+    { "a.test.ts": { tests: { starts: passed, stops: passed }, firstAttempt } },
+    { skipsFail: true },
+  );
+  expect(ok).toBe(true);
+  expect(text).toMatch(/Flaky.*:\n {2}a.test.ts\n {4}starts\n {6}\| No cluster leader\n\n2 passed, 0 failed/);
+});
+
+test("over several runs a test counts once: a failure is final, and a pass replaces a skip", () => {
+  const failed = { status: "failed" };
+  const first = { f: { tests: { a: failed, b: withoutShared, c: passed, d: passed }, firstAttempt: { d: failed } } };
+  expect(mergeResults(first, { f: { tests: { a: passed, b: passed, c: failed } } })).toEqual({
+    f: { tests: { a: failed, b: passed, c: failed, d: passed }, firstAttempt: { d: failed } },
+  });
 });

@@ -10,7 +10,6 @@ import { afterAll, afterEach, beforeAll, expect, test } from "@jest/globals";
 import { Engine } from "../../../packages/drivers/src/engine/engine.js";
 import { Engines, missingForEngines } from "../../support/containers/engines.js";
 import { buildGuest, missingForGuests } from "../../support/machines/guest.js";
-import { freeNetworkNumber } from "../../support/ports.js";
 import { unlessMissing } from "../../support/prerequisite.js";
 import { until } from "../../support/until.js";
 import { Processes } from "../../support/processes/processes.js";
@@ -18,8 +17,7 @@ import { Processes } from "../../support/processes/processes.js";
 const sample = (name: string) =>
   JSON.parse(readFileSync(new URL(`../../../cluster/jobs/${name}.json`, import.meta.url), "utf8")).Job;
 
-const NUMBER = await freeNetworkNumber();
-const BRIDGE = `steppe-g${NUMBER}`;
+const BRIDGE = "steppe-g";
 const PAUSE_IMAGE = "localhost/pause:1";
 const RESTART_AT_ONCE = { Attempts: 5, Delay: 100e6, Interval: 3_600e9, Mode: "fail" };
 
@@ -40,7 +38,7 @@ unlessMissing(missingForEngines || missingForGuests).describe("drivers on a node
       "nomad-driver-podman": { config: { socket } },
       qemu: { config: { image_paths: [images] } },
     };
-    const client = { bridge_network_name: BRIDGE, bridge_network_subnet: `10.215.${NUMBER}.0/24` };
+    const client = { bridge_network_name: BRIDGE, bridge_network_subnet: "10.215.1.0/24" };
     cluster = await Processes.layOut(
       [
         { name: "s", region: "global", role: "server" },

@@ -1,4 +1,4 @@
-// A sample of test/soak/allocations/task-view.test.ts that needs no Nomad, and mounts that change what a running task sees.
+// A sample of test/soak/allocations/task-view that needs no Nomad, and mounts that change what a running task sees.
 import { readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 

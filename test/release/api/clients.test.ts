@@ -10,6 +10,7 @@ import { afterAll, beforeAll, describe, expect } from "@jest/globals";
 import { Processes } from "../../support/processes/processes.js";
 import { until } from "../../support/until.js";
 import { unlessMissing } from "../../support/prerequisite.js";
+import { withHostNetwork } from "../../support/downloads.js";
 
 const directory = mkdtempSync(join(tmpdir(), "steppe-clients-"));
 const tour = join(directory, "tour");
@@ -19,7 +20,11 @@ const here = (path: string): string => fileURLToPath(new URL(path, import.meta.u
 
 /** Runs a program; its last line of complaint where it fails. */
 function fault(program: string, words: readonly string[], cwd = directory): string | undefined {
-  const { error, status, stderr } = spawnSync(program, words, { cwd, encoding: "utf8", timeout: 500_000 });
+  const { error, status, stderr } = spawnSync(...withHostNetwork(program, words), {
+    cwd,
+    encoding: "utf8",
+    timeout: 500_000,
+  });
   if (error !== undefined) return error.message;
   return status === 0 ? undefined : (stderr.trim().split("\n").at(-1) ?? `${program} failed`);
 }
@@ -41,12 +46,22 @@ const CLIENTS = [
   {
     name: "python-nomad",
     missing: withoutPython,
-    run: (a: Placed, b: Placed) => [python, here("../../support/clients/python/tour.py"), portOf(a.http), portOf(b.http)],
+    run: (a: Placed, b: Placed) => [
+      python,
+      here("../../support/clients/python/tour.py"),
+      portOf(a.http),
+      portOf(b.http),
+    ],
   },
   {
     name: "py-consul",
     missing: withoutPython,
-    run: (a: Placed, b: Placed) => [python, here("../../support/clients/python/consul_tour.py"), portOf(a.consul), portOf(b.consul)],
+    run: (a: Placed, b: Placed) => [
+      python,
+      here("../../support/clients/python/consul_tour.py"),
+      portOf(a.consul),
+      portOf(b.consul),
+    ],
   },
 ];
 

@@ -9,6 +9,7 @@ import { afterAll, beforeAll, expect } from "@jest/globals";
 import { Processes } from "../../support/processes/processes.js";
 import { jsonOf, until } from "../../support/until.js";
 import { unlessMissing } from "../../support/prerequisite.js";
+import { withHostNetwork } from "../../support/downloads.js";
 
 const source = fileURLToPath(new URL("../../support/clients/consul-go", import.meta.url));
 const directory = mkdtempSync(join(tmpdir(), "steppe-go-"));
@@ -19,7 +20,11 @@ let cluster: Processes | undefined;
 /** Builds the program; says why that cannot be done here. */
 function whyNot(): string | undefined {
   if (spawnSync("go", ["version"]).status !== 0) return "Go is not installed";
-  const built = spawnSync("go", ["build", "-o", program, "."], { cwd: source, encoding: "utf8", timeout: 500_000 });
+  const built = spawnSync(...withHostNetwork("go", ["build", "-o", program, "."]), {
+    cwd: source,
+    encoding: "utf8",
+    timeout: 500_000,
+  });
   return built.status === 0 ? undefined : `the client cannot be built: ${built.stderr.trim().split("\n").at(-1)}`;
 }
 

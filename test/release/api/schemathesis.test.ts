@@ -10,6 +10,7 @@ import { afterAll, beforeAll, expect } from "@jest/globals";
 import { Processes } from "../../support/processes/processes.js";
 import { statusError, until } from "../../support/until.js";
 import { unlessMissing } from "../../support/prerequisite.js";
+import { withHostNetwork } from "../../support/downloads.js";
 
 /** How many requests are made up for each operation: a number and not a time, so that every machine asks the same. */
 const EXAMPLES = process.env["STEPPE_SCHEMATHESIS_EXAMPLES"] ?? "4";
@@ -21,7 +22,11 @@ const python = join(directory, "python", "bin", "python");
 const requirements = fileURLToPath(new URL("../../support/clients/schemathesis/requirements.txt", import.meta.url));
 
 function fault(program: string, words: readonly string[]): string | undefined {
-  const { error, status, stderr } = spawnSync(program, words, { cwd: directory, encoding: "utf8", timeout: 300_000 });
+  const { error, status, stderr } = spawnSync(...withHostNetwork(program, words), {
+    cwd: directory,
+    encoding: "utf8",
+    timeout: 300_000,
+  });
   if (error !== undefined) return error.message;
   return status === 0 ? undefined : (stderr.trim().split("\n").at(-1) ?? `${program} failed`);
 }

@@ -6,7 +6,14 @@ import { CSI_NODE_PATHS } from "@steppe/structs";
 
 import { until } from "../../support/until.js";
 import { Processes } from "../../support/processes/processes.js";
-import { livingPids, putVariable, runJob, runningAllocation, sleepingJob, steppeAt } from "../../support/processes/shell-tasks.js";
+import {
+  livingPids,
+  putVariable,
+  runJob,
+  runningAllocation,
+  sleepingJob,
+  steppeAt,
+} from "../../support/processes/shell-tasks.js";
 
 const SERVERS = ["s1", "s2", "s3"];
 let cluster;

@@ -1,3 +1,4 @@
+// Tags: never-repeat
 import { writeFileSync } from "node:fs";
 
 import { afterAll, beforeAll, expect, test } from "@jest/globals";

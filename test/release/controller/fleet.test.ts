@@ -1,3 +1,4 @@
+// Tags: never-repeat
 import { afterAll, expect, test } from "@jest/globals";
 import { type Cluster, createCluster } from "@steppe/testing";
 

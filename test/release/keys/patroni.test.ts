@@ -13,6 +13,7 @@ import { PatroniNode } from "../../support/patroni/nodes.js";
 import { unlessMissing } from "../../support/prerequisite.js";
 import { freePorts } from "../../support/ports.js";
 import { IS_SOAK } from "../../support/search.js";
+import { withHostNetwork } from "../../support/downloads.js";
 
 /** Patroni's watchdog resets a machine so long after the last time that its lock was renewed: 5 s before Patroni believes that it ends. */
 const WATCHDOG_MS = 25_000;
@@ -40,7 +41,7 @@ function whyNot(): string | undefined {
   // The system's Python first: one in somebody's home is closed to the user that PostgreSQL runs as.
   const env = { ...process.env, PATH: `/usr/bin:${process.env["PATH"]}` };
   const how = { cwd: directory, env, encoding: "utf8", timeout: 500_000 } as const;
-  const { status, stderr } = spawnSync("sh", ["-c", install], how);
+  const { status, stderr } = spawnSync(...withHostNetwork("sh", ["-c", install]), how);
   return status === 0 ? undefined : `Patroni cannot be installed: ${stderr.trim().split("\n").at(-1)}`;
 }
 

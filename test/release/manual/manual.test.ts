@@ -6,7 +6,15 @@ import { promisify } from "node:util";
 
 import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
 
-import { type Block, blocksOf, PAGES, ROOT, sectionOf as section, stepsOf, typeBlock } from "../../support/manual/blocks.js";
+import {
+  type Block,
+  blocksOf,
+  PAGES,
+  ROOT,
+  sectionOf as section,
+  stepsOf,
+  typeBlock,
+} from "../../support/manual/blocks.js";
 import { notYet, until } from "../../support/until.js";
 import { Machine } from "../../support/machines/machine.js";
 import { Network } from "../../support/machines/network.js";
@@ -14,6 +22,7 @@ import { missingForMachines } from "../../support/machines/prerequisite.js";
 import { emptyDebian } from "../../support/machines/software.js";
 import { missingNotices, RUNTIME } from "../../support/packaging/shipped-notices.js";
 import { missingPrograms, unlessMissing } from "../../support/prerequisite.js";
+import { withHostNetwork } from "../../support/downloads.js";
 
 /**
  * The manual, typed as it stands: from machines that have an empty Debian, without Node and without the Internet, to a cluster that is secured, backed up,
@@ -97,7 +106,9 @@ unlessMissing(missing).describe("the manual", () => {
     const run = promisify(execFile);
     [debian] = await Promise.all([
       emptyDebian(),
-      run(process.execPath, [join(ROOT, "scripts/package.mjs"), `--arch=${process.arch}`], { cwd: ROOT }),
+      run(...withHostNetwork(process.execPath, [join(ROOT, "scripts/package.mjs"), `--arch=${process.arch}`]), {
+        cwd: ROOT,
+      }),
     ]);
     const built = join(ROOT, "dist-packages");
     const file = readdirSync(built).find((name) => name.endsWith(".deb")) ?? "";

@@ -17,7 +17,13 @@ import { freePorts } from "../../support/ports.js";
 import { missingPrograms, unlessMissing } from "../../support/prerequisite.js";
 import { IS_SOAK } from "../../support/search.js";
 import { until, witnesses } from "../../support/until.js";
-import { addressOf, fetchText, missingBridge, NODE_ADDRESS, startMeshCluster } from "../../support/peers/mesh/mesh-cluster.js";
+import {
+  addressOf,
+  fetchText,
+  missingBridge,
+  NODE_ADDRESS,
+  startMeshCluster,
+} from "../../support/peers/mesh/mesh-cluster.js";
 import { LAST_CALL, manualJob, SHOP } from "../../support/peers/mesh/mesh-jobs.js";
 
 unlessMissing(missingBridge ?? missingPrograms("consul", "traefik", "curl")).describe("the service mesh", () => {

@@ -4,7 +4,15 @@ import { afterAll, afterEach, beforeAll, expect, test } from "@jest/globals";
 import { missingPrograms, unlessMissing } from "../../support/prerequisite.js";
 import { until } from "../../support/until.js";
 import type { Target } from "../../support/peers/target.js";
-import { migrate, mockJob, SECOND_NS, startMigrate, startNewCluster, startNomad, write } from "../../support/peers/migration/clusters.js";
+import {
+  migrate,
+  mockJob,
+  SECOND_NS,
+  startMigrate,
+  startNewCluster,
+  startNomad,
+  write,
+} from "../../support/peers/migration/clusters.js";
 import { startProxy } from "../../support/peers/migration/proxy.js";
 
 let nomad: Target, here: Target;

@@ -4,7 +4,15 @@ import { expect, test } from "@jest/globals";
 import { missingPrograms, unlessMissing } from "../../support/prerequisite.js";
 import { until } from "../../support/until.js";
 import { startPeer } from "../../support/peers/peer.js";
-import { deployed, migrate, mockJob, NOMAD_TOKEN, startMirror, startNewCluster, write } from "../../support/peers/migration/clusters.js";
+import {
+  deployed,
+  migrate,
+  mockJob,
+  NOMAD_TOKEN,
+  startMirror,
+  startNewCluster,
+  write,
+} from "../../support/peers/migration/clusters.js";
 
 const Services = [{ Name: "web", Provider: "nomad", PortLabel: "http" }];
 const WEB = mockJob("web", { Networks: [{ DynamicPorts: [{ Label: "http" }] }], Services }, { Datacenters: ["dc1"] });

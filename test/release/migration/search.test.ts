@@ -1,3 +1,4 @@
+// Tags: never-repeat
 // Three seeds of the search over switches. test/soak/migration/switch-search.test.ts has the long run.
 import { test } from "@jest/globals";
 

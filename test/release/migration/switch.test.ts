@@ -1,4 +1,4 @@
-// `steppe migrate switch` and `mirror` with a real Nomad and Consul. test/soak/migration/migration.test.ts has the long runs.
+// `steppe migrate switch` and `mirror` with a real Nomad and Consul. test/soak/migration has the long runs.
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

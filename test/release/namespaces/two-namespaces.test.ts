@@ -1,3 +1,4 @@
+// Tags: never-repeat
 // Every job of cluster/jobs runs in two namespaces at once, on one node, with ACLs and a marked secret in each.
 import { once } from "node:events";
 import { readdirSync, readFileSync } from "node:fs";

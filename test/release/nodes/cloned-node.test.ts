@@ -6,7 +6,14 @@ import { afterEach, expect, test } from "@jest/globals";
 import { freePorts } from "../../support/ports.js";
 import { until } from "../../support/until.js";
 import { Processes } from "../../support/processes/processes.js";
-import { livingPids, runJob, runningAllocation, sleepingJob, startedPids, steppeAt } from "../../support/processes/shell-tasks.js";
+import {
+  livingPids,
+  runJob,
+  runningAllocation,
+  sleepingJob,
+  startedPids,
+  steppeAt,
+} from "../../support/processes/shell-tasks.js";
 
 let cluster;
 afterEach(() => cluster.dispose());

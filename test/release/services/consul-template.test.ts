@@ -9,6 +9,7 @@ import { afterAll, beforeAll } from "@jest/globals";
 import { Processes } from "../../support/processes/processes.js";
 import { statusError, until } from "../../support/until.js";
 import { unlessMissing } from "../../support/prerequisite.js";
+import { withHostNetwork } from "../../support/downloads.js";
 
 const VERSION = "v0.41.1";
 /** Enough for a machine that has to compile all of it. */
@@ -23,11 +24,14 @@ let template: ChildProcess | undefined;
 /** Installs the program from the Go module proxy; says why that cannot be done here. */
 function whyNot(): string | undefined {
   if (spawnSync("go", ["version"]).status !== 0) return "Go is not installed";
-  const { status, stderr } = spawnSync("go", ["install", `github.com/hashicorp/consul-template@${VERSION}`], {
-    env: { ...process.env, GOBIN: directory },
-    encoding: "utf8",
-    timeout: BUILD_TIMEOUT_MS,
-  });
+  const { status, stderr } = spawnSync(
+    ...withHostNetwork("go", ["install", `github.com/hashicorp/consul-template@${VERSION}`]),
+    {
+      env: { ...process.env, GOBIN: directory },
+      encoding: "utf8",
+      timeout: BUILD_TIMEOUT_MS,
+    },
+  );
   return status === 0 ? undefined : `it cannot be installed: ${stderr.trim().split("\n").at(-1)}`;
 }
 

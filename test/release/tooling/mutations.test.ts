@@ -1,3 +1,4 @@
+// Tags: never-repeat
 import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,3 +1,4 @@
+// Tags: never-repeat
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer, type Server } from "node:http";

@@ -15,7 +15,15 @@ import { missingPrograms, unlessMissing } from "../../support/prerequisite.js";
 import { until } from "../../support/until.js";
 import { startPeer } from "../../support/peers/peer.js";
 import { startSteppe, Target } from "../../support/peers/target.js";
-import { addressOf, PASSWORD, sealUnderTasks, startCluster, template, TestJob, TestVault } from "../../support/peers/vault-fixture.js";
+import {
+  addressOf,
+  PASSWORD,
+  sealUnderTasks,
+  startCluster,
+  template,
+  TestJob,
+  TestVault,
+} from "../../support/peers/vault-fixture.js";
 import { SECRET_JSON } from "../../support/peers/vault-values.js";
 
 const STEPPE = fileURLToPath(new URL("../../../packages/cli/bin/steppe.js", import.meta.url));

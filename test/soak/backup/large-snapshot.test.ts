@@ -39,7 +39,10 @@ test(
       node(steppe, "operator", "snapshot", verb, "-address", `http://${cluster.agent("s").http}`, file);
     try {
       await node(here("../../support/measurements/large-archive.mjs"), "build", built, String(ALLOCATIONS));
-      cluster.start("s", { flags: [`--max-old-space-size=${HEAP_MIB}`], preload: [here("../../support/measurements/usage-on-signal.mjs")] });
+      cluster.start("s", {
+        flags: [`--max-old-space-size=${HEAP_MIB}`],
+        preload: [here("../../support/measurements/usage-on-signal.mjs")],
+      });
       await measure("start", () => cluster.waitForLeader("global"));
       await measure("restore", () => snapshot("restore", built));
       await measure("save", () => snapshot("save", saved));

@@ -1,4 +1,4 @@
-// Runs the table of test/interactions on real processes: on Nomad, to record and check its outcomes, and on Steppe, to
+// Runs the table of outcomes.txt on real processes: on Nomad, to record and check its outcomes, and on Steppe, to
 // check that the simulated node agents of the quick test behave like real ones. A round takes about two minutes.
 import { fileURLToPath } from "node:url";
 

@@ -14,6 +14,7 @@ import { missingNotices, RUNTIME } from "../../support/packaging/shipped-notices
 import { freePorts } from "../../support/ports.js";
 import { missingPrograms, unlessMissing } from "../../support/prerequisite.js";
 import { until } from "../../support/until.js";
+import { withHostNetwork } from "../../support/downloads.js";
 
 const run = promisify(execFile);
 const LIBRARIES = "/usr/aarch64-linux-gnu";
@@ -30,7 +31,7 @@ const missing =
 
 unlessMissing(missing).describe("the Debian package for arm64", () => {
   beforeAll(async () => {
-    await run(process.execPath, ["scripts/package.mjs", "--arch=arm64"], { cwd: ROOT });
+    await run(...withHostNetwork(process.execPath, ["scripts/package.mjs", "--arch=arm64"]), { cwd: ROOT });
     await run("sh", ["-c", 'dpkg-deb -x dist-packages/*_arm64.deb "$0"', directory], { cwd: ROOT });
   }, TIMEOUT_MS);
 

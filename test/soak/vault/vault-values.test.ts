@@ -6,7 +6,14 @@ import { expect, test } from "@jest/globals";
 import { startPeer } from "../../support/peers/peer.js";
 import type { Target } from "../../support/peers/target.js";
 import { template, TestVault } from "../../support/peers/vault-fixture.js";
-import { actionOf, EXPRESSIONS, readRecording, RECORDING, SECRET_JSON, VALUES } from "../../support/peers/vault-values.js";
+import {
+  actionOf,
+  EXPRESSIONS,
+  readRecording,
+  RECORDING,
+  SECRET_JSON,
+  VALUES,
+} from "../../support/peers/vault-values.js";
 import { missingPrograms, unlessMissing } from "../../support/prerequisite.js";
 import { until } from "../../support/until.js";
 

@@ -13,11 +13,8 @@ import type { Allocation, Job } from "@steppe/structs";
 import { Processes } from "../processes/processes.js";
 import { Network } from "../machines/network.js";
 import { missingBridge } from "../peers/mesh/mesh-cluster.js";
-import { freeNetworkNumber } from "../ports.js";
 import { missingPrograms } from "../prerequisite.js";
 import { NotYet, statusError, until } from "../until.js";
-
-const NUMBER = await freeNetworkNumber();
 
 export const missingForTwoNodes = missingBridge ?? missingPrograms("bridge", "conntrack", "nsenter", "unshare");
 
@@ -40,7 +37,7 @@ export interface ProbeResult {
 export class TwoNodes {
   /** The probe in a machine's own network also holds its namespace. */
   readonly #probes = new Map<MachineName, ChildProcess>();
-  readonly #bridge = `two${NUMBER}`;
+  readonly #bridge = "two";
   readonly #allocationIds = new Set<string>();
 
   private constructor(

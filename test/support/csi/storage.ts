@@ -6,6 +6,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
 import { until } from "../until.js";
+import { withHostNetwork } from "../downloads.js";
 
 export const STATUS = { NotFound: 5, Internal: 13, Unavailable: 14 } as const;
 
@@ -40,7 +41,7 @@ export class Storage {
     writeFileSync(join(this.directory, "calls.jsonl"), "");
     const cwd = fileURLToPath(new URL("driver", import.meta.url));
     const env = { ...process.env, CGO_ENABLED: "0" };
-    await promisify(execFile)("go", ["build", "-o", this.program, "."], { cwd, env });
+    await promisify(execFile)(...withHostNetwork("go", ["build", "-o", this.program, "."]), { cwd, env });
   }
 
   remove(): void {

@@ -7,6 +7,7 @@ import { promisify } from "node:util";
 
 import { assembleDebian } from "../../../scripts/package/debian.mjs";
 import { ROOT } from "../manual/blocks.js";
+import { withHostNetwork } from "../downloads.js";
 
 const run = promisify(execFile);
 const BUILD = join(ROOT, "test/support/machines/build-debian.sh");
@@ -14,7 +15,7 @@ const BUILD = join(ROOT, "test/support/machines/build-debian.sh");
 const CACHE = `/var/cache/steppe-tests/debian-${createHash("sha256").update(readFileSync(BUILD)).digest("hex").slice(0, 8)}`;
 
 async function buildLayer(name: string): Promise<string> {
-  await run(BUILD, [CACHE, name], { maxBuffer: 2 ** 26 });
+  await run(...withHostNetwork(BUILD, [CACHE, name]), { maxBuffer: 2 ** 26 });
   return join(CACHE, name);
 }
 

@@ -57,7 +57,7 @@ export const PAGES = {
   ],
   /** test/release/machines/joining.test.ts, with the printed token in place of `TOKEN`. */
   joining: ["docs/getting-started/first-cluster.md", "docs/getting-started/connect.md", "docs/operating/machines.md"],
-  /** test/release/manual/guides.test.ts, on one cluster that the first page prepares. Blocks without `on` go to the desk. */
+  /** test/release/manual/guides.test.ts, on one cluster that the first page prepares. `on` defaults to the desk. */
   guides: [
     "docs/guides/prepare-the-cluster.md",
     "docs/guides/postgresql.md",

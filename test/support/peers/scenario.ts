@@ -1,7 +1,7 @@
 import type { Target } from "./target.js";
 
 /**
- * Steps that are sent to Steppe and to a real peer. `npm test` runs them on Steppe alone, and `npm run test:system` on
+ * Steps that are sent to Steppe and to a real peer. `npm test` runs them on Steppe alone, and `npm run test:release` on
  * the peer too. All scenarios of an API share one agent, so each uses names of its own.
  */
 export interface Scenario {

@@ -11,7 +11,6 @@ import { missingBridge } from "../peers/mesh/mesh-cluster.js";
 import { startPeer } from "../peers/peer.js";
 import { Target } from "../peers/target.js";
 import { TestVault } from "../peers/vault-fixture.js";
-import { freeNetworkNumber } from "../ports.js";
 import { missingPrograms } from "../prerequisite.js";
 import { installSmi, smiReport } from "../containers/nvidia-smi.js";
 import { SEED } from "../search.js";
@@ -20,7 +19,6 @@ import { everyHookJob, type JobOptions, MARKER } from "./job.js";
 
 export const missingForRestarts = missingForCsi ?? missingBridge ?? missingPrograms("vault", "consul");
 
-const NUMBER = await freeNetworkNumber();
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 /** Long enough for every hook's first attempt. The outcome does not depend on it. */
 const OUTAGE_MS = 700;
@@ -30,7 +28,7 @@ export type Dependency = (typeof DEPENDENCIES)[number];
 /** A server, a real Vault, a real Consul or none, and a node whose agent is started again whenever it has ended. */
 export class RestartedNode {
   readonly #random = seededRandom(SEED);
-  readonly #bridge = `again${NUMBER}`;
+  readonly #bridge = "again";
   readonly #witness = (): string =>
     `--- starts:\n${this.notes("starts").join("\n")}\n--- steps:\n${this.tried.slice(-8).join("\n")}`;
   #program = "";
@@ -169,7 +167,7 @@ export class RestartedNode {
       cpu_total_compute: 10_000,
       options: { "driver.raw_exec.enable": "true", "driver.allowlist": "raw_exec,exec,mesh_proxy" },
       bridge_network_name: this.#bridge,
-      bridge_network_subnet: `10.221.${NUMBER}.0/24`,
+      bridge_network_subnet: "10.221.1.0/24",
       bridge_network_subnet_ipv6: "",
       host_volume: { notes: { path: this.#path("notes") } },
       artifact: { allowed_directories: [this.#path("artifacts")] },

@@ -22,7 +22,6 @@ import { Machine } from "../node-agent/machine.js";
 import { Engines, missingForEngines } from "../containers/engines.js";
 import { startPeer } from "../peers/peer.js";
 import { Target } from "../peers/target.js";
-import { freeNetworkNumber } from "../ports.js";
 import { missingPrograms } from "../prerequisite.js";
 import { until } from "../until.js";
 
@@ -32,8 +31,7 @@ export const missingForSite =
   (missingPrograms("docker", "java", "javac", "ip") ?? (existsSync(CNI_PATH) ? undefined : "needs the CNI plugins"));
 
 /** Runs on one machine share its interfaces, so each has its own names and addresses. */
-const NUMBER = await freeNetworkNumber();
-const network = (name: string, second: number) => ({ name: `${name}${NUMBER}`, prefix: `10.${second}.${NUMBER}` });
+const network = (name: string, second: number) => ({ name, prefix: `10.${second}.1` });
 export const BRIDGES = { group: network("view", 214), cni: network("viewc", 215), engine: network("viewd", 216) };
 
 /** Nomad copies the chroot for each task, so this one has only BusyBox, Java and the libraries that Java needs. */
@@ -51,8 +49,8 @@ export class Site {
   readonly engines = new Engines();
   readonly directory = mkdtempSync(join(tmpdir(), "steppe-site-"));
   /** Podman's storage is the machine's, so the names are this run's own. */
-  readonly images = { app: `localhost/view-${NUMBER}:app`, user: `localhost/view-${NUMBER}:user` };
-  readonly #pause = `localhost/view-${NUMBER}:pause`;
+  readonly images = { app: "localhost/view:app", user: "localhost/view:user" };
+  readonly #pause = "localhost/view:pause";
   /** Serves the files of `directory`, and for any other path its name. */
   readonly #files = createServer((request, response) => {
     const file = join(this.directory, basename(request.url ?? ""));

@@ -317,7 +317,10 @@ test("an event stream and a followed log end with their token", async () => {
 
 test("the how-to's table says what the rules say", async () => {
   const { NODE_RULES } = await import("@steppe/structs");
-  const text = readFileSync(new URL("../../../docs/operating/security.md", import.meta.url), "utf8").replace(/ +/g, " ");
+  const text = readFileSync(new URL("../../../docs/operating/security.md", import.meta.url), "utf8").replace(
+    / +/g,
+    " ",
+  );
   for (const { what, byDefault } of Object.values(NODE_RULES)) expect(text).toContain(`| ${what} | ${byDefault} |`);
   expect(existsSync(files)).toBe(true);
 });

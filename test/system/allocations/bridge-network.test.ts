@@ -8,7 +8,6 @@ import { findNodeNetworks } from "../../../packages/client/src/network/node-netw
 import { quietLogger } from "../../../packages/client/test/fixtures.js";
 import { until } from "../../support/until.js";
 import { type AgentPlan, Processes } from "../../support/processes/processes.js";
-import { freeNetworkNumber } from "../../support/ports.js";
 import { unlessMissing } from "../../support/prerequisite.js";
 
 const { attributes } = await findNodeNetworks({}, quietLogger);
@@ -16,13 +15,12 @@ const missing = attributes["steppe.bridge.missing"] ?? (existsSync("/usr/sbin/ip
 const withBridge = unlessMissing(missing).describe;
 
 /** Runs of this test on one machine share its interfaces: each has names and addresses of its own. */
-const NUMBER = await freeNetworkNumber();
-const BRIDGE = `steppe${NUMBER}`;
-const SUBNET = `10.213.${NUMBER}`;
-const SUBNET_IPV6 = `fd6e:6f6d:${NUMBER}:`;
+const BRIDGE = "steppe-b";
+const SUBNET = "10.213.1";
+const SUBNET_IPV6 = "fd6e:6f6d:1:";
 const missingIPv6 = missing || (await missingForIPv6(`${SUBNET_IPV6}:/64`));
 /** Another machine, as far as the allocations can tell. It knows no way to their subnet. */
-const WORLD = { name: `steppe-world-${NUMBER}`, gateway: `198.18.${NUMBER}.1`, address: `198.18.${NUMBER}.2` };
+const WORLD = { name: "steppe-world", gateway: "198.18.1.1", address: "198.18.1.2" };
 
 const PLAN: AgentPlan[] = [
   { name: "s", region: "global", role: "server" },

@@ -7,6 +7,7 @@ import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import { missingNotices } from "../../support/packaging/shipped-notices.js";
 import { statusError, until } from "../../support/until.js";
 import { unlessMissing } from "../../support/prerequisite.js";
+import { withHostNetwork } from "../../support/downloads.js";
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 const run = promisify(execFile);
@@ -58,8 +59,15 @@ async function buildImage(): Promise<void> {
   const authority =
     certificates === undefined ? [] : ["-v", `${certificates}:/ca.pem:ro`, "--env", "NODE_EXTRA_CA_CERTS=/ca.pem"];
   await run(
-    "podman",
-    ["build", "--format=docker", "--network=host", ...authority, "-t", "docker.io/library/steppe:local", "."],
+    ...withHostNetwork("podman", [
+      "build",
+      "--format=docker",
+      "--network=host",
+      ...authority,
+      "-t",
+      "docker.io/library/steppe:local",
+      ".",
+    ]),
     {
       cwd: root,
       maxBuffer: 64 * 1024 * 1024,

@@ -4,7 +4,7 @@ import { ACME } from "../../src/https/acme-client.js";
 import type { AcmeAccount } from "../../src/https/acme.js";
 import { startMockAuthority } from "./mock-authority.js";
 
-// test/https has whole orders with the real pebble. These are the responses that pebble never gives.
+// test/system/https has whole orders with the real pebble. These are the responses that pebble never gives.
 let authority: Awaited<ReturnType<typeof startMockAuthority>>;
 let account: AcmeAccount;
 

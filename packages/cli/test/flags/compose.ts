@@ -1,4 +1,4 @@
-// These nodes have no Docker, so nothing starts. test/compose-files runs a project.
+// These nodes have no Docker, so nothing starts. test/system/compose runs a project.
 import { mkdirSync, writeFileSync } from "node:fs";
 
 import { expect } from "@jest/globals";

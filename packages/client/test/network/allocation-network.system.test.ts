@@ -34,7 +34,6 @@ import {
   removeTemporaryDirectories,
   temporaryDirectory,
 } from "../fixtures.js";
-import { freeNetworkNumber } from "../../../../test/support/ports.js";
 import { unlessMissing } from "../../../../test/support/prerequisite.js";
 
 afterEach(removeTemporaryDirectories);
@@ -197,8 +196,7 @@ withNamespaces("a group with no network but its own", () => {
 
   const withBridge = unlessMissing(found.attributes["steppe.bridge.missing"]);
   withBridge.test("leaves no rules, addresses and namespace where a plugin fails", async () => {
-    const number = await freeNetworkNumber();
-    const [name, subnet] = [`steppe-f${number}`, `10.212.${number}`];
+    const [name, subnet] = ["steppe-f", "10.212.1"];
     const list = bridgeList({ bridge_network_name: name, bridge_network_subnet: `${subnet}.0/24` });
     const directory = await temporaryDirectory();
     await writeFile(path.join(directory, "broken"), '#!/bin/sh\ncat >/dev/null; test "$CNI_COMMAND" = DEL');

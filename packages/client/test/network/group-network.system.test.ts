@@ -25,16 +25,15 @@ import {
 } from "../fixtures.js";
 import { findEngine, IMAGE } from "../../../drivers/test/docker/engine-socket.js";
 import { until } from "../../../../test/support/until.js";
-import { freeNetworkNumber, freePorts } from "../../../../test/support/ports.js";
+import { freePorts } from "../../../../test/support/ports.js";
 import { unlessMissing } from "../../../../test/support/prerequisite.js";
 
 const run = promisify(execFile);
 const found = await findEngine();
 const endpoint = "endpoint" in found ? found.endpoint : "";
-const number = await freeNetworkNumber();
-const bridge = `steppe-d${number}`;
+const bridge = "steppe-d";
 const networks = await findNodeNetworks(
-  { bridge_network_name: bridge, bridge_network_subnet: `10.214.${number}.0/24` },
+  { bridge_network_name: bridge, bridge_network_subnet: "10.214.1.0/24" },
   quietLogger,
 );
 const missing = "missing" in found ? found.missing : networks.attributes["steppe.bridge.missing"];

@@ -1,3 +1,4 @@
+// Tags: never-repeat
 import { describe, expect, test } from "@jest/globals";
 
 import { ToyCluster } from "./toy-cluster.js";

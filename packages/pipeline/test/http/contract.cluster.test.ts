@@ -1,3 +1,4 @@
+// Tags: guard
 import zlib from "node:zlib";
 
 import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";

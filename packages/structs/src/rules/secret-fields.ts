@@ -21,7 +21,7 @@ import { secret, str, struct } from "../schema/builders.js";
 import { childrenOf } from "../schema/redacted.js";
 import type { SchemaNode } from "../schema/schema-node.js";
 
-/** The stored objects with marks. `test/cluster/access/secret-fields.test.ts` fails for a field that this list misses. */
+/** The stored objects with marks. `test/cluster/access/secret-fields.test.ts` fails for a field not listed here. */
 const STORED: readonly SchemaNode[] = [
   AclTokenSchema,
   AuthMethodSchema,

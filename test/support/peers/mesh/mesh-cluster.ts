@@ -10,7 +10,7 @@ import type { Allocation, Job } from "@steppe/structs";
 import { findNodeNetworks } from "../../../../packages/client/src/network/node-networks.js";
 import { quietLogger } from "../../../../packages/client/test/fixtures.js";
 import { Processes } from "../../processes/processes.js";
-import { freeNetworkNumber, freePorts } from "../../ports.js";
+import { freePorts } from "../../ports.js";
 import { until } from "../../until.js";
 import { Target } from "../target.js";
 
@@ -19,10 +19,9 @@ export const missingBridge =
   attributes["steppe.bridge.missing"] ?? (existsSync("/usr/sbin/ip") ? undefined : "iproute2 is not installed");
 
 /** Runs of this test on one machine share its interfaces: each has names and addresses of its own. */
-const NUMBER = await freeNetworkNumber();
-const INTERFACE = `mesh${NUMBER}`;
+const INTERFACE = "mesh";
 const NODES = ["a", "b"];
-export const NODE_ADDRESS = `198.19.${NUMBER}.1`;
+export const NODE_ADDRESS = "198.19.1.1";
 
 const ip = (...args: string[]) => execFileSync("ip", args);
 
@@ -88,7 +87,7 @@ export async function startMeshCluster(more: { config?: object; client?: object 
   );
   for (const [at, name] of NODES.entries()) {
     const { file, config } = cluster.agent(name) as { file: string; config: { client: object } };
-    const bridge = { bridge_network_name: INTERFACE + name, bridge_network_subnet: `10.${217 + at}.${NUMBER}.0/24` };
+    const bridge = { bridge_network_name: INTERFACE + name, bridge_network_subnet: `10.${217 + at}.1.0/24` };
     const consul_api = { enabled: true, port: await freePorts(), dns: { port: await freePorts() } };
     writeFileSync(file, JSON.stringify({ ...config, consul_api, client: { ...config.client, ...bridge } }));
   }

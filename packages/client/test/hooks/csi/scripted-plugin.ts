@@ -11,7 +11,7 @@ type Request = Record<string, unknown> & { target_path: string };
 type Handler = (request: Request) => object | undefined | Promise<object | undefined>;
 
 /**
- * A plugin in the test's process that mounts nothing, so that it needs no root. test/csi has the tests with a driver
+ * A plugin in this process that mounts nothing, so that it needs no root. test/release/csi has tests with a driver
  * that does not share our definitions of the messages.
  */
 export class ScriptedPlugin {

@@ -2,7 +2,13 @@ import { expect, test } from "@jest/globals";
 import { evaluate, parseTemplate, PURE_FUNCTIONS } from "@steppe/template";
 import fc from "fast-check";
 
-import { actionOf, EXPRESSIONS, readRecording, SECRET_JSON, VALUES } from "../../../../../test/support/peers/vault-values.js";
+import {
+  actionOf,
+  EXPRESSIONS,
+  readRecording,
+  SECRET_JSON,
+  VALUES,
+} from "../../../../../test/support/peers/vault-values.js";
 import { exactData, exactJson } from "../../../src/hooks/vault/exact-numbers.js";
 import { secretValue } from "../../../src/hooks/vault/template-values.js";
 

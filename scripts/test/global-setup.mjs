@@ -1,3 +1,0 @@
-import { bundleSources } from "./bundles.mjs";
-
-export default (_globalConfig, { cacheDirectory }) => bundleSources(cacheDirectory);
