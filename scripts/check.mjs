@@ -2,11 +2,13 @@
 // `npm run check`: everything that is looked at before a change is taken. Files that changed since the last commit come
 // first. It goes on after a fault and lists all of them at the end. `npm run check -- format arrows` does only these
 // steps, and `npm run check -- changed` only the quick ones.
-import { spawn, spawnSync } from "node:child_process";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
 
 import { install, root } from "./prepare.mjs";
+import { listChanges } from "./test/changes.mjs";
 
 /** Those below `build` read what it has made. */
 const steps = {
@@ -33,11 +35,7 @@ const stepsForFiles = {
 };
 
 /** Lists the files that are new or changed since the last commit; none outside of a clone. */
-function listChangedFiles() {
-  return ["diff -z --name-only --diff-filter=d HEAD", "ls-files -z --others --exclude-standard"]
-    .flatMap((words) => spawnSync("git", words.split(" "), { cwd: root, encoding: "utf8" }).stdout?.split("\0"))
-    .filter(Boolean);
-}
+const listChangedFiles = () => listChanges("HEAD")?.files.filter((file) => existsSync(join(root, file))) ?? [];
 
 const wanted = process.argv.slice(2);
 const isWanted = (name) => wanted.length === 0 || wanted.includes(name);
