@@ -14,6 +14,7 @@ const PAUSE_MS = 38;
 /** The leader waits this many times its computing time before the next round, so large states cost 1% of a core. */
 const REST_FACTOR = 100;
 const RESTART_CHECK_MS = 1000;
+const RESEND_MS = 2000;
 
 interface Report {
   /** The server's UUID. */
@@ -56,18 +57,20 @@ interface ComparisonResult {
  * 3. Each server sends its checksums to the others. The response carries the receiver's if it has finished too, so of
  *    each pair the slower server completes the exchange.
  *
- * Only checksums of the same index are compared. A server that is too old, unreachable or busy with an earlier round
- * is left out, so none of these causes a false alarm.
+ * Only checksums of the same index are compared. A server that is too old, or that is unreachable or lags until the
+ * next round, is left out, so none of these causes a false alarm.
  */
 export class StateComparison {
   readonly #options: StateComparisonOptions;
   /** The UUIDs of the servers that differed at their last comparison. */
   readonly #differing = new Set<string>();
+  /** The UUIDs of the servers that `#own` has not reached. Links to a restarted server take a while to connect. */
+  readonly #unreached = new Set<string>();
   #own: Report | undefined;
   #comparedIndex = 0;
   #computing = false;
   #restUntilMs = 0;
-  #roundTimers: Timer[] = [];
+  #timers: Timer[] = [];
   /** The `followerRuns` at the start of the last round. */
   #comparedRuns: readonly string[] = [];
   #sliceTimer: Timer | undefined;
@@ -81,21 +84,24 @@ export class StateComparison {
     const { state, clock, intervalMs } = this.#options;
     this.#subscriptions = [
       state.subscribe((_changes, _index, command) => {
-        if (command !== "noop" || this.#computing) return;
+        if (command !== "noop") return;
+        // A restarted server applies the entries of earlier rounds first. The others keep only the newest checksums.
+        this.#sliceTimer?.clear();
         this.#computing = true;
         this.#scheduleSlice(state.checksumsInSteps(), state.appliedIndex, 0);
       }),
       state.onRestore(() => this.#reset()),
     ];
+    this.#timers = [clock.every(RESEND_MS, () => this.#sendToUnreached(), BACKGROUND)];
     if (intervalMs === 0) return;
-    this.#roundTimers = [
+    this.#timers.push(
       clock.every(intervalMs, () => this.#startRound(), BACKGROUND),
       clock.every(RESTART_CHECK_MS, () => this.#startRoundAfterRestart(), BACKGROUND),
-    ];
+    );
   }
 
   stop(): void {
-    for (const timer of this.#roundTimers.splice(0)) timer.clear();
+    for (const timer of this.#timers.splice(0)) timer.clear();
     for (const unsubscribe of this.#subscriptions.splice(0)) unsubscribe();
     this.#reset();
   }
@@ -134,9 +140,10 @@ export class StateComparison {
     if (!raft.isLeader() || raft.configuration().length < 2) return;
     if (this.#computing || clock.monotonicMs() < this.#restUntilMs) return;
     this.#comparedRuns = this.#options.followerRuns?.() ?? [];
-    raft
-      .propose(encodeCommand("noop", {}, commandVersion("noop")))
-      .catch((error: unknown) => logger.debug(`raft: cannot start a comparison of states: ${errorMessage(error)}`));
+    raft.propose(encodeCommand("noop", {}, commandVersion("noop"))).catch((error: unknown) => {
+      this.#comparedRuns = [];
+      logger.debug(`raft: cannot start a comparison of states: ${errorMessage(error)}`);
+    });
   }
 
   #scheduleSlice(steps: Generator<void, TableChecksums>, index: number, spentMs: number): void {
@@ -155,15 +162,25 @@ export class StateComparison {
   }
 
   #publish(own: Report): void {
-    const { raft, call, logger } = this.#options;
     this.#own = own;
+    for (const { id } of this.#options.raft.configuration()) if (id !== own.server) this.#unreached.add(id);
+    this.#sendToUnreached();
+  }
+
+  #sendToUnreached(): void {
+    const { raft, call, logger } = this.#options;
+    const own = this.#own;
+    if (own === undefined) return;
     for (const { id, name } of raft.configuration()) {
-      if (id === own.server) continue;
+      if (!this.#unreached.delete(id)) continue;
       call(raftIdOf(id), peerRequest(STATE_COMPARISON_PATH, own))
         .then(({ status, body }) => {
           if (status === 200 && typeof body === "string") this.#compare(JSON.parse(body) as Report);
         })
-        .catch((error: unknown) => logger.debug(`raft: cannot compare states with ${name}: ${errorMessage(error)}`));
+        .catch((error: unknown) => {
+          this.#unreached.add(id);
+          logger.debug(`raft: cannot compare states with ${name}: ${errorMessage(error)}`);
+        });
     }
   }
 

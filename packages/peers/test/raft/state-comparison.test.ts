@@ -12,7 +12,8 @@ function cluster() {
   const clock = new ManualClock();
   const members = ["a", "b", "c"].map((name) => ({ id: `${name.repeat(8)}-0000-4000-8000-000000000000`, name }));
   const call = async (peer, { body }) => {
-    const { comparison, isOld } = servers.find(({ id }) => raftIdOf(id) === peer);
+    const { comparison, isOld, isUnreachable } = servers.find(({ id }) => raftIdOf(id) === peer);
+    if (isUnreachable) throw new Error("not connected");
     return isOld ? { status: 404, headers: {}, body: "not found" } : comparison.respond(JSON.parse(body.toString()));
   };
   const servers = members.map(({ id, name }) => {
@@ -70,6 +71,27 @@ test("only the server that the majority differs from has diverged, until its sta
   write(3, 3, 3);
   await round();
   expect(results()).toEqual([agreeing(5), agreeing(5), agreeing(5)]);
+});
+
+test("a server that is still busy with an earlier round takes part in the newest", async () => {
+  const { servers, clock, write, results } = cluster();
+  write(1, 1, 2);
+  for (const applying of [servers.slice(0, 2), servers.slice(0, 2), [servers[2], servers[2]]]) {
+    for (const { state } of applying) state.run("noop", {});
+    await clock.pass(1000);
+  }
+  expect(results()[2]).toEqual({ index: 3, differingServers: ["a", "b"], diverged: true });
+});
+
+test("servers that connect only after a round compare its checksums then", async () => {
+  const { servers, clock, write, round, results } = cluster();
+  write(1, 1, 2);
+  servers[1].isUnreachable = true;
+  await round();
+  expect(results()[2].differingServers).toEqual(["a"]);
+  servers[1].isUnreachable = false;
+  await clock.pass(5000);
+  expect(results()[2]).toEqual({ index: 2, differingServers: ["a", "b"], diverged: true });
 });
 
 test("a leader that has diverged transfers leadership", async () => {
