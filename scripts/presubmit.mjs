@@ -8,7 +8,7 @@ import { root } from "./prepare.mjs";
 import { listChanges } from "./test/changes.mjs";
 import { estimateMinutes, readCosts } from "./test/costs.mjs";
 import { planPresubmit } from "./test/presubmit-plan.mjs";
-import { commandOf, listTestFiles, tierOf } from "./test/tiers.mjs";
+import { commandOf, inTiers, listTestFiles, tierOf } from "./test/tiers.mjs";
 
 const USAGE = `Usage: npm run presubmit -- [--since=COMMIT] [--list]
 
@@ -48,6 +48,6 @@ if (!list) {
   const isChecked = spawnSync(process.execPath, ["scripts/check.mjs"], { cwd: root, stdio: "inherit" }).status === 0;
   if (!isChecked) refuse("presubmit: the check has failed, so no test has run.");
   const { runTests } = await import("./test/run.mjs");
-  const quick = listTestFiles().filter((file) => tierOf(file) === "quick");
+  const quick = inTiers(listTestFiles(), "quick");
   process.exitCode = (await runTests([...quick, ...selected], { changedFiles: changes.files })) ? 0 : 1;
 }

@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 // A step of `npm run check`: every test file has a tier and an area, and the recorded costs fit the time of CI.
 import { BUDGET_MINUTES, COSTS_FILE, estimateMinutes, PART_MINUTES, readCosts } from "./costs.mjs";
-import { areaOf, commandOf, listAreas, listTestFiles, TAGS, tagsOf, tierOf, TIERS } from "./tiers.mjs";
+import { areaOf, commandOf, inTiers, listAreas, listTestFiles, TAGS, tagsOf, tierOf, TIERS } from "./tiers.mjs";
 
 const files = listTestFiles();
 const areas = listAreas();
@@ -25,7 +25,7 @@ const problems = files.flatMap((file) => {
   const problem = findProblem(file);
   return problem === undefined ? [] : [`${file} ${problem}`];
 });
-const inEveryRun = files.filter((file) => tierOf(file) === "cluster" || tierOf(file) === "system");
+const inEveryRun = inTiers(files, "cluster", "system");
 const minutes = estimateMinutes(inEveryRun, costs);
 if (minutes > BUDGET_MINUTES)
   problems.push(

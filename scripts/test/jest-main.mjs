@@ -3,6 +3,7 @@ import { writeFileSync } from "node:fs";
 import module from "node:module";
 import { join } from "node:path";
 
+import { GRACE_MS } from "../../test/support/leaks.mjs";
 import { root } from "../prepare.mjs";
 
 const outputDirectory = process.env.STEPPE_TEST_OUTPUT ?? "";
@@ -25,5 +26,7 @@ const assertions = entry?.testResults.map(({ ancestorTitles, title, status, fail
   failureMessages,
 }));
 writeFileSync(join(outputDirectory, "jest.json"), JSON.stringify({ assertions, message: entry?.failureMessage }));
-// The environment has reported any leak, which must not also keep this process alive.
-process.exit(results.success ? 0 : 1);
+// A leak is a failure, and must not also keep this process alive.
+if (!results.success) process.exit(1);
+// Work that no test has awaited may still be running. If an assertion in it fails, Node exits with 1.
+setTimeout(() => process.exit(), GRACE_MS).unref();

@@ -21,6 +21,8 @@ const NODE_FLAGS = [
 const QUICK_FLAGS = [
   // Helper threads would find no idle processor.
   "--single-threaded-gc",
+  // Most processes then end before their first full collection.
+  "--initial-old-space-size=512",
   // A later file needs the same functions of the bundle.
   "--no-flush-bytecode",
   // Most functions run too briefly to repay their optimization. Later versions lack this flag.
@@ -58,6 +60,7 @@ async function runProcess(files, options) {
   const [output = "", report, jest, microseconds] = ["output.txt", "files.json", "jest.json", "cpu-microseconds"]
     .map((name) => join(outputDirectory, name))
     .map((path) => (existsSync(path) ? readFileSync(path, "utf8") : ""));
+  killProcessesOf(...Object.values(directories));
   for (const directory of Object.values(directories)) await removeTemporaryDirectory(directory);
   await rm(outputDirectory, { recursive: true, force: true, maxRetries: 5 });
   const { cpuSeconds = 0, files: reports = {} } = JSON.parse(report || "{}");
@@ -74,7 +77,6 @@ function createTemporaryDirectory() {
 }
 
 async function removeTemporaryDirectory(directory) {
-  killProcessesOf(directory);
   unmountSecretsIn(directory);
   // A mount may show files of the machine, which must not be deleted with the directory.
   if (listMountsIn(directory).length > 0) return console.error(`${directory} stays, because it has a mount.`);

@@ -1,7 +1,7 @@
 // Chooses the slower tests of `npm run presubmit`.
 import { listAffectedTests } from "./changes.mjs";
 import { estimateMinutes } from "./costs.mjs";
-import { tagsOf, tierOf } from "./tiers.mjs";
+import { inTiers, tagsOf } from "./tiers.mjs";
 
 /** The time for the slower tests. With the check and `npm test`, that makes about 15 minutes. */
 const MINUTES = 6;
@@ -11,11 +11,10 @@ const MINUTES = 6;
  * those of CI's tiers before those of the release tier.
  */
 export function planPresubmit(changedFiles, testFiles, costs) {
-  const inTiers = (...tiers) => testFiles.filter((file) => tiers.includes(tierOf(file)));
-  const selected = inTiers("cluster", "system", "release").filter(
+  const selected = inTiers(testFiles, "cluster", "system", "release").filter(
     (file) => changedFiles.includes(file) || tagsOf(file).includes("guard"),
   );
-  const affected = [inTiers("cluster", "system"), inTiers("release")].flatMap((files) =>
+  const affected = [inTiers(testFiles, "cluster", "system"), inTiers(testFiles, "release")].flatMap((files) =>
     listAffectedTests(changedFiles, files),
   );
   const leftOut = [];

@@ -11,20 +11,19 @@ import { hasFailed, runJest } from "./jest-process.mjs";
 import { addInstalledProgramsToPath, canIsolate, findPackagedNode, SYSTEM_NOTICE, SYSTEM_TIERS } from "./machine.mjs";
 import { groupQuickFiles, orderSlowFiles, runGroups } from "./schedule.mjs";
 import { COST_HEADING, formatCost, mergeResults, summarize } from "./summary.mjs";
-import { commandOf, mayRepeat, tierOf } from "./tiers.mjs";
+import { commandOf, inTiers, mayRepeat, tierOf } from "./tiers.mjs";
 
 /** Tests often wait for timers and other processes, so one process more than processors pays. */
 const AT_ONCE = Math.min(availableParallelism() + 1, 12);
 
 /** The stages of a run. The cluster, system and release tiers are one, so that no processor waits for a tier's end. */
 function listStages(files, changedFiles) {
-  const inTiers = (...tiers) => files.filter((file) => tiers.includes(tierOf(file)));
-  const slow = orderSlowFiles(inTiers("cluster", "system", "release"), changedFiles, readCosts());
+  const slow = orderSlowFiles(inTiers(files, "cluster", "system", "release"), changedFiles, readCosts());
   return [
-    { groups: groupQuickFiles(inTiers("quick")), atOnce: AT_ONCE },
+    { groups: groupQuickFiles(inTiers(files, "quick")), atOnce: AT_ONCE },
     { groups: slow.map((file) => [file]), atOnce: AT_ONCE },
     // Limits on latency need an idle machine.
-    { groups: inTiers("soak").map((file) => [file]), atOnce: 1 },
+    { groups: inTiers(files, "soak").map((file) => [file]), atOnce: 1 },
   ].filter(({ groups }) => groups.length > 0);
 }
 
@@ -40,8 +39,8 @@ function prepareMachine(files) {
     process.env.STEPPE_TEST_SEED ??= String(randomInt(2 ** 30));
     console.log(`To repeat this search: STEPPE_TEST_SEED=${process.env.STEPPE_TEST_SEED} ${commandOf("soak")}\n`);
   }
-  const slowNode = tiers.every((tier) => tier === "quick") ? process.execPath : findPackagedNode();
-  return { slowNode, isolates: canIsolate() };
+  if (tiers.every((tier) => tier === "quick")) return { slowNode: process.execPath, isolates: false };
+  return { slowNode: findPackagedNode(), isolates: canIsolate() };
 }
 
 /** Returns the function that runs one group of files, and prints a line for each. */

@@ -4,7 +4,7 @@ import { relative, resolve } from "node:path";
 import { root } from "../prepare.mjs";
 import { headCommit } from "./changes.mjs";
 import { divideIntoParts, estimateMinutes, PART_MINUTES, SMALL_PART_MINUTES } from "./costs.mjs";
-import { commandOf, listTestFiles, tierOf } from "./tiers.mjs";
+import { commandOf, inTiers, listTestFiles, tierOf } from "./tiers.mjs";
 
 /** An error in the command line. Its message says what to do. */
 export class UsageError extends Error {}
@@ -28,7 +28,7 @@ function filterByPath(files, texts) {
 const describePart = (title, part, costs) =>
   [`${title}, about ${Math.ceil(estimateMinutes(part, costs))} min:`, ...part.map((file) => `  ${file}`)].join("\n");
 
-const releaseFiles = () => listTestFiles().filter((file) => tierOf(file) === "release");
+const releaseFiles = () => inTiers(listTestFiles(), "release");
 
 export function describeParts(costs) {
   const parts = divideIntoParts(releaseFiles(), costs, PART_MINUTES);
@@ -51,7 +51,7 @@ export function selectFiles({ tiers, paths, part }, costs) {
   if (part !== undefined && !tiers.includes("release"))
     throw new UsageError(`Only the release tier has parts: run ${commandOf("release")} -- --part=${part}`);
   const chosen = part === undefined ? undefined : choosePart(part, costs);
-  const isWanted = (file) =>
-    chosen && tierOf(file) === "release" ? chosen.files.includes(file) : tiers.includes(tierOf(file));
-  return { files: filterByPath(listTestFiles().filter(isWanted), paths), description: chosen?.description };
+  const isWanted = (file) => chosen === undefined || tierOf(file) !== "release" || chosen.files.includes(file);
+  const files = inTiers(listTestFiles(), ...tiers).filter(isWanted);
+  return { files: filterByPath(files, paths), description: chosen?.description };
 }

@@ -22,13 +22,19 @@ export function tierOf(file) {
   return bySuffix === undefined ? IN_TEST_TREE.exec(file)?.[1] : undefined;
 }
 
+export const inTiers = (files, ...tiers) => files.filter((file) => tiers.includes(tierOf(file)));
+
 /** The area of a file in `test/`. */
 export const areaOf = (file) => IN_TEST_TREE.exec(file)?.[2];
 
-export function listAreas() {
+/** The areas of docs/architecture.md, and the folders below `packages` that are divided by them. */
+export function readArchitecture() {
   const [, section = ""] = /## Areas\n(.*?)\n## /s.exec(readFileSync(join(root, "docs/architecture.md"), "utf8")) ?? [];
-  return [...[...section.matchAll(/^\| `([\w-]+)`/gm)].map(([, name]) => name), ...SHARED_AREAS];
+  const listMatches = (pattern) => [...section.matchAll(pattern)].map(([, text]) => text);
+  return { areas: listMatches(/^\| `([\w-]+)`/gm), dividedFolders: listMatches(/`(\w+\/src[\w/]*)`/g) };
 }
+
+export const listAreas = () => [...readArchitecture().areas, ...SHARED_AREAS];
 
 /** Lists every file that is named like a test, wherever it is. Examples for users are run by a test of their own. */
 export function listTestFiles(directory = "") {

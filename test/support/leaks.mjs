@@ -4,7 +4,7 @@ import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
 /** How long a socket that was closed, or a process that was killed, may take to disappear on a busy machine. */
-const GRACE_MS = 15_000;
+export const GRACE_MS = 15_000;
 
 /** The kinds of resource that keep a process alive, by Node's names. */
 const RESOURCES = {
@@ -28,21 +28,22 @@ export function countResources() {
 }
 
 /**
- * Lists the processes that belong to a directory: it is in their arguments, their environment or their working
- * directory. This also finds tasks, which are detached from their agent and get a clean environment.
+ * Lists the processes that belong to one of the directories: it is in their arguments, their environment or their
+ * working directory. This also finds tasks, which are detached from their agent and get a clean environment.
  */
-function listProcessesOf(directory) {
+function listProcessesOf(...directories) {
   return readdirSync("/proc")
     .filter((name) => /^\d+$/.test(name) && Number(name) !== process.pid)
     .flatMap((pid) => {
       try {
+        // Only for UTF-8 does Node read a file of unknown size without allocating large buffers.
         const [command, environment] = ["cmdline", "environ"].map((file) =>
-          readFileSync(`/proc/${pid}/${file}`, "latin1"),
+          readFileSync(`/proc/${pid}/${file}`, "utf8"),
         );
         // The script of an `exec` task names the machine's mounts to unmount them, including those of other tests.
         const ownWords = command.replaceAll(/^.*umount --lazy .*$/gm, "");
         const belongs = [ownWords, environment, readlinkSync(`/proc/${pid}/cwd`)].some((text) =>
-          text.includes(directory),
+          directories.some((directory) => text.includes(directory)),
         );
         return belongs ? [{ pid: Number(pid), command: command.replaceAll("\0", " ").trim().slice(0, 200) }] : [];
       } catch {
@@ -53,8 +54,8 @@ function listProcessesOf(directory) {
 }
 
 /** Returns how many processes it has found. */
-export function killProcessesOf(directory) {
-  const processes = listProcessesOf(directory);
+export function killProcessesOf(...directories) {
+  const processes = listProcessesOf(...directories);
   for (const { pid } of processes) {
     try {
       process.kill(pid, "SIGKILL");

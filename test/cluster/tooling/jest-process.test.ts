@@ -68,6 +68,17 @@ test("a pattern selects by the names of tests, not by their files, and a file wi
   expect(results["empty.ts"].tests).toMatchObject({ [WHOLE_FILE]: failedWith("no test") });
 });
 
+test.each([
+  ["a timer", "setTimeout(resolve, 200)"],
+  ["work in another thread", 'pbkdf2("a", "b", 1e6, 64, "sha512", resolve)'],
+])("an assertion that the last test does not await fails after %s", async (_, work) => {
+  const results = await run({
+    "late.ts": `import { pbkdf2 } from "node:crypto";
+      test("ends early", () => void expect(new Promise((resolve) => ${work})).resolves.toBe("too late"));`,
+  });
+  expect(Object.values(results["late.ts"].tests)).toContainEqual(expect.objectContaining(failedWith("too late")));
+});
+
 test("a process that crashes fails its files, without a second attempt", async () => {
   const results = await run({ "crash.ts": 'test("crashes", () => void process.kill(process.pid, "SIGKILL"));' });
   expect(results["crash.ts"].tests).toMatchObject({ [WHOLE_FILE]: { ...failedWith("SIGKILL"), isFinal: true } });

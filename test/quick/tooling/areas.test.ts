@@ -1,12 +1,12 @@
-import { readdirSync, readFileSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { join } from "node:path";
 
 import { expect, test } from "@jest/globals";
 
+import { readArchitecture } from "../../../scripts/test/tiers.mjs";
+
 const ROOT = join(import.meta.dirname, "../../..");
-const section = /## Areas\n(.*?)\n## /s.exec(readFileSync(join(ROOT, "docs/architecture.md"), "utf8"))![1]!;
-const areas = [...section.matchAll(/^\| `([\w-]+)`/gm)].map(([, name]) => name!);
-const dividedFolders = [...section.matchAll(/`(\w+\/src[\w/]*)`/g)].map(([, path]) => path!);
+const { areas, dividedFolders } = readArchitecture();
 const entries = dividedFolders.flatMap((folder) =>
   readdirSync(join(ROOT, "packages", folder), { withFileTypes: true }).map((entry) => ({ folder, entry })),
 );
