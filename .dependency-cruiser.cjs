@@ -29,7 +29,7 @@ const MAY_IMPORT = {
   controller: "drivers shared structs state api pipeline access server-context leader",
   consul: "shared structs state api hcl probes peers pipeline access server-context leader backup",
   agent:
-    "shared raft-ts storage structs state scheduler api linux drivers client hcl peers pipeline access server-context leader nomad consul controller template ui backup",
+    "shared raft-ts storage structs state scheduler api linux drivers client hcl peers pipeline probes access server-context leader nomad consul controller template ui backup",
   testing: "agent api structs shared",
   migrate: "shared structs",
   cli: "api agent controller peers shared structs hcl job compose template migrate job-logs",

@@ -6,6 +6,12 @@ export const CONSUL_API_VERSION = "1.20.0";
 /** The liveness check that the leader maintains for every node. */
 export const SERF_HEALTH = "serfHealth";
 
+/**
+ * The output of that check for a silent node. The stored check still passes, because a critical one ends sessions,
+ * which cannot be undone.
+ */
+export const SILENT_OUTPUT = "Agent is silent";
+
 /** The IDs of the checks that stand for maintenance mode. The prefix is followed by the service's ID. */
 export const NODE_MAINTENANCE = "_node_maintenance";
 export const SERVICE_MAINTENANCE_PREFIX = "_service_maintenance:";

@@ -24,12 +24,14 @@ import type { LeaderLoop, LoopStatus } from "./loops/leader-loop.js";
 import { LoopRunner } from "./loops/loop-runner.js";
 import { DisconnectedNodes } from "./nodes/disconnected-nodes.js";
 import { Drainer } from "./nodes/drainer.js";
-import { Heartbeats } from "./nodes/heartbeats.js";
+import { Heartbeats, type MachineProbe } from "./nodes/heartbeats.js";
 import { LostServices } from "./services/lost-services.js";
 import { VariableLocks } from "./variables/variable-locks.js";
 
 export interface LeaderOptions {
-  readonly failoverHeartbeatTTLMs?: number;
+  readonly failoverHeartbeatTTLMs?: number | undefined;
+  /** Without it, only the missing heartbeats show that a machine has died. */
+  readonly machines?: MachineProbe;
   readonly garbage?: Partial<GarbageThresholds & { intervalMs: number }>;
   /** Remembers runs and events. It needs more of the context than the other loops. */
   readonly history?: JobHistory;
@@ -80,11 +82,9 @@ export class LeaderLoops {
     this.#dryRuns = new DryRuns(context, this.#usages, (key) => this.#willBeEvaluated(key));
     this.blocked = new BlockedEvaluations(context, this.broker, this.#pending, this.#dryRuns, this.#usages);
     this.#stranded = new StrandedAllocations(context, this.#dryRuns);
-    this.heartbeats = new Heartbeats(
-      context,
-      options.failoverHeartbeatTTLMs === undefined ? {} : { failoverTTLMs: options.failoverHeartbeatTTLMs },
-    );
-    this.deploymentWatcher = new DeploymentWatcher(context, this.#dryRuns);
+    const { failoverHeartbeatTTLMs: failoverTTLMs, machines } = options;
+    this.heartbeats = new Heartbeats(context, { failoverTTLMs, machines });
+    this.deploymentWatcher = new DeploymentWatcher(context, this.#dryRuns, this.heartbeats);
     this.drainer = new Drainer(context, this.applier, turns);
     this.periodic = new PeriodicDispatcher(context);
     this.garbageCollector = new GarbageCollector(context, options.garbage, options.history);

@@ -204,7 +204,7 @@ describe("nodes", () => {
     const clock = new ManualClock();
     leader = new TestLeader(clock);
     const [heard, silent] = [leader.addNode(), leader.addNode()];
-    loops = new LeaderLoops(leader);
+    loops = new LeaderLoops(leader, { failoverHeartbeatTTLMs: 300_000 });
     loops.start();
     loops.heartbeats.beat(heard.ID);
     clock.advance(40_000);

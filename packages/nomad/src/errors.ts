@@ -129,6 +129,8 @@ export const errors = defineErrors({
   nodeMissing: { message: "missing node for client registration", status: 400 },
   nodeFieldMissing: { message: "missing {field} for client registration", status: 400 },
   nodeIDMismatch: { message: "Node ID does not match the path", status: 400 },
+  // A node agent of any release registers again after a 404.
+  nodeMustRegister: { message: "the node is down, and must register again", status: 404 },
   invalidNodeStatus: { message: "invalid status for node", status: 400 },
   evaluationNotFound: { message: "eval not found", status: 404 },
   whatIf: { message: "what_if is not a change that can be tried: {reason}", status: 400 },

@@ -4,10 +4,11 @@ import {
   type Allocation,
   dependenciesOf,
   findGroup,
+  isSilentNode,
+  isUnreachableNode,
   type Job,
   JobType,
   nameIndex,
-  NodeStatus,
   PresentHealth,
   RollingRestartStatus,
   terminalStatus,
@@ -33,13 +34,13 @@ export function availability(alloc: Allocation, trialIndex = alloc.Job.JobModify
 }
 
 /**
- * Whether a running allocation's node has gone silent. Its row says that it serves until the job's next evaluation,
- * which can wait behind many others.
+ * Whether a running allocation's node is silent or down. Its row says that it serves until the node is down and the
+ * job has been evaluated, which can wait behind many other evaluations.
  */
 function isSilent(view: Pick<ReadView, "get">, { ClientStatus, NodeID }: Allocation): boolean {
   if (ClientStatus !== AllocClientStatus.running) return false;
-  const status = view.get("nodes", NodeID)?.Status ?? NodeStatus.down;
-  return status === NodeStatus.down || status === NodeStatus.disconnected;
+  const node = view.get("nodes", NodeID);
+  return !node || isSilentNode(node) || isUnreachableNode(node);
 }
 
 /** Whether something may be started or stopped on the grounds that this allocation serves. */

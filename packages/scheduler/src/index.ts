@@ -37,3 +37,4 @@ export { missingFeatures } from "./nodes/missing-features.js";
 export { CSIUsage } from "./nodes/csi.js";
 export { type IdAndTime, newEvaluation, nextEvaluation } from "./new-evaluation.js";
 export { isFullyRunning, pendingTasks } from "./pending-tasks.js";
+export { keptByReturningNode, lostWithNode } from "./returning-node.js";

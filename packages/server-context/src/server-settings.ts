@@ -76,11 +76,15 @@ export const SERVER_SETTINGS = block({
   redundancy_zone: unused("text", ALL_VOTE),
   non_voting_server: unused("toggle", ALL_VOTE),
   heartbeat_grace: duration("10s", "How late a heartbeat may be before the node counts as down"),
-  min_heartbeat_ttl: duration("10s", "The shortest time between a node's heartbeats"),
+  min_heartbeat_ttl: duration("10s", "The least time that a node gets for its next heartbeat"),
   max_heartbeats_per_second: decimal(50, "The most heartbeats a second from all nodes", {
     exclusiveMinimum: 0,
   }),
-  failover_heartbeat_ttl: duration("5m", "How long nodes have to report to a new leader"),
+  failover_heartbeat_ttl: duration(
+    undefined,
+    "How long nodes have to report to a new leader, and how much longer the leader waits while most nodes are silent",
+    { otherwise: "[by the number of nodes](../operating/nodes.md#when-a-node-loses-its-connection)" },
+  ),
   cluster_network_range: text(
     "10.232.0.0/14",
     "The addresses of [the cluster network](../running-jobs/cluster-network.md#addresses): a private range of at least /20",

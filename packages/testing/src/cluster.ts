@@ -79,6 +79,8 @@ function serverFiles(count: number, ports: readonly number[]): ConfigurationFile
       server_join: { retry_join: join },
       // A long TTL lets the test clock advance in large steps between heartbeats.
       min_heartbeat_ttl: "30s",
+      // Stopped nodes are lost within two minutes, even if they are most of the nodes.
+      failover_heartbeat_ttl: "40s",
     },
   }));
 }

@@ -19,7 +19,6 @@ const CALLS = "/root/calls.jsonl";
 /** The first certificate is due for renewal while the releases run. */
 const FIRST_LIFETIME_SECONDS = 150;
 const LIFETIME_SECONDS = 90 * 86_400;
-const FAILOVER = IS_SOAK ? 'server {\n  failover_heartbeat_ttl = "1m"\n}\n' : "";
 
 interface Call {
   readonly address: string;
@@ -112,7 +111,7 @@ unlessMissing(missingForMachines ?? missingForImages).describe("a Compose file o
   beforeAll(async () => {
     cluster = await ProductionCluster.start({
       setup: "commands",
-      configuration: HEARTBEAT_GRACE + PATIENT_RAFT + FAILOVER,
+      configuration: HEARTBEAT_GRACE + PATIENT_RAFT,
     });
     await installGuideImages(cluster.servers, ["postgres", "caddy", "shop"]);
     await installGuideImages([cluster.desk], ["pebble"]);
@@ -195,7 +194,7 @@ unlessMissing(missingForMachines ?? missingForImages).describe("a Compose file o
     }
     await machine.powerOff();
     await cluster.leader(living());
-    // A new leader gives the nodes minutes to report, so only the soak tier waits for the replacement.
+    // `HEARTBEAT_GRACE` delays the replacement by minutes, so only the soak tier waits for it.
     if (IS_SOAK) await waitForVersion(2);
     await expectNoFailedCall("killed leader");
   });

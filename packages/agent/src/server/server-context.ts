@@ -32,6 +32,7 @@ import type { AgentParts } from "../parts.js";
 
 import type { ServerConfiguration } from "../configuration/index.js";
 
+import { machineProbe } from "./machine-probe.js";
 import { makeAgentOperations } from "./operations.js";
 import { clientHealth, clientStatistics } from "../node/client-report.js";
 import { describeConfiguration } from "../apis/description.js";
@@ -167,6 +168,7 @@ function makeLoops(
   return new LeaderLoops(context, {
     pacesRounds: true,
     failoverHeartbeatTTLMs: server.failover_heartbeat_ttl,
+    machines: machineProbe(membership),
     history: new JobHistory(context),
     more: [
       new KeyringManager(context),

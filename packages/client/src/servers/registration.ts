@@ -82,6 +82,7 @@ export class Registration {
   #eligibility: string | undefined;
   #lastContactMs: number | undefined;
   #ttlMs = DEFAULT_TTL_MS;
+  #intervalMs: number | undefined;
   #rebalancedMs: number | undefined;
   #markReady: () => void = () => undefined;
   #listeners: Partial<RegistrationListeners> = {};
@@ -180,7 +181,7 @@ export class Registration {
       this.#rebalance();
       if (this.#awaitsClusterId) return Math.min(CLUSTER_ID_WAIT_MS, this.#ttlMs * 0.4);
       // Two attempts fit into each TTL, and the jitter spreads out nodes that started together.
-      const betweenMs = this.#ttlMs * (0.4 + 0.1 * this.#random.next());
+      const betweenMs = this.#intervalMs ?? this.#ttlMs * (0.4 + 0.1 * this.#random.next());
       // Count from the response, because saving the identity since then may have taken long.
       return Math.max(0, betweenMs - (this.lastContactMs ?? 0));
     } catch (error) {
@@ -249,6 +250,7 @@ export class Registration {
   async #accept(response: NodeContactResponse): Promise<void> {
     this.#lastContactMs = this.#clock.monotonicMs();
     if (response.HeartbeatTTL > 0) this.#ttlMs = response.HeartbeatTTL / NS_PER_MS;
+    this.#intervalMs = response.HeartbeatInterval ? response.HeartbeatInterval / NS_PER_MS : undefined;
     this.#eligibility = response.SchedulingEligibility;
     this.#missedIndex = response.LastMissedHeartbeatIndex ?? this.#missedIndex;
     this.#pool.announce(response.Servers);

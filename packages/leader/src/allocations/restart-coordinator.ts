@@ -8,6 +8,7 @@ import {
   type Evaluation,
   type Job,
   JobType,
+  isSilentNode,
   nodeReady,
   RollingRestartStatus,
   terminalStatus,
@@ -68,7 +69,7 @@ export class RestartCoordinator implements Reconciler {
         const key = jobKey(change.before.Namespace, change.before.JobID);
         if (this.#provenGroupsByJob.has(key)) queue.enqueue(key);
       }
-      if (change.table === "nodes" && (stopsBeingReady(change) || change.before?.Status !== change.after?.Status))
+      if (change.table === "nodes" && (stopsBeingReady(change) || changesStatus(change)))
         for (const key of this.#provenGroupsByJob.keys()) queue.enqueue(key);
       if (change.table !== "allocations" || change.after === undefined) continue;
       const { before, after } = change;
@@ -171,6 +172,9 @@ function becameHealthy(before: Allocation | undefined, after: Allocation): boole
 /** A system job does not wait for its allocation on a node that is no longer ready. */
 const stopsBeingReady = ({ before, after }: Change<"nodes">): boolean =>
   before !== undefined && nodeReady(before) && !(after && nodeReady(after));
+
+const changesStatus = ({ before, after }: Change<"nodes">): boolean =>
+  before?.Status !== after?.Status || isSilentNode(before) !== isSilentNode(after);
 
 const isPendingForSystemJob = ({ Type, Status }: Evaluation): boolean =>
   Type === JobType.system && Status === EvalStatus.pending;

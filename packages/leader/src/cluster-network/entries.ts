@@ -11,6 +11,8 @@ import {
   type GroupEntry,
   isParameterized,
   isPeriodic,
+  isSilentNode,
+  isUnreachableNode,
   type Job,
   type NamespaceEntry,
   NETWORK_ATTRIBUTES,
@@ -18,6 +20,7 @@ import {
   type NodeEntry,
   NodeStatus,
   parseRange,
+  shownNodeStatus,
   SHUTDOWN_DELAY_EVENT,
   terminalStatus,
 } from "@steppe/structs";
@@ -47,34 +50,52 @@ export function namespaceEntries(view: ReadView, Namespace: string): NamespaceEn
 /** The groups of the job, and those of its earlier versions that still have allocations. */
 export function groupEntries(view: ReadView, Namespace: string, JobID: string): GroupEntry[] {
   const job = view.get("jobs", jobKey(Namespace, JobID));
-  const live = view
+  // Clients can still have connections to a lost allocation.
+  const liveOrLost = view
     .byIndex("allocations", "byJob", jobKey(Namespace, JobID))
-    .filter((alloc) => !clientTerminal(alloc) && isInClusterNetwork(alloc));
-  const byGroup = groupBy(live, ({ TaskGroup }) => TaskGroup);
+    .filter((alloc) => !clientTerminal(alloc) || alloc.ClientStatus === AllocClientStatus.lost)
+    .filter(isInClusterNetwork);
+  const live = liveOrLost.filter((alloc) => !clientTerminal(alloc));
+  const byGroup = groupBy(liveOrLost, ({ TaskGroup }) => TaskGroup);
   // A parent never runs. Its children can queue and stay by the thousand, so they hold addresses only while they run.
   const holdsAddresses = job && (job.ParentID ? live.length > 0 : !isPeriodic(job) && !isParameterized(job));
   const declared = holdsAddresses ? job.TaskGroups.filter(clusterNetworkOf) : [];
   const aliases = new Map(declared.map((group) => [group.Name, clusterNetworkOf(group)?.Aliases ?? []]));
   const JobIndex = live.reduce((newest, { Job }) => Math.max(newest, Job.JobModifyIndex), job?.JobModifyIndex ?? 0);
-  return [...new Set([...aliases.keys(), ...byGroup.keys()])].map((TaskGroup) => ({
+  return [...new Set([...aliases.keys(), ...live.map(({ TaskGroup }) => TaskGroup)])].map((TaskGroup) => ({
     Kind: "group",
     Namespace,
     JobID,
     TaskGroup,
     JobIndex,
     Aliases: aliases.get(TaskGroup) ?? [],
-    Targets: targetsOf(view, byGroup.get(TaskGroup) ?? []),
+    ...allTargetsOf(view, byGroup.get(TaskGroup) ?? []),
     Assigned: "",
   }));
 }
 
+function allTargetsOf(view: ReadView, allocs: readonly Allocation[]): Pick<GroupEntry, "Targets" | "SilentTargets"> {
+  const Targets = targetsOf(view, allocs);
+  const isAway = ({ NodeID }: Allocation): boolean => {
+    const node = view.get("nodes", NodeID);
+    return node !== undefined && (isSilentNode(node) || isUnreachableNode(node));
+  };
+  const silent = allocs
+    .filter(isAway)
+    .map(addressOf)
+    .filter((address) => isAddress(address) && !Targets.includes(address));
+  if (Targets.length === 0 || silent.length === 0) return { Targets };
+  return { Targets, SilentTargets: silent.sort().slice(0, TARGETS_MAX) };
+}
+
 /**
  * The instances that serve. Without any, those that run: a service may call itself before its checks pass. Without any
- * again, those on disconnected nodes, where perhaps only the agent is away.
+ * again, those on silent or disconnected nodes, where perhaps only the agent is away.
  */
 function targetsOf(view: ReadView, allocs: readonly Allocation[]): string[] {
   const staying = allocs.filter((alloc) => isAddress(addressOf(alloc)) && !terminalStatus(alloc));
-  const nodeStatus = ({ NodeID }: Allocation): string => view.get("nodes", NodeID)?.Status ?? NodeStatus.down;
+  const nodeStatus = ({ NodeID }: Allocation): string =>
+    shownNodeStatus(view.get("nodes", NodeID) ?? { Status: NodeStatus.down });
   const preferences = [
     (alloc: Allocation) => isKnownToServe(view, alloc, Infinity),
     (alloc: Allocation) => alloc.ClientStatus === AllocClientStatus.running && nodeStatus(alloc) === NodeStatus.ready,

@@ -4,6 +4,7 @@ import { requiredLogVersion } from "@steppe/peers";
 import { assignmentKey, type Change, type PayloadOf, type ReadView } from "@steppe/state";
 import {
   CLUSTER_NETWORK_LOG_VERSION,
+  isSilentNode,
   type NetworkEntry,
   NETWORK_KEYS,
   networkKey,
@@ -83,7 +84,7 @@ export class ClusterNetworkLoop implements Reconciler {
 
   #observeNode({ key, before, after }: Change<"nodes">, queue: LoopQueue): void {
     queue.enqueue(NETWORK_KEYS.node(key));
-    if (before?.Status === after?.Status) return;
+    if (before?.Status === after?.Status && isSilentNode(before) === isSilentNode(after)) return;
     for (const alloc of this.#context.state.byIndex("allocations", "byNode", key))
       if (isInClusterNetwork(alloc)) queue.enqueue(NETWORK_KEYS.groups(alloc.Namespace, alloc.JobID));
   }
@@ -118,7 +119,8 @@ export class ClusterNetworkLoop implements Reconciler {
         const row = stored.get(networkKey(entry));
         stored.delete(networkKey(entry));
         if (entry.Assigned === "") this.#waiting.add(key);
-        if (!isDeepStrictEqual({ ...row, ...entry }, { ...row })) update.entries.push(entry);
+        const indexes = { CreateIndex: 0, ModifyIndex: 0 };
+        if (!isDeepStrictEqual({ ...entry, ...indexes }, { ...row, ...indexes })) update.entries.push(entry);
       }
       for (const obsolete of stored.keys()) update.deletedKeys.push(obsolete);
     }

@@ -1,4 +1,3 @@
-import { restoredAt } from "@steppe/peers";
 import { MonotonicDeadline, NS_PER_MS, timestampNs } from "@steppe/shared";
 import { type Change, jobKey } from "@steppe/state";
 import {
@@ -11,6 +10,7 @@ import {
 import type { DryRuns } from "../evaluations/dry-runs.js";
 import type { LeaderContext } from "../loops/leader-context.js";
 import { type FullPass, type LoopQueue, type LoopRun, type Pace, type Reconciler, TICK } from "../loops/leader-loop.js";
+import type { Heartbeats } from "../nodes/heartbeats.js";
 import {
   changesBudget,
   deploymentEvaluation,
@@ -51,11 +51,13 @@ export class DeploymentWatcher implements Reconciler {
   };
   readonly fullPass: FullPass = { keys: () => [...this.#active.keys()], hasWork: (id) => this.#couldAdvance(id) };
   readonly #dryRuns: DryRuns;
+  readonly #heartbeats: Pick<Heartbeats, "isInDoubt">;
   readonly #context: LeaderContext;
   /** The progress deadlines of each active deployment, by group. */
   readonly #active = new Map<string, ReadonlyMap<string, Progress>>();
 
-  constructor(context: LeaderContext, dryRuns: DryRuns) {
+  constructor(context: LeaderContext, dryRuns: DryRuns, heartbeats: Pick<Heartbeats, "isInDoubt">) {
+    this.#heartbeats = heartbeats;
     this.#dryRuns = dryRuns;
     this.#context = context;
   }
@@ -68,8 +70,8 @@ export class DeploymentWatcher implements Reconciler {
     const { state, clock } = this.#context;
     for (const deployment of state.scan("deployments")) {
       if (!deploymentActive(deployment)) continue;
-      // The nodes have yet to report what has happened since the snapshot, so a restore counts as a setback.
-      this.#track(deployment, deployment.ModifyIndex <= restoredAt(state) ? clock.monotonicMs() : -Infinity);
+      // Nothing records how long the deployment could not advance, so an election or a restore counts as a setback.
+      this.#track(deployment, clock.monotonicMs());
       // The previous leader may not have acted on the latest health reports, or on those of an older version's copies.
       if (deployment.JobVersion > 0 || Object.values(deployment.TaskGroups).some(hasVerdicts))
         queue.enqueue(deployment.ID);
@@ -175,7 +177,8 @@ export class DeploymentWatcher implements Reconciler {
     let overdue = false;
     for (const [name, progress] of groups) {
       const allowedMs = (deployment.TaskGroups[name]?.ProgressDeadline ?? 0) / NS_PER_MS;
-      if (!behind.includes(name)) progress.onTrackMs = nowMs;
+      // Nodes that cannot reach the servers cannot report their progress.
+      if (!behind.includes(name) || this.#heartbeats.isInDoubt()) progress.onTrackMs = nowMs;
       else overdue ||= progress.deadline.hasPassed && nowMs - progress.onTrackMs >= allowedMs;
     }
     return overdue ? behind : [];

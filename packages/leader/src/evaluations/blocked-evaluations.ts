@@ -10,6 +10,7 @@ import {
   hasShrunk,
   HostVolumeState,
   type Node,
+  isSilentNode,
   nodeReady,
   QUEUED,
 } from "@steppe/structs";
@@ -286,7 +287,8 @@ export class BlockedEvaluations implements Reconciler {
     if (plugins.some((id) => pluginStateOn(before, id) !== pluginStateOn(after, id)))
       this.#capacityGained(ANY_CLASS, index);
     // Its allocations serve again, even if no evaluation has changed their rows meanwhile.
-    if (after && before?.Status !== after.Status && this.#dependents.size > 0)
+    const hasNewStatus = before?.Status !== after?.Status || isSilentNode(before) !== isSilentNode(after);
+    if (after && hasNewStatus && this.#dependents.size > 0)
       for (const { Namespace, JobID } of this.#context.state.byIndex("allocations", "byNode", after.ID))
         this.#jobProgressed(jobKey(Namespace, JobID));
     if (!after || !nodeReady(after)) return;

@@ -6,6 +6,7 @@ import {
   domainsOf,
   INGRESS_JOB,
   type Job,
+  passesChecks,
   type ServiceRegistration,
   terminalStatus,
 } from "@steppe/structs";
@@ -27,7 +28,7 @@ const RANKS = ["serving", "canary", "unconfirmed"] as const;
 function rankOf(view: ReadView, { AllocID, Checks }: ServiceRegistration): (typeof RANKS)[number] | undefined {
   const alloc = view.get("allocations", AllocID);
   if (!alloc || availability(alloc, Infinity) === "down") return undefined;
-  if (Checks?.some(({ Status }) => Status !== "passing" && Status !== "warning")) return undefined;
+  if (!passesChecks({ Checks })) return undefined;
   if (!isKnownToServe(view, alloc, Infinity)) return "unconfirmed";
   return alloc.DeploymentStatus?.Canary === true ? "canary" : "serving";
 }

@@ -8,6 +8,8 @@ import { requiredLogVersion } from "./log-versions.js";
  * relied on only while it is a member of the region, and so limits what the log contains.
  */
 const FORMAT_3_LOG_VERSION = 6;
+/** The first log version that 0.2.0 does not know. */
+const FORMAT_4_LOG_VERSION = 8;
 
 /**
  * Raises the data directory's format as soon as the state shows that all servers of the region have been upgraded.
@@ -19,7 +21,8 @@ export async function keepFormatCurrent(
   onFatal: (error: Error) => void,
 ): Promise<() => void> {
   const check = async (): Promise<void> => {
-    if (requiredLogVersion(state) >= FORMAT_3_LOG_VERSION) await directory.raiseFormat(3);
+    const version = requiredLogVersion(state);
+    if (version >= FORMAT_3_LOG_VERSION) await directory.raiseFormat(version >= FORMAT_4_LOG_VERSION ? 4 : 3);
   };
   await check();
   const checkInBackground = (): void => void check().catch(onFatal);

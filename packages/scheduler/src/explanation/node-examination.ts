@@ -1,5 +1,13 @@
 import type { Random } from "@steppe/shared";
-import { type Constraint, type Job, type Node, NODE_POOL_DEFAULT, NodeEligibility, NodeStatus } from "@steppe/structs";
+import {
+  type Constraint,
+  type Job,
+  type Node,
+  NODE_POOL_DEFAULT,
+  NodeEligibility,
+  NodeStatus,
+  shownNodeStatus,
+} from "@steppe/structs";
 import { resolveTarget } from "../nodes/constraints.js";
 import { inDatacenters, inPool } from "../nodes/node-set.js";
 import type { GroupPlacer } from "../placement/placer.js";
@@ -61,8 +69,9 @@ export function obstaclesOn(
     const Wanted = datacenters.join(", ");
     obstacles.push({ Stage: "datacenter", Reason: `datacenter is not ${Wanted}`, Wanted, Actual: node.Datacenter });
   }
-  if (node.Status !== NodeStatus.ready)
-    obstacles.push({ Stage: "status", Reason: "node is not ready", Wanted: NodeStatus.ready, Actual: node.Status });
+  const status = shownNodeStatus(node);
+  if (status !== NodeStatus.ready)
+    obstacles.push({ Stage: "status", Reason: "node is not ready", Wanted: NodeStatus.ready, Actual: status });
   if (node.DrainStrategy) obstacles.push({ Stage: "eligibility", Reason: "node is draining" });
   else if (node.SchedulingEligibility !== NodeEligibility.eligible)
     obstacles.push({ Stage: "eligibility", Reason: "node is not eligible for scheduling" });

@@ -2,6 +2,7 @@ import type { ReadView } from "@steppe/state";
 import {
   type Allocation,
   findGroup,
+  isSilentNode,
   nameIndex,
   type Node,
   NodeStatus,
@@ -41,7 +42,8 @@ export function planFits(
   if (!node) return { ok: false, reason: "node does not exist" };
   const added = proposed.filter((alloc) => view.get("allocations", alloc.ID) === undefined);
   const fresh = added.length > 0;
-  if (fresh && node.Status !== NodeStatus.ready) return { ok: false, reason: "node is not ready for placements" };
+  if (fresh && (node.Status !== NodeStatus.ready || isSilentNode(node)))
+    return { ok: false, reason: "node is not ready for placements" };
   if (fresh && (node.SchedulingEligibility !== "eligible" || node.DrainStrategy))
     return { ok: false, reason: "node is not eligible" };
   if (fresh && node.ModifyIndex > (inFlight.snapshotIndex ?? Infinity)) {

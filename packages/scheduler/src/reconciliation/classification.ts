@@ -132,9 +132,14 @@ export function* classifyAllocations(
     }
   }
   for (const alloc of [...lists.disconnecting, ...lists.unknown])
-    if (!isDue(replaceDisconnectedAtMs(alloc, scope.nowMs), scope.nowMs)) lists.awaited.add(alloc);
+    if (awaitsReport(alloc) || !isDue(replaceDisconnectedAtMs(alloc, scope.nowMs), scope.nowMs))
+      lists.awaited.add(alloc);
   return lists;
 }
+
+/** Whether a returning node has kept this lost allocation, and has yet to report what has become of it. */
+const awaitsReport = (alloc: Allocation): boolean =>
+  alloc.ClientStatus === AllocClientStatus.unknown && !survivesDisconnect(alloc);
 
 const isDisplaced = (alloc: Allocation): boolean =>
   serverTerminal(alloc) &&
@@ -183,6 +188,7 @@ function classifyLive(lists: ClassifiedAllocations, alloc: Allocation, view: Rea
   const disconnected = status === NodeStatus.down || status === NodeStatus.disconnected;
   const unknown = alloc.ClientStatus === AllocClientStatus.unknown;
   if (status === undefined || (unknown && Math.floor(lostAtMs(alloc, nowMs)) <= nowMs)) lists.lost.push(alloc);
+  else if (disconnected && awaitsReport(alloc)) lists.lost.push(alloc);
   else if (unknown) lists.unknown.push(alloc);
   else if (disconnected) classifyDisconnected(lists, alloc, status, nowMs);
   else if (statusSinceMs(alloc, AllocClientStatus.unknown) !== undefined) lists.reconnecting.push(alloc);

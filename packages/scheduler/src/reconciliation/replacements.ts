@@ -1,6 +1,7 @@
 import {
   findGroup,
   groupVolumeUses,
+  isSilentNode,
   type Job,
   keepsDisk,
   nameIndex,
@@ -61,6 +62,10 @@ function* placeOne(
 ): Generator<void, void> {
   const { name, previous, cause, job = newest } = placement;
   const group = job === newest ? newestGroup : (findGroup(job, newestGroup.Name) ?? newestGroup);
+  if (waitsForSilentNode(run, group, placement)) {
+    run.queued[group.Name] = (run.queued[group.Name] ?? 0) + 1;
+    return;
+  }
   const transition = cause === "migrate" ? previous?.DesiredTransition : undefined;
   const startsFirst = transition?.StartFirst ?? false;
   const targetNodeID = transition?.MoveTo ?? "";
@@ -141,6 +146,15 @@ function trackerOf(placement: Placement, group: TaskGroup, nowMs: number) {
   if (!previous || cause === "update") return null;
   if (reschedules(placement)) return nextTracker(previous, group.ReschedulePolicy, nowMs);
   return previous.RescheduleTracker ?? null;
+}
+
+/**
+ * A replacement elsewhere would start without the disk of a node that may respond again in a moment. The job is
+ * evaluated when the node does, or is down.
+ */
+function waitsForSilentNode(run: EvaluationRun, group: TaskGroup, { previous, cause }: Placement): boolean {
+  if (!previous || cause === "migrate" || !keepsDisk(group)) return false;
+  return isSilentNode(run.view.get("nodes", previous.NodeID));
 }
 
 /** With a sticky or migrating ephemeral disk, prefer the previous node. */

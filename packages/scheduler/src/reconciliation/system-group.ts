@@ -2,6 +2,7 @@ import {
   AllocClientStatus,
   type Allocation,
   type DesiredUpdates,
+  isSilentNode,
   type Job,
   JobType,
   type Node,
@@ -63,8 +64,9 @@ export function sortSystemAllocations(run: EvaluationRun, input: SystemGroup): S
     else if (!inScope || run.feasibility(job, group).infeasible(node) !== null) sorted.unmatched.push(alloc);
     else if (updatesInPlace(alloc, job)) sorted.inPlace.push(alloc);
     else if (nodeReady(node)) sorted.outdated.push({ node, previous: alloc });
-    else if (node.Status === NodeStatus.ready && !node.DrainStrategy) sorted.stranded.push(alloc);
-    // A drain stops system allocations last, and a node that is starting is evaluated when it is ready.
+    else if (node.Status === NodeStatus.ready && !node.DrainStrategy && !isSilentNode(node))
+      sorted.stranded.push(alloc);
+    // A drain stops system allocations last, and a node that is starting or silent is evaluated when it is ready.
     else updates.Ignore++;
   }
   // A stopped sysbatch allocation keeps further ones off its node, but does not displace one that runs there.

@@ -106,7 +106,7 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   {
     name: "an older release opens newer data",
     file: `${PEERS}/membership/data-format.ts`,
-    before: "await directory.raiseFormat(3);",
+    before: "await directory.raiseFormat(version >= FORMAT_4_LOG_VERSION ? 4 : 3);",
     after: "await directory.raiseFormat(2);",
   },
   {

@@ -129,4 +129,5 @@ export const COMMAND_IDS = {
   181: "serviceDelete",
   190: "clusterNetworkUpdate",
   200: "httpsWrite",
+  201: "nodeSilence",
 } as const;

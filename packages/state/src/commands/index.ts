@@ -68,7 +68,7 @@ import { configEntryDelete, configEntrySet } from "./mesh/config-entries.js";
 import { importsForget, objectsImport } from "./migration.js";
 import { namespaceDelete, namespaceUpsert } from "./namespaces/namespaces.js";
 import { quotaDelete, quotaUpsert } from "./namespaces/quotas.js";
-import { nodeDelete, nodeDrain, nodeEligibility, nodeRegister, nodeStatusUpdate } from "./nodes/nodes.js";
+import { nodeDelete, nodeDrain, nodeEligibility, nodeRegister, nodeSilence, nodeStatusUpdate } from "./nodes/nodes.js";
 import { nodePoolDelete, nodePoolUpsert } from "./nodes/pools.js";
 import {
   nodeCoordinatesSet,
@@ -87,6 +87,7 @@ export const commands = {
   jobDeregister,
   nodeRegister,
   nodeStatusUpdate,
+  nodeSilence,
   nodeEligibility,
   nodeDrain,
   nodeDelete,

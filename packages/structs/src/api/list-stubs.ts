@@ -26,7 +26,7 @@ export const JobListStubSchema = struct("JobListStub", {
 export const NodeListStubSchema = struct("NodeListStub", {
   ...fieldsOf(NodeSchema, "ID", "Datacenter", "Name", "NodePool", "NodeClass", "Drain", "SchedulingEligibility"),
   ...fieldsOf(NodeSchema, "Status", "StatusDescription", "Drivers", "HostVolumes", "LastDrain"),
-  ...fieldsOf(NodeSchema, "CreateIndex", "ModifyIndex"),
+  ...fieldsOf(NodeSchema, "CreateIndex", "ModifyIndex", "SilentSince"),
   Address: str(),
   Attributes: map(str()),
   Version: str(),

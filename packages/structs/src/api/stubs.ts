@@ -80,6 +80,7 @@ export function nodeListStub(
     LastDrain: node.LastDrain,
     CreateIndex: node.CreateIndex,
     ModifyIndex: node.ModifyIndex,
+    ...(node.SilentSince ? { SilentSince: node.SilentSince } : {}),
     ...(options.meta ? { Meta: node.Meta } : {}),
     ...(options.build ? { Build: nodeBuild(node) } : {}),
   };

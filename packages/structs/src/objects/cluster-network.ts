@@ -56,6 +56,8 @@ export interface GroupEntry extends Assignee {
   readonly Aliases: readonly string[];
   /** The addresses of the allocations that get the group's connections. */
   readonly Targets: readonly string[];
+  /** The addresses of allocations on nodes that are silent or down, if others get their connections. */
+  readonly SilentTargets?: readonly string[];
 }
 
 /** One fact of the cluster network. The leader derives them from nodes, namespaces, jobs and allocations. */

@@ -169,8 +169,25 @@ export const hasSucceeded = (
   alloc.DesiredStatus === AllocDesiredStatus.run &&
   alloc.ClientDescription !== RUN_LIMIT_DESCRIPTION;
 
+/**
+ * A silent node has stopped sending heartbeats, and is not down yet. It keeps its allocations and its status `ready`,
+ * but gets no new allocations, and no traffic that another instance can serve.
+ */
+export const isSilentNode = (node: Pick<Node, "SilentSince"> | undefined): boolean => Boolean(node?.SilentSince);
+
+/** The status for people to read. */
+export const shownNodeStatus = (node: Pick<Node, "Status" | "SilentSince">): string =>
+  isSilentNode(node) ? "silent" : node.Status;
+
+/** The servers have given up waiting for the node's heartbeat. */
+export const isUnreachableNode = ({ Status }: Pick<Node, "Status">): boolean =>
+  Status === NodeStatus.down || Status === NodeStatus.disconnected;
+
 /** The node can take new allocations. */
-export const nodeReady = (node: Pick<Node, "Status" | "DrainStrategy" | "SchedulingEligibility">): boolean =>
+export const nodeReady = (
+  node: Pick<Node, "Status" | "SilentSince" | "DrainStrategy" | "SchedulingEligibility">,
+): boolean =>
   node.Status === NodeStatus.ready &&
+  !isSilentNode(node) &&
   node.DrainStrategy === null &&
   node.SchedulingEligibility === NodeEligibility.eligible;

@@ -4,6 +4,7 @@ import type { TaskGroup } from "../objects/jobs/task-group.js";
 import type { Task } from "../objects/jobs/task.js";
 import { SIDECAR_SUFFIX } from "../objects/mesh.js";
 import { isHeld } from "../objects/migration.js";
+import type { ServiceRegistration } from "../objects/services/service-registration.js";
 
 /** The log version from which servers know the owners of service names. */
 export const SERVICE_OWNERS_LOG_VERSION = 6;
@@ -95,3 +96,7 @@ export function heldServiceNames(job: Job): string[] {
     .filter(([name, provider]) => !unlisted.has(name) && !(provider === "nomad" && isHeld(job)))
     .map(([name]) => name);
 }
+
+/** A check with a warning is no failure. */
+export const passesChecks = ({ Checks }: Pick<ServiceRegistration, "Checks">): boolean =>
+  (Checks ?? []).every(({ Status }) => Status === "passing" || Status === "warning");

@@ -37,6 +37,7 @@ const TONES: Readonly<Record<string, Tone>> = {
   critical: "bad",
   lost: "lost",
   unknown: "lost",
+  silent: "lost",
   disconnected: "lost",
   complete: "done",
   dead: "off",

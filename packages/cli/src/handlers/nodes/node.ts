@@ -2,6 +2,7 @@ import type { BodyOf, ListResponse, RowOf } from "@steppe/api";
 import { formatDuration, NS_PER_SECOND } from "@steppe/shared";
 import { nodeBuild } from "@steppe/shared/build-name";
 import type { Allocation, Node } from "@steppe/structs";
+import { shownNodeStatus } from "@steppe/structs/status";
 import { attributeText, deviceName } from "@steppe/structs/devices";
 
 import type { ApiResponse, Connection } from "../../connection.js";
@@ -55,7 +56,7 @@ async function listNodes(invocation: Invocation): Promise<number> {
     ...(verbose ? [["Version", (node: NodeRow) => node.Version] as const] : []),
     ["Drain", (node) => node.Drain],
     ["Eligibility", (node) => node.SchedulingEligibility],
-    ["Status", (node) => node.Status],
+    ["Status", shownNodeStatus],
     ...(running ? [["Running Allocs", (node: NodeRow) => running.get(node.ID) ?? 0] as const] : []),
     // Last, so that the other columns have the positions that they have in Nomad.
     ["Build", (node) => node.Build],
@@ -108,11 +109,11 @@ async function showNode(invocation: Invocation, id: string): Promise<number> {
     ["DC", node.Datacenter],
     ["Drain", node.DrainStrategy === null ? false : `true; until ${node.DrainStrategy.ForceDeadline}`],
     ["Eligibility", node.SchedulingEligibility],
-    ["Status", node.Status],
+    ["Status", shownNodeStatus(node)],
     ["Status Updated", ageText(node.StatusUpdatedAt * NS_PER_SECOND)],
     ["Address", node.HTTPAddr],
     ["Build", nodeBuild(node)],
-    ["Uptime", node.Status === "ready" ? await uptimeText(api, id) : undefined],
+    ["Uptime", shownNodeStatus(node) === "ready" ? await uptimeText(api, id) : undefined],
     [
       "Host Volumes",
       Object.keys(node.HostVolumes ?? {})

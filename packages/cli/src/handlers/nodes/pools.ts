@@ -1,5 +1,6 @@
 import { isRecord } from "@steppe/shared";
 import { type Fields, NODE_POOL_FIELDS } from "@steppe/structs/fields";
+import { shownNodeStatus } from "@steppe/structs/status";
 
 import { errors } from "../../errors.js";
 import { idText } from "../../formatting.js";
@@ -29,7 +30,7 @@ export async function listPoolNodes(invocation: Invocation): Promise<number> {
         node.NodeClass,
         node.Drain,
         node.SchedulingEligibility,
-        node.Status,
+        shownNodeStatus(node),
       ]),
     );
   return 0;

@@ -3,14 +3,7 @@ import type { HandlersOf, ServerContext } from "@steppe/server-context";
 import type { ParsedRequest, ReadResult } from "@steppe/pipeline";
 import { SteppeError } from "@steppe/shared";
 import { caselessName, type CatalogRegistration, type Operation, type ReadView } from "@steppe/state";
-import {
-  type CatalogCheck,
-  type CatalogNode,
-  type CatalogService,
-  CheckStatus,
-  makeRecord,
-  ServiceKind,
-} from "@steppe/structs";
+import { type CatalogCheck, type CatalogNode, type CatalogService, makeRecord, ServiceKind } from "@steppe/structs";
 
 import { requirePermission, filterByAcl } from "../../access/identity.js";
 import {
@@ -35,7 +28,11 @@ import {
   findNode,
   formerNode,
   type FoundInstances,
+  failSilentInstances,
   ingressInstances,
+  isOnSilentNode,
+  isPassing,
+  type ServiceInstance,
   meshInstances,
   plainInstances,
   nodeIndex,
@@ -229,18 +226,21 @@ function listHealth(view: ReadView, request: ParsedRequest, found: FoundInstance
   const { query } = request;
   const passing = query.has("passing") && query.get("passing") !== "false";
   const { rows, headers } = readableInstances(request, found);
-  const instances = rows
+  const selected = rows
     .filter(({ service }) => tagFilter(query)(service.ServiceTags))
-    .filter(nodeFilter(query, ({ node }) => node))
-    .filter(({ checks }) => !passing || checks.every((check) => check.Status === CheckStatus.passing));
-  const sorted = byDistance(view, request, instances, ({ node }) => node.Node);
-  const data = sorted.map(({ node, service, checks }) => ({
-    Node: nodeView(node),
-    Service: serviceView(service),
-    Checks: checks.map(checkView),
-  }));
-  return { data: applyQueryFilter(query, data), index: found.index, headers };
+    .filter(nodeFilter(query, ({ node }) => node));
+  const judged = selected.some(isOnSilentNode)
+    ? failSilentInstances(applyQueryFilter(query, selected, healthView))
+    : selected;
+  const sorted = byDistance(view, request, passing ? judged.filter(isPassing) : judged, ({ node }) => node.Node);
+  return { data: applyQueryFilter(query, sorted.map(healthView)), index: found.index, headers };
 }
+
+const healthView = ({ node, service, checks }: ServiceInstance): object => ({
+  Node: nodeView(node),
+  Service: serviceView(service),
+  Checks: checks.map(checkView),
+});
 
 /**
  * Until all servers know the mesh, a service is registered without its part in it, as earlier versions did. Its agent's

@@ -11,7 +11,7 @@ import { errors } from "../../errors.js";
 import type { Fields } from "../../fields.js";
 import { byDistance } from "./coordinates.js";
 import { type QueriedService, renderQuery, templatePattern } from "./query-templates.js";
-import { instancesOf, canReadInstance } from "./service-instances.js";
+import { canReadInstance, failSilentInstances, instancesOf, type ServiceInstance } from "./service-instances.js";
 
 const PREFIX_TEMPLATE = "name_prefix_match";
 
@@ -173,10 +173,11 @@ export function executeQuery(
   const identity = query.Token === "" ? request.identity : identityOf(query.Token);
   const agent = request.query.get("agent") ?? "";
   const wanted = renderQuery(query, request.params.id, agent);
-  const all = instancesOf(view, wanted.Service).filter(({ node, service, checks }) =>
-    matches({ nodeMeta: node.Meta, meta: service.ServiceMeta, tags: service.ServiceTags, checks }, wanted),
-  );
-  const { rows: found, headers } = filterByAcl({ ...request, identity }, all, canReadInstance);
+  const isWanted = ({ node, service, checks }: ServiceInstance): boolean =>
+    matches({ nodeMeta: node.Meta, meta: service.ServiceMeta, tags: service.ServiceTags, checks }, wanted);
+  const all = instancesOf(view, wanted.Service).filter(isWanted);
+  const { rows, headers } = filterByAcl({ ...request, identity }, all, canReadInstance);
+  const found = failSilentInstances(rows).filter(isWanted);
   const near = request.query.get("near") ?? (wanted.Near === "_agent" ? agent : wanted.Near);
   const sorted = byDistance(view, request, rotated(found, view.index), ({ node }) => node.Node, near);
   const limit = request.query.integer("limit") ?? 0;

@@ -13,7 +13,7 @@ import {
 import { isNativePolicy } from "../../access/grants.js";
 import { type AclFiltered, type ConsulIdentity, filterByAcl } from "../../access/identity.js";
 import type { Permissions } from "../../access/permissions.js";
-import { isManaged, SERF_HEALTH } from "../../catalog-names.js";
+import { isManaged, SERF_HEALTH, SILENT_OUTPUT } from "../../catalog-names.js";
 import { errors } from "../../errors.js";
 import { listIngressRoutes } from "../../mesh/ingress.js";
 
@@ -22,6 +22,8 @@ export interface ServiceInstance {
   readonly node: CatalogNode;
   readonly service: CatalogService;
   readonly checks: readonly CatalogCheck[];
+  /** The position in `checks` of the check which says that the node is silent, or -1. */
+  readonly silentCheck: number;
 }
 
 /**
@@ -76,9 +78,29 @@ function withNodes(view: ReadView, services: readonly CatalogService[]): Service
     const checks = view
       .byIndex("catalogChecks", "byNode", service.Node)
       .filter((check) => check.ServiceID === "" || check.ServiceID === service.ServiceID);
-    instances.push({ node, service, checks });
+    const silentCheck = checks.findIndex(({ CheckID, Output }) => CheckID === SERF_HEALTH && Output === SILENT_OUTPUT);
+    instances.push({ node, service, checks, silentCheck });
   }
   return instances;
+}
+
+export const isOnSilentNode = ({ silentCheck }: ServiceInstance): boolean => silentCheck >= 0;
+
+export const isPassing = ({ checks }: ServiceInstance): boolean =>
+  checks.every(({ Status }) => Status === CheckStatus.passing);
+
+/**
+ * Makes the instances on silent nodes critical, if another one passes. Call this with what the caller has selected: a
+ * replica does not make up for the only instance with the tag `primary`.
+ */
+export function failSilentInstances(selected: ServiceInstance[]): ServiceInstance[] {
+  if (!selected.some((one) => !isOnSilentNode(one) && isPassing(one))) return selected;
+  return selected.map((one) => ({
+    ...one,
+    checks: one.checks.map((check, at) =>
+      at === one.silentCheck ? { ...check, Status: CheckStatus.critical } : check,
+    ),
+  }));
 }
 
 /** Finds a node by name, ignoring case. An exact match wins. */
@@ -142,7 +164,7 @@ export function readableInstances(
 }
 
 /** Keeps what a caller needs to choose a healthy instance, to connect to it, and to verify its certificate. */
-function bareAddress({ node, service, checks }: ServiceInstance): ServiceInstance {
+function bareAddress({ node, service, checks, silentCheck }: ServiceInstance): ServiceInstance {
   const hidden = { Node: "", ServiceID: "", ServiceTags: [] };
   const proxy = service.ServiceProxy && { ServiceProxy: { DestinationServiceName: meshDestinationOf(service) } };
   return {
@@ -157,6 +179,7 @@ function bareAddress({ node, service, checks }: ServiceInstance): ServiceInstanc
       Output: "",
       Definition: {},
     })),
+    silentCheck,
   };
 }
 

@@ -13,11 +13,12 @@ import {
   type CatalogNode,
   type CatalogService,
   CheckStatus,
+  isSilentNode,
   type Node,
   NodeStatus,
 } from "@steppe/structs";
 
-import { CONSUL_SERVICE, isManaged, MANAGED, SERF_HEALTH } from "../../catalog-names.js";
+import { CONSUL_SERVICE, isManaged, MANAGED, SERF_HEALTH, SILENT_OUTPUT } from "../../catalog-names.js";
 import { hostOf, nodeNameOf, portOf } from "../../handlers/members.js";
 
 const INTERVAL_MS = 1000;
@@ -77,7 +78,7 @@ export class NodePresence implements Reconciler {
     const ready = new Set<string>();
     for (const node of state.scan("nodes")) {
       // A reinstalled machine has the name of its old node, which is down and must not end the new one's sessions.
-      if (node.Status === NodeStatus.ready) ready.add(node.Name);
+      if (node.Status === NodeStatus.ready && !(isSilentNode(node) && ready.has(node.Name))) ready.add(node.Name);
       else if (ready.has(node.Name)) continue;
       wanted.set(node.Name, registrationOfNode(node, config.region));
     }
@@ -99,9 +100,10 @@ function isInCatalog(state: ReadView, { node, service, checks = [] }: CatalogReg
   if (known?.ID !== node.ID || known.Address !== node.Address || known.Datacenter !== node.Datacenter) return false;
   if (known.Meta[MANAGED] !== node.Meta[MANAGED]) return false;
   if (service !== undefined && serverAt(state, node.Node)?.ServicePort !== service.ServicePort) return false;
-  return checks.every(
-    (check) => state.get("catalogChecks", checkKey(check.Node, check.CheckID))?.Status === check.Status,
-  );
+  return checks.every((check) => {
+    const stored = state.get("catalogChecks", checkKey(check.Node, check.CheckID));
+    return stored?.Status === check.Status && stored.Output === check.Output;
+  });
 }
 
 const serverAt = (state: ReadView, node: string): CatalogService | undefined =>
@@ -129,14 +131,14 @@ function registrationOfMember(member: Member, region: string): CatalogRegistrati
 }
 
 function registrationOfNode(node: Node, region: string): CatalogRegistration {
-  return registration(catalogNodeOf(node, region), node.Status === NodeStatus.ready);
+  return registration(catalogNodeOf(node, region), node.Status === NodeStatus.ready, isSilentNode(node));
 }
 
 /** A node agent as the catalog shows it. */
 export const catalogNodeOf = (node: Node, region: string): CatalogNode =>
   managedNode(node.Name, node.ID, hostOf(node.HTTPAddr), region);
 
-function registration(node: CatalogNode, alive: boolean): CatalogRegistration {
+function registration(node: CatalogNode, alive: boolean, isSilent = false): CatalogRegistration {
   const name = node.Node;
   const check: CatalogCheck = {
     Node: name,
@@ -146,7 +148,7 @@ function registration(node: CatalogNode, alive: boolean): CatalogRegistration {
     ServiceID: "",
     ServiceName: "",
     Status: alive ? CheckStatus.passing : CheckStatus.critical,
-    Output: alive ? "Agent alive and reachable" : "Agent not live or unreachable",
+    Output: isSilent ? SILENT_OUTPUT : alive ? "Agent alive and reachable" : "Agent not live or unreachable",
     ServiceTags: [],
     Type: "",
     Interval: "",

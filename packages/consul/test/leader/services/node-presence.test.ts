@@ -62,3 +62,34 @@ test("a node that is down does not take the catalog's entry from a ready one of 
   await until(() => consul.server.state.get("catalogNodes", "n1") !== undefined);
   expect(await consul.json("GET", "/v1/health/node/n1")).toMatchObject([{ CheckID: "serfHealth", Status: "passing" }]);
 });
+
+test("a silent node's instances fail while a selected other one passes, and its sessions stay", async () => {
+  const nodeID = uuid("a");
+  await consul.server.addNode(nodeID);
+  await until(() => consul.server.state.get("catalogNodes", "n1") !== undefined);
+  const register = (Node: string, Service: object) =>
+    consul.json("PUT", "/v1/catalog/register", { Node, Address: "10.0.0.9", SkipNodeUpdate: true, Service });
+  await register("n1", { Service: "db", Tags: ["primary"], Meta: { role: "primary" } });
+  await register("other", { Service: "db", Tags: ["replica"] });
+  const session = await consul.json<{ ID: string }>("PUT", "/v1/session/create", { Node: "n1" });
+  const query = await consul.json<{ ID: string }>("POST", "/v1/query", { Service: { Service: "db" } });
+  const nodesIn = (instances) => instances.map((one) => one.Node.Node).sort();
+  const passing = async (more = "") => nodesIn(await consul.json("GET", `/v1/health/service/db?passing${more}`));
+  const setSilent = (isSilent: boolean) =>
+    consul.server.apply("nodeSilence", { nodeID, isSilent, nowMs: Date.now(), evaluations: [] });
+
+  const woken = passing(`&index=${consul.server.state.index}`);
+  setSilent(true);
+  expect(await woken).toEqual(["other"]);
+  expect(await consul.json("GET", "/v1/health/service/db")).toMatchObject([
+    { Checks: [{ CheckID: "serfHealth", Status: "critical", Output: "Agent is silent" }] },
+    { Checks: [] },
+  ]);
+  expect(nodesIn((await consul.json<{ Nodes: [] }>("GET", `/v1/query/${query.ID}/execute`)).Nodes)).toEqual(["other"]);
+  expect(await passing("&tag=primary")).toEqual(["n1"]);
+  expect(await passing(`&filter=${encodeURIComponent('Service.Meta.role == "primary"')}`)).toEqual(["n1"]);
+  expect(await consul.json("GET", `/v1/session/info/${session.ID}`)).toHaveLength(1);
+
+  setSilent(false);
+  await until(async () => (await passing()).length === 2);
+});

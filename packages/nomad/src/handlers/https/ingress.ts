@@ -13,6 +13,7 @@ import {
   type IngressStatus,
   NodeStatus,
   PUBLIC_ADDRESSES_ATTRIBUTE,
+  shownNodeStatus,
 } from "@steppe/structs";
 
 import type { Handlers } from "../nomad-context.js";
@@ -79,7 +80,8 @@ function hasOnlyCertificates(pem: string): boolean {
 
 function statusOf(view: ReadView, { Email, Directory, DirectoryCA, TermsOfService }: Ingress): IngressStatus {
   const Proxies = proxiesOf(view).map((alloc) => {
-    const { Status, Attributes } = view.get("nodes", alloc.NodeID) ?? {};
+    const node = view.get("nodes", alloc.NodeID);
+    const [Status, Attributes] = [node && shownNodeStatus(node), node?.Attributes];
     const addresses = Attributes?.[PUBLIC_ADDRESSES_ATTRIBUTE] ?? Attributes?.["unique.network.ip-address"];
     return {
       AllocID: alloc.ID,

@@ -9,6 +9,7 @@ import {
   MachineRole,
   type Node,
   NodeStatus,
+  shownNodeStatus,
 } from "@steppe/structs";
 import { splitAddress } from "@steppe/api";
 import { sleep } from "@steppe/shared";
@@ -29,7 +30,7 @@ export const machineHandlers = {
       return {
         ...machine,
         Address: address ? splitAddress(address).host : machine.Address,
-        Status: machine.Removed ? "removed" : (server?.status ?? node?.Status ?? "absent"),
+        Status: machine.Removed ? "removed" : (server?.status ?? (node ? shownNodeStatus(node) : "absent")),
       };
     });
     return { data, index: view.tableIndex("machines", "nodes") };

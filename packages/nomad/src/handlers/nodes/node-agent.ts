@@ -9,6 +9,8 @@ import {
   EvalTrigger,
   type Evaluation,
   findGroup,
+  isSilentNode,
+  isUnreachableNode,
   JobType,
   NETWORK_KEYS,
   type Node,
@@ -25,7 +27,7 @@ import { jobKey } from "@steppe/state";
 import type { ServerContext } from "@steppe/server-context";
 import { NODE_SECRET_HEADER, type ParsedRequest, sameSecret, type WriteResult } from "@steppe/pipeline";
 import type { Handlers } from "../nomad-context.js";
-import { nodeEvaluations, jobEvaluation } from "@steppe/leader";
+import { heartbeatIntervalMs, jobEvaluation, nodeEvaluations } from "@steppe/leader";
 import { errors } from "../../errors.js";
 import { authenticatedNode } from "../authorization.js";
 import { parseID } from "../ids.js";
@@ -35,6 +37,7 @@ import { writeResult } from "../response-meta.js";
 import { withoutVaultFallback } from "../vault.js";
 import { checkHolder, noteHolder, refuseDuplicate } from "./node-holders.js";
 import { checkIntroduction, newIdentity } from "./node-introductions.js";
+import { keptAllocations, requireReturned } from "./node-return.js";
 import { drainStrategyOf } from "./nodes.js";
 
 /** The statuses that a node agent may report. Only the servers set others, such as `disconnected`. */
@@ -56,7 +59,9 @@ export const nodeAgentHandlers = {
     // A registration that changes nothing, as after a restart, needs no evaluations but still resets the heartbeat
     // timer.
     const evaluations = changesPlacement(before, node) ? nodeEvaluations(context, node) : [];
-    const { index } = await context.propose("nodeRegister", { node, nowMs: context.clock.nowMs(), evaluations });
+    const registration = { node, nowMs: context.clock.nowMs(), evaluations };
+    const kept = keptAllocations(context.state, before && context.state.get("nodes", node.ID), node);
+    const { index } = await context.propose("nodeRegister", { ...registration, ...kept });
     if (before && wasDrainedByItself(before)) await restoreEligibility(context, node);
     return heartbeatResponse(context, node, index, body.WantsIdentity);
   },
@@ -77,12 +82,12 @@ export const nodeAgentHandlers = {
     }
     // An ordinary heartbeat writes nothing, and only resets a timer.
     if (status === node.Status) return heartbeatResponse(context, node, node.ModifyIndex, wants);
-    const wasUnreachable = node.Status === NodeStatus.down || node.Status === NodeStatus.disconnected;
     const { index } = await context.propose("nodeStatusUpdate", {
       nodeID: node.ID,
       status,
       nowMs: context.clock.nowMs(),
-      ...(wasUnreachable ? { message: "Node reregistered by heartbeat" } : {}),
+      ...(isUnreachableNode(node) ? { message: "Node reregistered by heartbeat" } : {}),
+      ...keptAllocations(context.state, node, { ...node, Status: status }),
       evaluations: status === NodeStatus.initializing ? [] : nodeEvaluations(context, { ...node, Status: status }),
     });
     return heartbeatResponse(context, node, index, wants);
@@ -90,6 +95,7 @@ export const nodeAgentHandlers = {
 
   listNodeAssignments: (view, request) => {
     const node = authenticatedNode(view, request);
+    requireReturned(view, node);
     const all = view.byIndex("allocations", "byNode", node.ID).map(withPromotionIndex);
     // Use AllocModifyIndex. The agent's own updates change only ModifyIndex, and must not wake its blocking query.
     const index = all.reduce((highest, alloc) => Math.max(highest, alloc.AllocModifyIndex), 1);
@@ -105,6 +111,7 @@ export const nodeAgentHandlers = {
 
   updateNodeAllocations: async (context, request) => {
     const node = authenticatedNode(context.state, request);
+    requireReturned(context.state, node);
     const { Allocs, Order } = decode(AllocUpdateRequestSchema, request.body ?? {});
     const refusal = refusalOfReport(context, request, "allocations", Order);
     if (refusal) return writeResult(context.state.index, refusal);
@@ -205,7 +212,8 @@ function withJobsOnce(): (alloc: Allocation) => object {
 /** Validates the node of a registration. @throws 4xx */
 function checkedNode(request: ParsedRequest<"id">, node: Node | null): Node {
   if (!node) throw errors.nodeMissing();
-  const given = node;
+  // Only the leader marks a node as silent.
+  const { SilentSince: _, ...given } = node;
   if (!given.ID) throw errors.nodeFieldMissing({ field: "node ID" });
   if (!given.Datacenter) throw errors.nodeFieldMissing({ field: "datacenter" });
   if (!given.Name) throw errors.nodeFieldMissing({ field: "node name" });
@@ -221,7 +229,7 @@ function checkedNode(request: ParsedRequest<"id">, node: Node | null): Node {
 /** Whether a registration may affect where jobs can be placed. */
 function changesPlacement(before: Node | undefined, after: Node): boolean {
   if (!before) return after.Status === NodeStatus.ready;
-  return before.Status !== after.Status || before.ComputedClass !== after.ComputedClass;
+  return isSilentNode(before) || before.Status !== after.Status || before.ComputedClass !== after.ComputedClass;
 }
 
 /** Resets the node's heartbeat timer, and responds with its TTL and the servers' addresses. */
@@ -234,8 +242,10 @@ async function heartbeatResponse(
   const { members, config, duties, state } = context;
   const [duplicate, former] = [noteHolder(context, node.ID), formerClustersOf(state)];
   const { SchedulingEligibility, LastMissedHeartbeatIndex } = state.get("nodes", node.ID) ?? node;
+  const intervalMs = heartbeatIntervalMs(config.settings, state.count("nodes"), node);
   const data: NodeContactResponse = {
     HeartbeatTTL: duties.heartbeat(node.ID) * NS_PER_MS,
+    ...(intervalMs !== undefined && { HeartbeatInterval: Math.round(intervalMs) * NS_PER_MS }),
     Servers: members
       .members()
       .filter((member) => member.region === config.region && member.status === "alive")

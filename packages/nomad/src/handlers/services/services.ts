@@ -5,7 +5,9 @@ import { jobKey, type ReadView, serviceKey } from "@steppe/state";
 import {
   decode,
   isNomadService,
+  isSilentNode,
   ownedName,
+  passesChecks,
   type ServiceRegistration,
   ServiceUpdateRequestSchema,
   toNomadService,
@@ -40,10 +42,14 @@ export const serviceHandlers = {
   },
 
   getService: (view, { params, namespace, query }) => {
-    const index = view.valueIndex("serviceRegistrations", "byName", jobKey(namespace, params.name));
     const filter = query.get("filter");
     const matches = filter ? compileFilter(filter, filterRowSchemas["serviceRegistrations"]) : undefined;
-    const rows = instancesOf(view, namespace, params.name).filter((row) => matches?.matches(row) ?? true);
+    const wanted = instancesOf(view, namespace, params.name).filter((row) => matches?.matches(row) ?? true);
+    const rows = withoutSilentInstances(view, wanted);
+    const index = wanted.reduce(
+      (highest, { NodeID }) => Math.max(highest, view.get("nodes", NodeID)?.ModifyIndex ?? 0),
+      view.valueIndex("serviceRegistrations", "byName", jobKey(namespace, params.name)),
+    );
     const choose = query.get("choose");
     if (choose) return { rows: chooseInstances(rows, choose), render: toNomadService, index };
     return { ...pageOf(rows, query, ({ ID }) => ID), render: toNomadService, index };
@@ -103,6 +109,12 @@ export const serviceHandlers = {
 
 function instancesOf(view: ReadView, namespace: string, name: string): ServiceRegistration[] {
   return view.byIndex("serviceRegistrations", "byName", jobKey(namespace, name)).filter(isNomadService);
+}
+
+/** Leaves out the instances on silent nodes, if another one serves. */
+function withoutSilentInstances(view: ReadView, rows: ServiceRegistration[]): ServiceRegistration[] {
+  const others = rows.filter(({ NodeID }) => !isSilentNode(view.get("nodes", NodeID)));
+  return others.some(passesChecks) ? others : rows;
 }
 
 /**

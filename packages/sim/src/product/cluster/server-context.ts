@@ -8,12 +8,14 @@ import {
   KeyringManager,
   LeaderLoops,
   LogVersions,
+  type MachineProbe,
 } from "@steppe/leader";
 import type { NomadContext } from "@steppe/nomad";
 import type { Members, Propose, RaftDriver, ServerAddress } from "@steppe/peers";
 import { type NodeAgents, SERVER_SETTINGS, withClusterID } from "@steppe/server-context";
 import type { Clock, Logger, Random } from "@steppe/shared";
 import type { StateStore } from "@steppe/state";
+import type { Node } from "@steppe/structs";
 
 import { SimulatedKeyring } from "./keys.js";
 
@@ -32,7 +34,7 @@ export interface ContextParts {
   readonly raft: RaftDriver;
   readonly propose: Propose;
   readonly members: Members & { logVersionOf(id: string): number | undefined };
-  readonly nodeAgents: NodeAgents;
+  readonly nodeAgents: NodeAgents & { machineResponds(node: Node): boolean };
   readonly acme: Acme;
   readonly keys: ServerKeys;
   readonly clock: Clock;
@@ -98,6 +100,7 @@ export function makeContext(parts: ContextParts): { context: NomadContext; loops
   const loops = new LeaderLoops(context, {
     pacesRounds: true,
     failoverHeartbeatTTLMs: FAILOVER_HEARTBEAT_TTL_MS,
+    machines: machineProbe(parts),
     fullPassIntervalMs: FULL_PASS_INTERVAL_MS,
     history: new JobHistory(context),
     more: [
@@ -111,6 +114,12 @@ export function makeContext(parts: ContextParts): { context: NomadContext; loops
   });
   return { context, loops };
 }
+
+/** No simulated machine has both a server and a node. */
+const machineProbe = ({ nodeAgents }: ContextParts): MachineProbe => ({
+  responds: (node) => Promise.resolve(nodeAgents.machineResponds(node)),
+  serverSeenMs: () => undefined,
+});
 
 const ignore = (): void => undefined;
 

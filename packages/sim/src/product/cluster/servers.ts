@@ -1,6 +1,5 @@
 import type { Acme } from "@steppe/access";
 import { type Member, versionRefusal } from "@steppe/peers";
-import type { NodeAgents } from "@steppe/server-context";
 import { errorMessage, must, SteppeError } from "@steppe/shared";
 import { type Change, type CommandName, LOG_VERSION, type StateStore } from "@steppe/state";
 
@@ -14,7 +13,7 @@ import type { Story } from "../story/story.js";
 import type { SimulatedAuthority } from "./authority.js";
 import { newServerKeys } from "./keys.js";
 import { httpAddressOf, REGION } from "./server-context.js";
-import { type Installation, ProductServer } from "./server-program.js";
+import { type Installation, ProductServer, type Surroundings } from "./server-program.js";
 
 const HASH_EVERY = 128;
 const AUTHORITY_DELAY_MAX_MS = 200;
@@ -28,7 +27,7 @@ export interface ServersOptions {
   readonly story: Story;
   /** The log version that the first servers have. */
   readonly logVersion: number;
-  readonly nodeAgents: NodeAgents;
+  readonly nodeAgents: Surroundings["nodeAgents"];
   readonly authority: SimulatedAuthority;
   /** Called once for each committed entry. `changes` is undefined if the whole state was replaced. */
   readonly onCommit: (state: StateStore, changes: readonly Change[] | undefined) => void;

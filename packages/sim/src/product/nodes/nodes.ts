@@ -73,6 +73,12 @@ export class Nodes implements NodeAgents {
     machine.powerOff();
   }
 
+  /** Whether the kernel of the node's machine responds, with or without an agent. */
+  machineResponds(node: Node): boolean {
+    const machine = this.machineOf(node.ID);
+    return machine !== undefined && machine.isOn && !machine.isCutOff;
+  }
+
   async serve(node: Node, request: ApiRequest): Promise<ApiResponse> {
     const machine = this.machineOf(node.ID);
     const agent = machine && this.#agents.get(machine);

@@ -34,6 +34,7 @@ export class PlacementPromises {
       const { before, after } = change;
       if (after.ClientStatus === "complete" && before?.ClientStatus !== "complete")
         this.#completedMs.set(after.ID, this.#state.nowMs);
+      if (before?.ClientStatus === "lost" && after.ClientStatus === "unknown") this.#checkReturn(after);
       if (before) continue;
       this.#checkQueue(after);
       this.#checkDependencies(after);
@@ -90,6 +91,19 @@ export class PlacementPromises {
     if (!dependency || this.#cleared.has(releaseOf(alloc.Job))) return;
     const text = `${describe(alloc)} is placed with ${releaseOf(alloc.Job)}, although ${dependency.Job} is not complete`;
     this.#story.broken("nothing starts before its dependencies", text, alloc.JobID);
+  }
+
+  /** A returning node may keep a lost allocation only while nothing else has done its work. */
+  #checkReturn(alloc: Allocation): void {
+    if (alloc.Job.Type !== "batch") return;
+    const done = this.#allocationsOf(alloc.Job).find(
+      (other) =>
+        other.Name === alloc.Name &&
+        other.CreateIndex > alloc.CreateIndex &&
+        this.#completedMs.has(other.ID) &&
+        !this.#state.isRecent(this.#completedMs.get(other.ID)),
+    );
+    if (done) this.#story.broken("work runs once", `${describe(alloc)} continues after ${describe(done)}`, alloc.JobID);
   }
 
   #checkRepetition(alloc: Allocation): void {

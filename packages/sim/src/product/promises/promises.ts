@@ -1,4 +1,5 @@
 import type { Change, StateStore } from "@steppe/state";
+import { shownNodeStatus } from "@steppe/structs";
 
 import type { SimulatedAuthority } from "../cluster/authority.js";
 import type { Application } from "../nodes/application.js";
@@ -62,8 +63,10 @@ export class Promises implements ApplicationObserver {
   }
 
   #tell(change: Change): void {
-    if (change.table === "nodes" && change.before && change.after && change.before.Status !== change.after.Status)
-      this.#story.tell(`  node ${change.after.Name} is ${change.after.Status}`);
+    if (change.table === "nodes" && change.before && change.after) {
+      const status = shownNodeStatus(change.after);
+      if (status !== shownNodeStatus(change.before)) this.#story.tell(`  node ${change.after.Name} is ${status}`);
+    }
     if (change.table === "deployments" && change.after && change.before?.Status !== change.after.Status) {
       const { JobID, JobVersion, StatusDescription } = change.after;
       this.#story.tell(`  ${JobID}, version ${JobVersion}: ${StatusDescription}`, JobID);

@@ -123,9 +123,11 @@ export const FAULT_STEPS: Readonly<Record<string, Step>> = {
   }),
   silenceNode: onMachine((scenario, machine, random) => {
     const silentSeconds = seconds(random, 20);
-    scenario.parts.story.tell(`${machine.name} is cut off for ${silentSeconds} s`);
-    machine.isCutOff = true;
-    scenario.later(silentSeconds, () => (machine.isCutOff = false));
+    for (const one of chance(random, 0.2) ? scenario.parts.nodes.machines : [machine]) {
+      scenario.parts.story.tell(`${one.name} is cut off for ${silentSeconds} s`);
+      one.isCutOff = true;
+      scenario.later(silentSeconds, () => (one.isCutOff = false));
+    }
   }),
   stallStorage: (scenario, random) => {
     const { nodes, story } = scenario.parts;

@@ -1,10 +1,15 @@
 import {
+  AllocClientStatus,
+  AllocDesiredStatus,
   type DrainMetadata,
   DrainStatus,
   type DrainStrategy,
+  isSilentNode,
+  isUnreachableNode,
   NodeEligibility,
   type NodeEvent,
   NodeStatus,
+  SILENT_NODES_LOG_VERSION,
 } from "@steppe/structs";
 import { errors } from "../../errors.js";
 import { changedSince, type LeaderDecision } from "../../rules/retention.js";
@@ -50,15 +55,48 @@ function existingNode(txn: Txn, nodeID: string): Node {
   return node;
 }
 
-export interface NodeRegisterPayload {
-  node: Node;
+/** The part of a payload that can bring back a node which is down or disconnected. */
+interface NodeReturn {
+  /** The lost allocations that the node keeps. */
+  keptAllocIDs?: string[];
   nowMs: number;
+}
+
+/**
+ * Makes lost allocations `unknown` again, until the node reports them. That is safe only in the entry that brings the
+ * node back: afterwards it can read that they were stopped.
+ */
+function keepAllocations(txn: Txn, before: Node, { keptAllocIDs = [], nowMs }: NodeReturn): void {
+  if (!isUnreachableNode(before)) return;
+  const { unknown } = AllocClientStatus;
+  for (const id of keptAllocIDs) {
+    const alloc = txn.get("allocations", id);
+    if (alloc?.ClientStatus !== AllocClientStatus.lost) continue;
+    txn.put("allocations", {
+      ...alloc,
+      DesiredStatus: AllocDesiredStatus.run,
+      DesiredDescription: "",
+      ClientStatus: unknown,
+      ClientDescription: "alloc is unknown until its node has reported it",
+      AllocStates: [
+        ...(alloc.AllocStates ?? []),
+        { Field: "ClientStatus", Value: unknown, Time: formatTimestamp(nowMs) },
+      ],
+      AllocModifyIndex: txn.index,
+    });
+  }
+}
+
+export interface NodeRegisterPayload extends NodeReturn {
+  node: Node;
   evaluations: Evaluation[];
 }
 
 /** Adds a node or updates its attributes. Fields that the servers own (eligibility, drain, events) are preserved. */
 export const nodeRegister = command<NodeRegisterPayload, NodeWriteResult>({
-  apply: (txn, { node, nowMs, evaluations }) => {
+  fieldsSince: { keptAllocIDs: SILENT_NODES_LOG_VERSION },
+  apply: (txn, payload) => {
+    const { node, nowMs, evaluations } = payload;
     const existing = txn.get("nodes", node.ID);
     if (existing && existing.SecretID !== node.SecretID) throw errors.nodeSecretMismatch();
     node.Status ||= NodeStatus.initializing;
@@ -80,6 +118,7 @@ export const nodeRegister = command<NodeRegisterPayload, NodeWriteResult>({
     node.StatusUpdatedAt = existing?.Status === node.Status ? existing.StatusUpdatedAt : Math.floor(nowMs / 1000);
     ensurePool(txn, node.NodePool);
     txn.put("nodes", node);
+    if (existing) keepAllocations(txn, existing, payload);
     putEvaluations(txn, evaluations);
     return result(txn, evaluations);
   },
@@ -100,27 +139,54 @@ function ensurePool(txn: Txn, name: string): void {
   });
 }
 
-export interface NodeStatusUpdatePayload {
+export interface NodeStatusUpdatePayload extends NodeReturn {
   nodeID: string;
   status: string;
-  nowMs: number;
   /** The text of an event to add, such as "Node heartbeat missed". */
   message?: string;
   evaluations: Evaluation[];
 }
 
 export const nodeStatusUpdate = command<NodeStatusUpdatePayload, NodeWriteResult>({
-  apply: (txn, { nodeID, status, nowMs, message, evaluations }) => {
+  fieldsSince: { keptAllocIDs: SILENT_NODES_LOG_VERSION },
+  apply: (txn, payload) => {
+    const { nodeID, status, nowMs, message, evaluations } = payload;
     const node = existingNode(txn, nodeID);
     const missed = status === NodeStatus.down || status === NodeStatus.disconnected;
     txn.put("nodes", {
-      ...node,
+      ...(status === node.Status ? node : withoutSilence(node)),
       Status: status,
       StatusUpdatedAt: Math.floor(nowMs / 1000),
       Events: message ? withEvent(node, message, "Cluster", nowMs, txn.index) : node.Events,
       LastMissedHeartbeatIndex: missed ? txn.index : node.LastMissedHeartbeatIndex,
     });
     if (status === NodeStatus.down) deleteServices(txn, "byNode", nodeID);
+    keepAllocations(txn, node, payload);
+    putEvaluations(txn, evaluations);
+    return result(txn, evaluations);
+  },
+});
+
+const withoutSilence = ({ SilentSince: _, ...node }: Node): Node => node;
+
+export interface NodeSilencePayload {
+  nodeID: string;
+  isSilent: boolean;
+  nowMs: number;
+  evaluations: Evaluation[];
+}
+
+/** Marks a ready node as silent, or removes the mark. A registration or another status removes it too. */
+export const nodeSilence = command<NodeSilencePayload, NodeWriteResult>({
+  since: SILENT_NODES_LOG_VERSION,
+  apply: (txn, { nodeID, isSilent, nowMs, evaluations }) => {
+    const node = txn.get("nodes", nodeID);
+    if (node?.Status !== NodeStatus.ready || isSilentNode(node) === isSilent) return result(txn, undefined);
+    txn.put("nodes", {
+      ...withoutSilence(node),
+      ...(isSilent && { SilentSince: Math.ceil(nowMs / 1000) }),
+      Events: withEvent(node, isSilent ? "Node is silent" : "Node responds again", "Cluster", nowMs, txn.index),
+    });
     putEvaluations(txn, evaluations);
     return result(txn, evaluations);
   },

@@ -60,6 +60,8 @@ export const NodeUpdateResponseSchema = struct("NodeUpdateResponse", {
 
 export const NodeContactResponseSchema = struct("NodeContactResponse", {
   HeartbeatTTL: duration(),
+  /** The time between heartbeats, if it is to be shorter than the TTL requires. */
+  HeartbeatInterval: omit(duration()),
   Servers: always(list(str()), []),
   Index: uint(),
   /** The servers own this field, so the node agent learns it from here. */

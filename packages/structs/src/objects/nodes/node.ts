@@ -152,6 +152,9 @@ export const HostNetworkSchema = struct("ClientHostNetworkConfig", {
 });
 export interface HostNetwork extends Static<typeof HostNetworkSchema> {}
 
+/** From this log version on the servers record silent nodes, and a returning node keeps its lost allocations. */
+export const SILENT_NODES_LOG_VERSION = 8;
+
 /** A machine that runs tasks. `SecretID` is stored but never returned. `StatusUpdatedAt` is in seconds. */
 export const NodeSchema = struct("Node", {
   Attributes: always(map(str()), {}),
@@ -185,6 +188,8 @@ export const NodeSchema = struct("Node", {
   ReservedResources: NodeReservedResourcesSchema,
   SchedulingEligibility: str("eligible"),
   SecretID: secret(str()),
+  /** A Steppe extension: when the servers marked this ready node as silent, in seconds. See `isSilentNode`. */
+  SilentSince: extension(int()),
   Status: str(),
   StatusDescription: str(),
   StatusUpdatedAt: int(),

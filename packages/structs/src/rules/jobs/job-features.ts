@@ -75,8 +75,14 @@ export const newestFeatureOf = (job: Job): { name: string; since: number } | und
 export const nodeFeaturesOf = (group: TaskGroup, job: Job): string[] =>
   NODE_FEATURES.filter((name) => JOB_FEATURES[name]?.isUsedBy(group, job));
 
+/** The feature of a node agent that follows the `HeartbeatInterval` of the servers. */
+export const HEARTBEAT_INTERVAL_FEATURE = "heartbeat_interval";
+
 /** The features that this version's node agent has. */
-export const NODE_FEATURES = Object.keys(JOB_FEATURES).filter((name) => JOB_FEATURES[name]?.needsNode);
+export const NODE_FEATURES = [
+  ...Object.keys(JOB_FEATURES).filter((name) => JOB_FEATURES[name]?.needsNode),
+  HEARTBEAT_INTERVAL_FEATURE,
+];
 
 export const MAX_RUNNING_MAX = 10_000;
 

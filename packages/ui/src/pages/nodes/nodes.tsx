@@ -1,3 +1,4 @@
+import { shownNodeStatus } from "@steppe/structs/status";
 import { useMemo } from "preact/hooks";
 
 import { AgentCell } from "../../components/agent-cell.js";
@@ -81,8 +82,10 @@ function NodeList({ rows }: { rows: readonly NodeRow[] }) {
 }
 
 /** A node's status in one word. It names the reason if the node accepts no allocations. */
-export const statusOf = (row: Pick<NodeRow, "Status" | "Drain" | "SchedulingEligibility" | "LastDrain">): string => {
-  if (row.Status !== "ready") return row.Status;
+export const statusOf = (
+  row: Pick<NodeRow, "Status" | "SilentSince" | "Drain" | "SchedulingEligibility" | "LastDrain">,
+): string => {
+  if (shownNodeStatus(row) !== "ready") return shownNodeStatus(row);
   if (row.Drain) return "draining";
   if (row.SchedulingEligibility === "eligible") return "ready";
   return row.LastDrain?.Status === "complete" ? "drained" : "ineligible";

@@ -1,0 +1,135 @@
+import { afterEach, expect, test } from "@jest/globals";
+import { SILENT_NODES_LOG_VERSION } from "@steppe/structs";
+
+import { A, B, BeatingCluster, jobOf, pinnedTo } from "./beating-cluster.js";
+
+let cluster: BeatingCluster;
+afterEach(() => cluster.loops.stop());
+
+/** Runs the job on node A, and lets the servers mark that node as down. */
+async function lose(job, options = {}) {
+  cluster = await BeatingCluster.start({ nodes: [A], ...options });
+  const [alloc] = await cluster.run(job);
+  cluster.cutOff(A);
+  await cluster.secondsUntil(A, "down");
+  await cluster.pass(2);
+  expect(rowOf(alloc).ClientStatus).toBe("lost");
+  return alloc;
+}
+
+async function bringBack(): Promise<void> {
+  cluster.reconnect(A);
+  await cluster.pass(2);
+}
+
+const rowOf = ({ ID }) => cluster.server.state.get("allocations", ID);
+const liveIDs = () => cluster.live("j").map(({ ID }) => ID);
+
+test.each(["service", "batch", "system", "sysbatch"])("a returning node keeps its %s allocation", async (Type) => {
+  const alloc = await lose(jobOf("j", {}, { Type }));
+  await bringBack();
+  expect((await cluster.asNode(A, "GET", "assignments")).json).toMatchObject([
+    { ID: alloc.ID, DesiredStatus: "run", ClientStatus: "unknown" },
+  ]);
+  await cluster.report(alloc, "running");
+  await cluster.pass(60);
+  expect(cluster.allocations("j")).toMatchObject([{ ID: alloc.ID, DesiredStatus: "run", ClientStatus: "running" }]);
+});
+
+test("an agent that registers again keeps it too", async () => {
+  const alloc = await lose(jobOf("j"));
+  await cluster.addNode(A);
+  await bringBack();
+  expect(liveIDs()).toEqual([alloc.ID]);
+});
+
+test("the node can neither read nor report its lost allocations before it has returned", async () => {
+  const { ID } = await lose(jobOf("j"));
+  expect((await cluster.asNode(A, "GET", "assignments")).status).toBe(404);
+  expect((await cluster.asNode(A, "PUT", "allocations", { Allocs: [{ ID, ClientStatus: "complete" }] })).status).toBe(
+    404,
+  );
+});
+
+test("work that has finished meanwhile does not run again", async () => {
+  const alloc = await lose(jobOf("j", {}, { Type: "batch" }));
+  await bringBack();
+  await cluster.pass(60);
+  await cluster.report(alloc, "complete");
+  await cluster.pass(60);
+  expect(cluster.allocations("j")).toMatchObject([{ ID: alloc.ID, DesiredStatus: "run", ClientStatus: "complete" }]);
+  expect(cluster.server.state.get("jobs", "default\0j").Status).toBe("dead");
+});
+
+test.each([
+  ["service", "running"],
+  ["batch", "complete"],
+])("a %s's replacement that has not started is stopped when the original is %s", async (Type, status) => {
+  const alloc = await lose(jobOf("j", {}, { Type }));
+  await cluster.addNode(B);
+  await cluster.pass(2);
+  const [replacement] = cluster.live("j");
+  await bringBack();
+  await cluster.report(alloc, status);
+  await cluster.pass(2);
+  expect([rowOf(alloc).DesiredStatus, rowOf(replacement).DesiredStatus]).toEqual(["run", "stop"]);
+  expect(cluster.allocations("j")).toHaveLength(2);
+});
+
+test("a node that dies again before its report loses the allocation again", async () => {
+  const alloc = await lose(jobOf("j"));
+  await bringBack();
+  await cluster.addNode(B);
+  cluster.cutOff(A);
+  await cluster.secondsUntil(A, "down");
+  await cluster.pass(2);
+  expect(rowOf(alloc)).toMatchObject({ DesiredStatus: "stop", ClientStatus: "lost" });
+  expect(cluster.live("j")).toMatchObject([{ NodeID: B }]);
+});
+
+test.each([
+  [
+    "its replacement has started",
+    async () => {
+      await cluster.addNode(B);
+      await cluster.pass(2);
+      await cluster.report(cluster.live("j")[0], "running");
+    },
+  ],
+  ["its job was stopped", () => cluster.server.ask("DELETE", "/v1/job/j")],
+  ["its job has other tasks", () => cluster.register(jobOf("j", { Meta: { release: "2" } }))],
+  ["its group was scaled down", () => cluster.register(jobOf("j", { Count: 0 }))],
+  ["its job wants another node", () => cluster.register(jobOf("j", pinnedTo(B)))],
+  ["the node was drained", () => cluster.server.ask("PUT", `/v1/node/${A}/drain`, { DrainSpec: { Deadline: 1e9 } })],
+])("an allocation stays stopped if %s", async (_name, change) => {
+  const alloc = await lose(jobOf("j"));
+  await change();
+  await cluster.pass(3);
+  await bringBack();
+  expect(rowOf(alloc)).toMatchObject({ DesiredStatus: "stop", ClientStatus: "lost" });
+});
+
+test("an allocation that the node has been told to stop is not kept at its next return", async () => {
+  const alloc = await lose(jobOf("j"));
+  await cluster.server.ask("DELETE", "/v1/job/j");
+  await bringBack();
+  await cluster.report(alloc, "running");
+  cluster.cutOff(A);
+  await cluster.secondsUntil(A, "down");
+  await cluster.register(jobOf("j"));
+  await bringBack();
+  expect(rowOf(alloc).DesiredStatus).toBe("stop");
+});
+
+test("an allocation that its node stops by itself is not kept", async () => {
+  const alloc = await lose(jobOf("j", { Disconnect: { StopOnClientAfter: 5e9 } }));
+  await bringBack();
+  expect(rowOf(alloc).DesiredStatus).toBe("stop");
+});
+
+test("nothing is kept while an older server may have told the node to stop it", async () => {
+  const alloc = await lose(jobOf("j"), { logVersion: SILENT_NODES_LOG_VERSION - 1 });
+  expect((await cluster.asNode(A, "GET", "assignments")).status).toBe(200);
+  await bringBack();
+  expect(rowOf(alloc).DesiredStatus).toBe("stop");
+});

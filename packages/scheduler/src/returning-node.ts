@@ -1,0 +1,97 @@
+// What a node keeps when it returns after the servers have given it up. Its tasks usually still run, or have finished.
+import { groupBy } from "@steppe/shared";
+import { jobKey, type ReadView } from "@steppe/state";
+import {
+  AllocClientStatus,
+  type Allocation,
+  allocationAmounts,
+  csiUses,
+  DrainStatus,
+  findGroup,
+  isUnreachableNode,
+  type Job,
+  JobType,
+  nameIndex,
+  type Node,
+  NodeEligibility,
+  serverTerminal,
+  terminalStatus,
+} from "@steppe/structs";
+
+import { GroupFeasibility } from "./nodes/feasibility.js";
+import { QuotaBudget, quotaOf } from "./nodes/quotas.js";
+import { isCanary } from "./reconciliation/canaries.js";
+import { disconnectPolicy, survivesDisconnect } from "./reconciliation/disconnection.js";
+import { StopReason } from "./reconciliation/reconciler.js";
+import { needsReplacement } from "./reconciliation/task-changes.js";
+
+/** The allocations that were given up only because the node went down this time. Empty for a node that is up. */
+export function lostWithNode(view: ReadView, node: Node): Allocation[] {
+  if (!isUnreachableNode(node)) return [];
+  return view.byIndex("allocations", "byNode", node.ID).filter((alloc) => {
+    if (alloc.ClientStatus !== AllocClientStatus.lost || alloc.AllocModifyIndex < node.LastMissedHeartbeatIndex)
+      return false;
+    // One that was lost twice in a row has stayed lost at an earlier return, so the node has begun to stop it.
+    if (alloc.AllocStates?.at(-2)?.Value === AllocClientStatus.lost) return false;
+    return !serverTerminal(alloc) || alloc.DesiredDescription === StopReason.lost;
+  });
+}
+
+/**
+ * The lost allocations that a returning node keeps: those that the job still wants there, and whose replacements have
+ * not started. The job's next evaluation stops such a replacement.
+ *
+ * @param described the node as its agent describes it now
+ */
+export function keptByReturningNode(view: ReadView, node: Node, described: Node = node): Allocation[] {
+  if (wasDrained(node)) return [];
+  const budgets = new Map<string, QuotaBudget | undefined>();
+  const fitsQuota = (alloc: Allocation): boolean => {
+    const quota = quotaOf(view, alloc.Namespace);
+    if (!budgets.has(quota)) budgets.set(quota, QuotaBudget.of(view, alloc.Namespace, alloc.Job.Region));
+    const [budget, amounts] = [budgets.get(quota), allocationAmounts(alloc)];
+    if (budget && budget.excess(amounts).length > 0) return false;
+    budget?.take(amounts);
+    return true;
+  };
+  const byJob = groupBy(lostWithNode(view, node), ({ Namespace, JobID }) => jobKey(Namespace, JobID));
+  return [...byJob].flatMap(([key, lost]) => {
+    const job = view.get("jobs", key);
+    if (!job || job.Stop) return [];
+    const started = groupBy(view.byIndex("allocations", "byJob", key).filter(hasStarted), ({ Name }) => Name);
+    return lost
+      .filter((alloc) => canContinue(alloc) && isWanted(view, job, alloc, described))
+      .filter((alloc) => !started.get(alloc.Name)?.some((other) => replaces(other, alloc)))
+      .filter(fitsQuota);
+  });
+}
+
+/** A drain of a node that is down ends at once, because the node looks empty. */
+const wasDrained = ({ DrainStrategy, SchedulingEligibility, LastDrain }: Node): boolean =>
+  DrainStrategy !== null ||
+  (SchedulingEligibility === NodeEligibility.ineligible && LastDrain?.Status === DrainStatus.complete);
+
+/** A `disconnect` block says by itself what is to happen, and another node may have taken a CSI volume. */
+const canContinue = (alloc: Allocation): boolean =>
+  !survivesDisconnect(alloc) && disconnectPolicy(alloc).stopAfterMs === undefined && csiUses(alloc).length === 0;
+
+function isWanted(view: ReadView, job: Job, alloc: Allocation, node: Node): boolean {
+  const [group, index] = [findGroup(job, alloc.TaskGroup), Math.max(nameIndex(alloc), 0)];
+  if (!group || index >= group.Count || alloc.DesiredTransition?.Migrate === true) return false;
+  if (alloc.Job.CreateIndex !== job.CreateIndex || needsReplacement(alloc.Job, job, group.Name)) return false;
+  // A new version of batch work runs again, even with the same tasks.
+  const isBatch = job.Type === JobType.batch || job.Type === JobType.sysbatch;
+  if (isBatch && alloc.Job.Version !== job.Version) return false;
+  return new GroupFeasibility(view, job, group).infeasible(node, index) === null;
+}
+
+/** An allocation that has ended while it was pending may have run without a report. */
+const hasStarted = (alloc: Allocation): boolean =>
+  alloc.ClientStatus !== AllocClientStatus.pending || terminalStatus(alloc);
+
+/** The copies of a system job share a name, and so does a canary with the copy that it may replace one day. */
+const replaces = (other: Allocation, lost: Allocation): boolean =>
+  other.CreateIndex > lost.CreateIndex &&
+  lost.Job.Type !== JobType.system &&
+  lost.Job.Type !== JobType.sysbatch &&
+  (isCanary(lost) || !isCanary(other));
