@@ -34,6 +34,8 @@ export interface FirewallInput {
   readonly members: readonly Member[];
   /** From `nameChains`. */
   readonly names: Chains;
+  /** From `findDeadTargets`. */
+  readonly deadTargets: readonly string[];
 }
 
 export const firewallRules = (input: FirewallInput): OwnedTables => ({
@@ -128,17 +130,24 @@ function portRanges(ascending: readonly number[]): string[] {
 }
 
 /** Lets the network's packets pass where the policy of FORWARD is DROP, as Docker sets it. */
-function forwarding({ layout }: FirewallInput): OwnedTable {
+function forwarding({ layout, deadTargets }: FirewallInput): OwnedTable {
   const { range, subnet } = layout;
-  // A virtual address that is still there after the translation has no target.
+  const reset = "-p tcp -j REJECT --reject-with tcp-reset";
   const rejections = [
-    `${toVirtual(layout)} -p tcp -j REJECT --reject-with tcp-reset`,
+    // A virtual address that is still there after the translation has no target.
+    `${toVirtual(layout)} ${reset}`,
     `${toVirtual(layout)} -j REJECT`,
+    `-d ${range} -j ${CHAIN_PREFIX}DEAD`,
   ];
   return {
     jumps: { FORWARD: `${CHAIN_PREFIX}FORWARD`, OUTPUT: `${CHAIN_PREFIX}OUTPUT` },
     shared: [ADMIN_CHAIN],
     chains: {
+      ...chainByAddress(
+        `${CHAIN_PREFIX}DEAD`,
+        "-d",
+        deadTargets.map((address) => [address, [reset]]),
+      ),
       [`${CHAIN_PREFIX}OUTPUT`]: rejections,
       [`${CHAIN_PREFIX}FORWARD`]: [
         ...rejections,

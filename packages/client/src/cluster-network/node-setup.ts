@@ -5,6 +5,7 @@ import { errorMessage, type Logger } from "@steppe/shared";
 import { type GroupEntry, rangeContains } from "@steppe/structs";
 
 import { type Chains, syncChains, updateChains } from "../network/owned-chains.js";
+import { findDeadTargets } from "./dead-targets.js";
 import { CHAIN_PREFIX, firewallRules, nameChains } from "./firewall.js";
 import type { Layout } from "./layout.js";
 import { findOverlap, removeLinks, syncLinks } from "./links.js";
@@ -47,6 +48,7 @@ export class LinuxSetup implements NetworkSetup {
   #written: { readonly members: readonly Member[]; readonly names: Chains } | undefined;
   /** What each member's hosts files were last written for. */
   #named = new WeakMap<Member, string>();
+  #deadTargets: readonly string[] = [];
   #hasWarnedOfFlows = false;
 
   constructor(logger: Logger) {
@@ -71,6 +73,12 @@ export class LinuxSetup implements NetworkSetup {
     const hasNewRules = isOnlyTargets
       ? await updateChains("nat", before.names, names)
       : await this.#applyAll({ ...wanted, members }, names);
+    // The probes come after the names, which must not wait for them.
+    const deadTargets = await findDeadTargets(layout, this.#deadTargets);
+    if (!isDeepStrictEqual(deadTargets, this.#deadTargets)) {
+      this.#deadTargets = deadTargets;
+      await this.#applyAll({ ...wanted, members }, names);
+    }
     this.#written = { members, names };
     if (hasNewRules && members.length > 0) await this.#moveFlows(layout, targets);
     await this.#writeNames(layout, members);
@@ -91,7 +99,8 @@ export class LinuxSetup implements NetworkSetup {
       return false;
     }
     // The rules come first, so that the port is never open without them.
-    const hasNewRules = await syncChains(CHAIN_PREFIX, firewallRules({ layout, peers, members, names }));
+    const rules = firewallRules({ layout, peers, members, names, deadTargets: this.#deadTargets });
+    const hasNewRules = await syncChains(CHAIN_PREFIX, rules);
     if (!isLinked) {
       this.mtu = await syncLinks(layout, peers, underlay);
       this.#linked = layout.common;
