@@ -12,6 +12,7 @@ import * as backlog from "./bench/measures/backlog.mjs";
 import * as capacity from "./bench/measures/capacity.mjs";
 import * as comparison from "./bench/measures/comparison.mjs";
 import * as consul from "./bench/measures/consul.mjs";
+import * as deadMachine from "./bench/measures/dead-machine.mjs";
 import * as endurance from "./bench/measures/endurance.mjs";
 import * as failover from "./bench/measures/failover.mjs";
 import * as fleet from "./bench/measures/fleet.mjs";
@@ -45,6 +46,7 @@ const measures = [
   kv,
   placements,
   failover,
+  deadMachine,
   start,
   mesh,
   endurance,

@@ -2,10 +2,11 @@
 // `npm run machines -- [--setup=by-hand|commands|none] [--release=COMMIT|FILE.deb] [--configuration=HCL] [TRIAL.mjs]`,
 // as root: starts the production-like cluster of the tests, for trials by hand. It runs until Ctrl-C. With a file, it
 // calls that module's default export with the cluster instead, and stops afterwards.
-import { join, resolve } from "node:path";
+import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 
-import { prepare, root } from "./prepare.mjs";
+import { prepare } from "./prepare.mjs";
+import { importRig } from "./test/rig.mjs";
 
 const { values, positionals } = parseArgs({
   options: { setup: { type: "string" }, release: { type: "string" }, configuration: { type: "string" } },
@@ -22,13 +23,7 @@ if (process.getuid?.() !== 0) {
 const trial = positionals.length > 0 ? (await import(resolve(positionals[0]))).default : waitForever;
 
 await prepare();
-// These need the dependencies, which a fresh clone has only now.
-const { build } = await import("esbuild");
-const { ownLocations } = await import("./test/bundles.mjs");
-const outfile = join(root, "node_modules/.cache/production-cluster.mjs");
-const entryPoints = [join(root, "test/support/machines/production-cluster.ts")];
-await build({ entryPoints, outfile, bundle: true, format: "esm", packages: "external", plugins: [ownLocations] });
-const { ProductionCluster } = await import(outfile);
+const { ProductionCluster } = await importRig("machines/production-cluster.ts");
 
 console.log("Starting the machines. The first time on a host, this downloads Debian.");
 const interrupted = new Promise((resolve) => process.on("SIGINT", resolve).on("SIGTERM", resolve));

@@ -16,7 +16,8 @@ export const USAGE = `Usage: npm run bench -- [options]
                        nodes; ten minutes), capacity (a million running allocations; an hour, 16 GiB), backlog
                        (a new job beside 100,000 blocked ones), and comparison (this checkout against BENCH_AGENT,
                        both at the same time);
-                       waiting (what people wait for, with real nodes, beside nomad and consul; also only by name)
+                       waiting (what people wait for, with real nodes, beside nomad and consul; also only by name);
+                       dead-machine (three machines lose power in turn, beside Docker Swarm; as root, only by name)
   --node FILE[,FILE]   beside Nomad and Consul, run Steppe on each of these Node programs (default: this one)
   --baseline FILE      in the four of "beside", also measure another build's steppe.js, and print the ratios to it
   --rounds N           repeat each measurement N times (default 3, and 9 beside Nomad and Consul, where a ratio

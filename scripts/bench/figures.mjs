@@ -125,6 +125,12 @@ section("kill -9 of the leader of 3 servers, default settings", [
   ["failover.worst", "no write answered for, worst", "ms", 1_000, true],
   ["failover.stale", "stale reads that failed meanwhile", "", 0, true],
 ]);
+for (const role of ["leader", "follower"])
+  section(`The machine of a ${role} loses its power, default settings`, [
+    [`dead.${role}.calls`, "calls fail or wait for", "ms", 10_000, true],
+    [`dead.${role}.steppe`, "all copies run again after", "ms", 35_000, true],
+    [`dead.${role}.swarm`, "  the same with Docker Swarm", "ms", undefined, true],
+  ]);
 section("Ten minutes of full load on 3 servers", [
   ["endurance.elections", "elections that nothing called for", "", 0, true],
   ["endurance.writes", "registrations meanwhile", "/s"],

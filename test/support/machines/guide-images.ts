@@ -22,6 +22,7 @@ const INSTALL = {
   dig: `mkdir /opt/dig; tar -x -C /opt/dig
     printf '#!/bin/sh\\nexec chroot /opt/dig dig "$@"\\n' >/usr/bin/dig; chmod +x /usr/bin/dig`,
   caddy: "docker import -c 'ENV PATH=/bin' - caddy:2.11.2",
+  nginx: "docker import -c 'ENV PATH=/bin' - nginx:1",
   shop: [
     "cat >/tmp/shop.tar",
     ...Object.entries(SHOP_FAULTS).map(
