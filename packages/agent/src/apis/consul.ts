@@ -60,6 +60,7 @@ export async function startNodeConsulApi(
     address: splitAddress(advertise.http).host,
     mounts: consulWebInterface(bind.http.port),
     directory: registrations,
+    expectsAcls: configuration.settings.acl.enabled,
     listener,
     audit,
     clock,

@@ -7,12 +7,32 @@ import { errors } from "../errors.js";
 import { tokenOf } from "./agent-tokens.js";
 import type { GrantingPolicy } from "./grants.js";
 
-/** What the servers say about a token. Equal `fingerprint`s mean equal permissions. */
-export type TokenStanding = { readonly fingerprint: string } & (
-  | { readonly kind: "unknown" | "aclsDisabled" }
-  | { readonly kind: "valid"; readonly accessorID: string; readonly policies: readonly GrantingPolicy[] }
-);
+interface ValidStanding {
+  readonly kind: "valid";
+  readonly fingerprint: string;
+  readonly accessorID: string;
+  readonly policies: readonly GrantingPolicy[];
+  readonly expiresAtMs?: number;
+}
 
+/** What the servers say about a token. Equal `fingerprint`s mean equal permissions. */
+export type TokenStanding = ValidStanding | { readonly kind: "unknown" | "aclsDisabled"; readonly fingerprint: string };
+
+/** The last responses of the own region's servers, in a form that can be stored. It has no secrets. */
+export interface KnownTokens {
+  readonly aclsDisabled: boolean;
+  /** By the hash of the token. */
+  readonly tokens: Readonly<Record<string, ValidStanding>>;
+}
+
+interface TokenView {
+  readonly AccessorID: string;
+  readonly ExpandedPolicies?: readonly GrantingPolicy[];
+  readonly ExpirationTime?: string;
+}
+
+const ACLS_DISABLED: TokenStanding = { kind: "aclsDisabled", fingerprint: "all" };
+const UNKNOWN: TokenStanding = { kind: "unknown", fingerprint: "none" };
 /** How long a caller waits for the servers if their earlier response can stand in. */
 const WAIT_MS = 1000;
 const REQUEST_TIMEOUT_MS = 10_000;
@@ -26,57 +46,123 @@ interface Lookup {
   readonly startedMs: number;
 }
 
+const keyOf = (token: string, region: string): string =>
+  createHash("sha256").update(`${region}\0${token}`).digest("base64");
+
 /**
  * Asks the servers about a token each time that it is used, so that a deleted or expired token stops working at once
  * wherever an agent responds from its own memory. While no server responds, their last response counts: local proxies
- * must keep working in an outage.
+ * and services must keep working in an outage.
  */
 export class TokenLookup {
   readonly #send: (request: ApiRequest) => ApiResponse | Promise<ApiResponse>;
   readonly #clock: Clock;
-  readonly #last = new Map<string, { readonly standing: TokenStanding; readonly atMs: number }>();
+  readonly #onChange: () => void;
+  readonly #last = new Map<string, { standing: TokenStanding; token: string; region: string }>();
+  /** When each region last said that it has no ACLs. That holds for all tokens. */
+  readonly #disabledAtMs = new Map<string, number>();
+  /** What an earlier agent knew. It counts only after a lookup has failed, and until one succeeds. */
+  #restored: KnownTokens | undefined;
+  #hasFailed = false;
   /** Concurrent requests with one token share a lookup. */
   readonly #pending = new Map<string, Lookup>();
 
-  /** `send` takes a request with a path of Consul's API to a server. */
-  constructor(send: (request: ApiRequest) => ApiResponse | Promise<ApiResponse>, clock: Clock) {
+  /** `send` takes a request with a path of Consul's API to a server. `onChange` is called when `known` may differ. */
+  constructor(
+    send: (request: ApiRequest) => ApiResponse | Promise<ApiResponse>,
+    clock: Clock,
+    onChange: () => void = () => undefined,
+  ) {
     this.#send = send;
     this.#clock = clock;
+    this.#onChange = onChange;
   }
 
   /** `region` is "" for this agent's own. Rejects if no server has ever responded about the token. */
   async standingOf(token: string, region = ""): Promise<TokenStanding> {
-    const key = `${region}\0${token}`;
-    const last = this.#last.get(key);
     const nowMs = this.#clock.monotonicMs();
-    if (last?.standing.kind === "aclsDisabled" && nowMs - last.atMs < DISABLED_TTL_MS) return last.standing;
+    if (nowMs - (this.#disabledAtMs.get(region) ?? -Infinity) < DISABLED_TTL_MS) return ACLS_DISABLED;
+    const key = keyOf(token, region);
     const { standing, startedMs } = this.#pending.get(key) ?? this.#start(key, token, region);
-    if (last === undefined) return await standing;
-    const waited = new AbortController();
-    const timeout = pause(this.#clock, Math.max(0, startedMs + WAIT_MS - nowMs), waited.signal);
-    const current = await Promise.race([standing.catch(() => undefined), timeout]);
-    waited.abort();
-    return current ?? last.standing;
+    if (this.#lastResponse(key, region) !== undefined) {
+      const waited = new AbortController();
+      const timeout = pause(this.#clock, Math.max(0, startedMs + WAIT_MS - nowMs), waited.signal);
+      const current = await Promise.race([standing.catch(() => undefined), timeout]);
+      waited.abort();
+      const known = current ?? this.#lastResponse(key, region);
+      if (known !== undefined) return known;
+    }
+    try {
+      return await standing;
+    } catch (error) {
+      const last = this.#lastResponse(key, region);
+      if (last === undefined) throw error;
+      return last;
+    }
   }
 
   /** See `AgentCacheOptions.permissionsOf`. The region that holds the data judges the token. */
   readonly permissionsOf = async (request: ApiRequest): Promise<string> =>
     (await this.standingOf(tokenOf(request), request.query.get("dc"))).fingerprint;
 
+  get known(): KnownTokens {
+    const tokens: Record<string, ValidStanding> = {};
+    for (const [key, { standing, region }] of this.#last)
+      if (region === "" && standing.kind === "valid") tokens[key] = standing;
+    return { aclsDisabled: this.#disabledAtMs.has(""), tokens };
+  }
+
+  restore(known: KnownTokens): void {
+    this.#restored = known;
+  }
+
+  /**
+   * Looks up the own region's valid tokens again, one at a time, so that a token which was deleted and not used since
+   * does not work in the next outage. The empty token shows whether ACLs are on. Rejects if no server responds.
+   */
+  async refresh(signal: AbortSignal): Promise<void> {
+    const valid = [...this.#last.values()].filter(({ standing, region }) => region === "" && standing.kind === "valid");
+    for (const token of new Set(["", ...valid.map((entry) => entry.token)])) {
+      signal.throwIfAborted();
+      const key = keyOf(token, "");
+      await (this.#pending.get(key) ?? this.#start(key, token, "")).standing;
+    }
+  }
+
+  #lastResponse(key: string, region: string): TokenStanding | undefined {
+    const restored = region === "" && this.#hasFailed ? this.#restored : undefined;
+    if (this.#disabledAtMs.has(region) || restored?.aclsDisabled === true) return ACLS_DISABLED;
+    const last = this.#last.get(key)?.standing ?? restored?.tokens[key];
+    return last?.kind === "valid" && (last.expiresAtMs ?? Infinity) <= this.#clock.nowMs() ? UNKNOWN : last;
+  }
+
   #start(key: string, token: string, region: string): Lookup {
-    const remember = (standing: TokenStanding): TokenStanding => {
-      if (this.#last.size >= TOKENS_MAX) this.#last.clear();
-      // Guessed tokens must not push the valid ones out.
-      if (standing.kind !== "unknown" || this.#last.has(key))
-        this.#last.set(key, { standing, atMs: this.#clock.monotonicMs() });
-      return standing;
-    };
     const standing = this.#fetch(token, region)
-      .then(remember)
+      .then(
+        (current) => this.#remember(key, token, region, current),
+        (error: unknown) => {
+          if (region === "") this.#hasFailed = true;
+          throw error;
+        },
+      )
       .finally(() => this.#pending.delete(key));
     const lookup = { standing, startedMs: this.#clock.monotonicMs() };
     this.#pending.set(key, lookup);
     return lookup;
+  }
+
+  #remember(key: string, token: string, region: string, standing: TokenStanding): TokenStanding {
+    const before = this.#disabledAtMs.has(region) ? ACLS_DISABLED : (this.#last.get(key)?.standing ?? UNKNOWN);
+    const endsRestored = region === "" && this.#restored !== undefined;
+    if (endsRestored) this.#restored = undefined;
+    if (standing.kind === "aclsDisabled") this.#disabledAtMs.set(region, this.#clock.monotonicMs());
+    else this.#disabledAtMs.delete(region);
+    if (this.#last.size >= TOKENS_MAX) this.#last.clear();
+    if (standing.kind === "aclsDisabled") this.#last.delete(key);
+    // Guessed tokens must not push the valid ones out.
+    else if (standing.kind === "valid" || this.#last.has(key)) this.#last.set(key, { standing, token, region });
+    if (region === "" && (endsRestored || standing.fingerprint !== before.fingerprint)) this.#onChange();
+    return standing;
   }
 
   async #fetch(token: string, region: string): Promise<TokenStanding> {
@@ -87,13 +173,19 @@ export class TokenLookup {
     try {
       const response = await this.#send(makeRequest({ url, headers }, timeout));
       const text = await bodyText(response, RESPONSE_BYTES_MAX);
-      if (response.status === 401) return { kind: "aclsDisabled", fingerprint: "all" };
-      if (response.status === 403) return { kind: "unknown", fingerprint: "none" };
+      if (response.status === 401) return ACLS_DISABLED;
+      if (response.status === 403) return UNKNOWN;
       if (response.status !== 200) throw errors.catalogRefused({ path: url, status: response.status, answer: "" });
-      const view = JSON.parse(text) as { AccessorID: string; ExpandedPolicies?: readonly GrantingPolicy[] };
-      const { AccessorID: accessorID, ExpandedPolicies: policies = [] } = view;
+      const view = JSON.parse(text) as TokenView;
+      const { AccessorID: accessorID, ExpandedPolicies: policies = [], ExpirationTime: expiration } = view;
       const fingerprint = createHash("sha256").update(JSON.stringify(policies)).digest("base64");
-      return { kind: "valid", accessorID, policies, fingerprint };
+      return {
+        kind: "valid",
+        accessorID,
+        policies,
+        fingerprint,
+        ...(expiration && { expiresAtMs: Date.parse(expiration) }),
+      };
     } finally {
       timer.clear();
     }

@@ -1,3 +1,5 @@
+import { join } from "node:path";
+
 import type { Match } from "@steppe/api";
 import {
   serveLocally,
@@ -16,7 +18,6 @@ import type { Clock, Logger, Random } from "@steppe/shared";
 import { type CatalogCheck, CheckStatus, nodeToken } from "@steppe/structs";
 
 import { AgentTokens, tokenOf } from "../access/agent-tokens.js";
-import { TokenLookup } from "../access/token-lookup.js";
 import { withQuery } from "../agent-middleware.js";
 import { type AgentSettings, AgentRuntime, getJsonFrom } from "../agent-runtime.js";
 import { aliasResult, type ProbeResult } from "../agent/probes.js";
@@ -28,6 +29,7 @@ import { localOperatorHandlers } from "../handlers/cluster/operator.js";
 import { managedNode } from "../leader/services/node-presence.js";
 import { jsonOf } from "../response-json.js";
 import { NodeAccess } from "./node-access.js";
+import { StoredTokens } from "./stored-tokens.js";
 
 export interface NodeConsulApiOptions extends AgentSettings {
   readonly region: string;
@@ -37,6 +39,8 @@ export interface NodeConsulApiOptions extends AgentSettings {
   readonly node: () => { readonly id: string; readonly secret: string };
   /** Forwards a request with a Consul API path to a server of the region. */
   readonly forward: (request: ApiRequest) => Promise<ApiResponse>;
+  /** The agent's own configuration enables ACLs. */
+  readonly expectsAcls: boolean;
   readonly context: Omit<AgentContext, "clock" | "logger">;
   readonly audit?: AuditLog | undefined;
   readonly clock: Clock;
@@ -52,6 +56,7 @@ export class NodeConsulApi implements RequestServer {
   readonly #options: NodeConsulApiOptions;
   readonly #runtime: AgentRuntime;
   readonly #tokens: AgentTokens;
+  readonly #storedTokens: StoredTokens;
   readonly #router: NodeRouter;
   readonly #cache: AgentCache;
 
@@ -72,7 +77,8 @@ export class NodeConsulApi implements RequestServer {
     const { agent } = this.#runtime;
     const dialect = consulDialect(true);
     const readServers = (url: string) => getJsonFrom(this, `${url}&cached`, this.#ownToken());
-    const tokens = new TokenLookup(forward, clock);
+    this.#storedTokens = new StoredTokens({ ...options, file: join(options.directory, "tokens.json"), send: forward });
+    const tokens = this.#storedTokens.lookup;
     const local: LocalDispatch = {
       access: new NodeAccess(nodeName, tokens),
       handlers: {
@@ -103,6 +109,7 @@ export class NodeConsulApi implements RequestServer {
   }
 
   async start(): Promise<void> {
+    await this.#storedTokens.start();
     await this.#runtime.start(this.#options.audit?.wrap(this) ?? this, this);
   }
 
@@ -113,6 +120,7 @@ export class NodeConsulApi implements RequestServer {
   async stop(): Promise<void> {
     this.#cache.stop();
     await this.#runtime.stop();
+    await this.#storedTokens.stop();
   }
 
   find(path: string): Responder | undefined {
