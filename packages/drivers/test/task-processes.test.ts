@@ -96,5 +96,5 @@ test("a daemon that has left the process group does not hide the task's exit, an
   expect(await handle.wait()).toMatchObject({ exitCode: 0 });
   const exited = await hasExited(daemon);
   if (!exited) process.kill(daemon, "SIGKILL");
-  expect(exited).toBe((await findTrackingCgroup("any")) !== undefined);
+  expect(exited).toBe((await findTrackingCgroup("any", task.resources)) !== undefined);
 });

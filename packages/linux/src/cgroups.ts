@@ -5,6 +5,7 @@ import * as path from "node:path";
 import { type Clock, errorMessage, sleep, systemClock } from "@steppe/shared";
 
 import { errors } from "./errors.js";
+import { limitProcesses } from "./process-limits.js";
 
 const ROOT = "/sys/fs/cgroup";
 const PARENT = "steppe";
@@ -34,15 +35,17 @@ export interface Cgroup {
   readonly directories: Readonly<Record<string, string>>;
   /** A process joins by writing "0" to each of these. */
   readonly joinFiles: readonly string[];
+  /** Gives a running task the controllers and limits that the release which started it did not use. Never rejects. */
+  adopt(): Promise<void>;
   /** Whether the OOM killer has killed one of its processes. */
   oomKilled(): Promise<boolean>;
   /** Kills the processes that are left in it, and removes it. Succeeds if it does not exist. */
   remove(): Promise<void>;
 }
 
-/** A cgroup that only keeps a task's processes together, and limits nothing. */
+/** A cgroup that keeps a task's processes together and apart from the agent's priority. It does not limit memory. */
 export interface TrackingCgroup extends Cgroup {
-  create(limits: TaskLimits): Promise<void>;
+  create(): Promise<void>;
 }
 
 /** The machine's cgroup hierarchy, version 1 or 2 (kernel.org, "Control Group v2"). */
@@ -73,7 +76,25 @@ export async function findCgroupTree(clock: Clock, root = ROOT): Promise<CgroupT
   const further: Controller[] = [];
   for (const controller of ["cpuacct", "cpuset"] as const)
     if (await canHoldTasks(root, controller)) further.push(controller);
-  return new CgroupV1Tree(root, clock, further);
+  const hidden: Controller[] = [];
+  for (const controller of ["pids", "blkio"] as const)
+    if (await canHoldTasks(root, controller)) hidden.push(controller);
+  return new CgroupV1Tree(root, clock, further, hidden);
+}
+
+/** Enables those of these v2 controllers for the cgroup's children that the cgroup has itself. */
+async function enableControllers(group: string, controllers: readonly string[]): Promise<void> {
+  for (const controller of controllers)
+    await writeFile(path.join(group, "cgroup.subtree_control"), `+${controller}`).catch(() => undefined);
+}
+
+/** Moves the processes of a v1 cgroup into cgroups of other hierarchies. One that has exited meanwhile is skipped. */
+async function copyMembers(from: string, groups: readonly string[]): Promise<void> {
+  for (const group of groups) {
+    const members = new Set(await processesOf(group));
+    for (const pid of await processesOf(from))
+      if (!members.has(pid)) await writeFile(path.join(group, "cgroup.procs"), `${pid}`).catch(() => undefined);
+  }
 }
 
 /** Whether every task can join this v1 hierarchy. Another program's exclusive cpuset, for one, prevents that. */
@@ -100,7 +121,7 @@ async function inheritCpuset(group: string): Promise<void> {
  * that a container sees is an ordinary cgroup, recognized by its `cgroup.type`, so its processes move to a child.
  */
 async function vacateContainerRoot(root: string): Promise<void> {
-  if ((await readFile(path.join(root, "cgroup.type")).catch(() => undefined)) === undefined) return;
+  if (await isMachineRoot(root)) return;
   // A process can fork between the listing and its move, so list again.
   for (let round = 0; round < VACATE_ROUNDS; round++) {
     const pids = await processesOf(root);
@@ -110,6 +131,9 @@ async function vacateContainerRoot(root: string): Promise<void> {
     for (const pid of pids) await writeFile(path.join(root, LEAF, "cgroup.procs"), `${pid}`).catch(() => undefined);
   }
 }
+
+const isMachineRoot = async (root: string): Promise<boolean> =>
+  (await readFile(path.join(root, "cgroup.type")).catch(() => undefined)) === undefined;
 
 /** A name for a task's cgroup. Tasks whose names differ only in characters that it cannot have get different ones. */
 export function cgroupName(allocationId: string, task: string): string {
@@ -125,9 +149,13 @@ const plainName = (task: string): string => task.replace(/[^A-Za-z0-9_.-]/g, "_"
 
 /**
  * Finds the place for a tracking cgroup, without creating it: below the root of the hierarchy, or else below the
- * agent's own cgroup, if systemd has delegated that. Version 1 uses the freezer's hierarchy, which limits nothing.
+ * agent's own cgroup, if systemd has delegated that. Version 1 tracks in the freezer's hierarchy, which limits nothing.
  */
-export async function findTrackingCgroup(name: string, root = ROOT): Promise<TrackingCgroup | undefined> {
+export async function findTrackingCgroup(
+  name: string,
+  { cpuShares }: TaskLimits,
+  root = ROOT,
+): Promise<TrackingCgroup | undefined> {
   const isUnified = (await readFile(path.join(root, "cgroup.controllers")).catch(() => undefined)) !== undefined;
   let base = isUnified ? root : path.join(root, "freezer");
   if (!(await isWritable(base))) {
@@ -136,18 +164,35 @@ export async function findTrackingCgroup(name: string, root = ROOT): Promise<Tra
     if (!(await isWritable(base))) return undefined;
   }
   const directory = path.join(base, PARENT, name);
+  const groupIn = async (controller: string): Promise<string | undefined> => {
+    if (isUnified) return directory;
+    return (await isWritable(path.join(root, controller))) ? path.join(root, controller, PARENT, name) : undefined;
+  };
+  const [cpu, pids, blkio] = await Promise.all(["cpu", "pids", "blkio"].map(groupIn));
+  const groups = [...new Set([directory, cpu, pids, blkio])].filter((group) => group !== undefined);
+  const create = async (): Promise<void> => {
+    for (const group of groups) await mkdir(group, { recursive: true });
+    // A cgroup with processes of its own would become threaded, and no task could join its children.
+    const canEnable = isUnified && base === root && (await isMachineRoot(root));
+    if (canEnable) await enableControllers(root, ["cpu", "pids"]);
+    if (isUnified) await enableControllers(path.dirname(directory), ["cpu", "pids"]);
+    // The default weight would starve the isolated tasks.
+    const [file, weight] = isUnified ? ["cpu.weight", weightOf(cpuShares)] : ["cpu.shares", Math.max(2, cpuShares)];
+    if (cpu) await writeFile(path.join(cpu, file), `${weight}`).catch(() => undefined);
+    if (pids) await limitProcesses(pids, root);
+  };
   return {
     directory,
     directories: {},
     // The process that joins has one thread. In version 1, moving a thread avoids a lock that takes milliseconds.
-    joinFiles: [path.join(directory, isUnified ? "cgroup.procs" : "tasks")],
+    joinFiles: groups.map((group) => path.join(group, isUnified ? "cgroup.procs" : "tasks")),
     oomKilled: () => Promise.resolve(false),
-    remove: () => removeGroups([directory], systemClock),
-    create: async ({ cpuShares }) => {
-      await mkdir(directory, { recursive: true });
-      // Beside isolated tasks the cpu controller is enabled, and its default weight would starve them.
-      if (isUnified)
-        await writeFile(path.join(directory, "cpu.weight"), `${weightOf(cpuShares)}`).catch(() => undefined);
+    remove: () => removeGroups(groups, systemClock),
+    create,
+    adopt: async () => {
+      if ((await processesOf(directory)).length === 0) return;
+      await create().catch(() => undefined);
+      await copyMembers(directory, groups.slice(1));
     },
   };
 }
@@ -199,6 +244,7 @@ class CgroupV2Tree implements CgroupTree {
         // Not every kernel accounts for swap.
         await writeFile(path.join(group, "memory.swap.max"), "0").catch(() => undefined);
       }
+      await this.#limitProcesses(group);
       return this.open(name);
     });
   }
@@ -209,9 +255,15 @@ class CgroupV2Tree implements CgroupTree {
       directory: group,
       directories: { "": group },
       joinFiles: [path.join(group, "cgroup.procs")],
+      adopt: () => this.#limitProcesses(group),
       oomKilled: () => hasOomKills(path.join(group, "memory.events")),
       remove: () => removeGroups([group], this.#clock),
     };
+  }
+
+  async #limitProcesses(group: string): Promise<void> {
+    for (const ancestor of [this.#root, path.dirname(group)]) await enableControllers(ancestor, ["pids"]);
+    await limitProcesses(group, this.#root);
   }
 }
 
@@ -221,11 +273,14 @@ class CgroupV1Tree implements CgroupTree {
   readonly #clock: Clock;
   /** Tasks join these although they set no limit, because Java ignores its memory limit unless it finds them. */
   readonly #further: readonly Controller[];
+  /** Tasks join these to leave the agent's cgroups, and do not see them. */
+  readonly #hidden: readonly Controller[];
 
-  constructor(root: string, clock: Clock, further: readonly Controller[]) {
+  constructor(root: string, clock: Clock, further: readonly Controller[], hidden: readonly Controller[]) {
     this.#root = root;
     this.#clock = clock;
     this.#further = further;
+    this.#hidden = hidden;
   }
 
   async create(name: string, limits: TaskLimits): Promise<Cgroup> {
@@ -243,6 +298,7 @@ class CgroupV1Tree implements CgroupTree {
         await writeFile(path.join(memory, "memory.memsw.limit_in_bytes"), megabytes(limitMB)).catch(() => undefined);
       }
       if ("cpuset" in created.directories) await this.#pin(cpuset, limits.cores);
+      await this.#createHidden(name);
       return created;
     });
   }
@@ -254,7 +310,10 @@ class CgroupV1Tree implements CgroupTree {
     return {
       directory: groups.memory,
       directories: Object.fromEntries(controllers.map((controller) => [controller, groups[controller]])),
-      joinFiles: controllers.map((controller) => path.join(groups[controller], "cgroup.procs")),
+      joinFiles: [...controllers, ...this.#hidden].map((controller) => path.join(groups[controller], "cgroup.procs")),
+      adopt: async () => {
+        await copyMembers(groups.memory, await this.#createHidden(name).catch(() => []));
+      },
       oomKilled: () => hasOomKills(path.join(groups.memory, "memory.oom_control")),
       remove: () => removeGroups(Object.values(groups), this.#clock),
     };
@@ -262,7 +321,22 @@ class CgroupV1Tree implements CgroupTree {
 
   #groups(name: string): Readonly<Record<Controller, string>> {
     const at = (controller: Controller): string => path.join(this.#root, controller, PARENT, name);
-    return { memory: at("memory"), cpu: at("cpu"), cpuacct: at("cpuacct"), cpuset: at("cpuset") };
+    return {
+      memory: at("memory"),
+      cpu: at("cpu"),
+      cpuacct: at("cpuacct"),
+      cpuset: at("cpuset"),
+      pids: at("pids"),
+      blkio: at("blkio"),
+    };
+  }
+
+  async #createHidden(name: string): Promise<string[]> {
+    const all = this.#groups(name);
+    const groups = this.#hidden.map((controller) => all[controller]);
+    for (const group of groups) await mkdir(group, { recursive: true });
+    await limitProcesses(all.pids, this.#root);
+    return groups;
   }
 
   /** Without `cores` the group gets all of them. */
@@ -273,7 +347,7 @@ class CgroupV1Tree implements CgroupTree {
   }
 }
 
-type Controller = "memory" | "cpu" | "cpuacct" | "cpuset";
+type Controller = "memory" | "cpu" | "cpuacct" | "cpuset" | "pids" | "blkio";
 
 /** Converts CPU shares (2 to 262,144) to a weight (1 to 10,000), as Docker and Kubernetes do. */
 function weightOf(shares: number): number {

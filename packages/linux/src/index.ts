@@ -15,6 +15,7 @@ export { MemoryDirectories } from "./memory-directories.js";
 export { findMount, readMountTable, sharesMountNamespaceWith } from "./mount-table.js";
 export { defaultRouteInterface, isContainerBridge } from "./network-interfaces.js";
 export { chownTree, joinBytes, type TaskOwner } from "./ownership.js";
+export { containerParent, containerProcessLimit, limitContainers } from "./process-limits.js";
 export { bootId, isAlive, parseProcessStat, type ProcessIdentity, readProcessStat } from "./process-stat.js";
 export { listPids, ProcessTable, type ProcessUsage } from "./process-table.js";
 export { findPrograms, findLimitedProgram, findSetsid, isExecutable } from "./programs.js";

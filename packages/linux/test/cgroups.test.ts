@@ -5,7 +5,7 @@ import * as path from "node:path";
 import { afterEach, beforeEach, expect, test } from "@jest/globals";
 import { systemClock } from "@steppe/shared";
 
-import { cgroupName, findCgroupTree, findTrackingCgroup } from "../src/cgroups.js";
+import { cgroupName, type CgroupTree, findCgroupTree, findTrackingCgroup } from "../src/cgroups.js";
 
 /** A directory of plain files stands in for a version 2 hierarchy. */
 let root: string;
@@ -32,12 +32,38 @@ test("a hierarchy whose controllers cannot be enabled is not offered", async () 
   expect(await findCgroupTree(systemClock, root)).toMatch(/^the cgroup controllers cpu and memory cannot be enabled/);
 });
 
-test("a tracking cgroup has the task's weight, and no limit", async () => {
-  const group = await findTrackingCgroup("a.t", root);
-  await group?.create({ cpuShares: 1_024, cpuFraction: 1, cores: [], memoryMB: 64, memoryMaxMB: 0 });
+const LIMITS = { cpuShares: 1_024, cpuFraction: 1, cores: [], memoryMB: 64, memoryMaxMB: 0 };
+const read = (...names: string[]): Promise<string> => readFile(at(...names), "utf8");
+
+test("a tracking cgroup has the task's weight, and no limit on memory", async () => {
+  const group = await findTrackingCgroup("a.t", LIMITS, root);
+  await group?.create();
   expect(group?.joinFiles).toEqual([at("steppe", "a.t", "cgroup.procs")]);
-  expect(await readdir(at("steppe", "a.t"))).toEqual(["cpu.weight"]);
-  expect(await findTrackingCgroup("a.t", at("absent"))).toBeUndefined();
+  expect(await readdir(at("steppe", "a.t"))).toEqual(["cpu.weight", "pids.max"]);
+  expect(await findTrackingCgroup("a.t", LIMITS, at("absent"))).toBeUndefined();
+});
+
+test("one task, and all tasks together, get a part of the processes that the machine can have", async () => {
+  await writeFile(at("pids.max"), "1000\n");
+  await ((await findCgroupTree(systemClock, root)) as CgroupTree).create("isolated", LIMITS);
+  await (await findTrackingCgroup("plain", LIMITS, root))?.create();
+  const limits = ["", "isolated", "plain"].map((name) => read("steppe", name, "pids.max"));
+  expect(await Promise.all(limits)).toEqual(["600", "300", "300"]);
+});
+
+test("in version 1, a running task of an earlier release leaves the agent's cgroups", async () => {
+  await rm(at("cgroup.controllers"));
+  for (const hierarchy of ["freezer", "cpu", "pids"]) {
+    await mkdir(at(hierarchy));
+    await writeFile(at(hierarchy, "cgroup.procs"), "");
+  }
+  await writeFile(at("pids", "pids.max"), "1000\n");
+  await mkdir(at("freezer", "steppe", "a.t"), { recursive: true });
+  await writeFile(at("freezer", "steppe", "a.t", "cgroup.procs"), "41\n");
+  await (await findTrackingCgroup("a.t", LIMITS, root))?.adopt();
+  const files = ["cpu/cgroup.procs", "cpu/cpu.shares", "pids/cgroup.procs", "pids/pids.max"];
+  const texts = files.map((file) => read(file.replace("/", "/steppe/a.t/")));
+  expect(await Promise.all(texts)).toEqual(["41", "1024", "41", "300"]);
 });
 
 test("different tasks get different cgroups", () => {

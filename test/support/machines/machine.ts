@@ -1,4 +1,4 @@
-import { type ChildProcess, execFile, spawn } from "node:child_process";
+import { type ChildProcess, execFile, spawn, spawnSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
@@ -111,6 +111,19 @@ export class Machine {
 
   resume(): void {
     writeFileSync(`${UNIFIED_CGROUPS}/${this.#cgroup}/cgroup.freeze`, "0");
+  }
+
+  /** Makes the machine a small one until it is powered off, so that a test can exhaust it without harm to the host. */
+  limit({ processes, memoryMB }: { processes: number; memoryMB: number }): void {
+    const limits = { "pids.max": processes, "memory.max": `${memoryMB}M`, "memory.limit_in_bytes": `${memoryMB}M` };
+    const find = ["/sys/fs/cgroup", "-ignore_readdir_race", "-name", this.#cgroup, "-prune"];
+    const groups = spawnSync("find", find, { encoding: "utf8" }).stdout.trim().split("\n");
+    const files = groups.flatMap((group) =>
+      Object.entries(limits).map(([name, value]) => ({ file: join(group, name), value })),
+    );
+    const present = files.filter(({ file }) => existsSync(file));
+    if (present.length !== 2) throw new Error(`the cgroups of ${this.name} cannot limit processes and memory`);
+    for (const { file, value } of present) writeFileSync(file, String(value));
   }
 
   /**

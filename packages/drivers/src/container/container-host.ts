@@ -1,6 +1,6 @@
-import { stat } from "node:fs/promises";
+import { readFile, stat } from "node:fs/promises";
 
-import { findMount, sharesMountNamespaceWith } from "@steppe/linux";
+import { containerParent, findMount, limitContainers, sharesMountNamespaceWith } from "@steppe/linux";
 import { type Clock, errorMessage, type Logger, sleep } from "@steppe/shared";
 
 import type { HandleState, TaskConfig, TaskHandle } from "../contract/driver.js";
@@ -42,6 +42,8 @@ export interface ContainerHostOptions {
   /** Do not remove the containers of tasks that have exited. */
   readonly keepContainers?: boolean;
   readonly sweep?: SweepRules;
+  /** Limit the processes in the cgroup that has the containers. A development agent leaves the machine as it is. */
+  readonly limitsParent?: boolean;
   /** The label value that marks this driver's containers. Other containers on the same engine are never touched. */
   readonly owner: string;
   readonly clock: Clock;
@@ -84,6 +86,8 @@ export class ContainerHost {
   #lastSweep: { readonly isLive: (allocationId: string) => boolean; atMs: number } | undefined;
   /** Containers of exited tasks that can be removed only after the containers that joined their namespaces. */
   readonly #awaitingRemoval = new Set<string>();
+  /** The cgroups in which the engine has put containers. */
+  readonly #parents = new Set<string>();
   #sharesEngineMounts = false;
 
   constructor(options: ContainerHostOptions) {
@@ -139,6 +143,7 @@ export class ContainerHost {
       throw startFailure(error);
     }
     const started = await inspectContainer(engine, id).catch(() => undefined);
+    if (started) await this.#limitParent(started);
     return this.#handle(engine, { id, terminal: spec.Tty, found: started }, task, options);
   }
 
@@ -160,6 +165,7 @@ export class ContainerHost {
       await this.#remove(engine, found.Id);
       return undefined;
     }
+    await this.#limitParent(found);
     return this.#handle(engine, { id: found.Id, terminal: found.Config.Tty ?? false, found }, task, options);
   }
 
@@ -192,6 +198,19 @@ export class ContainerHost {
     if (!sweep || !this.#lastSweep || clock.monotonicMs() - this.#lastSweep.atMs < sweep.periodMs) return;
     this.#lastSweep.atMs = clock.monotonicMs();
     await this.#removeDangling(engine, this.#lastSweep.isLive, sweep.graceMs);
+  }
+
+  /** Sets the limits again, because a reload of systemd resets those of its slices. */
+  async restoreLimits(): Promise<void> {
+    for (const parent of this.#parents) await limitContainers(parent);
+  }
+
+  async #limitParent({ Id: id, State: { Pid: pid } }: ContainerState): Promise<void> {
+    if (!this.#options.limitsParent || !pid) return;
+    const parent = containerParent(await readFile(`/proc/${pid}/cgroup`, "utf8").catch(() => ""), id);
+    if (parent === undefined) return;
+    this.#parents.add(parent);
+    await limitContainers(parent);
   }
 
   async #removeDangling(engine: Engine, isLive: (allocationId: string) => boolean, graceMs: number): Promise<void> {

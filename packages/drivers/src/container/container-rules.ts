@@ -14,8 +14,8 @@ export interface ContainerRules {
   readonly nvidiaRuntime?: string | undefined;
   /** The namespaces that may be shared with the host or other containers, by the keys of `MODES`. None by default. */
   readonly modes?: Readonly<Record<string, readonly string[]>>;
-  /** The maximum number of processes in a container. 0 means unlimited. */
-  readonly pidsLimit?: number;
+  /** The maximum number of processes in a container. 0 means unlimited. Undefined if the operator has set none. */
+  readonly pidsLimit?: number | undefined;
   /** A container may have more swap than memory. */
   readonly unlimitedSwap?: boolean;
   /** The SELinux label for the allocation's directories. Empty for none. */
@@ -41,7 +41,7 @@ export function containerRules(setting: Setting): ContainerRules {
     ...(runtimes && { runtimes }),
     nvidiaRuntime: textOf(setting("nvidia_runtime")) || undefined,
     modes: Object.fromEntries(modes) as Record<string, string[]>,
-    pidsLimit: Number(setting("pids_limit") ?? 0),
+    pidsLimit: setting("pids_limit") === undefined ? undefined : Number(setting("pids_limit")),
     selinuxLabel: textOf(setting("volumes.selinuxlabel")),
     ...(hasLogging && {
       logging: {

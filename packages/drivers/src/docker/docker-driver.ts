@@ -1,4 +1,4 @@
-import { resolveInside } from "@steppe/linux";
+import { containerProcessLimit, resolveInside } from "@steppe/linux";
 import { errorMessage } from "@steppe/shared";
 
 import { ConfigReader } from "../config/config-reader.js";
@@ -66,6 +66,8 @@ export class DockerDriver implements Driver {
   readonly #cleaner: ImageCleaner | undefined;
   /** The gateway of the engine's default network, cached until the engine's version changes. */
   #bridge: { readonly version: EngineVersion; readonly address: string } | undefined;
+  /** Cached until the engine's version changes, because the request is expensive. */
+  readonly #cgroupDrivers = new WeakMap<EngineVersion, string>();
 
   constructor(options: DockerOptions) {
     this.#options = options;
@@ -90,6 +92,7 @@ export class DockerDriver implements Driver {
       const { rules } = this.#options;
       const bridge = await this.#bridgeAddress(engine, version);
       await this.#host.sweepIfDue(engine);
+      await this.#host.restoreLimits();
       return {
         detected: true,
         healthy: true,
@@ -130,7 +133,8 @@ export class DockerDriver implements Driver {
     try {
       const id = loaded ?? (await this.#ensureImage(images, image, reader, task));
       // `docker ps` and monitoring show the image as it is named here. Podman could resolve a short name differently.
-      const withImage = { ...spec, Image: loaded === undefined && !isPodman(version) ? image : id };
+      const HostConfig = { ...(await this.#defaultProcessLimit(engine, version)), ...spec.HostConfig };
+      const withImage = { ...spec, HostConfig, Image: loaded === undefined && !isPodman(version) ? image : id };
       await createVolumes(engine, reader);
       await copyToVolumes(engine, withImage, task, reader.strings("copy_to_volumes"));
       if (reader.boolean("warn_of_image_volumes")) await warnOfImageVolumes(engine, id, reader, task);
@@ -184,6 +188,16 @@ export class DockerDriver implements Driver {
       advertiseIPv6: reader.boolean("advertise_ipv6_address"),
       onDispose: () => this.#cleaner?.release(engine, image),
     };
+  }
+
+  /** Podman limits a container's processes by default, and so does systemd. Docker with `cgroupfs` does not. */
+  async #defaultProcessLimit(engine: Engine, version: EngineVersion): Promise<{ PidsLimit?: number | undefined }> {
+    if (this.#options.rules.pidsLimit !== undefined || isPodman(version)) return {};
+    // A proxy in front of the engine may refuse this request. The limit then applies.
+    const request = () => engine.json<{ CgroupDriver?: string }>({ path: "/info" }).catch(() => undefined);
+    const driver = this.#cgroupDrivers.get(version) ?? (await request())?.CgroupDriver;
+    if (driver !== undefined) this.#cgroupDrivers.set(version, driver);
+    return driver === "systemd" ? {} : { PidsLimit: await containerProcessLimit() };
   }
 
   /** The gateway of the network `bridge`. Empty with Podman, which has no such network. */

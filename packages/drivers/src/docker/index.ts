@@ -36,6 +36,7 @@ export function createDockerDriver(options: {
   reason?: string;
   config: DriverSettings;
   owner: string;
+  limitsParent?: boolean;
   clock: Clock;
   logger: Logger;
 }): DockerDriver {
@@ -47,6 +48,7 @@ export function createDockerDriver(options: {
     ...(reason !== undefined && { reason }),
     ...connection(setting),
     rules: containerRules(setting),
+    limitsParent: options.limitsParent === true,
     authFile: textOf(setting("auth.config")),
     authHelper: textOf(setting("auth.helper")),
     pullTimeoutMs: duration("image_pull_timeout", duration("pull_timeout", DEFAULT_PULL_TIMEOUT_MS)),

@@ -48,7 +48,10 @@ export const DOCKER_PLUGIN_FIELDS: Fields = {
       network: { kind: "strings", about: "For `network_mode`: `container`, for those of other allocations." },
     },
   },
-  pids_limit: { kind: "number", byDefault: "0", about: "The most processes in a container; 0 is any number." },
+  pids_limit: {
+    kind: "number",
+    about: "The most processes in a container; 0 leaves it to the engine. Unset, tasks have a default.",
+  },
   volumes: {
     kind: "blocks",
     about: "What jobs can mount.",

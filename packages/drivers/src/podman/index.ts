@@ -14,12 +14,13 @@ export function createPodmanDriver(options: {
   reason?: string;
   config: DriverSettings;
   owner: string;
+  limitsParent?: boolean;
   clock: Clock;
   logger: Logger;
 }): PodmanDriver {
   const { enabled, reason, config, clock, logger } = options;
   // The docker driver may use the same service, and must not sweep these containers by its own rules.
-  const common = { owner: `${options.owner}-podman`, clock, logger };
+  const common = { owner: `${options.owner}-podman`, limitsParent: options.limitsParent === true, clock, logger };
   const disabled = (why: string | undefined): PodmanDriver =>
     new PodmanDriver({ ...common, ...readOptions({}), enabled: false, reason: why });
   if (!enabled) return disabled(reason);

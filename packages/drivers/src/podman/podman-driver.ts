@@ -139,6 +139,7 @@ export class PodmanDriver implements Driver {
     const info = this.#infos.get(version) ?? (await engine.json<PodmanInfo>({ path: "/libpod/info" }));
     this.#infos.set(version, info);
     await host.sweepIfDue(engine);
+    await host.restoreLimits();
     const prefix = socket === this.#defaultSocket ? "driver.podman" : `driver.podman.${socket}`;
     return [
       [`${prefix}.version`, version.Version ?? ""],

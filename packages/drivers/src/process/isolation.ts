@@ -137,7 +137,9 @@ export class Isolation {
     const earlier = unhashedCgroupName(task.allocationId, task.taskName);
     const isEarlier = !existsSync(current.directory) && !(await hasPipes(task.stateDirectory));
     const group = isEarlier ? this.#tree.open(earlier, task.resources) : current;
-    return await recoverSupervised(task.stateDirectory, this.#supervised(task, group));
+    const handle = await recoverSupervised(task.stateDirectory, this.#supervised(task, group));
+    if (handle && !handle.hadExited) await group.adopt();
+    return handle;
   }
 
   #supervised(task: TaskConfig, group: Cgroup): SupervisedOptions {

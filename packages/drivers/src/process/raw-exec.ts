@@ -120,14 +120,14 @@ function overrideFiles(task: TaskConfig): string[] {
 }
 
 /**
- * The cgroup that holds all processes of a task without isolation. It sets no limits, and may not exist. Undefined if
- * the agent cannot create cgroups, or if the job names its own, which other processes may share.
+ * The cgroup that holds all processes of a task without isolation. It may not exist. Undefined if the agent cannot
+ * create cgroups, or if the job names its own, which other processes may share.
  */
 async function trackingGroup(task: TaskConfig): Promise<TrackingCgroup | undefined> {
   if (overrideFiles(task).length > 0) return undefined;
   // The hash keeps this group apart from that of an isolated task, and from those of other agents.
   const hash = createHash("sha256").update(task.stateDirectory).digest("hex").slice(0, 8);
-  return await findTrackingCgroup(`${cgroupName(task.allocationId, task.taskName)}.${hash}`);
+  return await findTrackingCgroup(`${cgroupName(task.allocationId, task.taskName)}.${hash}`, task.resources);
 }
 
 function launchSettings(task: TaskConfig, group: Cgroup | undefined): LaunchSettings & { setLoader: string[] } {
@@ -163,7 +163,7 @@ export async function startUnisolated(
   const fields = { allocation: task.allocationId, task: task.taskName };
   if (!(await canCloseDescriptors()))
     options.logger.warn("a task inherits the agent's open files: install bash, which closes them", fields);
-  await cgroup?.create(task.resources).catch((error: unknown) => {
+  await cgroup?.create().catch((error: unknown) => {
     const message = "a task gets no cgroup, so daemons that it starts can outlive it";
     options.logger.warn(message, { ...fields, error: errorMessage(error) });
   });
@@ -182,7 +182,10 @@ export async function startUnisolated(
 
 /** Recovers a task that `startUnisolated` started. */
 export async function recoverUnisolated(task: TaskConfig, options: SupervisedOptions): Promise<TaskHandle | undefined> {
-  return await recoverSupervised(task.stateDirectory, removingGroup(options, await trackingGroup(task)));
+  const group = await trackingGroup(task);
+  const handle = await recoverSupervised(task.stateDirectory, removingGroup(options, group));
+  if (handle && !handle.hadExited) await group?.adopt();
+  return handle;
 }
 
 /** Runs a command in the context of a task that `startUnisolated` started. */
