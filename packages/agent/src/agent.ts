@@ -10,6 +10,7 @@ import { makeListener, openTls, watchCertificate } from "./apis/listener.js";
 import { NodeDiscovery } from "./discovery/discovery.js";
 import { externalConsul } from "./configuration/external-consul.js";
 import { awaitingRestart, type Configuration, renderAddressExpression } from "./configuration/index.js";
+import { agentListeners } from "./configuration/listeners.js";
 import { CertificateRenewal } from "./machines/certificate-renewal.js";
 import { ClientGateway } from "./node/client-gateway.js";
 import type { AgentParts, StopOptions } from "./parts.js";
@@ -188,6 +189,8 @@ function makeClient(
     region: configuration.region,
     datacenter: configuration.datacenter,
     httpAdvertiseAddress: configuration.advertise.http,
+    listeners: agentListeners(configuration),
+    hasServer: configuration.server !== undefined,
     devMode: configuration.devMode,
     sockaddr: renderAddressExpression,
     ...(tls && { tls: (address) => tls.optionsFor(address, { role: "server", region: configuration.region }) }),

@@ -1,4 +1,5 @@
 import type { JsonTransportOptions } from "@steppe/api";
+import type { Listener } from "@steppe/linux";
 import type { Clock, Logger, Random } from "@steppe/shared";
 import type { Node } from "@steppe/structs";
 
@@ -31,7 +32,11 @@ export interface ClientOptions {
   tls?: JsonTransportOptions["tls"];
   /** Whether this agent itself serves HTTPS. */
   tlsEnabled?: boolean;
-  /** Changes two defaults: raw_exec is enabled, and tasks get loopback addresses. */
+  /** The agent's own ports, which no task gets. */
+  listeners?: readonly Listener[];
+  /** A server runs in the same process, so more is reserved. */
+  hasServer?: boolean;
+  /** Changes three defaults: raw_exec is enabled, tasks get loopback addresses, and only ports are reserved. */
   devMode?: boolean;
   /** Evaluates a go-sockaddr template, such as `GetPrivateIP`, on this machine. */
   sockaddr?: (expression: string) => string;

@@ -20,6 +20,7 @@ import type { HookFactory, NodeContext } from "./hooks/node-context.js";
 import type { NodeRequest, NodeResponse, UPGRADED } from "./http/message.js";
 import { NodeApi, type NodeApiOptions } from "./http/node-api.js";
 import { findNodeNetworks, type NodeNetworks } from "./network/node-networks.js";
+import { agentNeeds } from "./node/agent-needs.js";
 import { AllocationSet } from "./node/allocation-set.js";
 import { followServers } from "./node/follow-servers.js";
 import { createMonitors } from "./node/monitors.js";
@@ -224,7 +225,9 @@ class NodeAgent implements Client {
     const { proof, ...state } = await openState(config, clientDirectory, clock, logger);
     const drivers = createDrivers({ config, devMode, owner, usesExternalConsul: consul !== undefined, clock, logger });
     const providersDirectory = path.join(settings.common_plugin_dir || path.join(dataDir, "common_plugins"), "secrets");
-    const machine = { allocationsDirectory, drivers, providersDirectory, networks: findNodeNetworks(config, logger) };
+    const needs = agentNeeds(this.#options, settings, state.store.entries());
+    const networks = findNodeNetworks(config, logger, needs.listeners);
+    const machine = { allocationsDirectory, drivers, providersDirectory, networks, needs };
     const stored = { directory: path.join(clientDirectory, "state"), logger };
     const metadata = await NodeMetadata.open({
       ...stored,
@@ -283,7 +286,7 @@ class NodeAgent implements Client {
   async #describe(
     config: ClientConfig,
     identity: NodeIdentity,
-    machine: Pick<NodeDescription, "allocationsDirectory" | "drivers" | "providersDirectory"> & {
+    machine: Pick<NodeDescription, "allocationsDirectory" | "drivers" | "providersDirectory" | "needs"> & {
       networks: Promise<NodeNetworks>;
     },
     volumes: HostVolumes,

@@ -1,4 +1,4 @@
-export type { Client, ClientStats } from "./client-interface.js";
+export type { Client, ClientOptions, ClientStats } from "./client-interface.js";
 export { createClient } from "./client.js";
 export { CONSUL, type ConsulSettings } from "./config/consul-settings.js";
 export { ConsulConnection } from "./consul/connection.js";

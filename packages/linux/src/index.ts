@@ -11,6 +11,7 @@ export {
 } from "./cgroups.js";
 export { type Compression, compressionOf, DECOMPRESSORS } from "./decompression.js";
 export { errors as linuxErrors } from "./errors.js";
+export { type Listener, readListeners } from "./listeners.js";
 export { MemoryDirectories } from "./memory-directories.js";
 export { findMount, readMountTable, sharesMountNamespaceWith } from "./mount-table.js";
 export { defaultRouteInterface, isContainerBridge } from "./network-interfaces.js";

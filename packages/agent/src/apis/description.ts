@@ -88,10 +88,10 @@ function describeClient({ client, devMode, settings }: Configuration): Record<st
     NetworkInterface: given.network_interface || (devMode ? "lo" : ""),
     Options: client?.options ?? {},
     Reserved: {
-      CPU: given.reserved.cpu,
+      CPU: given.reserved.cpu ?? 0,
       Cores: given.reserved.cores,
       DiskMB: given.reserved.disk,
-      MemoryMB: given.reserved.memory,
+      MemoryMB: given.reserved.memory ?? 0,
       ReservedPorts: given.reserved.reserved_ports,
     },
     Servers: client !== undefined && client.servers.length > 0 ? client.servers : null,

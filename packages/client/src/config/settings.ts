@@ -98,11 +98,17 @@ export const CLIENT = block({
   min_dynamic_port: dynamicPort(20_000, "The lowest dynamic port"),
   max_dynamic_port: dynamicPort(32_000, "The highest dynamic port"),
   reserved: block({
-    cpu: integer(0, "MHz to keep from tasks", { minimum: 0 }),
+    cpu: integer(undefined, "MHz to keep from tasks", {
+      minimum: 0,
+      otherwise: "up to 250 with a server, else up to 100",
+    }),
     cores: text("", "Cores to keep from tasks, such as `0-1,4`"),
-    memory: integer(0, "MiB of memory to keep from tasks", { minimum: 0 }),
+    memory: integer(undefined, "MiB of memory to keep from tasks", {
+      minimum: 0,
+      otherwise: "up to 384 with a server, else up to 192",
+    }),
     disk: integer(0, "MiB of disk to keep from tasks", { minimum: 0 }),
-    reserved_ports: text("", "Ports to keep from tasks, such as `22,8000-8100`"),
+    reserved_ports: text("", "Ports to keep from tasks besides the agent's own, such as `22,8000-8100`"),
   }),
   reservable_cores: unused("text", "client.reserved.cores keeps cores from tasks"),
   max_kill_timeout: duration("30s", "The longest `kill_timeout` of a task"),

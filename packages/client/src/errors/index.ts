@@ -19,6 +19,9 @@ export const errors = defineErrors({
   networkArgument: { message: "the value of cni.args.{name} cannot have a semicolon or an equals sign" },
   networkFailed: { message: "failed to set up the group's network: {reason}" },
   networkAbsent: { message: 'network mode "{mode}" is not available on this node: {reason}' },
+  portInUse: {
+    message: "port {port} is already in use on this node: {holder} listens on {listener}. Publish another port",
+  },
   volumeMissing: { message: 'volume "{volume}" is not on this node' },
   volumeParameter: { message: "volume parameter {name} must be {expected}", status: 400 },
   volumePlugin: { message: 'host volume plugin "{plugin}" is not known on this node: it has {known}', status: 400 },

@@ -9,7 +9,7 @@ import { computedClass } from "./computed-class.js";
 import { customResources } from "./custom-resources.js";
 import { fingerprintHost, type HostFingerprint } from "./host.js";
 import { fingerprintNetwork } from "./network.js";
-import { parseRanges } from "./processors.js";
+import { type AgentNeeds, reservedResources } from "./reservations.js";
 import { secretProviders } from "./secret-providers.js";
 
 export interface NodeDescription {
@@ -31,6 +31,7 @@ export interface NodeDescription {
   drivers: ReadonlyMap<string, Driver>;
   /** The available CNI networks. A promise, so that they are detected concurrently with the drivers. */
   networks: Promise<Pick<NodeNetworks, "lists" | "attributes">>;
+  needs: AgentNeeds;
   nowMs: number;
 }
 
@@ -54,7 +55,7 @@ export async function fingerprintNode(description: NodeDescription): Promise<Nod
     hostNetworks: settings.host_network,
   });
   const totalMHz = settings.cpu_total_compute || host.processors.reduce((sum, { baseMHz }) => sum + baseMHz, 0);
-  const reservedMHz = settings.reserved.cpu;
+  const reserved = reservedResources(settings, { cpuShares: totalMHz, memoryMB: host.memoryMB }, description.needs);
   const attributes: Record<string, string> = {
     ...host.attributes,
     ...network.attributes,
@@ -62,7 +63,7 @@ export async function fingerprintNode(description: NodeDescription): Promise<Nod
     ...drivers.attributes,
     ...(await secretProviders(description.providersDirectory)),
     "cpu.totalcompute": String(totalMHz),
-    "cpu.usablecompute": String(Math.max(0, totalMHz - reservedMHz)),
+    "cpu.usablecompute": String(Math.max(0, totalMHz - reserved.Cpu.CpuShares)),
     "nomad.service_discovery": "true",
     "steppe.features": NODE_FEATURES.join(","),
     // The datacenter and node name in the built-in Consul catalog.
@@ -103,7 +104,7 @@ export async function fingerprintNode(description: NodeDescription): Promise<Nod
     Name: description.name,
     NodeMaxAllocs: 0,
     NodeResources: nodeResources(settings, host, totalMHz, network),
-    ReservedResources: reservedResources(settings),
+    ReservedResources: reserved,
     SchedulingEligibility: NodeEligibility.eligible,
     SecretID: identity.secretId,
     Status: NodeStatus.initializing,
@@ -177,16 +178,6 @@ function nodeResources(
     Networks: network.networks,
     MinDynamicPort: settings.min_dynamic_port,
     MaxDynamicPort: settings.max_dynamic_port,
-  };
-}
-
-function reservedResources({ reserved }: ClientSettings): Node["ReservedResources"] {
-  const cores = parseRanges(reserved.cores);
-  return {
-    Cpu: { CpuShares: reserved.cpu, ReservedCpuCores: cores.length > 0 ? cores : null },
-    Memory: { MemoryMB: reserved.memory },
-    Disk: { DiskMB: reserved.disk },
-    Networks: { ReservedHostPorts: reserved.reserved_ports },
   };
 }
 

@@ -117,6 +117,18 @@ export class NetworkPlugins {
     return exists;
   }
 
+  /** Removes the rules of all the interface's ports, and leaves it in use. @throws the same as `add` */
+  unmapPorts(attachment: Attachment, result: AttachmentResult): Promise<void> {
+    return this.#mutex.run(async () => {
+      await closePublishedPorts(attachment, result);
+      await deletePortJumps(attachment, result);
+      for (const plugin of attachment.list.plugins)
+        if (plugin.type === "portmap")
+          await this.#run("DEL", attachment, plugin, supportsCheck(attachment.list) ? result : undefined);
+      await removeLoopbackGuard(attachment, result);
+    });
+  }
+
   /** A failure is ignored, as portmap itself does: the ports work for all new flows. */
   async #deleteStaleFlows(attachment: Attachment, result: AttachmentResult): Promise<void> {
     const portmap = attachment.list.plugins.find(({ type }) => type === "portmap");

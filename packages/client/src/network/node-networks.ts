@@ -3,7 +3,7 @@ import { readdir, readFile } from "node:fs/promises";
 import { isIPv4 } from "node:net";
 import * as path from "node:path";
 
-import { findPrograms, isExecutable } from "@steppe/linux";
+import { findPrograms, isExecutable, type Listener } from "@steppe/linux";
 import { errorMessage, type Logger } from "@steppe/shared";
 import { readJson } from "@steppe/shared/json";
 import { LOOPBACK_NETWORK, NETWORK_ATTRIBUTES } from "@steppe/structs";
@@ -13,6 +13,7 @@ import { CLIENT } from "../config/settings.js";
 import type { NetworkList, PluginConfig } from "./attachment.js";
 import { missingForIPv6 } from "./bridge-ipv6.js";
 import { NetworkPlugins, VERSIONS } from "./cni.js";
+import { HostPorts } from "./host-ports.js";
 import { PROGRAM_PATH } from "./run-program.js";
 
 /** CNI versions differ in their result format. Every plugin in use still supports this version. */
@@ -28,6 +29,7 @@ export type NamespacePrograms = Readonly<Record<(typeof PROGRAMS)[number], strin
 /** The networks to which this node can connect allocations. */
 export interface NodeNetworks {
   readonly plugins: NetworkPlugins;
+  readonly ports: HostPorts;
   /** The programs that create namespaces, or the reason why they are unavailable. */
   readonly programs: NamespacePrograms | string;
   /** Network configurations by mode: `bridge`, `cni/NAME`. */
@@ -41,7 +43,11 @@ export interface NodeNetworks {
 export const LOOPBACK: NetworkList = { cniVersion: VERSION, name: "steppe-loopback", plugins: [{ type: "loopback" }] };
 
 /** Detects the available networks, and logs the reason if bridge mode is unavailable. */
-export async function findNodeNetworks(config: ClientConfig, logger: Logger): Promise<NodeNetworks> {
+export async function findNodeNetworks(
+  config: ClientConfig,
+  logger: Logger,
+  agentListeners: readonly Listener[] = [],
+): Promise<NodeNetworks> {
   const settings = CLIENT.settle(config);
   const directories = settings.cni_path.split(":").filter(Boolean);
   const files = await findPlugins(directories);
@@ -58,6 +64,7 @@ export async function findNodeNetworks(config: ClientConfig, logger: Logger): Pr
     for (const list of await readLists(settings.cni_config_dir, logger)) lists.set(`cni/${list.name}`, list);
   return {
     plugins: new NetworkPlugins(directories),
+    ports: new HostPorts(agentListeners),
     programs,
     lists,
     attributes: {

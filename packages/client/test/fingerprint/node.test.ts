@@ -46,6 +46,7 @@ test("a node's row has what jobs ask for", async () => {
     providersDirectory,
     drivers: createDrivers({ config, devMode: false, owner: "n1", clock: systemClock, logger: quietLogger }),
     networks: Promise.resolve({ lists: new Map(), attributes: {} }),
+    needs: { role: "server", listeners: [], allocations: [] },
     nowMs: 0,
   });
   expect(node.Attributes).toMatchObject({

@@ -5,6 +5,7 @@ import {
   type NetworkResource,
   type Node,
   type Port,
+  RESERVED_BY_NODE,
   type TaskGroup,
 } from "@steppe/structs";
 
@@ -179,7 +180,7 @@ export function assignPorts(
     if (value === undefined) return "network: dynamic port selection failed";
     for (let port = value; port < value + request.count; port++) {
       if (request.value !== 0 && !request.shared && busy(port))
-        return `network: reserved port collision ${request.label}=${port}`;
+        return `network: reserved port collision ${request.label}=${port}${node.reserved.has(port) ? RESERVED_BY_NODE : ""}`;
       taken.add(address, port);
     }
     grants.push({ request, value, address });

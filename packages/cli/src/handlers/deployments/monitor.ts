@@ -1,10 +1,11 @@
 import type { ResponseOf } from "@steppe/api";
-import type { AllocMetric, AwaitedJob, Evaluation } from "@steppe/structs";
+import { type AllocMetric, type AwaitedJob, type Evaluation, RESERVED_BY_NODE } from "@steppe/structs";
 
 import { idText, nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { readThroughOutage } from "../../outage.js";
 import { printDeployment } from "./deployment-output.js";
+import { StartFailures } from "./start-failures.js";
 
 type Deployment = ResponseOf<"getDeployment">;
 
@@ -45,8 +46,16 @@ export async function monitorEvaluation(invocation: Invocation, id: string): Pro
   }
   for (const line of waitLines(evaluation.AwaitedJobs)) out.line(`    ${line}`);
   if (evaluation.Status !== "complete") return 1;
+  // A deployment would wait without end.
+  if (failures.some(([, metric]) => needsReservedPort(metric))) return 2;
   if (evaluation.DeploymentID) return monitorDeployment(invocation, evaluation.DeploymentID);
   return failures.length > 0 ? 2 : 0;
+}
+
+/** Whether every node that suits the group reserves one of its ports. */
+function needsReservedPort({ DimensionExhausted, NodesExhausted }: AllocMetric): boolean {
+  const reserving = Object.entries(DimensionExhausted ?? {}).filter(([name]) => name.endsWith(RESERVED_BY_NODE));
+  return reserving.length > 0 && reserving.reduce((sum, [, count]) => sum + count, 0) === NodesExhausted;
 }
 
 /** Prints why a task group could not be placed. */
@@ -87,16 +96,19 @@ export async function monitorDeployment(invocation: Invocation, id: string): Pro
   out.line(`==> ${nowText()}: Monitoring deployment "${idText(id, verbose)}"`);
   let index = 0;
   let before = "";
+  const startFailures = new StartFailures(invocation);
   for (;;) {
     // Not a stale read: a lagging follower may not have the deployment that this command has just created.
     const response = await readThroughOutage(invocation, () => api.block("getDeployment", { id }, index));
     index = response.index;
     const { data } = response;
     const lines = deploymentLines(data);
+    const failures = await startFailures.next(data);
     // On a terminal each update overwrites the previous one. In a file they are appended.
     if (out.live && before !== "") out.stream.write(`\u001B[${before.split("\n").length}A\u001B[J`);
+    for (const failure of failures) out.line(`    ${nowText()}: ${failure}`);
     const text = lines.join("\n");
-    if (text !== before) out.line(text);
+    if (text !== before || (out.live && failures.length > 0)) out.line(text);
     before = text;
     if (data.Status === "running" && waitsForPromotion(data)) {
       out.line(

@@ -4,6 +4,7 @@ import {
   type Allocation,
   type AllocNetworkStatus,
   CLUSTER_MODE,
+  JobType,
   type NetworkResource,
   singlePorts,
   type TaskGroup,
@@ -11,10 +12,11 @@ import {
 
 import { clusterList, type Lease } from "../../cluster-network/cni-list.js";
 import { errors } from "../../errors/index.js";
-import { addressesOf, type AttachmentResult, type PortMapping } from "../../network/attachment.js";
+import { addressesOf, type AttachmentResult, type NetworkList, type PortMapping } from "../../network/attachment.js";
 import { removeNamespace, isNamespace, bindNamespace, makeNamespace, namespaceFile } from "../../network/namespace.js";
 import { NO_ADDRESS } from "../../network/no-address.js";
 import { LOOPBACK, type NamespacePrograms, type NodeNetworks } from "../../network/node-networks.js";
+import { listenerText } from "../../network/port-conflicts.js";
 import type { StateStore, StoredNetwork } from "../../state/state-store.js";
 import type { TaskEnvironment } from "../../tasks/task-environment.js";
 import { writeResolver } from "./resolver.js";
@@ -56,6 +58,7 @@ export class AllocationNetwork {
   #stored: StoredNetwork | undefined;
   #setup: Promise<void> | undefined;
   #hostname = "";
+  #holding: Promise<void> | undefined;
 
   constructor(options: AllocationNetworkOptions) {
     this.#options = options;
@@ -97,6 +100,23 @@ export class AllocationNetwork {
   }
 
   /**
+   * Holds the ports of a network that an earlier agent has set up. A program that listens on one of them is only
+   * reported: callers have been reaching the task, and taking its port away would be an outage.
+   */
+  async holdPorts(notify: (message: string) => void): Promise<void> {
+    await (this.#holding ??= this.#takeOverPorts(notify).catch((error: unknown) => {
+      this.#holding = undefined;
+      throw error;
+    }));
+  }
+
+  /** Call this when the agent exits. The ports stay mapped. */
+  async releasePorts(): Promise<void> {
+    this.#abort.abort();
+    await this.#options.networks.ports.release(this.#options.allocation.ID);
+  }
+
+  /**
    * Call this when no task is running any more. Whatever cannot be removed now is retried at the next start of the
    * agent.
    */
@@ -116,22 +136,16 @@ export class AllocationNetwork {
     const list = lease ? clusterList(lease) : lists.get(mode);
     if (!list && mode !== "none") throw errors.networkAbsent({ mode, reason: "it is not configured" });
     const earlier = store.network(allocation.ID);
-    if (earlier?.status && this.fulfills(lease) && (await this.#isIntact(earlier))) return;
+    if (earlier?.status && this.fulfills(lease) && (await this.#isIntact(earlier))) return await this.holdPorts(notify);
     if (list) await networks.plugins.assertInstalled(list);
     this.#options.onLost?.();
     // An interrupted setup or a reboot may have left address leases and firewall rules behind.
     if (earlier) await tearDownStored(allocation.ID, earlier, this.#options);
     const namespace = namespaceFile(allocation.ID);
     const target = { containerId: allocation.ID, namespace };
-    const attachment = list
-      ? {
-          ...target,
-          list,
-          interfaceName: INTERFACE,
-          args: networkArguments(allocation, this.#options.region, lease ? {} : network),
-          portMappings: portMappings(allocation, networks.bindsAddresses),
-        }
-      : null;
+    const args = list ? networkArguments(allocation, this.#options.region, lease ? {} : network) : "";
+    const mappings = mapsPorts(list) ? await this.#claimPorts() : portMappings(allocation, networks.bindsAddresses);
+    const attachment = list ? { ...target, list, interfaceName: INTERFACE, args, portMappings: mappings } : null;
     try {
       const initial = { namespace, sandbox: null, attachment, result: null, status: null };
       await this.#save(initial);
@@ -143,12 +157,57 @@ export class AllocationNetwork {
       const status = networkStatus(result, network.DNS ?? null);
       await writeResolver(resolverFile, status.DNS);
       await this.#save({ ...initial, sandbox, result, status });
+      await (this.#holding = this.#hold());
     } catch (error) {
       const initial = store.network(allocation.ID);
       if (initial) await tearDownStored(allocation.ID, initial, this.#options);
+      await networks.ports.release(allocation.ID);
       // A retry can succeed: an engine may be restarting, or an address may be released.
       throw Object.assign(error as Error, { recoverable: true });
     }
+  }
+
+  /** A refusal fails the allocation, so that it is rescheduled. A system job has no other node, and so retries here. */
+  async #claimPorts(): Promise<PortMapping[]> {
+    const { networks, allocation } = this.#options;
+    try {
+      return await networks.ports.claim(allocation.ID, portMappings(allocation, networks.bindsAddresses));
+    } catch (error) {
+      throw allocation.Job.Type === JobType.system ? Object.assign(error as Error, { recoverable: true }) : error;
+    }
+  }
+
+  get #mappings(): readonly PortMapping[] {
+    const attachment = this.#stored?.attachment;
+    return attachment && mapsPorts(attachment.list) ? attachment.portMappings : [];
+  }
+
+  async #hold(): Promise<void> {
+    const { networks, allocation } = this.#options;
+    if (this.#abort.signal.aborted) return;
+    await networks.ports.hold(allocation.ID, this.#mappings, this.status.AddressIPv6 !== "");
+  }
+
+  async #takeOverPorts(notify: (message: string) => void): Promise<void> {
+    const { networks, allocation, logger } = this.#options;
+    const wanted = mapsPorts(this.#stored?.attachment?.list) ? portMappings(allocation, networks.bindsAddresses) : [];
+    const [withheld] = networks.ports.agentConflicts(wanted);
+    const [taken] = await networks.ports.programConflicts(allocation.ID, this.#mappings);
+    await this.#hold();
+    const warn = (message: string): void => {
+      logger.warn(message, { allocation: allocation.ID });
+      notify(message);
+    };
+    if (withheld)
+      warn(
+        `Port ${withheld.listener.port} is no longer published, because Steppe's agent listens on ` +
+          `${listenerText(withheld.listener)}. Publish another port`,
+      );
+    if (taken)
+      warn(
+        `Port ${taken.listener.port} takes the traffic of a program that listens on ${listenerText(taken.listener)}. ` +
+          "Stop that program or publish another port, or the group's next start on this node may be refused",
+      );
   }
 
   /** A pause container is lost if somebody removes it, or if its engine restarts. No container can then join it. */
@@ -189,6 +248,39 @@ export class AllocationNetwork {
   }
 }
 
+const mapsPorts = (list: NetworkList | undefined): boolean =>
+  list?.plugins.some(({ capabilities }) => capabilities?.["portMappings"]) ?? false;
+
+/**
+ * Takes the agent's own ports back from running allocations, which an earlier release or configuration let them have.
+ * Their other ports stay. Call it before the node contacts a server, which may be this agent.
+ */
+export async function reclaimAgentPorts({
+  store,
+  networks: { plugins, ports },
+  logger,
+}: NetworkContext): Promise<void> {
+  for (const [id, stored] of [...store.networks()]) {
+    const { attachment, result } = stored;
+    if (!attachment || !result || !mapsPorts(attachment.list)) continue;
+    const taken = new Set(ports.agentConflicts(attachment.portMappings).map(({ mapping }) => mapping));
+    if (taken.size === 0) continue;
+    const rest = { ...attachment, portMappings: attachment.portMappings.filter((mapping) => !taken.has(mapping)) };
+    try {
+      // The record changes after the rules, so that the next agent repeats an interrupted removal.
+      await plugins.unmapPorts(attachment, result);
+      store.putNetwork(id, { ...stored, attachment: rest });
+      await plugins.restoreRules(rest, result, ["portmap"]);
+      await store.flush();
+    } catch (error) {
+      logger.error("cannot take the agent's port back from an allocation", {
+        allocation: id,
+        error: errorMessage(error),
+      });
+    }
+  }
+}
+
 /**
  * Goes through the networks of earlier agents, and tears down those of unknown allocations. Then runs CNI CHECK on the
  * others, one at a time since nothing waits for it, and only logs a failure, because tasks are running in them.
@@ -224,7 +316,7 @@ async function checkNetworks({ store, networks, logger }: NetworkContext): Promi
 async function tearDownStored(
   id: string,
   { namespace, sandbox, attachment, result }: StoredNetwork,
-  { networks: { plugins, programs }, drivers, store, logger }: NetworkContext,
+  { networks: { plugins, ports, programs }, drivers, store, logger }: NetworkContext,
 ): Promise<void> {
   const steps = [
     // Plugins tolerate a missing namespace file, but not a file without a namespace.
@@ -232,6 +324,7 @@ async function tearDownStored(
       if (!(await isNamespace(namespace))) await removeNamespace(namespace, programs);
     },
     async () => attachment && (await plugins.remove(attachment, result ?? undefined)),
+    () => ports.release(id),
     () => removeNamespace(namespace, programs),
     async () => sandbox && (await drivers.get(sandbox.driver)?.removeSandbox?.(sandbox.id)),
   ];

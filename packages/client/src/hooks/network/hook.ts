@@ -6,7 +6,7 @@ import type { TaskChange } from "../../tasks/task-change.js";
 import * as events from "../../tasks/task-events.js";
 import type { AllocationContext, AllocationHook, HookProvider, TaskContext, TaskHook } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
-import { AllocationNetwork, ownNetwork, reviewNetworks } from "./allocation-network.js";
+import { AllocationNetwork, ownNetwork, reclaimAgentPorts, reviewNetworks } from "./allocation-network.js";
 import { ClusterMembership, openClusterNetwork } from "./cluster-membership.js";
 import { writeResolver } from "./resolver.js";
 
@@ -22,6 +22,7 @@ const NETWORK_LOST: TaskChange = {
  * task's restart policy. It is removed when all tasks have exited.
  */
 export async function networkHook(node: NodeContext): Promise<HookProvider[]> {
+  await reclaimAgentPorts(node);
   const cluster = await openClusterNetwork(node);
   node.onClusterNetwork(() => cluster?.follow());
   const provider: HookProvider = {
@@ -73,7 +74,7 @@ function allocationHook(
     },
     update: (change) => membership?.update(change),
     stop: async (reason) => {
-      if (reason !== "finished") return;
+      if (reason !== "finished") return await network.releasePorts();
       await network.tearDown();
       // An interface that could not be removed keeps its address until the next agent has removed it.
       if (!node.store.network(allocation.ID)) await membership?.leave();
@@ -108,7 +109,7 @@ async function join(
     context.signal.throwIfAborted();
     // A running task keeps its namespace even if the pause container is lost. The next start repairs that.
     const isKept = context.running && network.namespace && network.fulfills(lease);
-    if (!isKept) await network.setUp(context.environment, notify, lease);
+    await (isKept ? network.holdPorts(notify) : network.setUp(context.environment, notify, lease));
     await membership?.provideNames(context.task.Name);
   });
 }
