@@ -191,3 +191,6 @@ export const nodeReady = (
   !isSilentNode(node) &&
   node.DrainStrategy === null &&
   node.SchedulingEligibility === NodeEligibility.eligible;
+
+/** Ends the name of an exhausted dimension if the node never gives out that port, so that waiting does not help. */
+export const RESERVED_BY_NODE = " (reserved by the node)";

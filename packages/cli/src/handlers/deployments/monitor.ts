@@ -1,5 +1,6 @@
 import type { ResponseOf } from "@steppe/api";
-import { type AllocMetric, type AwaitedJob, type Evaluation, RESERVED_BY_NODE } from "@steppe/structs";
+import type { AllocMetric, AwaitedJob, Evaluation } from "@steppe/structs";
+import { RESERVED_BY_NODE } from "@steppe/structs/status";
 
 import { idText, nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";

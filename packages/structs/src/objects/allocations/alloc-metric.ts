@@ -29,6 +29,3 @@ export const AllocMetricSchema = struct("AllocMetric", {
   CoalescedFailures: int(),
 });
 export interface AllocMetric extends Static<typeof AllocMetricSchema> {}
-
-/** Ends the name of an exhausted dimension if the node never gives out that port, so that waiting does not help. */
-export const RESERVED_BY_NODE = " (reserved by the node)";
