@@ -14,6 +14,7 @@ import { agentListeners } from "./configuration/listeners.js";
 import { CertificateRenewal } from "./machines/certificate-renewal.js";
 import { ClientGateway } from "./node/client-gateway.js";
 import type { AgentParts, StopOptions } from "./parts.js";
+import { startServerIfRoom, startServerWhenRoom } from "./server/full-disk.js";
 import { type RunningServer, startServer } from "./server/server.js";
 import { NOMAD_VERSION, revision, version } from "./version.js";
 
@@ -56,7 +57,8 @@ export interface AgentOptions {
 }
 
 /**
- * Starts the data directory, the server and the node agent, in that order. On failure, it stops what it has started.
+ * Starts the data directory, the server and the node agent, in that order. With a full disk the node agent comes before
+ * the server, because it can make room. On failure, it stops what it has started.
  */
 export async function startAgent(resolved: Configuration, options: AgentOptions): Promise<RunningAgent> {
   const parts = await openParts(resolved, options);
@@ -76,16 +78,16 @@ export async function startAgent(resolved: Configuration, options: AgentOptions)
     let server: RunningServer | undefined;
     let client: Client | undefined;
     let gateway: ClientGateway | undefined;
-    if (configuration.server !== undefined) {
-      server = await startServer(parts, () => client);
-      stops.push((options) => must(server, "it has just been started").stop(options));
-    }
+    // The server stops after the node agent, whichever has started first.
+    stops.push(async (options) => await server?.stop(options));
+    if (configuration.server !== undefined)
+      server = await (configuration.client ? startServerIfRoom : startServer)(parts, () => client);
     if (configuration.client !== undefined) {
       const discovery = new NodeDiscovery(parts, configuration.client.discovery);
       stops.push(() => discovery.stop());
       client = makeClient(parts, discovery, () => gateway?.syncCatalog());
       renewal?.attachClient(client);
-      if (server === undefined) {
+      if (configuration.server === undefined) {
         gateway = await ClientGateway.start(parts, client);
         stops.push(() => must(gateway, "it has just been started").stop());
       }
@@ -94,6 +96,7 @@ export async function startAgent(resolved: Configuration, options: AgentOptions)
       stops.push(({ killTasks = configuration.devMode || configuration.settings.client.stop_tasks_on_shutdown }) =>
         must(client, "it has just been started").stop({ leaveTasksRunning: !killTasks }),
       );
+      if (configuration.server !== undefined) server ??= await startServerWhenRoom(parts, client);
     }
     return {
       roles: (["server", "client"] as const).filter((role) => configuration[role] !== undefined),

@@ -36,7 +36,7 @@ export interface ClientOptions {
   listeners?: readonly Listener[];
   /** A server runs in the same process, so more is reserved. */
   hasServer?: boolean;
-  /** Changes three defaults: raw_exec is enabled, tasks get loopback addresses, and only ports are reserved. */
+  /** Changes defaults: raw_exec is enabled, tasks get loopback addresses, and only ports are reserved. */
   devMode?: boolean;
   /** Evaluates a go-sockaddr template, such as `GetPrivateIP`, on this machine. */
   sockaddr?: (expression: string) => string;

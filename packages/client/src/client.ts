@@ -135,10 +135,10 @@ class NodeAgent implements Client {
     // Restore before contacting a server, because the allocations that it assigns may be running already.
     await parts.allocations.restore(parts.store.entries());
     parts.consul?.start(parts.node, () => parts.registration.renew());
+    await parts.disk.start();
     parts.registration.start();
     parts.drivers.start();
     parts.attributes.start();
-    parts.disk.start();
     parts.contact.start();
     parts.history.start();
     parts.firewall.start();
@@ -213,7 +213,7 @@ class NodeAgent implements Client {
 
   async #assemble(): Promise<Parts> {
     const { dataDir, region, tls, sockaddr, catalogDns, clock, random, logger, devMode = false } = this.#options;
-    const config = { ...(devMode && { network_interface: "lo" }), ...this.#options.config };
+    const config = { ...(devMode && { network_interface: "lo", disk_min_free_mb: 0 }), ...this.#options.config };
     const settings = CLIENT.settle(config);
     const clientDirectory = settings.state_dir || path.join(dataDir, "client");
     const allocationsDirectory = settings.alloc_dir || path.join(dataDir, "alloc");
@@ -223,7 +223,8 @@ class NodeAgent implements Client {
     const consul = await ExternalConsul.open({ ...this.#options, directory: clientDirectory, owner });
     const identity = await loadIdentity(clientDirectory, random);
     const { proof, ...state } = await openState(config, clientDirectory, clock, logger);
-    const drivers = createDrivers({ config, devMode, owner, usesExternalConsul: consul !== undefined, clock, logger });
+    const ownership = { owner, stateDirectory: path.join(clientDirectory, "state") };
+    const drivers = createDrivers({ ...ownership, config, devMode, usesExternalConsul: !!consul, clock, logger });
     const providersDirectory = path.join(settings.common_plugin_dir || path.join(dataDir, "common_plugins"), "secrets");
     const needs = agentNeeds(this.#options, settings, state.store.entries());
     const networks = findNodeNetworks(config, logger, needs.listeners);
@@ -279,7 +280,7 @@ class NodeAgent implements Client {
     const watch = followServers({ ...this.#options, ...contact, nodeId: identity.nodeId, allocations });
     const shared = { config, allocations, allocationsDirectory, clock, logger };
     const http = makeNodeApi({ ...shared, ...contact, node, metadata, proof, volumes, hooks });
-    const monitors = createMonitors({ ...nodeContext, ...shared, registration, hooks, node });
+    const monitors = createMonitors({ ...nodeContext, ...shared, registration, hooks, node, dataDir });
     return { ...contact, ...state, ...logs, identity, node, consul, hooks, watch, allocations, ...http, ...monitors };
   }
 

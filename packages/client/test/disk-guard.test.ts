@@ -1,6 +1,6 @@
 import { describe, expect, test } from "@jest/globals";
 
-import { DiskGuard } from "../src/node/disk-guard.js";
+import { DiskGuard } from "../src/disk/disk-guard.js";
 import { ManualClock } from "../../shared/test/manual-clock.js";
 import { quietLogger } from "./fixtures.js";
 

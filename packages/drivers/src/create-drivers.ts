@@ -21,11 +21,13 @@ export function createDrivers(options: {
   devMode: boolean;
   /** Identifies this agent in the labels of its containers. */
   owner: string;
+  /** Where the container drivers record which images they have pulled. */
+  stateDirectory?: string;
   usesExternalConsul?: boolean;
   clock: Clock;
   logger: Logger;
 }): ReadonlyMap<string, Driver> {
-  const { config, devMode, owner, usesExternalConsul = false, clock, logger } = options;
+  const { config, devMode, owner, stateDirectory, usesExternalConsul = false, clock, logger } = options;
   const availability = (driver: DriverName, byDefault: boolean): { enabled: boolean; reason?: string } => {
     const reason = whyUnavailable(config, driver);
     if (reason === undefined) return { enabled: driverEnabled(config, driver) ?? byDefault };
@@ -36,8 +38,8 @@ export function createDrivers(options: {
     new RawExecDriver({ ...availability("raw_exec", devMode), rules: rawExecRules(config), clock, logger }),
     new ExecDriver({ ...availability("exec", true), rules: isolationRules(config, "exec"), clock, logger }),
     new JavaDriver({ ...availability("java", true), rules: isolationRules(config, "java"), clock, logger }),
-    createDockerDriver({ ...availability("docker", true), config, owner, limitsParent: !devMode, clock, logger }),
-    createPodmanDriver({ ...availability("podman", true), config, owner, limitsParent: !devMode, clock, logger }),
+    createDockerDriver({ ...availability("docker", true), config, owner, devMode, stateDirectory, clock, logger }),
+    createPodmanDriver({ ...availability("podman", true), config, owner, devMode, stateDirectory, clock, logger }),
     new QemuDriver({ ...availability("qemu", true), rules: qemuRules(config), clock, logger }),
     new MeshDriver({ usesExternalConsul, clock, logger }),
     new MockDriver({ ...availability("mock_driver", true), clock, logger }),

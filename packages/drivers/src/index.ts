@@ -3,6 +3,7 @@ export {
   type ExecProcess,
   type ExitResult,
   type HandleState,
+  type ImageStore,
   isRecoverable,
   type TaskConfig,
   type TaskDirectories,
@@ -10,6 +11,7 @@ export {
   type TaskHandle,
   type TaskMount,
   type TaskNetwork,
+  type TaskStorage,
   type TaskUsage,
 } from "./contract/driver.js";
 export { nvidiaSettings } from "./config/nvidia-settings.js";

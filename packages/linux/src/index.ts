@@ -10,10 +10,19 @@ export {
   type TrackingCgroup,
 } from "./cgroups.js";
 export { type Compression, compressionOf, DECOMPRESSORS } from "./decompression.js";
+export {
+  type DiskSpace,
+  diskSpace,
+  type DiskUnit,
+  locateFile,
+  measureDeletedFiles,
+  measureDirectories,
+  writtenBytes,
+} from "./disk-usage.js";
 export { errors as linuxErrors } from "./errors.js";
 export { type Listener, readListeners } from "./listeners.js";
 export { MemoryDirectories } from "./memory-directories.js";
-export { findMount, readMountTable, sharesMountNamespaceWith } from "./mount-table.js";
+export { findMount, type MountEntry, readMountTable, sharesMountNamespaceWith } from "./mount-table.js";
 export { defaultRouteInterface, isContainerBridge } from "./network-interfaces.js";
 export { chownTree, joinBytes, type TaskOwner } from "./ownership.js";
 export { containerParent, containerProcessLimit, limitContainers } from "./process-limits.js";

@@ -7,6 +7,9 @@ import { isWithin } from "./untrusted-files.js";
 
 export interface MountEntry {
   readonly point: string;
+  /** `MAJOR:MINOR`, which all mounts of one file system have in common. */
+  readonly device: string;
+  readonly type: string;
   /** Mounts below it propagate to and from its peers in other namespaces (mount_namespaces(7)). */
   readonly isShared: boolean;
   /** It receives the mounts of another namespace, and sends none back. */
@@ -18,16 +21,29 @@ export async function readMountTable(): Promise<MountEntry[]> {
   const lines = ((await readIfExists("/proc/self/mountinfo")) ?? "").split("\n").filter(Boolean);
   const unescape = (_match: string, octal: string): string => String.fromCharCode(Number.parseInt(octal, 8));
   return lines.map((line) => {
-    const [point = "/", , ...tags] = (line.split(" - ")[0] ?? "").split(" ").slice(4);
+    const [mount = "", fileSystem = ""] = line.split(" - ");
+    const [device = "", , point = "/", , ...tags] = mount.split(" ").slice(2);
+    const [type = ""] = fileSystem.split(" ");
     const has = (kind: string): boolean => tags.some((tag) => tag.startsWith(`${kind}:`));
-    return { point: point.replace(/\\([0-7]{3})/g, unescape), isShared: has("shared"), isSlave: has("master") };
+    return {
+      point: point.replace(/\\([0-7]{3})/g, unescape),
+      device,
+      type,
+      isShared: has("shared"),
+      isSlave: has("master"),
+    };
   });
 }
 
 /** The mount that contains an existing file. */
 export async function findMount(file: string): Promise<MountEntry | undefined> {
   const real = await realpath(file);
-  const above = (await readMountTable()).filter(({ point }) => point === "/" || isWithin(point, real));
+  return mountAt(await readMountTable(), real);
+}
+
+/** The mount that contains a path without symlinks. */
+export function mountAt(mounts: readonly MountEntry[], file: string): MountEntry | undefined {
+  const above = mounts.filter(({ point }) => point === "/" || isWithin(point, file));
   return above.sort((a, b) => a.point.length - b.point.length).at(-1);
 }
 

@@ -63,3 +63,8 @@ export class StatusError extends Error {
     super(text === "" ? `the server answered with status ${statusCode}` : `${text} (status ${statusCode})`);
   }
 }
+
+/** Whether a write has failed for lack of space. LevelDB reports that only as text. */
+export const isDiskFull = (error: unknown): boolean =>
+  ["ENOSPC", "EDQUOT"].includes((error as { code?: string } | undefined)?.code ?? "") ||
+  /No space left on device|Dis[kc] quota exceeded/.test(errorMessage(error));

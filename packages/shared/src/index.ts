@@ -18,7 +18,7 @@ export { ClockJumps, MonotonicDeadline, WALL_CLOCK_CHECK_MS } from "./clock-jump
 export { appendTo, compareTexts, groupBy, isRecord } from "./collections.js";
 export { formatDuration, parseDuration } from "./duration.js";
 export { inBackground, onBackgroundError } from "./error-boundary.js";
-export { defineErrors, errorMessage, StatusError, SteppeError } from "./errors.js";
+export { defineErrors, errorMessage, isDiskFull, StatusError, SteppeError } from "./errors.js";
 export { isUUID, type Random, seededRandom, shuffle, systemRandom } from "./random.js";
 export { EventLoopSlices, EVENT_LOOP_BUDGET_MS, yieldToEventLoop } from "./event-loop-slices.js";
 export { Glob, matchesGlob } from "./glob.js";

@@ -1,8 +1,8 @@
 import { existsSync } from "node:fs";
-import { mkdir, readdir, rm, stat } from "node:fs/promises";
-import { join } from "node:path";
+import { mkdir, mkdtemp, readdir, rm, stat, symlink } from "node:fs/promises";
+import { join, resolve } from "node:path";
 
-import { errorMessage, isUUID, type Random, SteppeError, systemRandom } from "@steppe/shared";
+import { errorMessage, isDiskFull, isUUID, type Random, SteppeError, systemRandom } from "@steppe/shared";
 import { readIfExists, writeDurably } from "@steppe/shared/small-file";
 
 import type { Database } from "./database.js";
@@ -24,6 +24,8 @@ const FORMAT_NEWEST = 4;
 const FORMAT_FILE = "format.json";
 const NODE_ID_FILE = "node-id";
 const OWNER_FILE = "owner.pid";
+const MEMORY_DIRECTORY = "/dev/shm";
+const LOCK_TUNING = { writeBufferBytes: 64 * 1024 };
 
 /** A data directory that belongs to this process until `close`. */
 export interface DataDirectory {
@@ -63,7 +65,10 @@ export async function openDataDirectory(path: string, random: Random = systemRan
       };
       await raiseFormat(FORMAT_INITIAL);
       const nodeId = await loadNodeId(path, random);
-      await writeDurably(join(path, OWNER_FILE), `${process.pid}\n`);
+      await writeDurably(join(path, OWNER_FILE), `${process.pid}\n`).catch(async (error: unknown) => {
+        if (!isDiskFull(error)) throw error;
+        await rm(join(path, OWNER_FILE), { force: true });
+      });
       const close = (): Promise<void> => Promise.allSettled([written]).then(() => lock.close());
       return { path, nodeId, subdirectory: (name) => join(path, name), raiseFormat, close };
     } catch (error) {
@@ -113,7 +118,11 @@ function parseFormat(text: string): number | undefined {
 
 async function acquireLock(path: string): Promise<Database> {
   try {
-    return await openLockDatabase(join(path, "lock"));
+    const lock = join(path, "lock");
+    return await openLockDatabase(lock).catch((error: unknown) => {
+      if (!isDiskFull(error)) throw error;
+      return openLockInMemory(lock, error);
+    });
   } catch (error) {
     if (!(error instanceof SteppeError) || error.code !== "databaseInUse") throw error;
     const pid = (await readIfExists(join(path, OWNER_FILE)))?.trim();
@@ -123,14 +132,27 @@ async function acquireLock(path: string): Promise<Database> {
 
 /** The lock's database holds no data, so a damaged one is recreated. Its file LOCK stays: that is the lock. */
 async function openLockDatabase(path: string): Promise<Database> {
-  const tuning = { writeBufferBytes: 64 * 1024 };
   try {
-    return await openDatabase(path, tuning);
+    return await openDatabase(path, LOCK_TUNING);
   } catch (error) {
     if (error instanceof SteppeError && error.code === "databaseInUse") throw error;
     const names = await readdir(path).catch(() => Promise.reject(error as Error));
     for (const name of names) if (/^(CURRENT|MANIFEST-\d+|\d+\.log)$/.test(name)) await rm(join(path, name));
-    return await openDatabase(path, tuning);
+    return await openDatabase(path, LOCK_TUNING);
+  }
+}
+
+/**
+ * Takes the same lock without a write to the disk, so that an agent can start and stop the task that has filled it. The
+ * database is in memory, and only its file LOCK leads to the real one.
+ */
+async function openLockInMemory(path: string, diskError: unknown): Promise<Database> {
+  const scratch = await mkdtemp(join(MEMORY_DIRECTORY, "steppe-lock-")).catch(() => Promise.reject(diskError as Error));
+  try {
+    await symlink(resolve(path, "LOCK"), join(scratch, "LOCK"));
+    return await openDatabase(scratch, LOCK_TUNING);
+  } finally {
+    await rm(scratch, { recursive: true, force: true });
   }
 }
 

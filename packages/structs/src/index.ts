@@ -36,6 +36,7 @@ export * from "./api/jobs/job-responses.js";
 export * from "./objects/jobs/job-summary.js";
 export * from "./objects/jobs/job.js";
 export * from "./objects/jobs/run.js";
+export * from "./rules/disk-pressure.js";
 export * from "./rules/task-failure.js";
 export * from "./objects/keys.js";
 export * from "./api/list-stubs.js";

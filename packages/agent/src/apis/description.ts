@@ -90,7 +90,7 @@ function describeClient({ client, devMode, settings }: Configuration): Record<st
     Reserved: {
       CPU: given.reserved.cpu ?? 0,
       Cores: given.reserved.cores,
-      DiskMB: given.reserved.disk,
+      DiskMB: given.reserved.disk ?? 0,
       MemoryMB: given.reserved.memory ?? 0,
       ReservedPorts: given.reserved.reserved_ports,
     },

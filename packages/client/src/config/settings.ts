@@ -95,6 +95,10 @@ export const CLIENT = block({
   memory_total_mb: integer(0, "MiB of memory", { minimum: 0, otherwise: "detected" }),
   disk_total_mb: integer(0, "MiB of disk", { minimum: 0, otherwise: "detected" }),
   disk_free_mb: unused("integer", WITHOUT_SUCH),
+  disk_min_free_mb: integer(undefined, "Below this many free MiB, stop the allocation that fills the disk. 0: never", {
+    minimum: 0,
+    otherwise: "5% of the disk, from 256 to 2048; 0 with `-dev`",
+  }),
   min_dynamic_port: dynamicPort(20_000, "The lowest dynamic port"),
   max_dynamic_port: dynamicPort(32_000, "The highest dynamic port"),
   reserved: block({
@@ -107,7 +111,10 @@ export const CLIENT = block({
       minimum: 0,
       otherwise: "up to 384 with a server, else up to 192",
     }),
-    disk: integer(0, "MiB of disk to keep from tasks", { minimum: 0 }),
+    disk: integer(undefined, "MiB of disk to keep from tasks", {
+      minimum: 0,
+      otherwise: "`disk_min_free_mb` and the agent's reserve",
+    }),
     reserved_ports: text("", "Ports to keep from tasks besides the agent's own, such as `22,8000-8100`"),
   }),
   reservable_cores: unused("text", "client.reserved.cores keeps cores from tasks"),

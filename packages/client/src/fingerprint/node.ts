@@ -55,7 +55,8 @@ export async function fingerprintNode(description: NodeDescription): Promise<Nod
     hostNetworks: settings.host_network,
   });
   const totalMHz = settings.cpu_total_compute || host.processors.reduce((sum, { baseMHz }) => sum + baseMHz, 0);
-  const reserved = reservedResources(settings, { cpuShares: totalMHz, memoryMB: host.memoryMB }, description.needs);
+  const totals = { cpuShares: totalMHz, memoryMB: host.memoryMB, diskMB: host.diskMB };
+  const reserved = reservedResources(settings, totals, description.needs);
   const attributes: Record<string, string> = {
     ...host.attributes,
     ...network.attributes,

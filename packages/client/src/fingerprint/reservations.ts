@@ -1,6 +1,7 @@
 import type { Listener } from "@steppe/linux";
 import { type Allocation, comparableResources, type Node } from "@steppe/structs";
 
+import { reservedDiskMB } from "../config/disk-limits.js";
 import type { ClientSettings } from "../config/settings.js";
 import { parseRanges } from "./processors.js";
 
@@ -28,7 +29,7 @@ const SHARES_MAX = { cpuShares: 0.1, memoryMB: 0.25 };
  */
 export function reservedResources(
   settings: ClientSettings,
-  totals: { readonly cpuShares: number; readonly memoryMB: number },
+  totals: { readonly cpuShares: number; readonly memoryMB: number; readonly diskMB: number },
   { role, listeners, allocations }: AgentNeeds,
 ): Node["ReservedResources"] {
   const { reserved } = settings;
@@ -38,11 +39,12 @@ export function reservedResources(
   };
   const cores = parseRanges(reserved.cores);
   const cpuShares = reserved.cpu ?? (settings.cpu_total_compute > 0 || cores.length > 0 ? 0 : byDefault("cpuShares"));
+  const diskMB = reservedDiskMB(totals.diskMB, settings.disk_min_free_mb, settings.disk_total_mb || totals.diskMB);
   const ports = [...new Set(listeners.map(({ port }) => port))].sort((a, b) => a - b);
   return {
     Cpu: { CpuShares: cpuShares, ReservedCpuCores: cores.length > 0 ? cores : null },
     Memory: { MemoryMB: reserved.memory ?? (settings.memory_total_mb > 0 ? 0 : byDefault("memoryMB")) },
-    Disk: { DiskMB: reserved.disk },
+    Disk: { DiskMB: reserved.disk ?? diskMB },
     Networks: { ReservedHostPorts: [reserved.reserved_ports, ...ports].filter(Boolean).join(",") },
   };
 }

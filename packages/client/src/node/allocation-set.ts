@@ -1,5 +1,13 @@
 import { killOrphans } from "@steppe/drivers";
-import { BACKGROUND, type Clock, errorMessage, inBackground, type Timer, yieldToEventLoop } from "@steppe/shared";
+import {
+  BACKGROUND,
+  type Clock,
+  errorMessage,
+  inBackground,
+  isDiskFull,
+  type Timer,
+  yieldToEventLoop,
+} from "@steppe/shared";
 import {
   type Allocation,
   AllocClientStatus,
@@ -173,9 +181,16 @@ export class AllocationSet {
     return true;
   }
 
-  /** Collects the oldest eligible allocation. Returns false if there is none. */
+  /**
+   * Collects the oldest eligible allocation, to free disk space. Returns false if there is none. An evicted allocation
+   * has only the end of its logs left, which its user needs now, unless it has a sticky disk.
+   */
   async collectOldest(): Promise<boolean> {
-    for (const id of this.#collectable()) if (await this.collect(id)) return true;
+    for (const id of this.#collectable()) {
+      const runner = this.#runners.get(id);
+      if (runner?.evicted && runner.stickyPaths.length === 0) continue;
+      if (await this.collect(id)) return true;
+    }
     return false;
   }
 
@@ -357,6 +372,3 @@ function leavesDisk(runner: AllocationRunner | undefined): boolean {
   const isBatch = allocation.Job.Type === JobType.batch || allocation.Job.Type === JobType.sysbatch;
   return !isBatch || serverTerminal(allocation) || runner.status.status !== AllocClientStatus.complete;
 }
-
-const isDiskFull = (error: unknown): boolean =>
-  ["ENOSPC", "EDQUOT"].includes((error as NodeJS.ErrnoException).code ?? "");

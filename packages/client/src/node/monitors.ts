@@ -9,10 +9,9 @@ import type { NodeNetworks } from "../network/node-networks.js";
 import type { RunnerContext } from "../runners/allocation-runner.js";
 import type { Registration } from "../servers/registration.js";
 import type { StateStore } from "../state/state-store.js";
-import { diskStatistics } from "../usage/host-statistics.js";
 import type { AllocationSet } from "./allocation-set.js";
 import { DisconnectGuard } from "./disconnect-guard.js";
-import { DiskGuard, withDiskState } from "./disk-guard.js";
+import { DiskMonitor } from "./disk-monitor.js";
 import { DriverWatch } from "./driver-watch.js";
 import { HookAttributes } from "./hook-attributes.js";
 
@@ -21,6 +20,8 @@ export function createMonitors(options: {
   config: ClientConfig;
   allocations: AllocationSet;
   registration: Registration;
+  dataDir: string;
+  clientDirectory: string;
   allocationsDirectory: string;
   drivers: RunnerContext["drivers"];
   hooks: readonly HookProvider[];
@@ -31,25 +32,15 @@ export function createMonitors(options: {
   clock: Clock;
   logger: Logger;
 }): {
-  disk: DiskGuard;
+  disk: DiskMonitor;
   contact: DisconnectGuard;
   drivers: DriverWatch;
   attributes: HookAttributes;
   firewall: FirewallWatch;
 } {
-  const { config, allocations, registration, allocationsDirectory, node, changeNode, clock, logger } = options;
-  const { DiskMB } = node.row.NodeResources.Disk;
+  const { config, allocations, registration, node, changeNode, clock, logger } = options;
   const settings = CLIENT.settle(config);
-  const disk = new DiskGuard({
-    intervalMs: settings.gc_interval,
-    diskThreshold: settings.gc_disk_usage_threshold,
-    inodeThreshold: settings.gc_inode_usage_threshold,
-    measure: () => diskStatistics(allocationsDirectory, "", ""),
-    collectOldest: () => allocations.collectOldest(),
-    onFull: (full) => changeNode(withDiskState(node.row, DiskMB, full)),
-    clock,
-    logger,
-  });
+  const disk = new DiskMonitor({ ...options, settings });
   const contact = new DisconnectGuard({
     allocations: () => allocations.values(),
     silentMs: () => registration.lastContactMs,

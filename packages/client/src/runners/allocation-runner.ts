@@ -16,12 +16,15 @@ import {
   type AllocNetworkStatus,
   clientTerminal,
   findGroup,
+  keepsDisk,
   type Node,
   type TaskGroup,
   TaskStateName,
+  wasEvicted,
 } from "@steppe/structs";
 
 import { AllocationDirectory } from "../directory/allocation-directory.js";
+import { removeEvictedFiles } from "../directory/evicted-files.js";
 import type { LogRotator } from "../directory/log-files.js";
 import type { LogTimeRecorder } from "../directory/log-time-recorder.js";
 import { errors } from "../errors/index.js";
@@ -181,6 +184,17 @@ export class AllocationRunner implements AllocationContext {
     return this.#tasks.ended;
   }
 
+  /** The agent has stopped the allocation, or is stopping it, because it fills the disk. */
+  get evicted(): boolean {
+    return wasEvicted(this.#tasks.all.map((task) => task.state));
+  }
+
+  /** The directories that a replacement takes over, relative to the allocation's. */
+  get stickyPaths(): string[] {
+    if (!this.#group || !keepsDisk(this.#group)) return [];
+    return ["alloc/data", ...this.#group.Tasks.map(({ Name }) => `${Name}/local`)];
+  }
+
   get stopping(): boolean {
     // A group without main tasks is ending from its first moment, but holds nothing until a task starts.
     return !this.#isDone && this.#tasks.ending && (this.started || this.#tasks.intention === "stop");
@@ -206,6 +220,7 @@ export class AllocationRunner implements AllocationContext {
   /** Call once. The allocation continues from what is stored, which for a new one is nothing. */
   start(): void {
     if (this.#tasks.intention === "stop") this.#beginStop();
+    if (this.evicted) inBackground(this.abandon());
     this.#limitRun();
     inBackground(this.#run());
     this.#begin();
@@ -254,6 +269,12 @@ export class AllocationRunner implements AllocationContext {
   /** Like `stop`, without the poststop tasks. A task that is not running takes its final state from `states`. */
   abandon(states?: Allocation["TaskStates"], reason?: events.EventDraft): Promise<void> {
     for (const task of this.#tasks.all) task.kill(reason, states?.[task.name]);
+    return this.stop();
+  }
+
+  /** Kills all tasks at once, fails the allocation, and deletes its ephemeral files. Resolves when that is done. */
+  evict(reason: events.EventDraft): Promise<void> {
+    for (const task of this.#tasks.all) task.evict(reason);
     return this.stop();
   }
 
@@ -326,10 +347,17 @@ export class AllocationRunner implements AllocationContext {
     this.#abort.abort();
     if (!this.#detached) {
       this.#context.onChange(this);
+      if (this.evicted) await this.#removeEvictedFiles();
       await this.#hooks.stop("finished");
     }
     this.#isDone = true;
     this.#markDone();
+  }
+
+  #removeEvictedFiles(): Promise<void> {
+    return removeEvictedFiles(this.directory, [...this.tasks.keys()], this.stickyPaths).catch((error: unknown) =>
+      this.#context.logger.warn("cannot remove an allocation's files", { allocation: this.id, error }),
+    );
   }
 
   /** Ensures the hooks and then lets tasks start, once it is known which tasks run and that the others are wanted. */

@@ -1,4 +1,4 @@
-import { AllocClientStatus, RUN_LIMIT_DESCRIPTION, type TaskState, TaskStateName } from "@steppe/structs";
+import { AllocClientStatus, RUN_LIMIT_DESCRIPTION, type TaskState, TaskStateName, wasEvicted } from "@steppe/structs";
 
 import { RUN_LIMIT_EXCEEDED } from "../tasks/task-events.js";
 
@@ -20,7 +20,10 @@ export function clientStatus(states: readonly TaskState[]): ClientStatus {
     else if (taskFailed) failed = true;
     else dead = true;
   }
-  if (failed) return { status: AllocClientStatus.failed, description: "Failed tasks" };
+  if (failed) {
+    const description = wasEvicted(states) ? "Stopped because it filled the node's disk" : "Failed tasks";
+    return { status: AllocClientStatus.failed, description };
+  }
   if (running) return { status: AllocClientStatus.running, description: "Tasks are running" };
   if (pending || !dead) return { status: AllocClientStatus.pending, description: "No tasks have started" };
   const timedOut = states.some(({ Events }) => Events?.some(({ Type }) => Type === RUN_LIMIT_EXCEEDED));

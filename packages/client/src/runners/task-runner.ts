@@ -38,6 +38,9 @@ export interface TaskRunnerOptions
   isRestored: boolean;
 }
 
+/** How long a task that fills the disk keeps running while its eviction is being recorded. */
+const EVICTION_SAVE_MS = 100;
+
 /** The state of a task that has no events yet. */
 export const NEW_TASK_STATE: TaskState = {
   State: TaskStateName.pending,
@@ -154,6 +157,19 @@ export class TaskRunner {
     this.#killed = { reason, outcome };
     if (this.#isStarting) this.#setup.abort();
     if (!this.#stored.stopping) this.#interrupt.abort();
+  }
+
+  /** Fails the task, and sends it SIGKILL without any delay. The next agent does the same from what is stored. */
+  evict(reason: events.EventDraft): void {
+    if (this.dead || this.#detached) return;
+    const handle = this.#handle;
+    this.kill();
+    const stop = { stopping: "kill", killAt: deadlineIn(this.#options.clock, 0) } as const;
+    this.#change({ ...((handle ?? this.#recovering) && stop), state: { Failed: true } }, reason);
+    // The ordinary stop waits for the journal, which a busy disk delays, or for delays that have begun. It still ends
+    // the task if this signal fails.
+    const stored = pause(this.#options.clock, EVICTION_SAVE_MS, new AbortController().signal, this.#options.saved());
+    inBackground(stored.then(() => (this.#detached ? undefined : handle?.signal("SIGKILL").catch(() => undefined))));
   }
 
   /** Skips the shutdown delay, as `-no-shutdown-delay` requests. */

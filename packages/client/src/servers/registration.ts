@@ -4,6 +4,7 @@ import {
   type Clock,
   errorMessage,
   inBackground,
+  isDiskFull,
   type Logger,
   NS_PER_MS,
   pause,
@@ -259,7 +260,11 @@ export class Registration {
     this.#noteDuplicate(response.Duplicate ?? "");
     if (response.HasClusterNetwork) this.#listeners.onClusterNetwork?.();
     await this.#cluster.accepted(response.ClusterID ?? "", response.FormerClusters ?? []);
-    if (response.SignedIdentity !== undefined) await this.#proof.accept(response.SignedIdentity);
+    if (response.SignedIdentity === undefined) return;
+    // A full disk must not fail the heartbeat. The next one asks for an identity again.
+    await this.#proof.accept(response.SignedIdentity).catch((error: unknown) => {
+      if (!isDiskFull(error)) throw error;
+    });
   }
 
   /** Older servers do not send `restoredAt`. */

@@ -4,7 +4,7 @@ import * as path from "node:path";
 
 import type { ExitResult, HandleState } from "@steppe/drivers";
 import { bootId } from "@steppe/linux";
-import { errorMessage, type Logger, yieldToEventLoop } from "@steppe/shared";
+import { errorMessage, isDiskFull, type Logger, yieldToEventLoop } from "@steppe/shared";
 import { readIfExists } from "@steppe/shared/small-file";
 import type { Allocation, AllocDeploymentStatus, AllocNetworkStatus, Job, TaskState } from "@steppe/structs";
 
@@ -131,7 +131,10 @@ export class StateStore {
     await mkdir(directory, { recursive: true, mode: 0o700 });
     const store = new StateStore(path.join(directory, JOURNAL), logger);
     await store.#load();
-    await store.#compact();
+    // With a full disk the agent must still start, and stop tasks. The next write repeats the compaction.
+    await store.#compact().catch((error: unknown) => {
+      if (!isDiskFull(error)) throw error;
+    });
     return store;
   }
 

@@ -1,6 +1,6 @@
 import type { ExitResult } from "@steppe/drivers";
 import { type Clock, formatDuration, nowNs } from "@steppe/shared";
-import { SHUTDOWN_DELAY_EVENT, type TaskEvent } from "@steppe/structs";
+import { EVICTION_EVENT, SHUTDOWN_DELAY_EVENT, type TaskEvent } from "@steppe/structs";
 
 import type { StopCause } from "./task-order.js";
 
@@ -67,6 +67,15 @@ export const RUN_LIMIT_EXCEEDED = "Max Run Duration Exceeded";
 export const runLimitExceeded = (limitNs: number): EventDraft => ({
   Type: RUN_LIMIT_EXCEEDED,
   DisplayMessage: `The allocation exceeded its max_run_duration of ${formatDuration(limitNs)}`,
+});
+
+export const evicted = (reason: string, limitMB: number): EventDraft => ({
+  Type: EVICTION_EVENT,
+  FailsTask: true,
+  DiskLimit: limitMB,
+  Message: reason,
+  DisplayMessage: reason,
+  Details: { fails_task: "true" },
 });
 
 export const downloadingArtifacts = (): EventDraft => ({

@@ -1,6 +1,14 @@
 import { type Clock, errorMessage, type Logger, NS_PER_SECOND, sleep, type Timer } from "@steppe/shared";
 
-import type { ExecProcess, ExecRequest, ExitResult, HandleState, TaskHandle, TaskUsage } from "../contract/driver.js";
+import type {
+  ExecProcess,
+  ExecRequest,
+  ExitResult,
+  HandleState,
+  TaskHandle,
+  TaskStorage,
+  TaskUsage,
+} from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import { type Engine, engineStatus } from "../engine/engine.js";
 import { startContainerExec } from "./container-exec.js";
@@ -18,6 +26,7 @@ interface HandleOptions {
   readonly user: string;
   readonly hadExited: boolean;
   readonly copy: LogCopy | undefined;
+  readonly storage: () => Promise<TaskStorage>;
   readonly dispose: () => Promise<void>;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -76,6 +85,10 @@ export class ContainerHandle implements TaskHandle {
       .json<ContainerStatistics>({ path: `/containers/${id}/stats?stream=false&one-shot=true` })
       .catch(() => undefined);
     return found && usageOf(found);
+  }
+
+  storage(): Promise<TaskStorage> {
+    return this.#options.storage();
   }
 
   exec(request: ExecRequest): Promise<ExecProcess> {

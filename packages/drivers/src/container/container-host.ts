@@ -1,13 +1,14 @@
 import { readFile, stat } from "node:fs/promises";
 
 import { containerParent, findMount, limitContainers, sharesMountNamespaceWith } from "@steppe/linux";
-import { type Clock, errorMessage, type Logger, sleep } from "@steppe/shared";
+import { type Clock, errorMessage, inBackground, type Logger, sleep } from "@steppe/shared";
 
-import type { HandleState, TaskConfig, TaskHandle } from "../contract/driver.js";
+import type { HandleState, ImageStore, TaskConfig, TaskHandle, TaskStorage } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import { handOverNewVolumes } from "../contract/new-volumes.js";
 import { Engine, type EngineTls, type EngineVersion } from "../engine/engine.js";
 import { ContainerHandle } from "./container-handle.js";
+import { containerStorage, dataRootOf } from "./container-storage.js";
 import { containerUser } from "./container-user.js";
 import {
   addressOf,
@@ -18,6 +19,7 @@ import {
   OWNER_LABEL,
   removeContainer,
 } from "./containers.js";
+import { ImageCleaner, type ImageRules } from "./image-cleaner.js";
 import { Images } from "./images.js";
 import { LogCopy } from "./log-copy.js";
 
@@ -44,6 +46,8 @@ export interface ContainerHostOptions {
   readonly sweep?: SweepRules;
   /** Limit the processes in the cgroup that has the containers. A development agent leaves the machine as it is. */
   readonly limitsParent?: boolean;
+  /** When to remove images. Never by default. */
+  readonly imageRules?: ImageRules | undefined;
   /** The label value that marks this driver's containers. Other containers on the same engine are never touched. */
   readonly owner: string;
   readonly clock: Clock;
@@ -60,8 +64,6 @@ export interface ContainerOptions {
   /** How often to try the creation. A leftover container of the same task is removed between attempts. */
   readonly createAttempts?: number;
   readonly advertiseIPv6?: boolean;
-  /** Called when the task's container is no longer needed. */
-  readonly onDispose?: () => void;
 }
 
 interface ListedContainer {
@@ -81,6 +83,7 @@ const HAS_DEPENDENTS = /has dependent containers/;
 
 /** The life cycle of this agent's containers on one engine, for the drivers `docker` and `podman`. */
 export class ContainerHost {
+  readonly cleaner: ImageCleaner | undefined;
   readonly #options: ContainerHostOptions;
   #connection: Omit<EngineConnection, "version"> | undefined;
   #lastSweep: { readonly isLive: (allocationId: string) => boolean; atMs: number } | undefined;
@@ -89,9 +92,13 @@ export class ContainerHost {
   /** The cgroups in which the engine has put containers. */
   readonly #parents = new Set<string>();
   #sharesEngineMounts = false;
+  #hasHadContainers = false;
+  /** Cached, because the request is expensive. */
+  #dataRoot: Promise<string | undefined> | undefined;
 
   constructor(options: ContainerHostOptions) {
     this.#options = options;
+    this.cleaner = options.imageRules && new ImageCleaner(options.imageRules, options.clock, options.logger);
   }
 
   /** An engine that has stopped responding is unhealthy. One that never responded is not detected, which is normal. */
@@ -109,7 +116,7 @@ export class ContainerHost {
     for (const engine of candidates) {
       try {
         const version = await engine.version(PING_TIMEOUT_MS);
-        this.#connection ??= { engine, images: new Images(engine, clock) };
+        this.#connection ??= { engine, images: new Images(engine, clock, this.cleaner) };
         return { ...this.#connection, version };
       } catch (error) {
         reasons.push(errorMessage(error));
@@ -186,15 +193,30 @@ export class ContainerHost {
 
   /** Removes containers of unknown allocations, which remain if an agent dies between a task's exit and its cleanup. */
   async sweep(isLive: (allocationId: string) => boolean): Promise<void> {
+    if (this.cleaner) this.cleaner.isLive = isLive;
     if (this.#options.sweep?.enabled === false) return;
     this.#lastSweep = { isLive, atMs: this.#options.clock.monotonicMs() };
     const found = await this.connect().catch(() => undefined);
     if (found !== undefined) await this.#removeDangling(found.engine, isLive, 0);
   }
 
-  /** Sweeps periodically, because a start that the engine reported as failed may still have left a container. */
+  /** See `Driver.imageStores`. Empty while the engine is unreachable. */
+  async imageStores(): Promise<ImageStore[]> {
+    const engine = this.#connection?.engine;
+    if (!engine || !(this.#hasHadContainers || (await this.cleaner?.hasImages()))) return [];
+    const directory = await this.#findDataRoot(engine);
+    const removeOldest = async (): Promise<boolean> => (await this.cleaner?.removeEarly(engine)) ?? false;
+    return directory === undefined ? [] : [{ directory, removeOldest }];
+  }
+
+  #findDataRoot(engine: Engine): Promise<string | undefined> {
+    return (this.#dataRoot ??= dataRootOf(engine).catch(() => (this.#dataRoot = undefined)));
+  }
+
+  /** Removes expired images. Also sweeps, because a start that the engine reported as failed can leave a container. */
   async sweepIfDue(engine: Engine): Promise<void> {
     const { sweep, clock } = this.#options;
+    if (this.cleaner) inBackground(this.cleaner.removeExpired(engine));
     if (!sweep || !this.#lastSweep || clock.monotonicMs() - this.#lastSweep.atMs < sweep.periodMs) return;
     this.#lastSweep.atMs = clock.monotonicMs();
     await this.#removeDangling(engine, this.#lastSweep.isLive, sweep.graceMs);
@@ -228,7 +250,7 @@ export class ContainerHost {
     engine: Engine,
     { id, terminal, found }: { id: string; terminal: boolean; found: ContainerState | undefined },
     task: TaskConfig,
-    { advertiseIPv6, onDispose }: ContainerOptions,
+    { advertiseIPv6 }: ContainerOptions,
   ): TaskHandle {
     const { clock, logger, disableLogs = false, keepContainers = false } = this.#options;
     const { stateDirectory, user } = task;
@@ -237,10 +259,13 @@ export class ContainerHost {
     const address = found ? addressOf(found, advertiseIPv6 ? "GlobalIPv6Address" : "IPAddress") : "";
     const dispose = async (): Promise<void> => {
       if (!keepContainers) await this.#removeExited(engine, id);
-      onDispose?.();
+      if (this.cleaner) inBackground(this.cleaner.release(engine, task.allocationId));
     };
+    const storage = (): Promise<TaskStorage> =>
+      containerStorage(engine, id, { isKept: keepContainers, dataRoot: () => this.#findDataRoot(engine) });
+    this.#hasHadContainers = true;
     const hadExited = found?.State.Running === false;
-    return new ContainerHandle({ engine, id, address, user, hadExited, copy, dispose, clock, logger });
+    return new ContainerHandle({ engine, id, address, user, hadExited, copy, storage, dispose, clock, logger });
   }
 
   /** Removes an exited container, or defers that while others use its namespaces. Retries the deferred removals. */

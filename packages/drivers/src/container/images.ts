@@ -10,6 +10,7 @@ import type { ConfigReader } from "../config/config-reader.js";
 import { errors } from "../contract/errors.js";
 import { type Engine, engineStatus } from "../engine/engine.js";
 import { progressFailure, progressLines, type PullProgress } from "../engine/progress.js";
+import type { ImageCleaner } from "./image-cleaner.js";
 
 /** Credentials for an image registry. Never put them in logs or events. */
 export interface RegistryCredentials {
@@ -23,6 +24,8 @@ export interface RegistryCredentials {
 
 export interface ImageRequest {
   readonly image: string;
+  /** The allocation that needs the image. Without it, the image is never removed. */
+  readonly allocationId?: string;
   readonly forcePull: boolean;
   /** The timeout for the whole pull. */
   readonly timeoutMs: number;
@@ -57,22 +60,33 @@ const REPORT_INTERVAL_MS = 30_000;
 export class Images {
   readonly #engine: Engine;
   readonly #clock: Clock;
+  readonly #cleaner: ImageCleaner | undefined;
   readonly #pulls = new Map<string, Promise<void>>();
 
-  constructor(engine: Engine, clock: Clock) {
+  constructor(engine: Engine, clock: Clock, cleaner?: ImageCleaner) {
     this.#engine = engine;
+    this.#cleaner = cleaner;
     this.#clock = clock;
   }
 
   /** Resolves with the image's ID. @throws `imageFailed`, which is recoverable */
   async ensure(request: ImageRequest): Promise<string> {
+    const { image, allocationId } = request;
+    if (allocationId === undefined) return await this.#findOrPull(request);
+    await this.#cleaner?.use(image, allocationId);
+    const id = await this.#findOrPull(request);
+    await this.#cleaner?.useResolved(image, id, allocationId);
+    return id;
+  }
+
+  async #findOrPull(request: ImageRequest): Promise<string> {
     const { image } = request;
     const { name, tag } = parseReference(image);
     const mutable = tag === "latest" && !request.libpod;
     const known = await this.#idOf(request);
     if (known !== undefined && !request.forcePull && !mutable) return known;
     try {
-      await this.#pullOnce(request, name, tag);
+      await this.#pullOnce(request, name, tag, known);
     } catch (error) {
       // A locally built image is in no registry, so use the local copy unless `force_pull` is set.
       if (known !== undefined && !request.forcePull) return known;
@@ -95,17 +109,27 @@ export class Images {
     }
   }
 
-  async #pullOnce(request: ImageRequest, name: string, tag: string): Promise<void> {
+  async #pullOnce(request: ImageRequest, name: string, tag: string, known: string | undefined): Promise<void> {
     const { credentials, libpod } = request;
     // The key has the password too, so that a wrong one of another team cannot fail this pull.
     const key = JSON.stringify([name, tag, credentials, libpod]);
     let pull = this.#pulls.get(key);
     if (pull === undefined) {
-      pull = this.#pull(request, name, tag).finally(() => this.#pulls.delete(key));
+      pull = this.#pull(request, name, tag)
+        .then(() => this.#recordPull(request, known))
+        .finally(() => this.#pulls.delete(key));
       this.#pulls.set(key, pull);
     }
     request.notify("Downloading image");
     await Promise.race([pull, aborted(request.signal, request.image)]);
+  }
+
+  /** This is part of the pull, which goes on when its task is killed. `known` is the ID that the name had before. */
+  async #recordPull(request: ImageRequest, known: string | undefined): Promise<void> {
+    const { image, allocationId } = request;
+    if (!this.#cleaner || allocationId === undefined) return;
+    const id = await this.#idOf(request);
+    if (id !== undefined && id !== known) await this.#cleaner.add(id, image, allocationId);
   }
 
   async #pull(request: ImageRequest, name: string, tag: string): Promise<void> {

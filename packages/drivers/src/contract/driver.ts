@@ -133,6 +133,25 @@ export interface TaskUsage {
   readonly pids?: Readonly<Record<string, ProcessUsage>>;
 }
 
+/** Where a running task writes, as far as only its driver knows that. Paths are those of the node. */
+export interface TaskStorage {
+  /** The task's first process. */
+  readonly pid?: number;
+  /** Directories that are removed with the task, such as a container's layer and the engine's log of it. */
+  readonly ephemeralPaths?: readonly string[];
+  /** Paths that the task can write to, and that outlast it. */
+  readonly keptPaths?: readonly string[];
+  /** A container's layer that is no directory: its size, and a directory on the same file system. */
+  readonly measuredLayer?: { readonly directory: string; readonly bytes: number };
+}
+
+/** The place in which a container engine of this machine keeps its images and containers. */
+export interface ImageStore {
+  readonly directory: string;
+  /** Removes one unused image that this node has pulled. Returns false if there is none. */
+  readonly removeOldest: () => Promise<boolean>;
+}
+
 export interface ExecRequest {
   /** The program and its arguments. Never empty. */
   readonly command: readonly string[];
@@ -169,6 +188,7 @@ export interface TaskHandle {
   /** Sends a signal; throws `unknownSignal`, `taskNotRunning`. */
   signal(signal: string): Promise<void>;
   usage(): Promise<TaskUsage | undefined>;
+  storage?(): Promise<TaskStorage>;
   /** Runs a command with the task's user, directories, environment and isolation. Absent if the driver cannot. */
   exec?(request: ExecRequest): Promise<ExecProcess>;
   /** The command of the HEALTHCHECK of a container's image, if it has one. */
@@ -221,6 +241,8 @@ export interface Driver {
   removeSandbox?(id: string): Promise<void>;
   /** Removes what an earlier agent of this node left behind for allocations that no longer exist. */
   sweep?(isLive: (allocationId: string) => boolean): Promise<void>;
+  /** The stores in which this node has containers or images. */
+  imageStores?(): Promise<ImageStore[]>;
 }
 
 /** Whether the restart policy may retry a failed start. */

@@ -21,13 +21,13 @@ import type {
   Driver,
   DriverFingerprint,
   HandleState,
+  ImageStore,
   SandboxRequest,
   TaskConfig,
   TaskHandle,
 } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import { type Engine, type EngineVersion, isPodman } from "../engine/engine.js";
-import { ImageCleaner } from "./image-cleaner.js";
 import { copyToVolumes, warnOfImageVolumes } from "./image-volumes.js";
 import { assertEngineSupports } from "./podman-service.js";
 import { createSandbox } from "./sandbox.js";
@@ -45,8 +45,6 @@ export interface DockerOptions extends ContainerHostOptions, CredentialSources {
   /** The image of the pause container, which holds a group's network namespace. */
   readonly infraImage: string;
   readonly infraPullTimeoutMs: number;
-  /** How long images are kept after their last use. Forever by default. */
-  readonly imageDelayMs?: number | undefined;
 }
 
 const SHARED_ENGINE_WARNING =
@@ -63,7 +61,6 @@ export class DockerDriver implements Driver {
   readonly refreshes = true;
   readonly #options: DockerOptions;
   readonly #host: ContainerHost;
-  readonly #cleaner: ImageCleaner | undefined;
   /** The gateway of the engine's default network, cached until the engine's version changes. */
   #bridge: { readonly version: EngineVersion; readonly address: string } | undefined;
   /** Cached until the engine's version changes, because the request is expensive. */
@@ -72,8 +69,6 @@ export class DockerDriver implements Driver {
   constructor(options: DockerOptions) {
     this.#options = options;
     this.#host = new ContainerHost(options);
-    const { imageDelayMs, clock, logger } = options;
-    this.#cleaner = imageDelayMs === undefined ? undefined : new ImageCleaner(imageDelayMs, clock, logger);
   }
 
   needsDirectories(): boolean {
@@ -128,30 +123,24 @@ export class DockerDriver implements Driver {
     );
     await writeHostsFile(reader, task, groupHostname(task));
     const loaded = await imageFromArchive(engine, reader, task);
-    const used = loaded ?? image;
-    this.#cleaner?.acquire(used);
-    try {
-      const id = loaded ?? (await this.#ensureImage(images, image, reader, task));
-      // `docker ps` and monitoring show the image as it is named here. Podman could resolve a short name differently.
-      const HostConfig = { ...(await this.#defaultProcessLimit(engine, version)), ...spec.HostConfig };
-      const withImage = { ...spec, HostConfig, Image: loaded === undefined && !isPodman(version) ? image : id };
-      await createVolumes(engine, reader);
-      await copyToVolumes(engine, withImage, task, reader.strings("copy_to_volumes"));
-      if (reader.boolean("warn_of_image_volumes")) await warnOfImageVolumes(engine, id, reader, task);
-      return await this.#host.run(engine, withImage, task, this.#containerOptions(engine, reader, used));
-    } catch (error) {
-      this.#cleaner?.release(engine, used);
-      throw error;
-    }
+    if (loaded !== undefined) await this.#host.cleaner?.add(loaded, "", task.allocationId);
+    const id = loaded ?? (await this.#ensureImage(images, image, reader, task));
+    const HostConfig = { ...(await this.#defaultProcessLimit(engine, version)), ...spec.HostConfig };
+    // `docker ps` and monitoring show the image as it is named here. Podman could resolve a short name differently.
+    const withImage = { ...spec, HostConfig, Image: loaded === undefined && !isPodman(version) ? image : id };
+    await createVolumes(engine, reader);
+    await copyToVolumes(engine, withImage, task, reader.strings("copy_to_volumes"));
+    if (reader.boolean("warn_of_image_volumes")) await warnOfImageVolumes(engine, id, reader, task);
+    return await this.#host.run(engine, withImage, task, containerOptions(reader));
   }
 
   async recover(state: HandleState | undefined, task: TaskConfig): Promise<TaskHandle | undefined> {
     const { engine } = await this.#host.connectWithRetries();
     const reader = new ConfigReader(task.config);
-    const used = (await loadedImageId(task, imageOf(reader))) ?? imageOf(reader);
-    const handle = await this.#host.recover(engine, state, task, this.#containerOptions(engine, reader, used));
-    if (handle) this.#cleaner?.acquire(used);
-    return handle;
+    // An earlier release has not recorded the images that it loaded.
+    const loaded = await loadedImageId(task, imageOf(reader));
+    if (loaded !== undefined) await this.#host.cleaner?.add(loaded, "", task.allocationId);
+    return await this.#host.recover(engine, state, task, containerOptions(reader));
   }
 
   async createSandbox(request: SandboxRequest): Promise<{ id: string; pid: number }> {
@@ -174,20 +163,16 @@ export class DockerDriver implements Driver {
     await this.#warnAboutNomad();
   }
 
+  imageStores(): Promise<ImageStore[]> {
+    return this.#host.imageStores();
+  }
+
   async #warnAboutNomad(): Promise<void> {
     const found = await this.#host.connect().catch(() => undefined);
     if (found === undefined) return;
     const rows = await listContainers(found.engine, ALLOCATION_LABEL, false);
     const foreign = rows.filter(({ Labels: labels }) => labels?.[OWNER_LABEL] === undefined);
     if (foreign.length > 0) this.#options.logger.warn(SHARED_ENGINE_WARNING, { containers: foreign.length });
-  }
-
-  #containerOptions(engine: Engine, reader: ConfigReader, image: string): ContainerOptions {
-    return {
-      createAttempts: reader.number("container_exists_attempts"),
-      advertiseIPv6: reader.boolean("advertise_ipv6_address"),
-      onDispose: () => this.#cleaner?.release(engine, image),
-    };
   }
 
   /** Podman limits a container's processes by default, and so does systemd. Docker with `cgroupfs` does not. */
@@ -218,6 +203,7 @@ export class DockerDriver implements Driver {
     const { pullTimeoutMs, pullActivityTimeoutMs: activityTimeoutMs } = this.#options;
     return await images.ensure({
       image,
+      allocationId: task.allocationId,
       forcePull: reader.boolean("force_pull"),
       timeoutMs: reader.durationMs("image_pull_timeout") ?? pullTimeoutMs,
       ...(activityTimeoutMs !== undefined && { activityTimeoutMs }),
@@ -228,6 +214,11 @@ export class DockerDriver implements Driver {
     });
   }
 }
+
+const containerOptions = (reader: ConfigReader): ContainerOptions => ({
+  createAttempts: reader.number("container_exists_attempts"),
+  advertiseIPv6: reader.boolean("advertise_ipv6_address"),
+});
 
 /** Adds what only one of the two engines takes. */
 function forEngine(spec: ContainerSpec, version: EngineVersion, task: TaskConfig): ContainerSpec {

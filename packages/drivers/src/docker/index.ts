@@ -17,6 +17,7 @@ import {
 } from "../config/driver-settings.js";
 import { DEFAULT_SWEEP_MS } from "../container/container-host.js";
 import { containerRules } from "../container/container-rules.js";
+import { imageDelayMs } from "../container/image-cleaner.js";
 import { DEFAULT_PULL_TIMEOUT_MS } from "../container/images.js";
 import type { EngineTls } from "../engine/engine.js";
 import { DockerDriver, type DockerOptions } from "./docker-driver.js";
@@ -25,7 +26,6 @@ import { DockerDriver, type DockerOptions } from "./docker-driver.js";
 const DEFAULT_SOCKETS = ["/var/run/docker.sock", "/run/podman/podman.sock"];
 const DEFAULT_ACTIVITY_TIMEOUT_MS = 2 * 60_000;
 const MIN_ACTIVITY_TIMEOUT_MS = 60_000;
-const DEFAULT_IMAGE_DELAY_MS = 3 * 60_000;
 /** The same pause image as Nomad's: a program of a few hundred kilobytes that only sleeps. */
 const INFRA_IMAGE = `registry.k8s.io/pause-${GO_ARCHITECTURE}:3.3`;
 
@@ -36,19 +36,22 @@ export function createDockerDriver(options: {
   reason?: string;
   config: DriverSettings;
   owner: string;
-  limitsParent?: boolean;
+  devMode?: boolean;
+  stateDirectory?: string | undefined;
   clock: Clock;
   logger: Logger;
 }): DockerDriver {
   const { enabled = driverEnabled(options.config, "docker") ?? true, reason, config, owner, clock, logger } = options;
   const setting = (key: string): unknown => driverSetting(config, "docker", key);
   const duration = (key: string, byDefaultMs: number): number => configuredMs(textOf(setting(key)), byDefaultMs);
+  const delayMs = imageDelayMs(setting, options.devMode ?? false);
+  const file = options.stateDirectory && path.join(options.stateDirectory, "docker-images");
   return new DockerDriver({
     enabled,
     ...(reason !== undefined && { reason }),
     ...connection(setting),
     rules: containerRules(setting),
-    limitsParent: options.limitsParent === true,
+    limitsParent: options.devMode === false,
     authFile: textOf(setting("auth.config")),
     authHelper: textOf(setting("auth.helper")),
     pullTimeoutMs: duration("image_pull_timeout", duration("pull_timeout", DEFAULT_PULL_TIMEOUT_MS)),
@@ -60,9 +63,7 @@ export function createDockerDriver(options: {
     infraPullTimeoutMs: duration("infra_image_pull_timeout", DEFAULT_PULL_TIMEOUT_MS),
     disableLogs: isTrue(setting("disable_log_collection")),
     keepContainers: isFalse(setting("gc.container") ?? setting("cleanup.container")),
-    imageDelayMs: isTrue(setting("gc.image") ?? setting("cleanup.image"))
-      ? duration("gc.image_delay", duration("cleanup.image.delay", DEFAULT_IMAGE_DELAY_MS))
-      : undefined,
+    imageRules: delayMs === undefined ? undefined : { delayMs, file },
     sweep: {
       enabled: !isFalse(setting("gc.dangling_containers.enabled")),
       dryRun: isTrue(setting("gc.dangling_containers.dry_run")),

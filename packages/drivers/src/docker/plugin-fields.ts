@@ -1,5 +1,20 @@
 import type { Fields } from "../config/fields.js";
 
+/** The part of the block `gc` that the drivers `docker` and `podman` share. */
+export const IMAGE_GC_FIELDS: Fields = {
+  image: {
+    kind: "boolean",
+    byDefault: "true, except with `-dev`",
+    about: "Remove the unused images that the node has pulled or loaded.",
+  },
+  image_delay: {
+    kind: "durationMs",
+    byDefault: "72h; 3m if `image` is set",
+    about: "How long to keep them while the disk has room.",
+    differs: "Nomad's default is always 3m.",
+  },
+};
+
 /** `plugin "docker" { config { ... } }` of the agent's configuration. */
 export const DOCKER_PLUGIN_FIELDS: Fields = {
   enabled: {
@@ -109,13 +124,7 @@ export const DOCKER_PLUGIN_FIELDS: Fields = {
     kind: "blocks",
     about: "What to remove after tasks.",
     fields: {
-      image: {
-        kind: "boolean",
-        byDefault: "false",
-        about: "Remove unused images.",
-        differs: "Nomad removes unused images by default.",
-      },
-      image_delay: { kind: "durationMs", byDefault: "3m", about: "How long to keep them." },
+      ...IMAGE_GC_FIELDS,
       container: { kind: "boolean", byDefault: "true", about: "Remove containers of finished tasks." },
       dangling_containers: {
         kind: "blocks",

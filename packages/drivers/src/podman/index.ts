@@ -1,9 +1,12 @@
+import * as path from "node:path";
+
 import { type Clock, errorMessage, type Logger } from "@steppe/shared";
 
 import { ConfigReader } from "../config/config-reader.js";
 import { driverSetting, type DriverSettings, pluginConfig } from "../config/driver-settings.js";
 import { DEFAULT_SWEEP_MS } from "../container/container-host.js";
 import { containerRules } from "../container/container-rules.js";
+import { imageDelayMs } from "../container/image-cleaner.js";
 import { errors } from "../contract/errors.js";
 import { DEFAULT_SOCKET, PodmanDriver, type PodmanOptions } from "./podman-driver.js";
 import { logDriver } from "./podman-spec.js";
@@ -14,18 +17,22 @@ export function createPodmanDriver(options: {
   reason?: string;
   config: DriverSettings;
   owner: string;
-  limitsParent?: boolean;
+  devMode?: boolean;
+  stateDirectory?: string | undefined;
   clock: Clock;
   logger: Logger;
 }): PodmanDriver {
   const { enabled, reason, config, clock, logger } = options;
   // The docker driver may use the same service, and must not sweep these containers by its own rules.
-  const common = { owner: `${options.owner}-podman`, limitsParent: options.limitsParent === true, clock, logger };
+  const common = { owner: `${options.owner}-podman`, limitsParent: options.devMode === false, clock, logger };
   const disabled = (why: string | undefined): PodmanDriver =>
     new PodmanDriver({ ...common, ...readOptions({}), enabled: false, reason: why });
   if (!enabled) return disabled(reason);
   try {
-    return new PodmanDriver({ ...common, ...readOptions(config), enabled });
+    const delayMs = imageDelayMs((key) => driverSetting(config, "podman", key), options.devMode ?? false);
+    const file = options.stateDirectory && path.join(options.stateDirectory, "podman-images");
+    const imageRules = delayMs === undefined ? undefined : { delayMs, file, libpod: true };
+    return new PodmanDriver({ ...common, ...readOptions(config), imageRules, enabled });
   } catch (error) {
     const why = `plugin "podman": ${errorMessage(error)}`;
     logger.warn("a driver is not offered", { driver: "podman", reason: why });

@@ -9,7 +9,7 @@ import type { ContainerSpec } from "../container/container-spec.js";
 import { writeHostsFile } from "../container/hosts-file.js";
 import { type CredentialSources, DEFAULT_PULL_TIMEOUT_MS, findCredentials, type Images } from "../container/images.js";
 import { findLoadedImage, loadArchive } from "../container/loaded-images.js";
-import type { Driver, DriverFingerprint, HandleState, TaskConfig, TaskHandle } from "../contract/driver.js";
+import type { Driver, DriverFingerprint, HandleState, ImageStore, TaskConfig, TaskHandle } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import { type Engine, type EngineVersion, isPodman } from "../engine/engine.js";
 import { archiveFile } from "./archives.js";
@@ -51,10 +51,12 @@ export class PodmanDriver implements Driver {
 
   constructor(options: PodmanOptions) {
     this.#options = options;
-    const { sockets } = options;
-    this.#hosts = new Map(
-      [...sockets].map(([name, endpoint]) => [name, new ContainerHost({ ...options, endpoints: [endpoint] })]),
-    );
+    const { sockets, imageRules: rules } = options;
+    const createHost = (name: string, endpoint: string): ContainerHost => {
+      const imageRules = rules && { ...rules, file: rules.file && `${rules.file}.${encodeURIComponent(name)}` };
+      return new ContainerHost({ ...options, imageRules, endpoints: [endpoint] });
+    };
+    this.#hosts = new Map([...sockets].map(([name, endpoint]) => [name, createHost(name, endpoint)]));
     this.#defaultSocket = sockets.has(DEFAULT_SOCKET) ? DEFAULT_SOCKET : ([...sockets.keys()][0] ?? DEFAULT_SOCKET);
   }
 
@@ -107,6 +109,7 @@ export class PodmanDriver implements Driver {
     const { Id: id, Config: config } = await engine.json<{ Id: string; Config: ContainerSpec }>({
       path: `/libpod/images/${encodeURIComponent(name)}/json`,
     });
+    if (archive) await host.cleaner?.add(name, "", task.allocationId);
     const complete = { ...(initPath(reader) === "" ? spec : withOwnInit(spec, config)), Image: id };
     await admitServiceUser(engine.endpoint, task.directories);
     return await host.run(engine, withGpus(complete, task, version, rules), task, {});
@@ -119,6 +122,10 @@ export class PodmanDriver implements Driver {
 
   async sweep(isLive: (allocationId: string) => boolean): Promise<void> {
     if (this.#options.enabled) await Promise.all([...this.#hosts.values()].map((host) => host.sweep(isLive)));
+  }
+
+  async imageStores(): Promise<ImageStore[]> {
+    return (await Promise.all([...this.#hosts.values()].map((host) => host.imageStores()))).flat();
   }
 
   /** @throws `badConfig` */
@@ -161,6 +168,7 @@ export class PodmanDriver implements Driver {
     if (loaded !== undefined) return loaded;
     return await images.ensure({
       image,
+      allocationId: task.allocationId,
       forcePull,
       timeoutMs: reader.durationMs("image_pull_timeout") ?? DEFAULT_PULL_TIMEOUT_MS,
       credentials: await findCredentials(image, reader, this.#options),

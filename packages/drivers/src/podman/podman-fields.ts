@@ -1,5 +1,5 @@
 import type { Fields, TaskFields } from "../config/fields.js";
-import { DOCKER_PLUGIN_FIELDS } from "../docker/plugin-fields.js";
+import { DOCKER_PLUGIN_FIELDS, IMAGE_GC_FIELDS } from "../docker/plugin-fields.js";
 import { DOCKER_TASK_FIELDS } from "../docker/task-fields.js";
 
 const pick = <Table, Name extends keyof Table>(table: Table, ...names: readonly Name[]): Pick<Table, Name> =>
@@ -121,7 +121,10 @@ export const PODMAN_PLUGIN_FIELDS: Fields = {
   gc: {
     kind: "blocks",
     about: "What to remove after tasks.",
-    fields: { container: { kind: "boolean", byDefault: "true", about: "Remove containers of finished tasks." } },
+    fields: {
+      ...IMAGE_GC_FIELDS,
+      container: { kind: "boolean", byDefault: "true", about: "Remove containers of finished tasks." },
+    },
   },
   recover_stopped: { kind: "boolean", byDefault: "false", about: "No effect: a stopped task gets a new container." },
   ...pick(DOCKER_PLUGIN_FIELDS, "enabled", "auth", "allowed_modes", "pids_limit"),

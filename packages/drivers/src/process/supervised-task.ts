@@ -3,7 +3,15 @@ import * as os from "node:os";
 import { isAlive, type ProcessIdentity } from "@steppe/linux";
 import { BACKGROUND, type Clock, inBackground, type Logger, type Timer } from "@steppe/shared";
 
-import type { ExecProcess, ExecRequest, ExitResult, HandleState, TaskHandle, TaskUsage } from "../contract/driver.js";
+import type {
+  ExecProcess,
+  ExecRequest,
+  ExitResult,
+  HandleState,
+  TaskHandle,
+  TaskStorage,
+  TaskUsage,
+} from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import { findSupervised } from "./find-supervised.js";
 import { processUsage } from "./process-usage.js";
@@ -214,6 +222,10 @@ class SupervisedHandle implements TaskHandle {
 
   async usage(): Promise<TaskUsage | undefined> {
     return (await isAlive(this.#identity)) ? await processUsage(this.#identity.pid) : undefined;
+  }
+
+  async storage(): Promise<TaskStorage> {
+    return (await isAlive(this.#identity)) ? { pid: this.#identity.pid } : {};
   }
 
   async exec(request: ExecRequest): Promise<ExecProcess> {

@@ -8,6 +8,7 @@ import {
   type RescheduleEvent,
   type ReschedulePolicy,
   type RescheduleTracker,
+  wasEvicted,
 } from "@steppe/structs";
 import { parseTimestampMs } from "../timestamps.js";
 import { disconnectPolicy, statusSinceMs } from "./disconnection.js";
@@ -16,6 +17,8 @@ import { disconnectPolicy, statusSinceMs } from "./disconnection.js";
 const RESCHEDULE_WINDOW_MS = 1000;
 /** How many past events a tracker keeps when attempts are unlimited. */
 const MAX_PAST_EVENTS = 5;
+/** The least delay after an allocation has filled its node's disk, and how it grows when that repeats. */
+const EVICTION_DELAY = { firstNs: 30e9, factor: 4, longestNs: 3600e9 };
 
 export type RescheduleDecision =
   { readonly kind: "never" } | { readonly kind: "now" } | { readonly kind: "later"; readonly atMs: number };
@@ -94,8 +97,18 @@ function recentAttempts(alloc: Allocation, policy: ReschedulePolicy, failedMs: n
   return events(alloc).filter((event) => event.RescheduleTime > sinceNs).length;
 }
 
-/** The wait before the next attempt: constant, doubled, or the sum of the last two, up to the policy's maximum. */
 function nextDelayNs(alloc: Allocation, policy: ReschedulePolicy, failedMs: number): number {
+  const delayNs = policyDelayNs(alloc, policy, failedMs);
+  if (!wasEvicted(Object.values(alloc.TaskStates ?? {}))) return delayNs;
+  // Filling a disk takes longer than most policies' delays, so their back-off would reset each time.
+  const { firstNs, factor, longestNs } = EVICTION_DELAY;
+  const last = events(alloc).at(-1);
+  const grownNs = last && failedMs * NS_PER_MS - last.RescheduleTime <= longestNs ? last.Delay * factor : 0;
+  return Math.max(delayNs, firstNs, Math.min(grownNs, longestNs));
+}
+
+/** The wait before the next attempt: constant, doubled, or the sum of the last two, up to the policy's maximum. */
+function policyDelayNs(alloc: Allocation, policy: ReschedulePolicy, failedMs: number): number {
   const past = events(alloc);
   const last = past[past.length - 1];
   if (!last || policy.DelayFunction === "constant") return policy.Delay;

@@ -1,6 +1,7 @@
 import type { JobTaskFailure } from "../api/jobs/job-responses.js";
 import type { Allocation } from "../objects/allocations/allocation.js";
 import type { TaskEvent, TaskState } from "../objects/allocations/task-state.js";
+import { EVICTION_EVENT } from "./disk-pressure.js";
 
 export type TaskFailure = JobTaskFailure;
 
@@ -47,6 +48,9 @@ export function isFailureAt(events: readonly TaskEvent[], at: number): boolean {
   const event = events[at];
   if (event === undefined) return false;
   if (event.DriverError || event.SetupError || event.DownloadError || event.ValidationError) return true;
+  // The signal that ends an evicted task is not the cause.
+  const eviction = events.findIndex(({ Type }) => Type === EVICTION_EVENT);
+  if (eviction >= 0 && at >= eviction) return at === eviction;
   if (event.Type !== "Terminated" || REQUESTED_STOP_EVENTS.has(events[at - 1]?.Type ?? "")) return false;
   return event.ExitCode !== 0 || event.Signal !== 0 || isOutOfMemory(event);
 }

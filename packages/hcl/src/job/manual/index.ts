@@ -372,7 +372,10 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     parentBlocks: "`group`",
     about: "The shared directory `alloc/data`.",
     fields: {
-      size: ["`300`", "Its size in MB."],
+      size: [
+        "`300`",
+        "MB for all files of the allocation, with its logs and what its containers write. It may use more until [the node's disk is nearly full](../operating/disk-space.md).",
+      ],
       sticky: ["`false`", "Give the data to the next allocation on the same node."],
       migrate: ["`false`", "With `sticky`: copy it from other nodes too."],
     },

@@ -6,6 +6,7 @@ import {
   AllocUpdateRequestSchema,
   clientTerminal,
   decode,
+  DISK_ATTRIBUTES,
   EvalTrigger,
   type Evaluation,
   findGroup,
@@ -62,6 +63,7 @@ export const nodeAgentHandlers = {
     const registration = { node, nowMs: context.clock.nowMs(), evaluations };
     const kept = keptAllocations(context.state, before && context.state.get("nodes", node.ID), node);
     const { index } = await context.propose("nodeRegister", { ...registration, ...kept });
+    await recordDiskState(context, before, node);
     if (before && wasDrainedByItself(before)) await restoreEligibility(context, node);
     return heartbeatResponse(context, node, index, body.WantsIdentity);
   },
@@ -154,6 +156,24 @@ async function replacedNode(
     // The check can take seconds, in which the node may have gone down, or another agent may have registered.
     if (context.state.get("nodes", node.ID) === before) return before;
   }
+}
+
+/** Adds an event to the node when its disk has become nearly full, or has room again. */
+async function recordDiskState(context: ServerContext, before: Node | undefined, node: Node): Promise<void> {
+  const [was, directory] = [before, node].map((row) => row?.Attributes?.[DISK_ATTRIBUTES.low]);
+  const status = context.state.get("nodes", node.ID)?.Status;
+  if (was === directory || status !== NodeStatus.ready) return;
+  const message =
+    directory === undefined
+      ? "The disk has room again"
+      : `The disk of ${directory} is nearly full: the node takes no additional work`;
+  await context.propose("nodeStatusUpdate", {
+    nodeID: node.ID,
+    status,
+    nowMs: context.clock.nowMs(),
+    message,
+    evaluations: [],
+  });
 }
 
 /** The metadata of a drain that a node agent requested when it shut down. */

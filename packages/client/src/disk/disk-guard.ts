@@ -1,5 +1,5 @@
+import type { ImageStore } from "@steppe/drivers";
 import { BACKGROUND, type Clock, errorMessage, inBackground, type Logger, type Timer } from "@steppe/shared";
-import type { Node } from "@steppe/structs";
 
 /** How full a file system is, in percent. */
 export interface DiskUse {
@@ -7,6 +7,7 @@ export interface DiskUse {
   readonly InodesUsedPercent: number;
   /** In bytes. */
   readonly Available: number;
+  readonly Size: number;
 }
 
 /** The disk counts as full below this much free space. It needs twice as much to recover, so that it does not flap. */
@@ -16,17 +17,20 @@ export interface DiskGuardOptions {
   readonly intervalMs: number;
   readonly diskThreshold: number;
   readonly inodeThreshold: number;
-  /** Measures the file system of the allocations' directory. */
-  readonly measure: () => Promise<DiskUse>;
+  /** Below this much free space garbage is removed whatever the thresholds, because tasks would be stopped next. */
+  readonly wantedBytes?: (sizeBytes: number) => number;
+  /** Measures the file system of a directory, by default that of the allocations. */
+  readonly measure: (directory?: string) => Promise<DiskUse>;
   /** Garbage-collects the oldest terminal allocation. Returns false if none is eligible. */
   readonly collectOldest: () => Promise<boolean>;
+  readonly imageStores?: () => Promise<readonly ImageStore[]>;
   /** Called when the disk is full even after garbage collection, and when it has recovered. */
   readonly onFull?: (full: boolean) => void;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Frees space when the allocations' disk fills up, by garbage-collecting terminal allocations, oldest first. */
+/** Removes garbage from a disk that fills up: terminal allocations, and then unused images, the oldest first. */
 export class DiskGuard {
   readonly #options: DiskGuardOptions;
   #timer: Timer | undefined;
@@ -54,17 +58,27 @@ export class DiskGuard {
   }
 
   async #makeRoom(): Promise<void> {
-    const { measure, collectOldest, diskThreshold, inodeThreshold, logger } = this.#options;
+    const { measure, collectOldest, imageStores, logger } = this.#options;
     try {
-      for (let collected = 0; !this.#stopped; collected++) {
-        const use = await measure();
-        const { UsedPercent: disk, InodesUsedPercent: inodes } = use;
-        if ((disk <= diskThreshold && inodes <= inodeThreshold) || !(await collectOldest())) return this.#report(use);
-        if (collected === 0)
-          logger.info("the allocation disk is filling up: removing terminal allocations", { disk, inodes });
-      }
+      await this.#collect("terminal allocations", undefined, collectOldest);
+      this.#report(await measure());
+      for (const { directory, removeOldest } of (await imageStores?.()) ?? [])
+        await this.#collect("unused images", directory, removeOldest);
     } catch (error) {
-      logger.warn("cannot make room on the disk of the allocations", { error: errorMessage(error) });
+      logger.warn("cannot make room on the disk", { error: errorMessage(error) });
+    }
+  }
+
+  async #collect(garbage: string, directory: string | undefined, removeOldest: () => Promise<boolean>): Promise<void> {
+    const { measure, diskThreshold, inodeThreshold, wantedBytes, logger } = this.#options;
+    for (let removed = 0; !this.#stopped; removed++) {
+      // An agent in a container does not see the engine's directory.
+      const use = await (directory === undefined ? measure() : measure(directory).catch(() => undefined));
+      if (!use) return;
+      const { UsedPercent: disk, InodesUsedPercent: inodes, Available, Size } = use;
+      const isFilling = disk > diskThreshold || inodes > inodeThreshold || Available < (wantedBytes?.(Size) ?? 0);
+      if (!isFilling || !(await removeOldest())) return;
+      if (removed === 0) logger.info(`the disk is filling up: removing ${garbage}`, { disk, inodes });
     }
   }
 
@@ -78,19 +92,4 @@ export class DiskGuard {
     else logger.info("the disk of the allocations has room again: this node takes new work");
     onFull?.(full);
   }
-}
-
-const FULL_ATTRIBUTE = "unique.storage.full";
-
-/**
- * The node's row for a full or a recovered disk. Advertising no disk space keeps new allocations away and, unlike an
- * unhealthy driver, stops none that is running.
- */
-export function withDiskState(node: Node, diskMB: number, full: boolean): Node {
-  const { [FULL_ATTRIBUTE]: _, ...attributes } = node.Attributes;
-  return {
-    ...node,
-    Attributes: full ? { ...attributes, [FULL_ATTRIBUTE]: "true" } : attributes,
-    NodeResources: { ...node.NodeResources, Disk: { DiskMB: full ? 0 : diskMB } },
-  };
 }

@@ -1,0 +1,61 @@
+import { rm, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+
+import type { Client } from "@steppe/client";
+import { diskSpace } from "@steppe/linux";
+import { isDiskFull, sleep } from "@steppe/shared";
+
+import type { AgentParts } from "../parts.js";
+import { type RunningServer, startServer } from "./server.js";
+
+/** What a server needs in order to open its databases, and to work for a moment. */
+const NEEDED = { bytes: 4 * 1024 * 1024, inodes: 16 };
+const CHECK_INTERVAL_MS = 1000;
+/** A task can take at once what has been freed, so the space must stay free for this many checks. */
+const STEADY_CHECKS = 4;
+
+/** Returns undefined if the disk has no room for the server. */
+export async function startServerIfRoom(
+  parts: AgentParts,
+  client: () => Client | undefined,
+): Promise<RunningServer | undefined> {
+  try {
+    return (await hasRoom(parts)) ? await startServer(parts, client) : undefined;
+  } catch (error) {
+    if (isDiskFull(error)) return undefined;
+    throw error;
+  }
+}
+
+/** Waits while the node agent removes garbage, stops the task that fills the disk, and releases its reserve. */
+export async function startServerWhenRoom(parts: AgentParts, client: Client): Promise<RunningServer> {
+  const { directory, wireClock, logger } = parts;
+  logger.error(
+    `the disk of ${directory.path} is full: the node agent runs, and the server starts as soon as there is room. ` +
+      "If it does not, free some space",
+  );
+  for (;;) {
+    for (let steady = 0; steady < STEADY_CHECKS;) {
+      await sleep(wireClock, CHECK_INTERVAL_MS);
+      steady = (await hasRoom(parts)) ? steady + 1 : 0;
+    }
+    const server = await startServerIfRoom(parts, () => client);
+    if (server) return server;
+  }
+}
+
+async function hasRoom({ directory }: AgentParts): Promise<boolean> {
+  const { bytes, inodes } = await diskSpace(directory.path);
+  if (inodes.total > 0 && inodes.available < NEEDED.inodes) return false;
+  if (bytes.total === 0 || bytes.available >= NEEDED.bytes) return true;
+  // Root may be able to use blocks that do not count as available.
+  const probe = join(directory.path, "probe.tmp");
+  try {
+    await writeFile(probe, Buffer.alloc(NEEDED.bytes));
+    return true;
+  } catch (error) {
+    return !isDiskFull(error);
+  } finally {
+    await rm(probe, { force: true });
+  }
+}

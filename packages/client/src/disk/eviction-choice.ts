@@ -1,0 +1,118 @@
+// Which allocation to stop when a file system is nearly full. All amounts are in one unit, bytes or inodes.
+import type { DiskLimits } from "../config/disk-limits.js";
+
+/** An allocation that would use up the free space within this time is stopped at once. */
+const TIME_TO_FULL_MS = 10_000;
+/** Allocations count as the cause of a disk's growth if they account for this share of it. */
+const SHARE_MIN = 0.5;
+/** Allocations are not measured at the same moment, so this share of the largest growth counts as the same. */
+const SIMILAR = 0.8;
+
+/** What one allocation held on the file system at one time. */
+export interface UsageSample {
+  /** What stopping the allocation frees. */
+  readonly ephemeral: number;
+  /** Its writable volumes and its sticky disk, which are never deleted. */
+  readonly kept: number;
+  /** A counter of what its processes have written. Undefined if that is not known. */
+  readonly written: number | undefined;
+  /** What all users of the file system held, apart from the agent's reserve. */
+  readonly diskUsed: number;
+  readonly atMs: number;
+}
+
+export interface AllocationUsage {
+  readonly id: string;
+  /** The size of its ephemeral disk. */
+  readonly requested: number;
+  /** The first sample since the disk began to fill, or since the agent last released a part of its reserve. */
+  readonly first: UsageSample;
+  readonly previous: UsageSample;
+  readonly latest: UsageSample;
+}
+
+export interface Eviction {
+  readonly usage: AllocationUsage;
+  /** `excess`: it holds more than it has requested. `growth`: it keeps adding to the disk. */
+  readonly cause: "excess" | "growth";
+  readonly amount: number;
+}
+
+/**
+ * The allocation that most exceeds its ephemeral disk, provided that the disk would have room if none did. Otherwise
+ * something else has filled the disk, and stopping allocations would not end that.
+ */
+export function largestExcess(
+  usages: readonly AllocationUsage[],
+  available: number,
+  limits: DiskLimits,
+): Eviction | undefined {
+  const excesses = usages.map((usage) => ({ usage, amount: excessOf(usage, usage.latest) }));
+  const [largest] = excesses.sort((a, b) => b.amount - a.amount);
+  const total = excesses.reduce((sum, { amount }) => sum + amount, 0);
+  return largest && total > 0 && available + total >= limits.recovered ? { ...largest, cause: "excess" } : undefined;
+}
+
+/**
+ * The allocation that adds most to the disk, when little time or space is left. Stopping it may free nothing, so a slow
+ * writer runs for as long as there is space. The size of a volume never counts, only its growth.
+ */
+export function fastestGrowth(
+  usages: readonly AllocationUsage[],
+  available: number,
+  limits: DiskLimits,
+): Eviction | undefined {
+  const recent = growthSince(usages, "previous", limits);
+  if (recent && recent.perMs * TIME_TO_FULL_MS >= available) return recent.eviction;
+  return available < limits.critical ? growthSince(usages, "first", limits)?.eviction : undefined;
+}
+
+/** Undefined unless allocations have caused most of the disk's growth. */
+function growthSince(
+  usages: readonly AllocationUsage[],
+  start: "first" | "previous",
+  limits: DiskLimits,
+): { eviction: Eviction; perMs: number } | undefined {
+  const growths = usages.map((usage) => growthOf(usage, usage[start])).filter(({ amount }) => amount > 0);
+  // Several allocations can mount one volume. Those that are known to have written come before those that may have.
+  for (const writers of [growths.filter(({ isProven }) => isProven), growths]) {
+    const sum = (field: "amount" | "share" | "perMs"): number => writers.reduce((total, one) => total + one[field], 0);
+    const most = Math.max(...writers.map(({ amount }) => amount));
+    // The users of one volume have the same growth. A database overwrites its files, so it has written far more.
+    const [largest] = writers
+      .filter(({ amount }) => amount >= most * SIMILAR)
+      .sort((a, b) => a.surplus - b.surplus || b.amount - a.amount);
+    if (!largest || sum("share") < SHARE_MIN || sum("amount") < limits.critical / 4) continue;
+    return { eviction: { usage: largest.usage, cause: "growth", amount: largest.amount }, perMs: sum("perMs") };
+  }
+  return undefined;
+}
+
+interface Growth {
+  readonly usage: AllocationUsage;
+  readonly amount: number;
+  /** Its part of the disk's growth in the same time. */
+  readonly share: number;
+  readonly perMs: number;
+  readonly isProven: boolean;
+  /** What it has written without growing. */
+  readonly surplus: number;
+}
+
+function growthOf(usage: AllocationUsage, start: UsageSample): Growth {
+  const { latest } = usage;
+  const counted = (latest.written ?? NaN) - (start.written ?? NaN);
+  // The counter falls when a task starts again.
+  const isProven = counted >= 0;
+  // Other programs can write into a volume too.
+  const kept = Math.min(latest.kept - start.kept, isProven ? counted : Infinity);
+  const diskGrowth = latest.diskUsed - start.diskUsed;
+  // Files that were moved here have not made the disk fuller.
+  const amount = Math.min(kept + excessOf(usage, latest) - excessOf(usage, start), diskGrowth);
+  const share = amount / diskGrowth;
+  const surplus = isProven ? Math.max(0, counted - amount) : 0;
+  return { usage, amount, share, surplus, perMs: amount / Math.max(1, latest.atMs - start.atMs), isProven };
+}
+
+const excessOf = ({ requested }: AllocationUsage, { ephemeral }: UsageSample): number =>
+  Math.max(0, ephemeral - requested);

@@ -1,0 +1,124 @@
+import type { Driver, ImageStore } from "@steppe/drivers";
+import { type Clock, inBackground, type Logger } from "@steppe/shared";
+import { DISK_ATTRIBUTES, type Node, serverTerminal } from "@steppe/structs";
+
+import { diskLimits } from "../config/disk-limits.js";
+import type { ClientSettings } from "../config/settings.js";
+import { DiskGuard } from "../disk/disk-guard.js";
+import { DiskPressure } from "../disk/disk-pressure.js";
+import { diskStatistics } from "../usage/host-statistics.js";
+import type { AllocationSet } from "./allocation-set.js";
+
+export interface DiskMonitorOptions {
+  readonly settings: ClientSettings;
+  readonly dataDir: string;
+  readonly clientDirectory: string;
+  readonly allocationsDirectory: string;
+  readonly allocations: AllocationSet;
+  readonly drivers: ReadonlyMap<string, Driver>;
+  readonly node: { readonly row: Node };
+  readonly changeNode: (row: Node) => void;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** Connects the garbage collection and the watch for a nearly full disk, and shows their findings in the node's row. */
+export class DiskMonitor {
+  readonly #options: DiskMonitorOptions;
+  readonly #guard: DiskGuard;
+  readonly #pressure: DiskPressure;
+  readonly #diskMB: number;
+  #isFull = false;
+  #lowDirectory: string | undefined;
+
+  constructor(options: DiskMonitorOptions) {
+    const { settings, dataDir, clientDirectory, allocationsDirectory, allocations, node, clock, logger } = options;
+    const minFreeMB = settings.disk_min_free_mb;
+    this.#options = options;
+    this.#diskMB = node.row.NodeResources.Disk.DiskMB;
+    this.#guard = new DiskGuard({
+      intervalMs: settings.gc_interval,
+      diskThreshold: settings.gc_disk_usage_threshold,
+      inodeThreshold: settings.gc_inode_usage_threshold,
+      wantedBytes: (sizeBytes) => diskLimits("bytes", sizeBytes, minFreeMB).recovered,
+      measure: (directory = allocationsDirectory) => diskStatistics(directory, "", ""),
+      collectOldest: () => allocations.collectOldest(),
+      imageStores: () => this.#imageStores(),
+      onFull: (isFull) => {
+        this.#isFull = isFull;
+        this.#describe();
+      },
+      clock,
+      logger,
+    });
+    this.#pressure = new DiskPressure({
+      dataDir,
+      minFreeMB,
+      directories: async () => [
+        allocationsDirectory,
+        clientDirectory,
+        ...(await this.#imageStores()).map(({ directory }) => directory),
+      ],
+      allocations: () => allocations.values(),
+      node: () => node.row,
+      collectGarbage: () => this.#guard.check(),
+      onCheck: (lowDirectory) => {
+        // Otherwise the node would count as full until the next `gc_interval`.
+        if (this.#isFull && this.#lowDirectory !== undefined && lowDirectory === undefined) inBackground(this.check());
+        this.#lowDirectory = lowDirectory;
+        this.#describe();
+      },
+      clock,
+      logger,
+    });
+  }
+
+  /** Call this before the node registers. */
+  async start(): Promise<void> {
+    this.#guard.start();
+    await this.#pressure.start();
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all([this.#pressure.stop(), this.#guard.stop()]);
+  }
+
+  /** Removes garbage now, if the disk is filling up. */
+  check(): Promise<void> {
+    return this.#guard.check();
+  }
+
+  async #imageStores(): Promise<ImageStore[]> {
+    const drivers = [...this.#options.drivers.values()];
+    return (await Promise.all(drivers.flatMap((driver) => driver.imageStores?.() ?? []))).flat();
+  }
+
+  #describe(): void {
+    const { node, changeNode } = this.#options;
+    const { [DISK_ATTRIBUTES.full]: full, [DISK_ATTRIBUTES.low]: low, ...others } = node.row.Attributes;
+    const DiskMB = this.#offeredMB();
+    const isSame = (full !== undefined) === this.#isFull && low === this.#lowDirectory;
+    if (isSame && DiskMB === node.row.NodeResources.Disk.DiskMB) return;
+    const Attributes = {
+      ...others,
+      ...(this.#isFull && { [DISK_ATTRIBUTES.full]: "true" }),
+      ...(this.#lowDirectory !== undefined && { [DISK_ATTRIBUTES.low]: this.#lowDirectory }),
+    };
+    changeNode({ ...node.row, Attributes, NodeResources: { ...node.row.NodeResources, Disk: { DiskMB } } });
+  }
+
+  /**
+   * Offering less disk keeps new allocations away and, unlike an unhealthy driver, stops none that is running. A nearly
+   * full node still offers what its allocations have, so that their jobs can be updated.
+   */
+  #offeredMB(): number {
+    const { allocations, node } = this.#options;
+    let offeredMB = node.row.ReservedResources.Disk.DiskMB;
+    if (this.#isFull) return offeredMB;
+    if (this.#lowDirectory === undefined) return this.#diskMB;
+    for (const { allocation, terminal, evicted } of allocations.values())
+      if (!terminal && !evicted && !serverTerminal(allocation))
+        offeredMB += allocation.AllocatedResources.Shared.DiskMB;
+    return Math.min(offeredMB, this.#diskMB);
+  }
+}
