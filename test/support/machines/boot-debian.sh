@@ -1,7 +1,8 @@
 #!/bin/sh
 # boot-debian.sh NAME DISK LAYERS [PATH...]: boots a Debian system with systemd, in the namespaces that power.sh makes.
 # It sees the directories of the colon-separated list LAYERS, and keeps its changes in the directory DISK. It also sees
-# each PATH of the host, read-only and under the same name.
+# each PATH of the host, read-only and under the same name. If DISK has a file data.ext4, Steppe and Docker keep their
+# data in that file system.
 #
 # When the file system is ready, it prints its process ID on the host, and waits for a line of input before it starts
 # systemd. The caller adds the network cards meanwhile.
@@ -28,6 +29,14 @@ echo "$name" >"$root/etc/hostname"
 if [ -x "$root/usr/sbin/dockerd" ]; then
   mkdir -p "$root/var/lib/docker"
   mount --bind "$disk/docker" "$root/var/lib/docker"
+fi
+if [ -f "$disk/data.ext4" ]; then
+  mkdir -p "$disk/data"
+  mount -o loop "$disk/data.ext4" "$disk/data"
+  for program in docker steppe; do
+    mkdir -p "$disk/data/$program" "$root/var/lib/$program"
+    mount --bind "$disk/data/$program" "$root/var/lib/$program"
+  done
 fi
 
 mount -t tmpfs -o mode=755 tmpfs "$root/run"

@@ -5,6 +5,7 @@ import { basename, join } from "node:path";
 
 import { buildReleased } from "../processes/released.js";
 import { ROOT, sectionOf, typeBlock } from "../manual/blocks.js";
+import { makeExt4 } from "../nemesis/disk.js";
 import { notYet, statusError, until, witnesses } from "../until.js";
 import { Machine } from "./machine.js";
 import { Network } from "./network.js";
@@ -27,6 +28,8 @@ interface ClusterOptions {
   readonly setup?: "by-hand" | "commands" | "none";
   /** More configuration for the three servers, in HCL. */
   readonly configuration?: string;
+  /** Gives each server an ext4 file system of this size, which Steppe and Docker share. A test can fill it. */
+  readonly diskMB?: number;
 }
 
 interface RequestOptions {
@@ -253,6 +256,8 @@ export class ProductionCluster {
       cards: [this.#public, this.#private].map((network) => ({ network, host: HOSTS[name] })),
     });
     this.#machines.set(name, machine);
+    const { diskMB } = this.#options;
+    if (diskMB && name.startsWith("server-")) makeExt4(join(this.#directory, name, "data.ext4"), diskMB);
     await machine.powerOn();
     await this.#copyPackage(machine, release);
     // No registry is in reach.

@@ -1,13 +1,27 @@
-import { spawnSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { appendFileSync, closeSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { writeSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 
 /** A file system of its own, in memory and small, so that it can be filled; undefined where this user may not mount one. */
 export function mountSmallDisk(path: string, megabytes: number): SmallDisk | undefined {
   mkdirSync(path, { recursive: true });
   const mount = spawnSync("mount", ["-t", "tmpfs", "-o", `size=${megabytes}m`, "steppe-test", path]);
   return mount.status === 0 ? new SmallDisk(path) : undefined;
+}
+
+/** Creates a sparse file with an empty ext4 file system. No blocks are kept for root, so root can fill all of it. */
+export function makeExt4(image: string, megabytes: number): void {
+  mkdirSync(dirname(image), { recursive: true });
+  execFileSync("/usr/sbin/mkfs.ext4", ["-q", "-m", "0", "-T", "default", image, `${megabytes}M`]);
+}
+
+/** Like `mountSmallDisk`, with ext4 in a file beside `path`. Needs root. */
+export function mountExt4(path: string, megabytes: number): SmallDisk {
+  makeExt4(`${path}.ext4`, megabytes);
+  mkdirSync(path);
+  execFileSync("mount", ["-o", "loop", `${path}.ext4`, path]);
+  return new SmallDisk(path);
 }
 
 export class SmallDisk {
