@@ -271,6 +271,7 @@ class NodeAgent implements Client {
       allocationsDirectory,
       driversDirectory: path.join(clientDirectory, "drivers"),
       servicesSent: () => services.drain(DEREGISTRATION_WAIT_MS),
+      outageMs: () => registration.outageMs,
       maxKillTimeoutMs: settings.max_kill_timeout,
       hostVariables: inheritedVariables(config, process.env),
       ...logs,

@@ -112,3 +112,21 @@ test.each([
   const Update = { Stagger: 30e9, MinHealthyTime: 10e9, HealthyDeadline: 300e9, ...fields };
   expect(healthRules({ DeploymentID: "d", Job: { Type } }, { Update })).toMatchObject({ minHealthyMs });
 });
+
+test("an outage of the servers does not count towards the deadline", () => {
+  const clock = new ManualClock();
+  const verdicts: HealthVerdict[] = [];
+  const outageStartMs = clock.monotonicMs() + 4_000;
+  new AllocationHealth({
+    rules: { minHealthyMs: 1_000, deadlineMs: 10_000, checks: true },
+    tasks: [mockTask({})],
+    clock,
+    checksHealthy: () => true,
+    onVerdict: (verdict) => void verdicts.push(verdict),
+    outageMs: () => Math.min(Math.max(clock.monotonicMs() - outageStartMs, 0), 60_000),
+  }).observe(new Map([[mockTask({}).Name, pending]]));
+  clock.advance(69_000);
+  expect(verdicts).toEqual([]);
+  clock.advance(1_000);
+  expect(verdicts).toMatchObject([{ healthy: false }]);
+});

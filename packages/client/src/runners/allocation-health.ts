@@ -96,6 +96,8 @@ export class AllocationHealth {
     /** Whether all relevant service checks pass. */
     checksHealthy: () => boolean;
     onVerdict: (verdict: HealthVerdict) => void;
+    /** `Registration.outageMs`. A task may wait for the servers, so their outages do not count towards the deadline. */
+    outageMs?: () => number;
   }) {
     this.#rules = options.rules;
     this.#tasks = options.tasks;
@@ -108,11 +110,17 @@ export class AllocationHealth {
       ` by healthy_deadline of ${formatDuration(deadlineMs * NS_PER_MS)}`;
     const deadline = formatDuration(deadlineMs * NS_PER_MS);
     const checkReason = `Services not healthy by healthy_deadline of ${deadline}`;
-    this.#deadline = this.#clock.after(
-      deadlineMs,
-      () => this.#finish({ healthy: false, reason: this.#missing === "checks" ? checkReason : taskReason }),
-      BACKGROUND,
-    );
+    const { outageMs = () => 0 } = options;
+    const wait = (delayMs: number): Timer => {
+      const outageBeforeMs = outageMs();
+      const onDue = (): void => {
+        const lostMs = Math.min(outageMs() - outageBeforeMs, deadlineMs);
+        if (lostMs >= 1) this.#deadline = wait(lostMs);
+        else this.#finish({ healthy: false, reason: this.#missing === "checks" ? checkReason : taskReason });
+      };
+      return this.#clock.after(delayMs, onDue, BACKGROUND);
+    };
+    this.#deadline = wait(deadlineMs);
   }
 
   /** Call this after every change of a task's state or of a check. */

@@ -57,6 +57,8 @@ export interface RunnerContext {
   hostVariables: Readonly<Record<string, string | undefined>>;
   /** Resolves when the servers have the node's current services, or after a few seconds. */
   servicesSent: () => Promise<void>;
+  /** `Registration.outageMs` */
+  outageMs: () => number;
   rotator: Pick<LogRotator, "add" | "remove">;
   logTimes: Pick<LogTimeRecorder, "add" | "remove">;
   store: Pick<StateStore, "putAllocation" | "putProgress" | "remove" | "removeNetwork" | "flush" | "copied">;
@@ -122,6 +124,7 @@ export class AllocationRunner implements AllocationContext {
     this.#health = new DeploymentHealth(stored?.deploymentStatus ?? allocation.DeploymentStatus ?? null, {
       ...watched,
       onVerdict: () => this.#onVerdict(),
+      outageMs: context.outageMs,
     });
     this.#monitor = new HealthMonitor({
       ...watched,

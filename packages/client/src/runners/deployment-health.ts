@@ -10,6 +10,7 @@ interface DeploymentHealthOptions {
   readonly states: () => ReadonlyMap<string, TaskState>;
   readonly checksHealthy: () => boolean;
   readonly onVerdict: () => void;
+  readonly outageMs: () => number;
   readonly clock: Clock;
 }
 
@@ -26,11 +27,11 @@ export class DeploymentHealth {
 
   /** Begins to watch, unless there is a verdict. */
   start(): void {
-    const { owner, checksHealthy, clock } = this.#options;
+    const { owner, checksHealthy, outageMs, clock } = this.#options;
     const rules = healthRules(owner.allocation, owner.group);
     if (!rules || this.#watch || typeof this.status?.Healthy === "boolean") return;
     const onVerdict = (verdict: HealthVerdict): void => this.#record(verdict);
-    this.#watch = new AllocationHealth({ rules, tasks: owner.group.Tasks, clock, checksHealthy, onVerdict });
+    this.#watch = new AllocationHealth({ rules, tasks: owner.group.Tasks, clock, checksHealthy, onVerdict, outageMs });
     this.observe();
   }
 

@@ -82,6 +82,8 @@ export class Registration {
   #awaitsClusterId = false;
   #eligibility: string | undefined;
   #lastContactMs: number | undefined;
+  readonly #createdMs: number;
+  #pastOutagesMs = 0;
   #ttlMs = DEFAULT_TTL_MS;
   #intervalMs: number | undefined;
   #rebalancedMs: number | undefined;
@@ -100,6 +102,7 @@ export class Registration {
     this.#cluster = options.cluster;
     this.#instance = options.instance;
     this.#clock = options.clock;
+    this.#createdMs = options.clock.monotonicMs();
     this.#random = options.random;
     this.#logger = options.logger;
     this.#retry = new Backoff({ minMs: 100, maxMs: 3_000, random: options.random });
@@ -120,6 +123,12 @@ export class Registration {
   /** Milliseconds since a server last responded. Undefined before the first response. */
   get lastContactMs(): number | undefined {
     return this.#lastContactMs === undefined ? undefined : this.#clock.monotonicMs() - this.#lastContactMs;
+  }
+
+  /** The sum of all times without a leader's response that were longer than the TTL, including the present one. */
+  get outageMs(): number {
+    const silentMs = this.lastContactMs ?? this.#clock.monotonicMs() - this.#createdMs;
+    return this.#pastOutagesMs + (silentMs > this.#ttlMs ? silentMs : 0);
   }
 
   get heartbeatTtlMs(): number {
@@ -249,6 +258,7 @@ export class Registration {
   }
 
   async #accept(response: NodeContactResponse): Promise<void> {
+    this.#pastOutagesMs = this.outageMs;
     this.#lastContactMs = this.#clock.monotonicMs();
     if (response.HeartbeatTTL > 0) this.#ttlMs = response.HeartbeatTTL / NS_PER_MS;
     this.#intervalMs = response.HeartbeatInterval ? response.HeartbeatInterval / NS_PER_MS : undefined;

@@ -95,6 +95,7 @@ export class SimulatedNodeAgent {
       maxKillTimeoutMs: 30_000,
       hostVariables: {},
       servicesSent: () => services.drain(5000),
+      outageMs: () => this.#connection.registration.outageMs,
       rotator: { add: () => undefined, remove: () => undefined },
       logTimes: { add: () => Promise.resolve(), remove: () => Promise.resolve() },
       store: this.#journal,
