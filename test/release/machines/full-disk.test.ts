@@ -28,6 +28,10 @@ job "${name}" {
     value     = "${machine.name}"
   }
   group "${name}" {
+    # On a busy host a replacement would begin before the commands have shown the failure.
+    reschedule {
+      delay = "1h"
+    }
     ${group}
     task "app" {
       driver = "docker"
