@@ -1,4 +1,4 @@
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { afterEach, beforeEach, expect, test } from "@jest/globals";
@@ -132,4 +132,23 @@ test("a batch task that has finished does not run again, although a power failur
   await machine.awaitStatus("batch", "complete");
   expect(machine.lines("batch")).toHaveLength(1);
   expect((await machine.awaitState("batch", "batch")).Events?.at(-1)?.DisplayMessage).toBe("Exit Code: 0");
+});
+
+test("batch work that a shutdown has interrupted runs again, although it has exited with 0", async () => {
+  await machine.submit("work", NO_ATTEMPTS + machine.task("work", "", `trap 'exit 0' TERM; ${IDLE}`), "batch");
+  await machine.awaitState("work", "work", ({ State }) => State === "running");
+  await machine.awaitStarts("work", 1);
+  await machine.cluster.kill("node", "SIGTERM");
+  const pid = machine.lines("pids").at(-1);
+  const supervisor = /^PPid:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1];
+  process.kill(Number(pid), "SIGTERM");
+  const status = `/proc/${supervisor}/status`;
+  await until(() => !existsSync(status) || /State:\s+Z/.test(readFileSync(status, "utf8")), "the recorded exit");
+  await machine.powerOff();
+  machine.startAgent();
+  await machine.awaitStarts("work", 2);
+  const { Events } = await machine.awaitState("work", "work", (state) =>
+    state.Events?.some(({ Type }) => Type === "Node Rebooted"),
+  );
+  expect(Events?.map(({ Type }) => Type)).not.toContain("Terminated");
 });

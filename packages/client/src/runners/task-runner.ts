@@ -270,9 +270,8 @@ export class TaskRunner {
       inBackground(this.#setup.resume().then(() => this.#options.onChange()));
     } else if (handle ?? known) {
       const exit = await handle?.wait();
-      // Only a task that has done its work can have ended for another reason than the reboot.
-      if (exit && (!lost || (isSuccess(exit) && !this.#restarts.restartsOnSuccess)))
-        await this.#recordExit(handle, exit);
+      // After a reboot an exit code proves nothing: a task that the shutdown has interrupted can exit with 0.
+      if (exit && !lost) await this.#recordExit(handle, exit);
       else await this.#recordLoss(handle, lost ? events.rebooted() : events.lost());
     }
     this.#recovering = false;
