@@ -15,12 +15,12 @@ import {
   type Node,
   NodeEligibility,
   serverTerminal,
-  terminalStatus,
 } from "@steppe/structs";
 
 import { GroupFeasibility } from "./nodes/feasibility.js";
 import { QuotaBudget, quotaOf } from "./nodes/quotas.js";
 import { isCanary } from "./reconciliation/canaries.js";
+import { isOfVersion } from "./reconciliation/classification.js";
 import { disconnectPolicy, survivesDisconnect } from "./reconciliation/disconnection.js";
 import { StopReason } from "./reconciliation/reconciler.js";
 import { needsReplacement } from "./reconciliation/task-changes.js";
@@ -39,7 +39,7 @@ export function lostWithNode(view: ReadView, node: Node): Allocation[] {
 
 /**
  * The lost allocations that a returning node keeps: those that the job still wants there, and whose replacements have
- * not started. The job's next evaluation stops such a replacement.
+ * not started, or have failed. The job's next evaluation stops such a replacement.
  *
  * @param described the node as its agent describes it now
  */
@@ -58,7 +58,7 @@ export function keptByReturningNode(view: ReadView, node: Node, described: Node 
   return [...byJob].flatMap(([key, lost]) => {
     const job = view.get("jobs", key);
     if (!job || job.Stop) return [];
-    const started = groupBy(view.byIndex("allocations", "byJob", key).filter(hasStarted), ({ Name }) => Name);
+    const started = groupBy(view.byIndex("allocations", "byJob", key).filter(hasTakenOver), ({ Name }) => Name);
     return lost
       .filter((alloc) => canContinue(alloc) && isWanted(view, job, alloc, described))
       .filter((alloc) => !started.get(alloc.Name)?.some((other) => replaces(other, alloc)))
@@ -85,13 +85,18 @@ function isWanted(view: ReadView, job: Job, alloc: Allocation, node: Node): bool
   return new GroupFeasibility(view, job, group).infeasible(node, index) === null;
 }
 
-/** An allocation that has ended while it was pending may have run without a report. */
-const hasStarted = (alloc: Allocation): boolean =>
-  alloc.ClientStatus !== AllocClientStatus.pending || terminalStatus(alloc);
+/** Whether an allocation runs, or has ended as it was meant to. One that has failed or is lost replaces nothing. */
+function hasTakenOver(alloc: Allocation): boolean {
+  const { pending, failed, lost } = AllocClientStatus;
+  if (alloc.ClientStatus === failed || alloc.ClientStatus === lost) return false;
+  // One that was stopped while it was pending may have run without a report.
+  return alloc.ClientStatus !== pending || serverTerminal(alloc);
+}
 
 /** The copies of a system job share a name, and so does a canary with the copy that it may replace one day. */
-const replaces = (other: Allocation, lost: Allocation): boolean =>
-  other.CreateIndex > lost.CreateIndex &&
-  lost.Job.Type !== JobType.system &&
-  lost.Job.Type !== JobType.sysbatch &&
-  (isCanary(lost) || !isCanary(other));
+function replaces(other: Allocation, lost: Allocation): boolean {
+  if (lost.Job.Type === JobType.system || lost.Job.Type === JobType.sysbatch) return false;
+  if (other.CreateIndex > lost.CreateIndex) return isCanary(lost) || !isCanary(other);
+  // The lost one may be the replacement of an older one that its own node has kept since.
+  return !serverTerminal(other) && isOfVersion(other, lost.Job);
+}

@@ -29,6 +29,7 @@ import {
 } from "./reconciliation/deployments.js";
 import { FollowUps } from "./reconciliation/follow-ups.js";
 import { applyInterruptions } from "./reconciliation/interruptions.js";
+import { acceptLateResults } from "./reconciliation/late-results.js";
 import { type GroupChanges, reconcileGroup, stopGroup, type UpdateClassifier } from "./reconciliation/reconciler.js";
 import { queueBlockedGroup, placeAll } from "./reconciliation/replacements.js";
 import { jsonEqual, needsReplacement } from "./reconciliation/task-changes.js";
@@ -81,9 +82,10 @@ function* reconcile(
   run: EvaluationRun,
   job: Job,
   group: TaskGroup,
-  allocs: readonly Allocation[],
+  stored: readonly Allocation[],
   { current }: JobDeployments,
 ): Generator<void, GroupWork> {
+  const allocs = acceptLateResults(run, job, stored);
   run.queued[group.Name] = 0;
   const keptVersion = run.keptVersion(group.Name);
   const rollout = groupRollout(job, group, current, allocs);

@@ -133,3 +133,64 @@ test("nothing is kept while an older server may have told the node to stop it", 
   await bringBack();
   expect(rowOf(alloc).DesiredStatus).toBe("stop");
 });
+
+const ONCE = { ReschedulePolicy: { Attempts: 0, Unlimited: false } };
+const endedWith = (...Events: object[]) => ({ TaskStates: { t: { State: "dead", Events } } });
+const EXITED = { Type: "Terminated", ExitCode: 0 };
+
+/** Loses a batch allocation on node A, and starts its replacement on node B. */
+async function replaceBatch() {
+  const original = await lose(jobOf("j", ONCE, { Type: "batch" }));
+  await cluster.addNode(B);
+  await cluster.pass(2);
+  const [replacement] = cluster.live("j");
+  await cluster.report(replacement, "running");
+  return { original, replacement };
+}
+
+test.each(["running", "complete"])("a replacement that has failed gives way to the %s original", async (status) => {
+  const { original, replacement } = await replaceBatch();
+  await cluster.report(replacement, "failed");
+  await bringBack();
+  await cluster.report(original, status);
+  await cluster.pass(60);
+  expect(rowOf(original)).toMatchObject({ DesiredStatus: "run", ClientStatus: status });
+  expect(rowOf(replacement).DesiredStatus).toBe("stop");
+  expect(cluster.allocations("j")).toHaveLength(2);
+});
+
+test.each([
+  ["fails", (replacement) => cluster.report(replacement, "failed")],
+  ["is lost", () => Promise.resolve(cluster.cutOff(B))],
+])("a late success counts if the replacement, which is not interrupted, %s", async (_name, end) => {
+  const { original, replacement } = await replaceBatch();
+  await bringBack();
+  await cluster.report(original, "complete", endedWith(EXITED));
+  await cluster.pass(60);
+  expect(liveIDs()).toEqual([replacement.ID]);
+  await end(replacement);
+  await cluster.pass(60);
+  expect(rowOf(original)).toMatchObject({ DesiredStatus: "run", ClientStatus: "complete" });
+  expect([cluster.allocations("j").length, liveIDs()]).toEqual([2, []]);
+});
+
+test("work that its node has stopped is no late success, even if it exits with 0", async () => {
+  const { original } = await replaceBatch();
+  await bringBack();
+  await cluster.report(original, "complete", endedWith({ Type: "Killing" }, EXITED));
+  cluster.cutOff(B);
+  await cluster.pass(60);
+  expect(rowOf(original).DesiredStatus).toBe("stop");
+  expect(cluster.live("j")).toMatchObject([{ NodeID: A }]);
+});
+
+test("if both copies were lost, only the first node that returns keeps its own", async () => {
+  const { original } = await replaceBatch();
+  cluster.cutOff(B);
+  await cluster.pass(20);
+  await bringBack();
+  await cluster.report(original, "running");
+  cluster.reconnect(B);
+  await cluster.pass(2);
+  expect(liveIDs()).toEqual([original.ID]);
+});

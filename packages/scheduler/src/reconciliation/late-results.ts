@@ -1,0 +1,52 @@
+import {
+  AllocClientStatus,
+  AllocDesiredStatus,
+  type Allocation,
+  findGroup,
+  hasSucceeded,
+  isUnreachableNode,
+  type Job,
+  JobType,
+  serverTerminal,
+  terminalStatus,
+} from "@steppe/structs";
+
+import type { EvaluationRun } from "../evaluation-run.js";
+import { isOfVersion } from "./classification.js";
+import { StopReason } from "./reconciler.js";
+
+/**
+ * Accepts the success of batch work that finished while its node was down, and was reported after its replacement had
+ * started. That waits until the replacement has failed or is lost: a stop in the middle of its work could damage the
+ * result. Returns the allocations as they are after this plan.
+ */
+export function acceptLateResults(run: EvaluationRun, job: Job, allocs: readonly Allocation[]): readonly Allocation[] {
+  if (job.Type !== JobType.batch || !allocs.some(finishedWhileLost)) return allocs;
+  const mayStillSucceed = (alloc: Allocation): boolean => {
+    const node = run.view.get("nodes", alloc.NodeID);
+    return hasSucceeded(alloc) || (!terminalStatus(alloc) && node !== undefined && !isUnreachableNode(node));
+  };
+  const taken = new Set(allocs.filter((one) => isOfVersion(one, job) && mayStillSucceed(one)).map(({ Name }) => Name));
+  return allocs.map((alloc) => {
+    if (taken.has(alloc.Name) || !isOfVersion(alloc, job) || !finishedWhileLost(alloc)) return alloc;
+    const wanted = { DesiredStatus: AllocDesiredStatus.run, DesiredDescription: "" };
+    taken.add(alloc.Name);
+    run.builder.change(alloc, wanted);
+    return { ...alloc, ...wanted };
+  });
+}
+
+/** A node reports an allocation that it has stopped as complete too, so only the tasks' events can tell. */
+function finishedWhileLost(alloc: Allocation): boolean {
+  if (alloc.ClientStatus !== AllocClientStatus.complete) return false;
+  if (!serverTerminal(alloc) || alloc.DesiredDescription !== StopReason.lost) return false;
+  const mainTasks = findGroup(alloc.Job, alloc.TaskGroup)?.Tasks.filter(({ Lifecycle }) => !Lifecycle?.Hook) ?? [];
+  const histories = mainTasks.map(({ Name }) => alloc.TaskStates?.[Name]?.Events ?? []);
+  return (
+    mainTasks.length > 0 &&
+    histories.every((events) => {
+      const last = events.at(-1);
+      return last?.Type === "Terminated" && last.ExitCode === 0 && !events.some(({ Type }) => Type === "Killing");
+    })
+  );
+}
