@@ -6,7 +6,7 @@ import {
   type Allocation,
   clientTerminal,
   findGroup,
-  hasSucceeded,
+  hasDoneItsWork,
   type Job,
   type JobRun,
   JobStatus,
@@ -16,6 +16,7 @@ import {
   RUN_LIMIT_DESCRIPTION,
   RunOutputStatus,
   RunStatus,
+  serverTerminal,
   type TaskState,
   wasInterrupted,
 } from "@steppe/structs";
@@ -128,9 +129,12 @@ const statesOf = (alloc: Allocation): [task: string, state: TaskState][] =>
 function outcomeOf(job: Job, { version, allocs }: Attempt): Outcome {
   if (allocs.length === 0)
     return { Status: RunStatus.stopped, Reason: job.Stop ? "it was stopped before it started" : "nothing was placed" };
-  // The last allocation of each place decides. A sysbatch job has the same names on every node.
+  // The last allocation of each place decides, unless it was stopped for an earlier one whose node has returned. A
+  // sysbatch job has the same names on every node.
   const placeOf = ({ Name, NodeID }: Allocation): string => (job.Type === JobType.sysbatch ? Name + NodeID : Name);
-  const last = [...new Map(allocs.map((alloc) => [placeOf(alloc), alloc])).values()];
+  const decided = new Set(allocs.filter((alloc) => !serverTerminal(alloc)).map(placeOf));
+  const deciding = allocs.filter((alloc) => !serverTerminal(alloc) || !decided.has(placeOf(alloc)));
+  const last = [...new Map(deciding.map((alloc) => [placeOf(alloc), alloc])).values()];
   const unfinished = last.filter((alloc) => !hasDoneItsWork(alloc));
   const failed = unfinished.findLast(hasFailed);
   if (failed) return failureOf(failed);
@@ -141,17 +145,6 @@ function outcomeOf(job: Job, { version, allocs }: Attempt): Outcome {
       Reason: job.Stop ? "it was stopped" : "its allocation was stopped or replaced",
     };
   return { Status: RunStatus.complete, Reason: "", ExitCode: 0 };
-}
-
-/** A stop can reach the servers after the tasks have finished by themselves. */
-function hasDoneItsWork(alloc: Allocation): boolean {
-  if (hasSucceeded(alloc)) return true;
-  if (alloc.ClientStatus !== AllocClientStatus.complete || alloc.ClientDescription === RUN_LIMIT_DESCRIPTION)
-    return false;
-  const states = statesOf(alloc);
-  const hasExitedByItself = ({ Events }: TaskState): boolean =>
-    Events?.at(-1)?.Type === "Terminated" && !Events.some(({ Type }) => Type === "Killing");
-  return states.length > 0 && states.every(([, state]) => hasExitedByItself(state));
 }
 
 const hasFailed = (alloc: Allocation): boolean =>

@@ -1,8 +1,7 @@
 import {
-  AllocClientStatus,
   AllocDesiredStatus,
   type Allocation,
-  findGroup,
+  hasDoneItsWork,
   hasSucceeded,
   isUnreachableNode,
   type Job,
@@ -36,17 +35,5 @@ export function acceptLateResults(run: EvaluationRun, job: Job, allocs: readonly
   });
 }
 
-/** A node reports an allocation that it has stopped as complete too, so only the tasks' events can tell. */
-function finishedWhileLost(alloc: Allocation): boolean {
-  if (alloc.ClientStatus !== AllocClientStatus.complete) return false;
-  if (!serverTerminal(alloc) || alloc.DesiredDescription !== StopReason.lost) return false;
-  const mainTasks = findGroup(alloc.Job, alloc.TaskGroup)?.Tasks.filter(({ Lifecycle }) => !Lifecycle?.Hook) ?? [];
-  const histories = mainTasks.map(({ Name }) => alloc.TaskStates?.[Name]?.Events ?? []);
-  return (
-    mainTasks.length > 0 &&
-    histories.every((events) => {
-      const last = events.at(-1);
-      return last?.Type === "Terminated" && last.ExitCode === 0 && !events.some(({ Type }) => Type === "Killing");
-    })
-  );
-}
+const finishedWhileLost = (alloc: Allocation): boolean =>
+  serverTerminal(alloc) && alloc.DesiredDescription === StopReason.lost && hasDoneItsWork(alloc);

@@ -169,6 +169,20 @@ export const hasSucceeded = (
   alloc.DesiredStatus === AllocDesiredStatus.run &&
   alloc.ClientDescription !== RUN_LIMIT_DESCRIPTION;
 
+/** Like `hasSucceeded`, but also true if a stop has reached the servers or the node after the tasks had finished. */
+export function hasDoneItsWork(alloc: Allocation): boolean {
+  if (hasSucceeded(alloc)) return true;
+  if (alloc.ClientStatus !== AllocClientStatus.complete || alloc.ClientDescription === RUN_LIMIT_DESCRIPTION)
+    return false;
+  const states = Object.values(alloc.TaskStates ?? {}).filter(Boolean);
+  return (
+    states.length > 0 &&
+    states.every(
+      ({ Events }) => Events?.at(-1)?.Type === "Terminated" && !Events.some(({ Type }) => Type === "Killing"),
+    )
+  );
+}
+
 /**
  * A silent node has stopped sending heartbeats, and is not down yet. It keeps its allocations and its status `ready`,
  * but gets no new allocations, and no traffic that another instance can serve.

@@ -1,5 +1,5 @@
 import { expect } from "@jest/globals";
-import { LeaderLoops } from "@steppe/leader";
+import { JobHistory, LeaderLoops } from "@steppe/leader";
 import { LOG_VERSIONS_KEY } from "@steppe/peers";
 import { SERVER_SETTINGS } from "@steppe/server-context";
 import { jobKey, LOG_VERSION } from "@steppe/state";
@@ -66,6 +66,7 @@ export class BeatingCluster {
     this.loops?.stop();
     this.loops = new LeaderLoops(this.server.context, {
       failoverHeartbeatTTLMs: this.#settings.failover_heartbeat_ttl,
+      history: new JobHistory(this.server.context),
       machines: {
         responds: ({ ID }) => Promise.resolve(!this.unreachable.has(ID)),
         serverSeenMs: ({ ID }) => this.#seenMs.get(ID),

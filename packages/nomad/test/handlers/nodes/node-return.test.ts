@@ -172,6 +172,7 @@ test.each([
   await cluster.pass(60);
   expect(rowOf(original)).toMatchObject({ DesiredStatus: "run", ClientStatus: "complete" });
   expect([cluster.allocations("j").length, liveIDs()]).toEqual([2, []]);
+  expect((await cluster.server.get("/v1/job/j/runs")).json.Finished).toMatchObject([{ Status: "complete" }]);
 });
 
 test("work that its node has stopped is no late success, even if it exits with 0", async () => {
