@@ -230,11 +230,8 @@ class NodeAgent implements Client {
     const networks = findNodeNetworks(config, logger, needs.listeners);
     const machine = { allocationsDirectory, drivers, providersDirectory, networks, needs };
     const stored = { directory: path.join(clientDirectory, "state"), logger };
-    const metadata = await NodeMetadata.open({
-      ...stored,
-      configured: config.meta ?? {},
-      onChange: (meta) => changeNode({ ...node.row, Meta: meta }),
-    });
+    const changeMeta = (meta: Node["Meta"]): void => changeNode({ ...node.row, Meta: meta });
+    const metadata = await NodeMetadata.open({ ...stored, configured: config.meta ?? {}, onChange: changeMeta });
     const volumes = await HostVolumes.open({
       ...stored,
       volumesDirectory: settings.host_volumes_dir || path.join(dataDir, "host_volumes"),

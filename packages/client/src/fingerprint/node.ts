@@ -55,8 +55,7 @@ export async function fingerprintNode(description: NodeDescription): Promise<Nod
     hostNetworks: settings.host_network,
   });
   const totalMHz = settings.cpu_total_compute || host.processors.reduce((sum, { baseMHz }) => sum + baseMHz, 0);
-  const totals = { cpuShares: totalMHz, memoryMB: host.memoryMB, diskMB: host.diskMB };
-  const reserved = reservedResources(settings, totals, description.needs);
+  const reserved = reservedResources(settings, { ...host, cpuShares: totalMHz }, description.needs);
   const attributes: Record<string, string> = {
     ...host.attributes,
     ...network.attributes,
