@@ -3,6 +3,7 @@ import { jobKey } from "@steppe/state";
 import { type Evaluation, JobType } from "@steppe/structs";
 
 import { ReadyQueue } from "./ready-queue.js";
+import { SystemJobsFirst } from "./system-jobs-first.js";
 
 /** The kinds of jobs that are scheduled, as `enabled_schedulers` names them, in alphabetical order. */
 export const SCHEDULER_KINDS: readonly string[] = Object.values(JobType).sort();
@@ -15,6 +16,7 @@ const RETRY_DELAY_MS = 20_000;
 interface Entry {
   readonly evaluation: Evaluation;
   deliveries: number;
+  hasWaited?: boolean;
 }
 
 interface Delayed {
@@ -53,6 +55,7 @@ export class EvaluationBroker {
   /** Evaluations that would be ready if their scheduler were enabled. */
   #held: Entry[] = [];
   #heldKinds: ReadonlySet<string> = new Set();
+  readonly #systemFirst = new SystemJobsFirst<Entry>();
   #paused = false;
 
   /** `onReady` is called whenever there is something to take. */
@@ -74,10 +77,10 @@ export class EvaluationBroker {
     return this.#known.has(evalID);
   }
 
-  /** Nomad's broker metrics. `pending` wait for their job or for a disabled scheduler; `waiting` are delayed. */
+  /** Nomad's broker metrics. `pending` wait for other evaluations or a disabled scheduler; `waiting` are delayed. */
   counts(): { ready: number; unacked: number; pending: number; waiting: number } {
     const waiting = this.#delayed.size;
-    let pending = this.#held.length;
+    let pending = this.#held.length + this.#systemFirst.heldCount;
     for (const queue of this.#jobs.values()) pending += queue.waiting.length;
     const ready = this.#ready.size;
     return { ready, unacked: this.size - ready - pending - waiting, pending, waiting };
@@ -111,7 +114,7 @@ export class EvaluationBroker {
   /** Delivers only evaluations of these job types. Others are held until their type is enabled again. */
   setKinds(kinds: readonly string[]): void {
     this.#heldKinds = new Set(SCHEDULER_KINDS.filter((kind) => !kinds.includes(kind)));
-    const entries = [...this.#held, ...this.#ready.entries()];
+    const entries = [...this.#held, ...this.#systemFirst.clear(), ...this.#ready.entries()];
     this.#held = [];
     this.#ready = new ReadyQueue();
     for (const entry of entries) this.#push(entry);
@@ -133,6 +136,7 @@ export class EvaluationBroker {
     while (taken.length < limit) {
       const entry = this.#ready.shift();
       if (!entry) break;
+      if (this.#systemFirst.hold(entry)) continue;
       entry.deliveries++;
       taken.push(entry.evaluation);
     }
@@ -146,6 +150,7 @@ export class EvaluationBroker {
     const queue = this.#jobs.get(key);
     if (queue?.current.evaluation.ID !== evaluation.ID) return [];
     this.#jobs.delete(key);
+    for (const entry of this.#systemFirst.finish(evaluation, queue.waiting.length === 0)) this.#push(entry);
     if (queue.waiting.length === 0) return [];
     queue.waiting.sort((a, b) => a.evaluation.CreateIndex - b.evaluation.CreateIndex);
     const newest = queue.waiting.pop() as Entry;
@@ -158,6 +163,7 @@ export class EvaluationBroker {
   nack(evaluation: Evaluation): NackOutcome {
     const queue = this.#jobs.get(keyOf(evaluation));
     if (queue?.current.evaluation.ID !== evaluation.ID) return "retried";
+    for (const entry of this.#systemFirst.finish(evaluation, true)) this.#push(entry);
     if (queue.current.deliveries >= DELIVERY_LIMIT) return "exhausted";
     const delayMs = queue.current.deliveries === 1 ? FIRST_RETRY_DELAY_MS : RETRY_DELAY_MS;
     this.#delay(queue.current, this.#clock.nowMs() + delayMs, delayMs);
@@ -177,6 +183,7 @@ export class EvaluationBroker {
     this.#timer = undefined;
     this.#ready = new ReadyQueue();
     this.#held = [];
+    this.#systemFirst.clear();
     this.#jobs.clear();
     this.#known.clear();
     this.#delayed.clear();
@@ -185,6 +192,10 @@ export class EvaluationBroker {
   #admit(entry: Entry): void {
     const key = keyOf(entry.evaluation);
     const queue = this.#jobs.get(key);
+    // A job whose evaluation awaits a retry, or whose scheduler is disabled, must hold up no other.
+    const canRun =
+      !this.#heldKinds.has(entry.evaluation.Type) && !this.#delayed.has(queue?.current.evaluation.ID ?? "");
+    if (canRun) this.#systemFirst.note(entry.evaluation);
     if (queue) queue.waiting.push(entry);
     else {
       this.#jobs.set(key, { current: entry, waiting: [] });

@@ -110,3 +110,31 @@ test("a new evaluation waits for one evaluation of each other queue, not for all
   queue.enqueue(evaluation("new"));
   expect(queue.take(7).map(({ JobID }) => JobID)).toEqual(["a1", "b1", "new", "a2", "b2", "a3", "b3"]);
 });
+
+const forNode = (jobID: string): Evaluation => evaluation(jobID, { Type: "system", TriggeredBy: "node-update" });
+
+test("other jobs wait until the system jobs are evaluated for a changed node, unless their priority is higher", () => {
+  const queue = broker();
+  const [waiting, system, urgent] = [evaluation("a"), forNode("s"), evaluation("b", { Priority: 90 })];
+  for (const each of [waiting, system, urgent]) queue.enqueue(each);
+  expect(queue.take(10)).toEqual([urgent, system]);
+  expect(queue.counts()).toMatchObject({ ready: 0, pending: 1, unacked: 2 });
+  // A further change of a node does not prolong the wait.
+  const next = forNode("s");
+  queue.enqueue(next);
+  queue.ack(system);
+  expect(queue.take(10)).toEqual([waiting, next]);
+});
+
+test("a system job whose evaluation fails, or whose scheduler is disabled, holds up no other job", () => {
+  const queue = broker();
+  const [first, second, third, system] = [evaluation("a"), evaluation("b"), evaluation("c"), forNode("s")];
+  for (const each of [system, first]) queue.enqueue(each);
+  expect(queue.take(10)).toEqual([system]);
+  queue.nack(system);
+  for (const each of [forNode("s"), second]) queue.enqueue(each);
+  expect(queue.take(10)).toEqual([first, second]);
+  queue.setKinds(["service"]);
+  for (const each of [forNode("t"), third]) queue.enqueue(each);
+  expect(queue.take(10)).toEqual([third]);
+});
