@@ -212,6 +212,41 @@ describe("allocations", () => {
     expect(await readFile(output, "utf8")).toBe("bye\n");
   });
 
+  test("a replacement waits for, and takes the disk of, the allocation before one that never started", async () => {
+    const server = await startServer();
+    const dataDir = await temporaryDirectory();
+    const client = await startClient(() => [server.address], dataDir);
+    const group = { EphemeralDisk: { Sticky: true, SizeMB: 10, Migrate: false } };
+    const exit = path.join(dataDir, "exit");
+    const slow = `trap "" INT; echo up; until [ -e ${exit} ]; do sleep 0.05; done; echo bye >$NOMAD_ALLOC_DIR/data/log`;
+    const first = allocation([{ ...shellTask(slow), KillTimeout: 30e9 }], { group });
+    server.assign(first);
+    const log = (id: string) => readFile(path.join(dataDir, "alloc", id, "alloc/logs/t.stdout.0"), "utf8");
+    await until(async () => (await log(first.ID)) !== "", "the trap");
+    const read = () => [shellTask('cat "$NOMAD_ALLOC_DIR/data/log"')];
+    const second = allocation(read(), { group, PreviousAllocation: first.ID });
+    server.assign({ ...first, DesiredStatus: "stop" }, second);
+    await until(() => client.allocation(second.ID), "the second allocation");
+    const third = { ...allocation(read(), { group, PreviousAllocation: second.ID }), EarlierAllocations: [first.ID] };
+    server.assign({ ...second, DesiredStatus: "stop" }, third);
+    await server.status(second.ID, "complete");
+    await writeFile(exit, "");
+    await server.status(third.ID, "complete");
+    expect(await log(third.ID)).toBe("bye\n");
+  });
+
+  test("a sticky disk that starts empty says so in an event", async () => {
+    const server = await startServer();
+    await startClient(() => [server.address], await temporaryDirectory());
+    const group = { EphemeralDisk: { Sticky: true, SizeMB: 10, Migrate: false } };
+    const moved = allocation([mockTask({ run_for: "1ms" })], { group, PreviousAllocation: "elsewhere" });
+    server.assign(moved);
+    const events = (await server.status(moved.ID, "complete")).TaskStates?.["t"]?.Events;
+    expect(events?.map(({ DisplayMessage }) => DisplayMessage)).toContain(
+      "Starting with an empty disk: cannot migrate the disk of allocation elsewhere: it is not on this node, and the ephemeral_disk does not set migrate",
+    );
+  });
+
   test("a person's restart and signal reach the task and do not count as failures", async () => {
     const server = await startServer();
     const client = await startClient(() => [server.address], await temporaryDirectory());

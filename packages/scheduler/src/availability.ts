@@ -8,9 +8,11 @@ import {
   isUnreachableNode,
   type Job,
   JobType,
+  keepsDisk,
   nameIndex,
   PresentHealth,
   RollingRestartStatus,
+  type TaskGroup,
   terminalStatus,
 } from "@steppe/structs";
 
@@ -75,6 +77,16 @@ function healthOf(alloc: Allocation): string {
   return getsVerdict ? PresentHealth.starting : PresentHealth.healthy;
 }
 
+/**
+ * Returns a function that says which copies a lower count stops first: those of a service that are down. A copy with a
+ * disk or a volume of its own is not interchangeable, so such a group keeps its lowest indexes.
+ */
+export function stopsFirst(job: Job, group: TaskGroup | undefined): (alloc: Allocation) => boolean {
+  if (job.Type !== JobType.service || !group || keepsDisk(group)) return () => false;
+  const hasOwnVolumes = Object.values(group.Volumes ?? {}).some(({ Sticky, PerAlloc }) => Sticky || PerAlloc);
+  return (alloc) => !hasOwnVolumes && availability(alloc) === "down";
+}
+
 interface Ended {
   /** How many failed copies of a service will not be replaced. */
   readonly abandoned?: number;
@@ -96,6 +108,7 @@ export class DisruptionBudget {
   readonly #job: Job;
   readonly #copies: Pool;
   readonly #canaries: Pool;
+  readonly #stopsFirst: (alloc: Allocation) => boolean;
 
   /**
    * `allocs` may include other groups, and those that have ended. `ended` corrects the number of wanted copies by
@@ -103,6 +116,7 @@ export class DisruptionBudget {
    */
   constructor(job: Job, groupName: string, allocs: readonly Allocation[], ended: Ended = {}) {
     this.#job = job;
+    this.#stopsFirst = stopsFirst(job, findGroup(job, groupName));
     const live = allocs.filter((alloc) => alloc.TaskGroup === groupName && !terminalStatus(alloc));
     const canaries = live.filter((alloc) => this.#isApart(alloc));
     const copies = live.filter((alloc) => !this.#isApart(alloc));
@@ -151,7 +165,8 @@ export class DisruptionBudget {
   /** Copies beyond the count are about to be stopped, so they make up for no other. */
   #poolOf(allocs: readonly Allocation[], wanted: number): Pool {
     const staying = allocs.filter((alloc) => !isMoving(alloc));
-    const kept = staying.length > wanted ? splitByCount(this.#job, staying, Math.max(wanted, 0)).kept : staying;
+    const kept =
+      staying.length > wanted ? splitByCount(this.#job, staying, Math.max(wanted, 0), this.#stopsFirst).kept : staying;
     return {
       wanted,
       serving: new Set(kept.filter((alloc) => this.isServing(alloc))),

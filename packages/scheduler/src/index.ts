@@ -1,6 +1,6 @@
 export { SchedulerCache, type SchedulerContext, type SchedulerResult } from "./context.js";
 export { availability, DisruptionBudget, isKnownToServe, isRestarting, withoutSilentCopies } from "./availability.js";
-export { StopReason } from "./reconciliation/reconciler.js";
+export { StopReason } from "./reconciliation/stop-reasons.js";
 export { constraintHolds, describeConstraint, resolveTarget } from "./nodes/constraints.js";
 export { admittedChildren, isWaiting, waitingChildren } from "./reconciliation/launch-queue.js";
 export { keptVersions } from "./reconciliation/kept-versions.js";
@@ -38,3 +38,4 @@ export { CSIUsage } from "./nodes/csi.js";
 export { type IdAndTime, newEvaluation, nextEvaluation } from "./new-evaluation.js";
 export { isFullyRunning, pendingTasks } from "./pending-tasks.js";
 export { keptByReturningNode, lostWithNode } from "./returning-node.js";
+export { displacedCopies } from "./reconciliation/displaced-copies.js";

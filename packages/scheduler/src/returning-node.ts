@@ -22,7 +22,8 @@ import { QuotaBudget, quotaOf } from "./nodes/quotas.js";
 import { isCanary } from "./reconciliation/canaries.js";
 import { isOfVersion } from "./reconciliation/classification.js";
 import { disconnectPolicy, survivesDisconnect } from "./reconciliation/disconnection.js";
-import { StopReason } from "./reconciliation/reconciler.js";
+import { hasSlot } from "./reconciliation/displaced-copies.js";
+import { StopReason } from "./reconciliation/stop-reasons.js";
 import { needsReplacement } from "./reconciliation/task-changes.js";
 
 /** The allocations that were given up only because the node went down this time. Empty for a node that is up. */
@@ -43,7 +44,7 @@ export function lostWithNode(view: ReadView, node: Node): Allocation[] {
  *
  * @param described the node as its agent describes it now
  */
-export function keptByReturningNode(view: ReadView, node: Node, described: Node = node): Allocation[] {
+export function keptByReturningNode(view: ReadView, node: Node, described: Node): Allocation[] {
   if (wasDrained(node)) return [];
   const budgets = new Map<string, QuotaBudget | undefined>();
   const fitsQuota = (alloc: Allocation): boolean => {
@@ -58,10 +59,10 @@ export function keptByReturningNode(view: ReadView, node: Node, described: Node 
   return [...byJob].flatMap(([key, lost]) => {
     const job = view.get("jobs", key);
     if (!job || job.Stop) return [];
-    const started = groupBy(view.byIndex("allocations", "byJob", key).filter(hasTakenOver), ({ Name }) => Name);
+    const successors = groupBy(view.byIndex("allocations", "byJob", key).filter(hasTakenOver), ({ Name }) => Name);
     return lost
       .filter((alloc) => canContinue(alloc) && isWanted(view, job, alloc, described))
-      .filter((alloc) => !started.get(alloc.Name)?.some((other) => replaces(other, alloc)))
+      .filter((alloc) => !successors.get(alloc.Name)?.some((other) => replaces(other, alloc)))
       .filter(fitsQuota);
   });
 }
@@ -77,7 +78,7 @@ const canContinue = (alloc: Allocation): boolean =>
 
 function isWanted(view: ReadView, job: Job, alloc: Allocation, node: Node): boolean {
   const [group, index] = [findGroup(job, alloc.TaskGroup), Math.max(nameIndex(alloc), 0)];
-  if (!group || index >= group.Count || alloc.DesiredTransition?.Migrate === true) return false;
+  if (!group || !hasSlot(alloc, group) || alloc.DesiredTransition?.Migrate === true) return false;
   if (alloc.Job.CreateIndex !== job.CreateIndex || needsReplacement(alloc.Job, job, group.Name)) return false;
   // A new version of batch work runs again, even with the same tasks.
   const isBatch = job.Type === JobType.batch || job.Type === JobType.sysbatch;

@@ -1,5 +1,5 @@
 import { groupBy } from "@steppe/shared";
-import type { ReadView } from "@steppe/state";
+import { approvedVersion, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   type Deployment,
@@ -93,12 +93,15 @@ function* reconcile(
     id: run.evaluation.ID,
     nowMs: run.context.nowMs,
     failedDeployment: current?.Status === DeploymentStatus.failed ? current : undefined,
-    keepsVersions: rollout.canarying || rollout.hasFailed || keptVersion !== undefined,
+    keepsVersions: rollout.canarying || rollout.hasFailed || rollout.isPaused || keptVersion !== undefined,
   });
   lists.interrupted = applyInterruptions(run, group, lists.interrupted);
   // The reconciler removes canaries from the lists, but they still count as placed on their nodes.
   const present = { ...lists };
-  const changes = yield* reconcileGroup(job, group, lists, rollout, updateClassifier(run, job, group), keptVersion);
+  const changes = yield* reconcileGroup(job, group, lists, rollout, updateClassifier(run, job, group), {
+    keptVersion,
+    approved: approvedVersion(run.view, job, group.Name),
+  });
   run.builder.countUpdates(group.Name, changes.updates);
   yield;
   const waitsForJobs = run.holdsPlacements(job, group, placesAny(changes));

@@ -1,5 +1,4 @@
 import {
-  AllocClientStatus,
   type Allocation,
   type Deployment,
   deploymentActive,
@@ -13,7 +12,7 @@ import {
 import { DisruptionBudget, dueForReplacement } from "./availability.js";
 import { allocationName } from "./reconciliation/allocation-row.js";
 import { isCanary } from "./reconciliation/canaries.js";
-import { classifyAllocations, needsStop } from "./reconciliation/classification.js";
+import { classifyAllocations, isOfVersion, needsStop } from "./reconciliation/classification.js";
 import type { SchedulerResult } from "./context.js";
 import {
   beginsDeployment,
@@ -25,9 +24,11 @@ import {
   withGoals,
 } from "./reconciliation/deployments.js";
 import { type EvaluationRun, isChoice } from "./evaluation-run.js";
-import { inPoolAndDatacenters, poolsClosedTo } from "./nodes/node-set.js";
-import { noUpdates, StopReason } from "./reconciliation/reconciler.js";
+import { noUpdates } from "./reconciliation/reconciler.js";
+import { StopReason } from "./reconciliation/stop-reasons.js";
 import { mayReturn, sortSystemAllocations, type SystemAllocations } from "./reconciliation/system-group.js";
+import { runningVersion } from "./reconciliation/running-version.js";
+import { needsReplacement } from "./reconciliation/task-changes.js";
 import { endDeployment, groupAllocations } from "./service.js";
 
 const NODES_PER_SLICE = 16;
@@ -128,16 +129,19 @@ function* examineGroup(
   const { outdated } = existing;
   yield;
   const keptVersion = run.keptVersion(group.Name);
-  const { nodes } = yield* run.loadNodes(keptVersion ?? job);
-  const feasibility = run.feasibility(keptVersion ?? job, findGroup(keptVersion, group.Name) ?? group);
-  const missing = nodes.filter((node) => !existing.taken.has(node.ID) && feasibility.infeasible(node) === null);
+  const missing = yield* nodesWithoutCopy(run, keptVersion ?? job, group, existing);
+  const oldVersion = replacedVersion(run, job, group, allocs);
   const deployed = existing.current.filter((alloc) => current && alloc.DeploymentID === current.ID);
   const total = deployed.length + existing.inPlace.length + outdated.length + missing.length;
   // An allocation that has left with its node no longer counts against `max_parallel`.
   const limits = groupRollout(job, group, current, [...existing.current, ...lists.failed]);
   const rollout = keptVersion ? { ...limits, mayPlace: false, replacements: 0 } : limits;
-  const step = nextStep(rollout, { total, deployed, outdated: outdated.length, missing: missing.length });
-  const canary = step.canaries > 0;
+  // A release that begins while all old copies are away needs its canaries too.
+  const hasOutdated =
+    outdated.length > 0 || (oldVersion !== undefined && !current && !allocs.some((alloc) => isOfVersion(alloc, job)));
+  const canary = rollout.canaries > 0 && !rollout.promoted && (rollout.canarying || hasOutdated);
+  const step = nextStep(rollout, canary, { total, deployed, outdated: outdated.length, missing: missing.length });
+  const keepsOldVersion = canary || !rollout.mayPlace;
   const copies = [...existing.current, ...existing.inPlace, ...outdated.map(({ previous }) => previous)];
   const failedOn = new Set(lists.failed.map(({ NodeID }) => NodeID));
   const lacking = missing.filter(({ ID }) => failedOn.has(ID)).length;
@@ -147,16 +151,17 @@ function* examineGroup(
     maxParallel: group.Update?.MaxParallel ?? 0,
   });
   const work: NodeWork[] = due.map((each) => ({ ...each, replaces: true, canary, job }));
-  const predecessors = [...allocs.filter(mayReturn), ...lists.failed, ...lists.migrating];
+  const predecessors = [...lists.displaced, ...allocs.filter(mayReturn), ...lists.failed, ...lists.migrating];
   const previousOn = new Map(predecessors.map((alloc) => [alloc.NodeID, alloc]));
-  const closed = poolsClosedTo(run.view, job.Namespace);
-  for (const [index, node] of missing.entries()) {
-    const isNewCanary = index < step.addedCanaries;
-    // Until the promotion, a further node gets the old version, if that can run there.
-    const oldVersion = canary && !isNewCanary ? outdated[0]?.previous.Job : undefined;
-    const version = keptVersion ?? oldVersion ?? job;
-    if (version !== job && !inPoolAndDatacenters(node, version, closed)) continue;
-    work.push({ node, previous: previousOn.get(node.ID) ?? null, replaces: false, canary: isNewCanary, job: version });
+  const canaryNodes = missing.slice(0, step.addedCanaries);
+  // While the new version is held back, a further node gets the old one, if that can run there.
+  const version = keptVersion ?? (keepsOldVersion ? oldVersion : undefined) ?? job;
+  const others = version === (keptVersion ?? job) ? missing : yield* nodesWithoutCopy(run, version, group, existing);
+  const canaryNodeIDs = new Set(canaryNodes.map(({ ID }) => ID));
+  for (const node of [...canaryNodes, ...others.filter(({ ID }) => !canaryNodeIDs.has(ID))]) {
+    const isNewCanary = canaryNodeIDs.has(node.ID);
+    const previous = previousOn.get(node.ID) ?? null;
+    work.push({ node, previous, replaces: false, canary: isNewCanary, job: isNewCanary ? job : version });
   }
   const waiting = outdated.length - due.length;
   updates.Ignore += waiting;
@@ -173,9 +178,33 @@ function* examineGroup(
     waiting,
     total,
     canaries: step.canaries,
-    keepsOldVersion: canary || !rollout.mayPlace,
+    keepsOldVersion,
     waitsForJobs: run.holdsPlacements(job, group, work.length > 0),
   };
+}
+
+/** The nodes on which this version of the group can run, and that have no copy of it. */
+function* nodesWithoutCopy(
+  run: EvaluationRun,
+  version: Job,
+  group: TaskGroup,
+  { taken }: SystemAllocations,
+): Generator<void, Node[]> {
+  const { nodes } = yield* run.loadNodes(version);
+  const feasibility = run.feasibility(version, findGroup(version, group.Name) ?? group);
+  return nodes.filter((node) => !taken.has(node.ID) && feasibility.infeasible(node) === null);
+}
+
+/** The earlier version whose tasks the job's version replaces, if there is one. */
+function replacedVersion(
+  run: EvaluationRun,
+  job: Job,
+  group: TaskGroup,
+  allocs: readonly Allocation[],
+): Job | undefined {
+  if (!usesDeployments(job, group)) return undefined;
+  const running = runningVersion(run.view, job, group.Name, allocs);
+  return running && needsReplacement(running, job, group.Name) ? running : undefined;
 }
 
 interface Step {
@@ -190,10 +219,10 @@ interface Step {
 /** A canary takes the place of an old allocation, so `max_parallel` limits canaries too. */
 function nextStep(
   rollout: Rollout,
+  canarying: boolean,
   { total, deployed, outdated, missing }: { total: number; deployed: Allocation[]; outdated: number; missing: number },
 ): Step {
   const replaceable = Math.min(outdated, rollout.replacements);
-  const canarying = rollout.canaries > 0 && !rollout.promoted && (rollout.canarying || outdated > 0);
   if (!canarying) return { canaries: 0, replaced: replaceable, addedCanaries: 0 };
   const placed = deployed.filter(isCanary).length;
   // A system job's canaries are a percentage of its nodes.
@@ -286,5 +315,5 @@ function placeOn(
     return;
   }
   updates.Place++;
-  if (previous?.ClientStatus === AllocClientStatus.lost) run.builder.stop({ alloc: previous, reason: StopReason.lost });
+  if (previous && mayReturn(previous)) run.builder.stop({ alloc: previous, reason: StopReason.lost });
 }

@@ -1,3 +1,4 @@
+import { APPROVED_VERSIONS_LOG_VERSION } from "@steppe/structs";
 import type { COMMAND_IDS } from "./commands/ids.js";
 
 interface CorrectionRow {
@@ -35,6 +36,11 @@ const CORRECTIONS = {
   changeGoals: { since: 4, commands: ["planApply"] },
   /** If a quota limits ports, its usage counts the ports. */
   countPorts: { since: 6, commands: ["quotaUpsert"] },
+  /** The approved version of each group is recorded, and a stop or a new count does not copy a rejected one. */
+  keepApproved: {
+    since: APPROVED_VERSIONS_LOG_VERSION,
+    commands: ["jobRegister", "jobScale", "jobDeregister", "deploymentStatusUpdate", "deploymentAllocHealth"],
+  },
 } as const satisfies Record<string, CorrectionRow>;
 
 export type Correction = keyof typeof CORRECTIONS;

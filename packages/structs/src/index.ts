@@ -35,6 +35,7 @@ export * from "./objects/migration.js";
 export * from "./api/jobs/job-responses.js";
 export * from "./objects/jobs/job-summary.js";
 export * from "./objects/jobs/job.js";
+export * from "./objects/jobs/approved-versions.js";
 export * from "./objects/jobs/run.js";
 export * from "./rules/disk-pressure.js";
 export * from "./rules/task-failure.js";

@@ -144,6 +144,17 @@ export class AllocationDirectory {
     else await chmod(this.root, 0o711);
   }
 
+  /** Whether `build` has created the shared directories. */
+  async isBuilt(): Promise<boolean> {
+    return await exists(this.logs);
+  }
+
+  /** Whether `alloc/data` or a task's `local` is here. They are not before the first start, or after `adopt`. */
+  async hasDisk(tasks: readonly string[]): Promise<boolean> {
+    const parts = [path.join(this.shared, "data"), ...tasks.map((task) => this.task(task).local)];
+    return (await Promise.all(parts.map(exists))).includes(true);
+  }
+
   /** Moves `alloc/data` and every task's `local` here from another allocation's directory on the same disk. */
   async adopt(previous: AllocationDirectory, tasks: readonly string[]): Promise<void> {
     await this.#makeRoot();

@@ -56,6 +56,10 @@ export const errors = defineErrors({
   stillRunning: { message: "The allocation has not ended: stop it first", status: 400 },
   migrationAborted: { message: "The allocation was stopped before its disk was migrated" },
   notEnded: { message: "The allocation has not ended", status: 409 },
+  noDisk: {
+    message: "The allocation has no disk: it did not start, or its replacement has taken the disk",
+    status: 404,
+  },
   execDisabled: { message: "exec is switched off on this node (client.disable_remote_exec)", status: 403 },
   execUnsupported: { message: 'The driver of task "{task}" does not support exec', status: 400 },
   unknownAction: { message: 'task "{task}" has no action "{action}"', status: 404 },

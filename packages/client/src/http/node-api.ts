@@ -203,6 +203,7 @@ export class NodeApi {
       if (!runner.terminal) throw errors.notEnded();
     }
     const tasks = [...runner.tasks.keys()];
+    if (boolOf(request, "ended") && !(await runner.directory.hasDisk(tasks))) throw errors.noDisk();
     return streamResponse("application/x-tar", packDisk(runner.directory, tasks, { changing: !runner.terminal }));
   }
 

@@ -15,6 +15,7 @@ import {
   findGroup,
   JobType,
   keepsDisk,
+  predecessorsOf,
   serverTerminal,
   terminalStatus,
 } from "@steppe/structs";
@@ -331,10 +332,10 @@ export class AllocationSet {
 
   /** The terminal allocations, oldest first, without those whose sticky disk a replacement may still take over. */
   #collectable(): string[] {
-    const takenOver = new Set<string | undefined>();
+    const takenOver = new Set<string>();
     for (const runner of this.#runners.values())
       if ([...runner.tasks.values()].some((task) => task.state.StartedAt !== null))
-        takenOver.add(runner.allocation.PreviousAllocation);
+        for (const id of predecessorsOf(runner.allocation)) takenOver.add(id);
     // The servers list an allocation at least until its replacement has started.
     const isAwaited = (id: string): boolean =>
       leavesDisk(this.#runners.get(id)) && !takenOver.has(id) && (this.#assigned?.has(id) ?? true);

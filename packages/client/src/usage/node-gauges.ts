@@ -1,4 +1,11 @@
-import { childJobLabels, comparableResources, type MetricName, type MetricSuffix, type Node } from "@steppe/structs";
+import {
+  childJobLabels,
+  comparableResources,
+  type MetricName,
+  type MetricSuffix,
+  type Node,
+  predecessorsOf,
+} from "@steppe/structs";
 
 import type { AllocationRunner } from "../runners/allocation-runner.js";
 import type { TaskRunner } from "../runners/task-runner.js";
@@ -135,7 +142,7 @@ function countValues(runners: AllocationRunner[]): Values {
   const byId = new Map(runners.map((runner) => [runner.allocation.ID, runner]));
   const pending = runners.filter((runner) => runner.status.status === "pending");
   counts["allocations.blocked"] = pending.filter(({ allocation }) =>
-    [allocation.PreviousAllocation ?? "", ...(allocation.PreemptedAllocations ?? [])].some(
+    [...predecessorsOf(allocation), ...(allocation.PreemptedAllocations ?? [])].some(
       (id) => byId.get(id)?.status.status === "running",
     ),
   ).length;

@@ -13,6 +13,7 @@ import { type Allocation, dependenciesOf, hasDependencies, type Job } from "@ste
 import type { JobHistory } from "../jobs/job-history.js";
 import type { LeaderContext } from "../loops/leader-context.js";
 import type { LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
+import { CopyRecords } from "./copy-records.js";
 import {
   type CollectionRun,
   type GarbageThresholds,
@@ -76,7 +77,8 @@ export class GarbageCollector implements Reconciler {
     const dependencies = new Dependencies();
     await dependencies.load(state.snapshotView(), clock);
     const deletedJobs = new Set<string>();
-    const run: CollectionRun = { thresholds, nowMs: clock.nowMs(), dependedOn: dependencies.targets, deletedJobs };
+    const [nowMs, dependedOn] = [clock.nowMs(), dependencies.targets];
+    const run: CollectionRun = { thresholds, nowMs, dependedOn, deletedJobs, copyRecords: new CopyRecords() };
 
     const sweep = async <T extends TableName>(
       table: T,

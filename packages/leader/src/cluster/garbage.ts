@@ -16,6 +16,8 @@ import {
   serverTerminal,
 } from "@steppe/structs";
 
+import type { CopyRecords } from "./copy-records.js";
+
 // What the garbage collector may delete. docs/operating/garbage-collection.md states the same rules for operators.
 
 /** How long finished objects are kept, in milliseconds. */
@@ -36,6 +38,7 @@ export interface CollectionRun {
   readonly dependedOn: ReadonlySet<string>;
   /** Keys of the jobs that this run has deleted. Their allocations and evaluations follow at once. */
   readonly deletedJobs: ReadonlySet<string>;
+  readonly copyRecords: CopyRecords;
 }
 
 export function isGarbageJob(view: ReadView, job: Job, run: CollectionRun): boolean {
@@ -64,6 +67,7 @@ export function isGarbageAllocation(view: ReadView, alloc: Allocation, run: Coll
   if (job.Stop) return true;
   const deployment = alloc.DeploymentID ? view.get("deployments", alloc.DeploymentID) : undefined;
   if (deployment && deploymentActive(deployment)) return false;
+  if (run.copyRecords.has(view, job, alloc)) return false;
   // A replacement that has not started may still fetch the ephemeral disk.
   if (alloc.NextAllocation)
     return view.get("allocations", alloc.NextAllocation)?.ClientStatus !== AllocClientStatus.pending;

@@ -195,7 +195,8 @@ describe("allocations and evaluations", () => {
   });
 
   test("a lost allocation stays until its node must have stopped it", async () => {
-    const job = run({ group: { Disconnect: { StopOnClientAfter: 600e9 } } });
+    // A service's lost allocation would stay in any case, until it has a replacement.
+    const job = run({ type: "system", group: { Disconnect: { StopOnClientAfter: 600e9 } } });
     cluster.report(first(job), "running");
     setNode("down");
     cluster.settle(cluster.evaluation(job));
@@ -350,4 +351,38 @@ test("the index rows of catalog names go after their last instance, and no query
   expect(collected).toBeGreaterThan(before.goes);
   register("Goes", "Goes");
   expect(indexOf("goes")).toBeGreaterThan(collected);
+});
+
+describe("the record of a copy", () => {
+  const sticky = { EphemeralDisk: { Sticky: true, SizeMB: 10 } };
+
+  test("the last allocation of a copy that has no node stays until the copy has started again", async () => {
+    const job = run();
+    const { ID } = first(job);
+    setNode("down");
+    cluster.settle(cluster.evaluation(job));
+    await gc();
+    expect(has("allocations", ID)).toBe(true);
+    cluster.addNode();
+    cluster.settle(cluster.evaluation(job));
+    cluster.report(cluster.liveAllocs(job)[0], "running");
+    await gc();
+    expect(has("allocations", ID)).toBe(false);
+  });
+
+  test("the allocation with a sticky disk stays while replacements come and go without starting", async () => {
+    const job = run({ group: sticky });
+    const started = first(job);
+    cluster.report(started, "running");
+    for (const RELEASE of ["b", "c"]) {
+      const [previous] = cluster.liveAllocs(job);
+      run({ group: sticky, task: { Env: { RELEASE } } });
+      cluster.report(previous, "complete");
+    }
+    await gc();
+    expect(has("allocations", started.ID)).toBe(true);
+    cluster.report(cluster.liveAllocs(job)[0], "running");
+    await gc();
+    expect(cluster.allocs(job)).toHaveLength(1);
+  });
 });

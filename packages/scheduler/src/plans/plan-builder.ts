@@ -18,7 +18,9 @@ import {
 import type { Choice } from "../placement/placer.js";
 import { ResourceTemplate } from "../reconciliation/allocation-row.js";
 import { clientStatusState } from "../reconciliation/disconnection.js";
-import { type Stop, StopReason } from "../reconciliation/reconciler.js";
+import { earlierAllocations } from "../reconciliation/predecessors.js";
+import type { Stop } from "../reconciliation/reconciler.js";
+import { StopReason } from "../reconciliation/stop-reasons.js";
 
 /** The fields of a new allocation that do not depend on its node. */
 export interface NewAllocation {
@@ -120,6 +122,7 @@ export class PlanBuilder {
 
   place(job: Job, fresh: NewAllocation, choice: Choice): Allocation {
     const { node, grant, metric, victims } = choice;
+    const earlier = fresh.previous ? earlierAllocations(fresh.previous) : [];
     const alloc: Allocation = {
       ID: fresh.id,
       Namespace: job.Namespace,
@@ -135,6 +138,7 @@ export class PlanBuilder {
       DesiredStatus: "run",
       ClientStatus: "pending",
       ...(fresh.previous ? { PreviousAllocation: fresh.previous.ID } : {}),
+      ...(earlier.length > 0 ? { EarlierAllocations: earlier } : {}),
       ...(fresh.deploymentID ? { DeploymentID: fresh.deploymentID } : {}),
       ...(fresh.canary ? { DeploymentStatus: CANARY } : {}),
       ...(victims.length > 0 ? { PreemptedAllocations: victims.map(({ ID }) => ID) } : {}),

@@ -3,6 +3,7 @@ import {
   AllocClientStatus,
   type Allocation,
   type Deployment,
+  isUnreachableNode,
   type Job,
   JobType,
   NodeStatus,
@@ -12,6 +13,7 @@ import {
   wasInterrupted,
 } from "@steppe/structs";
 import { disconnectPolicy, lostAtMs, statusSinceMs, survivesDisconnect } from "./disconnection.js";
+import { displacedCopies } from "./displaced-copies.js";
 import {
   hasAttemptsLeft,
   isAbandonedBy,
@@ -21,7 +23,7 @@ import {
   rescheduleDecision,
 } from "./reschedule.js";
 
-/** A group's allocations, classified for the reconciler. Only `later` and `awaited` overlap other lists. */
+/** A group's classified allocations. Only `displaced`, `later` and `awaited` overlap other lists. */
 export interface ClassifiedAllocations {
   /** Running or pending. */
   live: Allocation[];
@@ -45,7 +47,7 @@ export interface ClassifiedAllocations {
   reconnecting: Allocation[];
   /** Lost, but its client may not have stopped it yet. Keeps its slot until then. */
   stopping: Allocation[];
-  /** Stopped by a drain or lost, at a time when there was no room for a replacement. */
+  /** Drained, lost or preempted, at a time when there was no room for a replacement. */
   displaced: Allocation[];
   /** Allocations from `failed` and `stopping` that need a follow-up evaluation at `atMs`. */
   later: { alloc: Allocation; atMs: number }[];
@@ -73,7 +75,7 @@ export interface ClassificationScope {
   readonly nowMs: number;
   /** The allocations that this failed deployment has tried in vain are not rescheduled. */
   readonly failedDeployment?: Deployment | undefined;
-  /** The new version is unpromoted, waits or has failed, so an old allocation is replaced under its own policy. */
+  /** The new version is held back, so an old allocation is replaced under its own policy. */
   readonly keepsVersions?: boolean;
 }
 
@@ -107,6 +109,7 @@ export function* classifyAllocations(
   scope: ClassificationScope,
 ): Generator<void, ClassifiedAllocations> {
   const lists = noAllocations();
+  lists.displaced = displacedCopies(view, job, group, allocs);
   const batch = job.Type === JobType.batch || job.Type === JobType.sysbatch;
   let seen = 0;
   for (const alloc of allocs) {
@@ -116,7 +119,6 @@ export function* classifyAllocations(
       lists.interrupted.push(alloc);
       continue;
     }
-    if (isDisplaced(alloc)) lists.displaced.push(alloc);
     switch (alloc.ClientStatus) {
       case AllocClientStatus.complete:
         if (batch && !serverTerminal(alloc)) lists.done.push(alloc);
@@ -140,12 +142,6 @@ export function* classifyAllocations(
 /** Whether a returning node has kept this lost allocation, and has yet to report what has become of it. */
 const awaitsReport = (alloc: Allocation): boolean =>
   alloc.ClientStatus === AllocClientStatus.unknown && !survivesDisconnect(alloc);
-
-const isDisplaced = (alloc: Allocation): boolean =>
-  serverTerminal(alloc) &&
-  !alloc.NextAllocation &&
-  !alloc.DeploymentStatus?.Canary &&
-  (wasInterrupted(alloc) || alloc.ClientStatus === AllocClientStatus.lost);
 
 /** Whether a batch allocation is stopped, by a drain or with a request to reschedule, and is not replaced. */
 function staysStopped(alloc: Allocation, group: TaskGroup, { nowMs }: ClassificationScope): boolean {
@@ -184,13 +180,13 @@ function classifyLost(lists: ClassifiedAllocations, alloc: Allocation, nowMs: nu
 }
 
 function classifyLive(lists: ClassifiedAllocations, alloc: Allocation, view: ReadView, nowMs: number): void {
-  const status = view.get("nodes", alloc.NodeID)?.Status;
-  const disconnected = status === NodeStatus.down || status === NodeStatus.disconnected;
+  const node = view.get("nodes", alloc.NodeID);
+  const disconnected = node !== undefined && isUnreachableNode(node);
   const unknown = alloc.ClientStatus === AllocClientStatus.unknown;
-  if (status === undefined || (unknown && Math.floor(lostAtMs(alloc, nowMs)) <= nowMs)) lists.lost.push(alloc);
+  if (!node || (unknown && Math.floor(lostAtMs(alloc, nowMs)) <= nowMs)) lists.lost.push(alloc);
   else if (disconnected && awaitsReport(alloc)) lists.lost.push(alloc);
   else if (unknown) lists.unknown.push(alloc);
-  else if (disconnected) classifyDisconnected(lists, alloc, status, nowMs);
+  else if (disconnected) classifyDisconnected(lists, alloc, node.Status, nowMs);
   else if (statusSinceMs(alloc, AllocClientStatus.unknown) !== undefined) lists.reconnecting.push(alloc);
   else if (alloc.DesiredTransition?.Migrate) lists.migrating.push(alloc);
   else lists.live.push(alloc);

@@ -17,7 +17,8 @@ import {
 } from "@steppe/structs";
 
 import { isKnownToServe } from "../availability.js";
-import { earlierVersions, runningVersion } from "./running-version.js";
+import { earlierVersions } from "./job-versions.js";
+import { runningVersion } from "./running-version.js";
 import { needsReplacement } from "./task-changes.js";
 
 /**
@@ -31,7 +32,7 @@ export function unmetDependencies(
   allocs: readonly Allocation[],
 ): readonly AwaitedJob[] {
   const dependencies = dependenciesOf(job, group.Name);
-  if (dependencies.length === 0 || group.Count === 0 || hasStarted(view, job, group, allocs)) return [];
+  if (dependencies.length === 0 || group.Count === 0 || hasBegun(view, job, group, allocs)) return [];
   return dependencies.flatMap((dependency) => {
     const reason = unmetReason(view, dependency);
     if (reason === undefined) return [];
@@ -41,19 +42,19 @@ export function unmetDependencies(
 }
 
 /** Whether the group has had an allocation of this version, or the version only scales, adjusts or reverts it. */
-function hasStarted(view: ReadView, job: Job, group: TaskGroup, allocs: readonly Allocation[]): boolean {
+function hasBegun(view: ReadView, job: Job, group: TaskGroup, allocs: readonly Allocation[]): boolean {
   const own = allocs.filter((alloc) => alloc.TaskGroup === group.Name && alloc.Job.CreateIndex === job.CreateIndex);
   if (own.some((alloc) => alloc.Job.Version === job.Version)) return true;
-  return startedVersions(view, job, own).some((version) => !needsReplacement(version, job, group.Name));
+  return startedVersions(view, job, group, own).some((version) => !needsReplacement(version, job, group.Name));
 }
 
 /** The versions whose tasks the group may run without waiting. None, if it starts afresh or repeats batch work. */
-function startedVersions(view: ReadView, job: Job, allocs: readonly Allocation[]): Job[] {
-  const running = runningVersion(view, job, allocs);
+function startedVersions(view: ReadView, job: Job, group: TaskGroup, allocs: readonly Allocation[]): Job[] {
+  const running = runningVersion(view, job, group.Name, allocs);
   if (!running) return [...new Set(allocs.filter((alloc) => !terminalStatus(alloc)).map((alloc) => alloc.Job))];
   // The allocations of the version that a revert returns to may have been collected.
   const stable = earlierVersions(view, job).filter(({ Stable, Version }) => Stable && Version < running.Version);
-  return [...new Set(allocs.map((alloc) => alloc.Job)), ...stable];
+  return [...new Set(allocs.map((alloc) => alloc.Job)), running, ...stable];
 }
 
 /** A human-readable reason why a dependency is not met; undefined if it is met. */

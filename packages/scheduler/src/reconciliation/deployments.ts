@@ -69,6 +69,7 @@ export interface Rollout {
   readonly canarying: boolean;
   readonly promoted: boolean;
   readonly hasFailed: boolean;
+  readonly isPaused: boolean;
 }
 
 /** Computes a group's limits. A failed or paused deployment allows no new placements and no updates. */
@@ -88,6 +89,7 @@ export function groupRollout(
     canarying: state !== undefined && state.DesiredCanaries > 0 && !state.Promoted,
     promoted: state?.Promoted ?? false,
     hasFailed: rolls && current?.Status === DeploymentStatus.failed,
+    isPaused: rolls && current?.Status === DeploymentStatus.paused,
   };
   // A multiregion version places nothing until its deployment exists and has been started.
   const begins = rolls && !current && isRolloutCoordinated(job) && !allocs.some((alloc) => isOfVersion(alloc, job));
@@ -161,7 +163,9 @@ export function withGoals(
   for (const { group, total: DesiredTotal, canaries } of goals) {
     const state = current.TaskGroups[group.Name];
     if (!state) continue;
-    const DesiredCanaries = state.Promoted ? state.DesiredCanaries : canaries;
+    // A deployment needs its promotion also if all nodes are away.
+    const fewest = Math.min(state.DesiredCanaries, 1);
+    const DesiredCanaries = state.Promoted ? state.DesiredCanaries : Math.max(canaries, fewest);
     if (state.DesiredTotal === DesiredTotal && state.DesiredCanaries === DesiredCanaries) continue;
     TaskGroups[group.Name] = { ...state, DesiredTotal, DesiredCanaries };
     changes.push({ DeploymentID: current.ID, TaskGroup: group.Name, DesiredTotal, DesiredCanaries });

@@ -7,7 +7,7 @@ import {
   type TaskGroup,
 } from "@steppe/structs";
 import type { EvaluationRun } from "../evaluation-run.js";
-import { StopReason } from "./reconciler.js";
+import { StopReason } from "./stop-reasons.js";
 import { hasAttemptsLeft } from "./reschedule.js";
 
 /**

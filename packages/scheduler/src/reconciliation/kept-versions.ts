@@ -25,9 +25,12 @@ export function keptVersions(view: ReadView, job: Job, allocs: readonly Allocati
   const awaited = job.TaskGroups.flatMap((group) => unmetDependencies(view, job, group, allocs));
   if (awaited.length === 0) return kept;
   const hasBegun = allocs.some((alloc) => isOfVersion(alloc, job));
-  for (const name of new Set(allocs.map(({ TaskGroup }) => TaskGroup))) {
+  for (const name of new Set([
+    ...job.TaskGroups.map(({ Name }) => Name),
+    ...allocs.map(({ TaskGroup }) => TaskGroup),
+  ])) {
     const own = allocs.filter(({ TaskGroup }) => TaskGroup === name);
-    const running = runningVersion(view, job, own);
+    const running = runningVersion(view, job, name, own);
     if (!running) continue;
     const group = findGroup(job, name);
     const delayed = awaited.filter(({ TaskGroup }) => needsReplacement(running, job, TaskGroup));

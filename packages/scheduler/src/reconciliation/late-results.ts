@@ -12,7 +12,7 @@ import {
 
 import type { EvaluationRun } from "../evaluation-run.js";
 import { isOfVersion } from "./classification.js";
-import { StopReason } from "./reconciler.js";
+import { StopReason } from "./stop-reasons.js";
 
 /**
  * Accepts the success of batch work that finished while its node was down, and was reported after its replacement had

@@ -33,11 +33,15 @@ export function newestByName(allocs: readonly Allocation[]): ReadonlyMap<string,
   return newest;
 }
 
-/** The first `count` by name index, one per name before any second of the same name. */
+/**
+ * The first `count` by name index, one per name before any second of the same name. If there are more names than that,
+ * those for which `stopsFirst` holds go before the highest indexes.
+ */
 export function splitByCount(
   job: Job,
   allocs: readonly Allocation[],
   count: number,
+  stopsFirst: (alloc: Allocation) => boolean,
 ): { kept: Allocation[]; excess: Allocation[] } {
   const sorted = byName(allocs, job);
   if (sorted.length <= count) return { kept: sorted, excess: [] };
@@ -48,7 +52,8 @@ export function splitByCount(
     (seen.has(alloc.Name) ? duplicates : firsts).push(alloc);
     seen.add(alloc.Name);
   }
-  const ordered = [...firsts, ...duplicates];
+  const down = new Set(firsts.length > count ? firsts.filter(stopsFirst) : []);
+  const ordered = [...firsts.filter((alloc) => !down.has(alloc)), ...down, ...duplicates];
   return { kept: ordered.slice(0, count), excess: ordered.slice(count) };
 }
 

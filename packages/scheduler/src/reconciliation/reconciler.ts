@@ -7,7 +7,7 @@ import {
   nameIndex,
   type TaskGroup,
 } from "@steppe/structs";
-import { DisruptionBudget, dueForReplacement } from "../availability.js";
+import { DisruptionBudget, dueForReplacement, stopsFirst } from "../availability.js";
 import { allocationName } from "./allocation-row.js";
 import { type CanaryGroup, isCanary, separateCanaries } from "./canaries.js";
 import { type ClassifiedAllocations, isOfVersion, needsStop } from "./classification.js";
@@ -15,20 +15,9 @@ import type { Rollout } from "./deployments.js";
 import { reconnectWinner } from "./disconnection.js";
 import { byName, NameIndexes, newestByName, splitByCount } from "./names.js";
 import { separateSucceeded } from "./start-first.js";
+import { StopReason } from "./stop-reasons.js";
 import { needsReplacement } from "./task-changes.js";
 import { PLACEMENTS_PER_BATCH } from "../placement-batches.js";
-
-/** Nomad's messages for why an allocation is stopped, shown to the user as `DesiredDescription`. */
-export const StopReason = {
-  notNeeded: "alloc not needed due to job update",
-  migrating: "alloc is being migrated",
-  updating: "alloc is being updated due to job update",
-  lost: "alloc is lost since its node is down",
-  rescheduled: "alloc was rescheduled because it failed",
-  reconnected: "alloc not needed due to disconnected client reconnect",
-  interrupted: "alloc was stopped and is not rescheduled",
-  preempted: "Preempted by alloc ID",
-} as const;
 
 export interface Stop {
   readonly alloc: Allocation;
@@ -75,6 +64,13 @@ export interface GroupChanges {
 /** Decides how an allocation of an older version is updated. */
 export type UpdateClassifier = (alloc: Allocation) => "inPlace" | "destructive";
 
+export interface EarlierVersions {
+  /** The version that the group stays on while the job's version waits for its dependencies. */
+  readonly keptVersion?: Job | undefined;
+  /** The last version that has taken the group over. */
+  readonly approved?: Job | undefined;
+}
+
 export function noUpdates(): DesiredUpdates {
   return {
     Ignore: 0,
@@ -118,8 +114,9 @@ export function stopGroup(allocs: readonly Allocation[]): GroupChanges {
 }
 
 /**
- * Compares a group with its allocations. Names stay dense: the lowest indexes are kept, and free ones are given out
- * first. With `keptVersion`, nothing is updated, and the group is filled up with that version.
+ * Compares a group with its allocations. Names stay dense where possible: `splitByCount` chooses those that are kept,
+ * and the lowest free ones are given out first. With `keptVersion`, nothing is updated, and the group is filled up
+ * with that version.
  */
 export function* reconcileGroup(
   job: Job,
@@ -127,7 +124,7 @@ export function* reconcileGroup(
   lists: ClassifiedAllocations,
   rollout: Rollout,
   classifyUpdate: UpdateClassifier,
-  keptVersion?: Job,
+  { keptVersion, approved }: EarlierVersions = {},
 ): Generator<void, GroupChanges> {
   const changes = noChanges();
   resolveReconnects(lists, changes);
@@ -138,8 +135,8 @@ export function* reconcileGroup(
   for (const alloc of canaries.disconnecting) changes.disconnects.push(alloc);
   const { kept, replaced, names } = yield* keepAndReplace(job, group, lists, changes);
   // A halted deployment adds no copies, but one that only lacked room comes back.
-  const isHalted = keptVersion === undefined && (!rollout.mayPlace || rollout.canarying);
-  if (isHalted) for (const alloc of displacedWithSlot(lists, [...kept, ...replaced], group)) replaced.add(alloc);
+  const returning = displacedWithSlot(job, lists, [...kept, ...replaced], group);
+  for (const alloc of returning) replaced.add(alloc);
   yield;
   const migrating = new Set(lists.migrating);
   const moved = kept.filter((alloc) => migrating.has(alloc));
@@ -151,15 +148,20 @@ export function* reconcileGroup(
   const waits = keptVersion !== undefined;
   // A deployment that another group begins must plan canaries also for old copies that are only now replaced.
   const willBeOutdated = waits && needsReplacement(keptVersion, job, group.Name);
-  const canarying = inCanaryPhase(group, canaries, rollout, willBeOutdated ? group.Count : outdated.destructive.length);
+  const hasOutdated = willBeOutdated || outdated.destructive.length > 0 || lacksOldCopy(job, replaced, lists, rollout);
+  const canarying = inCanaryPhase(group, canaries, rollout, hasOutdated);
   changes.desiredCanaries = canarying ? rollout.canaries : 0;
-  const keepsVersion = (previous: Allocation): boolean =>
-    canarying || waits || (rollout.hasFailed && needsReplacement(previous.Job, job, group.Name));
-  replace(job, group, { lists, replaced, moved, names, keepsVersion }, changes);
+  const versionOf = (previous: Allocation): Job | undefined => {
+    if (isOfVersion(previous, job)) return undefined;
+    const isHalted = rollout.hasFailed || rollout.isPaused;
+    const keepsVersion = canarying || waits || (isHalted && needsReplacement(previous.Job, job, group.Name));
+    return keepsVersion ? withoutRejected(previous, approved) : undefined;
+  };
+  replace(job, group, { lists, replaced, moved, names, versionOf }, changes);
   const fillsUp = waits || (rollout.mayPlace && !canarying);
   const missing = fillsUp ? Math.max(group.Count - kept.length - replaced.size, 0) : 0;
   // Added allocations count against `max_parallel`: they try the new version before a working allocation is stopped.
-  const limit = canarying || waits ? 0 : Math.max(rollout.replacements - missing, 0);
+  const limit = canarying || waits ? 0 : Math.max(rollout.replacements - missing - returning.length, 0);
   const due = dueForReplacement(outdated.destructive, (alloc) => alloc, {
     budget: () => budgetOf(job, group, lists, kept, outdated.skipped),
     most: limit,
@@ -206,18 +208,17 @@ function budgetOf(
   return new DisruptionBudget(job, group.Name, reachable, { abandoned });
 }
 
-/** The newest displaced allocation of each name that the group lacks. */
+/** The displaced copies that the group lacks. */
 function displacedWithSlot(
+  job: Job,
   lists: ClassifiedAllocations,
   present: readonly Allocation[],
   group: TaskGroup,
 ): Allocation[] {
+  if (lists.displaced.length === 0) return [];
   const taken = new Set(present.map(({ Name }) => Name));
-  const newest = newestByName(lists.displaced);
-  return lists.displaced
-    .filter((alloc) => !taken.has(alloc.Name) && nameIndex(alloc) < group.Count)
-    .filter(({ Name, CreateIndex }) => newest.get(Name) === CreateIndex)
-    .slice(0, Math.max(group.Count - present.length, 0));
+  const lacking = lists.displaced.filter(({ Name }) => !taken.has(Name));
+  return byName(lacking, job).slice(0, Math.max(group.Count - present.length, 0));
 }
 
 function namesNotOutdated(kept: readonly Allocation[], outdated: readonly Allocation[]): Set<string> {
@@ -226,9 +227,25 @@ function namesNotOutdated(kept: readonly Allocation[], outdated: readonly Alloca
 }
 
 /** Whether the group is in its canary phase, which lasts until promotion. */
-function inCanaryPhase(group: TaskGroup, canaries: CanaryGroup, rollout: Rollout, outdated: number): boolean {
+function inCanaryPhase(group: TaskGroup, canaries: CanaryGroup, rollout: Rollout, hasOutdated: boolean): boolean {
   if (rollout.canaries === 0 || rollout.promoted || group.Count === 0) return false;
-  return rollout.canarying || canaries.own.length > 0 || outdated > 0;
+  return rollout.canarying || canaries.own.length > 0 || hasOutdated;
+}
+
+/** Whether a release begins while a copy of an earlier version has no node. That copy needs a canary like any other. */
+function lacksOldCopy(
+  job: Job,
+  replaced: ReadonlySet<Allocation>,
+  { lost, displaced }: ClassifiedAllocations,
+  rollout: Rollout,
+): boolean {
+  if (rollout.canaries === 0 || rollout.deploymentID !== undefined || rollout.hasFailed) return false;
+  return [...lost, ...displaced].some((one) => replaced.has(one) && needsReplacement(one.Job, job, one.TaskGroup));
+}
+
+/** The allocation's version, unless its deployment has found it unhealthy and a version before it is approved. */
+function withoutRejected({ Job: own, DeploymentStatus }: Allocation, approved: Job | undefined): Job {
+  return approved && approved.Version < own.Version && DeploymentStatus?.Healthy === false ? approved : own;
 }
 
 /** Decides which allocations keep their slot and which are replaced, up to the group's count and by name index. */
@@ -253,7 +270,7 @@ function* keepAndReplace(
   const isReplaced = (alloc: Allocation): boolean =>
     Boolean(alloc.NextAllocation) && (newest.get(alloc.Name) ?? 0) >= alloc.CreateIndex;
   const awaited = disconnected.filter((alloc) => lists.awaited.has(alloc) && !isReplaced(alloc));
-  const { kept, excess } = splitByCount(job, [...present, ...awaited], group.Count);
+  const { kept, excess } = splitByCount(job, [...present, ...awaited], group.Count, stopsFirst(job, group));
   yield;
   const vacant = unavailable.filter((alloc) => !isReplaced(alloc) && !lists.awaited.has(alloc));
   const replaced = new Set(byName(vacant, job).slice(0, Math.max(group.Count - kept.length, 0)));
@@ -305,20 +322,22 @@ interface Replacements {
   readonly replaced: ReadonlySet<Allocation>;
   readonly moved: readonly Allocation[];
   readonly names: NameIndexes;
-  /** Whether a replacement uses its predecessor's version, because the newest is unpromoted, waits or has failed. */
-  readonly keepsVersion: (previous: Allocation) => boolean;
+  /** The earlier version that a replacement gets while the newest is unpromoted, waits, is paused or has failed. */
+  readonly versionOf: (previous: Allocation) => Job | undefined;
 }
 
 function replace(
   job: Job,
   group: TaskGroup,
-  { lists, replaced, moved, names, keepsVersion }: Replacements,
+  { lists, replaced, moved, names, versionOf }: Replacements,
   changes: GroupChanges,
 ): void {
   const lost = new Set([...lists.lost, ...lists.displaced]);
   const rescheduled = new Set(lists.rescheduled);
-  const version = (previous: Allocation): { job?: Job } =>
-    !isOfVersion(previous, job) && keepsVersion(previous) ? { job: previous.Job } : {};
+  const version = (previous: Allocation): { job?: Job } => {
+    const earlier = versionOf(previous);
+    return earlier ? { job: earlier } : {};
+  };
   for (const previous of replaced) {
     // A replacement takes its predecessor's name, unless that is taken.
     const name = names.take(nameIndex(previous)) ? previous.Name : allocationName(job, group.Name, names.next());

@@ -10,7 +10,9 @@ import {
 } from "@steppe/structs";
 import { usesDeployments } from "./deployments.js";
 import { type EvaluationRun, isChoice } from "../evaluation-run.js";
-import { type GroupChanges, type Placement, StopReason } from "./reconciler.js";
+import type { GroupChanges, Placement } from "./reconciler.js";
+import { StopReason } from "./stop-reasons.js";
+import { lastStarted } from "./predecessors.js";
 import { nextTracker, penalizedNodes } from "./reschedule.js";
 
 const PLACEMENTS_PER_SLICE = 8;
@@ -154,12 +156,12 @@ function trackerOf(placement: Placement, group: TaskGroup, nowMs: number) {
  */
 function waitsForSilentNode(run: EvaluationRun, group: TaskGroup, { previous, cause }: Placement): boolean {
   if (!previous || cause === "migrate" || !keepsDisk(group)) return false;
-  return isSilentNode(run.view.get("nodes", previous.NodeID));
+  return isSilentNode(run.view.get("nodes", lastStarted(run.view, previous).NodeID));
 }
 
-/** With a sticky or migrating ephemeral disk, prefer the previous node. */
+/** With a sticky or migrating ephemeral disk, prefer the node that has the disk. */
 function preferredNode(run: EvaluationRun, group: TaskGroup, { previous }: Placement) {
   if (!previous || !keepsDisk(group)) return undefined;
-  const node = run.view.get("nodes", previous.NodeID);
+  const node = run.view.get("nodes", lastStarted(run.view, previous).NodeID);
   return node?.Status === NodeStatus.ready ? node : undefined;
 }

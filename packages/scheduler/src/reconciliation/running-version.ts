@@ -1,16 +1,27 @@
-import { jobKey, type ReadView } from "@steppe/state";
+import { approvedVersion, type ReadView } from "@steppe/state";
 import { type Allocation, type Job, JobType } from "@steppe/structs";
 
 import { isCanary } from "./canaries.js";
 import { needsStop } from "./classification.js";
-import { StopReason } from "./reconciler.js";
+import { wasStoppedSince } from "./job-versions.js";
+import { StopReason } from "./stop-reasons.js";
 
 /**
  * The earlier version that a group of a service or system job is intended to run until the job's version takes over.
  * `allocs` are the group's. Undefined if the group starts afresh: it is new, was stopped, or was scaled to 0.
  */
-export function runningVersion(view: ReadView, job: Job, allocs: readonly Allocation[]): Job | undefined {
+export function runningVersion(
+  view: ReadView,
+  job: Job,
+  groupName: string,
+  allocs: readonly Allocation[],
+): Job | undefined {
   if (job.Type !== JobType.service && job.Type !== JobType.system) return undefined;
+  return approvedVersion(view, job, groupName) ?? versionOfCopies(view, job, allocs);
+}
+
+/** For a group without a record: no version has passed its deployment yet, or an older release has stored the job. */
+function versionOfCopies(view: ReadView, job: Job, allocs: readonly Allocation[]): Job | undefined {
   const earlier = allocs
     .filter((alloc) => alloc.Job.CreateIndex === job.CreateIndex && alloc.Job.Version < job.Version && !isCanary(alloc))
     .sort((a, b) => a.Job.Version - b.Job.Version);
@@ -21,10 +32,5 @@ export function runningVersion(view: ReadView, job: Job, allocs: readonly Alloca
   const vacant = earlier.findLast(
     (alloc) => !alloc.NextAllocation && alloc.DesiredDescription !== StopReason.notNeeded,
   );
-  if (!vacant) return undefined;
-  const wasStopped = earlierVersions(view, job).some(({ Stop, Version }) => Stop && Version >= vacant.Job.Version);
-  return wasStopped ? undefined : vacant.Job;
+  return vacant && !wasStoppedSince(view, job)(vacant.Job) ? vacant.Job : undefined;
 }
-
-export const earlierVersions = (view: ReadView, { Namespace, ID }: Job): Job[] =>
-  view.withPrefix("jobVersions", `${jobKey(Namespace, ID)}\0`);

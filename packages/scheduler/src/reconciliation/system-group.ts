@@ -16,7 +16,7 @@ import { inPoolAndDatacenters, poolsClosedTo } from "../nodes/node-set.js";
 import { applyDisconnects } from "./allocation-changes.js";
 import { type ClassifiedAllocations, isOfVersion, needsStop } from "./classification.js";
 import { FollowUps } from "./follow-ups.js";
-import { StopReason } from "./reconciler.js";
+import { StopReason } from "./stop-reasons.js";
 import { needsReplacement } from "./task-changes.js";
 
 /** The allocations of a system or sysbatch group that are not stopped at once, by what they need. */

@@ -1,4 +1,4 @@
-import { JOB_HISTORY_LOG_VERSION } from "@steppe/structs";
+import { APPROVED_VERSIONS_LOG_VERSION, JOB_HISTORY_LOG_VERSION } from "@steppe/structs";
 import { errors } from "../errors.js";
 import type { StagedSnapshot } from "../persistence/replacement.js";
 import type { ReadView } from "../schema/read-view.js";
@@ -28,10 +28,13 @@ export interface RestoreStageRowsPayload extends PartPayload {
 export const restoreStageRows = command<RestoreStageRowsPayload, { index: number }>({
   since: 4,
   bulk: true,
-  needs: ({ table }) =>
-    JOB_HISTORY_TABLES.includes(table)
+  needs: ({ table }) => {
+    if (table === "approvedVersions")
+      return { name: "a snapshot with the approved versions of jobs", since: APPROVED_VERSIONS_LOG_VERSION };
+    return JOB_HISTORY_TABLES.includes(table)
       ? { name: "a snapshot with the history of jobs", since: JOB_HISTORY_LOG_VERSION }
-      : undefined,
+      : undefined;
+  },
   apply: (txn, { restoreID, number, table, rows }) =>
     putPart(txn, { RestoreID: restoreID, Number: number, Table: table, Rows: rows }),
 });

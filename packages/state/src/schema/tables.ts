@@ -2,6 +2,7 @@ import {
   type AclPolicy,
   type AclRole,
   type AclToken,
+  type ApprovedVersions,
   type AuthMethod,
   type BindingRule,
   type CertificateOrder,
@@ -296,8 +297,14 @@ export const tables = {
     },
     JOB_HISTORY,
   ),
-  /** These three are deleted with their job or version. */
+  /** These four are deleted with their job or version. */
   runMarks: table("runMarks", (row: RunMark) => jobKey(row.Namespace, row.JobID), {}, JOB_HISTORY),
+  approvedVersions: table(
+    "approvedVersions",
+    (row: ApprovedVersions) => jobKey(row.Namespace, row.JobID),
+    {},
+    JOB_HISTORY,
+  ),
   collectedEvents: table(
     "collectedEvents",
     (row: CollectedEvents) => jobKey(row.Namespace, row.JobID),

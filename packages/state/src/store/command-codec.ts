@@ -13,6 +13,8 @@ const decoder = new TextDecoder();
 const BLOCK_BYTES = 256 * 1024;
 let block = new Uint8Array(BLOCK_BYTES);
 let usedBytes = 0;
+/** Every server of a later log version reads an entry's version, so later corrections need no flag. */
+const LAST_VERSION_WITH_FLAGS = 6;
 
 /**
  * An entry's data: one byte of format version, two of the command's id (big-endian), then the payload's JSON text in
@@ -28,7 +30,8 @@ export function encodeCommand<N extends CommandName>(
   const { id, encode, fieldsSince = {}, corrections } = commandByName(name);
   const fields: Record<string, unknown> = { ...((encode ? encode(payload) : payload) as object), logVersion };
   for (const [field, since] of Object.entries<number>(fieldsSince)) if (since > logVersion) fields[field] = undefined;
-  for (const [flag, since] of corrections) fields[flag] = since <= logVersion ? true : undefined;
+  for (const [flag, since] of corrections)
+    fields[flag] = since <= Math.min(logVersion, LAST_VERSION_WITH_FLAGS) ? true : undefined;
   const text = JSON.stringify(fields);
   // A UTF-16 unit takes at most three bytes in UTF-8.
   const bytesMax = HEADER_BYTES + text.length * 3;

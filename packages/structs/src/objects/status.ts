@@ -158,6 +158,15 @@ export const needsEvaluation = (job: Pick<Job, "Periodic" | "ParameterizedJob" |
 export const wasInterrupted = (alloc: Pick<Allocation, "DesiredStatus" | "DesiredTransition">): boolean =>
   alloc.DesiredStatus === AllocDesiredStatus.stop && alloc.DesiredTransition?.Migrate === true;
 
+/** Whether the servers know that one of the allocation's tasks has started. */
+export const hasStarted = (alloc: Pick<Allocation, "ClientStatus" | "TaskStates">): boolean =>
+  alloc.ClientStatus === AllocClientStatus.running ||
+  Object.values(alloc.TaskStates ?? {}).some(({ StartedAt }) => Boolean(StartedAt));
+
+/** The IDs of the allocations that this one follows, newest first. It waits for them, and one of them has its disk. */
+export const predecessorsOf = (alloc: Pick<Allocation, "PreviousAllocation" | "EarlierAllocations">): string[] =>
+  alloc.PreviousAllocation ? [alloc.PreviousAllocation, ...(alloc.EarlierAllocations ?? [])] : [];
+
 /** The `ClientDescription` of an allocation that `max_run_duration` has ended. Its status is `complete`. */
 export const RUN_LIMIT_DESCRIPTION = "Allocation exceeded max_run_duration";
 

@@ -167,6 +167,7 @@ export async function scaleJob(invocation: Invocation): Promise<number> {
       reason: `job scaling blocked due to active deployment. Wait for its end, or end it with \`${fail}\``,
     });
   });
+  if (response.Warnings) invocation.note(`Warning: ${response.Warnings}\n`);
   return followEvaluation(invocation, response, { action: "scale" });
 }
 

@@ -1,7 +1,6 @@
 import { errorMessage } from "@steppe/shared";
-import { keepsDisk } from "@steppe/structs";
+import { keepsDisk, predecessorsOf } from "@steppe/structs";
 
-import { exists } from "../../directory/allocation-directory.js";
 import { waitUnlessAborted } from "../../tasks/abortable-wait.js";
 import * as events from "../../tasks/task-events.js";
 import type { AllocationContext, HookProvider } from "../hook.js";
@@ -19,8 +18,8 @@ export function previousAllocationHook(node: PortableContext): HookProvider {
 
 async function ensure(node: PortableContext, context: AllocationContext): Promise<void> {
   if (context.started) return;
-  const previousId = context.allocation.PreviousAllocation ?? "";
-  for (const id of [...(context.allocation.PreemptedAllocations ?? []), previousId])
+  const predecessors = predecessorsOf(context.allocation);
+  for (const id of [...(context.allocation.PreemptedAllocations ?? []), ...predecessors])
     await waitUnlessAborted(context.signal, async () => await context.localAllocation(id)?.done);
   for (;;) {
     const held = findHolder(context.allocation, node.node(), [...context.localAllocations()]);
@@ -28,23 +27,43 @@ async function ensure(node: PortableContext, context: AllocationContext): Promis
     context.emit(events.waitingForResource(held.resource, held.holder.allocation.ID));
     await waitUnlessAborted(context.signal, () => held.holder.done);
   }
+  if (!keepsDisk(context.group)) return;
   // The tasks' directories are built after this step. Another copy of the disk would replace their files.
-  if (previousId === "" || !keepsDisk(context.group) || (await exists(context.directory.logs))) return;
-  const reason = await inheritDisk(node, context, previousId);
-  if (reason === undefined) return;
-  node.logger.warn("cannot take over a disk", { allocation: context.allocation.ID, previous: previousId, reason });
-  const text = `Starting with an empty disk: cannot migrate the disk of allocation ${previousId}: ${reason}`;
-  context.emit(events.diskMigration(text));
+  if (await context.directory.isBuilt()) return;
+  const reason = await inheritDisk(node, context, predecessors);
+  // The first copies of a new job have no disk to miss.
+  const isFirst = predecessors.length === 0 && context.allocation.Job.Version === 0;
+  if (reason === undefined || isFirst || context.signal.aborted) return;
+  node.logger.warn("cannot take over a disk", { allocation: context.allocation.ID, reason });
+  context.emit(events.diskMigration(`Starting with an empty disk: ${reason}`));
 }
 
-/** Resolves with the reason if the allocation cannot get the previous disk. */
-async function inheritDisk(node: PortableContext, context: AllocationContext, id: string): Promise<string | undefined> {
+/** Takes the disk of the newest predecessor that has it. Resolves with the reason if the allocation gets none. */
+async function inheritDisk(
+  node: PortableContext,
+  context: AllocationContext,
+  predecessors: readonly string[],
+): Promise<string | undefined> {
+  let reason = "the allocation replaces no other";
+  for (const id of predecessors) {
+    const failure = await takeDisk(node, context, id);
+    if (failure === undefined || context.signal.aborted) return undefined;
+    reason = `cannot migrate the disk of allocation ${id}: ${failure}`;
+  }
+  return reason;
+}
+
+/** Resolves with the reason if the allocation cannot get the disk from this predecessor. */
+async function takeDisk(node: PortableContext, context: AllocationContext, id: string): Promise<string | undefined> {
   const previous = context.localAllocation(id);
   const { allocation, group, directory, signal } = context;
   const tasks = [...context.tasks.keys()];
-  if (previous) return await directory.adopt(previous.directory, tasks).then(() => undefined, errorMessage);
-  if (!group.EphemeralDisk.Migrate || signal.aborted) return undefined;
+  if (previous && (await previous.directory.hasDisk(tasks)))
+    return await directory.adopt(previous.directory, tasks).then(() => undefined, errorMessage);
+  // An earlier call may have moved the disk already.
+  if (previous) return (await directory.hasDisk(tasks)) ? undefined : "it has no disk";
+  if (!group.EphemeralDisk.Migrate) return "it is not on this node, and the ephemeral_disk does not set migrate";
   context.emit(events.diskMigration(`Waiting for the disk of allocation ${id}`));
   const { failed } = await migrateDisk({ ...node, previous: id, nodeId: allocation.NodeID, directory, tasks, signal });
-  return context.signal.aborted ? undefined : failed;
+  return failed;
 }

@@ -1,4 +1,4 @@
-import { findGroup, keepsDisk, NodeStatus } from "@steppe/structs";
+import { findGroup, isUnreachableNode, keepsDisk, predecessorsOf } from "@steppe/structs";
 
 import type { Handlers } from "../nomad-context.js";
 import { makeRequest } from "@steppe/pipeline";
@@ -18,15 +18,14 @@ export const previousDiskHandlers = {
     const node = authenticatedNode(context.state, request);
     const id = parseID("alloc", request.params.alloc);
     const allocs = context.state.byIndex("allocations", "byNode", node.ID);
-    const replacement = allocs.find((alloc) => alloc.PreviousAllocation === id);
+    const replacement = allocs.find((alloc) => predecessorsOf(alloc).includes(id));
     const group = replacement && findGroup(replacement.Job, replacement.TaskGroup);
     if (!group || !keepsDisk(group)) throw errors.permissionDenied();
     const previous = context.state.get("allocations", id);
     if (!previous) throw errors.unknownAllocation({ id });
     const owner = context.state.get("nodes", previous.NodeID);
     if (!owner) throw errors.unknownNode({ id: previous.NodeID });
-    if (owner.Status === NodeStatus.down || owner.Status === NodeStatus.disconnected)
-      throw errors.diskLost({ name: owner.Name, status: owner.Status });
+    if (isUnreachableNode(owner)) throw errors.diskLost({ name: owner.Name, status: owner.Status });
     // A host of the Controller API has no node agent that could send the data.
     if (owner.HTTPAddr === "") throw errors.nodeWithoutAgent({ name: owner.Name });
     const { signal } = request.source;

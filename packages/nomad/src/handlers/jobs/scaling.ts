@@ -82,7 +82,10 @@ export const scalingHandlers = {
       EvalID: evaluation?.ID ?? "",
       EvalCreateIndex: evaluation ? index : 0,
       JobModifyIndex: result.jobModifyIndex,
-      Warnings: "",
+      Warnings:
+        result.earlierVersion === undefined
+          ? ""
+          : `The deployment of version ${job.Version} has failed, so the job returns to version ${result.earlierVersion} with the new count. To try the failed version again, run its job file.`,
       ...readMeta(index),
     };
     return { data, index };

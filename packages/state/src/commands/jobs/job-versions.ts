@@ -6,14 +6,15 @@ import { command } from "../command.js";
 /** How many superseded versions of a job are kept, not counting tagged ones. */
 const SUPERSEDED_VERSIONS = 6;
 
-/** Stores a superseded version, and deletes the oldest ones if there are too many. */
-export function supersedeVersion(txn: Txn, job: Job, keepStable: boolean): void {
+/** Stores a superseded version, and deletes the oldest ones if there are too many. The `approved` ones stay. */
+export function supersedeVersion(txn: Txn, job: Job, keepStable: boolean, approved: readonly number[]): void {
   txn.put("jobVersions", job);
   const versions = txn.list("jobVersions", { prefix: `${jobKey(job.Namespace, job.ID)}\0` });
   const stable = keepStable ? versions.findLast((version) => version.Stable) : undefined;
   const untagged = versions.filter((version) => !version.VersionTag);
   const excess = Math.max(0, untagged.length - SUPERSEDED_VERSIONS);
-  for (const version of untagged.filter((each) => each !== stable).slice(0, excess)) deleteVersion(txn, version);
+  const unneeded = untagged.filter((each) => each !== stable && !approved.includes(each.Version));
+  for (const version of unneeded.slice(0, excess)) deleteVersion(txn, version);
 }
 
 function deleteVersion(txn: Txn, version: Job): void {

@@ -12,7 +12,9 @@ import {
 } from "@steppe/structs";
 import { errors } from "../../errors.js";
 import { domainConflict } from "../../rules/https.js";
+import { recordApprovedVersions } from "../../rules/jobs/approved-versions.js";
 import { forgetChildRun, forgetRuns } from "../../rules/jobs/job-history.js";
+import { runningSpecification } from "../../rules/jobs/rejected-versions.js";
 import { changedSince, type LeaderDecision } from "../../rules/retention.js";
 import { deleteVolumeClaims } from "../../rules/volumes/volume-claims.js";
 import { type Evaluation, type Job, jobKey, type JobSubmission, versionKey } from "../../schema/rows.js";
@@ -87,10 +89,11 @@ function putNextVersion(txn: Txn, job: Job, submission: JobSubmission | null | u
   job.JobModifyIndex = txn.index;
   job.Stable = false;
   job.VersionTag = null;
-  // Only an imported job has a description, which says why it is stopped.
+  // Only a stopped job has a description.
   if (!job.Stop) job.StatusDescription = "";
   if (existing) {
-    supersedeVersion(txn, existing, keepStable);
+    const approved = txn.uses("keepApproved") ? recordApprovedVersions(txn, existing, job) : [];
+    supersedeVersion(txn, existing, keepStable, approved);
     job.Version = existing.Version + 1;
     job.Status = existing.Status;
   } else {
@@ -154,9 +157,11 @@ export const jobDeregister = command<JobDeregisterPayload, JobWriteResult>({
     if (purge) deleteJob(txn, existing, "purge");
     else if (txn.uses("asVersion")) {
       // The source is carried over, because `job start` reads it from the current version.
-      const submission = txn.get("jobSubmissions", versionKey(namespace, jobID, existing.Version));
-      const stopped = putNextVersion(txn, stoppedJob(existing, txn.index, submitTimeNs), submission, true);
-      putSubmitter(txn, stopped, submitter);
+      const { job, submission, earlierVersion } = runningSpecification(txn, existing);
+      const stopped = stoppedJob(job, txn.index, submitTimeNs);
+      if (earlierVersion !== undefined)
+        stopped.StatusDescription = `version ${existing.Version} did not pass its deployment, so a start runs version ${earlierVersion}`;
+      putSubmitter(txn, putNextVersion(txn, stopped, submission, true), submitter);
     } else syncScalingPolicies(txn, existing, txn.put("jobs", stoppedJob(existing, txn.index, submitTimeNs)));
     if (evaluation) {
       evaluation.JobModifyIndex = txn.index;
@@ -175,6 +180,15 @@ function stoppedJob(job: Job, index: number, submitTimeNs: number): Job {
   return { ...job, TaskGroups: groups, Stop: true, SubmitTime: submitTimeNs, JobModifyIndex: index };
 }
 
+const TABLES_BY_JOB = [
+  "scalingEvents",
+  "periodicLaunches",
+  "runMarks",
+  "collectedEvents",
+  "approvedVersions",
+  "jobs",
+] as const;
+
 /** Deletes a job and its dependent rows. Its allocations and evaluations remain until they are garbage-collected. */
 export function deleteJob(txn: Txn, job: Job, cause: "purge" | "collection"): void {
   deleteVolumeClaims(txn, job, cause);
@@ -187,8 +201,7 @@ export function deleteJob(txn: Txn, job: Job, cause: "purge" | "collection"): vo
   }
   syncScalingPolicies(txn, job, undefined);
   const key = jobKey(job.Namespace, job.ID);
-  for (const table of ["scalingEvents", "periodicLaunches", "runMarks", "collectedEvents", "jobs"] as const)
-    txn.delete(table, key);
+  for (const table of TABLES_BY_JOB) txn.delete(table, key);
 }
 
 export interface JobsGarbageCollectPayload extends LeaderDecision {

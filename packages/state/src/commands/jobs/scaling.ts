@@ -1,6 +1,7 @@
 import { deploymentActive, findGroup, JOB_HISTORY_LOG_VERSION, type ScalingEvent } from "@steppe/structs";
 import { errors } from "../../errors.js";
-import { type Evaluation, type Job, jobKey, versionKey } from "../../schema/rows.js";
+import { runningSpecification } from "../../rules/jobs/rejected-versions.js";
+import { type Evaluation, type Job, jobKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
 import { putEvaluations } from "../evaluations.js";
@@ -25,6 +26,8 @@ export interface JobScalePayload extends Submitted {
 export interface JobScaleResult {
   index: number;
   jobModifyIndex: number;
+  /** The version that was scaled, if it was not the current one, because that has failed its deployment. */
+  earlierVersion?: number;
 }
 
 /** Changes the count of one group, which creates a new job version, and records a scaling event. */
@@ -38,13 +41,14 @@ export const jobScale = command<JobScalePayload, JobScaleResult>({
     if (!job || !group) throw errors.jobNotFound();
     checkEnforceIndex(job, enforceIndex);
     let written = job;
+    let earlierVersion: number | undefined;
     if (count !== null) {
       if (txn.byIndex("deployments", "byJob", key).some(deploymentActive)) throw errors.scalingBlocked();
-      const TaskGroups = job.TaskGroups.map((other) => (other === group ? { ...group, Count: count } : other));
+      const running = runningSpecification(txn, job);
+      const TaskGroups = running.job.TaskGroups.map((one) => (one.Name === name ? { ...one, Count: count } : one));
       // Carry the submitted source text over to the new version: only a count differs.
-      const submission = txn.get("jobSubmissions", versionKey(namespace, jobID, job.Version));
-      const scaled = { ...copyJob(job), TaskGroups, SubmitTime: submitTimeNs };
-      written = upsertJob(txn, scaled, submission);
+      written = upsertJob(txn, { ...running.job, TaskGroups, SubmitTime: submitTimeNs }, running.submission);
+      earlierVersion = running.earlierVersion;
       putSubmitter(txn, written, payload.submitter);
     }
     putEvent(txn, job, name, { ...event, PreviousCount: group.Count, CreateIndex: txn.index });
@@ -52,12 +56,13 @@ export const jobScale = command<JobScalePayload, JobScaleResult>({
       evaluation.JobModifyIndex = written.JobModifyIndex;
       putEvaluations(txn, [evaluation]);
     }
-    return { index: txn.index, jobModifyIndex: written.JobModifyIndex };
+    return {
+      index: txn.index,
+      jobModifyIndex: written.JobModifyIndex,
+      ...(earlierVersion !== undefined && { earlierVersion }),
+    };
   },
 });
-
-/** A shallow copy, because the stored row is frozen. */
-const copyJob = (job: Job): Job => ({ ...job });
 
 function putEvent(txn: Txn, { Namespace, ID }: Job, group: string, event: ScalingEvent): void {
   const row = txn.get("scalingEvents", jobKey(Namespace, ID));

@@ -96,6 +96,8 @@ export const AllocationSchema = struct("Allocation", {
   TaskStates: omit(map(TaskStateSchema)),
   AllocStates: omit(list(AllocStateSchema)),
   PreviousAllocation: omit(str()),
+  /** If `PreviousAllocation` had not started: its predecessors, newest first, back to the last one that had. */
+  EarlierAllocations: extension(list(str())),
   NextAllocation: omit(str()),
   DeploymentID: omit(str()),
   DeploymentStatus: omit(ptr(AllocDeploymentStatusSchema)),

@@ -1,0 +1,70 @@
+import type { ReadView } from "@steppe/state";
+import {
+  AllocClientStatus,
+  AllocDesiredStatus,
+  type Allocation,
+  findGroup,
+  type Job,
+  JobType,
+  nameIndex,
+  serverTerminal,
+  type TaskGroup,
+  wasInterrupted,
+} from "@steppe/structs";
+
+import { wasStoppedSince } from "./job-versions.js";
+import { StopReason } from "./stop-reasons.js";
+
+/**
+ * The last allocation of each copy that was drained, lost or preempted, and still has no replacement. Such a row is the
+ * record of its copy: the replacement takes its name, disk, version and reschedule attempts from it, however late that
+ * is placed. So the garbage collector keeps it. `allocs` are all allocations of the group.
+ */
+export function displacedCopies(
+  view: ReadView,
+  job: Job,
+  group: TaskGroup,
+  allocs: readonly Allocation[],
+): Allocation[] {
+  const candidates = allocs.filter((alloc) => isDisplaced(alloc) && belongsTo(alloc, job) && hasSlot(alloc, group));
+  if (candidates.length === 0) return candidates;
+  const copyOf = (alloc: Allocation): string => (runsOnEveryNode(job) ? alloc.NodeID : alloc.Name);
+  const newest = new Map(candidates.map((alloc) => [copyOf(alloc), alloc]));
+  for (const alloc of allocs) {
+    const known = newest.get(copyOf(alloc));
+    if (known && alloc.CreateIndex > known.CreateIndex && !isServiceCanary(alloc)) newest.set(copyOf(alloc), alloc);
+  }
+  const stoppedSince = wasStoppedSince(view, job);
+  return candidates.filter((alloc) => newest.get(copyOf(alloc)) === alloc && !stoppedSince(alloc.Job));
+}
+
+/**
+ * Whether the group's count still includes the copy. An index beyond the count of the allocation's own version belongs
+ * to a copy that was kept when the count fell.
+ */
+export function hasSlot(alloc: Allocation, group: TaskGroup): boolean {
+  const index = Math.max(nameIndex(alloc), 0);
+  const ownCount = findGroup(alloc.Job, group.Name)?.Count ?? 0;
+  return index < group.Count || (index >= ownCount && group.Count >= ownCount);
+}
+
+function isDisplaced(alloc: Allocation): boolean {
+  if (!serverTerminal(alloc) || alloc.NextAllocation) return false;
+  if (alloc.DesiredDescription === StopReason.notNeeded || alloc.DesiredDescription === StopReason.reconnected)
+    return false;
+  const wasPreempted = alloc.DesiredStatus === AllocDesiredStatus.evict;
+  const wasLost = alloc.ClientStatus === AllocClientStatus.lost;
+  return (wasInterrupted(alloc) || wasLost || wasPreempted) && !isServiceCanary(alloc);
+}
+
+/** A new version of batch work begins afresh. */
+function belongsTo({ Job: own }: Allocation, job: Job): boolean {
+  const isBatch = job.Type === JobType.batch || job.Type === JobType.sysbatch;
+  return own.CreateIndex === job.CreateIndex && (!isBatch || own.Version === job.Version);
+}
+
+const runsOnEveryNode = ({ Type }: Job): boolean => Type === JobType.system || Type === JobType.sysbatch;
+
+/** The canary of a service runs beside the copy whose name it has. That of a system job is the copy of its node. */
+const isServiceCanary = (alloc: Allocation): boolean =>
+  !runsOnEveryNode(alloc.Job) && alloc.DeploymentStatus?.Canary === true;

@@ -1,0 +1,318 @@
+// What outlasts a gap between two allocations of a copy: its predecessor, and its group's approved version.
+import { describe, expect, test } from "@jest/globals";
+import { jobKey } from "@steppe/state";
+import { type Allocation, type Deployment, type Job, predecessorsOf } from "@steppe/structs";
+import { type JobOptions, makeJob, TestState } from "./fixtures.js";
+
+const STICKY = { EphemeralDisk: { Sticky: true, SizeMB: 10 }, Update: { MaxParallel: 0 } };
+
+class Cluster extends TestState {
+  readonly nodeIDs: string[];
+  readonly job: Job;
+
+  /** Runs the release `a` until it is stable. */
+  constructor(
+    readonly options: JobOptions,
+    nodes: number,
+  ) {
+    super();
+    this.nodeIDs = Array.from({ length: nodes }, () => this.addNode().ID);
+    this.job = this.release("a");
+    this.becomeHealthy();
+  }
+
+  release(name: string, options: JobOptions = this.options): Job {
+    const job = makeJob({ ...options, task: { ...options.task, Env: { RELEASE: name } } });
+    this.settle(this.register(job));
+    return job;
+  }
+
+  evaluateJob(): void {
+    this.settle(this.evaluation(this.job, "node-update"));
+  }
+
+  becomeHealthy(): void {
+    for (const alloc of this.live()) this.report(alloc, "running", true);
+    this.evaluateJob();
+  }
+
+  live(): Allocation[] {
+    return this.liveAllocs(this.job).sort((a, b) => a.Name.localeCompare(b.Name) || a.CreateIndex - b.CreateIndex);
+  }
+
+  /** The releases that run or are to run, in alphabetical order. */
+  releases(): string {
+    return this.live()
+      .map(({ Job, TaskGroup }) => Job.TaskGroups.find(({ Name }) => Name === TaskGroup).Tasks[0].Env.RELEASE)
+      .sort()
+      .join("");
+  }
+
+  setNodes(status: string, nodeIDs = this.nodeIDs): void {
+    for (const nodeID of nodeIDs)
+      this.apply("nodeStatusUpdate", { nodeID, status, nowMs: this.nowMs, evaluations: [] });
+    this.evaluateJob();
+  }
+
+  deployment(): Deployment {
+    return [...this.store.scanIndex("deployments", "byCreate")].at(-1);
+  }
+
+  setDeployment(Status: string): void {
+    const update = { DeploymentID: this.deployment().ID, Status, StatusDescription: "" };
+    this.apply("deploymentStatusUpdate", { update });
+    this.evaluateJob();
+  }
+
+  scale(count: number, group = "g") {
+    const event = { Time: 0, Count: count, Message: "", Error: false, Meta: null, EvalID: null };
+    const target = { namespace: "default", jobID: "web", group };
+    const result = this.apply("jobScale", { ...target, count, event, evaluation: null, submitTimeNs: 0 });
+    this.evaluateJob();
+    return result;
+  }
+
+  stopAndStart(): Job {
+    this.apply("jobDeregister", {
+      namespace: "default",
+      jobID: "web",
+      purge: false,
+      evaluation: null,
+      submitTimeNs: 0,
+    });
+    this.evaluateJob();
+    const stopped = this.store.get("jobs", jobKey("default", "web"));
+    this.settle(this.register({ ...stopped, Stop: false }));
+    return stopped;
+  }
+
+  forgetEndedAllocations(): void {
+    const live = new Set(this.live().map(({ ID }) => ID));
+    const allocIDs = this.allocs(this.job).flatMap(({ ID }) => (live.has(ID) ? [] : ID));
+    this.apply("evalDelete", { evalIDs: [], allocIDs });
+  }
+}
+
+describe("a replacement", () => {
+  test("names all its predecessors back to the last that started, and no earlier one", () => {
+    const cluster = new Cluster({ group: STICKY }, 1);
+    const chain = ["b", "c", "d"].reduce(
+      (ids, name) => {
+        cluster.release(name);
+        return [cluster.live()[0].ID, ...ids];
+      },
+      [cluster.live()[0].ID],
+    );
+    expect(predecessorsOf(cluster.live()[0])).toEqual(chain.slice(1));
+    cluster.becomeHealthy();
+    cluster.release("e");
+    expect(predecessorsOf(cluster.live()[0])).toEqual([chain[0]]);
+  });
+
+  test("names a limited number of predecessors, and always the one that started", () => {
+    const cluster = new Cluster({ group: STICKY }, 1);
+    const [started] = cluster.live();
+    for (let i = 0; i < 30; i++) cluster.release(`r${i}`);
+    const predecessors = predecessorsOf(cluster.live()[0]);
+    expect([predecessors.length, predecessors.at(-1)]).toEqual([9, started.ID]);
+  });
+
+  test("returns to the node that has the disk, and not to that of a predecessor that never started", () => {
+    const cluster = new Cluster({ group: STICKY }, 8);
+    const [first] = cluster.live();
+    const TaskStates = { t: { State: "running", StartedAt: "2027-01-15T08:00:00Z" } };
+    cluster.apply("allocClientUpdate", { allocs: [{ ID: first.ID, TaskStates }], evaluations: [], nowNs: 1 });
+    cluster.setNodes("down", [first.NodeID]);
+    cluster.setNodes("ready", [first.NodeID]);
+    expect(cluster.live()[0].NodeID).not.toBe(first.NodeID);
+    cluster.release("b");
+    expect(cluster.live()[0].NodeID).toBe(first.NodeID);
+  });
+
+  test.each(["service", "batch", "system"])(
+    "of a %s job follows a copy that was lost while no node had room",
+    (type) => {
+      const cluster = new Cluster({ type, group: { EphemeralDisk: STICKY.EphemeralDisk } }, 1);
+      const [first] = cluster.live();
+      cluster.setNodes("down");
+      expect(cluster.live()).toEqual([]);
+      cluster.setNodes("ready");
+      expect(cluster.live()).toMatchObject([{ PreviousAllocation: first.ID, Name: first.Name }]);
+    },
+  );
+
+  test("follows a copy that was preempted, and keeps its reschedule attempts", () => {
+    const cluster = new Cluster({ group: STICKY }, 1);
+    const [{ ID }] = cluster.live();
+    const RescheduleTracker = { Events: [{ RescheduleTime: 1, PrevAllocID: "a", PrevNodeID: "n", Delay: 5 }] };
+    const allocsUpdated = [{ ID, DesiredStatus: "evict", RescheduleTracker }];
+    const plan = { evalID: "", snapshotIndex: 0, deployment: null, deploymentUpdates: [], evaluations: [] };
+    cluster.apply("planApply", { plans: [{ ...plan, allocsPlaced: [], allocsUpdated }] });
+    cluster.evaluateJob();
+    expect(cluster.live()).toMatchObject([{ PreviousAllocation: ID, RescheduleTracker }]);
+  });
+
+  test("follows no copy from before a stop of the job, or that a lower count has removed", () => {
+    const cluster = new Cluster({ count: 3, group: STICKY }, 1);
+    const [first] = cluster.live();
+    cluster.setNodes("down");
+    cluster.scale(1);
+    cluster.setNodes("ready");
+    expect(cluster.live()).toMatchObject([{ PreviousAllocation: first.ID }]);
+    cluster.scale(2);
+    expect(cluster.live().map(({ Name }) => Name)).toEqual(["web.g[0]", "web.g[1]"]);
+    cluster.setNodes("down");
+    cluster.stopAndStart();
+    cluster.setNodes("ready");
+    expect(cluster.live().map(predecessorsOf)).toEqual([[], []]);
+  });
+});
+
+describe("a version that awaits its promotion", () => {
+  const system = { type: "system", group: { Update: { MaxParallel: 3, Canary: 30 } } };
+
+  test("of a system job stays on its canaries after all nodes were away", () => {
+    const cluster = new Cluster(system, 3);
+    cluster.release("b");
+    cluster.becomeHealthy();
+    cluster.setNodes("down");
+    cluster.forgetEndedAllocations();
+    cluster.evaluateJob();
+    cluster.setNodes("ready");
+    cluster.becomeHealthy();
+    expect([cluster.releases(), cluster.deployment().Status]).toEqual(["aab", "running"]);
+  });
+
+  test("of a system job does not reach the nodes that return with no old copy left", () => {
+    const cluster = new Cluster(system, 3);
+    cluster.release("b");
+    const away = cluster.live().flatMap(({ DeploymentStatus, NodeID }) => (DeploymentStatus?.Canary ? [] : NodeID));
+    cluster.setNodes("down", away);
+    cluster.forgetEndedAllocations();
+    cluster.setNodes("ready", away);
+    expect(cluster.releases()).toBe("aab");
+  });
+
+  test.each([
+    ["system", system, "aab"],
+    ["service", { count: 2, group: { Update: { MaxParallel: 1, Canary: 1 } } }, "aab"],
+  ])("of a %s job gets its canaries if it is submitted while all copies are lost", (_, options, expected) => {
+    const cluster = new Cluster(options, 3);
+    cluster.setNodes("down");
+    cluster.release("b");
+    cluster.setNodes("ready");
+    expect(cluster.releases()).toBe(expected);
+  });
+
+  test("finds the approved version after more releases than the history keeps", () => {
+    const cluster = new Cluster(system, 3);
+    cluster.apply("jobStability", { namespace: "default", jobID: "web", version: 0, stable: false });
+    cluster.setNodes("down");
+    cluster.forgetEndedAllocations();
+    for (const name of "bcdefghijk") cluster.release(name);
+    cluster.setNodes("ready");
+    expect(cluster.releases()).toBe("aak");
+  });
+});
+
+describe("a version whose deployment has failed", () => {
+  const rolling = { count: 3, group: { Update: { MaxParallel: 1 } } };
+
+  function failedAtFirstCopy(options: JobOptions = rolling): Cluster {
+    const cluster = new Cluster(options, 3);
+    cluster.release("b");
+    const broken = cluster.live().find(({ Job }) => Job.Version === 1);
+    cluster.report(broken, "running", false);
+    cluster.setDeployment("failed");
+    return cluster;
+  }
+
+  test("is what a lower count stops, and is not rolled out further", () => {
+    const cluster = failedAtFirstCopy();
+    const serving = cluster.live()[1];
+    expect(cluster.scale(1)).toMatchObject({ earlierVersion: 0 });
+    cluster.becomeHealthy();
+    expect(cluster.live().map(({ ID }) => ID)).toEqual([serving.ID]);
+    expect([cluster.releases(), cluster.deployment().Status]).toEqual(["a", "successful"]);
+  });
+
+  test("is not what a higher count adds", () => {
+    const cluster = failedAtFirstCopy({ count: 2, group: { Update: { MaxParallel: 1, Canary: 1 } } });
+    cluster.scale(4);
+    expect(cluster.releases()).toBe("aaaa");
+  });
+
+  test("is not what a start after a stop runs, but can be run again on request", () => {
+    const cluster = failedAtFirstCopy();
+    expect(cluster.stopAndStart().StatusDescription).toBe(
+      "version 1 did not pass its deployment, so a start runs version 0",
+    );
+    expect(cluster.releases()).toBe("aaa");
+    cluster.becomeHealthy();
+    cluster.release("b");
+    expect(cluster.releases()).toBe("aab");
+  });
+
+  test("stays after a stop if it has replaced the only copy, whose data the old version may not read", () => {
+    const cluster = failedAtFirstCopy({ ...rolling, count: 1 });
+    cluster.stopAndStart();
+    expect(cluster.releases()).toBe("b");
+  });
+
+  test("stays in a group that has passed its part", () => {
+    const withDatabase = (release: string): JobOptions => {
+      const [group] = makeJob({ ...rolling, count: 2, task: { Env: { RELEASE: release } } }).TaskGroups;
+      return { job: { TaskGroups: [group, { ...group, Name: "db", Count: 1 }] } };
+    };
+    const cluster = new Cluster(withDatabase("a"), 3);
+    cluster.release("b", withDatabase("b"));
+    for (const alloc of cluster.live().filter(({ Job }) => Job.Version === 1))
+      cluster.report(alloc, "running", alloc.TaskGroup === "db");
+    cluster.setDeployment("failed");
+    cluster.stopAndStart();
+    expect(cluster.releases()).toBe("aab");
+  });
+
+  test("of a system job does not reach a node that joins", () => {
+    const cluster = failedAtFirstCopy({ type: "system", group: { Update: { MaxParallel: 1 } } });
+    cluster.addNode();
+    cluster.evaluateJob();
+    expect(cluster.releases()).toBe("aaab");
+  });
+
+  test("does not return in the place of its lost copy while a later version has canaries", () => {
+    const cluster = failedAtFirstCopy();
+    const [broken] = cluster.live();
+    cluster.release("c", { count: 3, group: { Update: { MaxParallel: 1, Canary: 1 } } });
+    cluster.setNodes("down", [broken.NodeID]);
+    expect(cluster.releases()).toBe("aaac");
+  });
+
+  test("is copied by a stop while a server of an older release is a member", () => {
+    const cluster = failedAtFirstCopy();
+    cluster.logVersion = 7;
+    cluster.stopAndStart();
+    expect(cluster.releases()).toBe("bbb");
+  });
+});
+
+test("an old copy that is lost while a deployment is paused returns in its own version", () => {
+  const cluster = new Cluster({ count: 3, group: { Update: { MaxParallel: 1 } } }, 3);
+  cluster.release("b");
+  cluster.setDeployment("paused");
+  cluster.setNodes("down", [cluster.live()[2].NodeID]);
+  expect(cluster.releases()).toBe("aab");
+});
+
+test.each([
+  ["stops first a copy that is down", {}, "web.g[1]"],
+  ["keeps the lowest index of copies with their own disks", STICKY, "web.g[0]"],
+])("a lower count %s", (_, group, kept) => {
+  const cluster = new Cluster({ count: 3, group: { Update: { MaxParallel: 0 }, ...group } }, 3);
+  cluster.report(cluster.live()[0], "running", false);
+  cluster.scale(1);
+  expect(cluster.live().map(({ Name }) => Name)).toEqual([kept]);
+  cluster.setNodes("down");
+  cluster.setNodes("ready");
+  expect(cluster.live()).toMatchObject([{ Name: kept, PreviousAllocation: expect.any(String) }]);
+});

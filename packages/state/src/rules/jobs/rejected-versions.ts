@@ -1,0 +1,84 @@
+import {
+  AllocClientStatus,
+  type Allocation,
+  dependencyCycle,
+  type Deployment,
+  deploymentActive,
+  type DeploymentState,
+  DeploymentStatus,
+  findGroup,
+  type Job,
+  type JobSubmission,
+  terminalStatus,
+  wasInterrupted,
+  withoutRolloutCoordination,
+} from "@steppe/structs";
+import { jobKey, versionKey } from "../../schema/rows.js";
+import type { Txn } from "../../txn.js";
+import { domainConflict } from "../https.js";
+import { approvedVersion, deploymentOf, hasPassed } from "./approved-versions.js";
+
+/** What a stop or a new count is applied to. */
+export interface RunningSpecification {
+  readonly job: Job;
+  /** The job file, unless `job` combines several versions. */
+  readonly submission: JobSubmission | undefined;
+  /** Set if `job` is not the current version: the version whose groups it has instead. */
+  readonly earlierVersion?: number;
+}
+
+/**
+ * A stop or a new count makes a version of the job, which is rolled out like any other. If it copied a version whose
+ * deployment has failed, is paused or awaits a promotion, it would roll that out although nobody has asked for it. So
+ * a group whose old copies still run is taken from their version. A group that has only the new version keeps it,
+ * because its data may no longer suit the old program.
+ */
+export function runningSpecification(txn: Txn, current: Job): RunningSpecification {
+  const submissionOf = ({ Namespace, ID, Version }: Job) =>
+    txn.get("jobSubmissions", versionKey(Namespace, ID, Version));
+  const unchanged = { job: current, submission: submissionOf(current) };
+  const earlier = txn.uses("keepApproved") ? versionsStillRunning(txn, current) : new Map<string, Job>();
+  const newest = [...earlier.values()].sort((a, b) => a.Version - b.Version).at(-1);
+  if (!newest) return unchanged;
+  const TaskGroups = current.TaskGroups.map((group) => findGroup(earlier.get(group.Name), group.Name) ?? group);
+  // The settings of the job as a whole stay those of the current version if one of its groups runs with them.
+  const base = earlier.size === TaskGroups.length ? newest : current;
+  const job = withoutRolloutCoordination({ ...base, TaskGroups, Stop: false });
+  if (domainConflict(txn, job) || dependencyCycle(job, (namespace, id) => txn.get("jobs", jobKey(namespace, id))))
+    return unchanged;
+  const isOneVersion =
+    TaskGroups.length === newest.TaskGroups.length && TaskGroups.every((group) => newest.TaskGroups.includes(group));
+  return { job, submission: isOneVersion ? submissionOf(newest) : undefined, earlierVersion: newest.Version };
+}
+
+/** By group name: the earlier version of each group that the current version has not been allowed to take over. */
+function versionsStillRunning(txn: Txn, job: Job): Map<string, Job> {
+  const versions = new Map<string, Job>();
+  const deployment = job.Stop ? undefined : deploymentOf(txn, job);
+  if (!deployment) return versions;
+  const held = job.TaskGroups.filter(({ Name }) => isHeldBack(deployment, deployment.TaskGroups[Name]));
+  if (held.length === 0) return versions;
+  const old = txn
+    .byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID))
+    .filter((alloc) => alloc.Job.CreateIndex === job.CreateIndex && alloc.Job.Version < job.Version && isCopy(alloc))
+    .sort((a, b) => a.Job.Version - b.Job.Version);
+  for (const { Name } of held) {
+    const oldest = old.find(({ TaskGroup }) => TaskGroup === Name)?.Job;
+    const approved = approvedVersion(txn, job, Name) ?? oldest;
+    if (oldest && approved && oldest.Version <= approved.Version) versions.set(Name, approved);
+  }
+  return versions;
+}
+
+function isHeldBack(deployment: Deployment, group: DeploymentState | undefined): boolean {
+  if (!group || hasPassed(deployment, group)) return false;
+  if (deployment.Status === DeploymentStatus.failed || deployment.Status === DeploymentStatus.paused) return true;
+  return deploymentActive(deployment) && group.DesiredCanaries > 0 && !group.Promoted;
+}
+
+/** Whether the allocation is a copy that runs, or one that only lacks a node. */
+function isCopy(alloc: Allocation): boolean {
+  if (alloc.DeploymentStatus?.Canary) return false;
+  if (!terminalStatus(alloc)) return true;
+  return !alloc.NextAllocation && (wasInterrupted(alloc) || alloc.ClientStatus === AllocClientStatus.lost);
+}
