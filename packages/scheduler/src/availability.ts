@@ -1,11 +1,10 @@
 import type { ReadView } from "@steppe/state";
 import {
-  AllocClientStatus,
   type Allocation,
+  AllocClientStatus,
   dependenciesOf,
   findGroup,
-  isSilentNode,
-  isUnreachableNode,
+  isUnresponsiveNode,
   type Job,
   JobType,
   keepsDisk,
@@ -42,7 +41,7 @@ export function availability(alloc: Allocation, trialIndex = alloc.Job.JobModify
 function isSilent(view: Pick<ReadView, "get">, { ClientStatus, NodeID }: Allocation): boolean {
   if (ClientStatus !== AllocClientStatus.running) return false;
   const node = view.get("nodes", NodeID);
-  return !node || isSilentNode(node) || isUnreachableNode(node);
+  return !node || isUnresponsiveNode(node);
 }
 
 /** Whether something may be started or stopped on the grounds that this allocation serves. */

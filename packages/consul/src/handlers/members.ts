@@ -1,6 +1,6 @@
 import { type Member, regionsOf } from "@steppe/peers";
 import type { ServerContext } from "@steppe/server-context";
-import { type Node, NodeStatus } from "@steppe/structs";
+import { isUnreachableNode, type Node, NodeStatus } from "@steppe/structs";
 
 import { CONSUL_API_VERSION } from "../catalog-names.js";
 
@@ -38,7 +38,7 @@ export function countMembers(members: readonly ListedMember[]): Record<string, s
 
 /** Node agents do not gossip, so their address is that of their HTTP API, and their status comes from heartbeats. */
 function nodeAgentView({ ID, Name, HTTPAddr, Status }: Node, region: string): Record<string, unknown> {
-  const lost = Status === NodeStatus.down || Status === NodeStatus.disconnected;
+  const lost = isUnreachableNode({ Status });
   return {
     Name,
     Addr: hostOf(HTTPAddr),

@@ -2,13 +2,13 @@ import { isAbandonedBy, ownReschedulePolicy, rescheduleDecision, withoutSilentCo
 import { type Change, jobKey, type ReadView } from "@steppe/state";
 import {
   type Allocation,
+  changesNodeStatus,
   type DesiredTransition,
   EvalStatus,
   EvalTrigger,
   type Evaluation,
   type Job,
   JobType,
-  isSilentNode,
   nodeReady,
   RollingRestartStatus,
   terminalStatus,
@@ -69,7 +69,7 @@ export class RestartCoordinator implements Reconciler {
         const key = jobKey(change.before.Namespace, change.before.JobID);
         if (this.#provenGroupsByJob.has(key)) queue.enqueue(key);
       }
-      if (change.table === "nodes" && (stopsBeingReady(change) || changesStatus(change)))
+      if (change.table === "nodes" && (stopsBeingReady(change) || changesNodeStatus(change.before, change.after)))
         for (const key of this.#provenGroupsByJob.keys()) queue.enqueue(key);
       if (change.table !== "allocations" || change.after === undefined) continue;
       const { before, after } = change;
@@ -172,9 +172,6 @@ function becameHealthy(before: Allocation | undefined, after: Allocation): boole
 /** A system job does not wait for its allocation on a node that is no longer ready. */
 const stopsBeingReady = ({ before, after }: Change<"nodes">): boolean =>
   before !== undefined && nodeReady(before) && !(after && nodeReady(after));
-
-const changesStatus = ({ before, after }: Change<"nodes">): boolean =>
-  before?.Status !== after?.Status || isSilentNode(before) !== isSilentNode(after);
 
 const isPendingForSystemJob = ({ Type, Status }: Evaluation): boolean =>
   Type === JobType.system && Status === EvalStatus.pending;

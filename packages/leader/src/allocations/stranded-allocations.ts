@@ -1,5 +1,12 @@
 import { type Change, jobKey, type ReadView } from "@steppe/state";
-import { AllocClientStatus, EvalTrigger, type Job, type Node, NodeStatus, terminalStatus } from "@steppe/structs";
+import {
+  AllocClientStatus,
+  EvalTrigger,
+  isUnreachableNode,
+  type Job,
+  type Node,
+  terminalStatus,
+} from "@steppe/structs";
 import type { DryRuns } from "../evaluations/dry-runs.js";
 import { hasDueEvaluation } from "../evaluations/due-evaluation.js";
 import { jobEvaluation } from "../evaluations/job-evaluation.js";
@@ -80,5 +87,4 @@ function* unreachableNodesInUse(view: ReadView): Generator<string | undefined> {
   }
 }
 
-const isUnreachable = (node: Node | undefined): boolean =>
-  node === undefined || node.Status === NodeStatus.down || node.Status === NodeStatus.disconnected;
+const isUnreachable = (node: Node | undefined): boolean => node === undefined || isUnreachableNode(node);

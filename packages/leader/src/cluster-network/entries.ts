@@ -3,16 +3,15 @@ import { isKnownToServe } from "@steppe/scheduler";
 import { groupBy } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
-  AllocClientStatus,
   type Allocation,
+  AllocClientStatus,
   clientTerminal,
   clusterNetworkOf,
   findGroup,
   type GroupEntry,
   isParameterized,
   isPeriodic,
-  isSilentNode,
-  isUnreachableNode,
+  isUnresponsiveNode,
   type Job,
   type NamespaceEntry,
   NETWORK_ATTRIBUTES,
@@ -78,7 +77,7 @@ function allTargetsOf(view: ReadView, allocs: readonly Allocation[]): Pick<Group
   const Targets = targetsOf(view, allocs);
   const isAway = ({ NodeID }: Allocation): boolean => {
     const node = view.get("nodes", NodeID);
-    return node !== undefined && (isSilentNode(node) || isUnreachableNode(node));
+    return node !== undefined && isUnresponsiveNode(node);
   };
   const silent = allocs
     .filter(isAway)

@@ -3,10 +3,10 @@ import { isDeepStrictEqual } from "node:util";
 import { requiredLogVersion } from "@steppe/peers";
 import { assignmentKey, type Change, type PayloadOf, type ReadView } from "@steppe/state";
 import {
+  changesNodeStatus,
   CLUSTER_NETWORK_LOG_VERSION,
-  isSilentNode,
-  type NetworkEntry,
   NETWORK_KEYS,
+  type NetworkEntry,
   networkKey,
   rangeContains,
 } from "@steppe/structs";
@@ -84,7 +84,7 @@ export class ClusterNetworkLoop implements Reconciler {
 
   #observeNode({ key, before, after }: Change<"nodes">, queue: LoopQueue): void {
     queue.enqueue(NETWORK_KEYS.node(key));
-    if (before?.Status === after?.Status && isSilentNode(before) === isSilentNode(after)) return;
+    if (!changesNodeStatus(before, after)) return;
     for (const alloc of this.#context.state.byIndex("allocations", "byNode", key))
       if (isInClusterNetwork(alloc)) queue.enqueue(NETWORK_KEYS.groups(alloc.Namespace, alloc.JobID));
   }

@@ -51,12 +51,12 @@ export class DeploymentWatcher implements Reconciler {
   };
   readonly fullPass: FullPass = { keys: () => [...this.#active.keys()], hasWork: (id) => this.#couldAdvance(id) };
   readonly #dryRuns: DryRuns;
-  readonly #heartbeats: Pick<Heartbeats, "isInDoubt">;
+  readonly #heartbeats: Pick<Heartbeats, "suspectsPartition">;
   readonly #context: LeaderContext;
   /** The progress deadlines of each active deployment, by group. */
   readonly #active = new Map<string, ReadonlyMap<string, Progress>>();
 
-  constructor(context: LeaderContext, dryRuns: DryRuns, heartbeats: Pick<Heartbeats, "isInDoubt">) {
+  constructor(context: LeaderContext, dryRuns: DryRuns, heartbeats: Pick<Heartbeats, "suspectsPartition">) {
     this.#heartbeats = heartbeats;
     this.#dryRuns = dryRuns;
     this.#context = context;
@@ -178,7 +178,7 @@ export class DeploymentWatcher implements Reconciler {
     for (const [name, progress] of groups) {
       const allowedMs = (deployment.TaskGroups[name]?.ProgressDeadline ?? 0) / NS_PER_MS;
       // Nodes that cannot reach the servers cannot report their progress.
-      if (!behind.includes(name) || this.#heartbeats.isInDoubt()) progress.onTrackMs = nowMs;
+      if (!behind.includes(name) || this.#heartbeats.suspectsPartition()) progress.onTrackMs = nowMs;
       else overdue ||= progress.deadline.hasPassed && nowMs - progress.onTrackMs >= allowedMs;
     }
     return overdue ? behind : [];

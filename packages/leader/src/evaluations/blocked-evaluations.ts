@@ -1,16 +1,16 @@
 import { type Change, jobKey, pluginIDsOf, pluginStateOn, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import { admittedChildren, preemptionEnabled, unmetReason, type UsageCache } from "@steppe/scheduler";
 import {
+  changesNodeStatus,
   clientTerminal,
   deepEqual,
   EvalStatus,
   EvalTrigger,
   type Evaluation,
-  type Job,
   hasShrunk,
   HostVolumeState,
+  type Job,
   type Node,
-  isSilentNode,
   nodeReady,
   QUEUED,
 } from "@steppe/structs";
@@ -287,8 +287,7 @@ export class BlockedEvaluations implements Reconciler {
     if (plugins.some((id) => pluginStateOn(before, id) !== pluginStateOn(after, id)))
       this.#capacityGained(ANY_CLASS, index);
     // Its allocations serve again, even if no evaluation has changed their rows meanwhile.
-    const hasNewStatus = before?.Status !== after?.Status || isSilentNode(before) !== isSilentNode(after);
-    if (after && hasNewStatus && this.#dependents.size > 0)
+    if (after && changesNodeStatus(before, after) && this.#dependents.size > 0)
       for (const { Namespace, JobID } of this.#context.state.byIndex("allocations", "byNode", after.ID))
         this.#jobProgressed(jobKey(Namespace, JobID));
     if (!after || !nodeReady(after)) return;

@@ -18,14 +18,14 @@ import { nodeEvaluations } from "./node-evaluations.js";
 
 /** Long enough for a lost SYN to be sent again. */
 const PROBE_TIMEOUT_MS = 1500;
-/** The time between two probes of a machine, and between two decisions on a node whose loss is in doubt. */
+/** The time between two probes of a machine, and between two decisions on an overdue node during a suspected partition. */
 const RECHECK_MS = 1000;
 /** A node whose machine responds is silent for this last part of `heartbeat_grace`. */
 const SILENCE_MAX_MS = 10_000;
 /** The least time that a new leader waits for a node whose machine responds, whatever its TTL. */
 const FIRST_WAIT_MIN_MS = 20_000;
 /** How much longer a node is waited for while most nodes are silent. */
-const DOUBT_MAX_MS = 300_000;
+const PARTITION_WAIT_MAX_MS = 300_000;
 
 /** What the leader can find out about a node's machine without its node agent. */
 export interface MachineProbe {
@@ -45,13 +45,13 @@ export interface HeartbeatOptions {
 interface Timeline {
   /** The next probe of its machine. Infinity if none is to come. */
   probeAtMs: number;
-  /** From then on it counts towards the doubt. */
+  /** From then on it counts towards a suspected partition. */
   lateAtMs: number;
   silentAtMs: number;
   downAtMs: number;
   /** A failed probe brings `downAtMs` forward, but not before this. */
   readonly earliestDownAtMs: number;
-  /** The node was down before a restore, so there is nothing to doubt. */
+  /** The node was down before a restore, so no partition explains its silence. */
   readonly isKnownDown?: true;
 }
 
@@ -71,7 +71,7 @@ export class Heartbeats implements LeaderLoop {
   readonly #deadlines: Deadlines;
   #isRunning = false;
   #countedAtMs = -Infinity;
-  #doubtUntilMs = -Infinity;
+  #partitionUntilMs = -Infinity;
 
   constructor(context: LeaderContext, options: HeartbeatOptions = {}) {
     this.#context = context;
@@ -99,7 +99,7 @@ export class Heartbeats implements LeaderLoop {
     this.#isRunning = false;
     this.#deadlines.stop();
     this.#timelines.clear();
-    this.#countedAtMs = this.#doubtUntilMs = -Infinity;
+    this.#countedAtMs = this.#partitionUntilMs = -Infinity;
   }
 
   /** The nodes that are up, as far as this leader knows. */
@@ -132,9 +132,9 @@ export class Heartbeats implements LeaderLoop {
 
   /**
    * Whether most nodes are late, or have been a moment ago. The servers are then more likely to be cut off than all
-   * those machines to be dead. The doubt outlasts its cause, so that the last nodes to return are not given up.
+   * those machines to be dead. The suspicion outlasts its cause, so that the last nodes to return are not given up.
    */
-  isInDoubt(): boolean {
+  suspectsPartition(): boolean {
     const { clock, config, logger } = this.#context;
     const nowMs = clock.monotonicMs();
     if (nowMs - this.#countedAtMs >= RECHECK_MS) {
@@ -142,12 +142,12 @@ export class Heartbeats implements LeaderLoop {
       let late = 0;
       for (const { lateAtMs } of this.#timelines.values()) if (lateAtMs <= nowMs) late++;
       if (late > 1 && late > this.size / 2) {
-        if (nowMs >= this.#doubtUntilMs)
+        if (nowMs >= this.#partitionUntilMs)
           logger.warn("most nodes are silent, so their allocations stay: check the servers' network", { late });
-        this.#doubtUntilMs = nowMs + Math.max(FIRST_WAIT_MIN_MS, fleetTTLMs(config.settings, this.size));
+        this.#partitionUntilMs = nowMs + Math.max(FIRST_WAIT_MIN_MS, fleetTTLMs(config.settings, this.size));
       }
     }
-    return nowMs < this.#doubtUntilMs;
+    return nowMs < this.#partitionUntilMs;
   }
 
   /** Starts tracking new and reconnected nodes, and stops tracking those that are down or removed. */
@@ -220,7 +220,7 @@ export class Heartbeats implements LeaderLoop {
       const [node, timeline, nowMs] = [state.get("nodes", nodeID), this.#timelines.get(nodeID), clock.monotonicMs()];
       if (!node || !timeline || isUnreachableNode(node)) return this.#forget(nodeID);
       const [isSilent, isOverdue] = [nowMs >= timeline.silentAtMs, nowMs >= timeline.downAtMs];
-      if (isOverdue && !this.#isDoubted(timeline)) return await this.#markDown(node);
+      if (isOverdue && !this.#awaitsEndOfPartition(timeline)) return await this.#markDown(node);
       if (isSilent !== isSilentNode(node) && this.#canMarkSilent(node)) await this.#markSilent(node, isSilent);
       else if (isOverdue) return this.#deadlines.set(nodeID, RECHECK_MS);
       else {
@@ -230,9 +230,9 @@ export class Heartbeats implements LeaderLoop {
     }
   }
 
-  #isDoubted({ downAtMs, isKnownDown }: Timeline): boolean {
-    const limitMs = this.#options.failoverTTLMs ?? DOUBT_MAX_MS;
-    return !isKnownDown && this.#context.clock.monotonicMs() < downAtMs + limitMs && this.isInDoubt();
+  #awaitsEndOfPartition({ downAtMs, isKnownDown }: Timeline): boolean {
+    const limitMs = this.#options.failoverTTLMs ?? PARTITION_WAIT_MAX_MS;
+    return !isKnownDown && this.#context.clock.monotonicMs() < downAtMs + limitMs && this.suspectsPartition();
   }
 
   async #probe(node: Node, timeline: Timeline): Promise<void> {

@@ -206,6 +206,14 @@ export const shownNodeStatus = (node: Pick<Node, "Status" | "SilentSince">): str
 export const isUnreachableNode = ({ Status }: Pick<Node, "Status">): boolean =>
   Status === NodeStatus.down || Status === NodeStatus.disconnected;
 
+/** The node is silent, or the servers have given it up. */
+export const isUnresponsiveNode = (node: Pick<Node, "Status" | "SilentSince">): boolean =>
+  isSilentNode(node) || isUnreachableNode(node);
+
+/** Whether a write has added or removed a node, or has changed its status or its silence. */
+export const changesNodeStatus = (before: Node | undefined, after: Node | undefined): boolean =>
+  (before && shownNodeStatus(before)) !== (after && shownNodeStatus(after));
+
 /** The node can take new allocations. */
 export const nodeReady = (
   node: Pick<Node, "Status" | "SilentSince" | "DrainStrategy" | "SchedulingEligibility">,

@@ -24,9 +24,9 @@ import {
   csiUses,
   decode,
   EvalTrigger,
+  isUnreachableNode,
   type Node,
   nodePluginOf,
-  NodeStatus,
   terminalStatus,
 } from "@steppe/structs";
 
@@ -84,7 +84,7 @@ export const csiClaimHandlers = {
     const node = state.get("nodes", nodeID);
     const claims = claimsOf(state, volume).filter((claim) => claim.NodeID === nodeID && isActiveClaim(claim));
     if (!node && claims.length === 0) throw csiErrors.unknownNode({ node: nodeID, id: volume.ID });
-    if (node && node.Status !== NodeStatus.down && node.Status !== NodeStatus.disconnected)
+    if (node && !isUnreachableNode(node))
       for (const claim of claims) await unmount(context, node, claim, request.query.bool("force") === true);
     const keys = claims.map(csiClaimKey);
     if (keys.length > 0) await context.propose("csiClaimRelease", { keys, abandon: abandonment(context, claims) });

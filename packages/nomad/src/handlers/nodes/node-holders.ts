@@ -4,7 +4,7 @@ import { locationOfInstance, NODE_INSTANCE_ATTRIBUTE, NODE_INSTANCE_PATH } from 
 import { bodyText, makeRequest } from "@steppe/pipeline";
 import type { ServerContext } from "@steppe/server-context";
 import { defineErrors } from "@steppe/shared";
-import { type Node, NodeStatus } from "@steppe/structs";
+import { isUnreachableNode, type Node, NodeStatus } from "@steppe/structs";
 
 const errors = defineErrors({
   duplicateNode: {
@@ -57,9 +57,8 @@ interface Claim {
  */
 export async function checkHolder(context: ServerContext, holder: Node, claimant: Node, claim: Claim): Promise<void> {
   const [held, claimed] = [instanceOf(holder), instanceOf(claimant)];
-  const isGone = holder.Status === NodeStatus.down || holder.Status === NodeStatus.disconnected;
   // An older agent cannot say which process it is.
-  if (held === "" || held === claimed || isGone) return;
+  if (held === "" || held === claimed || isUnreachableNode(holder)) return;
   // The lock on the data directory proves that the earlier process has exited.
   if (!claim.WasRegistered && locationOfInstance(held) === locationOfInstance(claimed)) return;
   if (claim.WasInContact && claimed < held) return;

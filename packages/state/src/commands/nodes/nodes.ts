@@ -152,7 +152,7 @@ export const nodeStatusUpdate = command<NodeStatusUpdatePayload, NodeWriteResult
   apply: (txn, payload) => {
     const { nodeID, status, nowMs, message, evaluations } = payload;
     const node = existingNode(txn, nodeID);
-    const missed = status === NodeStatus.down || status === NodeStatus.disconnected;
+    const missed = isUnreachableNode({ Status: status });
     txn.put("nodes", {
       ...(status === node.Status ? node : withoutSilence(node)),
       Status: status,

@@ -5,7 +5,7 @@ import {
   CSIClaimStep,
   csiUses,
   type CSIVolume,
-  NodeStatus,
+  isUnreachableNode,
   type VolumeRequest,
 } from "@steppe/structs";
 import { csiClaimKey, csiVolumeKey, storageKey } from "../../schema/rows.js";
@@ -87,7 +87,7 @@ export function describeHolder(
   if (claim.Namespace !== namespace) return "a job of another namespace";
   const node = read.get("nodes", claim.NodeID);
   const holder = namesNode ? `${claim.AllocName} on node ${node?.Name ?? claim.NodeID}` : claim.AllocName;
-  const isLost = !node || node.Status === NodeStatus.down || node.Status === NodeStatus.disconnected;
+  const isLost = !node || isUnreachableNode(node);
   if (claim.Step === CSIClaimStep.attached && isLost)
     return (
       `${holder}, whose node is ${node?.Status ?? "gone"}. ` +
