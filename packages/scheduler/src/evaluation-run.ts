@@ -10,6 +10,7 @@ import {
   EvalStatus,
   findGroup,
   type Job,
+  type Node,
   NodeStatus,
   serverTerminal,
   type TaskGroup,
@@ -52,6 +53,8 @@ export class EvaluationRun {
   readonly #unplaceableGroups = new Set<string>();
   /** The index of each group's first allocation that found no node. */
   readonly failedIndex = new Map<string, number>();
+  /** By group: a node for which a replacement waits, because it has the sticky disk. */
+  readonly awaitedDiskNodes = new Map<string, Node>();
   #failures = 0;
   #placed = 0;
   #unfinished = false;

@@ -3,6 +3,7 @@ import { describe, expect, test } from "@jest/globals";
 import { jobKey } from "@steppe/state";
 import { type Allocation, type Deployment, type Job, predecessorsOf } from "@steppe/structs";
 import { type JobOptions, makeJob, TestState } from "./fixtures.js";
+import { why } from "./why.js";
 
 const STICKY = { EphemeralDisk: { Sticky: true, SizeMB: 10 }, Update: { MaxParallel: 0 } };
 
@@ -123,6 +124,11 @@ describe("a replacement", () => {
     const TaskStates = { t: { State: "running", StartedAt: "2027-01-15T08:00:00Z" } };
     cluster.apply("allocClientUpdate", { allocs: [{ ID: first.ID, TaskStates }], evaluations: [], nowNs: 1 });
     cluster.setNodes("down", [first.NodeID]);
+    expect(why(cluster, cluster.job).Notes).toContain(
+      `group g: a copy waits for node ${first.NodeName} with its sticky disk, until that has been down for 30 seconds`,
+    );
+    cluster.nowMs += 30_000;
+    cluster.evaluateJob();
     cluster.setNodes("ready", [first.NodeID]);
     expect(cluster.live()[0].NodeID).not.toBe(first.NodeID);
     cluster.release("b");

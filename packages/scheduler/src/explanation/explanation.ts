@@ -166,6 +166,7 @@ export function* explain(
       ...notes(view, wanted),
       ...endedDependencyNotes(view, groups),
       ...budgetNotes(run, wanted),
+      ...diskNotes(run, namesNodes),
       ...claimNotes(run, wanted, namesNodes),
       ...csiNotes(view, run.allocs, namesNodes),
     ].slice(0, MAX_NOTES),
@@ -304,6 +305,13 @@ function endedDependencyNotes(view: ReadView, groups: readonly GroupExplanation[
   return [...jobs]
     .filter(({ Status, Stop }) => Status === JobStatus.dead && !Stop)
     .map(({ ID }) => `job ${ID} has ended without meeting the condition: correct it, and run it again`);
+}
+
+function diskNotes({ awaitedDiskNodes }: EvaluationRun, namesNodes: boolean): string[] {
+  return [...awaitedDiskNodes].map(([group, { Name }]) => {
+    const node = namesNodes ? `node ${Name}` : "a node";
+    return `group ${group}: a copy waits for ${node} with its sticky disk, until that has been down for 30 seconds`;
+  });
 }
 
 /** Notes on groups whose drain or update waits for unavailable copies, other than a deployment's newest. */

@@ -1,7 +1,6 @@
 import {
   findGroup,
   groupVolumeUses,
-  isSilentNode,
   type Job,
   keepsDisk,
   nameIndex,
@@ -9,6 +8,7 @@ import {
   type TaskGroup,
 } from "@steppe/structs";
 import { usesDeployments } from "./deployments.js";
+import { awaitedDiskNode } from "./disk-wait.js";
 import { type EvaluationRun, isChoice } from "../evaluation-run.js";
 import type { GroupChanges, Placement } from "./reconciler.js";
 import { StopReason } from "./stop-reasons.js";
@@ -64,7 +64,9 @@ function* placeOne(
 ): Generator<void, void> {
   const { name, previous, cause, job = newest } = placement;
   const group = job === newest ? newestGroup : (findGroup(job, newestGroup.Name) ?? newestGroup);
-  if (waitsForSilentNode(run, group, placement)) {
+  const diskNode = previous && cause !== "migrate" ? awaitedDiskNode(run, group, previous) : undefined;
+  if (diskNode) {
+    run.awaitedDiskNodes.set(group.Name, diskNode);
     run.queued[group.Name] = (run.queued[group.Name] ?? 0) + 1;
     return;
   }
@@ -148,15 +150,6 @@ function trackerOf(placement: Placement, group: TaskGroup, nowMs: number) {
   if (!previous || cause === "update") return null;
   if (reschedules(placement)) return nextTracker(previous, group.ReschedulePolicy, nowMs);
   return previous.RescheduleTracker ?? null;
-}
-
-/**
- * A replacement elsewhere would start without the disk of a node that may respond again in a moment. The job is
- * evaluated when the node does, or is down.
- */
-function waitsForSilentNode(run: EvaluationRun, group: TaskGroup, { previous, cause }: Placement): boolean {
-  if (!previous || cause === "migrate" || !keepsDisk(group)) return false;
-  return isSilentNode(run.view.get("nodes", lastStarted(run.view, previous).NodeID));
 }
 
 /** With a sticky or migrating ephemeral disk, prefer the node that has the disk. */

@@ -163,6 +163,24 @@ describe("a silent node", () => {
     expect(cluster.live("cache")).toMatchObject([{ NodeID: old.NodeID, PreviousAllocation: old.ID }]);
   });
 
+  test("is awaited for 30 seconds after it is down by a copy with a sticky disk", async () => {
+    await start();
+    const [old] = await cluster.run(jobOf("cache", { EphemeralDisk: { Sticky: true } }));
+    const goDown = async () => {
+      cluster.cutOff(old.NodeID);
+      while (cluster.status(old.NodeID) !== "down") await cluster.pass(1);
+      await cluster.pass(25);
+      expect(cluster.live("cache")).toEqual([]);
+    };
+    await goDown();
+    cluster.reconnect(old.NodeID);
+    await cluster.pass(3);
+    expect(cluster.live("cache").map(({ ID }) => ID)).toEqual([old.ID]);
+    await goDown();
+    await cluster.pass(6);
+    expect(cluster.live("cache")).toMatchObject([{ PreviousAllocation: old.ID }]);
+  });
+
   test("leaves the cluster network's targets while others serve", async () => {
     await start();
     const Networks = [{ Mode: "cluster" }];

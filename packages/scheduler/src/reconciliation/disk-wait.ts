@@ -1,0 +1,48 @@
+import { jobKey } from "@steppe/state";
+import {
+  type Allocation,
+  EvalStatus,
+  isSilentNode,
+  keepsDisk,
+  type Node,
+  NodeEligibility,
+  NodeStatus,
+  type TaskGroup,
+} from "@steppe/structs";
+
+import type { EvaluationRun } from "../evaluation-run.js";
+import { disconnectPolicy, survivesDisconnect } from "./disconnection.js";
+import { FollowUps } from "./follow-ups.js";
+import { lastStarted } from "./predecessors.js";
+import { isDue } from "./reschedule.js";
+
+/** How long a node that is down is awaited for a disk. With the time before that, it covers a usual reboot. */
+const DISK_WAIT_MS = 30_000;
+
+/**
+ * The node for which a replacement waits, because elsewhere it would start without its sticky disk. That cannot be
+ * undone, so it waits longer than other work. The job is evaluated when the node's status changes or the wait ends.
+ */
+export function awaitedDiskNode(run: EvaluationRun, group: TaskGroup, previous: Allocation): Node | undefined {
+  const node = keepsDisk(group) ? run.view.get("nodes", lastStarted(run.view, previous).NodeID) : undefined;
+  if (!node || isSilentNode(node)) return node;
+  if (node.Status !== NodeStatus.down || node.SchedulingEligibility !== NodeEligibility.eligible) return undefined;
+  // A `disconnect` block says by itself when the copy is replaced.
+  if (survivesDisconnect(previous) || disconnectPolicy(previous).stopAfterMs !== undefined) return undefined;
+  const [downMs, { nowMs }] = [node.StatusUpdatedAt * 1000, run.context];
+  // A time far in the future was recorded by a wrong clock.
+  if (isDue(downMs + DISK_WAIT_MS, nowMs) || downMs > nowMs + DISK_WAIT_MS) return undefined;
+  evaluateAt(run, downMs + DISK_WAIT_MS);
+  return node;
+}
+
+function evaluateAt(run: EvaluationRun, atMs: number): void {
+  const { ID, Namespace, JobID } = run.evaluation;
+  const isPlanned = [...run.created, ...run.view.byIndex("evaluations", "byJob", jobKey(Namespace, JobID))].some(
+    (other) => other.ID !== ID && other.Status === EvalStatus.pending && Date.parse(other.WaitUntil ?? "") === atMs,
+  );
+  if (isPlanned) return;
+  const followUps = new FollowUps(run);
+  followUps.wakeAt(atMs);
+  followUps.create();
+}
