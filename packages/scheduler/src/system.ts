@@ -12,7 +12,12 @@ import {
 import { DisruptionBudget, dueForReplacement } from "./availability.js";
 import { allocationName } from "./reconciliation/allocation-row.js";
 import { isCanary } from "./reconciliation/canaries.js";
-import { classifyAllocations, isOfVersion, needsStop } from "./reconciliation/classification.js";
+import {
+  type ClassifiedAllocations,
+  classifyAllocations,
+  isOfVersion,
+  needsStop,
+} from "./reconciliation/classification.js";
 import type { SchedulerResult } from "./context.js";
 import {
   beginsDeployment,
@@ -25,6 +30,7 @@ import {
 } from "./reconciliation/deployments.js";
 import { type EvaluationRun, isChoice } from "./evaluation-run.js";
 import { noUpdates } from "./reconciliation/reconciler.js";
+import { nextTracker, systemEvictionPolicy } from "./reconciliation/reschedule.js";
 import { StopReason } from "./reconciliation/stop-reasons.js";
 import { mayReturn, sortSystemAllocations, type SystemAllocations } from "./reconciliation/system-group.js";
 import { runningVersion } from "./reconciliation/running-version.js";
@@ -151,8 +157,7 @@ function* examineGroup(
     maxParallel: group.Update?.MaxParallel ?? 0,
   });
   const work: NodeWork[] = due.map((each) => ({ ...each, replaces: true, canary, job }));
-  const predecessors = [...lists.displaced, ...allocs.filter(mayReturn), ...lists.failed, ...lists.migrating];
-  const previousOn = new Map(predecessors.map((alloc) => [alloc.NodeID, alloc]));
+  const previousOn = predecessorsByNode(allocs, lists);
   const canaryNodes = missing.slice(0, step.addedCanaries);
   // While the new version is held back, a further node gets the old one, if that can run there.
   const version = keptVersion ?? (keepsOldVersion ? oldVersion : undefined) ?? job;
@@ -205,6 +210,13 @@ function replacedVersion(
   if (!usesDeployments(job, group)) return undefined;
   const running = runningVersion(run.view, job, group.Name, allocs);
   return running && needsReplacement(running, job, group.Name) ? running : undefined;
+}
+
+/** The allocation that a placement on each node follows. */
+function predecessorsByNode(allocs: readonly Allocation[], lists: ClassifiedAllocations): Map<string, Allocation> {
+  const { displaced, failed, rescheduled, migrating } = lists;
+  const predecessors = [...displaced, ...allocs.filter(mayReturn), ...failed, ...rescheduled, ...migrating];
+  return new Map(predecessors.map((alloc) => [alloc.NodeID, alloc]));
 }
 
 interface Step {
@@ -295,6 +307,7 @@ function placeOn(
     }
     return;
   }
+  const policy = previous && systemEvictionPolicy(previous);
   run.place(
     job,
     {
@@ -304,7 +317,7 @@ function placeOn(
       deploymentID: job === newest && usesDeployments(job, group) ? run.deploymentID : "",
       canary,
       previous,
-      rescheduleTracker: null,
+      rescheduleTracker: policy && nextTracker(previous, policy, run.context.nowMs),
     },
     outcome,
   );

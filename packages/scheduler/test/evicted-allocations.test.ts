@@ -20,7 +20,13 @@ function failed(type: string, atMs: number, tracker: RescheduleTracker | null = 
     { Type: "Terminated", Time: 2, ExitCode: 137, Signal: 9 },
   ];
   const TaskStates = { t: { State: "dead", Failed: true, FinishedAt: new Date(atMs).toISOString(), Events } };
-  return { ID: "a", ClientStatus: "failed", TaskStates, RescheduleTracker: tracker } as unknown as Allocation;
+  return {
+    ID: "a",
+    Job: { Type: "service" },
+    ClientStatus: "failed",
+    TaskStates,
+    RescheduleTracker: tracker,
+  } as unknown as Allocation;
 }
 
 /** The seconds before each replacement of allocations that fail after these numbers of minutes. */

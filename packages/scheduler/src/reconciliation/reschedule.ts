@@ -5,6 +5,7 @@ import {
   type Deployment,
   DeploymentStatus,
   findGroup,
+  JobType,
   type RescheduleEvent,
   type ReschedulePolicy,
   type RescheduleTracker,
@@ -19,6 +20,15 @@ const RESCHEDULE_WINDOW_MS = 1000;
 const MAX_PAST_EVENTS = 5;
 /** The least delay after an allocation has filled its node's disk, and how it grows when that repeats. */
 const EVICTION_DELAY = { firstNs: 30e9, factor: 4, longestNs: 3600e9 };
+/** A system job has no `reschedule` block, so only the delay after an eviction limits its return. */
+const SYSTEM_EVICTION_POLICY: ReschedulePolicy = {
+  Attempts: 0,
+  Interval: 0,
+  Unlimited: true,
+  Delay: 0,
+  DelayFunction: "constant",
+  MaxDelay: 0,
+};
 
 export type RescheduleDecision =
   { readonly kind: "never" } | { readonly kind: "now" } | { readonly kind: "later"; readonly atMs: number };
@@ -34,7 +44,7 @@ export function rescheduleDecision(
   evalID: string,
 ): RescheduleDecision {
   if (alloc.DesiredTransition?.ForceReschedule) return { kind: "now" };
-  const atMs = rescheduleAtMs(alloc, policy, failureTimeMs(alloc));
+  const atMs = rescheduleAtMs(alloc, systemEvictionPolicy(alloc) ?? policy, failureTimeMs(alloc));
   if (atMs === Infinity) return { kind: "never" };
   return alloc.FollowupEvalID === evalID || isDue(atMs, nowMs) ? { kind: "now" } : { kind: "later", atMs };
 }
@@ -52,6 +62,12 @@ export function isAbandonedBy(deployment: Deployment | undefined, alloc: Allocat
     !alloc.DesiredTransition?.ForceReschedule
   );
 }
+
+/** The policy under which a system allocation that has filled its node's disk returns. Null for any other. */
+export const systemEvictionPolicy = (alloc: Allocation): ReschedulePolicy | null =>
+  wasEvicted(Object.values(alloc.TaskStates ?? {})) && alloc.Job.Type === JobType.system
+    ? SYSTEM_EVICTION_POLICY
+    : null;
 
 export const isDue = (atMs: number, nowMs: number): boolean => atMs - nowMs <= RESCHEDULE_WINDOW_MS;
 

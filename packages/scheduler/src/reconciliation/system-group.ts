@@ -2,6 +2,7 @@ import {
   AllocClientStatus,
   type Allocation,
   type DesiredUpdates,
+  EvalTrigger,
   isSilentNode,
   type Job,
   JobType,
@@ -16,6 +17,7 @@ import { inPoolAndDatacenters, poolsClosedTo } from "../nodes/node-set.js";
 import { applyDisconnects } from "./allocation-changes.js";
 import { type ClassifiedAllocations, isOfVersion, needsStop } from "./classification.js";
 import { FollowUps } from "./follow-ups.js";
+import { systemEvictionPolicy } from "./reschedule.js";
 import { StopReason } from "./stop-reasons.js";
 import { needsReplacement } from "./task-changes.js";
 
@@ -73,9 +75,23 @@ export function sortSystemAllocations(run: EvaluationRun, input: SystemGroup): S
   if (job.Type === JobType.sysbatch)
     for (const alloc of [...lists.migrating, ...input.allocs.filter(wasInterrupted)])
       if (isOfVersion(alloc, job)) taken.add(alloc.NodeID);
+  awaitEvictionDelays(run, input, taken);
   updates.Ignore += sorted.current.length;
   updates.InPlaceUpdate = sorted.inPlace.length;
   return sorted;
+}
+
+/** Keeps a version off the nodes whose disks it has just filled, and requests an evaluation for its return. */
+function awaitEvictionDelays(run: EvaluationRun, { job, lists }: SystemGroup, taken: Set<string>): void {
+  const followUps = new FollowUps(run);
+  for (const { alloc, atMs } of lists.later) {
+    // An old version that was placed while the new one is held back must wait too.
+    const hasNewVersion = !isOfVersion(alloc, job) && job.JobModifyIndex > alloc.CreateIndex;
+    if (!systemEvictionPolicy(alloc) || hasNewVersion) continue;
+    taken.add(alloc.NodeID);
+    followUps.request(alloc, atMs, EvalTrigger.allocReschedule);
+  }
+  followUps.create();
 }
 
 const updatesInPlace = (alloc: Allocation, job: Job): boolean =>

@@ -2,6 +2,7 @@ import { nowNs, NS_PER_MS } from "@steppe/shared";
 import {
   type Allocation,
   AllocClientStatus,
+  type AllocClientUpdate,
   AllocDesiredStatus,
   AllocUpdateRequestSchema,
   clientTerminal,
@@ -21,6 +22,7 @@ import {
   NodeRegisterRequestSchema,
   NodeStatus,
   serverTerminal,
+  wasEvicted,
 } from "@steppe/structs";
 import { formerClustersOf, originOf, restoredAt } from "@steppe/peers";
 import { jobKey } from "@steppe/state";
@@ -125,7 +127,7 @@ export const nodeAgentHandlers = {
       return Order && revives(alloc, update.ClientStatus) ? [] : [{ update, alloc }];
     });
     if (pairs.length === 0) return writeResult(context.state.index, {});
-    const failed = pairs.filter(({ update, alloc }) => needsReplacing(alloc, update.ClientStatus));
+    const failed = pairs.filter(({ update, alloc }) => needsReplacing(alloc, update));
     const reconnected = pairs.filter(({ update, alloc }) => hasReconnected(alloc, update.ClientStatus));
     const { index } = await context.propose("allocClientUpdate", {
       allocs: pairs.map(({ update }) => update),
@@ -284,7 +286,7 @@ async function heartbeatResponse(
 }
 
 /** Whether an allocation that should be running has just finished, so that the scheduler may have to replace it. */
-function needsReplacing(alloc: Allocation, status: string): boolean {
+function needsReplacing(alloc: Allocation, { ClientStatus: status, TaskStates }: AllocClientUpdate): boolean {
   if (status === alloc.ClientStatus || alloc.DesiredStatus !== AllocDesiredStatus.run) return false;
   const group = findGroup(alloc.Job, alloc.TaskGroup);
   if (status === AllocClientStatus.complete) {
@@ -294,7 +296,7 @@ function needsReplacing(alloc: Allocation, status: string): boolean {
     return alloc.Job.Type === JobType.service || alloc.Job.Type === JobType.system;
   }
   if (status !== AllocClientStatus.failed || alloc.FollowupEvalID) return false;
-  return group?.ReschedulePolicy !== null;
+  return group?.ReschedulePolicy !== null || wasEvicted(Object.values(TaskStates ?? {}));
 }
 
 /** Whether an allocation still runs although a restored snapshot has it as ended. */
