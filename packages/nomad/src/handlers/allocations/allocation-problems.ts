@@ -31,6 +31,8 @@ export interface ProblemFacts {
   readonly allocations: readonly Allocation[];
   readonly deployment: Deployment | undefined;
   readonly services?: readonly ServiceRegistration[];
+  /** Whether the node with this ID is silent. */
+  readonly isSilent?: (nodeID: string) => boolean;
   readonly nowMs: number;
 }
 
@@ -64,7 +66,11 @@ export function allocationProblems(facts: ProblemFacts): AllocationProblem[] {
   for (const alloc of currentAllocations(facts.allocations)) {
     const finding = clientTerminal(alloc)
       ? failed(facts, alloc)
-      : (disconnected(alloc) ?? waiting(alloc) ?? restarting(facts, alloc) ?? checks.get(alloc.ID) ?? unhealthy(alloc));
+      : (unreachable(facts, alloc) ??
+        waiting(alloc) ??
+        restarting(facts, alloc) ??
+        checks.get(alloc.ID) ??
+        unhealthy(alloc));
     if (finding) problems.push({ AllocID: alloc.ID, AllocName: alloc.Name, Group: alloc.TaskGroup, ...finding });
   }
   return problems.sort((a, b) => a.AllocName.length - b.AllocName.length || (a.AllocName < b.AllocName ? -1 : 1));
@@ -89,10 +95,13 @@ function failed(facts: ProblemFacts, alloc: Allocation): Finding | undefined {
   return { Kind: "failed", Task: failure?.Task ?? "", Message: `${cause}; the allocation ${next}` };
 }
 
-const disconnected = ({ ClientStatus }: Allocation): Finding | undefined =>
-  ClientStatus === AllocClientStatus.unknown
-    ? { Kind: "unhealthy", Task: "", Message: "its node is disconnected" }
-    : undefined;
+/** What such a node has last reported may be outdated, so this comes before all other findings. */
+function unreachable({ isSilent }: ProblemFacts, { ClientStatus, NodeID, NodeName }: Allocation): Finding | undefined {
+  if (ClientStatus === AllocClientStatus.unknown)
+    return { Kind: "unhealthy", Task: "", Message: "its node is disconnected" };
+  if (!isSilent?.(NodeID)) return undefined;
+  return { Kind: "unhealthy", Task: "", Message: `its node ${NodeName} is silent: it has stopped sending heartbeats` };
+}
 
 /** Events of an ordinary start or restart. Every other last event of a pending task says what it waits for. */
 const ROUTINE_EVENTS: ReadonlySet<string> = new Set(["Received", "Task Setup", "Restarting", "Restart Signaled"]);

@@ -7,6 +7,7 @@ import {
   type Deployment,
   DeploymentStatus,
   isParameterized,
+  isSilentNode,
   type Job,
   type JobHealth,
   JobHealthState,
@@ -146,6 +147,7 @@ export function problemFacts(view: ReadView, job: Job, nowMs: number): ProblemFa
     allocations: view.byIndex("allocations", "byJob", key),
     deployment: newest(view.byIndex("deployments", "byJob", key)),
     services: view.byIndex("serviceRegistrations", "byJob", key),
+    isSilent: (nodeID) => isSilentNode(view.get("nodes", nodeID)),
     nowMs,
   };
 }

@@ -273,3 +273,19 @@ describe("a deployment's progress deadline", () => {
     expect(status()).toBe("failed");
   });
 });
+
+test("a job's health and its explanation name the silent node of a copy, until the node is back", async () => {
+  await start();
+  const { NodeName } = (await cluster.run(jobOf("web", EVERYWHERE))).find(({ NodeID }) => NodeID === A);
+  const areNamed = async (): Promise<boolean[]> => {
+    const responses = ["/v1/jobs/statuses", "/v1/job/web/why"].map((path) => cluster.server.ask("GET", path));
+    return (await Promise.all(responses)).map(({ text }) => text.includes(`its node ${NodeName} is silent`));
+  };
+  expect(await areNamed()).toEqual([false, false]);
+  cluster.cutOff(A);
+  await cluster.secondsUntil(A, "silent");
+  expect(await areNamed()).toEqual([true, true]);
+  cluster.reconnect(A);
+  await cluster.secondsUntil(A, "ready");
+  expect(await areNamed()).toEqual([false, false]);
+});
