@@ -1,6 +1,6 @@
 // How much of a file system is free, and how much of it directories and processes hold.
 import { execFile } from "node:child_process";
-import { readdir, readFile, readlink, realpath, stat, statfs } from "node:fs/promises";
+import { readFile, realpath, statfs } from "node:fs/promises";
 
 import { mountAt, type MountEntry } from "./mount-table.js";
 
@@ -15,12 +15,7 @@ export interface DiskSpace {
   readonly available: number;
 }
 
-const BLOCK_BYTES = 512;
 const DU_TIMEOUT_MS = 5 * 60_000;
-/** How many descriptors of a set of processes are examined. */
-const DESCRIPTORS_MAX = 20_000;
-const READS_AT_ONCE = 16;
-const OVERLAY_MAGIC = 0x794c7630;
 /** A request to one of these file systems can block a thread for as long as its server is unreachable. */
 const REMOTE_TYPES = /^(nfs|cifs|smb|ceph|9p|lustre|fuse)/;
 
@@ -65,35 +60,6 @@ export function measureDirectories(paths: readonly string[], unit: DiskUnit, sig
       },
     );
   });
-}
-
-/**
- * What the deleted files hold that these processes still have open, on the file system of `directory`. The files of an
- * overlay have a device of their own, so the caller says whether the processes' overlay is on that file system.
- */
-export async function measureDeletedFiles(
-  pids: readonly number[],
-  { directory, hasOverlay }: { readonly directory: string; readonly hasOverlay: boolean },
-): Promise<Record<DiskUnit, number>> {
-  const { dev: device } = await stat(directory);
-  const sizes = new Map<string, number>();
-  const examine = async (descriptor: string): Promise<void> => {
-    if (!(await readlink(descriptor)).endsWith(" (deleted)")) return;
-    const { dev, ino, nlink, blocks } = await stat(descriptor);
-    if (nlink > 0) return;
-    if (dev === device || (hasOverlay && (await statfs(descriptor)).type === OVERLAY_MAGIC))
-      sizes.set(`${dev}:${ino}`, blocks * BLOCK_BYTES);
-  };
-  let left = DESCRIPTORS_MAX;
-  // A process can exit, or close a file, at any time.
-  for (const pid of pids) {
-    if (left === 0) break;
-    const names = (await readdir(`/proc/${pid}/fd`).catch((): string[] => [])).slice(0, left);
-    left -= names.length;
-    for (let from = 0; from < names.length; from += READS_AT_ONCE)
-      await Promise.allSettled(names.slice(from, from + READS_AT_ONCE).map((fd) => examine(`/proc/${pid}/fd/${fd}`)));
-  }
-  return { bytes: [...sizes.values()].reduce((sum, size) => sum + size, 0), inodes: sizes.size };
 }
 
 /**

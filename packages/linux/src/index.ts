@@ -15,7 +15,6 @@ export {
   diskSpace,
   type DiskUnit,
   locateFile,
-  measureDeletedFiles,
   measureDirectories,
   writtenBytes,
 } from "./disk-usage.js";
@@ -24,8 +23,9 @@ export { type Listener, readListeners } from "./listeners.js";
 export { MemoryDirectories } from "./memory-directories.js";
 export { findMount, type MountEntry, readMountTable, sharesMountNamespaceWith } from "./mount-table.js";
 export { defaultRouteInterface, isContainerBridge } from "./network-interfaces.js";
+export { measureOpenFiles, type WrittenFile } from "./open-files.js";
 export { chownTree, joinBytes, type TaskOwner } from "./ownership.js";
-export { containerParent, containerProcessLimit, limitContainers } from "./process-limits.js";
+export { containerParent, containerProcessLimit, ContainerProcessLimits } from "./process-limits.js";
 export { bootId, isAlive, parseProcessStat, type ProcessIdentity, readProcessStat } from "./process-stat.js";
 export { listPids, ProcessTable, type ProcessUsage } from "./process-table.js";
 export { findPrograms, findLimitedProgram, findSetsid, isExecutable } from "./programs.js";

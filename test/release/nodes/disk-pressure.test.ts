@@ -1,4 +1,5 @@
 // One node agent on a small ext4 file system. It keeps 100 MB free, and its reserve has 50.
+import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statfsSync, statSync } from "node:fs";
 import { writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -125,6 +126,26 @@ test.each([
   expect(server.updates.get(database.ID)?.ClientStatus).toBe("running");
   rmSync(cache);
   await until(() => !isLow() && (server.node?.NodeResources.Disk.DiskMB ?? 0) > 400, "the node to take work again");
+});
+
+test("of two writers on one volume, the one that adds to it is stopped, although it writes more", async () => {
+  await startNode();
+  const [rows, pipe] = [join(volumes, "cache/rows"), join(scratch, "pipe")];
+  execFileSync("mkfifo", [pipe]);
+  // Each round of the writer causes one of the neighbour, so that the host's load changes nothing.
+  const overwrite = `dd if=/dev/zero of=${rows} bs=1M count=10 conv=notrunc 2>/dev/null`;
+  const neighbour = service(
+    `${overwrite}; while read _; do ${overwrite}; ${overwrite}; done <>${pipe}`,
+    withVolume("cache"),
+  );
+  server.assign(neighbour);
+  await until(() => statSync(rows).size === 10 * MB && reserveMB() === 50, "the neighbour's file");
+  const round = `echo 1<>${pipe}; head -c ${100 * MB} /dev/zero >/dev/null; head -c ${10 * MB} /dev/zero >&3`;
+  const writer = service(`exec 3>${volumes}/cache/file; while sleep 0.2; do ${round}; done`, withVolume("cache"));
+  server.assign(writer);
+
+  expect(await evictionOf(writer)).toContain("The allocation was filling it");
+  expect(server.updates.get(neighbour.ID)?.ClientStatus).toBe("running");
 });
 
 test("when another program fills the disk, no task is stopped, and the agent uses its reserve", async () => {

@@ -4,11 +4,12 @@ import {
   type DiskUnit,
   isWithin,
   locateFile,
-  measureDeletedFiles,
   measureDirectories,
+  measureOpenFiles,
   type MountEntry,
   type ProcessTable,
   writtenBytes,
+  type WrittenFile,
 } from "@steppe/linux";
 import { type Node, nodeVolume, volumeUses } from "@steppe/structs";
 
@@ -31,6 +32,8 @@ export interface MachineView {
 export interface AllocationFiles extends Pick<UsageSample, "ephemeral" | "kept" | "written"> {
   /** The directories that `kept` counts, in order. */
   readonly keptPaths: readonly string[];
+  /** The files that its processes have open for writing, by inode. */
+  readonly openFiles: ReadonlyMap<number, WrittenFile>;
 }
 
 /** Walks the allocation's directories, which can take long. */
@@ -63,16 +66,17 @@ export async function measureAllocation(
   const pids = all("pid").flatMap((root) => [root, ...processes.descendantsOf(root).map(({ pid }) => pid)]);
   // An empty file takes an inode without a write.
   const written = unit === "bytes" ? await writtenBytes(pids) : undefined;
-  const [amounts, deleted] = await Promise.all([
+  const [amounts, open] = await Promise.all([
     measureDirectories([...kept, ...own, ...layers], unit, signal),
-    measureDeletedFiles(pids, { directory, hasOverlay: layers.length > 0 }),
+    measureOpenFiles(pids, { directory, device, hasOverlay: layers.length > 0 }),
   ]);
-  const ephemeral = sum(amounts.slice(kept.length)) + deleted[unit] + measuredBytes;
+  const ephemeral = sum(amounts.slice(kept.length)) + open.deleted[unit] + measuredBytes;
   return {
     ephemeral,
     kept: sum(amounts.slice(0, kept.length)),
     keptPaths: [...new Set(kept)].sort(),
     written,
+    openFiles: unit === "bytes" ? open.written : new Map(),
   };
 }
 

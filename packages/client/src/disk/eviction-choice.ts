@@ -7,6 +7,8 @@ const TIME_TO_FULL_MS = 10_000;
 const SHARE_MIN = 0.5;
 /** Allocations are not measured at the same moment, so this share of the largest growth counts as the same. */
 const SIMILAR = 0.8;
+/** An allocation is seen to append if its open files account for this share of its growth. */
+const APPENDED_MIN = 0.5;
 
 /** What one allocation held on the file system at one time. */
 export interface UsageSample {
@@ -16,6 +18,8 @@ export interface UsageSample {
   readonly kept: number;
   /** A counter of what its processes have written. Undefined if that is not known. */
   readonly written: number | undefined;
+  /** A counter of the growth of the files that its processes have open for writing. */
+  readonly appended: number;
   /** What all users of the file system held, apart from the agent's reserve. */
   readonly diskUsed: number;
   readonly atMs: number;
@@ -74,8 +78,10 @@ function growthSince(
   limits: DiskLimits,
 ): { eviction: Eviction; perMs: number } | undefined {
   const growths = usages.map((usage) => growthOf(usage, usage[start])).filter(({ amount }) => amount > 0);
-  // Several allocations can mount one volume. Those that are known to have written come before those that may have.
-  for (const writers of [growths.filter(({ isProven }) => isProven), growths]) {
+  // Several allocations can mount one volume. First come those whose own files have grown, then those that are known to
+  // have written, and last those that may have.
+  const proven = growths.filter(({ isProven }) => isProven);
+  for (const writers of [proven.filter(({ hasAppended }) => hasAppended), proven, growths]) {
     const sum = (field: "amount" | "share" | "perMs"): number => writers.reduce((total, one) => total + one[field], 0);
     const most = Math.max(...writers.map(({ amount }) => amount));
     // The users of one volume have the same growth. A database overwrites its files, so it has written far more.
@@ -95,6 +101,7 @@ interface Growth {
   readonly share: number;
   readonly perMs: number;
   readonly isProven: boolean;
+  readonly hasAppended: boolean;
   /** What it has written without growing. */
   readonly surplus: number;
 }
@@ -111,7 +118,9 @@ function growthOf(usage: AllocationUsage, start: UsageSample): Growth {
   const amount = Math.min(kept + excessOf(usage, latest) - excessOf(usage, start), diskGrowth);
   const share = amount / diskGrowth;
   const surplus = isProven ? Math.max(0, counted - amount) : 0;
-  return { usage, amount, share, surplus, perMs: amount / Math.max(1, latest.atMs - start.atMs), isProven };
+  const hasAppended = latest.appended - start.appended >= amount * APPENDED_MIN;
+  const perMs = amount / Math.max(1, latest.atMs - start.atMs);
+  return { usage, amount, share, surplus, perMs, isProven, hasAppended };
 }
 
 const excessOf = ({ requested }: AllocationUsage, { ephemeral }: UsageSample): number =>

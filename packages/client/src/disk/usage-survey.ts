@@ -9,6 +9,7 @@ import { MIB } from "../config/disk-limits.js";
 import type { AllocationRunner } from "../runners/allocation-runner.js";
 import { type AllocationFiles, type MachineView, measureAllocation, type MeasuredDisk } from "./allocation-files.js";
 import type { AllocationUsage, UsageSample } from "./eviction-choice.js";
+import { FileGrowth } from "./file-growth.js";
 
 const WALKS_AT_ONCE = 8;
 /** How long a round waits for slow walks. Their results count when they arrive. */
@@ -32,6 +33,7 @@ export class UsageSurvey {
   readonly #usages = new Map<string, AllocationUsage & Pick<AllocationFiles, "keptPaths">>();
   /** The volumes of allocations that are being stopped, by allocation. */
   readonly #unsettled = new Map<string, readonly string[]>();
+  readonly #growths = new WeakMap<AllocationRunner, FileGrowth>();
   readonly #measuring = new Set<string>();
   readonly #walks = new Semaphore(WALKS_AT_ONCE);
   readonly #stop = new AbortController();
@@ -105,13 +107,16 @@ export class UsageSurvey {
     try {
       // Right after the agent's start, the driver has not yet found the task's container.
       await pause(clock, RECOVERY_WAIT_MS, signal, runner.recovery.opened);
-      const { keptPaths, ...amounts } = await this.#walks.run(
+      const { keptPaths, openFiles, ...amounts } = await this.#walks.run(
         () => measureAllocation(runner, this.#disk, view, signal),
         signal,
       );
       const space = await diskSpace(directory);
+      const growth = this.#growths.get(runner) ?? new FileGrowth();
+      this.#growths.set(runner, growth);
       const latest: UsageSample = {
         ...amounts,
+        appended: growth.add(openFiles, clock.nowMs()),
         diskUsed: space[unit].used - this.#reserved(),
         atMs: clock.monotonicMs(),
       };

@@ -12,15 +12,17 @@ interface Change {
   readonly kept?: readonly [number, number];
   /** By default, as much as the allocation has grown. */
   readonly written?: number | "unknown";
+  readonly appended?: number;
 }
 
 /** Two samples of each allocation, between which the disk has grown by `diskGrowth`. Each has requested 300. */
 function usages(changes: Record<string, Change>, diskGrowth = 0, elapsedMs = 1000): AllocationUsage[] {
-  return Object.entries(changes).map(([id, { ephemeral = [0, 0], kept = [0, 0], written }]) => {
+  return Object.entries(changes).map(([id, { ephemeral = [0, 0], kept = [0, 0], written, appended = 0 }]) => {
     const grown = ephemeral[1] - ephemeral[0] + kept[1] - kept[0];
-    const first = { ephemeral: ephemeral[0], kept: kept[0], written: 0, diskUsed: 0, atMs: 0 };
+    const first = { ephemeral: ephemeral[0], kept: kept[0], written: 0, appended: 0, diskUsed: 0, atMs: 0 };
     const counter = written === "unknown" ? undefined : (written ?? grown);
-    const latest = { ephemeral: ephemeral[1], kept: kept[1], written: counter, diskUsed: diskGrowth, atMs: elapsedMs };
+    const amounts = { ephemeral: ephemeral[1], kept: kept[1], written: counter, appended };
+    const latest = { ...amounts, diskUsed: diskGrowth, atMs: elapsedMs };
     return { id, requested: 300, first, previous: first, latest };
   });
 }
@@ -48,6 +50,25 @@ describe("by growth", () => {
     [
       "the one that appends to a database's volume",
       { database: { kept: [0, 200], written: 900 }, b: { kept: [0, 190] } },
+      "b",
+    ],
+    [
+      "the one whose file grows, not one that overwrites as fast",
+      { database: { kept: [0, 200] }, b: { kept: [0, 200], written: 210, appended: 200 } },
+      "b",
+    ],
+    [
+      "one of two that append, not a faster one that overwrites",
+      {
+        database: { kept: [0, 200] },
+        a: { kept: [0, 200], written: 90, appended: 90 },
+        b: { kept: [0, 200], written: 110, appended: 110 },
+      },
+      "b",
+    ],
+    [
+      "the writer of a file that another one only holds open",
+      { idle: { kept: [0, 200], written: 1, appended: 200 }, b: { kept: [0, 200], appended: 200 } },
       "b",
     ],
     ["a known writer before a possible one", { a: { kept: [0, 200], written: "unknown" }, b: { kept: [0, 199] } }, "b"],
