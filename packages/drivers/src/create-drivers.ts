@@ -1,3 +1,4 @@
+import { ContainerProcessLimits } from "@steppe/linux";
 import type { Clock, Logger } from "@steppe/shared";
 
 import { driverEnabled, driverSetting, type DriverSettings, listOf } from "./config/driver-settings.js";
@@ -34,12 +35,15 @@ export function createDrivers(options: {
     logger.warn("a driver is not offered", { driver, reason });
     return { enabled: false, reason };
   };
+  // A development agent leaves the machine's cgroups as they are.
+  const processLimits = devMode ? undefined : new ContainerProcessLimits();
+  const engineOptions = { config, owner, devMode, stateDirectory, processLimits, clock, logger };
   const drivers: Driver[] = [
     new RawExecDriver({ ...availability("raw_exec", devMode), rules: rawExecRules(config), clock, logger }),
     new ExecDriver({ ...availability("exec", true), rules: isolationRules(config, "exec"), clock, logger }),
     new JavaDriver({ ...availability("java", true), rules: isolationRules(config, "java"), clock, logger }),
-    createDockerDriver({ ...availability("docker", true), config, owner, devMode, stateDirectory, clock, logger }),
-    createPodmanDriver({ ...availability("podman", true), config, owner, devMode, stateDirectory, clock, logger }),
+    createDockerDriver({ ...availability("docker", true), ...engineOptions }),
+    createPodmanDriver({ ...availability("podman", true), ...engineOptions }),
     new QemuDriver({ ...availability("qemu", true), rules: qemuRules(config), clock, logger }),
     new MeshDriver({ usesExternalConsul, clock, logger }),
     new MockDriver({ ...availability("mock_driver", true), clock, logger }),

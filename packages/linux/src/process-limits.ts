@@ -1,11 +1,16 @@
 import { readFile, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
+import { Mutex } from "@steppe/shared";
+
 /**
- * The parts of the machine's processes and threads that tasks can have. The rest stays for the agent and for logins. A
- * container gets what systemd gives it by default (systemd-system.conf(5), DefaultTasksMax).
+ * The parts of the machine's processes and threads that tasks can have. No cgroup holds both processes and containers,
+ * so the sum of `allTasks` and `allContainers` must leave a part for the agent and for logins. A container gets what
+ * systemd gives it by default (systemd-system.conf(5), DefaultTasksMax).
  */
-const SHARES = { allTasks: 0.6, task: 0.3, allContainers: 0.7, container: 0.15 };
+const SHARES = { allTasks: 0.35, task: 0.2, allContainers: 0.5, container: 0.15 };
+/** The part of the containers' remaining share that a further cgroup of containers gets. */
+const PARENT_SHARE = 0.7;
 const ROOT = "/sys/fs/cgroup";
 
 /** The lowest of the kernel's two limits, and of that of the container in which this process runs. */
@@ -47,12 +52,40 @@ export function containerParent(memberships: string, containerId: string, root =
 }
 
 /**
- * Limits the processes and threads of all containers together, unless their cgroup has a limit. Moving containers into
- * a cgroup of ours was rejected, because that would override the engine's `cgroup-parent`. Never rejects.
+ * Limits the processes and threads of all engines' containers together. Moving containers into a cgroup of ours was
+ * rejected, because that would override the engine's `cgroup-parent`. Equal shares were rejected too: when a second
+ * engine appears, a lower limit would not take back the processes that the first one has.
  */
-export async function limitContainers(parent: string, root = ROOT): Promise<void> {
-  const file = path.join(parent, "pids.max");
-  if ((await readFile(file, "utf8").catch(() => "")).trim() !== "max") return;
-  const limit = Math.floor((await processCapacity(root)) * SHARES.allContainers);
-  await writeFile(file, String(limit)).catch(() => undefined);
+export class ContainerProcessLimits {
+  readonly #root: string;
+  readonly #parents = new Set<string>();
+  readonly #mutex = new Mutex();
+
+  constructor(root = ROOT) {
+    this.#root = root;
+  }
+
+  /** `parent` is a result of `containerParent`. Never rejects. */
+  add(parent: string): Promise<void> {
+    this.#parents.add(parent);
+    return this.apply();
+  }
+
+  /** Limits each known cgroup that has no limit. A reload of systemd resets those of its slices. Never rejects. */
+  apply(): Promise<void> {
+    return this.#mutex.run(async () => {
+      if (this.#parents.size === 0) return;
+      const files = [...this.#parents].map((parent) => path.join(parent, "pids.max"));
+      const limits = await Promise.all(files.map((file) => readFile(file, "utf8").catch(() => "")));
+      let left = (await processCapacity(this.#root)) * SHARES.allContainers;
+      // An operator's higher limit must not leave another engine without processes.
+      for (const limit of limits.map(Number).sort((a, b) => (b || 0) - (a || 0)))
+        left -= Math.min(limit || 0, left * PARENT_SHARE);
+      for (const file of files.filter((_, at) => limits[at]?.trim() === "max")) {
+        const limit = Math.floor(left * PARENT_SHARE);
+        left -= limit;
+        await writeFile(file, String(limit)).catch(() => undefined);
+      }
+    });
+  }
 }

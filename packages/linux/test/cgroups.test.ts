@@ -48,7 +48,7 @@ test("one task, and all tasks together, get a part of the processes that the mac
   await ((await findCgroupTree(systemClock, root)) as CgroupTree).create("isolated", LIMITS);
   await (await findTrackingCgroup("plain", LIMITS, root))?.create();
   const limits = ["", "isolated", "plain"].map((name) => read("steppe", name, "pids.max"));
-  expect(await Promise.all(limits)).toEqual(["600", "300", "300"]);
+  expect(await Promise.all(limits)).toEqual(["350", "200", "200"]);
 });
 
 test("in version 1, a running task of an earlier release leaves the agent's cgroups", async () => {
@@ -63,7 +63,7 @@ test("in version 1, a running task of an earlier release leaves the agent's cgro
   await (await findTrackingCgroup("a.t", LIMITS, root))?.adopt();
   const files = ["cpu/cgroup.procs", "cpu/cpu.shares", "pids/cgroup.procs", "pids/pids.max"];
   const texts = files.map((file) => read(file.replace("/", "/steppe/a.t/")));
-  expect(await Promise.all(texts)).toEqual(["41", "1024", "41", "300"]);
+  expect(await Promise.all(texts)).toEqual(["41", "1024", "41", "200"]);
 });
 
 test("different tasks get different cgroups", () => {

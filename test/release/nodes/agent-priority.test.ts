@@ -10,7 +10,7 @@ const DRIVERS = ["raw_exec", "exec", "docker"];
 const PROCESSES_MAX = 1000;
 const MEMORY_MAX_MB = 1024;
 
-const task = (driver: string, script: string, config = ""): string => `task "${driver}" {
+const task = (driver: string, script: string, config = "", name = driver): string => `task "${name}" {
   driver      = "${driver}"
   kill_signal = "SIGKILL"
   resources { memory = 200 }
@@ -118,18 +118,18 @@ unlessMissing(missingForMachines).describe("an agent beside tasks that take all 
   });
 
   test("tasks that fork without end leave processes for the agent", async () => {
-    const fork = `for i in $(seq ${PROCESSES_MAX}); do sleep 999 & done`;
-    // The subshell exits when it cannot fork, and its children stay.
-    const script = `(${fork}) 2>/dev/null; : >"$NOMAD_TASK_DIR/full"; exec sleep 999`;
-    await cluster.runJob(
-      job(
-        "forks",
-        "service",
-        DRIVERS.map((driver) => task(driver, script)),
-      ),
-    );
-    const count = "ls /var/lib/steppe/alloc/*/*/local/full 2>/dev/null | wc -l";
-    await until(async () => Number(await machine.type(count)) === DRIVERS.length, "the tasks to reach their limits");
+    const fork = `all=$(seq ${PROCESSES_MAX}); busybox mkfifo go; read _ <go; for i in $all; do sleep 999 & done`;
+    // All tasks start before the first one forks. The subshell exits when it cannot fork, and its children stay.
+    const script = `cd "$NOMAD_TASK_DIR"; (${fork}) 2>/dev/null; : >full; exec sleep 999`;
+    const drivers = [...DRIVERS, "docker", "docker"];
+    const tasks = drivers.map((driver, at) => task(driver, script, "", `t${at}`));
+    await cluster.runJob(job("forks", "service", tasks));
+    const files = "/var/lib/steppe/alloc/*/*/local";
+    const haveAll = async (name: string): Promise<boolean> =>
+      Number(await machine.type(`ls ${files}/${name} 2>/dev/null | wc -l`)) === drivers.length;
+    await until(() => haveAll("go"), "the tasks to start");
+    await machine.type(`for pipe in ${files}/go; do echo >$pipe; done`);
+    await until(() => haveAll("full"), "the tasks to reach their limits");
     const used = Number(await machine.type(`cat ${cgroupFile("pids", "pids.current")}`));
     expect(used).toBeGreaterThan(PROCESSES_MAX / 2);
     expect(used).toBeLessThan(PROCESSES_MAX * 0.95);

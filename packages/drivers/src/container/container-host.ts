@@ -1,6 +1,6 @@
 import { readFile, stat } from "node:fs/promises";
 
-import { containerParent, findMount, limitContainers, sharesMountNamespaceWith } from "@steppe/linux";
+import { containerParent, type ContainerProcessLimits, findMount, sharesMountNamespaceWith } from "@steppe/linux";
 import { type Clock, errorMessage, inBackground, type Logger, sleep } from "@steppe/shared";
 
 import type { HandleState, ImageStore, TaskConfig, TaskHandle, TaskStorage } from "../contract/driver.js";
@@ -44,8 +44,8 @@ export interface ContainerHostOptions {
   /** Do not remove the containers of tasks that have exited. */
   readonly keepContainers?: boolean;
   readonly sweep?: SweepRules;
-  /** Limit the processes in the cgroup that has the containers. A development agent leaves the machine as it is. */
-  readonly limitsParent?: boolean;
+  /** Limits the cgroups that have containers. All engines of a node share it. */
+  readonly processLimits?: ContainerProcessLimits | undefined;
   /** When to remove images. Never by default. */
   readonly imageRules?: ImageRules | undefined;
   /** The label value that marks this driver's containers. Other containers on the same engine are never touched. */
@@ -89,8 +89,6 @@ export class ContainerHost {
   #lastSweep: { readonly isLive: (allocationId: string) => boolean; atMs: number } | undefined;
   /** Containers of exited tasks that can be removed only after the containers that joined their namespaces. */
   readonly #awaitingRemoval = new Set<string>();
-  /** The cgroups in which the engine has put containers. */
-  readonly #parents = new Set<string>();
   #sharesEngineMounts = false;
   #hasHadContainers = false;
   /** Cached, because the request is expensive. */
@@ -224,15 +222,14 @@ export class ContainerHost {
 
   /** Sets the limits again, because a reload of systemd resets those of its slices. */
   async restoreLimits(): Promise<void> {
-    for (const parent of this.#parents) await limitContainers(parent);
+    await this.#options.processLimits?.apply();
   }
 
   async #limitParent({ Id: id, State: { Pid: pid } }: ContainerState): Promise<void> {
-    if (!this.#options.limitsParent || !pid) return;
+    const { processLimits } = this.#options;
+    if (!processLimits || !pid) return;
     const parent = containerParent(await readFile(`/proc/${pid}/cgroup`, "utf8").catch(() => ""), id);
-    if (parent === undefined) return;
-    this.#parents.add(parent);
-    await limitContainers(parent);
+    if (parent !== undefined) await processLimits.add(parent);
   }
 
   async #removeDangling(engine: Engine, isLive: (allocationId: string) => boolean, graceMs: number): Promise<void> {

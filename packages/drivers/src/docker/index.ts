@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import * as os from "node:os";
 import * as path from "node:path";
 
-import { GO_ARCHITECTURE } from "@steppe/linux";
+import { type ContainerProcessLimits, GO_ARCHITECTURE } from "@steppe/linux";
 import type { Clock, Logger } from "@steppe/shared";
 
 import {
@@ -38,6 +38,7 @@ export function createDockerDriver(options: {
   owner: string;
   devMode?: boolean;
   stateDirectory?: string | undefined;
+  processLimits?: ContainerProcessLimits | undefined;
   clock: Clock;
   logger: Logger;
 }): DockerDriver {
@@ -51,7 +52,7 @@ export function createDockerDriver(options: {
     ...(reason !== undefined && { reason }),
     ...connection(setting),
     rules: containerRules(setting),
-    limitsParent: options.devMode === false,
+    processLimits: options.processLimits,
     authFile: textOf(setting("auth.config")),
     authHelper: textOf(setting("auth.helper")),
     pullTimeoutMs: duration("image_pull_timeout", duration("pull_timeout", DEFAULT_PULL_TIMEOUT_MS)),

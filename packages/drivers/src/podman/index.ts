@@ -1,5 +1,6 @@
 import * as path from "node:path";
 
+import type { ContainerProcessLimits } from "@steppe/linux";
 import { type Clock, errorMessage, type Logger } from "@steppe/shared";
 
 import { ConfigReader } from "../config/config-reader.js";
@@ -19,12 +20,13 @@ export function createPodmanDriver(options: {
   owner: string;
   devMode?: boolean;
   stateDirectory?: string | undefined;
+  processLimits?: ContainerProcessLimits | undefined;
   clock: Clock;
   logger: Logger;
 }): PodmanDriver {
   const { enabled, reason, config, clock, logger } = options;
   // The docker driver may use the same service, and must not sweep these containers by its own rules.
-  const common = { owner: `${options.owner}-podman`, limitsParent: options.devMode === false, clock, logger };
+  const common = { owner: `${options.owner}-podman`, processLimits: options.processLimits, clock, logger };
   const disabled = (why: string | undefined): PodmanDriver =>
     new PodmanDriver({ ...common, ...readOptions({}), enabled: false, reason: why });
   if (!enabled) return disabled(reason);
