@@ -12,10 +12,12 @@ import {
 import { BACKGROUND, type Clock, type Logger, type Random, SteppeError } from "@steppe/shared";
 import type { CatalogNode } from "@steppe/structs";
 
+import type { TokenLookup } from "./access/token-lookup.js";
 import { AntiEntropy, type AntiEntropyOptions } from "./agent/anti-entropy.js";
 import { CheckRunner, type CheckRunnerOptions } from "./agent/check-runner.js";
 import { LocalAgent } from "./agent/local-agent.js";
 import { RegistrationFile } from "./agent/registration-file.js";
+import { confirmWrites } from "./agent/write-confirmation.js";
 import type { JsonResponse } from "./dependencies.js";
 import { DnsServer } from "./dns/dns-server.js";
 import { type DnsOptions, dnsSettings } from "./dns/settings.js";
@@ -62,6 +64,7 @@ export interface AgentRuntimeOptions {
   readonly aliasStatus: CheckRunnerOptions["aliasStatus"];
   /** Sends a request to the catalog with the agent's own token. */
   readonly callCatalog: AntiEntropyOptions["callCatalog"];
+  readonly tokens: TokenLookup;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -81,7 +84,7 @@ export class AgentRuntime {
   #stopReaping: () => void = () => undefined;
 
   constructor(options: AgentRuntimeOptions) {
-    const { settings, node, aliasStatus, callCatalog: callCatalog, clock, random, logger } = options;
+    const { settings, node, aliasStatus, callCatalog, tokens, clock, random, logger } = options;
     this.#options = options;
     this.#file = new RegistrationFile(join(settings.directory, "registrations.json"), logger);
     this.agent = new LocalAgent({
@@ -92,7 +95,13 @@ export class AgentRuntime {
       checkUpdateIntervalMs: settings.checkUpdateIntervalMs ?? CHECK_UPDATE_INTERVAL_MS,
       onChange: () => this.#antiEntropy.changed(),
     });
-    this.#antiEntropy = new AntiEntropy({ agent: this.agent, clock, logger, callCatalog });
+    this.#antiEntropy = new AntiEntropy({
+      agent: this.agent,
+      clock,
+      logger,
+      callCatalog,
+      confirmWrites: () => confirmWrites(this.agent, tokens, logger),
+    });
   }
 
   get isListening(): boolean {

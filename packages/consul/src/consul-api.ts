@@ -1,6 +1,6 @@
 import type { LeaderLoop } from "@steppe/leader";
 import { datacenterNames } from "@steppe/peers";
-import { type ApiRequest, bodyText, makeRequest, Pipeline, staleMeta } from "@steppe/pipeline";
+import { type ApiRequest, type ApiResponse, bodyText, makeRequest, Pipeline, staleMeta } from "@steppe/pipeline";
 import type { SideApiOptions } from "@steppe/server-context";
 import type { CatalogNode } from "@steppe/structs";
 
@@ -67,7 +67,9 @@ export class ConsulApi {
     ];
     this.#tokens = new ServerTokens(context.state, options.defaultToken);
     this.#leaves = new Leaves(context, () => this.#createAuthority());
+    const tokens = new TokenLookup((request) => this.#serve(request), clock);
     this.#runtime = new AgentRuntime({
+      tokens,
       settings: options,
       region: context.config.region,
       node: () => this.#node(),
@@ -97,10 +99,8 @@ export class ConsulApi {
       forwardToRegion: options.forwardToRegion,
       ...(options.leaderWaitMs === undefined ? {} : { leaderWaitMs: options.leaderWaitMs }),
     });
-    const send = (request: ApiRequest) =>
-      this.pipeline.find(request.path)?.(request) ?? this.pipeline.notFound(request.path);
     this.#cache = new AgentCache({
-      permissionsOf: context.acl.enabled ? new TokenLookup(send, clock).permissionsOf : undefined,
+      permissionsOf: context.acl.enabled ? tokens.permissionsOf : undefined,
       pipeline: this.pipeline,
       dialect,
       clock,
@@ -126,6 +126,10 @@ export class ConsulApi {
     });
   }
 
+  #serve(request: ApiRequest): ApiResponse | Promise<ApiResponse> {
+    return this.pipeline.find(request.path)?.(request) ?? this.pipeline.notFound(request.path);
+  }
+
   #handlers(): ReturnType<typeof consulHandlers> {
     const options = this.#options;
     return consulHandlers({
@@ -136,6 +140,8 @@ export class ConsulApi {
       identityOf: (secret) => this.#access.identityOf(secret),
       authenticate: (request) => this.#access.authenticate(request),
       readServers: (url) => getJsonFrom(this.middleware, `${url}&stale`, this.#tokens.serversToken()),
+      // A server without a leader may have missed the deletion of a token.
+      isUnconfirmed: () => options.context.acl.enabled && options.context.raft.leader() === undefined,
       leaves: this.#leaves,
       translateWanAddresses: options.translateWanAddresses ?? false,
       scriptChecks: options.scriptChecks ?? false,

@@ -1,7 +1,7 @@
 import type { Session } from "@steppe/structs";
 
 import type { Endpoint } from "@steppe/api";
-import type { AccessControl, Identity } from "@steppe/pipeline";
+import type { AccessControl, Identity, ParsedRequest } from "@steppe/pipeline";
 
 import type { AgentTokens } from "./access/agent-tokens.js";
 import type { LocalAgent } from "./agent/local-agent.js";
@@ -37,6 +37,8 @@ export interface ConsulDependencies {
   readonly authenticate: AccessControl["authenticate"];
   /** Reads from the API with the agent's own token. It also answers while there is no leader. `url` has a query. */
   readonly readServers: (url: string) => Promise<JsonResponse>;
+  /** Whether the caller's token may have been deleted without this agent's knowledge. */
+  readonly isUnconfirmed: (request: ParsedRequest) => boolean;
   readonly leaves: Leaves;
   /** The endpoint table, for the OpenAPI document. */
   readonly endpoints: readonly (readonly [string, Endpoint])[];

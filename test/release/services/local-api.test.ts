@@ -69,3 +69,43 @@ test.each([false, true])(
     }, "the catalog to have what was registered in the outage");
   },
 );
+
+test("what a token has registered after its deletion, at agents that were cut off, never reaches the catalog", async () => {
+  const servers = ["s1", "s2", "s3"].map((name) => ({ name, region: "global", role: "server" }) as const);
+  cluster = await Processes.layOut([...servers, { name: "node", region: "global", role: "client" }], {
+    config: { acl: { enabled: true } },
+  });
+  cluster.startAll();
+  await cluster.waitForLeader("global");
+  const root = (await cluster.json<{ SecretID: string }>("s1", "/v1/acl/bootstrap", { method: "PUT" })).SecretID;
+  cluster.token = root;
+  const [deleted, kept] = [await createToken(root), await createToken(root)];
+  const { AccessorID } = (await (await send("s1", "GET acl/token/self", deleted)).json()) as { AccessorID: string };
+  const register = async (name: string, token: string, ID: string) =>
+    (await send(name, "PUT agent/service/register", token, { ID, Name: "web" })).status;
+  for (const name of ["s1", "node"])
+    for (const token of [deleted, kept]) await until(async () => (await register(name, token, "first")) === 200, name);
+  // A server that starts without a leader applies only what it knows to be committed.
+  await cluster.json("s1", "/v1/var/barrier", { method: "PUT", body: { Items: { a: "b" } } });
+
+  for (const name of ["node", "s1"]) await cluster.kill(name, "SIGTERM");
+  await until(async () => (await send("s2", `DELETE acl/token/${AccessorID}`, root)).ok, "the deletion");
+  for (const name of ["s2", "s3"]) await cluster.kill(name, "SIGTERM");
+  for (const name of ["node", "s1"]) {
+    cluster.start(name);
+    await until(async () => (await register(name, deleted, "forbidden")) === 200, name);
+    expect(await register(name, kept, "second")).toBe(200);
+  }
+
+  for (const name of ["s2", "s3"]) cluster.start(name);
+  await until(async () => {
+    const response = await send("s2", "GET catalog/service/web", root);
+    const text = await response.text();
+    expect(text).not.toContain("forbidden");
+    return text.match(/"second"/g)?.length === 2;
+  }, "the catalog to have the permitted services");
+  for (const name of ["s1", "node"]) {
+    expect(await (await send(name, "GET agent/services", root)).text()).not.toContain("forbidden");
+    await until(async () => (await register(name, deleted, "first")) === 403, `${name} to refuse the token`);
+  }
+});

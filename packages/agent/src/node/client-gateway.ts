@@ -91,9 +91,9 @@ export class ClientGateway implements RequestServer {
     this.#consul = await startNodeConsulApi(this.#parts, this.#client, this);
   }
 
-  /** Call this when the servers may have lost what this node has registered. */
-  syncCatalog(): void {
-    this.#consul?.syncCatalog();
+  /** Call this when the servers respond again. They may have lost what this node has registered. */
+  resume(): void {
+    this.#consul?.resume();
   }
 
   async stop(): Promise<void> {

@@ -15,6 +15,8 @@ export interface ConsulIdentity extends Identity {
   readonly grantingPolicies: readonly GrantingPolicy[];
   /** Set if the caller is a node agent. */
   readonly nodeID?: string;
+  /** No server has responded about the token, so its permissions are those of an earlier response. */
+  readonly isCached?: boolean;
 }
 
 /** Adds permissions to an identity. `inner` may be a class instance, so its methods are wrapped rather than copied. */

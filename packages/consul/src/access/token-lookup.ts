@@ -5,7 +5,8 @@ import { BACKGROUND, type Clock, pause } from "@steppe/shared";
 
 import { errors } from "../errors.js";
 import { tokenOf } from "./agent-tokens.js";
-import type { GrantingPolicy } from "./grants.js";
+import { GLOBAL_MANAGEMENT_ID, type GrantingPolicy, rulesOf } from "./grants.js";
+import { ALL_PERMISSIONS, type Permissions, RulePermissions } from "./permissions.js";
 
 interface ValidStanding {
   readonly kind: "valid";
@@ -46,6 +47,15 @@ interface Lookup {
   readonly startedMs: number;
 }
 
+/** Undefined for a token that does not exist. */
+export function permissionsFrom(standing: TokenStanding): Permissions | undefined {
+  if (standing.kind !== "valid") return standing.kind === "unknown" ? undefined : ALL_PERMISSIONS;
+  const { policies } = standing;
+  return policies.some(({ ID }) => ID === GLOBAL_MANAGEMENT_ID)
+    ? ALL_PERMISSIONS
+    : new RulePermissions(rulesOf(policies));
+}
+
 const keyOf = (token: string, region: string): string =>
   createHash("sha256").update(`${region}\0${token}`).digest("base64");
 
@@ -78,8 +88,11 @@ export class TokenLookup {
     this.#onChange = onChange;
   }
 
-  /** `region` is "" for this agent's own. Rejects if no server has ever responded about the token. */
-  async standingOf(token: string, region = ""): Promise<TokenStanding> {
+  /**
+   * `region` is "" for this agent's own. `isCached`: an earlier response stands in, because no server has responded.
+   * Rejects if none has ever responded about the token.
+   */
+  async standingOf(token: string, region = ""): Promise<TokenStanding & { readonly isCached?: true }> {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - (this.#disabledAtMs.get(region) ?? -Infinity) < DISABLED_TTL_MS) return ACLS_DISABLED;
     const key = keyOf(token, region);
@@ -89,16 +102,27 @@ export class TokenLookup {
       const timeout = pause(this.#clock, Math.max(0, startedMs + WAIT_MS - nowMs), waited.signal);
       const current = await Promise.race([standing.catch(() => undefined), timeout]);
       waited.abort();
-      const known = current ?? this.#lastResponse(key, region);
-      if (known !== undefined) return known;
+      if (current) return current;
+      const last = this.#lastResponse(key, region);
+      if (last !== undefined) return { ...last, isCached: true };
     }
     try {
       return await standing;
     } catch (error) {
       const last = this.#lastResponse(key, region);
       if (last === undefined) throw error;
-      return last;
+      return { ...last, isCached: true };
     }
+  }
+
+  /** What the own region's leader says about the token now. Rejects if it does not respond. */
+  async confirm(token: string): Promise<TokenStanding> {
+    return this.#remember(keyOf(token, ""), token, "", await this.#fetch(token, "", "consistent"));
+  }
+
+  /** Call this when the servers respond again. A lookup from the outage can hang, so no caller may join it. */
+  forgetLookups(): void {
+    this.#pending.clear();
   }
 
   /** See `AgentCacheOptions.permissionsOf`. The region that holds the data judges the token. */
@@ -137,16 +161,17 @@ export class TokenLookup {
   }
 
   #start(key: string, token: string, region: string): Lookup {
-    const standing = this.#fetch(token, region)
+    const isCurrent = (): boolean => this.#pending.get(key) === lookup;
+    const standing = this.#fetch(token, region, "stale")
       .then(
-        (current) => this.#remember(key, token, region, current),
+        (current) => (isCurrent() ? this.#remember(key, token, region, current) : current),
         (error: unknown) => {
           if (region === "") this.#hasFailed = true;
           throw error;
         },
       )
-      .finally(() => this.#pending.delete(key));
-    const lookup = { standing, startedMs: this.#clock.monotonicMs() };
+      .finally(() => isCurrent() && this.#pending.delete(key));
+    const lookup: Lookup = { standing, startedMs: this.#clock.monotonicMs() };
     this.#pending.set(key, lookup);
     return lookup;
   }
@@ -165,9 +190,9 @@ export class TokenLookup {
     return standing;
   }
 
-  async #fetch(token: string, region: string): Promise<TokenStanding> {
+  async #fetch(token: string, region: string, mode: "stale" | "consistent"): Promise<TokenStanding> {
     const headers: Record<string, string> = token === "" ? {} : { "x-consul-token": token };
-    const url = `/v1/acl/token/self?expanded=true&stale=${region && `&dc=${encodeURIComponent(region)}`}`;
+    const url = `/v1/acl/token/self?expanded=true&${mode}=${region && `&dc=${encodeURIComponent(region)}`}`;
     const timeout = new AbortController();
     const timer = this.#clock.after(REQUEST_TIMEOUT_MS, () => timeout.abort(), BACKGROUND);
     try {

@@ -9,6 +9,8 @@ export interface AntiEntropyOptions {
   readonly agent: LocalAgent;
   /** Sends a request to the catalog API. Resolves with the response's JSON, and rejects if the request fails. */
   readonly callCatalog: (method: "GET" | "PUT", path: string, body?: unknown) => Promise<unknown>;
+  /** Ends the agent's unconfirmed writes. Rejects if no leader responds. */
+  readonly confirmWrites: () => Promise<void>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -149,13 +151,19 @@ export class AntiEntropy {
 
   /** Deregisters what no longer exists locally, and registers what is new or changed. */
   async #syncAll(): Promise<void> {
-    const { agent, callCatalog } = this.#options;
+    const { agent, callCatalog, confirmWrites } = this.#options;
     const { node } = agent;
-    for (const [id, { checks }] of this.#synced) {
-      const removed = id !== "" && !agent.services.has(id);
+    while (!agent.unconfirmed.isEmpty) await confirmWrites();
+    // Copy services and checks at the same moment: a service that is synced without its checks would count as healthy.
+    // A later change may be unconfirmed.
+    const services = new Map(agent.services);
+    const checkIds = new Set(agent.checks.keys());
+    const checks = groupByService([...agent.checks.values()].map(({ reported }) => checkView(reported)));
+    for (const [id, entry] of this.#synced) {
+      const removed = id !== "" && !services.has(id);
       const removals = removed
         ? [{ ServiceID: id }]
-        : checks.filter((one) => !agent.checks.has(one)).map((CheckID) => ({ CheckID }));
+        : entry.checks.filter((one) => !checkIds.has(one)).map((CheckID) => ({ CheckID }));
       for (const batch of split<object>(removals, REMOVALS_AT_ONCE))
         await Promise.all(
           batch.map((one) => callCatalog("PUT", "/v1/catalog/deregister", { Node: node.Node, ...one })),
@@ -163,9 +171,6 @@ export class AntiEntropy {
       if (removed) this.#synced.delete(id);
     }
     const nodeFields = { ...nodeView(node), NodeMeta: node.Meta };
-    // Copy services and checks at the same moment: a service that is synced without its checks would count as healthy.
-    const services = new Map(agent.services);
-    const checks = groupByService([...agent.checks.values()].map(({ reported }) => checkView(reported)));
     await this.#sync("", nodeView(node), checks.get("") ?? [], nodeFields);
     for (const id of [...[...services.keys()].filter((one) => !this.#failed.has(one)), ...this.#failed]) {
       const service = services.get(id);

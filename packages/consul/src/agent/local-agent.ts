@@ -15,6 +15,7 @@ import { Waiters } from "../waiters.js";
 import type { CheckDefinition } from "./check-definition.js";
 import type { CheckRunner, RunningCheck } from "./check-runner.js";
 import type { RegistrationFile, StoredRegistrations } from "./registration-file.js";
+import { type Registration, type UnconfirmedWrite, UnconfirmedWrites } from "./unconfirmed-writes.js";
 
 export interface LocalService extends CatalogService {
   /** It was registered as a part of another service, and is deregistered with that. */
@@ -56,6 +57,7 @@ export class LocalAgent {
   readonly checks = new Map<string, LocalCheck>();
   /** Services that were registered since their last sync. Their local tags override those in the catalog. */
   readonly newlyRegistered = new Set<string>();
+  readonly unconfirmed = new UnconfirmedWrites();
   readonly #options: LocalAgentOptions;
   readonly #waiters: Waiters;
 
@@ -70,7 +72,8 @@ export class LocalAgent {
 
   /** Loads the persisted registrations and starts their checks. */
   async load(): Promise<void> {
-    const { services, checks } = await this.#options.file.read();
+    const { services, checks, unconfirmed = [] } = await this.#options.file.read();
+    for (const write of unconfirmed) this.unconfirmed.add(write);
     for (const service of services) this.services.set(service.ServiceID, service);
     for (const { row, definition } of checks) this.#install(row, definition);
   }
@@ -83,6 +86,7 @@ export class LocalAgent {
     const id = service.ServiceID;
     const wanted = new Set(checks.map((check) => check.id));
     this.#limitChecks(service, wanted, replaceChecks);
+    this.#note("service", id);
     this.services.set(id, service);
     this.newlyRegistered.add(id);
     if (replaceChecks)
@@ -96,6 +100,7 @@ export class LocalAgent {
   deregisterService(id: string): void {
     if (!this.services.has(id)) throw errors.unknownService({ id });
     for (const check of this.#checksOf(id)) this.#remove(check);
+    this.#note("service", id);
     this.services.delete(id);
     this.newlyRegistered.delete(id);
     if (this.services.get(id + SIDECAR_SUFFIX)?.IsSidecar) this.deregisterService(id + SIDECAR_SUFFIX);
@@ -179,6 +184,41 @@ export class LocalAgent {
     return reaped;
   }
 
+  /**
+   * Ends all unconfirmed writes. Each service and check goes back to its last version whose write `isAllowed`, which
+   * gets the versions before and after it. Returns the writes that were undone.
+   */
+  settle(isAllowed: (token: string, versions: readonly Registration[]) => boolean): UnconfirmedWrite[] {
+    const undone: UnconfirmedWrite[] = [];
+    for (const writes of this.unconfirmed.takeAll())
+      for (const write of writes.toReversed()) {
+        const versions = [write.before, this.#registration(write.kind, write.id)].filter((one) => one !== undefined);
+        if (isAllowed(write.token, versions)) break;
+        this.#undo(write);
+        undone.push(write);
+      }
+    this.#changed();
+    return undone;
+  }
+
+  #undo({ kind, id, before }: UnconfirmedWrite): void {
+    if (before === undefined) {
+      if (kind === "service" && this.services.has(id)) this.deregisterService(id);
+      if (kind === "check" && this.checks.has(id)) this.deregisterCheck(id);
+    } else if ("service" in before) this.services.set(id, before.service);
+    else if (before.row.ServiceID === "" || this.services.has(before.row.ServiceID))
+      this.#install(before.row, before.definition);
+  }
+
+  #note(kind: UnconfirmedWrite["kind"], id: string): void {
+    this.unconfirmed.note(kind, id, this.#registration(kind, id));
+  }
+
+  #registration(kind: UnconfirmedWrite["kind"], id: string): Registration | undefined {
+    const [service, check] = [this.services.get(id), this.checks.get(id)];
+    return kind === "service" ? service && { service } : check && { row: check.row, definition: check.definition };
+  }
+
   checksOf(serviceID: string): CatalogCheck[] {
     return this.#checksOf(serviceID).map((check) => check.row);
   }
@@ -219,6 +259,7 @@ export class LocalAgent {
   }
 
   #install(row: CatalogCheck, definition: CheckDefinition): void {
+    this.#note("check", row.CheckID);
     const before = this.checks.get(row.CheckID);
     if (before !== undefined) stopCheck(before);
     const check: LocalCheck = {
@@ -261,6 +302,7 @@ export class LocalAgent {
   }
 
   #remove(check: LocalCheck): void {
+    this.#note("check", check.row.CheckID);
     stopCheck(check);
     this.checks.delete(check.row.CheckID);
   }
@@ -280,6 +322,7 @@ export class LocalAgent {
     return {
       services: [...this.services.values()],
       checks: [...this.checks.values()].map(({ row, definition }) => ({ row, definition })),
+      ...(!this.unconfirmed.isEmpty && { unconfirmed: this.unconfirmed.all }),
     };
   }
 }

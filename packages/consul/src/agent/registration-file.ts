@@ -1,12 +1,14 @@
 import { errorMessage, type Logger } from "@steppe/shared";
 import { readIfExists, writeDurably } from "@steppe/shared/small-file";
-import type { CatalogCheck, CatalogService } from "@steppe/structs";
+import type { CatalogService } from "@steppe/structs";
 
-import type { CheckDefinition } from "./check-definition.js";
+import type { StoredCheck, UnconfirmedWrite } from "./unconfirmed-writes.js";
 
 export interface StoredRegistrations {
   readonly services: readonly CatalogService[];
-  readonly checks: readonly { readonly row: CatalogCheck; readonly definition: CheckDefinition }[];
+  readonly checks: readonly StoredCheck[];
+  /** These have the tokens' secrets, without which no server could be asked about them after a restart. */
+  readonly unconfirmed?: readonly UnconfirmedWrite[];
 }
 
 /** Persists an agent's registrations in one JSON file that is replaced atomically. Rapid writes are coalesced. */

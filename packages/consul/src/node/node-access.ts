@@ -1,11 +1,10 @@
-import { type AccessControl, type ApiRequest, type Identity, openAccess } from "@steppe/pipeline";
+import { type AccessControl, type ApiRequest, openAccess } from "@steppe/pipeline";
 
 import { tokenOf } from "../access/agent-tokens.js";
 import { authorizeEndpoint } from "../access/consul-access.js";
-import { GLOBAL_MANAGEMENT_ID, rulesOf } from "../access/grants.js";
 import { consulIdentity, type ConsulIdentity } from "../access/identity.js";
-import { ALL_PERMISSIONS, RulePermissions } from "../access/permissions.js";
-import type { TokenLookup } from "../access/token-lookup.js";
+import { ALL_PERMISSIONS } from "../access/permissions.js";
+import { permissionsFrom, type TokenLookup } from "../access/token-lookup.js";
 import { errors } from "../errors.js";
 
 /** Access control on a node agent, with the policies that the servers name for a token. */
@@ -18,23 +17,23 @@ export class NodeAccess implements AccessControl {
     this.#tokens = tokens;
   }
 
-  async authenticate(request: ApiRequest): Promise<Identity> {
+  async authenticate(request: ApiRequest): Promise<ConsulIdentity> {
     const token = tokenOf(request);
     const standing = await this.#tokens.standingOf(token);
-    if (standing.kind === "unknown") throw errors.tokenUnknown();
+    const permissions = permissionsFrom(standing);
+    if (!permissions) throw errors.tokenUnknown();
+    const { isCached = false } = standing;
     const unrestricted = await openAccess.authenticate(request);
-    if (standing.kind !== "valid") return consulIdentity(unrestricted, ALL_PERMISSIONS, "");
+    if (standing.kind !== "valid") return { ...consulIdentity(unrestricted, permissions, ""), isCached };
     const { accessorID, policies } = standing;
-    const management = policies.some(({ ID }) => ID === GLOBAL_MANAGEMENT_ID);
-    const permissions = management ? ALL_PERMISSIONS : new RulePermissions(rulesOf(policies));
-    const identity: ConsulIdentity = {
+    return {
       ...consulIdentity(unrestricted, permissions, accessorID, policies),
-      management,
+      management: permissions === ALL_PERMISSIONS,
       key: accessorID,
       caller: accessorID,
       authenticated: token !== "",
+      isCached,
     };
-    return identity;
   }
 
   readonly authorize: AccessControl["authorize"] = (identity, endpoint, _namespace, params) =>

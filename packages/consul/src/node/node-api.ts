@@ -10,6 +10,7 @@ import {
   makeRequest,
   type NodeHandler,
   NodeRouter,
+  type ParsedRequest,
   parseRequest,
   type RequestServer,
   type Responder,
@@ -18,6 +19,7 @@ import type { Clock, Logger, Random } from "@steppe/shared";
 import { type CatalogCheck, CheckStatus, nodeToken } from "@steppe/structs";
 
 import { AgentTokens, tokenOf } from "../access/agent-tokens.js";
+import type { ConsulIdentity } from "../access/identity.js";
 import { withQuery } from "../agent-middleware.js";
 import { type AgentSettings, AgentRuntime, getJsonFrom } from "../agent-runtime.js";
 import { aliasResult, type ProbeResult } from "../agent/probes.js";
@@ -64,7 +66,10 @@ export class NodeConsulApi implements RequestServer {
     const { region, nodeName, clock, random, logger, forward, context, scriptChecks = false } = options;
     this.#options = options;
     this.#tokens = new AgentTokens(options.defaultToken);
+    this.#storedTokens = new StoredTokens({ ...options, file: join(options.directory, "tokens.json"), send: forward });
+    const tokens = this.#storedTokens.lookup;
     this.#runtime = new AgentRuntime({
+      tokens,
       settings: options,
       region,
       clock,
@@ -77,12 +82,11 @@ export class NodeConsulApi implements RequestServer {
     const { agent } = this.#runtime;
     const dialect = consulDialect(true);
     const readServers = (url: string) => getJsonFrom(this, `${url}&cached`, this.#ownToken());
-    this.#storedTokens = new StoredTokens({ ...options, file: join(options.directory, "tokens.json"), send: forward });
-    const tokens = this.#storedTokens.lookup;
+    const isUnconfirmed = ({ identity }: ParsedRequest): boolean => (identity as ConsulIdentity).isCached === true;
     const local: LocalDispatch = {
       access: new NodeAccess(nodeName, tokens),
       handlers: {
-        ...localAgentHandlers({ agent, nodeName, scriptChecks, readServers }),
+        ...localAgentHandlers({ agent, nodeName, scriptChecks, readServers, isUnconfirmed }),
         ...localOperatorHandlers(this.#tokens),
         readAgentSelf: () => ({ data: this.#self() }),
       },
@@ -113,7 +117,9 @@ export class NodeConsulApi implements RequestServer {
     await this.#runtime.start(this.#options.audit?.wrap(this) ?? this, this);
   }
 
-  syncCatalog(): void {
+  /** Call this when the servers respond again. */
+  resume(): void {
+    this.#storedTokens.recheck();
     this.#runtime.syncCatalog();
   }
 

@@ -7,10 +7,10 @@ import { readIfExists, writeDurably } from "@steppe/shared/small-file";
 import { type KnownTokens, TokenLookup } from "../access/token-lookup.js";
 
 const REFRESH_INTERVAL_MS = 60_000;
-/** A machine that was off for longer may have missed the deletion of any token. */
-const TOKENS_MAX_AGE_MS = 24 * 3_600_000;
+/** This covers an upgrade or a reboot. A machine that was off for longer may have missed the deletion of any token. */
+const TOKENS_MAX_AGE_MS = 3_600_000;
 /** An unchanged file is written this often, to renew its time. */
-const REWRITE_INTERVAL_MS = 3_600_000;
+const REWRITE_INTERVAL_MS = 10 * 60_000;
 
 interface StoredTokensOptions {
   readonly file: string;
@@ -44,6 +44,12 @@ export class StoredTokens {
       inBackground((this.#refreshing ??= this.#refresh().finally(() => (this.#refreshing = undefined))));
     this.#timer = clock.every(REFRESH_INTERVAL_MS, refresh, BACKGROUND);
     refresh();
+  }
+
+  /** Call this when the servers respond again, so that a token which was deleted meanwhile stops working at once. */
+  recheck(): void {
+    this.lookup.forgetLookups();
+    inBackground(this.#refresh());
   }
 
   /** Resolves when everything is on disk. */

@@ -89,6 +89,18 @@ test("a stored token does not stand in for servers that are only slow", async ()
   expect(await kind).toBe("unknown");
 });
 
+test("a deleted token is refused as soon as the servers are back, although a lookup from the outage hangs", async () => {
+  servers.state = "slow";
+  const inOutage = kindOf("secret");
+  await clock.pass(1000);
+  expect(await inOutage).toBe("valid");
+  servers.tokens.clear();
+  servers.state = "acls";
+  agent?.recheck();
+  expect(await kindOf("secret")).toBe("unknown");
+  for (const respond of servers.respond) respond();
+});
+
 test("a token expires in an outage", async () => {
   servers.tokens.set("short", { ExpirationTime: new Date(clock.nowMs() + HOUR_MS).toISOString() });
   expect(await kindOf("short")).toBe("valid");
@@ -98,9 +110,9 @@ test("a token expires in an outage", async () => {
   expect([await kindOf("short"), await kindOf("secret")]).toEqual(["unknown", "valid"]);
 });
 
-test("tokens that no server has confirmed for a day are not restored", async () => {
+test("tokens that no server has confirmed for an hour are not restored", async () => {
   await agent?.stop();
-  clock.wallOffsetMs = 25 * HOUR_MS;
+  clock.wallOffsetMs = HOUR_MS + 60_000;
   await restart("down");
   expect(await kindOf("secret")).toBe("refused");
 });

@@ -20,6 +20,7 @@ import { authorizeConnection } from "../mesh/intentions.js";
 import { applyQueryFilter } from "../query-filters.js";
 import {
   type AgentDependencies,
+  changeRegistrations,
   registerCheck,
   registerService,
   requireCheck,
@@ -68,7 +69,8 @@ const done: LocalResult = {};
 
 type AgentInfoNames = ("readAgentHost" | "readAgentVersion" | "reloadAgent") | ("readAgentMetrics" | "maintainAgent");
 
-function agentInfoHandlers({ agent }: AgentDependencies): Part<AgentInfoNames> {
+function agentInfoHandlers(deps: AgentDependencies): Part<AgentInfoNames> {
+  const { agent } = deps;
   return {
     readAgentHost: ({ clock }) => ({ data: host(clock) }),
     readAgentVersion: ({ config }) => ({
@@ -86,7 +88,9 @@ function agentInfoHandlers({ agent }: AgentDependencies): Part<AgentInfoNames> {
     },
     readAgentMetrics: ({ metrics }, { source }) => renderMetrics(metrics, source),
     maintainAgent: (_, request) => {
-      agent.setMaintenance(undefined, enableOf(request), request.query.get("reason") ?? "");
+      changeRegistrations(request, deps, () =>
+        agent.setMaintenance(undefined, enableOf(request), request.query.get("reason") ?? ""),
+      );
       return done;
     },
   };
@@ -112,17 +116,19 @@ function serviceHandlers(deps: AgentDependencies): Part<ServiceNames> {
     readAgentService: (context, request) => hashedService(context, request, deps),
     authorizeConnection: (_, request) => authorizeConnection(request, deps),
     registerAgentService: ({ logger }, request) => {
-      registerService(request, deps, logger);
+      changeRegistrations(request, deps, () => registerService(request, deps, logger));
       return done;
     },
     deregisterAgentService: (_, request) => {
       requireService(agent, request, "write", request.params.id);
-      agent.deregisterService(request.params.id);
+      changeRegistrations(request, deps, () => agent.deregisterService(request.params.id));
       return done;
     },
     maintainAgentService: (_, request) => {
       requireService(agent, request, "write", request.params.id);
-      agent.setMaintenance(request.params.id, enableOf(request), request.query.get("reason") ?? "");
+      changeRegistrations(request, deps, () =>
+        agent.setMaintenance(request.params.id, enableOf(request), request.query.get("reason") ?? ""),
+      );
       return done;
     },
     readAgentServiceHealthById: (_, request) => {
@@ -163,12 +169,12 @@ function checkHandlers(deps: AgentDependencies): Part<CheckNames> {
       return { data: Object.fromEntries(views.map((view) => [view["CheckID"], view])), headers };
     },
     registerAgentCheck: (_, request) => {
-      registerCheck(request, deps);
+      changeRegistrations(request, deps, () => registerCheck(request, deps));
       return done;
     },
     deregisterAgentCheck: (_, request) => {
       requireCheck(agent, request, request.params.id);
-      agent.deregisterCheck(request.params.id);
+      changeRegistrations(request, deps, () => agent.deregisterCheck(request.params.id));
       return done;
     },
     passAgentCheck: ttl(CheckStatus.passing),

@@ -4,6 +4,7 @@ import type { ParsedRequest } from "@steppe/pipeline";
 import type { Logger } from "@steppe/shared";
 import { type CatalogService, isJobService, ServiceKind } from "@steppe/structs";
 
+import { tokenOf } from "../../access/agent-tokens.js";
 import { type ConsulIdentity, permissionDenied, permissionsOf, requirePermission } from "../../access/identity.js";
 import type { Access } from "../../access/rules.js";
 import { type CheckDefinition, parseCheck } from "../../agent/check-definition.js";
@@ -25,7 +26,20 @@ import { requireCheckWrite, requireDestination } from "./write-permissions.js";
 // An agent syncs its registrations with its own token, which may write everything on its node. So the caller's
 // permission on whatever a registration replaces in the catalog must be checked here.
 
-export type AgentDependencies = Pick<ConsulDependencies, "agent" | "nodeName" | "scriptChecks" | "readServers">;
+export type AgentDependencies = Pick<
+  ConsulDependencies,
+  "agent" | "nodeName" | "scriptChecks" | "readServers" | "isUnconfirmed"
+>;
+
+/**
+ * Makes a caller's change of registrations. In an outage it is recorded, so that it can be undone. So is any later one
+ * until that is decided, because undoing an earlier write must not overwrite it.
+ */
+export function changeRegistrations(request: ParsedRequest, deps: AgentDependencies, change: () => void): void {
+  const { unconfirmed } = deps.agent;
+  if (deps.isUnconfirmed(request) || !unconfirmed.isEmpty) unconfirmed.record(tokenOf(request.source), change);
+  else change();
+}
 
 /** Parses, authorizes and registers a service with its checks and its sidecar. */
 export function registerService(request: ParsedRequest, deps: AgentDependencies, logger: Logger): void {
