@@ -15,6 +15,7 @@ import { CertificateRenewal } from "./machines/certificate-renewal.js";
 import { ClientGateway } from "./node/client-gateway.js";
 import type { AgentParts, StopOptions } from "./parts.js";
 import { startServerIfRoom, startServerWhenRoom } from "./server/full-disk.js";
+import { keepLogHeadroom } from "./server/log-headroom.js";
 import { type RunningServer, startServer } from "./server/server.js";
 import { NOMAD_VERSION, revision, version } from "./version.js";
 
@@ -85,7 +86,7 @@ export async function startAgent(resolved: Configuration, options: AgentOptions)
     if (configuration.client !== undefined) {
       const discovery = new NodeDiscovery(parts, configuration.client.discovery);
       stops.push(() => discovery.stop());
-      client = makeClient(parts, discovery, () => gateway?.syncCatalog());
+      client = makeClient(parts, discovery, () => gateway?.resume());
       renewal?.attachClient(client);
       if (configuration.server === undefined) {
         gateway = await ClientGateway.start(parts, client);
@@ -96,7 +97,10 @@ export async function startAgent(resolved: Configuration, options: AgentOptions)
       stops.push(({ killTasks = configuration.devMode || configuration.settings.client.stop_tasks_on_shutdown }) =>
         must(client, "it has just been started").stop({ leaveTasksRunning: !killTasks }),
       );
-      if (configuration.server !== undefined) server ??= await startServerWhenRoom(parts, client);
+      if (configuration.server !== undefined) {
+        server ??= await startServerWhenRoom(parts, client);
+        stops.push(keepLogHeadroom(parts));
+      }
     }
     return {
       roles: (["server", "client"] as const).filter((role) => configuration[role] !== undefined),

@@ -1,0 +1,71 @@
+import { execFile } from "node:child_process";
+import { readdir, stat } from "node:fs/promises";
+import { join } from "node:path";
+import { promisify } from "node:util";
+
+import { BACKGROUND, type Clock, inBackground, isDiskFull, type Timer } from "@steppe/shared";
+
+import type { AgentParts } from "../parts.js";
+
+/** Far more than a small cluster writes in the seconds that the node agent needs to make room. */
+const HEADROOM_BYTES = 4 * 1024 * 1024;
+const CHECK_INTERVAL_MS = 1000;
+
+/** For a server beside a node agent. Without a reserve, no room would be made. Returns the function that stops it. */
+export function keepLogHeadroom({ configuration, directory, wireClock }: AgentParts): () => Promise<void> {
+  const { disk_min_free_mb: minFreeMB = configuration.devMode ? 0 : undefined } = configuration.settings.client;
+  if (minFreeMB === 0) return () => Promise.resolve();
+  const headroom = new LogHeadroom([directory.subdirectory("raft"), directory.subdirectory("state")], wireClock);
+  return () => headroom.stop();
+}
+
+/**
+ * Allocates blocks beyond the end of LevelDB's write-ahead files. A task can take all free space with one system call,
+ * and the server then keeps writing into these blocks until the node agent has made room. Repeating a failed write was
+ * rejected: LevelDB may have written a part of the record, and would lose the records after it at the next start.
+ */
+class LogHeadroom {
+  readonly #directories: readonly string[];
+  /** For each database, its current file and the offset up to which blocks were requested. */
+  readonly #allocated = new Map<string, { readonly name: string; readonly end: number }>();
+  readonly #timer: Timer;
+  #round: Promise<unknown> | undefined;
+
+  constructor(directories: readonly string[], clock: Clock) {
+    this.#directories = directories;
+    this.#timer = clock.every(CHECK_INTERVAL_MS, () => this.#check(), BACKGROUND);
+    this.#check();
+  }
+
+  async stop(): Promise<void> {
+    this.#timer.clear();
+    await this.#round;
+  }
+
+  #check(): void {
+    // LevelDB can delete a file at any time, and the disk may be full. The next round tries again.
+    this.#round ??= Promise.allSettled(this.#directories.map((directory) => this.#extend(directory))).finally(
+      () => (this.#round = undefined),
+    );
+    inBackground(this.#round);
+  }
+
+  async #extend(directory: string): Promise<void> {
+    const names = (await readdir(directory)).filter((name) => /^\d+\.log$/.test(name));
+    const name = names.sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10)).at(-1);
+    if (name === undefined) return;
+    const file = join(directory, name);
+    const { size } = await stat(file);
+    const known = this.#allocated.get(directory);
+    if (known?.name === name && known.end - size >= HEADROOM_BYTES / 2) return;
+    // With `--keep-size` the file's content stays as it is, and a missing file is not created.
+    const flags = ["--keep-size", "--offset", String(size), "--length", String(HEADROOM_BYTES)];
+    await promisify(execFile)("fallocate", [...flags, file], { env: { ...process.env, LC_ALL: "C" } }).catch(
+      (error: unknown) => {
+        // Only a full disk is worth a retry. A file system without the call must not cost a process each second.
+        if (isDiskFull(error)) throw error;
+      },
+    );
+    this.#allocated.set(directory, { name, end: size + HEADROOM_BYTES });
+  }
+}
