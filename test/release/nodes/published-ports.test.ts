@@ -118,6 +118,20 @@ unlessMissing(missingForMachines ?? withoutReleased).describe("the ports of a ma
     expect(await call(port)).toBe("docker");
   });
 
+  test.each([
+    ["a deployment", "bridge", "service", "max_parallel = 1"],
+    ["no deployment", "bridge", "service", "max_parallel = 0"],
+    ["a system job", "bridge", "system", "max_parallel = 1"],
+    ["ports that Docker maps", "host", "service", "max_parallel = 0"],
+  ])("with %s, job run fails at once for the port of a program", async (_, mode, type, update) => {
+    const text = job("refused", mode, [22])
+      .replace("meta {", `type = "${type}"\n  meta {`)
+      .replace('progress_deadline = "0"', `progress_deadline = "1h"\n    ${update}`)
+      .replace(/restart {[^]*?unlimited = false\s+}/, "");
+    expect(await run(text)).toMatch(/cannot start on server-3: .*\b22\b[^]*refused a port.*\nexit 1\n$/);
+    await cluster.desk.type("steppe job stop -detach -purge refused");
+  });
+
   test("a published port stays held through a new version and a restart of the agent, until the job stops", async () => {
     for (const version of [1, 2]) expect(await run(job("held", "cluster", [2300], version))).not.toMatch(/exit \d/);
     expect(await tryToListen(2300)).toContain("Address already in use");

@@ -6,14 +6,15 @@ import { idText, nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { readThroughOutage } from "../../outage.js";
 import { printDeployment } from "./deployment-output.js";
-import { StartFailures } from "./start-failures.js";
+import { awaitPortClaims, isPortRefusal, StartFailures } from "./start-failures.js";
 
 type Deployment = ResponseOf<"getDeployment">;
 
 /**
  * Monitors an evaluation and then its deployment. The exit code is 2 for placement failures and 1 for other failures.
+ * With `checksPorts`, a port that a node refuses is such a failure at once.
  */
-export async function monitorEvaluation(invocation: Invocation, id: string): Promise<number> {
+export async function monitorEvaluation(invocation: Invocation, id: string, checksPorts = false): Promise<number> {
   const { api, out, verbose } = invocation;
   const progress = (text: string): void => out.line(`    ${nowText()}: ${text}`);
   out.line(`==> ${nowText()}: Monitoring evaluation "${idText(id, verbose)}"`);
@@ -49,8 +50,16 @@ export async function monitorEvaluation(invocation: Invocation, id: string): Pro
   if (evaluation.Status !== "complete") return 1;
   // A deployment would wait without end.
   if (failures.some(([, metric]) => needsReservedPort(metric))) return 2;
-  if (evaluation.DeploymentID) return monitorDeployment(invocation, evaluation.DeploymentID);
+  const refusals = checksPorts ? await awaitPortClaims(invocation, id) : [];
+  for (const refusal of refusals) progress(refusal);
+  if (refusals.length > 0) return endForPort(invocation);
+  if (evaluation.DeploymentID) return monitorDeployment(invocation, evaluation.DeploymentID, checksPorts);
   return failures.length > 0 ? 2 : 0;
+}
+
+function endForPort({ out }: Invocation): number {
+  out.line(`==> ${nowText()}: A node has refused a port. The job stays registered, and the servers may try it again`);
+  return 1;
 }
 
 /** Whether every node that suits the group reserves one of its ports. */
@@ -92,7 +101,7 @@ export function failureLines(metric: AllocMetric): string[] {
 }
 
 /** Prints a deployment's progress until it finishes or needs a manual promotion. */
-export async function monitorDeployment(invocation: Invocation, id: string): Promise<number> {
+export async function monitorDeployment(invocation: Invocation, id: string, checksPorts = false): Promise<number> {
   const { api, out, verbose } = invocation;
   out.line(`==> ${nowText()}: Monitoring deployment "${idText(id, verbose)}"`);
   let index = 0;
@@ -123,6 +132,7 @@ export async function monitorDeployment(invocation: Invocation, id: string): Pro
       printDeployment(invocation, data);
       return data.Status === "successful" ? 0 : 1;
     }
+    if (checksPorts && failures.some(isPortRefusal)) return endForPort(invocation);
   }
 }
 

@@ -28,11 +28,24 @@ export async function runJob(invocation: Invocation): Promise<number> {
     },
   });
   if (response.Warnings !== "") out.line(out.colour("yellow", `Job Warnings:\n${response.Warnings}\n`));
-  const code = await followEvaluation(invocation, response, { action: "registration", job });
+  const code = await followEvaluation(invocation, response, {
+    action: "registration",
+    job,
+    checksPorts: publishesStaticPort(job),
+  });
   if (flags.switch("detach") && response.EvalID !== "") out.line(`Job Modify Index: ${response.JobModifyIndex}`);
   if (code === 0 && !flags.switch("detach")) await reportUrls(invocation, job);
   return flags.switch("wait") ? monitorCompletion(invocation, job.ID, response.JobModifyIndex) : code;
 }
+
+/** Whether a node or its container engine can refuse one of the job's ports. */
+const publishesStaticPort = ({ TaskGroups }: ApiJob): boolean =>
+  (TaskGroups ?? []).some(({ Networks, Tasks }) =>
+    Networks?.some(
+      ({ Mode, ReservedPorts }) =>
+        ReservedPorts?.length && ((Mode && Mode !== "host") || Tasks?.some(({ Config }) => Config?.["ports"])),
+    ),
+  );
 
 /** Flags that keep a value of the running job instead of the file's, and their fields in the request. */
 const PRESERVING = [
@@ -48,6 +61,8 @@ interface JobChange {
   readonly action: "registration" | "start" | "scale";
   /** Given if the job may be periodic. */
   readonly job?: Pick<ApiJob, "ID" | "Periodic">;
+  /** A node may refuse one of the job's ports. */
+  readonly checksPorts?: boolean;
 }
 
 /** Monitors the evaluation, or with -detach prints its ID. Registering a periodic or parameterized job creates none. */
@@ -57,7 +72,7 @@ export async function followEvaluation(
   change?: JobChange,
 ): Promise<number> {
   const { api, out, flags } = invocation;
-  if (EvalID !== "" && !flags.switch("detach")) return monitorEvaluation(invocation, EvalID);
+  if (EvalID !== "" && !flags.switch("detach")) return monitorEvaluation(invocation, EvalID, change?.checksPorts);
   if (change !== undefined) out.line(`Job ${change.action} successful`);
   if (EvalID !== "") out.line(`Evaluation ID: ${EvalID}`);
   else if (change?.job?.Periodic) {

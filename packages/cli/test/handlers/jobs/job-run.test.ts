@@ -1,0 +1,64 @@
+import { mkdtempSync, writeFileSync } from "node:fs";
+import type { RequestListener } from "node:http";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { expect, test } from "@jest/globals";
+
+import { answeredCall } from "../../answered-call.js";
+
+const ID = "11111111-2222-3333-4444-555555555555";
+const refusal = (holder: string): string =>
+  `port 22 is already in use on this node: ${holder} listens on TCP 0.0.0.0:22`;
+const PROGRAM = refusal("a program of the machine");
+
+const allocation = (ClientStatus: string, DisplayMessage?: string): object => ({
+  ID,
+  NodeID: ID,
+  NodeName: "n1",
+  TaskGroup: "g",
+  DesiredStatus: "run",
+  ClientStatus,
+  TaskStates: { t: { Events: DisplayMessage ? [{ Type: "Setup Failure", DisplayMessage }] : [] } },
+});
+
+/** Runs a job with a static port. Each read of the evaluation's allocation gets the next of `states`. */
+function run(mode: string, states: object[], DeploymentID = "") {
+  const file = join(mkdtempSync(join(tmpdir(), "steppe-job-")), "job.json");
+  const Networks = [{ Mode: mode, ReservedPorts: [{ Label: "ssh", Value: 22 }] }];
+  const TaskGroups = [{ Name: "g", Networks, Tasks: [{ Name: "t", Driver: "exec" }] }];
+  writeFileSync(file, JSON.stringify({ Job: { ID: "git", TaskGroups } }));
+  const responses: Record<string, () => unknown> = {
+    [`/v1/evaluation/${ID}`]: () => ({ ID, Status: "complete", DeploymentID }),
+    [`/v1/evaluation/${ID}/allocations`]: () => [states.shift()],
+    [`/v1/deployment/${ID}`]: () => ({ ID, Status: "running", TaskGroups: { g: { UnhealthyAllocs: 1 } } }),
+    [`/v1/deployment/allocations/${ID}`]: () => [allocation("failed", PROGRAM)],
+  };
+  const agent: RequestListener = (request, response) => {
+    const data = responses[request.url.split("?")[0]]?.() ?? { EvalID: ID, Warnings: "" };
+    response.setHeader("x-nomad-index", "1").setHeader("content-type", "application/json").end(JSON.stringify(data));
+  };
+  return answeredCall(agent, ["job", "run", "-json", file]);
+}
+
+const PENDING = allocation("pending");
+
+test.each([
+  ["without a deployment", [PENDING, PENDING, allocation("failed", PROGRAM)], ""],
+  ["that retries on its node", [PENDING, allocation("pending", PROGRAM)], ID],
+  ["in a later step of its deployment", [PENDING, allocation("running")], ID],
+])("a job %s fails at once for a port that a program has", async (_, states, deployment) => {
+  const { code, out } = await run("bridge", states, deployment);
+  expect(out).toContain(`Task "t" cannot start on n1: ${PROGRAM}`);
+  expect(code).toBe(1);
+});
+
+test("the port of an allocation that is stopping is no failure", async () => {
+  const states = [PENDING, allocation("pending", refusal("another allocation")), allocation("running")];
+  expect([(await run("bridge", states)).code, states]).toEqual([0, []]);
+});
+
+test("the command does not wait for a job that publishes no port", async () => {
+  const states = [PENDING, PENDING];
+  expect([(await run("host", states)).code, states]).toEqual([0, [PENDING]]);
+});
