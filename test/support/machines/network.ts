@@ -21,7 +21,10 @@ const ROUTER = 254;
 
 /** Runs commands of `ip` in the network namespace of a process. */
 function ip(pid: number | undefined, commands: readonly string[]): void {
-  execFileSync("nsenter", [`--target=${pid}`, "--net", "ip", "-batch", "-"], { input: commands.join("\n") });
+  execFileSync("nsenter", [`--target=${pid}`, "--net", "ip", "-batch", "-"], {
+    input: commands.join("\n"),
+    stdio: "pipe",
+  });
 }
 
 /** A switch that connects machines. It is a bridge in a network namespace of its own, with no link to the host. */
@@ -67,8 +70,13 @@ export class Network {
     ip(pid, [...this.#addAddresses(name, host), `link set ${name} up`, ...routes]);
   }
 
+  /** A machine that has shut down has lost its card already. */
   unplug(host: number): void {
-    ip(this.#holder.pid, [`link delete port${host}`]);
+    try {
+      ip(this.#holder.pid, [`link delete port${host}`]);
+    } catch (error) {
+      if (!/Cannot find device|No such device/.test(String(error))) throw error;
+    }
   }
 
   /** A card that is not connected keeps its link and its addresses, but all its packets are lost. */

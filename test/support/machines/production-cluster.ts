@@ -154,14 +154,18 @@ export class ProductionCluster {
     await this.follow("install.md", "Upgrade", [machine]);
   }
 
-  /** Adds node-1, which is no server, with `steppe node add`. */
+  /** Adds node-1, which is no server, with `steppe cluster join` or `steppe node add`, as the setup demands. */
   async addNode(): Promise<Machine> {
     const node = await this.#boot("node-1", this.#options.release);
     await this.follow("cluster.md", "Install without starting", [node]);
-    const [print, run] = sectionOf("security.md", "Nodes");
-    await typeBlock(print, (lines) => this.desk.type(lines));
-    await this.desk.copyTo(node, "node-1.sh", "node-1.sh");
-    await typeBlock(run, (lines) => node.type(lines));
+    if (this.#options.setup === "commands") {
+      await this.join([node], tokenIn(await this.machine("server-1").type("steppe cluster token create node"), "node"));
+    } else {
+      const [print, run] = sectionOf("security.md", "Nodes");
+      await typeBlock(print, (lines) => this.desk.type(lines));
+      await this.desk.copyTo(node, "node-1.sh", "node-1.sh");
+      await typeBlock(run, (lines) => node.type(lines));
+    }
     await this.#waitForNodes();
     return node;
   }
