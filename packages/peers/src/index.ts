@@ -10,6 +10,7 @@ export {
   clusterOf,
   FORMER_CLUSTERS_KEY,
   formerClustersOf,
+  hasUnrecordedRecovery,
   ORIGIN_KEY,
   originOf,
   restoredAt,

@@ -27,18 +27,10 @@ import {
 
 import type { LeaderContext } from "../loops/leader-context.js";
 import type { FullPass, LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
-import {
-  callController,
-  controllerAbilities,
-  ignoreNotFound,
-  isTransient,
-  type PluginCallContext,
-  releaseOnNode,
-} from "./plugin-calls.js";
+import { callController, controllerAbilities, ignoreNotFound, isTransient, releaseOnNode } from "./plugin-calls.js";
+import { unrecordedUsers, type UnrecordedUsersContext } from "./unrecorded-users.js";
 
-type Context = LeaderContext &
-  PluginCallContext &
-  Pick<ServerContext, "keyring"> & { readonly raft: Pick<ServerContext["raft"], "readIndex"> };
+type Context = LeaderContext & UnrecordedUsersContext & Pick<ServerContext, "keyring">;
 
 /** How long a node agent has to release a finished allocation's volume by itself, before the leader asks it to. */
 const NODE_RELEASE_GRACE_MS = 10_000;
@@ -78,7 +70,7 @@ export class CSIClaimDriver implements Reconciler {
   observe(changes: readonly Change[], queue: LoopQueue): void {
     const hasClaims = this.#context.state.count("csiClaims") > 0;
     for (const change of changes) {
-      if (change.table === "csiClaims" && change.before?.Step !== change.after?.Step) this.#examine(change.key, queue);
+      if (change.table === "csiClaims" && needsNewAttempt(change)) this.#examine(change.key, queue);
       else if (hasClaims && change.table === "allocations") this.#allocationChanged(change, queue);
       else if (hasClaims && change.table === "nodes") this.#nodeChanged(change, queue);
     }
@@ -166,7 +158,7 @@ export class CSIClaimDriver implements Reconciler {
       // A leader that has been replaced must not act on what it remembers.
       await raft.readIndex();
       if (!isCurrent() || state.get("csiClaims", key)?.Step !== claim.Step) return;
-      await (action === "attach" ? this.#attach(claim) : this.#detach(claim));
+      await (action === "attach" ? this.#attach(claim) : this.#detach(claim, signal));
     });
   }
 
@@ -201,16 +193,37 @@ export class CSIClaimDriver implements Reconciler {
     return await this.#update(claim, { ...attached, PublishContext: { ...published.publish_context } });
   }
 
-  async #detach(claim: CSIClaim): Promise<unknown> {
+  async #detach(claim: CSIClaim, signal: AbortSignal): Promise<unknown> {
     const { PluginID, ExternalID: volume_id, ExternalNodeID: node_id } = claim;
     // The claims of one node share an attachment, which the last of them removes.
     const onNode = this.#claimsOnNode(claim);
     if (node_id !== "" && onNode.length === 1 && controllerAbilities(this.#context, PluginID).SupportsAttachDetach) {
+      const users = await unrecordedUsers(this.#context, claim, signal);
+      if (users.length > 0) return await this.#transferAttachment(claim, users);
       const secrets = this.#volumeOf(claim)?.Secrets ?? {};
       const request = { volume_id, node_id, secrets };
       await callController(this.#context, PluginID, "ControllerUnpublishVolume", request).catch(ignoreNotFound);
     }
     return await this.#update(claim, null);
+  }
+
+  /**
+   * Gives the attachment to the users that are meant to continue. The others are being stopped by their node, and until
+   * then the claim keeps a second writer out.
+   */
+  async #transferAttachment(claim: CSIClaim, users: readonly string[]): Promise<void> {
+    const { state, propose } = this.#context;
+    const successors = state
+      .byIndex("csiClaims", "byStorage", storageKey(claim))
+      .filter((other) => users.includes(other.AllocID) && this.#actionFor(other) === undefined);
+    if (successors.length === 0) throw new Error(`allocation ${users.join(", ")} on the node still uses the volume`);
+    // Proposed together, so that no other allocation claims the volume between these entries.
+    await Promise.all([
+      this.#update(claim, null),
+      ...successors.map(({ AllocID: allocID, VolumeID: volumeID }) =>
+        propose("csiClaimAttach", { allocID, volumeID, externalNodeID: claim.ExternalNodeID }),
+      ),
+    ]);
   }
 
   #volumeOf({ Namespace, VolumeID }: CSIClaim): CSIVolume | undefined {
@@ -228,6 +241,9 @@ export class CSIClaimDriver implements Reconciler {
     return this.#context.propose("csiClaimUpdate", { key: csiClaimKey(claim), from: claim.Step, change });
   }
 }
+
+const needsNewAttempt = ({ before, after }: Change<"csiClaims">): boolean =>
+  before?.Step !== after?.Step || before?.UnusedSinceRestore !== after?.UnusedSinceRestore;
 
 function* claimKeys(view: ReadView): Generator<string> {
   for (const claim of view.scan("csiClaims")) yield csiClaimKey(claim);

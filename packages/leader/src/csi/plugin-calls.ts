@@ -11,6 +11,7 @@ import {
   type CSIControllerInfo,
   type CSIControllerMethod,
   type CSINodeExpansion,
+  type CSINodeRelease,
   type CSIVolumeUse,
   type Node,
   topologiesText,
@@ -99,15 +100,16 @@ export function volumeUseOf(claim: CSIClaim): CSIVolumeUse {
   return { AllocID, Namespace, VolumeID, PluginID, ExternalID, AccessMode, AttachmentMode, ReadOnly };
 }
 
-/** Has a node agent unmount the volume of an allocation that has finished. */
+/** Has a node agent unmount the volume of an allocation that has finished. Returns its other users on that node. */
 export async function releaseOnNode(
   context: PluginCallContext,
   node: Node,
   claim: CSIClaim,
   signal?: AbortSignal,
-): Promise<void> {
+): Promise<readonly string[]> {
   const result = await send(context, node, CSI_NODE_PATHS.release, volumeUseOf(claim), signal);
   if ("Error" in result) throw failureOf(result.Error, claim.PluginID, `unmounting on node ${node.Name}`, {});
+  return (result.Response as CSINodeRelease).Users ?? [];
 }
 
 export async function expandOnNode(context: PluginCallContext, node: Node, request: CSINodeExpansion): Promise<void> {

@@ -1,6 +1,6 @@
 import type { ReadView } from "@steppe/state";
 
-import type { Member, MemberRecord } from "./member.js";
+import type { Member, MemberRecord, Members } from "./member.js";
 
 /** The key of the cluster ID in table `meta`: a UUID that the first leader generates. */
 export const CLUSTER_KEY = "cluster";
@@ -35,6 +35,18 @@ export const formerClustersOf = (state: Pick<ReadView, "get">): readonly string[
  * the origin.
  */
 export const restoredAt = (state: Pick<ReadView, "get">): number => state.get("meta", ORIGIN_KEY)?.ModifyIndex ?? 0;
+
+/**
+ * Whether this server was recovered with a peers file, and its state does not show that yet. A new leader's loops and
+ * handlers start before it has recorded the recovery.
+ */
+export function hasUnrecordedRecovery(server: {
+  state: Pick<ReadView, "get">;
+  members: Pick<Members, "self">;
+}): boolean {
+  const [own = "", recorded] = [server.members.self().cluster, clusterOf(server.state)];
+  return own !== "" && recorded !== "" && own !== recorded;
+}
 
 /** What this server knows about its own cluster and those of other regions. */
 export interface KnownClusters {

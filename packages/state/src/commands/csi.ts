@@ -106,7 +106,9 @@ export interface CSIClaimUpdatePayload {
   /** Nothing happens unless the claim is still in this step. */
   from: string;
   /** Null deletes the claim. */
-  change: Partial<Pick<CSIClaim, "Step" | "Message" | "PublishContext" | "ExternalNodeID">> | null;
+  change: Partial<
+    Pick<CSIClaim, "Step" | "Message" | "PublishContext" | "ExternalNodeID" | "UnusedSinceRestore">
+  > | null;
 }
 
 /** Records the outcome of a step that the leader has carried out. */

@@ -14,6 +14,21 @@ export interface MountRecord {
   readonly step: "publishing" | "published" | "mounted";
 }
 
+/**
+ * The allocations that have the volume. Without the volume's ID in the storage system, its name has to do, which can
+ * also match a volume of another namespace.
+ */
+export function usersOf(
+  { records }: Pick<MountJournal, "records">,
+  volume: Pick<CSIVolumeUse, "VolumeID"> & Partial<Pick<CSIVolumeUse, "PluginID" | "ExternalID">>,
+): string[] {
+  const isSame = ({ VolumeID, PluginID, ExternalID }: CSIVolumeUse): boolean =>
+    volume.ExternalID === undefined
+      ? VolumeID === volume.VolumeID
+      : PluginID === volume.PluginID && ExternalID === volume.ExternalID;
+  return records.filter(({ use }) => isSame(use)).map(({ use }) => use.AllocID);
+}
+
 /** A record is written before the first call to the plugin, and removed after the last. */
 export class MountJournal {
   readonly #file: string;

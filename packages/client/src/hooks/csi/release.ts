@@ -3,6 +3,7 @@ import type { CSIVolumeUse } from "@steppe/structs";
 
 import { type Claim, sendClaim } from "./claim.js";
 import type { VolumeContext } from "./context.js";
+import { usersOf } from "./mount-journal.js";
 
 /** A plugin's message may differ each time, and each reported failure is a write to the replicated state. */
 const REPORTS_MAX = 3;
@@ -26,7 +27,11 @@ export async function releaseVolume(
       const record = csi.journal.get(claim.AllocID, claim.VolumeID);
       mounted ??= record?.use;
       if (record) await csi.mounter.unpublish(record.use);
-      await sendClaim(node, "release", { ...claim, ...(mounted && { Mounted: mounted }) });
+      const known = {
+        IsUnused: usersOf(csi.journal, mounted ?? claim).length === 0,
+        ...(mounted && { Mounted: mounted }),
+      };
+      await sendClaim(node, "release", { ...claim, ...known });
       break;
     } catch (error) {
       const reason = errorMessage(error);

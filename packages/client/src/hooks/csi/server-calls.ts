@@ -6,10 +6,12 @@ import {
   type CSICallResult,
   type CSIControllerCall,
   type CSINodeExpansion,
+  type CSINodeRelease,
   type CSIVolumeUse,
 } from "@steppe/structs";
 
 import type { FindAllocation, ServerCall } from "../hook.js";
+import { usersOf } from "./mount-journal.js";
 import type { NodeCsi } from "./node-csi.js";
 import { PluginError } from "./plugin-call.js";
 import { SERVICES } from "./protocol.js";
@@ -40,7 +42,7 @@ export function csiCalls(csi: NodeCsi): Record<keyof typeof CSI_ENDPOINTS, Serve
       if (find(use.AllocID)?.terminal === false)
         throw new PluginError("FAILED_PRECONDITION", `allocation ${use.AllocID} is still running`);
       await csi.mounter.unpublish(csi.journal.get(use.AllocID, use.VolumeID)?.use ?? use);
-      return {};
+      return { Users: usersOf(csi.journal, use) } satisfies CSINodeRelease;
     }),
     expandNodeCSIVolume: operation((expansion: CSINodeExpansion) => csi.mounter.expand(expansion)),
   };

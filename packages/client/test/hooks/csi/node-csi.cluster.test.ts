@@ -208,6 +208,24 @@ test("a writer does not get a reader's staging path, and the last user unstages 
   expect(staged.size).toBe(0);
 });
 
+test("a node tells the servers whether a released volume has other users", async () => {
+  const { server, runPlugin, run, call } = await startNode();
+  const isUnused = new Map<unknown, unknown>();
+  server.csi = (action, { AllocID, IsUnused }) => {
+    if (action === "release") isUnused.set(AllocID, IsUnused);
+    return { Status: "ready", Mount: { ...USE, ...ARGUMENTS, AllocID, AccessMode: "multi-node-multi-writer" } };
+  };
+  await runPlugin();
+  const [first, last] = [await run(), await run()];
+  server.stop(first.ID);
+  await until(() => isUnused.has(first.ID));
+  expect(await call("release", { ...USE, AllocID: first.ID })).toEqual({ Response: { Users: [last.ID] } });
+  expect(await call("release", { ...USE, AllocID: "other", ExternalID: "8" })).toEqual({ Response: { Users: [] } });
+  server.stop(last.ID);
+  await until(() => isUnused.has(last.ID));
+  expect([...isUnused.values()]).toEqual([false, true]);
+});
+
 test("a volume is unstaged at the path in the journal, where an older agent has put a writer on a reader's", async () => {
   const root = await temporaryDirectory();
   const plugin = new ScriptedPlugin();

@@ -62,7 +62,7 @@ export const csiClaimHandlers = {
     await context.raft.readIndex();
     const { state } = context;
     const node = authenticatedNode(state, request);
-    const { AllocID, VolumeID, Mounted, IsOrphan } = decode(CSIClaimRequestSchema, request.body ?? {});
+    const { AllocID, VolumeID, Mounted, IsOrphan, IsUnused } = decode(CSIClaimRequestSchema, request.body ?? {});
     // A late copy of a request with `IsOrphan` could arrive when the allocation writes to the volume again.
     const alloc = IsOrphan ? state.get("allocations", AllocID) : undefined;
     if (alloc && !terminalStatus(alloc)) return writeResult(state.index, {});
@@ -72,6 +72,8 @@ export const csiClaimHandlers = {
     const mayBeUnrecorded = Mounted && restoredAt(state) > 0 && !claims.some(isActiveClaim);
     const unrecorded = mayBeUnrecorded ? claimToDetach(context, node, { ...Mounted, AllocID, VolumeID }) : undefined;
     if (claims.length === 0 && !unrecorded) return writeResult(state.index, {});
+    if (IsUnused) await recordUnused(context, claims);
+    if (IsUnused && unrecorded) unrecorded.UnusedSinceRestore = restoredAt(state);
     const payload = { keys: claims.map(csiClaimKey), ...(unrecorded && { unrecorded }) };
     return writeResult((await context.propose("csiClaimRelease", payload)).index, {});
   },
@@ -84,8 +86,9 @@ export const csiClaimHandlers = {
     const node = state.get("nodes", nodeID);
     const claims = claimsOf(state, volume).filter((claim) => claim.NodeID === nodeID && isActiveClaim(claim));
     if (!node && claims.length === 0) throw csiErrors.unknownNode({ node: nodeID, id: volume.ID });
-    if (node && !isUnreachableNode(node))
-      for (const claim of claims) await unmount(context, node, claim, request.query.bool("force") === true);
+    const [isUp, force] = [node !== undefined && !isUnreachableNode(node), request.query.bool("force") === true];
+    if (node && isUp) for (const claim of claims) await unmount(context, node, claim, force);
+    if (!isUp || force) await recordUnused(context, claims);
     const keys = claims.map(csiClaimKey);
     if (keys.length > 0) await context.propose("csiClaimRelease", { keys, abandon: abandonment(context, claims) });
     const untilMs = clock.monotonicMs() + DETACH_WAIT_MS;
@@ -99,6 +102,14 @@ export const csiClaimHandlers = {
     }
   },
 } satisfies Partial<Handlers>;
+
+/** Spares the leader its call to the node after a restore or a recovery, so that the node need not stay up. */
+async function recordUnused({ state, propose }: ServerContext, claims: readonly CSIClaim[]): Promise<void> {
+  const change = { UnusedSinceRestore: restoredAt(state), Message: "" };
+  if (change.UnusedSinceRestore === 0) return;
+  for (const claim of claims.filter(isActiveClaim))
+    await propose("csiClaimUpdate", { key: csiClaimKey(claim), from: claim.Step, change });
+}
 
 /** A claim through which the leader detaches a volume from the node. Undefined if its plugin attaches nothing. */
 function claimToDetach(

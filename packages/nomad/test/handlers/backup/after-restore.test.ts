@@ -35,7 +35,7 @@ async function restore(snapshot, headers = {}) {
 describe("CSI attachments", () => {
   const MOUNTED = { Namespace: "default", PluginID: "disks", ExternalID: "ext-data" };
   const releaseMounted = async ({ ID, NodeID }) => {
-    const body = { AllocID: ID, VolumeID: "data", Mounted: MOUNTED };
+    const body = { AllocID: ID, VolumeID: "data", Mounted: MOUNTED, IsUnused: true };
     expect(await cluster.asNode(NodeID, "csi/release", body)).toMatchObject({ status: 200 });
     await cluster.pass();
   };
@@ -55,7 +55,7 @@ describe("CSI attachments", () => {
     cluster.controller.failures.set("csi-release", "INTERNAL");
     expect([cluster.steps(), writers()]).toEqual([["attached", "reserved"], 1]);
     expect(await cluster.claim(first)).toEqual({ Status: "waiting", Message: expect.stringContaining("two.g[0]") });
-    await cluster.release(second);
+    await releaseMounted(second);
     expect([...cluster.controller.attachments]).toEqual([]);
     expect(await cluster.claim(first)).toMatchObject({ Status: "ready" });
     expect([cluster.steps(), writers()]).toEqual([["attached"], 1]);

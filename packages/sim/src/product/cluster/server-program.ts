@@ -111,10 +111,11 @@ export class ProductServer implements ServerProgram {
   }
 
   attach(raft: RaftDriver): void {
-    const { network } = this.#around;
+    const { network, members } = this.#around;
     const { context, loops } = makeContext({
       ...this.#around,
       ...this.opened,
+      members: { ...members, self: () => ({ ...members.self(), cluster: this.cluster }) },
       address: this.#server.address,
       keys: this.#installation.keys,
       raft,

@@ -98,12 +98,13 @@ export class Nodes implements NodeAgents {
     if (path === NODE_INSTANCE_PATH) return agent.instanceId;
     if (path === CSI_NODE_PATHS.controller) return this.storage.call(body as CSIControllerCall);
     if (path === CSI_NODE_PATHS.release) {
-      const { AllocID } = body as CSIVolumeUse;
+      const { AllocID, ExternalID } = body as CSIVolumeUse;
       if (agent.allocations.get(AllocID)?.terminal === false)
         return { Error: { Code: "FAILED_PRECONDITION", Message: "the allocation still runs" } };
       machine.mounted.delete(AllocID);
       machine.volumeUses.delete(AllocID);
-      return { Response: {} };
+      const others = [...machine.volumeUses.values()].filter((use) => use.ExternalID === ExternalID);
+      return { Response: { Users: others.map((use) => use.AllocID) } };
     }
     const { ID, Name } = body as { ID: string; Name: string };
     if (path.endsWith("host-volume-delete")) machine.settings.hostVolumes.delete(ID);

@@ -42,7 +42,15 @@ export const CSIClaimRequestSchema = struct("CSIClaimRequest", {
   Mounted: ptr(struct("CSIMountedVolume", { Namespace: str(), PluginID: str(), ExternalID: str() })),
   /** In a release: the node has no record of the allocation, so it starts that again if the servers still want it. */
   IsOrphan: bool(),
+  /** In a release: no other allocation on the node has the volume. Older agents do not send it. */
+  IsUnused: bool(),
 });
+
+/** A node agent's response when it has unmounted an allocation's volume for a server. */
+export interface CSINodeRelease {
+  /** The other allocations on the node that have the volume. Older agents do not send them. */
+  readonly Users?: readonly string[];
+}
 
 /** After `waiting` the node agent repeats the request. After `failed` the allocation fails with the message. */
 export type CSIClaimResponse =

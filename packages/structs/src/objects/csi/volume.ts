@@ -104,6 +104,11 @@ export const CSIClaimSchema = struct("CSIVolumeClaim", {
   /** Why the step has not succeeded yet. */
   Message: str(),
   PublishContext: omit(secret(map(str()))),
+  /**
+   * The index of the last restore or recovery, if the node agent or an operator has declared since then that nothing
+   * else on the node uses the volume. The leader need not check that before it detaches the volume.
+   */
+  UnusedSinceRestore: omit(uint()),
   CreateIndex: uint(),
   ModifyIndex: uint(),
 });
