@@ -102,6 +102,8 @@ export interface Client {
    * request.
    */
   serve(request: NodeRequest): Promise<NodeResponse | typeof UPGRADED>;
+  /** For a server's call that `serve` does not handle. @throws 421 if it names another cluster than the node's */
+  checkCaller(raftClusterId: string | undefined): void;
   /** The shared secret with which the node and the servers authenticate each other. */
   readonly secretId: string;
 }

@@ -128,6 +128,10 @@ class NodeAgent implements Client {
     return this.#running.api.serve(request);
   }
 
+  checkCaller(raftClusterId: string | undefined): void {
+    this.#running.cluster.checkCaller(raftClusterId);
+  }
+
   async start(): Promise<void> {
     const parts = await this.#assemble();
     this.#parts = parts;

@@ -1,8 +1,9 @@
-import { existsSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { expect, test } from "@jest/globals";
 
+import { freePorts } from "../../support/ports.js";
 import { until } from "../../support/until.js";
 import { cluster, destroy, layOut, server, terminal } from "../../support/processes/restored-cluster.js";
 
@@ -46,6 +47,43 @@ test("a node with tasks joins another cluster only when it is adopted, and an id
   await destroy("s1");
   cluster.start("s1");
   await cluster.waitForNodes("s1", 1);
+});
+
+test("a node refuses the calls of a copy of its cluster that was restored from a snapshot", async () => {
+  await layOut([server("s1"), { name: "n1", region: "global", role: "client" }]);
+  cluster.startAll();
+  await cluster.waitForNodes("s1", 1);
+  const [{ ID }] = await cluster.json<{ ID: string }[]>("s1", "/v1/nodes");
+  const { file, config, dataDir } = cluster.agent("n1");
+  await until(() => readFileSync(join(dataDir, "client/raft-cluster-id"), "utf8"));
+  const unused = `127.0.0.1:${await freePorts()}`;
+  const getStatistics = () => cluster.request("s1", `/v1/client/stats?node_id=${ID}`);
+  const setServers = () =>
+    cluster.request("s1", `/v1/agent/servers?node_id=${ID}&address=${unused}`, { method: "PUT" });
+  expect((await getStatistics()).status).toBe(200);
+  const snapshot = await (await fetch(`http://${cluster.agent("s1").http}${SNAPSHOT}`)).arrayBuffer();
+
+  // The node must not reach the copy, which gets the address of the original.
+  await cluster.kill("n1", "SIGKILL");
+  writeFileSync(file, JSON.stringify({ ...config, client: { ...config.client, servers: [unused] } }));
+  await destroy("s1");
+  cluster.start("s1");
+  await cluster.waitForLeader("global");
+  await until(
+    async () => (await fetch(`http://${cluster.agent("s1").http}${SNAPSHOT}`, { method: "PUT", body: snapshot })).ok,
+  );
+  cluster.start("n1");
+  for (const call of [getStatistics, setServers])
+    await until(async () => {
+      const { status, text } = await call();
+      expect(status).not.toBe(200);
+      return status === 421 && text.includes("belongs to another cluster");
+    });
+
+  await cluster.kill("n1", "SIGKILL");
+  writeFileSync(file, JSON.stringify(config));
+  cluster.start("n1");
+  await until(async () => (await getStatistics()).status === 200);
 });
 
 test("a state of 40% of the heap is restored, and one above the limit is refused", async () => {

@@ -93,7 +93,10 @@ export function healthResponse(client: Client): ApiResponse {
  */
 function authorizedByServer({ client, access, forward }: NodeContext, handler: NodeHandler): NodeHandler {
   return async (request, route) => {
-    if (hasNodeSecret(client, request)) return handler(request, route);
+    if (hasNodeSecret(client, request)) {
+      client.checkCaller(request.query.get("cluster"));
+      return handler(request, route);
+    }
     if (!client.started && route.params["id"] === undefined) return forward(withDefaultNode(client, request));
     if (!isAboutThisNode(client, request, route.params["id"])) return forward(request);
     return (await access.aclEnabled()) ? forward(withDefaultNode(client, request)) : handler(request, route);

@@ -37,6 +37,10 @@ export const errors = defineErrors({
   badBody: { message: "The request body is not the expected JSON: {reason}", status: 400 },
   unknownAllocation: { message: 'Unknown allocation "{id}"', status: 404 },
   unknownPath: { message: "Invalid method", status: 404 },
+  foreignServer: {
+    message: "the calling server belongs to another cluster than the servers that this node has last reached",
+    status: 421,
+  },
   serverLeftOut: { message: "the calling server was left out when the cluster was recovered", status: 421 },
   wrongMethod: { message: "Invalid method", status: 405 },
   fileMissing: { message: "must provide a file name", status: 400 },

@@ -40,7 +40,7 @@ export interface NodeApiOptions {
   readonly metadata: NodeMetadata;
   readonly proof: NodeProof;
   readonly instance: { readonly id: string };
-  readonly cluster: Pick<ClusterBinding, "isFormer">;
+  readonly cluster: Pick<ClusterBinding, "checkCaller">;
   readonly host: HostStatistics;
   readonly volumes: HostVolumes;
   readonly hooks: readonly HookProvider[];
@@ -133,7 +133,7 @@ export class NodeApi {
     const name = match.route.methods.get(request.method)?.name;
     if (name === undefined) throw errors.wrongMethod();
     const { hooks, allocations, cluster } = this.#options;
-    if (cluster.isFormer(request.query.get("cluster") ?? "")) throw errors.serverLeftOut();
+    cluster.checkCaller(request.query.get("cluster"));
     const hookCall = hooks.map(({ calls }) => calls?.[name]).find(Boolean);
     if (hookCall) return jsonResponse(await hookCall(request, (id) => allocations.get(id)));
     const id = match.params["id"]?.toLowerCase();

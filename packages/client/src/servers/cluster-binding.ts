@@ -3,7 +3,9 @@ import * as path from "node:path";
 import { NODE_CLUSTER_HEADER, NODE_FORMER_CLUSTERS_HEADER } from "@steppe/api";
 import { errorMessage, isUUID, type Logger } from "@steppe/shared";
 import { writeDurably } from "@steppe/shared/small-file";
+import type { NodeContactResponse } from "@steppe/structs";
 
+import { errors } from "../errors/index.js";
 import { readIdentityFile } from "./node-identity.js";
 
 export interface ClusterBindingOptions {
@@ -17,6 +19,7 @@ export interface ClusterBindingOptions {
 
 const FILE = "cluster-id";
 const FORMER_FILE = "former-cluster-ids";
+const RAFT_FILE = "raft-cluster-id";
 
 /**
  * Remembers which cluster the node's allocations came from. Every request names that cluster and servers of any other
@@ -28,17 +31,21 @@ export class ClusterBinding {
   #clusterId: string;
   /** Separated by commas. */
   #formerIds: string;
+  /** The Raft cluster that has last accepted the node. Empty if its servers are too old to name it. */
+  #raftId: string;
   /** The content of each file. */
   readonly #stored: Map<string, string>;
   #conflict: string | undefined;
 
-  private constructor(options: ClusterBindingOptions, clusterId: string, formerIds: string) {
+  private constructor(options: ClusterBindingOptions, clusterId: string, formerIds: string, raftId: string) {
     this.#options = options;
     this.#clusterId = clusterId;
     this.#formerIds = formerIds;
+    this.#raftId = raftId;
     this.#stored = new Map([
       [FILE, clusterId],
       [FORMER_FILE, formerIds],
+      [RAFT_FILE, raftId],
     ]);
   }
 
@@ -47,7 +54,8 @@ export class ClusterBinding {
     // A damaged file counts as missing: the node's own ID then protects the tasks.
     const idsIn = async (file: string): Promise<string[]> =>
       ((await readIdentityFile(path.join(options.directory, file))) ?? "").trim().split(",").filter(isUUID);
-    return new ClusterBinding(options, (await idsIn(FILE))[0] ?? "", (await idsIn(FORMER_FILE)).join());
+    const [[clusterId = ""], [raftId = ""]] = [await idsIn(FILE), await idsIn(RAFT_FILE)];
+    return new ClusterBinding(options, clusterId, (await idsIn(FORMER_FILE)).join(), raftId);
   }
 
   /** While the servers belong to another cluster: a message that tells the operator what to do. */
@@ -55,9 +63,14 @@ export class ClusterBinding {
     return this.#conflict;
   }
 
-  /** Whether the servers of this Raft cluster were left out of a recovery. */
-  isFormer(clusterId: string): boolean {
-    return isUUID(clusterId) && this.#formerIds.includes(clusterId);
+  /**
+   * Checks the Raft cluster that a server names in a call. Older servers name none.
+   * @throws `serverLeftOut`, `foreignServer`
+   */
+  checkCaller(raftId = ""): void {
+    if (!isUUID(raftId)) return;
+    if (this.#formerIds.includes(raftId)) throw errors.serverLeftOut();
+    if (this.#raftId !== "" && raftId !== this.#raftId) throw errors.foreignServer();
   }
 
   headers(): Record<string, string> {
@@ -68,16 +81,20 @@ export class ClusterBinding {
     return hasAllocations() ? { [NODE_CLUSTER_HEADER]: nodeId } : {};
   }
 
-  /** The servers accepted a registration or heartbeat. Older ones send no `clusterId`. */
-  async accepted(clusterId: string, formerIds: readonly string[] = []): Promise<void> {
+  /** The servers accepted a registration or heartbeat. Older ones send none of the IDs. */
+  async accepted(response: Pick<NodeContactResponse, "ClusterID" | "RaftClusterID" | "FormerClusters">): Promise<void> {
+    const clusterId = response.ClusterID ?? "";
     const { logger } = this.#options;
     if (this.#conflict !== undefined) logger.info("the servers accept this node again", { cluster: clusterId });
     this.#conflict = undefined;
-    if (!isUUID(clusterId)) return;
-    this.#clusterId = clusterId;
-    this.#formerIds = formerIds.filter(isUUID).join();
-    await this.#store(FILE, clusterId);
-    await this.#store(FORMER_FILE, this.#formerIds);
+    this.#raftId = [response.RaftClusterID ?? ""].find(isUUID) ?? "";
+    if (isUUID(clusterId)) {
+      this.#clusterId = clusterId;
+      this.#formerIds = (response.FormerClusters ?? []).filter(isUUID).join();
+      await this.#store(FILE, clusterId);
+      await this.#store(FORMER_FILE, this.#formerIds);
+    }
+    await this.#store(RAFT_FILE, this.#raftId);
   }
 
   async #store(file: string, text: string): Promise<void> {

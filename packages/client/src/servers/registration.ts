@@ -49,7 +49,7 @@ export interface RegistrationListeners {
 /** What the agent stores about its node, its cluster and its own process. */
 export interface OwnRecords {
   readonly proof: Pick<NodeProof, "credentials" | "renewalRequest" | "accept">;
-  readonly cluster: Pick<ClusterBinding, "headers" | "isFormer" | "conflict" | "accepted" | "refused">;
+  readonly cluster: Pick<ClusterBinding, "headers" | "checkCaller" | "conflict" | "accepted" | "refused">;
   readonly instance: Pick<AgentInstance, "id" | "refusal" | "refuse">;
 }
 
@@ -269,7 +269,7 @@ export class Registration {
     this.#noteRestore(response.RestoredAt ?? undefined);
     this.#noteDuplicate(response.Duplicate ?? "");
     if (response.HasClusterNetwork) this.#listeners.onClusterNetwork?.();
-    await this.#cluster.accepted(response.ClusterID ?? "", response.FormerClusters ?? []);
+    await this.#cluster.accepted(response);
     if (response.SignedIdentity === undefined) return;
     // A full disk must not fail the heartbeat. The next one asks for an identity again.
     await this.#proof.accept(response.SignedIdentity).catch((error: unknown) => {

@@ -24,7 +24,7 @@ import {
   serverTerminal,
   wasEvicted,
 } from "@steppe/structs";
-import { formerClustersOf, originOf, restoredAt } from "@steppe/peers";
+import { clusterOf, formerClustersOf, hasUnrecordedRecovery, originOf, restoredAt } from "@steppe/peers";
 import { jobKey } from "@steppe/state";
 
 import type { ServerContext } from "@steppe/server-context";
@@ -265,6 +265,8 @@ async function heartbeatResponse(
   const [duplicate, former] = [noteHolder(context, node.ID), formerClustersOf(state)];
   const { SchedulingEligibility, LastMissedHeartbeatIndex } = state.get("nodes", node.ID) ?? node;
   const intervalMs = heartbeatIntervalMs(config.settings, state.count("nodes"), node);
+  // An ID that is about to change would make the node refuse these servers until its next heartbeat.
+  const raftClusterID = hasUnrecordedRecovery(context) ? "" : clusterOf(state);
   const data: NodeContactResponse = {
     HeartbeatTTL: duties.heartbeat(node.ID) * NS_PER_MS,
     ...(intervalMs !== undefined && { HeartbeatInterval: Math.round(intervalMs) * NS_PER_MS }),
@@ -277,6 +279,7 @@ async function heartbeatResponse(
     ClusterID: originOf(state),
     RestoredAt: restoredAt(state),
     ...(LastMissedHeartbeatIndex > 0 && { LastMissedHeartbeatIndex }),
+    ...(raftClusterID !== "" && { RaftClusterID: raftClusterID }),
     ...(former.length > 0 && { FormerClusters: [...former] }),
     ...(duplicate !== undefined && { Duplicate: duplicate }),
     ...(state.get("clusterNetwork", NETWORK_KEYS.range) && { HasClusterNetwork: true }),

@@ -150,8 +150,8 @@ export class SimulatedNodeAgent {
         cluster: {
           headers: () => ({}),
           conflict: undefined,
-          isFormer: (id) => machine.formerClusters.includes(id),
-          accepted: (_id, former = []) => Promise.resolve(void (machine.formerClusters = former)),
+          checkCaller: () => undefined,
+          accepted: ({ FormerClusters }) => Promise.resolve(void (machine.formerClusters = FormerClusters ?? [])),
           refused: () => undefined,
         },
         instance: { id: this.instanceId, refusal: undefined, refuse },

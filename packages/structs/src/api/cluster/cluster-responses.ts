@@ -74,6 +74,8 @@ export const NodeContactResponseSchema = struct("NodeContactResponse", {
   RestoredAt: omit(ptr(uint())),
   /** When the servers last marked the node as down or disconnected. Absent if they never have. */
   LastMissedHeartbeatIndex: omit(ptr(uint())),
+  /** The cluster that these servers name in their calls. Unlike `ClusterID`, a snapshot does not carry it elsewhere. */
+  RaftClusterID: omit(str()),
   /** The Raft cluster IDs that a recovery has ended. */
   FormerClusters: omit(list(str())),
   /** Set while another agent with this node's ID is running, and is refused. */
