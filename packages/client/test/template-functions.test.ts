@@ -22,6 +22,9 @@ const ANSWERS: Record<string, unknown> = {
     { ServiceName: "db", Address: "10.0.0.2", Port: 5433, Tags: [] },
   ],
   "/v1/service/db?namespace=default&region=west": [{ ServiceName: "db", Address: "10.9.0.1", Port: 1, Tags: [] }],
+  "/v1/service/db?namespace=default&health=passing": [{ Port: 1 }],
+  "/v1/service/db?namespace=default&region=west&choose=1%7Calloc&health=any": [{ Port: 2 }],
+  "/v1/service/db?namespace=default&health=passing&filter=%22primary%22%20in%20Tags": [{ Port: 3, Tags: ["primary"] }],
   "/v1/services?namespace=default": [{ Namespace: "default", Services: [{ ServiceName: "db", Tags: ["primary"] }] }],
 };
 
@@ -80,6 +83,12 @@ describe("functions of a node agent", () => {
     expect(required).toEqual([]);
     render('{{ range nomadVarListSafe "none" }}{{ end }}');
     expect(required).toMatchObject([{ label: "nomad.var.list(none@default)" }]);
+  });
+
+  test("the instances of a service by their health", () => {
+    const portsOf = (args: string) => render(`{{ range nomadService ${args} }}{{ .Port }}{{ end }}`);
+    expect(['"db|passing"', '1 "alloc" "db@west|any"', '"primary.db|passing"'].map(portsOf)).toEqual(["1", "2", "3"]);
+    expect(() => portsOf('"db|healthy"')).toThrow('expected "passing" or "any" after "|", got "healthy"');
   });
 
   test("a service of another region", () => {

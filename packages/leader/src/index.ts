@@ -44,5 +44,6 @@ export { CertificateManager } from "./https/certificate-manager.js";
 export { domainStatuses, ingressProblem, isDomainWanted } from "./https/domain-status.js";
 export { domainRows, usableCertificate } from "./https/order-schedule.js";
 export { instancesOf, isProxyServing, namedDomains, proxiesOf } from "./https/routes.js";
+export { servingInstances } from "./services/serving-instances.js";
 export { heartbeatIntervalMs } from "./nodes/heartbeat-times.js";
 export type { MachineProbe } from "./nodes/heartbeats.js";

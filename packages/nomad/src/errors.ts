@@ -80,6 +80,7 @@ export const errors = defineErrors({
   schedulerWorkers: { message: "Invalid request", status: 400 },
   bootstrapSecret: { message: "invalid acl token", status: 400 },
   serviceNotFound: { message: "service registration not found", status: 404 },
+  serviceHealth: { message: 'health must be "passing" or "any"', status: 400 },
   chooseForm: {
     message: "failed to choose services: Parameter for choose must be in form '<number>|<key>'",
     status: 400,

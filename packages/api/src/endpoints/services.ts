@@ -28,7 +28,8 @@ export const serviceEndpoints = defineEndpoints({
     capability: "read-job",
     tasks: true,
     responseSchema: Type.Array(ServiceInstanceSchema),
-    summary: "A service's instances. `choose=N|KEY` picks the same N for the same key.",
+    summary:
+      "A service's instances. `choose=N|KEY` picks the same N for the same key. `health=passing` lists those that serve, and `health=any` also those on unreachable nodes.",
   },
   deleteService: {
     method: "DELETE",

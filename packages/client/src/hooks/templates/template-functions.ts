@@ -144,20 +144,31 @@ function splitRegion(text: string): { name: string; region: string } {
   return { name, region: region === "" ? "" : `&region=${encodeURIComponent(region)}` };
 }
 
+/** The servers get the tag too, because they choose the best instances among those that the query matches. */
+function healthQuery(filters: readonly string[], tag: string): string {
+  if (filters.length === 0) return "";
+  const health = filters.join("|");
+  if (health !== "passing" && health !== "any")
+    throw new Error(`expected "passing" or "any" after "|", got "${health}"`);
+  return `&health=${health}${tag === "" ? "" : `&filter=${encodeURIComponent(`${JSON.stringify(tag)} in Tags`)}`}`;
+}
+
 function serviceFunctions({ namespace: own, read }: ClusterFunctionsOptions): Record<string, TemplateFunction> {
   return {
     /**
-     * `nomadService "TAG.NAME@REGION"`, or `nomadService COUNT KEY "NAME"`, which picks a stable subset for each key.
+     * `nomadService "TAG.NAME@REGION|HEALTH"`, or `nomadService COUNT KEY "NAME"`, which picks a stable subset for each
+     * key.
      */
     nomadService: (...args) => {
       if (args.length !== 1 && args.length !== 3)
         throw new Error("expected arguments <service> or <count> <key> <service>");
       const [count, key] = args.length === 3 ? [textOf(args[0]), textOf(args[1])] : ["", ""];
-      const { name: full, region } = splitRegion(textOf(args.at(-1)));
+      const [target = "", ...filters] = textOf(args.at(-1)).split("|");
+      const { name: full, region } = splitRegion(target);
       const dot = full.indexOf(".");
       const [tag, name] = dot < 0 ? ["", full] : [full.slice(0, dot), full.slice(dot + 1)];
       const choose = count === "" ? "" : `&choose=${encodeURIComponent(`${count}|${key}`)}`;
-      const path = `/v1/service/${encodeURIComponent(name)}?${query(own)}${region}${choose}`;
+      const path = `/v1/service/${encodeURIComponent(name)}?${query(own)}${region}${choose}${healthQuery(filters, tag)}`;
       const rows = read({ path, label: `nomad.service(${full})` }) as ServiceResponse[] | null | undefined;
       return (rows ?? []).filter(({ Tags: tags }) => tag === "" || (tags ?? []).includes(tag)).map(serviceOf);
     },

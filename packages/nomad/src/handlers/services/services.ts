@@ -1,11 +1,12 @@
 import { createHash } from "node:crypto";
 
 import { compileFilter, filterRowSchemas } from "@steppe/api";
+import { servingInstances } from "@steppe/leader";
 import { jobKey, type ReadView, serviceKey } from "@steppe/state";
 import {
   decode,
   isNomadService,
-  isSilentNode,
+  isUnresponsiveNode,
   ownedName,
   passesChecks,
   type ServiceRegistration,
@@ -45,9 +46,12 @@ export const serviceHandlers = {
     const filter = query.get("filter");
     const matches = filter ? compileFilter(filter, filterRowSchemas["serviceRegistrations"]) : undefined;
     const wanted = instancesOf(view, namespace, params.name).filter((row) => matches?.matches(row) ?? true);
-    const rows = withoutSilentInstances(view, wanted);
+    const health = query.get("health") ?? "";
+    const rows = selectByHealth(view, wanted, health);
+    const allocIndex = (id: string): number => (health === "passing" ? view.rowIndex("allocations", id) : 0);
     const index = wanted.reduce(
-      (highest, { NodeID }) => Math.max(highest, view.get("nodes", NodeID)?.ModifyIndex ?? 0),
+      (highest, { NodeID, AllocID }) =>
+        Math.max(highest, view.get("nodes", NodeID)?.ModifyIndex ?? 0, allocIndex(AllocID)),
       view.valueIndex("serviceRegistrations", "byName", jobKey(namespace, params.name)),
     );
     const choose = query.get("choose");
@@ -111,9 +115,23 @@ function instancesOf(view: ReadView, namespace: string, name: string): ServiceRe
   return view.byIndex("serviceRegistrations", "byName", jobKey(namespace, name)).filter(isNomadService);
 }
 
-/** Leaves out the instances on silent nodes, if another one serves. */
-function withoutSilentInstances(view: ReadView, rows: ServiceRegistration[]): ServiceRegistration[] {
-  const others = rows.filter(({ NodeID }) => !isSilentNode(view.get("nodes", NodeID)));
+/**
+ * By default checks do not matter, as in Nomad: the members of a clustered database need each other's addresses to
+ * become healthy. @throws 400
+ */
+function selectByHealth(view: ReadView, rows: ServiceRegistration[], health: string): ServiceRegistration[] {
+  if (health === "") return withoutUnreachableInstances(view, rows);
+  if (health === "passing") return servingInstances(view, rows);
+  if (health === "any") return rows;
+  throw errors.serviceHealth();
+}
+
+/** Leaves out the instances on nodes that are silent, disconnected or down, if another one serves. */
+function withoutUnreachableInstances(view: ReadView, rows: ServiceRegistration[]): ServiceRegistration[] {
+  const others = rows.filter(({ NodeID }) => {
+    const node = view.get("nodes", NodeID);
+    return !node || !isUnresponsiveNode(node);
+  });
   return others.some(passesChecks) ? others : rows;
 }
 

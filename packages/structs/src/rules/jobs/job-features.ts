@@ -12,6 +12,9 @@ import { connectKind } from "../mesh.js";
 /** The log version from which servers know the features below. */
 export const JOB_FEATURES_LOG_VERSION = 4;
 const CONTAINER_HEALTHCHECK_LOG_VERSION = 7;
+const SERVICE_FILTER_LOG_VERSION = 8;
+/** An older node agent would take the filter for a part of the name, and render an empty list. */
+const SERVICE_FILTER = /\bnomadService\s[^{}]{0,200}\|(?:passing|any)["`]/;
 
 interface JobFeature {
   readonly isUsedBy: (group: TaskGroup, job: Job) => boolean;
@@ -37,6 +40,12 @@ const JOB_FEATURES: Readonly<Record<string, JobFeature>> = {
         .some(({ Checks }) => Checks?.some(({ ContainerHealthcheck }) => ContainerHealthcheck)),
     needsNode: true,
     since: CONTAINER_HEALTHCHECK_LOG_VERSION,
+  },
+  nomad_service_filter: {
+    isUsedBy: ({ Tasks }) =>
+      Tasks.some(({ Templates }) => Templates?.some(({ EmbeddedTmpl }) => SERVICE_FILTER.test(EmbeddedTmpl))),
+    needsNode: true,
+    since: SERVICE_FILTER_LOG_VERSION,
   },
   csi: {
     isUsedBy: ({ Tasks, Volumes }) =>
