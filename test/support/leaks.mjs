@@ -27,35 +27,43 @@ export function countResources() {
   return counts;
 }
 
+const listPids = () => readdirSync("/proc").filter((name) => /^\d+$/.test(name) && Number(name) !== process.pid);
+
+/** The processes that are older than every test of this process. Reading them would be most of a search for leaks. */
+let olderPids = new Set(listPids());
+
+function listNewerPids() {
+  const pids = listPids();
+  // The ID of a process that has exited can be given to a new one.
+  olderPids = new Set(pids.filter((pid) => olderPids.has(pid)));
+  return pids.filter((pid) => !olderPids.has(pid));
+}
+
 /**
  * Lists the processes that belong to one of the directories: it is in their arguments, their environment or their
  * working directory. This also finds tasks, which are detached from their agent and get a clean environment.
  */
-function listProcessesOf(...directories) {
-  return readdirSync("/proc")
-    .filter((name) => /^\d+$/.test(name) && Number(name) !== process.pid)
-    .flatMap((pid) => {
-      try {
-        // Only for UTF-8 does Node read a file of unknown size without allocating large buffers.
-        const [command, environment] = ["cmdline", "environ"].map((file) =>
-          readFileSync(`/proc/${pid}/${file}`, "utf8"),
-        );
-        // The script of an `exec` task names the machine's mounts to unmount them, including those of other tests.
-        const ownWords = command.replaceAll(/^.*umount --lazy .*$/gm, "");
-        const belongs = [ownWords, environment, readlinkSync(`/proc/${pid}/cwd`)].some((text) =>
-          directories.some((directory) => text.includes(directory)),
-        );
-        return belongs ? [{ pid: Number(pid), command: command.replaceAll("\0", " ").trim().slice(0, 200) }] : [];
-      } catch {
-        // The process has exited meanwhile, or is another user's.
-        return [];
-      }
-    });
+function listProcessesOf(directories, pids) {
+  return pids.flatMap((pid) => {
+    try {
+      // Only for UTF-8 does Node read a file of unknown size without allocating large buffers.
+      const [command, environment] = ["cmdline", "environ"].map((file) => readFileSync(`/proc/${pid}/${file}`, "utf8"));
+      // The script of an `exec` task names the machine's mounts to unmount them, including those of other tests.
+      const ownWords = command.replaceAll(/^.*umount --lazy .*$/gm, "");
+      const belongs = [ownWords, environment, readlinkSync(`/proc/${pid}/cwd`)].some((text) =>
+        directories.some((directory) => text.includes(directory)),
+      );
+      return belongs ? [{ pid: Number(pid), command: command.replaceAll("\0", " ").trim().slice(0, 200) }] : [];
+    } catch {
+      // The process has exited meanwhile, or is another user's.
+      return [];
+    }
+  });
 }
 
 /** Returns how many processes it has found. */
 export function killProcessesOf(...directories) {
-  const processes = listProcessesOf(...directories);
+  const processes = listProcessesOf(directories, listPids());
   for (const { pid } of processes) {
     try {
       process.kill(pid, "SIGKILL");
@@ -93,7 +101,7 @@ export function listLeaks(resourcesBefore, directory) {
     .filter(([, count]) => count > 0);
   return [
     ...resources.map(([name, count]) => `${count} x ${name}`),
-    ...listProcessesOf(directory).map(({ pid, command }) => `process ${pid}: ${command}`),
+    ...listProcessesOf([directory], listNewerPids()).map(({ pid, command }) => `process ${pid}: ${command}`),
     ...listMountsIn(directory).map((mount) => `mount ${mount}`),
   ];
 }
