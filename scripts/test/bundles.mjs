@@ -113,13 +113,16 @@ const compiledChecks = {
   },
 };
 
-const sourcesFile = (directory) => join(directory, "sources.js");
+export const sourcesFile = (directory) => join(directory, "sources.js");
 
 /**
  * Writes the bundle of the sources into the directory. The bundle is one function. It takes `require`, and returns a
  * function for each source file, which evaluates that module on its first call.
+ *
+ * With `linksMap`, Jest maps stack frames itself. It then decodes the whole map in each process in which a test expects
+ * an error, and every later garbage collection has to visit it. Otherwise `mapStackFrames` does it for what is printed.
  */
-export async function bundleSources(directory) {
+export async function bundleSources(directory, { linksMap }) {
   const outfile = sourcesFile(directory);
   const rows = listImportedSources().map((file) => `${JSON.stringify(file)}: () => require(${JSON.stringify(file)})`);
   await build({
@@ -130,7 +133,7 @@ export async function bundleSources(directory) {
     format: "cjs",
     banner: { js: '(function (require) { "use strict"; const module = {};' },
     footer: { js: "return module.exports; })" },
-    sourcemap: "linked",
+    sourcemap: linksMap ? "linked" : "external",
     outfile,
   });
 }

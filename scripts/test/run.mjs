@@ -5,11 +5,12 @@ import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { root } from "../prepare.mjs";
-import { bundleSources } from "./bundles.mjs";
+import { bundleSources, sourcesFile } from "./bundles.mjs";
 import { readCosts, recordCosts } from "./costs.mjs";
 import { hasFailed, runJest } from "./jest-process.mjs";
 import { addInstalledProgramsToPath, canIsolate, findPackagedNode, SYSTEM_NOTICE, SYSTEM_TIERS } from "./machine.mjs";
 import { groupQuickFiles, orderSlowFiles, runGroups } from "./schedule.mjs";
+import { mapStackFrames } from "./stack-frames.mjs";
 import { COST_HEADING, formatCost, mergeResults, summarize } from "./summary.mjs";
 import { commandOf, inTiers, mayRepeat, tierOf } from "./tiers.mjs";
 
@@ -43,6 +44,8 @@ function prepareMachine(files) {
   return { slowNode: findPackagedNode(), isolates: canIsolate() };
 }
 
+const showsOutput = (files, tier) => files.length === 1 || tier === "soak";
+
 /** Returns the function that runs one group of files, and prints a line for each. */
 function createGroupRunner(files, options) {
   const { slowNode, isolates } = prepareMachine(files);
@@ -55,11 +58,12 @@ function createGroupRunner(files, options) {
       node: tier === "quick" ? process.execPath : slowNode,
       repository: root,
       isIsolated: isolates && tier !== "quick",
-      showsOutput: files.length === 1 || tier === "soak",
+      showsOutput: showsOutput(files, tier),
     });
     if (options.signal.aborted) return {};
     if (finished === 0) console.log(`${" ".repeat(13)}${COST_HEADING}`);
-    if (Object.values(results).some(hasFailed) || options.verbose) process.stdout.write(output);
+    if (Object.values(results).some(hasFailed) || options.verbose)
+      process.stdout.write(mapStackFrames(output, sourcesFile(options.runDirectory)));
     for (const [file, result] of Object.entries(results)) {
       const position = isRepeat ? "again" : `${++finished}/${files.length}`;
       console.log(`${position.padStart(7)} ${hasFailed(result) ? "FAIL" : "ok  "} ${formatCost(result)}  ${file}`);
@@ -93,7 +97,7 @@ export async function runTests(files, { changedFiles = [], testName, verbose = f
   try {
     const run = createGroupRunner(files, { runDirectory, testName, verbose: verbose || files.length === 1, signal });
     console.log(`Bundling the sources for ${files.length} test ${files.length === 1 ? "file" : "files"} ...`);
-    await bundleSources(runDirectory);
+    await bundleSources(runDirectory, { linksMap: files.some((file) => showsOutput(files, tierOf(file))) });
     for (const { groups, atOnce } of listStages(files, changedFiles)) {
       Object.assign(results, await runGroups(groups, { atOnce, run, mayRepeat, signal }));
       if (Object.values(results).some(hasFailed)) break;
