@@ -92,9 +92,11 @@ export class DiskPressure {
 
   async #watch(directory: string, reserve?: DiskReserve): Promise<void> {
     if (this.#known.has(directory)) return;
-    this.#known.add(directory);
     const { device } = (await locateFile(directory, await readMountTable())) ?? {};
-    if (device === undefined || this.#reliefs.some(({ disk }) => disk.device === device)) return;
+    // A directory that does not exist yet is looked for again.
+    if (device === undefined) return;
+    this.#known.add(directory);
+    if (this.#reliefs.some(({ disk }) => disk.device === device)) return;
     for (const unit of UNITS) this.#reliefs.push(new DiskRelief(this.#options, { directory, device, unit }, reserve));
   }
 
