@@ -3,7 +3,7 @@ import { costOf } from "./costs.mjs";
 import { hasFailed } from "./jest-process.mjs";
 
 /** Larger groups would leave processors idle at the end of the run. One package may have more. */
-const FILES_PER_PROCESS = 50;
+const FILES_PER_PROCESS = 100;
 /** More failures than these have a common cause, and their repetitions would only delay the report. */
 const MOST_REPEATS = 4;
 

@@ -63,6 +63,6 @@ test("changed files start first, and then the longest", () => {
 
 test("the quick files of a package share a process, and so do small packages", () => {
   const filesOf = (name, length) => Array.from({ length }, (_, index) => `packages/${name}/test/${index}.test.ts`);
-  const [small, large, tiny] = [filesOf("a", 20), filesOf("b", 60), filesOf("c", 2)];
+  const [small, large, tiny] = [filesOf("a", 40), filesOf("b", 120), filesOf("c", 2)];
   expect(groupQuickFiles([...small, ...large, ...tiny])).toEqual([large, [...small, ...tiny]]);
 });
