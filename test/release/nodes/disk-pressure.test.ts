@@ -118,8 +118,7 @@ test.each([
   server.assign(writer);
 
   expect(await evictionOf(writer)).toContain("The allocation was filling it");
-  // Only the database's 20 MB are on offer.
-  await until(() => isLow() && server.node?.NodeResources.Disk.DiskMB === 150 + 20, "the node to take no more work");
+  await until(() => isLow(), "the node to report that it is nearly full");
   await until(() => !existsSync(fileOf(writer, "t/tmp")), "the removal of its other files");
   const cache = file().startsWith("/") ? file() : fileOf(writer, "alloc/data/cache");
   expect(statSync(cache).size).toBeGreaterThan(150 * MB);

@@ -1,6 +1,6 @@
 import type { Driver, ImageStore } from "@steppe/drivers";
 import { type Clock, inBackground, type Logger } from "@steppe/shared";
-import { DISK_ATTRIBUTES, type Node, serverTerminal } from "@steppe/structs";
+import { DISK_ATTRIBUTES, type Node } from "@steppe/structs";
 
 import { diskLimits } from "../config/disk-limits.js";
 import type { ClientSettings } from "../config/settings.js";
@@ -96,7 +96,8 @@ export class DiskMonitor {
   #describe(): void {
     const { node, changeNode } = this.#options;
     const { [DISK_ATTRIBUTES.full]: full, [DISK_ATTRIBUTES.low]: low, ...others } = node.row.Attributes;
-    const DiskMB = this.#offeredMB();
+    // Offering no disk keeps all new allocations away and, unlike an unhealthy driver, stops none that is running.
+    const DiskMB = this.#isFull ? node.row.ReservedResources.Disk.DiskMB : this.#diskMB;
     const isSame = (full !== undefined) === this.#isFull && low === this.#lowDirectory;
     if (isSame && DiskMB === node.row.NodeResources.Disk.DiskMB) return;
     const Attributes = {
@@ -105,20 +106,5 @@ export class DiskMonitor {
       ...(this.#lowDirectory !== undefined && { [DISK_ATTRIBUTES.low]: this.#lowDirectory }),
     };
     changeNode({ ...node.row, Attributes, NodeResources: { ...node.row.NodeResources, Disk: { DiskMB } } });
-  }
-
-  /**
-   * Offering less disk keeps new allocations away and, unlike an unhealthy driver, stops none that is running. A nearly
-   * full node still offers what its allocations have, so that their jobs can be updated.
-   */
-  #offeredMB(): number {
-    const { allocations, node } = this.#options;
-    let offeredMB = node.row.ReservedResources.Disk.DiskMB;
-    if (this.#isFull) return offeredMB;
-    if (this.#lowDirectory === undefined) return this.#diskMB;
-    for (const { allocation, terminal, evicted } of allocations.values())
-      if (!terminal && !evicted && !serverTerminal(allocation))
-        offeredMB += allocation.AllocatedResources.Shared.DiskMB;
-    return Math.min(offeredMB, this.#diskMB);
   }
 }

@@ -1,6 +1,7 @@
 import type { Random } from "@steppe/shared";
 import {
   type Constraint,
+  DISK_ATTRIBUTES,
   type Job,
   type Node,
   NODE_POOL_DEFAULT,
@@ -10,6 +11,7 @@ import {
 } from "@steppe/structs";
 import { resolveTarget } from "../nodes/constraints.js";
 import { inDatacenters, inPool } from "../nodes/node-set.js";
+import { LOW_DISK_REASON } from "../placement/low-disk.js";
 import type { GroupPlacer } from "../placement/placer.js";
 import type { UsageMap } from "../nodes/usage.js";
 
@@ -92,6 +94,12 @@ export function obstaclesOn(
   }
   const distinct = placer.distinctRejection(node);
   if (distinct) obstacles.push({ Stage: "distinct", Reason: distinct.reason });
+  if (placer.lowDisk.refuses(node))
+    obstacles.push({
+      Stage: "resources",
+      Reason: LOW_DISK_REASON,
+      Actual: node.Attributes?.[DISK_ATTRIBUTES.low] ?? "",
+    });
   for (const { dimension, unit, wanted, free } of usage.of(node).shortages(placer.demand, random)) {
     const actual = Math.max(free, 0);
     const amounts = { Wanted: wanted, Actual: actual, Lacking: wanted - actual, Unit: unit };
@@ -120,12 +128,14 @@ export function obstacleText({ Stage, Reason, Wanted, Actual, Lacking, Unit, Hol
 }
 
 /**
- * How far a node is from fitting. A shortage adds the missing fraction of the request; anything else adds 1 or more.
+ * How far a node is from fitting. A shortage adds the missing fraction of the request; most else adds 1 or more.
  */
 export function distanceOf(obstacles: readonly Obstacle[]): number {
   let distance = 0;
-  for (const { Stage, Lacking, Wanted } of obstacles) {
+  for (const { Stage, Reason, Lacking, Wanted } of obstacles) {
     if (Lacking !== undefined && typeof Wanted === "number") distance += Math.min(Lacking / Math.max(Wanted, 1), 1);
+    // Freeing space is better advice than dropping the constraint that ties a job to that node.
+    else if (Reason === LOW_DISK_REASON) distance += 0.5;
     else distance += Stage === "status" ? 3 : Stage === "eligibility" ? 2 : 1;
   }
   return distance;

@@ -1,4 +1,5 @@
 import type { Job, TaskGroup } from "@steppe/structs";
+import { LOW_DISK_REASON } from "../placement/low-disk.js";
 import { distanceOf, type Obstacle } from "./node-examination.js";
 import type { NearMiss } from "./nearest-nodes.js";
 import type { WhatIf } from "./what-if.js";
@@ -35,14 +36,15 @@ export function changeIdeas(job: Job, group: TaskGroup, missing: number, misses:
   return ideas.sort((a, b) => a.cost - b.cost);
 }
 
-/** The change that would make one node fit, or undefined if no job edit or eligibility change can do it. */
+/** The change that would make one node fit, or undefined if no change of the job or the node can do it. */
 function ideaFor(job: Job, group: TaskGroup, miss: NearMiss): ChangeIdea | undefined {
   const parts: string[] = [];
   const draft: Draft = { Group: group.Name };
   let changesNode = false;
   for (const obstacle of miss.Lacks) {
-    if (obstacle.Stage === "eligibility") {
-      parts.push(`make node ${miss.NodeName} eligible`);
+    const nodePart = nodePartFor(miss, obstacle);
+    if (nodePart !== undefined) {
+      parts.push(nodePart);
       changesNode = true;
       continue;
     }
@@ -58,6 +60,12 @@ function ideaFor(job: Job, group: TaskGroup, miss: NearMiss): ChangeIdea | undef
     cost: distanceOf(miss.Lacks),
     node: miss.NodeID,
   };
+}
+
+/** The change of the node that removes the obstacle, if there is one. */
+function nodePartFor({ NodeName }: NearMiss, { Stage, Reason, Actual }: Obstacle): string | undefined {
+  if (Stage === "eligibility") return `make node ${NodeName} eligible`;
+  return Reason === LOW_DISK_REASON ? `free space in ${Actual ?? ""} on node ${NodeName}` : undefined;
 }
 
 type Draft = { -readonly [K in keyof WhatIf]: WhatIf[K] };

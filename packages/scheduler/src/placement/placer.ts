@@ -16,6 +16,7 @@ import { type Demand, type Grant, groupDemand } from "../nodes/resources.js";
 import type { UsageMap } from "../nodes/usage.js";
 import type { VolumeContention, VolumeUsage } from "../nodes/volumes.js";
 import type { JobPlacements, PropertyCounter } from "./job-placements.js";
+import { LOW_DISK_REASON, LowDiskRule } from "./low-disk.js";
 import { countRejection, newMetric, type Rejection, type ScoredNode, topScores } from "./metrics.js";
 import { type Eviction, findEviction } from "./preemption.js";
 import { affinityScore, type Algorithm, antiAffinityScore, fitScore, groupAffinities } from "./scores.js";
@@ -88,6 +89,7 @@ const DISTINCT_HOSTS_REJECTION: Rejection = { kind: "filtered", reason: "distinc
 export class GroupPlacer {
   readonly feasibility: GroupFeasibility;
   readonly demand: Demand;
+  readonly lowDisk: LowDiskRule;
   readonly #scope: PlacementScope;
   readonly #group: TaskGroup;
   readonly #limit: number;
@@ -106,6 +108,7 @@ export class GroupPlacer {
     this.#group = group;
     this.feasibility = feasibility;
     this.demand = groupDemand(group);
+    this.lowDisk = new LowDiskRule(scope, group);
     this.#spread = new SpreadScorer(scope.job, group, scope.placements);
     this.#affinities = groupAffinities(scope.job, group);
     this.#properties = this.feasibility.distinctProperties.map(({ constraint, scope: reach }) => ({
@@ -200,6 +203,7 @@ export class GroupPlacer {
     if (csi) return { kind: "filtered", reason: csi.reason };
     const contention = this.volumeContention(node, index);
     if (contention) return { kind: "exhausted", reason: contention.reason };
+    if (this.lowDisk.refuses(node)) return { kind: "exhausted", reason: LOW_DISK_REASON };
     const fit = this.#scope.usage.of(node).fits(this.demand, this.#scope.random);
     return fit.ok ? fit : { kind: "exhausted", reason: fit.dimension };
   }
@@ -238,6 +242,7 @@ export class GroupPlacer {
   #evictionOn(node: Node, index: number): Eviction | undefined {
     // Preemption frees capacity, but never takes a volume from its writer.
     if (this.volumeContention(node, index) || this.csiObstacle(node, index)) return undefined;
+    if (this.lowDisk.refuses(node)) return undefined;
     const { view, usage, job, random } = this.#scope;
     return findEviction(view, usage, node, job, this.demand, random);
   }
