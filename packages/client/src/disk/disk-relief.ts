@@ -39,6 +39,8 @@ export class DiskRelief {
   #collectingSinceMs: number | undefined;
   readonly #evictingSinceMs = new Map<string, number>();
   #isDecided = true;
+  /** Since the disk last had room, an allocation was stopped whose volumes or sticky disk remain. */
+  #hasStoppedWriter = false;
   #releaseAtMs = 0;
   #fillAtMs = 0;
 
@@ -48,7 +50,7 @@ export class DiskRelief {
     this.#reserve = reserve;
   }
 
-  /** A node that was nearly full before the agent's restart must not offer its disk meanwhile. */
+  /** A node that was nearly full before the agent's restart must not take work meanwhile. */
   async begin(): Promise<void> {
     const { total, available } = await this.#space();
     this.isLow = available < diskLimits(this.disk.unit, total, this.#options.minFreeMB).minFree;
@@ -68,7 +70,7 @@ export class DiskRelief {
       }
       if (space.available < limits.minFree) await this.#relieve(survey, space, limits);
     }
-    if (space.available >= limits.recovered) this.isLow = false;
+    if (space.available >= limits.recovered) this.isLow = this.#hasStoppedWriter = false;
     await this.#fillReserve(space, limits);
     return space.available - 2 * limits.minFree;
   }
@@ -113,7 +115,7 @@ export class DiskRelief {
       const usages = survey.usages();
       // The space that is being freed may be enough.
       const isFreeing = isEvicting || isCollecting;
-      const excess = isFreeing ? undefined : largestExcess(usages, available, limits);
+      const excess = isFreeing ? undefined : largestExcess(usages, available, limits, this.#hasStoppedWriter);
       const eviction = excess ?? fastestGrowth(usages, available, limits);
       this.#isDecided = !isFreeing;
       if (eviction) return this.#evict(eviction, available, survey);
@@ -132,6 +134,7 @@ export class DiskRelief {
       job: runner.allocation.JobID,
       reason,
     });
+    this.#hasStoppedWriter ||= leavesItsGrowth(eviction);
     // What the other allocations have added meanwhile must not be compared with the space that is left now.
     survey.restart();
     this.#evictingSinceMs.set(id, this.#nowMs);
@@ -184,11 +187,15 @@ export class DiskRelief {
   }
 }
 
-function describeEviction({ usage, cause, amount }: Eviction, { unit }: MeasuredDisk, available: number): string {
+const leavesItsGrowth = ({ usage, cause }: Eviction): boolean =>
+  cause === "growth" && usage.latest.kept > usage.first.kept;
+
+function describeEviction(eviction: Eviction, { unit }: MeasuredDisk, available: number): string {
+  const { usage, amount } = eviction;
   const text = (value: number): string => amountText(value, unit);
   const start = `Stopped because the node's disk had only ${text(available)} free`;
   const used = `${text(usage.latest.ephemeral)}, and its ephemeral_disk allows ${text(usage.requested)}`;
-  if (cause === "excess" || usage.latest.kept <= usage.first.kept)
+  if (!leavesItsGrowth(eviction))
     return `${start}. The allocation used ${used}. These files are deleted, except for the end of its logs`;
   const kept = `Its volumes or its sticky disk hold ${text(usage.latest.kept)}, which this stop does not delete`;
   return `${start}. The allocation was filling it, and had just added ${text(amount)}. ${kept}`;

@@ -3,6 +3,8 @@ import type { DiskLimits } from "../config/disk-limits.js";
 
 /** An allocation that would use up the free space within this time is stopped at once. */
 const TIME_TO_FULL_MS = 10_000;
+/** Deleting an idle allocation's files is in vain if others would use up that space within this time. */
+const GAIN_MIN_MS = 60_000;
 /** Allocations count as the cause of a disk's growth if they account for this share of it. */
 const SHARE_MIN = 0.5;
 /** Allocations are not measured at the same moment, so this share of the largest growth counts as the same. */
@@ -45,16 +47,27 @@ export interface Eviction {
 /**
  * The allocation that most exceeds its ephemeral disk, provided that the disk would have room if none did. Otherwise
  * something else has filled the disk, and stopping allocations would not end that.
+ *
+ * An idle allocation does not pay for a fast writer. It is spared while that would take its space at once, and with
+ * `hasStoppedWriter`, when the writer's files remain as the known cause, until the space is used up.
  */
 export function largestExcess(
   usages: readonly AllocationUsage[],
   available: number,
   limits: DiskLimits,
+  hasStoppedWriter = false,
 ): Eviction | undefined {
   const excesses = usages.map((usage) => ({ usage, amount: excessOf(usage, usage.latest) }));
   const [largest] = excesses.sort((a, b) => b.amount - a.amount);
   const total = excesses.reduce((sum, { amount }) => sum + amount, 0);
-  return largest && total > 0 && available + total >= limits.recovered ? { ...largest, cause: "excess" } : undefined;
+  if (!largest || total === 0 || available + total < limits.recovered) return undefined;
+  const { first, latest } = largest.usage;
+  if (latest.ephemeral - first.ephemeral < limits.critical / 4) {
+    if (hasStoppedWriter && available >= limits.critical) return undefined;
+    const perMs = growthSince(usages, "previous", limits)?.perMs ?? 0;
+    if (perMs * GAIN_MIN_MS >= available + latest.ephemeral) return undefined;
+  }
+  return { ...largest, cause: "excess" };
 }
 
 /**

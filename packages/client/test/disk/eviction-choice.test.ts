@@ -37,6 +37,30 @@ describe("by size", () => {
   ])("stops %s", (_, changes, expected) => {
     expect(largestExcess(usages(changes), 990, LIMITS)?.usage.id).toBe(expected);
   });
+
+  test("spares an idle allocation if a writer would take its space within a minute", () => {
+    const choose = (idleMB: number, writtenMB: number) =>
+      largestExcess(
+        usages({ idle: { ephemeral: [idleMB, idleMB] }, writer: { kept: [0, writtenMB] } }, writtenMB),
+        990,
+        LIMITS,
+      );
+    expect([choose(700, 50), choose(700, 10), choose(5000, 50)].map((one) => one?.usage.id)).toEqual([
+      undefined,
+      "idle",
+      "idle",
+    ]);
+  });
+
+  test("spares an idle allocation after the writer was stopped, until the space is used up", () => {
+    const choose = (ephemeral: readonly [number, number], available: number) =>
+      largestExcess(usages({ a: { ephemeral } }), available, LIMITS, true)?.usage.id;
+    expect([choose([2000, 2000], 200), choose([2000, 2000], 20), choose([1900, 2000], 200)]).toEqual([
+      undefined,
+      "a",
+      "a",
+    ]);
+  });
 });
 
 describe("by growth", () => {
