@@ -151,7 +151,7 @@ function* examineGroup(
   const copies = [...existing.current, ...existing.inPlace, ...outdated.map(({ previous }) => previous)];
   const failedOn = new Set(lists.failed.map(({ NodeID }) => NodeID));
   const lacking = missing.filter(({ ID }) => failedOn.has(ID)).length;
-  const due = dueForReplacement(outdated, ({ previous }) => previous, {
+  const due = dueForReplacement(unapprovedFirst(outdated, oldVersion), ({ previous }) => previous, {
     budget: () => new DisruptionBudget(job, group.Name, copies, { lacking }),
     most: rollout.replacements === Infinity ? Infinity : step.replaced,
     maxParallel: group.Update?.MaxParallel ?? 0,
@@ -210,6 +210,15 @@ function replacedVersion(
   if (!usesDeployments(job, group)) return undefined;
   const running = runningVersion(run.view, job, group.Name, allocs);
   return running && needsReplacement(running, job, group.Name) ? running : undefined;
+}
+
+/** Otherwise each further release would take another node from the approved version for its canary. */
+function unapprovedFirst(
+  outdated: SystemAllocations["outdated"],
+  approved: Job | undefined,
+): SystemAllocations["outdated"] {
+  const rankOf = ({ Job }: Allocation): number => (approved && Job.Version > approved.Version ? 0 : 1);
+  return outdated.toSorted((a, b) => rankOf(a.previous) - rankOf(b.previous));
 }
 
 /** The allocation that a placement on each node follows. */

@@ -210,6 +210,15 @@ describe("a version that awaits its promotion", () => {
     expect(cluster.releases()).toBe(expected);
   });
 
+  test("of a system job takes the nodes of earlier canaries for its own", () => {
+    const cluster = new Cluster(system, 3);
+    for (const name of "bcdefg") {
+      cluster.release(name);
+      cluster.becomeHealthy();
+      expect(cluster.releases()).toBe(`aa${name}`);
+    }
+  });
+
   test("finds the approved version after more releases than the history keeps", () => {
     const cluster = new Cluster(system, 3);
     cluster.apply("jobStability", { namespace: "default", jobID: "web", version: 0, stable: false });

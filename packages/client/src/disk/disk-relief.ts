@@ -197,8 +197,9 @@ function describeEviction(eviction: Eviction, { unit }: MeasuredDisk, available:
   const used = `${text(usage.latest.ephemeral)}, and its ephemeral_disk allows ${text(usage.requested)}`;
   if (!leavesItsGrowth(eviction))
     return `${start}. The allocation used ${used}. These files are deleted, except for the end of its logs`;
-  const kept = `Its volumes or its sticky disk hold ${text(usage.latest.kept)}, which this stop does not delete`;
-  return `${start}. The allocation was filling it, and had just added ${text(amount)}. ${kept}`;
+  const kept = `Its volumes or its sticky disk hold ${text(usage.latest.kept)}`;
+  const fate = "A volume's files stay. A sticky disk stays until the replacement has started, with it or without it";
+  return `${start}. The allocation was filling it, and had just added ${text(amount)}. ${kept}. ${fate}`;
 }
 
 const amountText = (amount: number, unit: DiskUnit): string =>
