@@ -6,7 +6,6 @@ export { PULL_TIME_NS } from "./translation/group.js";
 export {
   type NamedGroup,
   type OneShot,
-  PROJECT_META,
   type ProjectJob,
   REVISION_META,
   type Storage,

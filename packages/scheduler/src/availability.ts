@@ -7,7 +7,7 @@ import {
   isUnresponsiveNode,
   type Job,
   JobType,
-  keepsDisk,
+  keepsFiles,
   nameIndex,
   PresentHealth,
   RollingRestartStatus,
@@ -81,7 +81,7 @@ function healthOf(alloc: Allocation): string {
  * disk or a volume of its own is not interchangeable, so such a group keeps its lowest indexes.
  */
 export function stopsFirst(job: Job, group: TaskGroup | undefined): (alloc: Allocation) => boolean {
-  if (job.Type !== JobType.service || !group || keepsDisk(group)) return () => false;
+  if (job.Type !== JobType.service || !group || keepsFiles(job, group)) return () => false;
   const hasOwnVolumes = Object.values(group.Volumes ?? {}).some(({ Sticky, PerAlloc }) => Sticky || PerAlloc);
   return (alloc) => !hasOwnVolumes && availability(alloc) === "down";
 }

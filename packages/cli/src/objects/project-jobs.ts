@@ -1,14 +1,14 @@
-// How the jobs and the state of a Compose project are found in a cluster. The servers know nothing of projects.
+// How the jobs and the state of a Compose project are found in a cluster.
 import type { RowOf } from "@steppe/api";
-import type * as compose from "@steppe/compose";
 import { namespaceFlag, StatusError } from "@steppe/shared";
+import type * as structs from "@steppe/structs";
 
 import type { Connection } from "../connection.js";
 
 export type ProjectJobRow = RowOf<"listJobs">;
 
 /** Only the type is imported, so that `job stop` does not load the package. */
-const PROJECT_META: typeof compose.PROJECT_META = "compose_project";
+const PROJECT_META: typeof structs.PROJECT_META = "compose_project";
 /** The ID of a batch job begins with at least so much of its project's name. */
 const PREFIX_LENGTH = 56;
 

@@ -1,4 +1,4 @@
-import type { JobInput } from "@steppe/structs";
+import { type JobInput, PROJECT_META } from "@steppe/structs";
 
 import type { LoadedProject } from "../model/load-project.js";
 import { FatalProblem, type Problem, Report } from "../model/problems.js";
@@ -12,8 +12,6 @@ import { domainsOf } from "./services.js";
 import { type Member, translateTask } from "./task.js";
 import type { Variable } from "./values.js";
 
-/** The key in `meta` that marks the jobs of a project, with its name. */
-export const PROJECT_META = "compose_project";
 /** The key in a batch job's `meta` that changes exactly when the job has to run again. */
 export const REVISION_META = "compose_revision";
 

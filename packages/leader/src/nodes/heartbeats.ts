@@ -18,7 +18,7 @@ import { nodeEvaluations } from "./node-evaluations.js";
 
 /** Long enough for a lost SYN to be sent again. */
 const PROBE_TIMEOUT_MS = 1500;
-/** The time between two probes of a machine, and between two decisions on an overdue node during a suspected partition. */
+/** The time between two probes of a machine, and between two decisions on a node in a suspected partition. */
 const RECHECK_MS = 1000;
 /** A node whose machine responds is silent for this last part of `heartbeat_grace`. */
 const SILENCE_MAX_MS = 10_000;

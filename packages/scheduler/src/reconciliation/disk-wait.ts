@@ -4,6 +4,7 @@ import {
   EvalStatus,
   isSilentNode,
   keepsDisk,
+  keepsFiles,
   type Node,
   NodeEligibility,
   NodeStatus,
@@ -11,6 +12,7 @@ import {
 } from "@steppe/structs";
 
 import type { EvaluationRun } from "../evaluation-run.js";
+import { parseTimestampMs } from "../timestamps.js";
 import { disconnectPolicy, survivesDisconnect } from "./disconnection.js";
 import { FollowUps } from "./follow-ups.js";
 import { lastStarted } from "./predecessors.js";
@@ -26,6 +28,7 @@ const DISK_WAIT_MS = 30_000;
 export function awaitedDiskNode(run: EvaluationRun, group: TaskGroup, previous: Allocation): Node | undefined {
   const node = keepsDisk(group) ? run.view.get("nodes", lastStarted(run.view, previous).NodeID) : undefined;
   if (!node || isSilentNode(node)) return node;
+  if (!keepsFiles(previous.Job, group)) return undefined;
   if (node.Status !== NodeStatus.down || node.SchedulingEligibility !== NodeEligibility.eligible) return undefined;
   // A `disconnect` block says by itself when the copy is replaced.
   if (survivesDisconnect(previous) || disconnectPolicy(previous).stopAfterMs !== undefined) return undefined;
@@ -39,7 +42,8 @@ export function awaitedDiskNode(run: EvaluationRun, group: TaskGroup, previous: 
 function evaluateAt(run: EvaluationRun, atMs: number): void {
   const { ID, Namespace, JobID } = run.evaluation;
   const isPlanned = [...run.created, ...run.view.byIndex("evaluations", "byJob", jobKey(Namespace, JobID))].some(
-    (other) => other.ID !== ID && other.Status === EvalStatus.pending && Date.parse(other.WaitUntil ?? "") === atMs,
+    (other) =>
+      other.ID !== ID && other.Status === EvalStatus.pending && parseTimestampMs(other.WaitUntil ?? "") === atMs,
   );
   if (isPlanned) return;
   const followUps = new FollowUps(run);

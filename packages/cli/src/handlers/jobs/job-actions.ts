@@ -52,6 +52,9 @@ async function stopOne(invocation: Invocation, given: string): Promise<number> {
     no_shutdown_delay: flags.switch("no-shutdown-delay") || undefined,
   };
   const response = await api.request("deregisterJob", byId(name, query));
+  // The description says so if the stop has returned to an earlier version. The token may be unable to read it.
+  const stopped = query.purge ? undefined : await api.request("getJob", byId(name)).catch(() => undefined);
+  if (stopped?.StatusDescription) invocation.note(`Warning: ${stopped.StatusDescription}`);
   // Scripts read an evaluation's ID from stdout, and a periodic or parameterized job has none.
   if (collected) invocation.note(`Deleted the remembered runs of job "${name.ID}"`);
   else if (response.EvalID === "") invocation.note(`Job "${name.ID}" stopped`);
@@ -167,7 +170,7 @@ export async function scaleJob(invocation: Invocation): Promise<number> {
       reason: `job scaling blocked due to active deployment. Wait for its end, or end it with \`${fail}\``,
     });
   });
-  if (response.Warnings) invocation.note(`Warning: ${response.Warnings}\n`);
+  if (response.Warnings) invocation.note(`Warning: ${response.Warnings}`);
   return followEvaluation(invocation, response, { action: "scale" });
 }
 

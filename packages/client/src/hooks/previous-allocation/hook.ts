@@ -1,5 +1,5 @@
 import { errorMessage } from "@steppe/shared";
-import { keepsDisk, predecessorsOf } from "@steppe/structs";
+import { keepsDisk, keepsFiles, predecessorsOf } from "@steppe/structs";
 
 import { waitUnlessAborted } from "../../tasks/abortable-wait.js";
 import * as events from "../../tasks/task-events.js";
@@ -34,6 +34,7 @@ async function ensure(node: PortableContext, context: AllocationContext): Promis
   // The first copies of a new job have no disk to miss.
   const isFirst = predecessors.length === 0 && context.allocation.Job.Version === 0;
   if (reason === undefined || isFirst || context.signal.aborted) return;
+  if (!keepsFiles(context.allocation.Job, context.group)) return;
   node.logger.warn("cannot take over a disk", { allocation: context.allocation.ID, reason });
   context.emit(events.diskMigration(`Starting with an empty disk: ${reason}`));
 }

@@ -181,6 +181,17 @@ describe("a silent node", () => {
     expect(cluster.live("cache")).toMatchObject([{ PreviousAllocation: old.ID }]);
   });
 
+  test("is not awaited after it is down by a Compose service, which is sticky only for its port", async () => {
+    await start();
+    const [old] = await cluster.run(
+      jobOf("shop", { EphemeralDisk: { Sticky: true } }, { Meta: { compose_project: "shop" } }),
+    );
+    cluster.cutOff(old.NodeID);
+    while (cluster.status(old.NodeID) !== "down") await cluster.pass(1);
+    await cluster.pass(1);
+    expect(cluster.live("shop")).toMatchObject([{ PreviousAllocation: old.ID }]);
+  });
+
   test("leaves the cluster network's targets while others serve", async () => {
     await start();
     const Networks = [{ Mode: "cluster" }];

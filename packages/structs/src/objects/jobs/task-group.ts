@@ -35,6 +35,15 @@ export interface VolumeRequest extends Static<typeof VolumeRequestSchema> {}
 export const keepsDisk = ({ EphemeralDisk }: { readonly EphemeralDisk: EphemeralDisk }): boolean =>
   EphemeralDisk.Sticky || EphemeralDisk.Migrate;
 
+/** The key of a job's `Meta` that names the Compose project from which the job was made. */
+export const PROJECT_META = "compose_project";
+
+/** Whether a group's disk has files to lose. A Compose service is sticky only so that it stays on its node. */
+export const keepsFiles = (
+  job: { readonly Meta: Readonly<Record<string, string>> | null },
+  group: { readonly EphemeralDisk: EphemeralDisk },
+): boolean => keepsDisk(group) && job.Meta?.[PROJECT_META] === undefined;
+
 /** Tasks that are placed together on one node, `Count` times. */
 export const TaskGroupSchema = struct("TaskGroup", {
   Name: str(),
