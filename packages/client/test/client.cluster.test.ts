@@ -235,6 +235,22 @@ describe("allocations", () => {
     expect(await log(third.ID)).toBe("bye\n");
   });
 
+  test("an allocation waits for one of its name that is stopping, also if the servers no longer know that", async () => {
+    const server = await startServer();
+    const dataDir = await temporaryDirectory();
+    await startClient(() => [server.address], dataDir);
+    const marker = path.join(dataDir, "running");
+    const first = allocation([
+      shellTask(`trap "sleep 0.5; rm ${marker}; exit" INT; touch ${marker}; while :; do sleep 0.05; done`),
+    ]);
+    server.assign(first);
+    await until(() => exists(marker), "the trap");
+    const second = { ...allocation([shellTask(`test ! -e ${marker}`)]), Name: first.Name };
+    server.remove(first.ID);
+    server.assign(second);
+    expect((await server.status(second.ID, "complete")).TaskStates?.["t"]).toMatchObject({ Restarts: 0 });
+  });
+
   test("a sticky disk that starts empty says so in an event", async () => {
     const server = await startServer();
     await startClient(() => [server.address], await temporaryDirectory());

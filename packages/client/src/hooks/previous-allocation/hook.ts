@@ -9,8 +9,8 @@ import { migrateDisk } from "./disk-migration.js";
 import { findHolder } from "./held-resources.js";
 
 /**
- * Waits for the allocations that this one preempts or replaces, and for those that still hold what it needs. Then
- * takes over the ephemeral disk of the replaced one, if the group's disk is sticky or migrates.
+ * Waits for the allocations that this one preempts or replaces, and for those that still hold its name or what it
+ * needs. Then takes over the ephemeral disk of the replaced one, if the group's disk is sticky or migrates.
  */
 export function previousAllocationHook(node: PortableContext): HookProvider {
   return { forAllocation: (context) => ({ name: "previous-allocation", ensure: () => ensure(node, context) }) };
@@ -21,6 +21,11 @@ async function ensure(node: PortableContext, context: AllocationContext): Promis
   const predecessors = predecessorsOf(context.allocation);
   for (const id of [...(context.allocation.PreemptedAllocations ?? []), ...predecessors])
     await waitUnlessAborted(context.signal, async () => await context.localAllocation(id)?.done);
+  // The servers name no predecessor after a stop of the job, or if they have collected it while this node was away.
+  const { Namespace, Name } = context.allocation;
+  for (const other of [...context.localAllocations()])
+    if (other.stopping && other.allocation.Namespace === Namespace && other.allocation.Name === Name)
+      await waitUnlessAborted(context.signal, () => other.done);
   for (;;) {
     const held = findHolder(context.allocation, node.node(), [...context.localAllocations()]);
     if (!held) break;

@@ -169,7 +169,7 @@ test("a second writer waits for the first, even if the servers have granted both
   plugin.handlers.NodeUnpublishVolume = () => Promise.reject(failure(5, "7"));
   server.stop(first.ID);
   await server.status(second.ID, "running");
-  expect(await release()).toEqual({ Response: {} });
+  expect(await release()).toEqual({ Response: { Users: [second.ID] } });
   const calls = plugin.calls.filter((name) => name !== "release");
   expect(calls).toEqual(["NodePublishVolume", "NodeUnpublishVolume", "NodePublishVolume"]);
 });
