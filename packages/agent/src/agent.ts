@@ -53,6 +53,8 @@ export interface AgentOptions {
   readonly requestLeave?: () => void;
   /** Called when the agent learns that `steppe cluster remove` has removed its machine. It should be stopped. */
   readonly onRemoved?: () => void;
+  /** Called every few seconds while the start waits for something that can take without end. */
+  readonly onWaiting?: (reason: string) => void;
   /** The clock for deadlines, delays and timestamps. Default: the system's. Tests can pass their own. */
   readonly clock?: Clock;
 }
@@ -98,7 +100,7 @@ export async function startAgent(resolved: Configuration, options: AgentOptions)
         must(client, "it has just been started").stop({ leaveTasksRunning: !killTasks }),
       );
       if (configuration.server !== undefined) {
-        server ??= await startServerWhenRoom(parts, client);
+        server ??= await startServerWhenRoom(parts, client, options.onWaiting);
         stops.push(keepLogHeadroom(parts));
       }
     }

@@ -72,6 +72,7 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
       requestReload: reload,
       requestLeave: () => requestStop("leave"),
       onRemoved: () => requestStop("removed"),
+      onWaiting: (reason) => serviceManager.waiting(reason),
     });
     const address = `${configuration.tls?.http === true ? "https" : "http"}://${agent.httpAddress}`;
     const onHangUp = (): void =>

@@ -5,6 +5,7 @@ import { BACKGROUND, systemClock, type Timer } from "@steppe/shared";
 
 /** The timeout for sending one notification. */
 const SEND_MAX_MS = 5_000;
+const WAIT_EXTENSION_MS = 120_000;
 
 /**
  * Sends a `Type=notify` service's status to systemd (sd_notify(3)), and does nothing without NOTIFY_SOCKET. Node has no
@@ -32,6 +33,11 @@ export class ServiceManager {
 
   ready(status: string): void {
     this.#send("READY=1", `STATUS=${status}`);
+  }
+
+  /** Shows what the start waits for, and keeps systemd from ending it. Call this again within a minute. */
+  waiting(status: string): void {
+    this.#send(`STATUS=${status}`, `EXTEND_TIMEOUT_USEC=${WAIT_EXTENSION_MS * 1000}`);
   }
 
   reloading(): void {

@@ -29,6 +29,8 @@ test("a service of Type=notify says that it is ready, and that it lives as often
   const manager = new ServiceManager(variables, logger);
   // Tasks get parts of the environment, and must not speak for the agent.
   expect(Object.keys(variables)).toEqual(["PATH"]);
+  manager.waiting("the disk is full");
+  await until(() => read().includes("STATUS=the disk is full EXTEND_TIMEOUT_USEC=120000000"));
   manager.ready("listens");
   await until(() => read().includes("/run/notify READY=1 STATUS=listens") && read().includes("WATCHDOG=1"));
   manager.stopping();

@@ -13,6 +13,7 @@ const NEEDED = { bytes: 4 * 1024 * 1024, inodes: 16 };
 const CHECK_INTERVAL_MS = 1000;
 /** A task can take at once what has been freed, so the space must stay free for this many checks. */
 const STEADY_CHECKS = 4;
+const CHECKS_PER_REPORT = 10;
 
 /** Returns undefined if the disk has no room for the server. */
 export async function startServerIfRoom(
@@ -28,14 +29,19 @@ export async function startServerIfRoom(
 }
 
 /** Waits while the node agent removes garbage, stops the task that fills the disk, and releases its reserve. */
-export async function startServerWhenRoom(parts: AgentParts, client: Client): Promise<RunningServer> {
+export async function startServerWhenRoom(
+  parts: AgentParts,
+  client: Client,
+  onWaiting?: (reason: string) => void,
+): Promise<RunningServer> {
   const { directory, wireClock, logger } = parts;
-  logger.error(
+  const reason =
     `the disk of ${directory.path} is full: the node agent runs, and the server starts as soon as there is room. ` +
-      "If it does not, free some space",
-  );
-  for (;;) {
+    "If it does not, free some space";
+  logger.error(reason);
+  for (let checks = 0; ;) {
     for (let steady = 0; steady < STEADY_CHECKS;) {
+      if (checks++ % CHECKS_PER_REPORT === 0) onWaiting?.(reason);
       await sleep(wireClock, CHECK_INTERVAL_MS);
       steady = (await hasRoom(parts)) ? steady + 1 : 0;
     }
