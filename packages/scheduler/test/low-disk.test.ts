@@ -70,3 +70,34 @@ test("it takes a job that writes to its volume, unless that version has filled t
   run({ group: WITH_VOLUME, task: { Env: { RELEASE: "2" } } });
   expect(state.liveAllocs(job)).toHaveLength(1);
 });
+
+const addSecondNode = (): Node => state.addNode({ HostVolumes: node.HostVolumes });
+
+test.each([
+  ["volume", WITH_VOLUME],
+  ["sticky disk", { EphemeralDisk: { Sticky: true, SizeMB: 10 } }],
+])("a job whose %s keeps its node full goes to no other node, until there is room", (_, group) => {
+  const job = run({ group });
+  addSecondNode();
+  setLow(true);
+  failAndWait(job, EVICTION_EVENT);
+  expect(state.liveAllocs(job)).toEqual([]);
+  const [{ Summary, SmallestChange }] = why(state, job).Groups;
+  expect(Summary).toContain("its files have filled the disk of another node");
+  expect(SmallestChange?.Description).toContain(`on node ${node.Name}`);
+  setLow(false);
+  state.settle(state.evaluation(job));
+  expect(state.liveAllocs(job)).toHaveLength(1);
+});
+
+test("a forced reschedule ends that wait, and a job whose files were deleted does not wait", () => {
+  const [job, plain] = [run({ group: WITH_VOLUME }), run({ id: "plain" })];
+  const second = addSecondNode();
+  setLow(true);
+  for (const each of [job, plain]) failAndWait(each, EVICTION_EVENT);
+  expect(state.liveAllocs(plain)).toMatchObject([{ NodeID: second.ID }]);
+  const allocs = { [state.allocs(job)[0].ID]: { ForceReschedule: true } };
+  state.apply("allocDesiredTransition", { allocs, evaluations: [] });
+  state.settle(state.evaluation(job));
+  expect(state.liveAllocs(job)).toHaveLength(1);
+});

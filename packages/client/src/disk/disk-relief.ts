@@ -198,7 +198,7 @@ function describeEviction(eviction: Eviction, { unit }: MeasuredDisk, available:
   if (!leavesItsGrowth(eviction))
     return `${start}. The allocation used ${used}. These files are deleted, except for the end of its logs`;
   const kept = `Its volumes or its sticky disk hold ${text(usage.latest.kept)}`;
-  const fate = "A volume's files stay. A sticky disk stays until the replacement has started, with it or without it";
+  const fate = "These files stay, and the job waits until this node has room";
   return `${start}. The allocation was filling it, and had just added ${text(amount)}. ${kept}. ${fate}`;
 }
 

@@ -94,11 +94,12 @@ export function obstaclesOn(
   }
   const distinct = placer.distinctRejection(node);
   if (distinct) obstacles.push({ Stage: "distinct", Reason: distinct.reason });
-  if (placer.lowDisk.refuses(node))
+  const lowDisk = placer.lowDisk.refusal(node);
+  if (lowDisk !== undefined)
     obstacles.push({
       Stage: "resources",
-      Reason: LOW_DISK_REASON,
-      Actual: node.Attributes?.[DISK_ATTRIBUTES.low] ?? "",
+      Reason: lowDisk,
+      Actual: node.Attributes?.[DISK_ATTRIBUTES.low] ?? null,
     });
   for (const { dimension, unit, wanted, free } of usage.of(node).shortages(placer.demand, random)) {
     const actual = Math.max(free, 0);

@@ -16,7 +16,7 @@ import { type Demand, type Grant, groupDemand } from "../nodes/resources.js";
 import type { UsageMap } from "../nodes/usage.js";
 import type { VolumeContention, VolumeUsage } from "../nodes/volumes.js";
 import type { JobPlacements, PropertyCounter } from "./job-placements.js";
-import { LOW_DISK_REASON, LowDiskRule } from "./low-disk.js";
+import { LowDiskRule } from "./low-disk.js";
 import { countRejection, newMetric, type Rejection, type ScoredNode, topScores } from "./metrics.js";
 import { type Eviction, findEviction } from "./preemption.js";
 import { affinityScore, type Algorithm, antiAffinityScore, fitScore, groupAffinities } from "./scores.js";
@@ -203,7 +203,8 @@ export class GroupPlacer {
     if (csi) return { kind: "filtered", reason: csi.reason };
     const contention = this.volumeContention(node, index);
     if (contention) return { kind: "exhausted", reason: contention.reason };
-    if (this.lowDisk.refuses(node)) return { kind: "exhausted", reason: LOW_DISK_REASON };
+    const lowDisk = this.lowDisk.refusal(node);
+    if (lowDisk !== undefined) return { kind: "exhausted", reason: lowDisk };
     const fit = this.#scope.usage.of(node).fits(this.demand, this.#scope.random);
     return fit.ok ? fit : { kind: "exhausted", reason: fit.dimension };
   }
@@ -242,7 +243,7 @@ export class GroupPlacer {
   #evictionOn(node: Node, index: number): Eviction | undefined {
     // Preemption frees capacity, but never takes a volume from its writer.
     if (this.volumeContention(node, index) || this.csiObstacle(node, index)) return undefined;
-    if (this.lowDisk.refuses(node)) return undefined;
+    if (this.lowDisk.refusal(node) !== undefined) return undefined;
     const { view, usage, job, random } = this.#scope;
     return findEviction(view, usage, node, job, this.demand, random);
   }
