@@ -257,6 +257,15 @@ describe("a version whose deployment has failed", () => {
     expect(cluster.releases()).toBe("aaaa");
   });
 
+  test("is not what a count runs after the old copies were updated in place by an unfinished deployment", () => {
+    const cluster = new Cluster({ count: 3, group: { Update: { MaxParallel: 1, Canary: 1 } } }, 3);
+    cluster.scale(4);
+    cluster.release("b");
+    cluster.setDeployment("failed");
+    expect(cluster.scale(5)).toMatchObject({ earlierVersion: 0 });
+    expect(cluster.releases()).toBe("aaaaa");
+  });
+
   test("is not what a start after a stop runs, but can be run again on request", () => {
     const cluster = failedAtFirstCopy();
     expect(cluster.stopAndStart().StatusDescription).toBe(

@@ -1,6 +1,7 @@
 import {
   AllocClientStatus,
   type Allocation,
+  deepEqual,
   dependencyCycle,
   type Deployment,
   deploymentActive,
@@ -63,12 +64,16 @@ function versionsStillRunning(txn: Txn, job: Job): Map<string, Job> {
     .filter((alloc) => alloc.Job.CreateIndex === job.CreateIndex && alloc.Job.Version < job.Version && isCopy(alloc))
     .sort((a, b) => a.Job.Version - b.Job.Version);
   for (const { Name } of held) {
-    const oldest = old.find(({ TaskGroup }) => TaskGroup === Name)?.Job;
-    const approved = approvedVersion(txn, job, Name) ?? oldest;
-    if (oldest && approved && oldest.Version <= approved.Version) versions.set(Name, approved);
+    const running = [...new Set(old.filter(({ TaskGroup }) => TaskGroup === Name).map(({ Job }) => Job))];
+    const approved = approvedVersion(txn, job, Name) ?? running[0];
+    if (approved && running.some((version) => standsFor(version, approved, Name))) versions.set(Name, approved);
   }
   return versions;
 }
+
+/** An update in place, such as a new count, gives the copies of the approved version a later number. */
+const standsFor = (version: Job, approved: Job, group: string): boolean =>
+  version.Version <= approved.Version || deepEqual(findGroup(version, group)?.Tasks, findGroup(approved, group)?.Tasks);
 
 function isHeldBack(deployment: Deployment, group: DeploymentState | undefined): boolean {
   if (!group || hasPassed(deployment, group)) return false;
