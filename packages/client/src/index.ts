@@ -29,3 +29,4 @@ export type { RunnerContext } from "./runners/allocation-runner.js";
 export { type Connection, connectOver } from "./servers/connection.js";
 export type { StoredAllocation, StoredProgress } from "./state/state-store.js";
 export { TaskRecord } from "./state/task-records.js";
+export { evicted as evictionEvent } from "./tasks/task-events.js";

@@ -1,5 +1,6 @@
-import { chmod, lchown, mkdir, rename, rm, stat } from "node:fs/promises";
+import { chmod, lchown, mkdir, realpath, rename, rm, stat } from "node:fs/promises";
 import * as path from "node:path";
+import type { Readable } from "node:stream";
 
 import type { TaskDirectories } from "@steppe/drivers";
 import { chownTree, joinInside, linuxErrors, openDirectory, type TaskOwner, writeTaskFile } from "@steppe/linux";
@@ -8,6 +9,9 @@ import type { Task } from "@steppe/structs";
 
 /** The directories of a task that hold secrets. */
 export const SECRET_DIRECTORIES = ["secrets", "private"];
+
+/** The staging directory for a migrated disk, so that the disk is adopted either completely or not at all. */
+const INCOMING = ".incoming";
 
 /**
  * The directory of one allocation:
@@ -160,6 +164,35 @@ export class AllocationDirectory {
     await this.#makeRoot();
     await this.#move(path.join(previous.shared, "data"), path.join(this.shared, "data"));
     for (const task of tasks) await this.#move(previous.task(task).local, this.task(task).local);
+  }
+
+  /** Adopts the disk that `unpack` writes from another node's stream into a staging directory. */
+  async receive(
+    source: Readable,
+    tasks: readonly string[],
+    unpack: (source: Readable, staging: AllocationDirectory) => Promise<void>,
+  ): Promise<void> {
+    await this.#makeRoot();
+    const root = await realpath(this.root);
+    const staging = new AllocationDirectory({
+      allocationsDirectory: root,
+      driversDirectory: root,
+      allocationId: INCOMING,
+    });
+    await rm(staging.root, { recursive: true, force: true });
+    try {
+      await staging.#makeRoot();
+      await unpack(source, staging);
+      await this.adopt(staging, tasks);
+    } finally {
+      // Retry, because writes that were in flight when the stream failed can still create files.
+      await rm(staging.root, { recursive: true, force: true, maxRetries: 5 });
+    }
+  }
+
+  /** The root directory's path without symlinks. Undefined if it does not exist. */
+  resolveRoot(): Promise<string | undefined> {
+    return realpath(this.root).catch(() => undefined);
   }
 
   async #move(from: string, to: string): Promise<void> {

@@ -1,4 +1,4 @@
-import { chmod, lchown, mkdir, realpath, rename, rm, symlink } from "node:fs/promises";
+import { chmod, lchown, mkdir, realpath, rename, symlink } from "node:fs/promises";
 import * as path from "node:path";
 import { finished, type Readable } from "node:stream";
 
@@ -6,11 +6,8 @@ import { isWithin, joinBytes, joinInside, linuxErrors } from "@steppe/linux";
 import type { ReadEntry, Unpack } from "tar";
 
 import { errors } from "../errors/index.js";
-import { AllocationDirectory, exists } from "./allocation-directory.js";
+import { type AllocationDirectory, exists } from "./allocation-directory.js";
 import { archiveTrees, rawNamesOf } from "./disk-archive.js";
-
-/** The staging directory for a migrated disk, so that the disk is adopted either completely or not at all. */
-const INCOMING = ".incoming";
 
 /** An entry of the archive that needs more than the extractor does, and where that has put it. */
 interface Unfinished {
@@ -36,46 +33,40 @@ export async function* packDisk(
  * Unpacks what `packDisk` sends from another node. The files appear only when the transfer is complete, and a failure
  * leaves none. @throws the stream's error
  */
-export async function unpackDisk(
+export function unpackDisk(
   source: Readable,
   directory: AllocationDirectory,
   tasks: readonly string[],
   signal: AbortSignal,
 ): Promise<void> {
+  return directory.receive(source, tasks, (archive, incoming) => unpackInto(archive, incoming, tasks, signal));
+}
+
+async function unpackInto(
+  source: Readable,
+  incoming: AllocationDirectory,
+  tasks: readonly string[],
+  signal: AbortSignal,
+): Promise<void> {
   const tar = await import("tar");
-  await mkdir(directory.root, { recursive: true, mode: 0o700 });
-  const root = await realpath(directory.root);
-  const incoming = new AllocationDirectory({
-    allocationsDirectory: root,
-    driversDirectory: root,
-    allocationId: INCOMING,
-  });
   const wanted = partsOf(incoming, tasks);
   const unfinished: Unfinished[] = [];
-  await rm(incoming.root, { recursive: true, force: true });
-  try {
-    await mkdir(incoming.root, { recursive: true, mode: 0o700 });
-    const unpacking = tar.extract({
-      cwd: incoming.root,
-      strict: true,
-      // Only root can preserve the files' owners.
-      preserveOwner: process.getuid?.() === 0,
-      filter: (name, given) => {
-        const [file, entry] = [joinInside(incoming.root, name), given as ReadEntry];
-        if (!wanted.some((part) => isWithin(part, file))) return false;
-        const isPlainFile = entry.type === "File" && rawNamesOf(entry).name === undefined;
-        if (!isPlainFile && !wanted.includes(file)) unfinished.push({ file, entry });
-        return entry.type !== "SymbolicLink";
-      },
-    });
-    await extract(source, unpacking, signal);
-    // A directory's contents come first, while it still has its temporary name.
-    for (const one of unfinished.reverse()) await finish(one);
-    await directory.adopt(incoming, tasks);
-  } finally {
-    // Retry, because writes that were in flight when the stream failed can still create files.
-    await rm(incoming.root, { recursive: true, force: true, maxRetries: 5 });
-  }
+  const unpacking = tar.extract({
+    cwd: incoming.root,
+    strict: true,
+    // Only root can preserve the files' owners.
+    preserveOwner: process.getuid?.() === 0,
+    filter: (name, given) => {
+      const [file, entry] = [joinInside(incoming.root, name), given as ReadEntry];
+      if (!wanted.some((part) => isWithin(part, file))) return false;
+      const isPlainFile = entry.type === "File" && rawNamesOf(entry).name === undefined;
+      if (!isPlainFile && !wanted.includes(file)) unfinished.push({ file, entry });
+      return entry.type !== "SymbolicLink";
+    },
+  });
+  await extract(source, unpacking, signal);
+  // A directory's contents come first, while it still has its temporary name.
+  for (const one of unfinished.reverse()) await finish(one);
 }
 
 /** Pipes the archive into the extractor. Its "close" event is the only sign that every file has been written. */

@@ -1,7 +1,7 @@
 // Frees the disk of an allocation that was stopped for filling it. None of its tasks runs any more.
 import { execFile } from "node:child_process";
 import { constants } from "node:fs";
-import { readdir, realpath, rm } from "node:fs/promises";
+import { readdir, rm } from "node:fs/promises";
 import * as path from "node:path";
 import { promisify } from "node:util";
 
@@ -20,7 +20,7 @@ export async function removeEvictedFiles(
   tasks: readonly string[],
   kept: readonly string[],
 ): Promise<void> {
-  const root = await realpath(directory.root).catch(() => undefined);
+  const root = await directory.resolveRoot();
   if (root === undefined) return;
   const logs = await shortenLogs(directory, tasks);
   // What is mounted here belongs to a volume or to the node.
