@@ -14,6 +14,7 @@ import {
   isSilentNode,
   isUnreachableNode,
   JobType,
+  keepsDisk,
   NETWORK_KEYS,
   type Node,
   type NodeContactResponse,
@@ -106,9 +107,8 @@ export const nodeAgentHandlers = {
     // Send only stubs of allocations that the agent already has, so that a placement on a full node stays cheap.
     const seenIndex = request.query.integer("index") ?? 0;
     const full = request.query.get("jobs") === "once" ? withJobsOnce() : (alloc: Allocation) => alloc;
-    // A lost allocation may still run. If it were missing, the node would delete its logs and its disk when it returns.
     const data = all
-      .filter((alloc) => !(serverTerminal(alloc) && clientTerminal(alloc)) || alloc.ClientStatus === "lost")
+      .filter(isAssigned)
       .map((alloc) => (alloc.AllocModifyIndex > seenIndex ? full(alloc) : assignmentStub(alloc)));
     return { data, index };
   },
@@ -194,6 +194,16 @@ function wasDrainedByItself({ SchedulingEligibility: eligibility, LastDrain: dra
 async function restoreEligibility(context: ServerContext, node: Node): Promise<void> {
   const change = { nodeID: node.ID, drainStrategy: null, markEligible: true, nowMs: context.clock.nowMs(), meta: null };
   await context.propose("nodeDrain", { ...change, evaluations: nodeEvaluations(context, node) });
+}
+
+/**
+ * A node may delete the files of an allocation that is not listed. A lost one may still run, and a replacement may
+ * still need a sticky disk, so those are listed until the servers collect them.
+ */
+function isAssigned(alloc: Allocation): boolean {
+  if (!serverTerminal(alloc) || !clientTerminal(alloc) || alloc.ClientStatus === "lost") return true;
+  const group = findGroup(alloc.Job, alloc.TaskGroup);
+  return group !== undefined && keepsDisk(group);
 }
 
 /**

@@ -116,6 +116,31 @@ describe("node agents", () => {
     expect(after.headers["X-Nomad-Index"]).toBe(before.headers["X-Nomad-Index"]);
   });
 
+  test.each([
+    { Sticky: true, listed: [A] },
+    { Sticky: false, listed: [] },
+  ])(
+    "assignments: an allocation that has ended stays listed if its disk is sticky ($Sticky)",
+    async ({ Sticky, listed }) => {
+      const server = new TestServer();
+      await server.addNode(N);
+      await server.ask("PUT", "/v1/jobs", { Job: jobInput("web") });
+      const job = server.state.get("jobs", "default\0web") as Job;
+      const TaskGroups = job.TaskGroups.map((group) => ({
+        ...group,
+        EphemeralDisk: { ...group.EphemeralDisk, Sticky },
+      }));
+      await server.ask("PUT", "/v1/jobs", { Job: { ...job, TaskGroups } });
+      server.place(server.state.get("jobs", "default\0web") as Job, A, N);
+      await server.ask("DELETE", "/v1/job/web");
+      settle(server);
+      const report = { ID: A, ClientStatus: "complete", ClientDescription: "", TaskStates: {} };
+      await server.ask("PUT", `/v1/node/${N}/allocations`, { Allocs: [report] }, secretOf(N));
+      const { json } = await server.ask("GET", `/v1/node/${N}/assignments`, undefined, secretOf(N));
+      expect((json as Allocation[]).map(({ ID }) => ID)).toEqual(listed);
+    },
+  );
+
   test("assignments: a job that several share is in the first of them, for an agent that says so", async () => {
     const server = await placed();
     // The job's row is another one since the first allocation was placed: the job runs.
