@@ -3,7 +3,7 @@
 import { execFile } from "node:child_process";
 import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import { availableParallelism } from "node:os";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { pathToFileURL } from "node:url";
 
 import { root } from "../prepare.mjs";
@@ -12,6 +12,7 @@ import { root } from "../prepare.mjs";
 const BUDGET_MS = 120_000;
 const SOUND_MS = 5_000;
 const RESOLVING = Symbol("resolving");
+const JEST_GLOBALS = `export { describe, test } from "node:test"; export { expect } from "expect";`;
 
 /** Prints a table of what found each mutation; false if one was not found. */
 export async function runMutants(mutations, { only, budgetMs = BUDGET_MS }) {
@@ -24,7 +25,7 @@ export async function runMutants(mutations, { only, budgetMs = BUDGET_MS }) {
     for (let next = queue.shift(); next !== undefined; next = queue.shift()) {
       const [number, mutation] = next;
       const bundle = join(directory, `${number}.mjs`);
-      const found = await hunt(mutation, bundle, budgetMs);
+      const found = await (mutation.test ? runTest(mutation, bundle) : hunt(mutation, bundle, budgetMs));
       if (mutation.suite === "product" && found.seed !== undefined) await requireSoundSeed(found.seed, bundle);
       rows[number] = row(mutation, found);
       console.log(rows[number]);
@@ -37,7 +38,7 @@ export async function runMutants(mutations, { only, budgetMs = BUDGET_MS }) {
       if (sound.transcript !== undefined || sound.simulation !== undefined)
         throw new Error(`Something was found without a mutation: ${JSON.stringify(sound)}`);
     }
-    console.log("| mutation | in | transcript | simulator | seconds |\n| --- | --- | --- | --- | --- |");
+    console.log("| mutation | in | transcript or test | simulator | seconds |\n| --- | --- | --- | --- | --- |");
     await Promise.all(Array.from({ length: Math.min(2, availableParallelism()) }, worker));
   } finally {
     rmSync(directory, { recursive: true, force: true });
@@ -55,20 +56,35 @@ async function requireSoundSeed(seed, bundle) {
     throw new Error(`Seed ${seed} fails without a mutation. To see why: npm run sim -- --seed ${seed} --replay`);
 }
 
-function row({ name, file }, { transcript, simulation, seconds }) {
-  const nobody = transcript === undefined && simulation === undefined;
+/** Runs the mutation's test, which must pass without the bug. */
+async function runTest(mutation, bundle) {
+  const beganMs = performance.now();
+  const { file, name } = mutation.test;
+  const passes = async (edit) => {
+    await bundleWith(edit, join(root, file), bundle);
+    const args = [`--test-name-pattern=${name}`, bundle];
+    return new Promise((resolve) => execFile(process.execPath, args, (error) => resolve(error === null)));
+  };
+  if (!(await passes({}))) throw new Error(`The test "${name}" of ${file} fails without a mutation.`);
+  const test = (await passes(mutation)) ? undefined : basename(file);
+  return { test, seconds: (performance.now() - beganMs) / 1000 };
+}
+
+function row({ name, file }, { transcript, test, simulation, seconds }) {
+  const nobody = (transcript ?? test ?? simulation) === undefined;
   const place = file.replace(/^packages\//, "").replace("/src/", "/");
   const columns = [
     name,
     place,
-    transcript?.replace("transcript ", "") ?? "",
+    transcript?.replace("transcript ", "") ?? test ?? "",
     nobody ? "NOT FOUND" : (simulation ?? ""),
   ];
   return `| ${columns.join(" | ")} | ${seconds.toFixed(1)} |`;
 }
 
 async function hunt(mutation, bundle, budgetMs) {
-  await bundleWith(mutation, bundle);
+  const entry = mutation.suite === "product" ? "hunt-product.mjs" : "hunt.mjs";
+  await bundleWith(mutation, join(root, "scripts/sim", entry), bundle);
   const own = join(root, "packages/raft-ts/test/transcripts/own");
   const etcd = process.env.RAFT_TRANSCRIPTS ?? join(root, "../shared/raft-transcripts");
   const args = [
@@ -93,8 +109,8 @@ async function hunt(mutation, bundle, budgetMs) {
   });
 }
 
-/** Bundles the hunt with the packages' sources, changed by the mutation, if that has an edit. */
-async function bundleWith(mutation, outfile) {
+/** Bundles a hunt or a test with the packages' sources, changed by the mutation, if that has an edit. */
+async function bundleWith(mutation, entry, outfile) {
   const { build } = await import("esbuild");
   const edited = new Map();
   for (const { file, before, after } of mutation.file === undefined ? [] : [mutation, ...(mutation.also ?? [])]) {
@@ -109,6 +125,9 @@ async function bundleWith(mutation, outfile) {
       onResolve({ filter: /^(raft-ts|@steppe\/[a-z-]+)$/ }, ({ path }) => ({
         path: join(root, "packages", path.replace("@steppe/", ""), "src/index.ts"),
       }));
+      // Jest would bundle a test from the unchanged sources, so Node's own runner takes its place.
+      onResolve({ filter: /^@jest\/globals$/ }, ({ path }) => ({ path, namespace: "jest" }));
+      onLoad({ filter: /./, namespace: "jest" }, () => ({ contents: JEST_GLOBALS, resolveDir: root }));
       // Libraries stay outside, each as the package that imports it sees it: there may be two versions of one.
       onResolve({ filter: /^[^./]/ }, async ({ path, kind, resolveDir, pluginData }) => {
         if (pluginData === RESOLVING || kind === "entry-point") return undefined;
@@ -124,7 +143,7 @@ async function bundleWith(mutation, outfile) {
     },
   };
   await build({
-    entryPoints: [join(root, "scripts/sim", mutation.suite === "product" ? "hunt-product.mjs" : "hunt.mjs")],
+    entryPoints: [entry],
     outfile,
     bundle: true,
     format: "esm",

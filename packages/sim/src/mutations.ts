@@ -15,23 +15,13 @@ export interface Mutation extends Edit {
   readonly also?: readonly Edit[];
   /** The simulation of whole clusters looks for it, in place of the transcripts and the simulation of Raft. */
   readonly suite?: "product";
-  /** For that suite: the jobs and steps without which a seed cannot show the bug. Skipping those only saves time. */
+  /** For that suite: the features, jobs and steps that a seed should have. Skipping other seeds only saves time. */
   readonly needs?: readonly string[];
+  /** The test that catches a bug which the search needs too long for. It is run in place of the search. */
+  readonly test?: { readonly file: string; readonly name: string };
   /** Options that make the bug more likely to show. Every second seed is run with them. */
   readonly directed?: Partial<SimulationOptions>;
 }
-
-/** Disables the faults that would take down the servers which a directed scenario needs. */
-const QUIET: Partial<SimulationOptions> = {
-  membershipRate: 0,
-  partitionRate: 0,
-  oneWayRate: 0,
-  isolationRate: 0,
-  pauseRate: 0,
-  killRate: 0,
-  powerLossRate: 0,
-  blackoutRate: 0,
-};
 
 const DAMAGE: Partial<SimulationOptions> = {
   servers: 3,
@@ -296,15 +286,7 @@ export const mutations: readonly Mutation[] = [
     file: `${DRIVER}/append-worker.ts`,
     before: "return kept <= 0 ? next : entries.slice(0, kept).concat(next);",
     after: "return kept <= 0 ? next : entries.slice(0, kept).concat(next, entries.slice(kept + next.length));",
-    directed: {
-      ...QUIET,
-      servers: 5,
-      diskStallRate: 25,
-      lossPercent: 0,
-      clients: 40,
-      writeMs: 0.2,
-      compactAfter: 5000,
-    },
+    test: { file: "packages/peers/test/raft/append-worker.test.ts", name: "joins a replaced suffix" },
   },
   {
     name: "snapshot that skips entries",
@@ -389,7 +371,8 @@ export const mutations: readonly Mutation[] = [
     file: `${STORAGE}/log-recovery.ts`,
     before: "if (first > tail.nextIndex) throw storageErrors.logHole({ path, from: tail.nextIndex, to: first - 1 });",
     after: "if (first > tail.nextIndex) return false;",
-    directed: DAMAGE,
+    // A second check hides this bug, unless no entry after the hole is known to be committed.
+    test: { file: "packages/storage/test/log-store.test.ts", name: "refuses a hole" },
   },
   {
     name: "proposals of a lost leadership are said to be refused",
