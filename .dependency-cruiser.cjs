@@ -62,6 +62,13 @@ module.exports = {
       from: { path: "^packages/client/src/(hooks/[^/]+/|[^/]+/|[^/]+$)", pathNot: "/hook-list\\.ts$" },
       to: { path: "^packages/client/src/hooks/[^/]+/", pathNot: "^packages/client/src/$1[^/]+$" },
     },
+    {
+      name: "model-stands-alone",
+      severity: "error",
+      comment: "The simulator's model of what users asked for is an oracle, so it shares no code with the product",
+      from: { path: "^packages/sim/src/product/model/" },
+      to: { pathNot: "^packages/(sim/src/product/model|shared)/" },
+    },
     { name: "no-utils", severity: "error", from: {}, to: { path: "packages/[^/]+/src/.*(utils?|helpers?)(/|\\.ts$)" } },
     { name: "resolvable", severity: "error", from: { path: "^packages/[^/]+/src" }, to: { couldNotResolve: true } },
   ],

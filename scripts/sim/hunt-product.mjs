@@ -1,6 +1,6 @@
 // The entry of a bundle: looks for a planted bug in whole clusters, from seed 1 on, and prints what found it as one
 // line of JSON. mutants.mjs bundles it, with the bug in it.
-import { scriptOf, simulateProduct } from "@steppe/sim";
+import { contentsOf, scriptOf, simulateProduct } from "@steppe/sim";
 
 const budgetMs = Number(process.argv[4]);
 const { needs = [], firstSeed = 1, lastSeed = Infinity } = JSON.parse(process.argv[5]);
@@ -8,7 +8,7 @@ const beganMs = performance.now();
 let found;
 for (let seed = firstSeed; seed <= lastSeed && found === undefined && performance.now() - beganMs < budgetMs; seed++) {
   const script = scriptOf(seed);
-  const contents = [...script.jobs, ...script.steps.map(({ name }) => name)];
+  const contents = contentsOf(script);
   if (!needs.every((name) => contents.includes(name))) continue;
   const { violation } = await simulateProduct(script);
   if (violation !== undefined) found = { seed, simulation: `seed ${seed}: ${violation.rule}` };

@@ -4,7 +4,7 @@ export { faultNames, optionNames, OPTIONS, standardOptions } from "./options.js"
 export { changesOf, optionsOf, runSeeds } from "./runs.js";
 export { describeChanges, shrink } from "./shrink.js";
 export { simulate } from "./simulation.js";
-export { simulateProduct } from "./product/run.js";
+export { contentsOf, simulateProduct } from "./product/run.js";
 export { replayCommand, scriptOf, shrinkScript } from "./product/shrink.js";
 export { productMutations } from "./product/mutations.js";
 export { JOB_KINDS } from "./product/steps/jobs.js";

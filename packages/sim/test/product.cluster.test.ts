@@ -138,7 +138,7 @@ describe("the simulation of whole clusters", () => {
   });
 
   test("shrinks a failure to the step that causes it, and names the command that repeats it", async () => {
-    const given = { seconds: 5, servers: 1, jobs: ["web"] };
+    const given = { seconds: 8, servers: 1, jobs: ["web"] };
     const { name, number } = scriptOf(2, given).steps.at(-1)!;
     const steps = STEPS as Record<string, (typeof STEPS)[string]>;
     const sound = steps[name]!;
@@ -149,7 +149,7 @@ describe("the simulation of whole clusters", () => {
       expect(shrunk.result.violation?.message).toBe("a planted promise: it is broken");
       expect(shrunk.result.story.join("\n")).toMatch(/\$ job run web \(release r0/);
       expect(replayCommand(2, shrunk.changes)).toBe(
-        `npm run sim -- --seed 2 --replay --seconds 5 --servers 1 --jobs web --steps ${number}`,
+        `npm run sim -- --seed 2 --replay --seconds 8 --servers 1 --jobs web --steps ${number}`,
       );
     } finally {
       steps[name] = sound;

@@ -1,4 +1,5 @@
 import type { Mutation } from "../mutations.js";
+import { missingFeatures } from "./missing-features.js";
 
 const AVAILABILITY = "packages/scheduler/src/availability.ts";
 const RECONCILIATION = "packages/scheduler/src/reconciliation";
@@ -165,6 +166,106 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     before: "roomFromMs(order.ValidationTimesMs, VALIDATIONS),",
     after: "roomFromMs([], VALIDATIONS),",
   },
+  {
+    name: "a new leader forgets the drains",
+    needs: ["drain", "killServer"],
+    file: DRAINER,
+    before: "this.#track(node.ID, node.DrainStrategy);",
+    after: ";",
+  },
+  {
+    name: "auto_revert takes a version that is not stable",
+    file: "packages/leader/src/deployments/deployment-rollback.ts",
+    before: "if (!stable.Stable ||",
+    after: "if (stable.Version === current.Version ||",
+  },
+  {
+    name: "a group leaves its sticky volume",
+    needs: ["cache"],
+    file: "packages/scheduler/src/nodes/volumes.ts",
+    before: "if (own) return own.NodeID === node.ID;",
+    after: "if (own) return true;",
+  },
+  {
+    name: "superseded canaries are not stopped",
+    needs: ["isNarrow", "canary = 1", "deployTwice"],
+    file: `${RECONCILIATION}/canaries.ts`,
+    before: "if (!isLost) canaries.stale.push(alloc);",
+    after: ";",
+  },
+  {
+    name: "a node that registers again loses its cordon",
+    file: "packages/state/src/commands/nodes/nodes.ts",
+    before: "node.SchedulingEligibility = existing.SchedulingEligibility;",
+    after: 'node.SchedulingEligibility = "eligible";',
+  },
+  {
+    name: "a health report clears the canary flag",
+    needs: ["isNarrow", "canary = 1", "deploy"],
+    file: "packages/state/src/commands/allocations/allocations.ts",
+    before: "Canary: known?.Canary ?? false,",
+    after: "Canary: false,",
+  },
+  {
+    name: "a replacement knows only its last predecessor",
+    needs: ["store"],
+    file: `${RECONCILIATION}/predecessors.ts`,
+    before: "hasStarted(previous) ? [] : predecessorsOf(previous);",
+    after: "predecessorsOf(previous).slice(0, 0);",
+  },
+  {
+    name: "a replacement that has waited has no predecessor",
+    needs: ["isNarrow", "store", "needs a licence", "maintain"],
+    file: `${RECONCILIATION}/reconciler.ts`,
+    before: "const returning = displacedWithSlot(job, lists, [...kept, ...replaced], group);",
+    after: `const isHalted = keptVersion === undefined && (!rollout.mayPlace || rollout.canarying);
+      const returning = isHalted ? displacedWithSlot(job, lists, [...kept, ...replaced], group) : [];`,
+  },
+  {
+    name: "an empty disk has no event",
+    needs: ["store"],
+    file: `${CLIENT}/hooks/previous-allocation/hook.ts`,
+    before: "context.emit(events.diskMigration(`Starting with an empty disk: ${reason}`));",
+    after: "",
+  },
+  {
+    name: "a system job's canary spreads while its old copies are away",
+    needs: ["isNarrow", "canary = 30", "maintain"],
+    file: "packages/scheduler/src/system.ts",
+    before: "(keepsOldVersion ? oldVersion : undefined)",
+    after: "(keepsOldVersion ? outdated[0]?.previous.Job : undefined)",
+  },
+  {
+    name: "the collector deletes the last allocation of a displaced copy",
+    needs: ["isNarrow", "needs a licence", "maintain", "hasFastCollector"],
+    file: "packages/leader/src/cluster/garbage.ts",
+    before: "if (run.copyRecords.has(view, job, alloc)) return false;",
+    after: "",
+  },
+  {
+    name: "a lower count keeps the copies that are down",
+    needs: ["isNarrow", "web", "scale", "deployAndHalt"],
+    file: `${RECONCILIATION}/names.ts`,
+    before: "firsts.length > count ? firsts.filter(stopsFirst) : []",
+    after: "firsts.slice(0, 0)",
+  },
+  {
+    name: "a start or a new count rolls out a rejected version",
+    needs: ["isNarrow", "web", "deployAndHalt", "scale"],
+    file: "packages/state/src/rules/jobs/rejected-versions.ts",
+    before: "if (!newest) return unchanged;",
+    after: "if (!newest || newest.Version >= 0) return unchanged;",
+  },
+  {
+    name: "an old copy returns in the new version during a pause",
+    needs: ["isNarrow", "web", "deployAndHalt", "maintain"],
+    file: `${RECONCILIATION}/reconciler.ts`,
+    before: "rollout.hasFailed || rollout.isPaused;",
+    after: "rollout.hasFailed;",
+  },
 ];
 
-export const productMutations: readonly Mutation[] = bugs.map((bug) => ({ ...bug, suite: "product" }));
+export const productMutations: readonly Mutation[] = [...bugs, ...missingFeatures].map((bug) => ({
+  ...bug,
+  suite: "product",
+}));

@@ -1,5 +1,5 @@
 import { inBackground, must } from "@steppe/shared";
-import type { CommandName } from "@steppe/state";
+import { type CommandName, LOG_VERSION } from "@steppe/state";
 
 import { Faults } from "../faults.js";
 import { faultNames, type SimulationOptions, standardOptions } from "../options.js";
@@ -8,13 +8,19 @@ import { Violation } from "../violation.js";
 import { World } from "../world.js";
 import { SimulatedAuthority } from "./cluster/authority.js";
 import { Servers } from "./cluster/servers.js";
+import type { JobFile } from "./model/job-file.js";
+import { Model } from "./model/model.js";
 import type { ApplicationObserver } from "./nodes/machine.js";
+import { AMPLE_MEMORY_MB } from "./nodes/node-row.js";
 import { Nodes } from "./nodes/nodes.js";
 import { CommittedState } from "./promises/committed-state.js";
 import { Promises } from "./promises/promises.js";
 import { setUpIngress, withDomains } from "./steps/https.js";
 import { asProject } from "./steps/compose.js";
-import { inClusterNetwork, JOB_KINDS } from "./steps/jobs.js";
+import { oneOf } from "./steps/choices.js";
+import { configureScheduler } from "./steps/commands.js";
+import { withLifecycle, withPriority, withShortLostAfter, withSlowStop } from "./steps/job-features.js";
+import { inClusterNetwork, JOB_KINDS, MEMORY_MB, type SimulatedJob } from "./steps/jobs.js";
 import { saveSnapshot } from "./steps/operator-steps.js";
 import { submitFirstRelease } from "./steps/preparation.js";
 import { recover } from "./steps/recovery.js";
@@ -86,6 +92,7 @@ function assemble(world: World, script: Script): Scenario {
   const nodes = new Nodes({
     count: script.nodes,
     hasController: script.hasController,
+    memoryMB: script.hasSmallNodes ? 3 * MEMORY_MB : AMPLE_MEMORY_MB,
     world,
     story,
     observer,
@@ -96,34 +103,77 @@ function assemble(world: World, script: Script): Scenario {
     lifetimeMs: CERTIFICATE_LIFETIME_MS,
     broken: (rule, text) => story.broken(rule, text),
   });
-  const promises: Promises = new Promises(state, nodes, story, authority);
+  const chosenJobs = defineJobs(world, script);
+  const jobs = chosenJobs.filter(({ id }) => script.jobs.includes(id));
+  const files = jobs
+    .flatMap((job) => (job.needs ? [job.needs, job] : job))
+    .map((job) => job.specification({ name: "" }));
+  const model = new Model(files as JobFile[], () => world.nowMs);
+  const { hasFastCollector, hasPreemption } = script;
+  const promises: Promises = new Promises(state, nodes, story, authority, model);
   const servers: Servers = new Servers({
     world,
     story,
     logVersion: script.logVersion,
     nodeAgents: nodes,
     authority,
+    hasFastCollector,
     faults: new Faults(serverOptions(script)),
     onCommit: (store, changes) => promises.onCommit(store, changes),
   });
+  const features = { hasFastCollector, hasPreemption, hasOlderServers: script.logVersion < LOG_VERSION };
+  return new Scenario({
+    world,
+    story,
+    servers,
+    nodes,
+    state,
+    promises,
+    authority,
+    model,
+    chosenJobs,
+    jobs,
+    ...features,
+  });
+}
+
+/** The names by which a planted bug can ask for a script: its features, its steps, its jobs and their settings. */
+export function contentsOf(script: Script): string[] {
+  return [
+    ...Object.entries(script).flatMap(([name, value]) => (value === true ? name : [])),
+    ...script.steps.map(({ name }) => name),
+    ...defineJobs(new World(script.seed), script).flatMap(({ id, summary }) => [id, ...summary.split(", ")]),
+  ];
+}
+
+/** The jobs that the seed has chosen, also those that a shrunk run leaves out. */
+function defineJobs(world: World, script: Script): SimulatedJob[] {
   const names = new Set([...drawScript(script.seed, 0).jobs, ...script.jobs]);
-  const chosenJobs = [...names]
+  return [...names]
     .map((name) => must(JOB_KINDS[name], `no job ${name}`)(world.randomFor(`job ${name}`)))
     .map((job) => (script.hasProject && job.needs ? asProject(job, job.needs) : job))
+    .map((job, at) => (script.hasLastOutage && at === 0 ? withShortLostAfter(job) : job))
+    .map((job) => (script.hasSlowStops ? withSlowStop(job) : job))
+    .map((job) => (script.hasLifecycle ? withLifecycle(job) : job))
+    .map((job) =>
+      script.hasPreemption ? withPriority(job, oneOf(world.randomFor(`priority ${job.id}`), 30, 50, 70)) : job,
+    )
     .map((job) => (script.hasClusterNetwork ? inClusterNetwork(job) : job))
     .map((job) => (script.hasIngress ? withDomains(job) : job));
-  const jobs = chosenJobs.filter(({ id }) => script.jobs.includes(id));
-  return new Scenario({ world, story, servers, nodes, state, promises, authority, chosenJobs, jobs });
 }
 
 async function play(scenario: Scenario, script: Script): Promise<void> {
   const { world, story, servers, nodes, jobs } = scenario.parts;
   story.tell(`${script.servers} servers (log version ${script.logVersion}) and ${script.nodes} nodes start`);
+  if (script.hasSmallNodes) story.tell("each node has memory for three tasks");
+  if (script.hasFastCollector) story.tell("the servers collect garbage within seconds");
   for (const server of servers.all) server.start();
   for (const machine of nodes.machines) nodes.boot(machine);
-  inBackground(watchLoops(scenario));
+  for (const { settings } of nodes.machines) scenario.parts.model.node(settings.id);
+  inBackground(watch(scenario));
   while (scenario.view.count("nodes") < script.nodes || scenario.view.count("rootKeys") === 0)
     await scenario.sleep(POLL_MS);
+  if (script.hasPreemption) await scenario.insist(configureScheduler(scenario, "binpack"));
   if (script.hasIngress) await setUpIngress(scenario);
   await Promise.all(jobs.map((job) => submitFirstRelease(scenario, job)));
   await scenario.sleep(world.randomFor("first snapshot").next() * WARM_UP_MS);
@@ -135,14 +185,15 @@ async function play(scenario: Scenario, script: Script): Promise<void> {
     inBackground(scenario.sleep(atMs).then(() => step(scenario, random, number)));
   }
   await scenario.sleep((script.steps.at(-1)?.atMs ?? 0) + 2 * POLL_MS);
-  await recover(scenario);
+  await recover(scenario, script);
 }
 
-/** A full pass that finds work proves that its loop has missed an event. */
-async function watchLoops(scenario: Scenario): Promise<never> {
-  const { servers, story } = scenario.parts;
+async function watch(scenario: Scenario): Promise<never> {
+  const { servers, story, promises } = scenario.parts;
   for (;;) {
     await scenario.sleep(POLL_MS);
+    promises.onTick();
+    // A full pass that finds work proves that its loop has missed an event.
     for (const { name, repairs, lastRepairedKey } of servers.programOf(servers.leader)?.parts?.loops.status() ?? [])
       if (repairs > 0)
         story.broken(

@@ -1,3 +1,5 @@
+import { Readable } from "node:stream";
+
 import {
   aborted,
   type JsonRequest,
@@ -37,8 +39,12 @@ export class SimulatedHttpClient implements JsonTransport {
     return readJsonResponse(request, response.status, Object.fromEntries(headers), await bodyText(response, Infinity));
   }
 
-  stream(): never {
-    throw new Error("no simulated job has a disk that migrates");
+  async stream(request: JsonRequest): Promise<Readable> {
+    const response = await this.#exchange(request);
+    const text = await bodyText(response, Infinity);
+    // This throws the error that the real transport has for the status.
+    if (response.status !== 200) readJsonResponse(request, response.status, {}, text);
+    return Readable.from([Buffer.from(text)]);
   }
 
   close(): void {

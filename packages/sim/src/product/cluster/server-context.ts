@@ -21,12 +21,21 @@ import { SimulatedKeyring } from "./keys.js";
 
 export const REGION = "global";
 
-/** Small enough that runs are dropped for both limits. Each of the three batch jobs can keep its last failure. */
+/** Small enough that runs are dropped for both limits. Each of five batch jobs can keep its last failure. */
 export const RUN_HISTORY = { runs_per_job: 4, total_runs: 6 };
 /** Short enough that a node goes down, and the loops make their full passes, several times in a run. */
 const SETTINGS = SERVER_SETTINGS.settle({ min_heartbeat_ttl: "3s", heartbeat_grace: "2s", run_history: RUN_HISTORY });
 const FAILOVER_HEARTBEAT_TTL_MS = 12_000;
 const FULL_PASS_INTERVAL_MS = 15_000;
+/** With these, a run of a minute has what the default settings have in a day. */
+export const FAST_COLLECTOR = {
+  intervalMs: 3000,
+  evaluationMs: 4000,
+  batchEvaluationMs: 8000,
+  jobMs: 8000,
+  deploymentMs: 4000,
+  nodeMs: 8000,
+};
 
 export interface ContextParts {
   readonly address: ServerAddress;
@@ -36,6 +45,7 @@ export interface ContextParts {
   readonly members: Members & { logVersionOf(id: string): number | undefined };
   readonly nodeAgents: NodeAgents & { machineResponds(node: Node): boolean };
   readonly acme: Acme;
+  readonly hasFastCollector: boolean;
   readonly keys: ServerKeys;
   readonly clock: Clock;
   readonly random: Random;
@@ -102,6 +112,7 @@ export function makeContext(parts: ContextParts): { context: NomadContext; loops
     failoverHeartbeatTTLMs: FAILOVER_HEARTBEAT_TTL_MS,
     machines: machineProbe(parts),
     fullPassIntervalMs: FULL_PASS_INTERVAL_MS,
+    garbage: parts.hasFastCollector ? FAST_COLLECTOR : {},
     history: new JobHistory(context),
     more: [
       new KeyringManager(context),

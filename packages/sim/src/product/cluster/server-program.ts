@@ -51,10 +51,13 @@ export interface Installation {
   recovered?: RecoveredCluster;
 }
 
-export interface Surroundings extends Pick<ContextParts, "acme" | "members" | "nodeAgents" | "random"> {
+export interface Surroundings extends Pick<
+  ContextParts,
+  "acme" | "hasFastCollector" | "members" | "nodeAgents" | "random"
+> {
   readonly network: Network;
   readonly accepts: (peer: number) => boolean;
-  readonly onPropose: (name: CommandName) => void;
+  readonly onPropose: (name: CommandName, payload: unknown) => void;
   /** `isIndexNew`: the caller has got an index above that of the state on which it proposed. */
   readonly onApplied: (name: CommandName, isIndexNew: boolean) => void;
 }
@@ -155,7 +158,7 @@ export class ProductServer implements ServerProgram {
     const propose = makePropose(raft, { olderThan }, state);
     return async (name, payload, options) => {
       const indexBefore = state.index;
-      onPropose(name);
+      onPropose(name, payload);
       const outcome = await propose(name, payload, options);
       onApplied(name, outcome.index > indexBefore);
       return outcome;

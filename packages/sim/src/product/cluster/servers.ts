@@ -29,6 +29,7 @@ export interface ServersOptions {
   readonly logVersion: number;
   readonly nodeAgents: Surroundings["nodeAgents"];
   readonly authority: SimulatedAuthority;
+  readonly hasFastCollector: boolean;
   /** Called once for each committed entry. `changes` is undefined if the whole state was replaced. */
   readonly onCommit: (state: StateStore, changes: readonly Change[] | undefined) => void;
 }
@@ -40,7 +41,7 @@ export class Servers {
   /** The commands that were proposed and applied. */
   readonly commands = new Set<CommandName>();
   /** Faults that wait for the next proposal of a command. */
-  readonly atNextProposal = new Map<CommandName, (leader: SimulatedServer) => void>();
+  readonly atNextProposal = new Map<CommandName, (leader: SimulatedServer, payload: unknown) => void>();
   /** Servers that a recovery with a peers file has left out. They serve no requests. */
   readonly leftOut: SimulatedServer[] = [];
   #members: SimulatedServer[] = [];
@@ -137,6 +138,7 @@ export class Servers {
       network: this.environment.network,
       random: world.randomFor(`handlers ${server.name} ${world.steps}`),
       nodeAgents,
+      hasFastCollector: this.#options.hasFastCollector,
       acme: this.#acmeOf(server, opened),
       members: {
         members: () => this.all.map((other) => this.#memberOf(other)),
@@ -145,7 +147,7 @@ export class Servers {
         logVersionOf: (id) => this.#logVersionOf(this.all.find(({ address }) => address.id === id)),
       },
       accepts: (peer) => this.#accepts(server, program, peer),
-      onPropose: (name) => this.#proposing(server, name),
+      onPropose: (name, payload) => this.#proposing(server, name, payload),
       onApplied: (name, isIndexNew) => {
         this.commands.add(name);
         if (!isIndexNew) story.broken("indexes only grow", `${server.name} answers ${name} with an index of the past`);
@@ -170,10 +172,10 @@ export class Servers {
     return program;
   }
 
-  #proposing(server: SimulatedServer, name: CommandName): void {
+  #proposing(server: SimulatedServer, name: CommandName, payload: unknown): void {
     const act = this.atNextProposal.get(name);
     this.atNextProposal.delete(name);
-    act?.(server);
+    act?.(server, payload);
   }
 
   #applied(server: SimulatedServer, state: StateStore, changes: readonly Change[] | undefined): void {

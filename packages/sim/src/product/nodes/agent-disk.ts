@@ -51,16 +51,19 @@ export class SimulatedJournal implements Readonly<RunnerContext["store"]> {
   }
 }
 
-/** The records of the tasks, by allocation: every simulated group has one task. */
+/** The records of the tasks, by allocation and task. */
 export function simulatedRecords(stored: Map<string, string>, agent: SimulatedProcess): RunnerContext["records"] {
   return {
-    of: (allocationId) =>
-      new TaskRecord(JSON.parse(stored.get(allocationId) ?? "{}") as Record<string, unknown>, async (parts) => {
-        await agent.sleep(WRITE_MS);
-        stored.set(allocationId, JSON.stringify(parts));
-      }),
+    of: (allocationId, task) =>
+      new TaskRecord(
+        JSON.parse(stored.get(`${allocationId}/${task}`) ?? "{}") as Record<string, unknown>,
+        async (parts) => {
+          await agent.sleep(WRITE_MS);
+          stored.set(`${allocationId}/${task}`, JSON.stringify(parts));
+        },
+      ),
     sweep: (isLive) => {
-      for (const id of stored.keys()) if (!isLive(id)) stored.delete(id);
+      for (const key of stored.keys()) if (!isLive(key.slice(0, key.indexOf("/")))) stored.delete(key);
       return Promise.resolve();
     },
   };

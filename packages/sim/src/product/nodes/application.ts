@@ -1,18 +1,28 @@
 import type { ExitResult, TaskConfig } from "@steppe/drivers";
 
+import type { Copy } from "../model/observations.js";
+
 /** A value with which the application runs, but fails its check. */
 export const BAD_VALUE = "bad";
 /** The template of every simulated job writes this file. */
 export const CONFIG_FILE = "local/config";
 
+/** Every simulated group has this task. Any others have a `lifecycle` block. */
+export const MAIN_TASK = "app";
+
 /** One start of a task. Its environment says how it behaves: see `steps/jobs.ts`. */
-export class Application {
+export class Application implements Copy {
   readonly allocationId: string;
   /** The allocation's name, such as `web.app[2]`. */
   readonly name: string;
   readonly namespace: string;
   readonly jobID: string;
+  readonly group: string;
+  readonly task: string;
   readonly nodeName: string;
+  readonly nodeID: string;
+  readonly startedMs: number;
+  endedMs: number | undefined;
   readonly release: string;
   readonly ports: readonly number[];
   readonly volumes: readonly string[];
@@ -25,9 +35,15 @@ export class Application {
   isStopping = false;
   /** A fault makes it fail its check for a while. */
   isSick = false;
+  readonly #nowMs: () => number;
   #resolve: (exit: ExitResult) => void = () => undefined;
 
-  constructor(task: TaskConfig, value: string | undefined) {
+  constructor(task: TaskConfig, value: string | undefined, nodeID: string, nowMs: () => number) {
+    this.#nowMs = nowMs;
+    this.startedMs = nowMs();
+    this.nodeID = nodeID;
+    this.task = task.taskName;
+    this.group = task.env["NOMAD_GROUP_NAME"] ?? "";
     this.env = task.env;
     this.allocationId = task.allocationId;
     this.name = this.env["NOMAD_ALLOC_NAME"] ?? "";
@@ -45,6 +61,14 @@ export class Application {
     return this.exit === undefined;
   }
 
+  get hasCrashed(): boolean {
+    return this.exit?.exitCode === 1;
+  }
+
+  get hasFinished(): boolean {
+    return this.exit?.exitCode === 0;
+  }
+
   /** Whether it would handle a request now. */
   get isServing(): boolean {
     const isSound = this.env["BUG"] !== "unhealthy" && this.value !== BAD_VALUE && !this.isSick;
@@ -56,6 +80,7 @@ export class Application {
   }
 
   end(exitCode: number, signal = 0): void {
+    this.endedMs ??= this.#nowMs();
     this.#resolve((this.exit ??= { exitCode, signal, oomKilled: false }));
   }
 }

@@ -48,9 +48,11 @@ export class SimulatedDriver implements Driver {
     return this.#handleOf(application, false);
   }
 
-  async recover(_state: unknown, { allocationId }: TaskConfig): Promise<TaskHandle | undefined> {
+  async recover(_state: unknown, { allocationId, taskName }: TaskConfig): Promise<TaskHandle | undefined> {
     await this.#agent.sleep(START_MS);
-    const latest = this.#kernel.applications.findLast((one) => one.allocationId === allocationId);
+    const latest = this.#kernel.applications.findLast(
+      (one) => one.allocationId === allocationId && one.task === taskName,
+    );
     return latest && this.#kernel.remembers(latest) ? this.#handleOf(latest, !latest.isRunning) : undefined;
   }
 

@@ -6,9 +6,9 @@ import type { CSIVolumeUse } from "@steppe/structs";
 import { SimulatedProcess } from "../../process.js";
 import type { World } from "../../world.js";
 import type { Story } from "../story/story.js";
-import { Application } from "./application.js";
+import { Application, MAIN_TASK } from "./application.js";
 import type { Kernel } from "./driver.js";
-import type { NodeSettings } from "./node-row.js";
+import { AMPLE_MEMORY_MB, type NodeSettings } from "./node-row.js";
 
 const CRASH_AFTER_MS = 400;
 const SIGKILL = 9;
@@ -36,6 +36,8 @@ export class Machine implements Kernel {
   readonly collected = new Set<string>();
   /** The rendered file of each allocation. */
   readonly files = new Map<string, string>();
+  /** The ephemeral disks, by allocation. Each holds the ID of the allocation that has last written to it. */
+  readonly disks = new Map<string, string>();
   /** The journal of CSI mounts, by allocation. */
   readonly volumeUses = new Map<string, CSIVolumeUse>();
   /** On the disk: the Raft clusters that a recovery has ended. */
@@ -71,7 +73,12 @@ export class Machine implements Kernel {
     return this.#boot !== undefined;
   }
 
+  /** The main tasks that run. */
   get running(): Application[] {
+    return this.applications.filter(({ isRunning, task }) => isRunning && task === MAIN_TASK);
+  }
+
+  get processes(): Application[] {
     return this.applications.filter(({ isRunning }) => isRunning);
   }
 
@@ -87,7 +94,7 @@ export class Machine implements Kernel {
     this.#observer.beforeChange();
     this.#boot?.kill();
     this.#boot = undefined;
-    for (const application of this.running) application.end(137, SIGKILL);
+    for (const application of this.processes) application.end(137, SIGKILL);
     this.#forgotten = this.applications.length;
     this.clusterNetwork = undefined;
     this.records.clear();
@@ -109,17 +116,23 @@ export class Machine implements Kernel {
 
   /** Replaces the disk of a machine that is off, which makes it another node. */
   eraseDisk(): void {
-    for (const stored of [this.journal, this.files, this.volumeUses, this.addresses]) stored.clear();
+    for (const stored of [this.journal, this.files, this.disks, this.volumeUses, this.addresses]) stored.clear();
     this.storedClusterNetwork = undefined;
-    this.settings = this.#newSettings();
+    this.settings = { ...this.#newSettings(), memoryMB: this.settings.memoryMB };
   }
 
   launch(task: TaskConfig): Application {
-    const application = new Application(task, this.files.get(task.allocationId));
+    const application = new Application(
+      task,
+      this.files.get(task.allocationId),
+      this.settings.id,
+      () => this.#world.nowMs,
+    );
     const value = application.value === undefined ? "" : `, value ${application.value}`;
     this.#tell(application, `starts (release ${application.release}${value})`);
     this.#observer.onLaunch(application, this);
     this.applications.push(application);
+    if (application.task === MAIN_TASK) this.disks.set(task.allocationId, task.allocationId);
     this.#boot?.after(application.milliseconds("WARM_UP_MS"), () => (application.isWarm = true));
     const runMs = application.milliseconds("RUN_MS");
     if (application.env["BUG"] === "crash") this.#boot?.after(CRASH_AFTER_MS, () => this.crash(application));
@@ -155,9 +168,9 @@ export class Machine implements Kernel {
   }
 
   /** Kills the applications that an agent has no record of. */
-  killUnknown(isKnown: (allocationId: string) => boolean): void {
+  killUnknown(isKnown: (allocationId: string, task: string) => boolean): void {
     this.#observer.beforeChange();
-    for (const application of this.running.filter(({ allocationId }) => !isKnown(allocationId))) {
+    for (const application of this.processes.filter(({ allocationId, task }) => !isKnown(allocationId, task))) {
       this.#tell(application, "is killed, because its agent has no record of it");
       application.end(137, SIGKILL);
     }
@@ -169,11 +182,19 @@ export class Machine implements Kernel {
     application.end(0);
   }
 
-  #tell({ name, allocationId, jobID }: Application, text: string): void {
-    this.#story.tell(`  ${name} ${allocationId.slice(0, 4)} on ${this.name} ${text}`, jobID);
+  #tell({ name, allocationId, jobID, task }: Application, text: string): void {
+    const line = `  ${name} ${allocationId.slice(0, 4)} on ${this.name}`;
+    if (task === MAIN_TASK) this.#story.tell(`${line} ${text}`, jobID);
+    else this.#world.trace(`${line}: task ${task} ${text}`);
   }
 
   #newSettings(): NodeSettings {
-    return { id: this.random.uuid(), secret: this.random.uuid(), meta: {}, hostVolumes: new Map() };
+    return {
+      id: this.random.uuid(),
+      secret: this.random.uuid(),
+      meta: {},
+      memoryMB: AMPLE_MEMORY_MB,
+      hostVolumes: new Map(),
+    };
   }
 }

@@ -1,6 +1,5 @@
 import { nodeInstance } from "@steppe/api";
 import {
-  AllocationDirectory,
   AllocationSet,
   type Connection,
   connectOver,
@@ -22,13 +21,13 @@ import { httpAddressOf, REGION } from "../cluster/server-context.js";
 import type { Servers } from "../cluster/servers.js";
 import { SimulatedJournal, simulatedRecords } from "./agent-disk.js";
 import { simulatedClusterNetwork } from "./cluster-network.js";
+import { DIRECTORIES, SimulatedDirectory } from "./directory.js";
 import { SimulatedDriver } from "./driver.js";
 import type { Machine } from "./machine.js";
 import { simulatedMounts } from "./mounts.js";
 import { describeNode } from "./node-row.js";
 import type { StorageSystem } from "./storage-system.js";
 
-const DIRECTORIES = { allocationsDirectory: "/simulated/alloc", driversDirectory: "/simulated/drivers" };
 const WRITE_MS = 1;
 
 /**
@@ -100,7 +99,7 @@ export class SimulatedNodeAgent {
       logTimes: { add: () => Promise.resolve(), remove: () => Promise.resolve() },
       store: this.#journal,
       records: simulatedRecords(machine.records, process),
-      directoryOf: (allocationId: string) => new DirectoryWithoutFiles({ ...DIRECTORIES, allocationId }),
+      directoryOf: (allocationId: string) => new SimulatedDirectory(allocationId, machine, process),
     };
     this.allocations = new AllocationSet({ context, queue, keepTerminal: 3, onDiskFull: () => undefined });
   }
@@ -111,7 +110,7 @@ export class SimulatedNodeAgent {
     const sources = { clock: this.#clock, random: this.#machine.random, logger: this.#logger };
     const watch = followServers({ ...sources, ...this.#connection, nodeId: this.#row.ID, allocations });
     await allocations.restore(this.#journal.entries(), ({ isKnown }) =>
-      Promise.resolve(this.#machine.killUnknown((id) => isKnown(id, "app"))),
+      Promise.resolve(this.#machine.killUnknown(isKnown)),
     );
     registration.start();
     this.#clusterNetwork.start();
@@ -168,12 +167,6 @@ export class SimulatedNodeAgent {
       write: (_template, text) => this.process.sleep(WRITE_MS).then(() => void files.set(allocationId, text)),
       readable: (name) => name,
     };
-  }
-}
-
-class DirectoryWithoutFiles extends AllocationDirectory {
-  override destroy(): Promise<void> {
-    return Promise.resolve();
   }
 }
 

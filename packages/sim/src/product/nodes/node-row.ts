@@ -6,11 +6,15 @@ import { CSI_PLUGIN } from "./storage-system.js";
 /** Enough for all copies that can meet on one node. */
 const SLOTS = Array.from({ length: 24 }, (_, at) => `s${at}`);
 
+/** No run fills a node of this size. */
+export const AMPLE_MEMORY_MB = 8192;
+
 /** What a machine's data directory says about its node. */
 export interface NodeSettings {
   readonly id: string;
   readonly secret: string;
   meta: Readonly<Record<string, string>>;
+  memoryMB: number;
   /** The names of its dynamic host volumes, by ID. */
   readonly hostVolumes: Map<string, string>;
 }
@@ -19,7 +23,7 @@ export interface NodeSettings {
 export function describeNode(
   name: string,
   address: string,
-  { id, secret, meta, hostVolumes }: NodeSettings,
+  { id, secret, meta, memoryMB, hostVolumes }: NodeSettings,
   hasController: boolean,
 ): Node {
   const plugin = { PluginID: CSI_PLUGIN, Healthy: true, RequiresControllerPlugin: true };
@@ -47,7 +51,7 @@ export function describeNode(
     Drivers: { raw_exec: { Detected: true, Healthy: true } },
     NodeResources: {
       Cpu: { CpuShares: 8000, TotalCpuCores: 2, ReservableCpuCores: [0, 1] },
-      Memory: { MemoryMB: 8192 },
+      Memory: { MemoryMB: memoryMB },
       Disk: { DiskMB: 100_000 },
       NodeNetworks: [{ Mode: "host", Addresses: [{ Family: "ipv4", Alias: "default", Address: address }] }],
       MinDynamicPort: 20_000,

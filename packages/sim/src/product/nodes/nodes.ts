@@ -17,6 +17,7 @@ const CALL_MS = 200;
 interface NodesOptions {
   readonly count: number;
   readonly hasController: boolean;
+  readonly memoryMB: number;
   readonly world: World;
   readonly story: Story;
   readonly observer: ApplicationObserver;
@@ -34,6 +35,7 @@ export class Nodes implements NodeAgents {
     const { count, world, story, observer } = options;
     this.#options = options;
     this.machines = Array.from({ length: count }, (_, index) => new Machine(index + 1, world, story, observer));
+    for (const { settings } of this.machines) settings.memoryMB = options.memoryMB;
     this.storage = new StorageSystem(story, () => this.running, options.hasController);
   }
 
@@ -90,6 +92,8 @@ export class Nodes implements NodeAgents {
       return { status: 421, headers: {}, body: "the server was left out" };
     if (request.path.startsWith("/v1/client/fs/logs/"))
       return { status: 200, headers: {}, body: `the ${request.query.get("type")} of a task on ${machine.name}\n` };
+    const [, allocationId] = /^\/v1\/client\/allocation\/(.+)\/snapshot$/.exec(request.path) ?? [];
+    if (allocationId !== undefined) return diskOf(machine, agent, allocationId);
     const body: unknown = JSON.parse(request.body?.toString() ?? "null");
     return { status: 200, headers: {}, body: JSON.stringify(this.#respond(machine, agent, request.path, body)) };
   }
@@ -112,4 +116,12 @@ export class Nodes implements NodeAgents {
     agent.fingerprintAgain();
     return { HostPath: `/volumes/${ID}`, CapacityBytes: 0 };
   }
+}
+
+/** The real route waits for the allocation's end for a while before it responds with 409. */
+function diskOf({ disks }: Machine, agent: SimulatedNodeAgent, allocationId: string): ApiResponse {
+  const [runner, contents] = [agent.allocations.get(allocationId), disks.get(allocationId)];
+  if (runner?.terminal === false) return { status: 409, headers: {}, body: "the allocation has not ended" };
+  if (!runner || contents === undefined) return { status: 404, headers: {}, body: "the allocation has no disk" };
+  return { status: 200, headers: {}, body: contents };
 }

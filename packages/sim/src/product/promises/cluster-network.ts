@@ -1,15 +1,10 @@
 import type { Change, ReadView } from "@steppe/state";
 import { clusterNetworkOf, type GroupEntry, NETWORK_KEYS } from "@steppe/structs";
 
+import type { Problem } from "../model/observations.js";
 import type { Application } from "../nodes/application.js";
 import type { Machine } from "../nodes/machine.js";
 import type { Nodes } from "../nodes/nodes.js";
-
-interface Problem {
-  readonly rule: string;
-  readonly text: string;
-  readonly job?: string;
-}
 
 /** Checked at every start of an application. */
 export function missingNetwork({ allocationId, name }: Application, machine: Machine): Problem | undefined {
@@ -45,10 +40,10 @@ export function* wrongNames(view: ReadView, nodes: Nodes): Generator<Problem> {
         yield { rule, text: `${name} has no route to the subnet of ${other.name}` };
     }
     const namespaces = new Set(running.filter(addressOf).map(({ namespace }) => namespace));
-    for (const { Namespace, ID: job, Type, TaskGroups } of view.scan("jobs")) {
-      if (!namespaces.has(Namespace) || Type === "batch" || !TaskGroups.some(clusterNetworkOf)) continue;
-      const entry = view.get("clusterNetwork", NETWORK_KEYS.groups(Namespace, job, "app")) as GroupEntry | undefined;
-      const copies = nodes.running.filter(({ jobID }) => jobID === job);
+    for (const { Namespace, job, group } of namedGroups(view)) {
+      if (!namespaces.has(Namespace)) continue;
+      const entry = view.get("clusterNetwork", NETWORK_KEYS.groups(Namespace, job, group)) as GroupEntry | undefined;
+      const copies = nodes.running.filter((one) => one.jobID === job && one.group === group);
       const serving = copies.filter(({ isServing }) => isServing);
       const wanted = (serving.length > 0 ? serving : copies).map(addressOf).sort().join(", ");
       const found = [...(own.targets.get(entry?.Assigned ?? "") ?? [])].sort().join(", ");
@@ -56,4 +51,10 @@ export function* wrongNames(view: ReadView, nodes: Nodes): Generator<Problem> {
       else if (found !== wanted) yield { rule, text: `on ${name}, ${job} leads to [${found}], not [${wanted}]`, job };
     }
   }
+}
+
+function* namedGroups(view: ReadView): Generator<{ Namespace: string; job: string; group: string }> {
+  for (const { Namespace, ID: job, Type, TaskGroups } of view.scan("jobs"))
+    if (!Type.endsWith("batch"))
+      for (const { Name } of TaskGroups.filter(clusterNetworkOf)) yield { Namespace, job, group: Name };
 }

@@ -25,10 +25,20 @@ export class CommittedState {
     this.#serverFaultMs = this.nowMs;
   }
 
+  /** Whether a fault of the servers may still last. */
+  get hasRecentServerFault(): boolean {
+    return this.nowMs - this.#serverFaultMs < 2 * DECISION_WITH_FAULTS_MS;
+  }
+
+  /** The earliest time at which the leader may have decided on the current entry. */
+  get earliestDecisionMs(): number {
+    const hadFault = this.nowMs - this.#serverFaultMs < DECISION_WITH_FAULTS_MS;
+    return this.nowMs - (hadFault ? DECISION_WITH_FAULTS_MS : DECISION_MS);
+  }
+
   /** Whether the leader may have decided on the current entry before this time. */
   isRecent(timeMs: number | undefined): boolean {
-    const hadFault = this.nowMs - this.#serverFaultMs < DECISION_WITH_FAULTS_MS;
-    return this.nowMs - (timeMs ?? -Infinity) < (hadFault ? DECISION_WITH_FAULTS_MS : DECISION_MS);
+    return (timeMs ?? -Infinity) > this.earliestDecisionMs;
   }
 }
 

@@ -1,11 +1,14 @@
 import { jobEvaluation } from "@steppe/leader";
 import { schedule } from "@steppe/scheduler";
-import { seededRandom } from "@steppe/shared";
+import { NS_PER_MS, seededRandom } from "@steppe/shared";
 import { jobKey, type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import { type Allocation, deploymentActive, type Job, needsEvaluation, nodeReady } from "@steppe/structs";
 
 import { EPOCH_MS } from "../../process.js";
 import type { SimulatedAuthority } from "../cluster/authority.js";
+import { FAST_COLLECTOR } from "../cluster/server-context.js";
+import { isAllUpgraded } from "../cluster/servers.js";
+import type { Problem } from "../model/observations.js";
 import type { Application } from "../nodes/application.js";
 import type { Nodes } from "../nodes/nodes.js";
 import { wrongNames } from "./cluster-network.js";
@@ -13,23 +16,17 @@ import { type CommittedState, describe, isLive } from "./committed-state.js";
 import { wrongDomains } from "./https.js";
 import { unrememberedRuns } from "./runs.js";
 
-/** Something that is not as it should be yet. It breaks a promise if it lasts. */
-export interface Unsettled {
-  readonly rule: string;
-  readonly text: string;
-  readonly job?: string;
-}
-
 export interface Cluster {
   readonly state: CommittedState;
   readonly nodes: Nodes;
   readonly authority: SimulatedAuthority;
+  readonly hasFastCollector: boolean;
   /** The allocations whose registration an operator has deleted. As with Nomad, it does not return by itself. */
   readonly deregistered: ReadonlySet<string>;
 }
 
 /** What must end by itself once the faults have ended, whatever the operators have left behind. */
-export function* unsettled(cluster: Cluster): Generator<Unsettled> {
+export function* unsettled(cluster: Cluster): Generator<Problem> {
   yield* wrongAllocations(cluster);
   yield* wrongServices(cluster);
   yield* wrongNames(cluster.state.view, cluster.nodes);
@@ -37,9 +34,31 @@ export function* unsettled(cluster: Cluster): Generator<Unsettled> {
   yield* wrongVolumes(cluster);
   yield* unfinishedWork(cluster);
   yield* unrememberedRuns(cluster.state.view);
+  yield* wrongNodes(cluster);
+  if (cluster.hasFastCollector) yield* garbage(cluster);
 }
 
-function* wrongAllocations({ state: { view }, nodes }: Cluster): Generator<Unsettled> {
+function* wrongNodes({ state: { view }, nodes }: Cluster): Generator<Problem> {
+  for (const { ID, Name, Status } of view.scan("nodes"))
+    if (!nodes.machineOf(ID) && Status !== "down")
+      yield { rule: "a dead node is given up", text: `the former ${Name} is ${Status}` };
+  for (const { name } of nodes.machines) {
+    const check = view.byIndex("catalogChecks", "byNode", name).find(({ CheckID }) => CheckID === "serfHealth");
+    if (check?.Status !== "passing") yield { rule: "the catalog is what serves", text: `${name} is not alive in it` };
+  }
+  if (!isAllUpgraded(view)) yield { rule: "an upgrade ends", text: "the servers' versions are not recorded" };
+}
+
+/** Evaluations stand for all garbage, because the manual gives only one reason to keep a finished one. */
+function* garbage({ state: { view, nowMs } }: Cluster): Generator<Problem> {
+  const used = new Set([...view.scan("allocations")].flatMap(({ EvalID, FollowupEvalID }) => [EvalID, FollowupEvalID]));
+  const oldNs = (EPOCH_MS + nowMs - FAST_COLLECTOR.batchEvaluationMs - 2 * FAST_COLLECTOR.intervalMs) * NS_PER_MS;
+  for (const { ID, Status, ModifyTime, JobID: job } of view.scan("evaluations"))
+    if (Status === "complete" && ModifyTime < oldNs && !used.has(ID))
+      yield { rule: "garbage is collected", text: `an old evaluation of ${job} is still stored`, job };
+}
+
+function* wrongAllocations({ state: { view }, nodes }: Cluster): Generator<Problem> {
   const rule = "the servers know what runs";
   for (const { name, settings } of nodes.machines)
     if (view.get("nodes", settings.id)?.Status !== "ready") yield { rule, text: `node ${name} is not ready` };
@@ -49,7 +68,11 @@ function* wrongAllocations({ state: { view }, nodes }: Cluster): Generator<Unset
     if (alloc?.ClientStatus !== "running" || alloc.DesiredStatus !== "run")
       yield { rule, text: `${name} runs on ${nodeName}, but the servers have it as ${status}`, job };
   }
-  const running = new Set(nodes.running.map(({ allocationId }) => allocationId));
+  const processes = nodes.machines.flatMap((machine) => machine.processes);
+  const running = new Set(processes.map(({ allocationId }) => allocationId));
+  for (const { allocationId, name, task, jobID: job } of processes)
+    if (view.get("allocations", allocationId)?.DesiredStatus !== "run")
+      yield { rule, text: `task ${task} of ${name} still runs`, job };
   for (const alloc of view.scan("allocations")) {
     const { ID, ClientStatus, JobID: job } = alloc;
     if (ClientStatus === "running" && !running.has(ID))
@@ -59,7 +82,7 @@ function* wrongAllocations({ state: { view }, nodes }: Cluster): Generator<Unset
   }
 }
 
-function* wrongServices({ state: { view }, nodes, deregistered }: Cluster): Generator<Unsettled> {
+function* wrongServices({ state: { view }, nodes, deregistered }: Cluster): Generator<Problem> {
   const rule = "the catalog is what serves";
   const services = nodes.running.filter(({ env }) => env["SERVICE"] !== undefined);
   const registrations = [...view.scan("serviceRegistrations")];
@@ -84,7 +107,7 @@ function* wrongServices({ state: { view }, nodes, deregistered }: Cluster): Gene
     if (!isRunning(id)) yield { rule, text: `${id} is registered, but does not run` };
 }
 
-function* wrongVolumes({ state: { view }, nodes }: Cluster): Generator<Unsettled> {
+function* wrongVolumes({ state: { view }, nodes }: Cluster): Generator<Problem> {
   const [rule, job] = ["volumes are released", "db"];
   const claims = [...view.scan("csiClaims")];
   for (const attachment of nodes.storage.attachments)
@@ -98,7 +121,7 @@ function* wrongVolumes({ state: { view }, nodes }: Cluster): Generator<Unsettled
   }
 }
 
-function* unfinishedWork({ state, nodes }: Cluster): Generator<Unsettled> {
+function* unfinishedWork({ state, nodes }: Cluster): Generator<Problem> {
   const rule = "what can go on, goes on";
   const { view } = state;
   const nowMs = EPOCH_MS + state.nowMs;
@@ -122,16 +145,23 @@ function nextStepOf(view: ReadView, job: Job, running: readonly Application[], n
   const live = allocs.filter(isLive);
   const applicationOf = ({ ID }: Allocation) => running.find(({ allocationId }) => allocationId === ID);
   const deployment = view.byIndex("deployments", "byJob", key).find(deploymentActive);
-  const [progress] = Object.values(deployment?.TaskGroups ?? {});
-  const awaitsPromotion = progress && progress.DesiredCanaries > 0 && !progress.Promoted && !progress.AutoPromote;
+  const progress = Object.values(deployment?.TaskGroups ?? {});
+  const awaitsPromotion = progress.some((group) => group.DesiredCanaries > 0 && !group.Promoted && !group.AutoPromote);
   const lacksRoom = view.byIndex("evaluations", "byJob", key).some(({ Status }) => Status === "blocked");
-  if (deployment?.Status === "running" && progress?.PlacedAllocs && !awaitsPromotion && !lacksRoom)
+  if (
+    deployment?.Status === "running" &&
+    progress.some(({ PlacedAllocs }) => PlacedAllocs) &&
+    !awaitsPromotion &&
+    !lacksRoom
+  )
     return `the deployment of version ${deployment.JobVersion} of ${job.ID} neither succeeds nor fails`;
   const copies = new Set(live.filter((alloc) => !alloc.DeploymentStatus?.Canary).map(({ Name }) => Name)).size;
   const hasAll =
-    job.Type === "system" ? !hasLostSystemCopy(view, job, allocs) : copies >= (job.TaskGroups[0]?.Count ?? 0);
+    job.Type === "system"
+      ? !hasLostSystemCopy(view, job, allocs)
+      : copies >= job.TaskGroups.reduce((sum, { Count }) => sum + Count, 0);
   const isWhole = hasAll && live.every((alloc) => applicationOf(alloc)?.isServing);
-  for (const alloc of isWhole && job.Type !== "batch" ? live : []) {
+  for (const alloc of isWhole && !job.Type.endsWith("batch") ? live : []) {
     const { Migrate, MoveTo, StartFirst } = alloc.DesiredTransition ?? {};
     const isDraining = Boolean(view.get("nodes", alloc.NodeID)?.DrainStrategy);
     if (
@@ -144,7 +174,12 @@ function nextStepOf(view: ReadView, job: Job, running: readonly Application[], n
       return `${describe(alloc)} does not leave its draining node, although all copies serve`;
   }
   // A system job replaces a failed allocation at its next evaluation, and not before.
-  if (!needsEvaluation(job) || (job.Type === "system" && allocs.some(({ ClientStatus }) => ClientStatus === "failed")))
+  // A sysbatch job does not start on a node that joins later.
+  if (
+    !needsEvaluation(job) ||
+    job.Type === "sysbatch" ||
+    (job.Type === "system" && allocs.some(({ ClientStatus }) => ClientStatus === "failed"))
+  )
     return undefined;
   return plannedStep(view, job, nowMs);
 }

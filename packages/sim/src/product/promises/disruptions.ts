@@ -83,7 +83,10 @@ export class DisruptionPromises {
   onCommit(changes: readonly Change[]): void {
     const disrupted: [Allocation, Cause][] = [];
     for (const change of changes) {
-      if (change.table === "jobs" && countOf(change.after) > countOf(change.before))
+      if (
+        change.table === "jobs" &&
+        change.after?.TaskGroups.some(({ Name, Count }) => Count > countOf(change.before, Name))
+      )
         this.#grownMs.set(change.key, this.#state.nowMs);
       if (change.table !== "allocations") continue;
       const { key, before, after } = change;
@@ -96,6 +99,14 @@ export class DisruptionPromises {
         health.doomed = this.#nodes.running.find(({ allocationId }) => allocationId === key);
     }
     for (const [alloc, cause] of disrupted) this.#checkBudget(alloc, cause);
+    const stopped = changes.flatMap((change) =>
+      change.table === "allocations" && change.before && isLive(change.before) && change.after && !isLive(change.after)
+        ? change.after
+        : [],
+    );
+    const others = new Set(stopped.filter((alloc) => !isSurplus(alloc)).map(({ ID }) => ID));
+    for (const alloc of stopped)
+      if (isSurplus(alloc) && !alloc.DeploymentStatus?.Canary) this.#checkScaleDown(alloc, others);
   }
 
   /** A node agent stops an application that serves only if the servers have told it to. */
@@ -104,7 +115,7 @@ export class DisruptionPromises {
     if (!application.isServing || this.#dismissed.has(allocationId)) return;
     const runner = this.#nodes.agentOn(machine)?.allocations.get(allocationId);
     if (runner?.tasks.get("app")?.state.RollingRestart?.Status === "restarting") return;
-    if (!this.#state.view.get("allocations", allocationId)) return;
+    if (runner?.evicted || !this.#state.view.get("allocations", allocationId)) return;
     this.#story.broken("a copy stops only when it may", `${machine.name} has stopped ${name} by itself`, jobID);
   }
 
@@ -117,16 +128,37 @@ export class DisruptionPromises {
     return isMoved && !isForced ? "a drain or a rebalance" : undefined;
   }
 
+  /** A lower count must not stop a copy that serves while it keeps one that does not. */
+  #checkScaleDown(stopped: Allocation, stoppedOtherwise: ReadonlySet<string>): void {
+    const state = this.#state;
+    const key = jobKey(stopped.Namespace, stopped.JobID);
+    const job = state.view.get("jobs", key);
+    const count = countOf(job, stopped.TaskGroup);
+    if (job?.Type !== "service" || job.Stop || job.CreateIndex !== stopped.Job.CreateIndex) return;
+    if (count >= countOf(stopped.Job, stopped.TaskGroup) || state.isRecent(this.#healthOf(stopped).downMs)) return;
+    // A group with a sticky disk keeps its lowest indexes.
+    if (job.TaskGroups.some(({ EphemeralDisk }) => EphemeralDisk.Sticky)) return;
+    const up = state.view
+      .byIndex("allocations", "byJob", key)
+      .filter((one) => one.TaskGroup === stopped.TaskGroup && (isLive(one) || stoppedOtherwise.has(one.ID)))
+      .filter((one) => state.isRecent(this.#healthOf(one).upMs));
+    if (up.length >= count) return;
+    const text = `${describe(stopped)} is stopped, which leaves ${up.length} of ${count} serving`;
+    this.#story.broken("scaling down keeps the copies that serve", text, job.ID);
+  }
+
   #checkBudget(alloc: Allocation, cause: Cause): void {
     const { view } = this.#state;
     const key = jobKey(alloc.Namespace, alloc.JobID);
     const job = view.get("jobs", key);
-    const group = job?.TaskGroups[0];
+    const group = job?.TaskGroups.find(({ Name }) => Name === alloc.TaskGroup);
     if (!job || !group || job.Stop || job.CreateIndex !== alloc.Job.CreateIndex) return;
     if (this.#state.isRecent(this.#grownMs.get(key))) return;
     const limit = (cause === "a drain or a rebalance" ? group.Migrate : group.Update)?.MaxParallel;
     if (!limit) return;
-    const copies = view.byIndex("allocations", "byJob", key).filter((one) => isLive(one) && !isLeaving(one));
+    const copies = view
+      .byIndex("allocations", "byJob", key)
+      .filter((one) => one.TaskGroup === group.Name && isLive(one) && !isLeaving(one));
     const isUp = (one: Allocation): boolean => {
       const { upMs, doomed } = this.#healthOf(one);
       return !doomed && this.#state.isRecent(upMs);
@@ -149,7 +181,7 @@ export class DisruptionPromises {
     );
     // Copies that wait behind canaries or a failed deployment were never there.
     const rolledOut = Math.max(
-      ...[alloc, ...copies].map((one) => (one.DeploymentStatus?.Canary ? 0 : countOf(one.Job))),
+      ...[alloc, ...copies].map((one) => (one.DeploymentStatus?.Canary ? 0 : countOf(one.Job, group.Name))),
       // An older version fills the count of one that waits for its dependencies.
       job.DependsOn?.length
         ? new Set([alloc, ...copies].filter((one) => !one.DeploymentStatus?.Canary).map(({ Name }) => Name)).size
@@ -183,6 +215,10 @@ function countCopies(up: readonly Allocation[], live: readonly Allocation[], cou
   return countNames(up) + Math.min(besideCanary.length, freePlaces);
 }
 
+const isSurplus = ({ DesiredDescription }: Allocation): boolean =>
+  DesiredDescription?.includes("not needed due to job update") === true;
+
 const isLeaving = ({ DesiredTransition: marks }: Allocation): boolean => marks?.Migrate === true && !marks.StartFirst;
 
-const countOf = (job: Job | undefined): number => job?.TaskGroups[0]?.Count ?? 0;
+const countOf = (job: Job | undefined, group: string): number =>
+  job?.TaskGroups.find(({ Name }) => Name === group)?.Count ?? 0;

@@ -2,13 +2,8 @@ import { domainStatuses, ingressProblem, instancesOf } from "@steppe/leader";
 import type { Change, ReadView } from "@steppe/state";
 
 import type { SimulatedAuthority } from "../cluster/authority.js";
+import type { Problem } from "../model/observations.js";
 import type { Nodes } from "../nodes/nodes.js";
-
-interface Problem {
-  readonly rule: string;
-  readonly text: string;
-  readonly job?: string;
-}
 
 /** Checked at every entry of the log. An order that a leader has begun must be finished, and not made again. */
 export function wastedCertificate(change: Change, { orders }: SimulatedAuthority): Problem | undefined {

@@ -1,19 +1,20 @@
-import type { Application } from "../nodes/application.js";
+import type { Problem } from "../model/observations.js";
+import { type Application, MAIN_TASK } from "../nodes/application.js";
 import type { Machine } from "../nodes/machine.js";
 import type { Nodes } from "../nodes/nodes.js";
 
 /** The promise that the start of this application would break, and how. */
-export function launchProblem(
-  application: Application,
-  machine: Machine,
-  nodes: Nodes,
-): { rule: string; text: string } | undefined {
+export function launchProblem(application: Application, machine: Machine, nodes: Nodes): Problem | undefined {
   const { name, allocationId, ports, volumes } = application;
-  const earlier = machine.applications.filter((other) => other.allocationId === allocationId);
+  const ofAllocation = machine.applications.filter((other) => other.allocationId === allocationId);
+  const earlier = ofAllocation.filter(({ task }) => task === application.task);
   if (earlier.some(({ isRunning }) => isRunning))
     return { rule: "a task has one process", text: `${name} runs twice on ${machine.name}` };
   if (earlier.some((other) => other.exit?.exitCode === 0 && machine.hasRecordOf(other)))
     return { rule: "work runs once", text: `${name} has finished, and starts again` };
+  const early = prematureTask(application, ofAllocation);
+  if (early !== undefined) return { rule: "tasks start in their lifecycle's order", text: `${name}: ${early}` };
+  if (application.task !== MAIN_TASK) return undefined;
   const listener = machine.running.find((other) => other.ports.some((port) => ports.includes(port)));
   if (listener) return { rule: "a port has one listener", text: `${name} starts while ${listener.name} has its port` };
   const slot = application.env["NOMAD_RESOURCE_slot"];
@@ -30,4 +31,18 @@ export function launchProblem(
   if (missing !== undefined)
     return { rule: "a volume stays with its writer", text: `${name} starts without ${missing}, which is not attached` };
   return undefined;
+}
+
+/** `others` are the earlier starts of the same allocation. */
+function prematureTask({ task, env }: Application, others: readonly Application[]): string | undefined {
+  const hasOther = (name: string, fits: (other: Application) => boolean = () => true): boolean =>
+    others.some((other) => other.task === name && fits(other));
+  if (task === "cleanup")
+    return hasOther(MAIN_TASK, ({ isRunning }) => isRunning)
+      ? "its poststop task starts beside the main one"
+      : undefined;
+  if (task !== MAIN_TASK || env["HAS_LIFECYCLE"] === undefined) return undefined;
+  if (!hasOther("init", ({ hasFinished }) => hasFinished))
+    return "the main task starts before its prestart task has finished";
+  return hasOther("proxy") ? undefined : "the main task starts before its sidecar";
 }

@@ -85,7 +85,7 @@ export function* unrememberedRuns(view: ReadView): Generator<{ rule: string; tex
 
 /** Whether a job has finished, and its last allocation was never recorded. */
 function isForgotten(view: ReadView, job: Job): boolean {
-  if (job.Type !== "batch" || job.Status !== "dead" || !needsEvaluation(job)) return false;
+  if (!job.Type.endsWith("batch") || job.Status !== "dead" || !needsEvaluation(job)) return false;
   const parent = job.ParentID === "" ? job : view.get("jobs", jobKey(job.Namespace, job.ParentID));
   if (!parent || parent.CreateIndex > job.CreateIndex) return false;
   const key = jobKey(job.Namespace, job.ID);

@@ -1,6 +1,11 @@
 // The commands that both random steps and the fixed parts of a run use.
 import { NS_PER_SECOND } from "@steppe/shared";
+import { jobKey, versionKey } from "@steppe/state";
+import { DEFAULT_SCHEDULER_CONFIG, type Deployment } from "@steppe/structs";
 
+import type { JobFile } from "../model/job-file.js";
+import type { Intent } from "../model/model.js";
+import { BAD_VALUE } from "../nodes/application.js";
 import type { Machine } from "../nodes/machine.js";
 import { CSI_PLUGIN, type StorageSystem } from "../nodes/storage-system.js";
 import { MEMORY_MB, type Release, type SimulatedJob } from "./jobs.js";
@@ -23,13 +28,56 @@ export function runJob(scenario: Scenario, job: SimulatedJob, release: Release):
     isFirst && job.summary,
   ];
   const text = `job run ${job.id} (${notes.filter(Boolean).join(", ")})`;
-  return { text, path: jobPath(job), body: { Job: job.specification(release) }, job: job.id };
+  const file = job.specification(release) as JobFile;
+  return { text, path: jobPath(job), body: { Job: file }, job: job.id, intent: submission(scenario, file) };
 }
 
-/** `config` is JSON, unless it is to break the template. */
+/** Older servers do not record a group's approved version. */
+export const submission = ({ parts }: Scenario, file: JobFile): Intent => ({
+  kind: "run",
+  job: file.ID,
+  file,
+  keepsApproved: !parts.hasOlderServers,
+});
+
+/** The intent of a command that names a deployment. */
+export function onDeployment(
+  { view }: Scenario,
+  kind: "promote" | "pause" | "resume",
+  deployment: Deployment,
+): Intent | undefined {
+  const { Namespace, JobID: job, JobVersion } = deployment;
+  const current = view.get("jobs", jobKey(Namespace, job));
+  const file =
+    current?.Version === JobVersion ? current : view.get("jobVersions", versionKey(Namespace, job, JobVersion));
+  return file && { kind, job, file };
+}
+
+export function configureScheduler({ parts: { hasPreemption } }: Scenario, SchedulerAlgorithm: string): Command {
+  const PreemptionConfig = {
+    SystemSchedulerEnabled: true,
+    SysBatchSchedulerEnabled: hasPreemption,
+    BatchSchedulerEnabled: hasPreemption,
+    ServiceSchedulerEnabled: hasPreemption,
+  };
+  return {
+    text: `operator scheduler set-config (${SchedulerAlgorithm}${hasPreemption ? ", all jobs preempt" : ""})`,
+    path: "/v1/operator/scheduler/configuration",
+    body: { ...DEFAULT_SCHEDULER_CONFIG, SchedulerAlgorithm, PreemptionConfig },
+  };
+}
+
+/** With this value, the template cannot be rendered. */
+export const MALFORMED_CONFIG = '{"value": "stray comma",}';
+
 export function putVariable({ id, namespace }: SimulatedJob, config: string): Command {
   const path = `/v1/var/nomad/jobs/${id}?namespace=${namespace}`;
-  return { text: `var put nomad/jobs/${id} config='${config}'`, path, body: { Items: { config } }, job: id };
+  const intent: Intent = {
+    kind: "putVariable",
+    job: id,
+    isGood: config !== valueOf(BAD_VALUE) && config !== MALFORMED_CONFIG,
+  };
+  return { text: `var put nomad/jobs/${id} config='${config}'`, path, body: { Items: { config } }, job: id, intent };
 }
 
 export const valueOf = (value: string): string => JSON.stringify({ value });
@@ -39,12 +87,14 @@ export function drain({ name, settings }: Machine, deadlineSeconds: number): Com
   const flag =
     deadlineSeconds < 0 ? "-force" : deadlineSeconds === 0 ? "-no-deadline" : `-deadline ${deadlineSeconds}s`;
   const body = { DrainSpec: { Deadline: deadlineSeconds * NS_PER_SECOND } };
-  return { text: `node drain -enable ${flag} ${name}`, path: `/v1/node/${settings.id}/drain`, body };
+  const intent: Intent = { kind: "setNode", nodeID: settings.id, to: deadlineSeconds === 0 ? "drained" : "emptied" };
+  return { text: `node drain -enable ${flag} ${name}`, path: `/v1/node/${settings.id}/drain`, body, intent };
 }
 
 export function cancelDrain({ name, settings }: Machine): Command {
   const body = { DrainSpec: null, MarkEligible: true };
-  return { text: `node drain -disable ${name}`, path: `/v1/node/${settings.id}/drain`, body };
+  const intent: Intent = { kind: "setNode", nodeID: settings.id, to: "eligible" };
+  return { text: `node drain -disable ${name}`, path: `/v1/node/${settings.id}/drain`, body, intent };
 }
 
 /** Without a controller, the disk has to exist already. */
@@ -73,7 +123,13 @@ export function createHostVolume(Name: string, { name, settings }: Machine): Com
 }
 
 export function deleteVolumeClaim(id: string): Command {
-  return { text: "volume claim delete", method: "DELETE", path: `/v1/volumes/claim/${id}`, job: "cache" };
+  return {
+    text: "volume claim delete",
+    method: "DELETE",
+    path: `/v1/volumes/claim/${id}`,
+    job: "cache",
+    intent: { kind: "deleteClaim", job: "cache" },
+  };
 }
 
 /** A namespace with a quota for two copies. */
@@ -105,15 +161,22 @@ export const releaseServiceNames = (Name: string): Command => ({
   job: "billing",
 });
 
-export function promote(deploymentID: string, job: string): Command {
-  const body = { DeploymentID: deploymentID, All: true };
-  return { text: `job promote ${job}`, path: `/v1/deployment/promote/${deploymentID}`, body, job };
+export function promote(scenario: Scenario, deployment: Deployment): Command {
+  const { ID, JobID: job } = deployment;
+  const intent = onDeployment(scenario, "promote", deployment);
+  return {
+    text: `job promote ${job}`,
+    path: `/v1/deployment/promote/${ID}`,
+    body: { DeploymentID: ID, All: true },
+    job,
+    intent,
+  };
 }
 
 /** `node meta apply` goes to the node's agent, and through no log. */
 export function setLicence({ parts: { nodes, story } }: Scenario, machine: Machine): void {
   if (machine.settings.meta["unique.licence"] !== undefined) return;
-  story.tell(`$ node meta apply unique.licence=1 on ${machine.name}`, "licensed");
+  story.tell(`$ node meta apply unique.licence=1 on ${machine.name}`);
   machine.settings.meta = { "unique.licence": "1" };
   nodes.agentOn(machine)?.fingerprintAgain();
 }

@@ -1,11 +1,14 @@
+import { evictionEvent } from "@steppe/client";
 import { inBackground, type Random } from "@steppe/shared";
 import { LOG_VERSION } from "@steppe/state";
 
 import { Nemesis } from "../../nemesis.js";
 import type { SimulatedServer } from "../../server.js";
 import { FORMAT_3_LOG_VERSION, isAllUpgraded } from "../cluster/servers.js";
+import type { Application } from "../nodes/application.js";
+import type { Machine } from "../nodes/machine.js";
 import { chance, pick, seconds } from "./choices.js";
-import { onMachine } from "./operator-steps.js";
+import { onMachine, restoreSnapshot } from "./operator-steps.js";
 import type { Scenario, Step } from "./scenario.js";
 
 /** A fault of the servers or their network, as the simulation of Raft has it. */
@@ -80,11 +83,48 @@ const interruptWrite: Step = (scenario, random) => {
   });
 };
 
+function noteLostJournal({ parts: { model } }: Scenario, { settings }: Machine): void {
+  for (const subject of ["", settings.id]) model.note("journalLost", subject);
+}
+
+/** The task crashes until it has used up its restarts. */
+export async function failAllocation(
+  scenario: Scenario,
+  machine: Machine,
+  victim: Application | undefined,
+  isOver: () => boolean,
+): Promise<void> {
+  for (let left = 5; left > 0 && !isOver(); left--) {
+    const application = machine.running.find(({ allocationId }) => allocationId === victim?.allocationId);
+    if (application) machine.crash(application);
+    await scenario.sleep(500);
+  }
+}
+
+function loseDisk(scenario: Scenario, machine: Machine): void {
+  scenario.parts.nodes.powerOff(machine);
+  noteLostJournal(scenario, machine);
+  machine.eraseDisk();
+  scenario.parts.model.node(machine.settings.id);
+}
+
 /** What happens to machines and processes. Every fault ends by itself. */
 export const FAULT_STEPS: Readonly<Record<string, Step>> = {
   crashTask: onMachine((_scenario, machine, random) => {
     const application = pick(random, machine.running);
     if (application) machine.crash(application);
+  }),
+  failAllocation: onMachine((scenario, machine, random) =>
+    failAllocation(scenario, machine, pick(random, machine.running), () => scenario.haveFaultsEnded),
+  ),
+  fillDisk: onMachine(({ parts: { nodes, story, model } }, machine, random) => {
+    const { allocationId = "", jobID = "", name } = pick(random, machine.running) ?? {};
+    const runner = nodes.agentOn(machine)?.allocations.get(allocationId);
+    // After a second eviction, the replacement waits for longer than a run does.
+    if (!runner || model.hasHappened("eviction", jobID, 0)) return;
+    story.tell(`${name} fills the disk of ${machine.name}`, jobID);
+    model.note("eviction", jobID);
+    inBackground(runner.evict(evictionEvent("Stopped because the node's disk is full.", 300)));
   }),
   failCheck: onMachine((_scenario, machine, random) => {
     const application = pick(
@@ -105,6 +145,7 @@ export const FAULT_STEPS: Readonly<Record<string, Step>> = {
     story.tell(`the agent of ${machine.name} restarts without its journal`);
     nodes.killAgent(machine);
     machine.loseJournal();
+    noteLostJournal(scenario, machine);
     scenario.later(1, () => nodes.startAgent(machine));
   }),
   reboot: onMachine((scenario, machine, random) => {
@@ -117,8 +158,7 @@ export const FAULT_STEPS: Readonly<Record<string, Step>> = {
   replaceDisk: onMachine((scenario, machine, random) => {
     const { nodes, story } = scenario.parts;
     story.tell(`${machine.name} loses its disk, and returns as a new node`);
-    nodes.powerOff(machine);
-    machine.eraseDisk();
+    loseDisk(scenario, machine);
     scenario.later(seconds(random, 10), () => nodes.boot(machine));
   }),
   silenceNode: onMachine((scenario, machine, random) => {
@@ -142,6 +182,36 @@ export const FAULT_STEPS: Readonly<Record<string, Step>> = {
   blackout: ofNemesis((nemesis, random) => nemesis.blackout(random)),
   pauseServer: ofNemesis((nemesis, random) => nemesis.pause(random)),
   interruptWrite,
+  loseLeaderInRestore: (scenario, random) => {
+    const { servers, state, story } = scenario.parts;
+    servers.atNextProposal.set("restoreStageRows", (leader) =>
+      scenario.later(0.002, () => {
+        if (scenario.haveFaultsEnded) return;
+        story.tell(`${leader.name} is killed during the restore`);
+        state.noteServerFault();
+        leader.crash("killed");
+        scenario.later(1, () => leader.start());
+      }),
+    );
+    return restoreSnapshot(scenario, random, false);
+  },
+  /** The purge is proposed while a plan is, so its evaluations miss what that plan places on the node. */
+  purgeNodeAtPlan: (scenario) => {
+    const { servers, nodes, story } = scenario.parts;
+    const purgeTarget = (_leader: SimulatedServer, plan: unknown): void => {
+      const text = JSON.stringify(plan);
+      const targets = nodes.machines.filter(({ settings }) => text.includes(settings.id));
+      const [machine] = targets.sort((a, b) => a.running.length - b.running.length);
+      if (scenario.haveFaultsEnded) return;
+      if (!machine) return void servers.atNextProposal.set("planApply", purgeTarget);
+      const path = `/v1/node/${machine.settings.id}/purge`;
+      story.tell(`${machine.name} loses its disk, and returns as a new node`);
+      loseDisk(scenario, machine);
+      scenario.later(4, () => nodes.boot(machine));
+      inBackground(scenario.send({ text: `node purge ${machine.name}`, path }));
+    };
+    servers.atNextProposal.set("planApply", purgeTarget);
+  },
   isolateServer: ofNemesis((nemesis, random) => nemesis.isolate(random)),
   transferLeadership: ofNemesis(({ operator }) => operator.transfer()),
   changeServers: ofNemesis(({ operator }) => operator.change()),
@@ -168,7 +238,9 @@ export const FAULT_STEPS: Readonly<Record<string, Step>> = {
     story.tell(`all servers but ${survivor.name} are lost, which continues alone with peers.json`);
     for (const server of servers.all) server.crash("powerLoss");
     servers.leaveOutAllBut(survivor);
-    scenario.later(1, () => survivor.start());
+    // The survivor may lack writes that were acknowledged.
+    const finish = scenario.parts.model.begin({ kind: "restore", fromMs: 0, toMs: Infinity });
+    scenario.later(1, () => (finish("acknowledged"), survivor.start()));
     const bringBack = async (): Promise<void> => {
       await scenario.sleep(seconds(random, 10) * 1000 + 2000);
       story.tell("the lost servers return");

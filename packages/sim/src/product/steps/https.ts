@@ -13,14 +13,21 @@ export function withDomains(job: SimulatedJob): SimulatedJob {
   if (job.type !== "service") return job;
   const HTTPS = [`${job.id}.example.com`, misdirectedDomain(job)];
   const specification = (release: Release): object => {
-    type Group = { Networks?: object[]; Tasks: { Services: object[] }[] };
+    type Group = { Networks?: object[]; Tasks: { Services: object[] | null }[] };
     const { TaskGroups, ...rest } = job.specification(release) as { TaskGroups: Group[] };
-    const groups = TaskGroups.map((group) => ({
-      ...group,
-      Networks: [{ ...group.Networks?.[0], DynamicPorts: [{ Label: "web" }] }],
-      ShutdownDelay: 0,
-      Tasks: group.Tasks.map((task) => ({ ...task, Services: [{ ...task.Services[0], PortLabel: "web", HTTPS }] })),
-    }));
+    const groups = TaskGroups.map((group, at) =>
+      at > 0
+        ? group
+        : {
+            ...group,
+            Networks: [{ ...group.Networks?.[0], DynamicPorts: [{ Label: "web" }] }],
+            ShutdownDelay: 0,
+            Tasks: group.Tasks.map((task) => ({
+              ...task,
+              Services: task.Services && [{ ...task.Services[0], PortLabel: "web", HTTPS }],
+            })),
+          },
+    );
     return { ...rest, TaskGroups: groups };
   };
   return { ...job, summary: `${job.summary}, https`, specification };

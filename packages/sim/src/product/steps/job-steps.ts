@@ -1,11 +1,21 @@
 import type { Random } from "@steppe/shared";
-import { jobKey } from "@steppe/state";
-import { type Allocation, type Deployment, deploymentActive, type RebalancePlan } from "@steppe/structs";
+import { jobKey, versionKey } from "@steppe/state";
+import { type Allocation, type Deployment, deploymentActive, type Job, type RebalancePlan } from "@steppe/structs";
 
-import { BAD_VALUE } from "../nodes/application.js";
+import type { Intent } from "../model/model.js";
+import { type Application, BAD_VALUE } from "../nodes/application.js";
 import { describe, isLive } from "../promises/committed-state.js";
 import { chance, pick, seconds } from "./choices.js";
-import { jobPath, promote, putVariable, runJob, valueOf } from "./commands.js";
+import {
+  jobPath,
+  MALFORMED_CONFIG,
+  onDeployment,
+  promote,
+  putVariable,
+  runJob,
+  submission,
+  valueOf,
+} from "./commands.js";
 import type { SimulatedJob } from "./jobs.js";
 import type { Command, Scenario, Step } from "./scenario.js";
 
@@ -14,50 +24,80 @@ interface JobStepContext {
   readonly job: SimulatedJob;
   readonly random: Random;
   readonly number: number;
-  /** The stored version; 0 if there is none. */
-  readonly version: number;
+  readonly stored: Job | undefined;
   readonly live: readonly Allocation[];
   readonly deployment: Deployment | undefined;
-  readonly send: (text: string, path: string, body?: unknown, method?: Command["method"]) => Promise<unknown>;
+  readonly send: (
+    text: string,
+    path: string,
+    body?: unknown,
+    more?: Pick<Command, "method" | "intent">,
+  ) => Promise<unknown>;
 }
 
 const BUGS = [undefined, undefined, undefined, "crash", "unhealthy"] as const;
 
 const isService = ({ type }: SimulatedJob): boolean => type === "service";
-const isLongRunning = ({ type }: SimulatedJob): boolean => type !== "batch";
+const isLongRunning = ({ type }: SimulatedJob): boolean => !type.endsWith("batch");
 const hasTemplate = (job: SimulatedJob): boolean => job.hasTemplate === true;
+
+type JobAction = (context: JobStepContext) => Promise<unknown> | undefined;
 
 /** A step on a random job that `fits`. */
 const onJob =
-  (fits: (job: SimulatedJob) => boolean, act: (context: JobStepContext) => Promise<unknown> | undefined): Step =>
+  (fits: (job: SimulatedJob) => boolean, act: JobAction): Step =>
   (scenario, random, number) => {
     const job = scenario.pickJob(random, fits);
-    if (!job) return;
-    const { view } = scenario;
-    const key = jobKey(job.namespace, job.id);
-    return act({
-      scenario,
-      job,
-      random,
-      number,
-      version: view.get("jobs", key)?.Version ?? 0,
-      live: view
-        .byIndex("allocations", "byJob", key)
-        .filter(isLive)
-        .sort((a, b) => a.Name.localeCompare(b.Name, "en")),
-      deployment: view.byIndex("deployments", "byJob", key).find(deploymentActive),
-      send: (text, path, body, method = "PUT") => scenario.send({ text, path, body, method, job: job.id }),
-    });
+    return job && act(contextOf(scenario, job, random, number));
   };
 
-const onDeployment = (verb: string, route: string, more: (context: JobStepContext) => object = () => ({})): Step =>
-  onJob(isLongRunning, (context) => {
-    const { deployment, job, send } = context;
-    const body = { DeploymentID: deployment?.ID, ...more(context) };
-    return deployment && send(`deployment ${verb} (${job.id})`, `/v1/deployment/${route}/${deployment.ID}`, body);
-  });
+function contextOf(scenario: Scenario, job: SimulatedJob, random: Random, number: number): JobStepContext {
+  const { view } = scenario;
+  const key = jobKey(job.namespace, job.id);
+  return {
+    scenario,
+    job,
+    random,
+    number,
+    stored: view.get("jobs", key),
+    live: view
+      .byIndex("allocations", "byJob", key)
+      .filter(isLive)
+      .sort((a, b) => a.Name.localeCompare(b.Name, "en")),
+    deployment: view.byIndex("deployments", "byJob", key).find(deploymentActive),
+    send: (text, path, body, more) => scenario.send({ text, path, body, ...more, job: job.id }),
+  };
+}
+
+const deploymentCommand =
+  (verb: string, route: string, more: (context: JobStepContext) => object = () => ({})): JobAction =>
+  (context) => {
+    const { scenario, deployment, job, send } = context;
+    if (!deployment) return undefined;
+    const intent = verb === "pause" || verb === "resume" ? onDeployment(scenario, verb, deployment) : undefined;
+    const body = { DeploymentID: deployment.ID, ...more(context) };
+    return send(`deployment ${verb} (${job.id})`, `/v1/deployment/${route}/${deployment.ID}`, body, { intent });
+  };
+
+const failDeployment = deploymentCommand("fail", "fail");
+const pauseDeployment = deploymentCommand("pause", "pause", () => ({ Pause: true }));
 
 const anyJob = (): boolean => true;
+
+function servingReleases({ parts: { nodes, state, hasOlderServers }, view }: Scenario, job: SimulatedJob): string[] {
+  if (hasOlderServers || state.hasRecentServerFault) return [];
+  const isWanted = ({ allocationId }: Application): boolean =>
+    view.get("allocations", allocationId)?.DesiredStatus === "run";
+  return nodes.running
+    .filter((one) => one.jobID === job.id && one.isServing && isWanted(one))
+    .map(({ release }) => release);
+}
+
+const stop = ({ scenario, job, send }: JobStepContext): Promise<unknown> =>
+  send(`job stop ${job.id}`, jobPath(job), undefined, {
+    method: "DELETE",
+    intent: { kind: "stop", job: job.id, serving: servingReleases(scenario, job) },
+  });
 
 /** What teams do with their jobs. */
 export const JOB_STEPS: Readonly<Record<string, Step>> = {
@@ -71,36 +111,90 @@ export const JOB_STEPS: Readonly<Record<string, Step>> = {
   updateInPlace: onJob(isLongRunning, ({ scenario, job, number }) =>
     scenario.send(runJob(scenario, job, { name: "r0", ...scenario.releases.get(job.id), tag: `t${number}` })),
   ),
-  scale: onJob(isService, ({ job, random, send }) => {
-    const Count = chance(random, 0.5) ? job.countMax : Math.floor(random.next() * (job.countMax + 1));
-    return send(`job scale ${job.id} ${Count}`, jobPath(job, "/scale"), { Count, Target: { Group: "app" } });
+  /** A release that a second one follows before the first has reached its copies. */
+  deployTwice: onJob(isLongRunning, async ({ scenario, job, random, number }) => {
+    await scenario.send(runJob(scenario, job, { name: `r${number}`, bug: pick(random, BUGS) }));
+    await scenario.sleep(random.next() * 3000);
+    if (!scenario.haveFaultsEnded)
+      await scenario.send(runJob(scenario, job, { name: `r${number}b`, bug: pick(random, BUGS) }));
   }),
-  stop: onJob(anyJob, ({ job, send }) => send(`job stop ${job.id}`, jobPath(job), undefined, "DELETE")),
+  /** A release that its team rejects or pauses after a look at it. */
+  deployAndHalt: onJob(isLongRunning, async ({ scenario, job, random, number }) => {
+    await scenario.send(runJob(scenario, job, { name: `r${number}`, bug: pick(random, BUGS) }));
+    await scenario.sleep(random.next() * 2000);
+    const halt = chance(random, 0.65) ? failDeployment : pauseDeployment;
+    if (!scenario.haveFaultsEnded) await halt(contextOf(scenario, job, random, number));
+  }),
+  scale: onJob(isService, ({ scenario, job, random, send }) => {
+    const count = chance(random, 0.4) ? job.countMax : Math.floor(random.next() * (job.countMax + 1));
+    const group = pick(random, scenario.parts.model.rules.get(job.id)?.groups ?? []) ?? "";
+    const body = { Count: count, Target: { Group: group } };
+    return send(`job scale ${job.id} ${group} ${count}`, jobPath(job, "/scale"), body, {
+      intent: { kind: "scale", job: job.id, group, count, serving: servingReleases(scenario, job) },
+    });
+  }),
+  stop: onJob(anyJob, stop),
+  stopAndStart: onJob(anyJob, async (context) => {
+    const { scenario, job, random, send } = context;
+    await stop(context);
+    await scenario.sleep(random.next() * 3000);
+    if (scenario.haveFaultsEnded) return;
+    const readMs = scenario.parts.world.nowMs;
+    const file = await scenario.request<Job>({ method: "GET", path: jobPath(job) }).catch(() => undefined);
+    if (!file?.Stop || scenario.haveFaultsEnded) return;
+    await send(
+      `job start ${job.id}`,
+      jobPath(job),
+      { Job: { ...file, Stop: false } },
+      { intent: { kind: "start", job: job.id, file, readMs } },
+    );
+  }),
   purge: onJob(anyJob, ({ job, send }) =>
-    send(`job stop -purge ${job.id}`, jobPath(job, "", "&purge=true"), undefined, "DELETE"),
+    send(`job stop -purge ${job.id}`, jobPath(job, "", "&purge=true"), undefined, {
+      method: "DELETE",
+      intent: { kind: "purge", job: job.id },
+    }),
   ),
-  revert: onJob(isLongRunning, ({ job, version, random, send }) => {
-    const JobVersion = Math.max(0, version - seconds(random, 2));
-    return send(`job revert ${job.id} ${JobVersion}`, jobPath(job, "/revert"), { JobID: job.id, JobVersion });
+  revert: onJob(isLongRunning, ({ scenario, job, stored, random, send }) => {
+    const JobVersion = Math.max(0, (stored?.Version ?? 0) - seconds(random, 2));
+    const file = scenario.view.get("jobVersions", versionKey(job.namespace, job.id, JobVersion));
+    if (!file) return undefined;
+    const intent: Intent = file.Stop ? { kind: "stop", job: job.id, serving: [] } : submission(scenario, file);
+    return send(
+      `job revert ${job.id} ${JobVersion}`,
+      jobPath(job, "/revert"),
+      { JobID: job.id, JobVersion },
+      { intent },
+    );
   }),
-  markVersion: onJob(isService, async ({ job, version, send }) => {
-    const body = { JobID: job.id, JobVersion: version, Stable: true };
-    await send(`job tag apply -name keep ${job.id}`, jobPath(job, "/versions/keep/tag"), { Version: version });
-    await send(`mark version ${version} of ${job.id} as stable`, jobPath(job, "/stable"), body);
+  markVersion: onJob(isService, async ({ job, stored: file, send }) => {
+    if (!file) return;
+    const { Version } = file;
+    const body = { JobID: job.id, JobVersion: Version, Stable: true };
+    await send(`job tag apply -name keep ${job.id}`, jobPath(job, "/versions/keep/tag"), { Version });
+    await send(`mark version ${Version} of ${job.id} as stable`, jobPath(job, "/stable"), body, {
+      intent: { kind: "markStable", job: job.id, file },
+    });
   }),
   evaluate: onJob(isLongRunning, ({ job, send }) =>
     send(`job eval -force-reschedule ${job.id}`, jobPath(job, "/evaluate"), { EvalOptions: { ForceReschedule: true } }),
   ),
   promote: onJob(
-    isService,
-    ({ scenario, job, deployment }) => deployment && scenario.send(promote(deployment.ID, job.id)),
+    isLongRunning,
+    ({ scenario, deployment }) => deployment && scenario.send(promote(scenario, deployment)),
   ),
-  failDeployment: onDeployment("fail", "fail"),
-  pauseDeployment: onDeployment("pause", "pause", () => ({ Pause: true })),
-  resumeDeployment: onDeployment("resume", "pause", () => ({ Pause: false })),
-  judgeByHand: onDeployment("set-health unhealthy", "allocation-health", ({ live, deployment }) => ({
-    UnhealthyAllocationIDs: live.filter(({ DeploymentID }) => DeploymentID === deployment?.ID).map(({ ID }) => ID),
-  })),
+  failDeployment: onJob(isLongRunning, failDeployment),
+  pauseDeployment: onJob(isLongRunning, pauseDeployment),
+  resumeDeployment: onJob(
+    isLongRunning,
+    deploymentCommand("resume", "pause", () => ({ Pause: false })),
+  ),
+  judgeByHand: onJob(
+    isLongRunning,
+    deploymentCommand("set-health unhealthy", "allocation-health", ({ live, deployment }) => ({
+      UnhealthyAllocationIDs: live.filter(({ DeploymentID }) => DeploymentID === deployment?.ID).map(({ ID }) => ID),
+    })),
+  ),
   stopAllocation: onJob(isService, ({ scenario, live, random, send }) => {
     const alloc = pick(random, live);
     if (!alloc) return undefined;
@@ -120,12 +214,9 @@ export const JOB_STEPS: Readonly<Record<string, Step>> = {
     if (Moves.length > 0) await send(`job rebalance ${job.id} (to ${targets})`, path, { Moves });
   }),
   cancelRebalance: onJob(isService, ({ job, send }) =>
-    send(
-      `job rebalance -cancel ${job.id}`,
-      `/v1/jobs/rebalance?job=${job.id}&namespace=${job.namespace}`,
-      undefined,
-      "DELETE",
-    ),
+    send(`job rebalance -cancel ${job.id}`, `/v1/jobs/rebalance?job=${job.id}&namespace=${job.namespace}`, undefined, {
+      method: "DELETE",
+    }),
   ),
   dispatch: onJob(
     ({ launches }) => launches === "dispatch",
@@ -138,7 +229,10 @@ export const JOB_STEPS: Readonly<Record<string, Step>> = {
   ),
   cancelQueue: onJob(
     ({ launches }) => launches === "dispatch",
-    ({ job, send }) => send(`job stop -queued ${job.id}`, jobPath(job, "/queue/cancel")),
+    ({ job, send }) =>
+      send(`job stop -queued ${job.id}`, jobPath(job, "/queue/cancel"), undefined, {
+        intent: { kind: "cancelQueue", job: job.id },
+      }),
   ),
   forceLaunch: onJob(
     ({ launches }) => launches === "periodic",
@@ -151,10 +245,13 @@ export const JOB_STEPS: Readonly<Record<string, Step>> = {
     scenario.send(putVariable(job, valueOf(`v${number}`))),
   ),
   putBadValue: onJob(hasTemplate, ({ scenario, job, random }) =>
-    scenario.send(putVariable(job, chance(random, 0.7) ? valueOf(BAD_VALUE) : '{"value": "stray comma",}')),
+    scenario.send(putVariable(job, chance(random, 0.7) ? valueOf(BAD_VALUE) : MALFORMED_CONFIG)),
   ),
   deleteVariable: onJob(hasTemplate, ({ job, send }) =>
-    send(`var purge nomad/jobs/${job.id}`, `/v1/var/nomad/jobs/${job.id}`, undefined, "DELETE"),
+    send(`var purge nomad/jobs/${job.id}`, `/v1/var/nomad/jobs/${job.id}`, undefined, {
+      method: "DELETE",
+      intent: { kind: "putVariable", job: job.id, isGood: false },
+    }),
   ),
   deleteRegistration: onJob(isLongRunning, ({ scenario, job, live, random, send }) => {
     const alloc = pick(random, live);
@@ -166,6 +263,6 @@ export const JOB_STEPS: Readonly<Record<string, Step>> = {
     }
     scenario.deregistered.add(alloc.ID);
     const path = `/v1/service/${job.id}/${row.ID}?namespace=${job.namespace}`;
-    return send(`service delete ${describe(alloc)}`, path, undefined, "DELETE");
+    return send(`service delete ${describe(alloc)}`, path, undefined, { method: "DELETE" });
   }),
 };

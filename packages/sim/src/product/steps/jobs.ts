@@ -1,7 +1,7 @@
 import type { Random } from "@steppe/shared";
 import { INGRESS_JOB } from "@steppe/structs";
 
-import { CONFIG_FILE } from "../nodes/application.js";
+import { CONFIG_FILE, MAIN_TASK } from "../nodes/application.js";
 import { chance, oneOf } from "./choices.js";
 
 const SECOND = 1e9;
@@ -23,7 +23,7 @@ export interface Release {
 export interface SimulatedJob {
   readonly id: string;
   readonly namespace: string;
-  readonly type: "service" | "system" | "batch";
+  readonly type: "service" | "system" | "batch" | "sysbatch";
   readonly count: number;
   /** The most copies that the nodes, the quota and the volumes have room for, with one node drained. */
   readonly countMax: number;
@@ -49,6 +49,7 @@ const RESCHEDULE = { Unlimited: true, Delay: 5 * SECOND, DelayFunction: "constan
 
 function specificationOf(job: Omit<SimulatedJob, "specification">, release: Release, parts: Parts): object {
   const { id, type } = job;
+  const isBatch = type.endsWith("batch");
   const check = { Name: "ready", Type: "script", Command: "check", Interval: SECOND, Timeout: SECOND };
   const template = {
     EmbeddedTmpl: `{{ with nomadVar "nomad/jobs/${id}" }}{{ (.config.Value | parseJSON).value }}{{ end }}`,
@@ -56,14 +57,14 @@ function specificationOf(job: Omit<SimulatedJob, "specification">, release: Rele
     ChangeMode: "rolling",
   };
   const task = {
-    Name: "app",
+    Name: MAIN_TASK,
     Driver: "raw_exec",
     Config: { command: "application" },
-    Env: { RELEASE: release.name, BUG: release.bug ?? "", ...(type !== "batch" && { SERVICE: id }), ...parts.env },
+    Env: { RELEASE: release.name, BUG: release.bug ?? "", ...(!isBatch && { SERVICE: id }), ...parts.env },
     // A template needs a directory, and then the agent would look for log files in it.
     LogConfig: { Disabled: job.hasTemplate === true },
     Resources: { CPU: 100, MemoryMB: MEMORY_MB },
-    Services: type === "batch" ? null : [{ Name: id, Tags: [release.tag ?? "a"], Checks: [check] }],
+    Services: isBatch ? null : [{ Name: id, Tags: [release.tag ?? "a"], Checks: [check] }],
     Templates: job.hasTemplate ? [template] : null,
     ...parts.task,
   };
@@ -71,7 +72,7 @@ function specificationOf(job: Omit<SimulatedJob, "specification">, release: Rele
     Name: "app",
     Count: release.count ?? job.count,
     RestartPolicy: RESTART,
-    ...(type !== "system" && { ReschedulePolicy: RESCHEDULE }),
+    ...(!type.startsWith("sys") && { ReschedulePolicy: RESCHEDULE }),
     Tasks: [task],
     ...parts.group,
   };
@@ -94,17 +95,32 @@ export function inClusterNetwork(job: SimulatedJob): SimulatedJob {
   return { ...job, ...needs, summary: `${job.summary}, mode = "cluster"`, specification };
 }
 
+/** The same job with another group like its first, whose service has a name of its own. */
+function withSecondGroup(job: SimulatedJob): SimulatedJob {
+  const specification = (release: Release): object => {
+    const own = job.specification(release) as { TaskGroups: { Tasks: { Services: object[] }[] }[] };
+    const others = own.TaskGroups.map((group) => ({
+      ...group,
+      Name: "back",
+      Tasks: group.Tasks.map((task) => ({ ...task, Services: [{ ...task.Services[0], Name: `${job.id}-back` }] })),
+    }));
+    return { ...own, TaskGroups: [...own.TaskGroups, ...others] };
+  };
+  return { ...job, summary: `${job.summary}, two groups`, specification };
+}
+
 interface ServiceShape extends Partial<SimulatedJob> {
   readonly id: string;
   readonly startFirst?: boolean;
-  readonly mayHaveCanaries?: boolean;
+  /** The share of the seeds in which it has a canary. */
+  readonly canaryShare?: number;
 }
 
 /** A service with random settings for updates, drains and disconnects. */
 function service(random: Random, shape: ServiceShape, parts: Parts = {}): SimulatedJob {
   const [update, migrate] = [oneOf(random, 1, 1, 2), oneOf(random, 1, 1, 2)];
-  const canary = chance(random, 0.3) && shape.mayHaveCanaries ? 1 : 0;
-  const [autoPromote, autoRevert] = [chance(random, 0.5) && canary > 0, chance(random, 0.4)];
+  const canary = chance(random, shape.canaryShare ?? 0) ? 1 : 0;
+  const [autoPromote, autoRevert] = [chance(random, 0.3) && canary > 0, chance(random, 0.4)];
   const startFirst = chance(random, 0.4) ? shape.startFirst !== false : shape.startFirst === true;
   const survivesDisconnect = chance(random, 0.25);
   const env = { WARM_UP_MS: oneOf(random, "100", "1500"), STOP_MS: oneOf(random, "10", "10", "2000") };
@@ -139,6 +155,7 @@ const batch = (given: Partial<SimulatedJob> & { id: string; summary: string }, r
   define({ ...given, type: "batch" }, { job, env: { RUN_MS: String(runMs), STOP_MS: "10" } });
 
 const STATIC_PORT = { Networks: [{ ReservedPorts: [{ Label: "http", Value: 80 }] }] };
+const NEEDS_LICENCE = { Constraints: [{ LTarget: "${meta.unique.licence}", Operand: "is_set" }] };
 const WITH_SLOT = { Resources: { CPU: 100, MemoryMB: MEMORY_MB, Custom: [{ Name: "slot", Count: 1 }] } };
 const mounting = (request: object): Parts => ({
   group: { Volumes: { data: { Name: "data", ...request } } },
@@ -157,7 +174,7 @@ export const JOB_KINDS: Readonly<Record<string, (random: Random) => SimulatedJob
   web: (random) =>
     service(
       random,
-      { id: "web", count: oneOf(random, 3, 4), countMax: 5, hasTemplate: true, mayHaveCanaries: true },
+      { id: "web", count: oneOf(random, 3, 4), countMax: 5, hasTemplate: true, canaryShare: 0.4 },
       { task: WITH_SLOT },
     ),
   edge: (random) =>
@@ -186,26 +203,44 @@ export const JOB_KINDS: Readonly<Record<string, (random: Random) => SimulatedJob
   licensed: (random) =>
     service(
       random,
-      { id: "licensed", countMax: 2, summary: "a constraint on meta.unique.licence" },
-      { job: { Constraints: [{ LTarget: "${meta.unique.licence}", Operand: "is_set" }] } },
+      { id: "licensed", countMax: 2, canaryShare: 0.6, summary: "a constraint on meta.unique.licence" },
+      { job: NEEDS_LICENCE },
     ),
   api: (random) => {
     const needs = batch({ id: "api-migration", summary: "batch" }, 2000);
     return service(
       random,
-      { id: "api", count: 2, countMax: 3, needs, mayHaveCanaries: true, summary: "depends_on api-migration" },
+      { id: "api", count: 2, countMax: 3, needs, canaryShare: 0.3, summary: "depends_on api-migration" },
       { job: { DependsOn: [{ Job: needs.id, Condition: "complete" }] }, task: WITH_SLOT },
     );
   },
-  shipper: () =>
+  store: (random) => {
+    const [count, Migrate] = [oneOf(random, 1, 1, 2), chance(random, 0.5)];
+    const job = chance(random, 0.4) ? NEEDS_LICENCE : undefined;
+    const summary = `ephemeral_disk { sticky${Migrate ? ", migrate" : ""} }${job ? ", needs a licence" : ""}`;
+    const shape = { id: "store", count, countMax: 2, startFirst: false, summary };
+    return service(random, shape, { job: { ...job }, group: { EphemeralDisk: { Sticky: true, Migrate } } });
+  },
+  shop: (random) => withSecondGroup(service(random, { id: "shop", count: 2, countMax: 3, canaryShare: 0.5 })),
+  shipper: (random) => {
+    const Canary = oneOf(random, 0, 30);
+    const summary = `system, max_parallel = 1, canary = ${Canary}, change_mode = "rolling"`;
+    const Update = { ...HEALTH, MaxParallel: 1, Canary, ProgressDeadline: 15 * SECOND };
+    return define(
+      { id: "shipper", type: "system", hasTemplate: true, summary },
+      { group: { Update }, env: { WARM_UP_MS: "300" } },
+    );
+  },
+  sweep: () =>
+    define({ id: "sweep", type: "sysbatch", summary: "sysbatch" }, { env: { RUN_MS: "1500", STOP_MS: "10" } }),
+  rush: () =>
     define(
+      { id: "rush", type: "batch", count: 3, summary: "batch, priority = 90, twice the memory" },
       {
-        id: "shipper",
-        type: "system",
-        hasTemplate: true,
-        summary: 'system, max_parallel = 1, change_mode = "rolling"',
+        job: { Priority: 90 },
+        task: { Resources: { CPU: 100, MemoryMB: 2 * MEMORY_MB } },
+        env: { RUN_MS: "2000", STOP_MS: "10" },
       },
-      { group: { Update: { ...HEALTH, MaxParallel: 1, ProgressDeadline: 15 * SECOND } }, env: { WARM_UP_MS: "300" } },
     ),
   worker: () =>
     define(

@@ -1,5 +1,4 @@
 import { errorMessage, type Random } from "@steppe/shared";
-import { DEFAULT_SCHEDULER_CONFIG } from "@steppe/structs";
 import { restoreOpenArchive } from "@steppe/backup";
 
 import type { Machine } from "../nodes/machine.js";
@@ -21,10 +20,11 @@ export const onMachine =
     return machine && act(scenario, machine, random);
   };
 
-const setEligibility = ({ name, settings }: Machine, Eligibility: string): Command => ({
+const setEligibility = ({ name, settings }: Machine, Eligibility: "eligible" | "ineligible"): Command => ({
   text: `node eligibility ${Eligibility === "eligible" ? "-enable" : "-disable"} ${name}`,
   path: `/v1/node/${settings.id}/eligibility`,
   body: { Eligibility },
+  intent: { kind: "setNode", nodeID: settings.id, to: Eligibility },
 });
 
 const remove = (text: string, path: string, job?: string): Command => ({ text, method: "DELETE", path, job });
@@ -39,18 +39,20 @@ export async function saveSnapshot(scenario: Scenario): Promise<void> {
   const state = servers.leader?.state;
   if (!state) return;
   story.tell("$ operator snapshot save");
+  // A leader that was cut off may not know yet that it has been replaced.
+  const [savedMs, staleMs] = [world.nowMs, scenario.parts.state.hasRecentServerFault ? 0 : world.nowMs - 100];
   const [saved, chunks] = [state.snapshotChunks(), [] as Buffer[]];
   for await (const chunk of saved) chunks.push(Buffer.from(chunk));
-  scenario.snapshots.push({ savedMs: world.nowMs, index: saved.index, chunks });
+  scenario.snapshots.push({ savedMs, staleMs, index: saved.index, chunks });
 }
 
 /** An archive is a file, so the restore begins after it was unpacked. `isInterrupted`: the last read of it fails. */
-async function restoreSnapshot(scenario: Scenario, random: Random, isInterrupted: boolean): Promise<void> {
-  const { servers, story } = scenario.parts;
+export async function restoreSnapshot(scenario: Scenario, random: Random, isInterrupted: boolean): Promise<void> {
+  const { servers, story, model } = scenario.parts;
   const snapshot = chance(random, 0.7) ? scenario.snapshots.at(-1) : pick(random, scenario.snapshots);
   const program = servers.programOf(servers.leader);
   if (!snapshot || !program?.parts) return;
-  const { savedMs, index, chunks } = snapshot;
+  const { savedMs, staleMs, index, chunks } = snapshot;
   const { process } = program.opened;
   story.tell(`$ operator snapshot restore (the one of ${(savedMs / 1000).toFixed(1)} s)`);
   let reads = 0;
@@ -60,10 +62,15 @@ async function restoreSnapshot(scenario: Scenario, random: Random, isInterrupted
     if (++reads === 3 && isInterrupted) throw new Error("the archive cannot be read");
   }
   const archive = { metadata: { Index: index, Size: Buffer.concat(chunks).length }, state };
+  const finish = model.begin({ kind: "restore", fromMs: staleMs, toMs: savedMs });
   const restored = restoreOpenArchive(program.parts.context, random.uuid(), archive, { keys: [], force: false });
-  await scenario
-    .awaitOutcome(restored)
-    .catch((error: unknown) => story.tell(`  the restore fails: ${errorMessage(error)}`));
+  await scenario.awaitOutcome(restored).then(
+    () => finish("acknowledged"),
+    (error: unknown) => {
+      story.tell(`  the restore fails: ${errorMessage(error)}`);
+      finish(errorMessage(error).includes("cannot be read") ? "refused" : "unknown");
+    },
+  );
 }
 
 /** What operators do with nodes, volumes and the cluster. */
@@ -75,6 +82,14 @@ export const OPERATOR_STEPS: Readonly<Record<string, Step>> = {
     await scenario.send(commands.drain(machine, 60));
     await scenario.sleep(random.next() * 4000);
     if (!scenario.haveFaultsEnded) await scenario.send(commands.cancelDrain(machine));
+  }),
+  /** A drain of one node or of all others, and their return to work. */
+  maintain: onMachine(async (scenario, machine, random) => {
+    const [deadline, downMs] = [oneOf(random, 4, -1), seconds(random, 12) * 1000];
+    const chosen = chance(random, 0.3) ? scenario.parts.nodes.machines.filter((one) => one !== machine) : [machine];
+    await Promise.all(chosen.map((one) => scenario.send(commands.drain(one, deadline))));
+    await scenario.sleep(downMs);
+    if (!scenario.haveFaultsEnded) await Promise.all(chosen.map((one) => scenario.send(commands.cancelDrain(one))));
   }),
   cancelDrain: (scenario, random) => {
     const isClosed = ({ settings }: Machine): boolean =>
@@ -124,12 +139,8 @@ export const OPERATOR_STEPS: Readonly<Record<string, Step>> = {
       remove("node pool delete spare", "/v1/node/pool/spare", "billing"),
     ]);
   },
-  changeAlgorithm: (scenario, random) => {
-    const SchedulerAlgorithm = oneOf(random, "spread", "binpack");
-    const body = { ...DEFAULT_SCHEDULER_CONFIG, SchedulerAlgorithm };
-    const text = `operator scheduler set-config -scheduler-algorithm ${SchedulerAlgorithm}`;
-    return scenario.send({ text, path: "/v1/operator/scheduler/configuration", body });
-  },
+  changeAlgorithm: (scenario, random) =>
+    scenario.send(commands.configureScheduler(scenario, oneOf(random, "spread", "binpack"))),
   collectGarbage: (scenario) =>
     sendAll(scenario, [
       { text: "system gc", path: "/v1/system/gc" },

@@ -1,3 +1,5 @@
+import { must } from "@steppe/shared";
+
 import { chance } from "./choices.js";
 import * as commands from "./commands.js";
 import { DISK, HOST_VOLUME, QUOTA_NAMESPACE, type SimulatedJob } from "./jobs.js";
@@ -20,6 +22,8 @@ export function missingPrerequisites({ view, parts }: Scenario, job: SimulatedJo
 export async function submitFirstRelease(scenario: Scenario, job: SimulatedJob): Promise<void> {
   const random = scenario.parts.world.randomFor(`first release of ${job.id}`);
   for (const command of missingPrerequisites(scenario, job)) await scenario.send(command);
+  if (scenario.parts.model.rules.get(job.id)?.needsLicence && chance(random, 0.8))
+    commands.setLicence(scenario, must(scenario.parts.nodes.machines[0], "there are nodes"));
   if (job.hasTemplate) await scenario.send(commands.putVariable(job, commands.valueOf("v0")));
   for (const one of job.needs ? [job.needs, job] : [job])
     await scenario.send(commands.runJob(scenario, one, { name: "r0" }));

@@ -2,29 +2,39 @@ import { inBackground } from "@steppe/shared";
 import { jobKey, LOG_VERSION } from "@steppe/state";
 import { deploymentActive } from "@steppe/structs";
 
+import type { Problem } from "../model/observations.js";
 import type { Application } from "../nodes/application.js";
+import type { Machine } from "../nodes/machine.js";
+import { AMPLE_MEMORY_MB } from "../nodes/node-row.js";
 import { isLive } from "../promises/committed-state.js";
-import { type Unsettled, unsettled } from "../promises/convergence.js";
+import { unsettled } from "../promises/convergence.js";
 import * as commands from "./commands.js";
-import { install } from "./fault-steps.js";
+import { failAllocation, install } from "./fault-steps.js";
 import { DISK, type SimulatedJob } from "./jobs.js";
 import { missingPrerequisites } from "./preparation.js";
 import type { Scenario } from "./scenario.js";
+import type { Script } from "./script.js";
 
 const POLL_MS = 700;
 /** Longer than a failed deployment, a lost node and a long queue need together. */
 const SETTLE_MS = 120_000;
+/** Long enough for the servers to give the node up. */
+const OUTAGE_MS = 15_000;
 const LAST_RELEASE = "last";
 
 /**
- * The end of every run. First the cluster must converge by itself. Then the operators correct what they have broken,
- * and a new release, a new value and a drain must each succeed completely.
+ * The end of every run. First the cluster must converge by itself to what users have asked for, and again once all
+ * nodes are eligible and have room. Only then do the teams correct their jobs. A new release, a new value and a drain
+ * must each succeed completely.
  */
-export async function recover(scenario: Scenario): Promise<void> {
+export async function recover(scenario: Scenario, script: Script): Promise<void> {
   const { story, jobs, nodes } = scenario.parts;
   await endFaults(scenario);
   await waitUntilSettled(scenario);
-  story.tell("the operators correct what they have broken");
+  story.tell("the operators give the nodes back");
+  await openNodes(scenario);
+  await waitUntilSettled(scenario);
+  story.tell("the teams correct what they have broken");
   inBackground(keepAssisting(scenario));
   await correct(scenario);
   await waitUntilSettled(
@@ -32,6 +42,9 @@ export async function recover(scenario: Scenario): Promise<void> {
     "a job can always be updated",
     (application) => application.release === LAST_RELEASE,
   );
+  if (script.hasLastFailure) await failCopy(scenario);
+  if (script.hasLastOutage) await cutOffBusiestNode(scenario);
+  if (script.hasLastFailure || script.hasLastOutage) await waitUntilSettled(scenario, "a copy that fails is replaced");
   const withTemplates = jobs.filter(({ hasTemplate }) => hasTemplate);
   for (const job of withTemplates) await scenario.insist(commands.putVariable(job, commands.valueOf("newest")));
   // The node of a sticky volume cannot be left.
@@ -44,6 +57,23 @@ export async function recover(scenario: Scenario): Promise<void> {
     "a drain and a new value reach every copy",
     ({ nodeName, value = "newest" }) => nodeName !== machine?.name && value === "newest",
   );
+}
+
+async function failCopy(scenario: Scenario): Promise<void> {
+  const { nodes, model } = scenario.parts;
+  const victim = nodes.running.find(({ jobID }) => model.rules.get(jobID)?.type === "service");
+  const machine = nodes.machineOf(victim?.nodeID ?? "");
+  if (machine) await failAllocation(scenario, machine, victim, () => false);
+}
+
+async function cutOffBusiestNode(scenario: Scenario): Promise<void> {
+  const { nodes, story } = scenario.parts;
+  const countJobs = ({ running }: Machine): number => new Set(running.map(({ jobID }) => jobID)).size;
+  const machine = nodes.machines.reduce((a, b) => (countJobs(b) > countJobs(a) ? b : a));
+  story.tell(`${machine.name} is cut off for ${OUTAGE_MS / 1000} s`);
+  machine.isCutOff = true;
+  await scenario.sleep(OUTAGE_MS);
+  machine.isCutOff = false;
 }
 
 async function endFaults(scenario: Scenario): Promise<void> {
@@ -64,13 +94,20 @@ async function endFaults(scenario: Scenario): Promise<void> {
   while (scenario.commandsUnderWay > 0);
 }
 
-async function correct(scenario: Scenario): Promise<void> {
-  const { nodes, jobs } = scenario.parts;
+async function openNodes(scenario: Scenario): Promise<void> {
+  const { nodes, model } = scenario.parts;
   for (const machine of nodes.machines) {
-    if (scenario.view.get("nodes", machine.settings.id)?.SchedulingEligibility !== "eligible")
+    if (model.node(machine.settings.id).now.some((wanted) => wanted !== "eligible"))
       await scenario.insist(commands.cancelDrain(machine));
-    if (jobs.some(({ id }) => id === "licensed")) commands.setLicence(scenario, machine);
+    if ([...model.rules.values()].some(({ needsLicence }) => needsLicence)) commands.setLicence(scenario, machine);
+    if (machine.settings.memoryMB === AMPLE_MEMORY_MB) continue;
+    machine.settings.memoryMB = AMPLE_MEMORY_MB;
+    nodes.agentOn(machine)?.fingerprintAgain();
   }
+}
+
+async function correct(scenario: Scenario): Promise<void> {
+  const { jobs } = scenario.parts;
   if (scenario.view.get("namespaces", "spare")) await scenario.insist(commands.releaseServiceNames("spare"));
   for (const job of jobs) {
     for (const command of missingPrerequisites(scenario, job)) await scenario.insist(command);
@@ -91,11 +128,12 @@ async function keepAssisting(scenario: Scenario): Promise<never> {
 /** Does what only an operator may do: promote, and give up the volumes of nodes that will not return. */
 function assist(scenario: Scenario): void {
   const { view, parts } = scenario;
-  for (const { ID, JobID, TaskGroups, Status } of view.scan("deployments")) {
+  for (const deployment of view.scan("deployments")) {
+    const { TaskGroups, Status } = deployment;
     const isReady = ({ DesiredCanaries, HealthyAllocs, Promoted, AutoPromote }: (typeof TaskGroups)[string]): boolean =>
       DesiredCanaries > 0 && HealthyAllocs >= DesiredCanaries && !Promoted && !AutoPromote;
     if (Status === "running" && Object.values(TaskGroups).some(isReady))
-      inBackground(scenario.send(commands.promote(ID, JobID)));
+      inBackground(scenario.send(commands.promote(scenario, deployment)));
   }
   for (const { NodeID, ExternalNodeID, Step } of view.scan("csiClaims"))
     if (!parts.nodes.machineOf(NodeID) && Step === "attached")
@@ -111,13 +149,14 @@ async function waitUntilSettled(
   isRight: (application: Application) => boolean = () => true,
 ): Promise<void> {
   const { world, story, servers, jobs } = scenario.parts;
-  const firstProblem = (): Unsettled | undefined => {
+  const firstProblem = (): Problem | undefined => {
     for (const job of rule === undefined ? [] : jobs) {
       const text = imperfectionOf(scenario, job, isRight);
       if (text !== undefined) return { rule: rule ?? "", text, job: job.id };
     }
     if (!servers.leader || servers.operator.pending) return { rule: "liveness", text: "the servers do not recover" };
     for (const problem of unsettled({ ...scenario.parts, deregistered: scenario.deregistered })) return problem;
+    for (const problem of scenario.parts.promises.requests.differences()) return problem;
     return undefined;
   };
   for (const untilMs = world.nowMs + SETTLE_MS; ;) {
@@ -133,12 +172,12 @@ async function waitUntilSettled(
 }
 
 function imperfectionOf(
-  { view, parts: { nodes } }: Scenario,
+  { view, parts: { nodes, model } }: Scenario,
   { id, namespace, type, count }: SimulatedJob,
   isRight: (application: Application) => boolean,
 ): string | undefined {
   const key = jobKey(namespace, id);
-  if (type === "batch") {
+  if (type.endsWith("batch")) {
     const waiting = view.byIndex("jobs", "byParent", key).find(({ Status }) => Status === "pending");
     return waiting && `${waiting.ID} has not started`;
   }
@@ -147,7 +186,7 @@ function imperfectionOf(
   const eligible = [...view.scan("nodes")].filter(
     (node) => node.Status === "ready" && node.SchedulingEligibility === "eligible",
   );
-  const wanted = type === "system" ? eligible.length : count;
+  const wanted = type === "system" ? eligible.length : count * (model.rules.get(id)?.groups.length ?? 1);
   if (right.length !== wanted || copies.length !== wanted)
     return `${copies.length} copies of ${id} run, and ${right.length} of ${wanted} are as they should be`;
   if (view.byIndex("allocations", "byJob", key).filter(isLive).length !== wanted)

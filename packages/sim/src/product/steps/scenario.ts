@@ -1,5 +1,5 @@
 import type { JsonRequest } from "@steppe/api";
-import { errorMessage, inBackground, type Random } from "@steppe/shared";
+import { errorMessage, inBackground, type Random, SteppeError } from "@steppe/shared";
 import type { ReadView } from "@steppe/state";
 
 import { SimulatedProcess } from "../../process.js";
@@ -8,6 +8,8 @@ import type { SimulatedAuthority } from "../cluster/authority.js";
 import { SimulatedHttpClient } from "../cluster/http-client.js";
 import { httpAddressOf } from "../cluster/server-context.js";
 import type { Servers } from "../cluster/servers.js";
+import type { Intent, Model } from "../model/model.js";
+import type { Outcome } from "../model/possibilities.js";
 import type { Nodes } from "../nodes/nodes.js";
 import type { CommittedState } from "../promises/committed-state.js";
 import type { Promises } from "../promises/promises.js";
@@ -27,6 +29,12 @@ export interface ScenarioParts {
   readonly state: CommittedState;
   readonly promises: Promises;
   readonly authority: SimulatedAuthority;
+  readonly model: Model;
+  readonly hasFastCollector: boolean;
+  /** Whether the run begins with servers of an older release, which keep fewer promises. */
+  readonly hasOlderServers: boolean;
+  /** Whether jobs of every type preempt. */
+  readonly hasPreemption: boolean;
   /** The jobs that the seed has chosen, and those of them that this run has. */
   readonly chosenJobs: readonly SimulatedJob[];
   readonly jobs: readonly SimulatedJob[];
@@ -37,6 +45,8 @@ export interface Command extends Pick<JsonRequest, "path" | "body"> {
   readonly text: string;
   readonly method?: JsonRequest["method"];
   readonly job?: string | undefined;
+  /** What the model makes of it. */
+  readonly intent?: Intent | undefined;
 }
 
 /** One thing that can happen at any moment. It draws all its choices from `random`, which no other step uses. */
@@ -47,7 +57,12 @@ export class Scenario {
   readonly parts: ScenarioParts;
   /** What the operators have last submitted, by job. */
   readonly releases = new Map<string, Release>();
-  readonly snapshots: { readonly savedMs: number; readonly index: number; readonly chunks: Buffer[] }[] = [];
+  readonly snapshots: {
+    readonly savedMs: number;
+    readonly staleMs: number;
+    readonly index: number;
+    readonly chunks: Buffer[];
+  }[] = [];
   /** The allocations whose registration an operator has deleted. */
   readonly deregistered = new Set<string>();
   /** How many commands wait for their response. */
@@ -124,7 +139,27 @@ export class Scenario {
     }
   }
 
-  async request<T>({ method = "PUT", path, body }: Omit<Command, "text">): Promise<T> {
+  async request<T>(command: Omit<Command, "text">): Promise<T> {
+    const finish = command.intent && this.parts.model.begin(command.intent);
+    try {
+      const response = await this.#exchange<T>(command);
+      finish?.("acknowledged");
+      return response;
+    } catch (error) {
+      finish?.(this.#outcomeOf(error));
+      throw error;
+    }
+  }
+
+  /** As in Nomad, many refusals have the status 500, which a command that was interrupted has too. */
+  #outcomeOf(error: unknown): Outcome {
+    if (/connection refused|No cluster leader/.test(errorMessage(error))) return "refused";
+    if (!(error instanceof SteppeError) || error.code !== "unexpectedResponse") return "unknown";
+    const mayBeInterrupted = this.parts.state.hasRecentServerFault || /leader|timed out|may have/.test(error.message);
+    return error.status >= 499 && mayBeInterrupted ? "unknown" : "refused";
+  }
+
+  async #exchange<T>({ method = "PUT", path, body }: Omit<Command, "text">): Promise<T> {
     const { all } = this.parts.servers;
     const running = all.filter(({ driver }) => driver);
     const server = pick(this.#random, running.length > 0 ? running : all);

@@ -14,6 +14,11 @@ export const STEPS: Readonly<Record<string, Step>> = { ...JOB_STEPS, ...OPERATOR
 /** How much more often a step comes than one that is not listed. */
 const WEIGHTS: Readonly<Record<string, number>> = {
   deploy: 5,
+  deployTwice: 2,
+  deployAndHalt: 2,
+  stopAndStart: 2,
+  maintain: 2,
+  failAllocation: 2,
   scale: 3,
   updateInPlace: 2,
   promote: 2,
@@ -32,7 +37,7 @@ const WEIGHTS: Readonly<Record<string, number>> = {
   pauseServer: 2,
   interruptWrite: 5,
   loseSite: 0.5,
-  replaceDisk: 0.5,
+  loseLeaderInRestore: 0.5,
   blackout: 0.5,
 };
 
@@ -41,7 +46,30 @@ const STEPS_OF_JOBS: Readonly<Record<string, readonly string[]>> = {
   worker: ["dispatch", "purge", "collectGarbage"],
   licensed: ["applyLicence", "drainAndCancel"],
   db: ["deploy", "interruptWrite"],
+  cache: ["maintain"],
+  store: ["deployTwice", "maintain"],
+  shipper: ["deploy", "maintain"],
+  rush: ["deploy"],
 };
+
+/** The steps that act on any service or system job. */
+const NARROW_STEPS = [
+  "promote",
+  "revert",
+  "stopAllocation",
+  "stopAndStart",
+  "maintain",
+  "drain",
+  "collectGarbage",
+  "updateInPlace",
+  "failAllocation",
+  "failCheck",
+  "fillDisk",
+  "reboot",
+  "silenceNode",
+  "purgeNodeAtPlan",
+  "killServer",
+];
 
 /** Everything that a seed decides before the run begins. */
 export interface Script {
@@ -59,6 +87,21 @@ export interface Script {
   readonly hasIngress: boolean;
   /** Whether the job with a migration comes from a Compose file. Never with older servers. */
   readonly hasProject: boolean;
+  /** Whether tasks take six seconds to stop. */
+  readonly hasSlowStops: boolean;
+  /** Whether groups have prestart, sidecar and poststop tasks. */
+  readonly hasLifecycle: boolean;
+  /** Whether a node has room for only two or three copies. */
+  readonly hasSmallNodes: boolean;
+  /** Whether jobs have different priorities, and all types preempt. */
+  readonly hasPreemption: boolean;
+  /** Whether the servers collect garbage after seconds, instead of hours. */
+  readonly hasFastCollector: boolean;
+  /** Faults for the repaired cluster, whose effects no other step can hide. */
+  readonly hasLastFailure: boolean;
+  readonly hasLastOutage: boolean;
+  /** Whether it has one job and three kinds of steps. */
+  readonly isNarrow: boolean;
   /** How long the steps last. */
   readonly seconds: number;
   /** `number` names a step in a shrunk run, and seeds its choices. */
@@ -70,15 +113,17 @@ export function drawScript(seed: number, seconds = 30): Script {
   const random = seededRandom(seed);
   const shape = { servers: oneOf(random, 1, 3, 3), nodes: oneOf(random, 3, 3, 4) };
   const logVersion = chance(random, 0.12) ? oneOf(random, 3, 4, 5) : LOG_VERSION;
-  const kinds = ["web", "web", "web", "db", ...Object.keys(JOB_KINDS)];
+  const kinds = ["web", "web", "web", "db", "store", "shipper", ...Object.keys(JOB_KINDS)];
   const jobs = [...new Set(Array.from({ length: oneOf(random, 1, 2, 3) }, () => pick(random, kinds) ?? "web"))];
-  const faultShare = oneOf(random, 0, 0.2, 0.5);
+  const faultShare = oneOf(random, 0, 0.25, 0.25, 0.5);
   const isFault = (name: string): boolean => Object.hasOwn(FAULT_STEPS, name);
-  const enabled = Object.keys(STEPS).filter(
+  const broad = Object.keys(STEPS).filter(
     (name) =>
       chance(random, isFault(name) ? faultShare : 0.45) || jobs.some((job) => STEPS_OF_JOBS[job]?.includes(name)),
   );
-  const meanMs = oneOf(random, 500, 1000, 2000);
+  const narrow = drawNarrowRun(seed);
+  const enabled = narrow?.steps ?? broad;
+  const meanMs = Math.max(oneOf(random, 500, 1000, 2000), narrow ? 1000 : 0);
   const steps: Script["steps"][number][] = [];
   for (let atMs = exponential(random, meanMs); atMs < seconds * 1000; atMs += exponential(random, meanMs))
     steps.push({ number: steps.length + 1, atMs, name: pickWeighted(random, enabled) });
@@ -86,7 +131,52 @@ export function drawScript(seed: number, seconds = 30): Script {
   const hasClusterNetwork = chance(random, 0.4) && logVersion === LOG_VERSION;
   const hasIngress = chance(random, 0.3) && logVersion === LOG_VERSION;
   const hasProject = seededRandom(seed + 1).next() < 0.5 && logVersion === LOG_VERSION;
-  return { seed, ...shape, logVersion, jobs, seconds, steps, hasController, hasProject, hasClusterNetwork, hasIngress };
+  const features = { hasController, hasProject, hasClusterNetwork, hasIngress, ...drawFeatures(seed) };
+  return {
+    seed,
+    ...shape,
+    logVersion,
+    jobs: narrow?.jobs ?? jobs,
+    isNarrow: narrow !== undefined,
+    seconds,
+    steps,
+    ...features,
+  };
+}
+
+/** One job, one way to release it, and two other steps. Among many steps, a given sequence of three is too rare. */
+function drawNarrowRun(seed: number): { jobs: string[]; steps: string[] } | undefined {
+  const random = seededRandom(seed + 3_000_017);
+  if (!chance(random, 0.4)) return undefined;
+  const job = oneOf(random, "web", "web", "shop", "licensed", "store", "store", "shipper");
+  const release = oneOf(random, "deploy", "deployTwice", "deployAndHalt", "deployAndHalt");
+  const common = oneOf(random, "scale", "scale", "maintain", "maintain", "stopAndStart");
+  return { jobs: [job], steps: [release, common, pick(random, NARROW_STEPS) ?? common] };
+}
+
+function drawFeatures(
+  seed: number,
+): Pick<
+  Script,
+  | "hasSlowStops"
+  | "hasLifecycle"
+  | "hasSmallNodes"
+  | "hasPreemption"
+  | "hasFastCollector"
+  | "hasLastFailure"
+  | "hasLastOutage"
+> {
+  const random = seededRandom(seed + 2);
+  const hasSmallNodes = chance(random, 0.3);
+  return {
+    hasSmallNodes,
+    hasPreemption: chance(random, 0.6) && hasSmallNodes,
+    hasSlowStops: chance(random, 0.25),
+    hasLifecycle: chance(random, 0.2),
+    hasFastCollector: chance(random, 0.35),
+    hasLastFailure: chance(random, 0.15),
+    hasLastOutage: chance(random, 0.3),
+  };
 }
 
 function pickWeighted(random: Random, names: readonly string[]): string {

@@ -1,0 +1,109 @@
+/** The fields of a job file that the model reads. A submitted job and a stored one both fit. */
+export interface JobFile {
+  readonly ID: string;
+  readonly Type: string;
+  readonly Priority?: number;
+  readonly Constraints?: readonly { readonly LTarget: string }[] | null | undefined;
+  readonly DependsOn?: readonly { readonly Job: string }[] | null | undefined;
+  readonly Periodic?: object | null | undefined;
+  readonly ParameterizedJob?: object | null | undefined;
+  readonly TaskGroups: readonly GroupFile[];
+}
+
+interface GroupFile {
+  readonly Name: string;
+  readonly Count: number;
+  readonly Update?:
+    { readonly Canary?: number; readonly AutoPromote?: boolean; readonly AutoRevert?: boolean } | null | undefined;
+  readonly Migrate?: { readonly StartFirst?: boolean | undefined } | null | undefined;
+  readonly EphemeralDisk?: { readonly Sticky?: boolean; readonly Migrate?: boolean };
+  readonly Networks?: readonly { readonly ReservedPorts?: readonly object[] | null | undefined }[] | null | undefined;
+  readonly Volumes?: Readonly<Record<string, { readonly Type: string }>> | null | undefined;
+  readonly Tasks: readonly TaskFile[];
+}
+
+interface TaskFile {
+  readonly Env?: Readonly<Record<string, string>> | null | undefined;
+  readonly Resources: { readonly MemoryMB: number };
+  readonly Services?: readonly { readonly Tags?: readonly string[] | null | undefined }[] | null | undefined;
+  readonly Templates?: readonly object[] | null | undefined;
+}
+
+/** What differs between two versions of a simulated group. */
+export interface Version {
+  /** Another release replaces the tasks. Another tag or count does not. */
+  readonly release: string;
+  readonly tag: string;
+  readonly isBroken: boolean;
+  readonly count: number;
+}
+
+/** What all versions of a simulated job, and all of its groups, have in common. */
+export interface JobRules {
+  readonly id: string;
+  readonly type: string;
+  readonly groups: readonly string[];
+  readonly launches: "periodic" | "dispatch" | undefined;
+  readonly priority: number;
+  /** Enough for the tasks of any one group. */
+  readonly memoryMB: number;
+  /** A number of copies, or for a system job a percentage of the nodes. */
+  readonly canary: number;
+  readonly autoPromote: boolean;
+  readonly autoRevert: boolean;
+  readonly startFirst: boolean;
+  readonly disk: "sticky" | "migrate" | undefined;
+  /** A simulated job's host volume is sticky. */
+  readonly volume: string | undefined;
+  readonly hasStaticPort: boolean;
+  readonly needsLicence: boolean;
+  readonly hasTemplate: boolean;
+  readonly dependency: string | undefined;
+}
+
+export function versionOf({ TaskGroups }: JobFile, groupName: string): Version {
+  const group = TaskGroups.find(({ Name }) => Name === groupName);
+  const task = group?.Tasks[0];
+  return {
+    release: task?.Env?.["RELEASE"] ?? "",
+    tag: task?.Services?.[0]?.Tags?.[0] ?? "",
+    isBroken: ["crash", "unhealthy"].includes(task?.Env?.["BUG"] ?? ""),
+    count: group?.Count ?? 0,
+  };
+}
+
+export const isSameVersion = (a: Version | undefined, b: Version | undefined): boolean =>
+  JSON.stringify(a) === JSON.stringify(b);
+
+export function rulesOf(job: JobFile): JobRules {
+  const [group] = job.TaskGroups;
+  const memoryOf = ({ Tasks }: GroupFile): number => Tasks.reduce((sum, task) => sum + task.Resources.MemoryMB, 0);
+  const { Sticky, Migrate } = group?.EphemeralDisk ?? {};
+  return {
+    id: job.ID,
+    type: job.Type,
+    groups: job.TaskGroups.map(({ Name }) => Name),
+    launches: job.Periodic ? "periodic" : job.ParameterizedJob ? "dispatch" : undefined,
+    priority: job.Priority ?? 50,
+    memoryMB: Math.max(...job.TaskGroups.map(memoryOf)),
+    ...rolloutRulesOf(group),
+    disk: Migrate ? "migrate" : Sticky ? "sticky" : undefined,
+    ...needsOf(group),
+    needsLicence: Boolean(job.Constraints?.length),
+    dependency: job.DependsOn?.[0]?.Job,
+  };
+}
+
+function rolloutRulesOf(
+  group: GroupFile | undefined,
+): Pick<JobRules, "canary" | "autoPromote" | "autoRevert" | "startFirst"> {
+  const { Canary = 0, AutoPromote = false, AutoRevert = false } = group?.Update ?? {};
+  const startFirst = group?.Migrate?.StartFirst === true;
+  return { canary: Canary, autoPromote: AutoPromote, autoRevert: AutoRevert, startFirst };
+}
+
+const needsOf = (group: GroupFile | undefined): Pick<JobRules, "volume" | "hasStaticPort" | "hasTemplate"> => ({
+  volume: group?.Volumes?.["data"]?.Type,
+  hasStaticPort: Boolean(group?.Networks?.[0]?.ReservedPorts?.length),
+  hasTemplate: Boolean(group?.Tasks[0]?.Templates?.length),
+});

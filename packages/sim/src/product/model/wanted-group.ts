@@ -1,0 +1,151 @@
+// What each command and each verdict of a deployment means for a group, by docs/running-jobs/deployments.md.
+import { isSameVersion, type JobRules, type Version } from "./job-file.js";
+import type { Transition } from "./possibilities.js";
+
+/** What a team wants of one group of its job. Undefined in its place means that the job does not exist. */
+export interface WantedGroup {
+  readonly version: Version;
+  readonly isStopped: boolean;
+  /** `open` until the version's deployment has ended, and for ever if the version needs none. */
+  readonly rollout: "open" | "paused" | "failed" | "successful";
+  /** The version to which `auto_revert` returns. */
+  readonly stable: Version | undefined;
+  /** The last version that had all its copies, with the lowest count since. */
+  readonly established: Version | undefined;
+  /** Whether a promotion is missing, so that only canaries may run another release than the established one. */
+  readonly awaitsPromotion: boolean;
+  /** Whether a deployment has failed since the last successful one. Its failed copies are not rescheduled. */
+  readonly hasFailed: boolean;
+}
+
+export type GroupTransition = Transition<WantedGroup | undefined>;
+
+const NO_COPIES = { established: undefined, awaitsPromotion: false, hasFailed: false } as const;
+
+/** A command that the servers refuse for a job that does not exist. */
+const ofExisting =
+  (transition: (group: WantedGroup) => readonly WantedGroup[]): GroupTransition =>
+  (group) =>
+    group ? transition(group) : [group];
+
+/** `job run` and `job revert`. `keepsApproved` is false for servers that may skip the canaries. */
+export const submit =
+  (rules: JobRules, version: Version, keepsApproved: boolean): GroupTransition =>
+  (group) => {
+    if (!group || group.isStopped)
+      return [{ version, isStopped: false, rollout: "open", stable: group?.stable, ...NO_COPIES }];
+    const next = withVersion(rules, group, version, keepsApproved);
+    if (!isSameVersion(group.version, version)) return [next];
+    // A change of another group begins a deployment too.
+    return rules.groups.length > 1 ? [group, next] : [group];
+  };
+
+function withVersion(rules: JobRules, group: WantedGroup, version: Version, keepsApproved: boolean): WantedGroup {
+  const established = group.established && {
+    ...group.established,
+    count: Math.min(group.established.count, version.count),
+  };
+  const awaitsPromotion =
+    rules.canary > 0 &&
+    !rules.autoPromote &&
+    (group.awaitsPromotion || (keepsApproved && group.rollout === "successful")) &&
+    (established?.count ?? 0) > 0 &&
+    version.release !== established?.release;
+  return { ...group, version, rollout: "open", established, awaitsPromotion };
+}
+
+export interface History {
+  /** Every version that the group may have had. */
+  readonly versions: readonly Version[];
+  /** The releases of which a copy certainly serves as the command is sent. */
+  readonly serving: readonly string[];
+}
+
+/**
+ * What `job stop` and `job scale` build on. Neither rolls out a release that nobody has approved, so they may return to
+ * an earlier version.
+ */
+function runningVersions(group: WantedGroup, { versions, serving }: History): Version[] {
+  const { version, established, awaitsPromotion, isStopped, rollout } = group;
+  if (isStopped || rollout === "successful") return [version];
+  const old = established?.release;
+  const all = [version, ...versions];
+  if (awaitsPromotion) return all.filter(({ release }) => release === old);
+  const isRejected = rollout === "failed" && old !== undefined && old !== version.release && serving.includes(old);
+  return all.filter(({ release }) => !isRejected || release !== version.release);
+}
+
+/** `count` is undefined if the command names another group. */
+export const scale = (rules: JobRules, count: number | undefined, history: History): GroupTransition =>
+  ofExisting((group) =>
+    runningVersions(group, history).flatMap((running) => {
+      const version = { ...running, count: count ?? running.count };
+      if (group.isStopped) return [{ ...group, version }];
+      const next = withVersion(rules, group, version, false);
+      return isSameVersion(version, group.version) ? [group, next] : [next];
+    }),
+  );
+
+export const stop = (history: History): GroupTransition =>
+  ofExisting((group) =>
+    runningVersions(group, history).map((version) => ({
+      ...group,
+      version,
+      isStopped: true,
+      rollout: "open",
+      ...NO_COPIES,
+    })),
+  );
+
+export const purge: GroupTransition = () => [undefined];
+
+/** `job start` submits the version that it has `read`, which is another one only if a command came in between. */
+export const start =
+  (rules: JobRules, read: Version, isReadExpected: boolean): GroupTransition =>
+  (group) =>
+    submit(rules, group?.isStopped && !isReadExpected ? group.version : read, false)(group);
+
+/** A command for the deployment of one version. */
+const ofDeployment = (version: Version, change: (group: WantedGroup) => WantedGroup): GroupTransition =>
+  ofExisting((group) => {
+    const isActive = !group.isStopped && ["open", "paused"].includes(group.rollout);
+    return [isActive && isSameVersion(group.version, version) ? change(group) : group];
+  });
+
+export const promote = (version: Version): GroupTransition =>
+  ofDeployment(version, (group) => ({ ...group, awaitsPromotion: false }));
+
+export const pause = (version: Version, isPaused: boolean): GroupTransition =>
+  ofDeployment(version, (group) => ({ ...group, rollout: isPaused ? "paused" : "open" }));
+
+/** A restore does not bring back the copies that have stopped since the snapshot. */
+export const afterRestore: GroupTransition = ofExisting((group) => [
+  group.rollout === "successful" ? group : { ...group, established: undefined, awaitsPromotion: false },
+]);
+
+export const succeed = (group: WantedGroup): WantedGroup => ({
+  ...group,
+  ...NO_COPIES,
+  rollout: "successful",
+  stable: group.version,
+  established: group.version,
+});
+
+/** The model does not number versions, so any that was `marked` as stable by hand may be the last stable one. */
+export function fail(rules: JobRules, group: WantedGroup, marked: readonly Version[]): WantedGroup[] {
+  const failed: WantedGroup = { ...group, rollout: "failed", hasFailed: true };
+  return [group.stable, ...marked].flatMap((stable) => {
+    if (!rules.autoRevert || !stable) return [failed];
+    const reverted = withVersion(rules, failed, stable, false);
+    if (!isSameVersion(stable, group.version)) return [reverted];
+    return rules.groups.length > 1 ? [failed, reverted] : [failed];
+  });
+}
+
+export function describeWanted(group: WantedGroup | undefined): string {
+  if (!group || group.isStopped) return group ? "stopped" : "deleted";
+  return `${describeVersion(group.version)}, ${group.rollout}${group.awaitsPromotion ? ", not promoted" : ""}`;
+}
+
+export const describeVersion = ({ release, tag, count }: Version): string =>
+  `release ${release}${tag && `, tag ${tag}`}, count ${count}`;

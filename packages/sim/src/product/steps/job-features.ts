@@ -1,0 +1,66 @@
+// Settings that a seed can add to any service or system job.
+import type { Release, SimulatedJob } from "./jobs.js";
+
+const SLOW_STOP_MS = 6000;
+
+interface Task {
+  readonly Env: object;
+}
+
+interface Group {
+  readonly Tasks: readonly Task[];
+  readonly Update: object;
+  readonly Migrate?: object;
+}
+
+function withGroups(job: SimulatedJob, summary: string, change: (group: Group) => object): SimulatedJob {
+  if (job.type.endsWith("batch")) return job;
+  const specification = (release: Release): object => {
+    const own = job.specification(release) as { TaskGroups: Group[] };
+    return { ...own, TaskGroups: own.TaskGroups.map((group) => ({ ...group, ...change(group) })) };
+  };
+  return { ...job, summary: `${job.summary}, ${summary}`, specification };
+}
+
+/** The deadlines leave time for that, as the manual advises. */
+export const withSlowStop = (job: SimulatedJob): SimulatedJob =>
+  withGroups(job, `${SLOW_STOP_MS / 1000} s to stop`, ({ Tasks, Update, Migrate }) => ({
+    Tasks: Tasks.map((task) => ({ ...task, KillTimeout: 10e9, Env: { ...task.Env, STOP_MS: String(SLOW_STOP_MS) } })),
+    Update: { ...Update, HealthyDeadline: 16e9, ProgressDeadline: 22e9 },
+    Migrate: Migrate && { ...Migrate, HealthyDeadline: 16e9 },
+  }));
+
+const lifecycleTask = (Name: string, Hook: string, runMs: number): object => ({
+  Name,
+  Driver: "raw_exec",
+  Config: { command: Name },
+  Lifecycle: { Hook, Sidecar: runMs === 0 },
+  Env: { RUN_MS: String(runMs), STOP_MS: "10" },
+  LogConfig: { Disabled: true },
+  Resources: { CPU: 10, MemoryMB: 10 },
+});
+
+export const withLifecycle = (job: SimulatedJob): SimulatedJob =>
+  // The quota of a namespace has room for the main tasks only.
+  job.namespace !== "default"
+    ? job
+    : withGroups(job, "prestart, sidecar and poststop tasks", ({ Tasks }) => ({
+        Tasks: [
+          ...Tasks.map((main) => ({ ...main, Env: { ...main.Env, HAS_LIFECYCLE: "1" } })),
+          lifecycleTask("init", "prestart", 300),
+          lifecycleTask("proxy", "prestart", 0),
+          lifecycleTask("cleanup", "poststop", 300),
+        ],
+      }));
+
+export const withPriority = (job: SimulatedJob, Priority: number): SimulatedJob => ({
+  ...job,
+  summary: job.type.endsWith("batch") ? job.summary : `${job.summary}, priority = ${Priority}`,
+  specification: (release) => ({ ...(!job.type.endsWith("batch") && { Priority }), ...job.specification(release) }),
+});
+
+/** Shorter than the outage at the end of a run. */
+export const withShortLostAfter = (job: SimulatedJob): SimulatedJob =>
+  withGroups({ ...job, summary: job.summary.replace(", lost_after = 15s", "") }, "lost_after = 4s", () => ({
+    Disconnect: { LostAfter: 4e9 },
+  }));
