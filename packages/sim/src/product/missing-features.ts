@@ -5,7 +5,6 @@ const LOOPS: Readonly<Record<string, readonly string[]>> = {
   "pending-evaluations": [],
   "blocked-evaluations": [],
   heartbeats: [],
-  "stranded-allocations": ["purgeNodeAtPlan"],
   "disconnected-nodes": ["lost_after = 4s"],
   "lost-services": ["lost_after = 4s"],
   "cluster-network": ["hasClusterNetwork"],

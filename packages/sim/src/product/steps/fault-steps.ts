@@ -195,13 +195,13 @@ export const FAULT_STEPS: Readonly<Record<string, Step>> = {
     );
     return restoreSnapshot(scenario, random, false);
   },
-  /** The purge is proposed while a plan is, so its evaluations miss what that plan places on the node. */
+  /** The purge is proposed while a plan is, so its evaluations miss what that plan places on an empty node. */
   purgeNodeAtPlan: (scenario) => {
     const { servers, nodes, story } = scenario.parts;
     const purgeTarget = (_leader: SimulatedServer, plan: unknown): void => {
       const text = JSON.stringify(plan);
-      const targets = nodes.machines.filter(({ settings }) => text.includes(settings.id));
-      const [machine] = targets.sort((a, b) => a.running.length - b.running.length);
+      const isEmpty = (id: string): boolean => scenario.view.byIndex("allocations", "byNode", id).length === 0;
+      const machine = nodes.machines.find(({ settings }) => text.includes(settings.id) && isEmpty(settings.id));
       if (scenario.haveFaultsEnded) return;
       if (!machine) return void servers.atNextProposal.set("planApply", purgeTarget);
       const path = `/v1/node/${machine.settings.id}/purge`;
