@@ -224,12 +224,13 @@ describe("allocations", () => {
     const log = (id: string) => readFile(path.join(dataDir, "alloc", id, "alloc/logs/t.stdout.0"), "utf8");
     await until(async () => (await log(first.ID)) !== "", "the trap");
     const read = () => [shellTask('cat "$NOMAD_ALLOC_DIR/data/log"')];
-    const second = allocation(read(), { group, PreviousAllocation: first.ID });
+    const cleanup = { ...shellTask("true"), Name: "cleanup", Lifecycle: { Hook: "poststop", Sidecar: false } };
+    const second = allocation([...read(), cleanup], { group, PreviousAllocation: first.ID });
     server.assign({ ...first, DesiredStatus: "stop" }, second);
     await until(() => client.allocation(second.ID), "the second allocation");
     const third = { ...allocation(read(), { group, PreviousAllocation: second.ID }), EarlierAllocations: [first.ID] };
     server.assign({ ...second, DesiredStatus: "stop" }, third);
-    await server.status(second.ID, "complete");
+    expect((await server.status(second.ID, "complete")).TaskStates?.["cleanup"]?.StartedAt).toBeNull();
     await writeFile(exit, "");
     await server.status(third.ID, "complete");
     expect(await log(third.ID)).toBe("bye\n");

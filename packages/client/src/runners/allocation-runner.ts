@@ -379,6 +379,9 @@ export class AllocationRunner implements AllocationContext {
       this.#hooks.ensureInOrder().then((failure) => {
         const event = failure && !this.signal.aborted && events.setupFailure(errorMessage(failure.error));
         if (event) for (const task of this.#tasks.all) task.kill(event, { Failed: true });
+        // Poststop tasks would run without the disk and the volumes, beside a predecessor that is still stopping.
+        const wasInterrupted = this.signal.aborted && !this.#detached && !all.some((task) => task.hasRun);
+        if (wasInterrupted) for (const task of all) task.kill();
         this.#tasks.allowStarts();
       }),
     );

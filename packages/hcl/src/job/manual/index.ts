@@ -248,7 +248,10 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     parentBlocks: "`task`",
     about: "For a task that runs before, beside or after the main tasks.",
     fields: {
-      hook: ["", "`prestart`: before the main tasks. `poststart`: once they run. `poststop`: after they stop."],
+      hook: [
+        "",
+        "`prestart`: before the main tasks. `poststart`: once they run. `poststop`: after they stop, unless the allocation is stopped while it is still being set up.",
+      ],
       sidecar: ["`false`", "Keep it running until the main tasks stop."],
     },
   },
