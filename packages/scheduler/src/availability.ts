@@ -89,7 +89,7 @@ export function stopsFirst(job: Job, group: TaskGroup | undefined): (alloc: Allo
 interface Ended {
   /** How many failed copies of a service will not be replaced. */
   readonly abandoned?: number;
-  /** How many nodes lack their copy of a system job, because it has failed. */
+  /** How many nodes lack their copy of a system job, because it has failed or the node was away. */
   readonly lacking?: number;
 }
 

@@ -149,8 +149,9 @@ function* examineGroup(
   const step = nextStep(rollout, canary, { total, deployed, outdated: outdated.length, missing: missing.length });
   const keepsOldVersion = canary || !rollout.mayPlace;
   const copies = [...existing.current, ...existing.inPlace, ...outdated.map(({ previous }) => previous)];
-  const failedOn = new Set(lists.failed.map(({ NodeID }) => NodeID));
-  const lacking = missing.filter(({ ID }) => failedOn.has(ID)).length;
+  // A node that has returned is unavailable until its copy serves again.
+  const endedOn = new Set([...lists.failed, ...lists.displaced].map(({ NodeID }) => NodeID));
+  const lacking = missing.filter(({ ID }) => endedOn.has(ID)).length;
   const due = dueForReplacement(unapprovedFirst(outdated, oldVersion), ({ previous }) => previous, {
     budget: () => new DisruptionBudget(job, group.Name, copies, { lacking }),
     most: rollout.replacements === Infinity ? Infinity : step.replaced,

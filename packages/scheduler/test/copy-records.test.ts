@@ -219,6 +219,27 @@ describe("a version that awaits its promotion", () => {
     }
   });
 
+  test("of a system job takes no further copy down while a node that has returned lacks its own", () => {
+    const cluster = new Cluster({ type: "system", group: { Update: { MaxParallel: 1, Canary: 30 } } }, 4);
+    cluster.release("b");
+    const away = [cluster.live().find(({ Job }) => Job.Version === 0).NodeID];
+    cluster.setNodes("down", away);
+    cluster.becomeHealthy();
+    cluster.setNodes("ready", away);
+    expect(cluster.releases()).toBe("aaab");
+    cluster.becomeHealthy();
+    expect(cluster.releases()).toBe("aabb");
+  });
+
+  test("of a system job reaches no further node through a change that needs no new allocation", () => {
+    const cluster = new Cluster(system, 3);
+    cluster.release("b");
+    cluster.becomeHealthy();
+    cluster.release("b", { ...system, task: { KillSignal: "SIGHUP" } });
+    cluster.becomeHealthy();
+    expect([cluster.releases(), cluster.deployment().Status]).toEqual(["aab", "running"]);
+  });
+
   test("finds the approved version after more releases than the history keeps", () => {
     const cluster = new Cluster(system, 3);
     cluster.apply("jobStability", { namespace: "default", jobID: "web", version: 0, stable: false });

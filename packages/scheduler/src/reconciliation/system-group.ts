@@ -15,6 +15,7 @@ import {
 import type { EvaluationRun } from "../evaluation-run.js";
 import { inPoolAndDatacenters, poolsClosedTo } from "../nodes/node-set.js";
 import { applyDisconnects } from "./allocation-changes.js";
+import { isCanary } from "./canaries.js";
 import { type ClassifiedAllocations, isOfVersion, needsStop } from "./classification.js";
 import { FollowUps } from "./follow-ups.js";
 import { systemEvictionPolicy } from "./reschedule.js";
@@ -64,7 +65,7 @@ export function sortSystemAllocations(run: EvaluationRun, input: SystemGroup): S
     run.placements.add(group.Name, node.ID);
     if (isOfVersion(alloc, job)) sorted.current.push(alloc);
     else if (!inScope || run.feasibility(job, group).infeasible(node) !== null) sorted.unmatched.push(alloc);
-    else if (updatesInPlace(alloc, job)) sorted.inPlace.push(alloc);
+    else if (updatesInPlace(alloc, job, group)) sorted.inPlace.push(alloc);
     else if (nodeReady(node)) sorted.outdated.push({ node, previous: alloc });
     else if (node.Status === NodeStatus.ready && !node.DrainStrategy && !isSilentNode(node))
       sorted.stranded.push(alloc);
@@ -94,8 +95,11 @@ function awaitEvictionDelays(run: EvaluationRun, { job, lists }: SystemGroup, ta
   followUps.create();
 }
 
-const updatesInPlace = (alloc: Allocation, job: Job): boolean =>
-  alloc.Job.CreateIndex === job.CreateIndex && !needsReplacement(alloc.Job, job, alloc.TaskGroup);
+/** An unpromoted canary is replaced. In place it would lose its mark, and further nodes would get canaries. */
+const updatesInPlace = (alloc: Allocation, job: Job, { Update }: TaskGroup): boolean =>
+  alloc.Job.CreateIndex === job.CreateIndex &&
+  !needsReplacement(alloc.Job, job, alloc.TaskGroup) &&
+  !(Update?.Canary && isCanary(alloc));
 
 /** A version of a sysbatch job runs once on a node, whether it succeeds or fails. */
 function finished({ job, lists }: SystemGroup): Allocation[] {
