@@ -65,3 +65,6 @@ export function describeNode(
   });
   return { ...row, ComputedClass: computedClass(row) };
 }
+
+/** The name of the host volume that operators create on the nodes. */
+export const HOST_VOLUME = "scratch";

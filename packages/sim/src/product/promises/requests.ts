@@ -13,7 +13,7 @@ import { PREEMPTION_MARGIN } from "../model/room.js";
 import { type Application, MAIN_TASK } from "../nodes/application.js";
 import type { Machine } from "../nodes/machine.js";
 import type { Nodes } from "../nodes/nodes.js";
-import { HOST_VOLUME } from "../steps/jobs.js";
+import { HOST_VOLUME } from "../nodes/node-row.js";
 import { type CommittedState, describe } from "./committed-state.js";
 
 /** How much older than a new allocation the state can be on which a sound leader has placed it. */

@@ -2,13 +2,13 @@ import type { Random } from "@steppe/shared";
 import { INGRESS_JOB } from "@steppe/structs";
 
 import { CONFIG_FILE, MAIN_TASK } from "../nodes/application.js";
+import { HOST_VOLUME } from "../nodes/node-row.js";
 import { chance, oneOf } from "./choices.js";
 
 const SECOND = 1e9;
 export const MEMORY_MB = 100;
 export const QUOTA_NAMESPACE = "finance";
 export const DISK = "data";
-export const HOST_VOLUME = "scratch";
 
 /** What differs between two versions of a job. */
 export interface Release {

@@ -2,7 +2,8 @@ import { must } from "@steppe/shared";
 
 import { chance } from "./choices.js";
 import * as commands from "./commands.js";
-import { DISK, HOST_VOLUME, QUOTA_NAMESPACE, type SimulatedJob } from "./jobs.js";
+import { HOST_VOLUME } from "../nodes/node-row.js";
+import { DISK, QUOTA_NAMESPACE, type SimulatedJob } from "./jobs.js";
 import type { Command, Scenario } from "./scenario.js";
 
 /** The commands that create what is missing of a job's namespace and volumes. */
