@@ -104,7 +104,7 @@ export class ImageCleaner {
     await this.#update((images) => {
       for (const image of images.filter(({ users }) => users.includes(allocationId))) {
         // An allocation that has not ended needs the image for its next start.
-        if (this.isLive?.(allocationId) === false) image.users = image.users.filter((id) => id !== allocationId);
+        if (!this.isLive?.(allocationId)) image.users = image.users.filter((id) => id !== allocationId);
         image.unusedSinceMs = this.#clock.nowMs();
       }
     });

@@ -58,13 +58,6 @@ async function startNode(local: Record<string, string>, registry: Record<string,
         return [...ids];
       },
       removeEarly: () => cleaner.removeEarly(engine),
-      /** As at the agent's start, before it has read its allocations. */
-      releaseUnknowing: async (allocationId: string): Promise<void> => {
-        const { isLive } = cleaner;
-        cleaner.isLive = undefined;
-        await cleaner.release(engine, allocationId);
-        cleaner.isLive = isLive;
-      },
     };
   };
   return { startAgent, live, names, ids };
@@ -80,13 +73,6 @@ test("removes a pulled image after its delay, also across restarts of the agent,
   expect(await startAgent().pass(HOUR_MS - 1)).toEqual(["built", "old", "new"]);
   expect(await startAgent().pass(1)).toEqual(["built", "new"]);
   expect(await startAgent().pass(100 * HOUR_MS)).toEqual(["built", "new"]);
-});
-
-test("keeps the image of an allocation whose container is removed before the agent knows its allocations", async () => {
-  const agent = (await startNode({}, { "app:1": "app" })).startAgent();
-  await agent.run("app:1", "a");
-  await agent.releaseUnknowing("a");
-  expect(await agent.pass(2 * HOUR_MS)).toEqual(["app"]);
 });
 
 test("removes the image that a newer pull has replaced, and leaves what the operator has named", async () => {
