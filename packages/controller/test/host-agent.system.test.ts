@@ -194,6 +194,8 @@ describe("an agent with processes", () => {
     await until(async () => (await groupsIn(directory)).length === 0, "the process to end");
     const launch = { launchId: "l-1", engineId: "e", containerConfig: { command: "sleep", args: ["1000"] } };
     await runner.launch(launch as never, {});
+    // The kernel shows no environment for a process that is still in `execve`.
+    await until(async () => (await groupsIn(directory)).length === 1, "the process's environment");
     await expect(new ProcessRunner(directory).check()).rejects.toThrow(`process ${process.pid}`);
     expect(await runner.list()).toMatchObject([{ launchID: "l-1" }]);
     await runner.close();
