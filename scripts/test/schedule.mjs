@@ -51,6 +51,7 @@ export async function runGroups(groups, { atOnce, run, mayRepeat, signal }) {
     const isFinal = !mayRepeat(file) || Object.values(results[file].tests).some((test) => test.isFinal);
     if (isFinal || failed.length > MOST_REPEATS) continue;
     const { [file]: second } = await run([file], true);
+    if (signal.aborted) break;
     // A test that is skipped now, because the first attempt has broken its prerequisite, has not passed.
     const passesNow = ([name, { status }]) => status !== "failed" || second.tests[name]?.status !== "skipped";
     if (!hasFailed(second) && Object.entries(results[file].tests).every(passesNow))
