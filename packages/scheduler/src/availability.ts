@@ -2,20 +2,18 @@ import type { ReadView } from "@steppe/state";
 import {
   type Allocation,
   AllocClientStatus,
-  dependenciesOf,
   findGroup,
+  isCanary,
   isUnresponsiveNode,
   type Job,
   JobType,
   keepsFiles,
-  nameIndex,
   PresentHealth,
   RollingRestartStatus,
   type TaskGroup,
   terminalStatus,
 } from "@steppe/structs";
 
-import { isCanary } from "./reconciliation/canaries.js";
 import { splitByCount } from "./reconciliation/names.js";
 
 /** `unknown` may or may not serve. It counts as unavailable, but is not free to be disrupted as `down` is. */
@@ -86,7 +84,10 @@ export function stopsFirst(job: Job, group: TaskGroup | undefined): (alloc: Allo
   return (alloc) => !hasOwnVolumes && availability(alloc) === "down";
 }
 
-interface Ended {
+/** What decides how many copies a group should have, besides its allocations. */
+interface WantedCopies {
+  /** What the state has recorded for a service. Without a record, its copies have to tell. */
+  readonly approvedCount?: number | undefined;
   /** How many failed copies of a service will not be replaced. */
   readonly abandoned?: number;
   /** How many nodes lack their copy of a system job, because it has failed or the node was away. */
@@ -109,11 +110,8 @@ export class DisruptionBudget {
   readonly #canaries: Pool;
   readonly #stopsFirst: (alloc: Allocation) => boolean;
 
-  /**
-   * `allocs` may include other groups, and those that have ended. `ended` corrects the number of wanted copies by
-   * those that have failed.
-   */
-  constructor(job: Job, groupName: string, allocs: readonly Allocation[], ended: Ended = {}) {
+  /** `allocs` may include other groups, and those that have ended. */
+  constructor(job: Job, groupName: string, allocs: readonly Allocation[], wanted: WantedCopies) {
     this.#job = job;
     this.#stopsFirst = stopsFirst(job, findGroup(job, groupName));
     const live = allocs.filter((alloc) => alloc.TaskGroup === groupName && !terminalStatus(alloc));
@@ -121,16 +119,15 @@ export class DisruptionBudget {
     const copies = live.filter((alloc) => !this.#isApart(alloc));
     this.#canaries = this.#poolOf(canaries, new Set(canaries.map(({ Name }) => Name)).size);
     if (job.Type === JobType.service) {
-      // A higher count that is not rolled out yet, such as one behind canaries, has lost nothing.
-      const placed = Math.max(highestCount(copies), addedDuringWait(job, groupName, copies, allocs));
+      const placed = countInEffect(job, copies, wanted.approvedCount);
       this.#copies = this.#poolOf(
         copies,
-        Math.min(placed, findGroup(job, groupName)?.Count ?? placed) - (ended.abandoned ?? 0),
+        Math.min(placed, findGroup(job, groupName)?.Count ?? placed) - (wanted.abandoned ?? 0),
       );
     } else {
       // A system job goes on without the nodes that are away or being emptied.
       const present = copies.filter((alloc) => alloc.ClientStatus !== AllocClientStatus.unknown && !isMoving(alloc));
-      this.#copies = this.#poolOf(present, present.length + (ended.lacking ?? 0));
+      this.#copies = this.#poolOf(present, present.length + (wanted.lacking ?? 0));
     }
   }
 
@@ -178,16 +175,10 @@ const countOf = ({ Job, TaskGroup }: Allocation): number => findGroup(Job, TaskG
 const highestCount = (copies: readonly Allocation[]): number =>
   copies.reduce((most, alloc) => Math.max(most, countOf(alloc)), 0);
 
-/**
- * While a version waits for its dependencies, its count is reached with copies of an older version, which has a lower
- * one. Their names tell that count, also if some have ended since. 0 if there are no such copies.
- */
-function addedDuringWait(job: Job, group: string, copies: readonly Allocation[], all: readonly Allocation[]): number {
-  if (dependenciesOf(job, group).length === 0) return 0;
-  const versions = new Set(copies.map(({ Job }) => Job.JobModifyIndex));
-  return all
-    .filter((alloc) => alloc.TaskGroup === group && versions.has(alloc.Job.JobModifyIndex) && !isCanary(alloc))
-    .reduce((most, alloc) => (nameIndex(alloc) < countOf(alloc) ? most : Math.max(most, nameIndex(alloc) + 1)), 0);
+/** The count that a service has so far. A higher one that waits, such as behind canaries, has lost nothing. */
+function countInEffect(job: Job, copies: readonly Allocation[], approvedCount: number | undefined): number {
+  if (approvedCount === undefined) return Math.max(highestCount(copies), new Set(copies.map(({ Name }) => Name)).size);
+  return Math.max(approvedCount, highestCount(copies.filter((alloc) => alloc.Job.Version === job.Version)));
 }
 
 const isMoving = (alloc: Allocation): boolean => alloc.DesiredTransition?.Migrate === true;

@@ -2,12 +2,13 @@
 import { groupBy } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
-  AllocClientStatus,
   type Allocation,
   allocationAmounts,
+  AllocClientStatus,
   csiUses,
   DrainStatus,
   findGroup,
+  isCanary,
   isUnreachableNode,
   type Job,
   JobType,
@@ -19,7 +20,6 @@ import {
 
 import { GroupFeasibility } from "./nodes/feasibility.js";
 import { QuotaBudget, quotaOf } from "./nodes/quotas.js";
-import { isCanary } from "./reconciliation/canaries.js";
 import { isOfVersion } from "./reconciliation/classification.js";
 import { disconnectPolicy, survivesDisconnect } from "./reconciliation/disconnection.js";
 import { hasSlot } from "./reconciliation/displaced-copies.js";

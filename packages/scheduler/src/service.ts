@@ -1,5 +1,5 @@
 import { groupBy } from "@steppe/shared";
-import { approvedVersion, type ReadView } from "@steppe/state";
+import { approvedCount, approvedVersion, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   type Deployment,
@@ -101,6 +101,7 @@ function* reconcile(
   const changes = yield* reconcileGroup(job, group, lists, rollout, updateClassifier(run, job, group), {
     keptVersion,
     approved: approvedVersion(run.view, job, group.Name),
+    approvedCount: approvedCount(run.view, job, group.Name),
   });
   run.builder.countUpdates(group.Name, changes.updates);
   yield;

@@ -5,13 +5,13 @@ import {
   DeploymentStatus,
   type DesiredUpdates,
   findGroup,
+  isCanary,
   type Job,
   type Node,
   type TaskGroup,
 } from "@steppe/structs";
 import { DisruptionBudget, dueForReplacement } from "./availability.js";
 import { allocationName } from "./reconciliation/allocation-row.js";
-import { isCanary } from "./reconciliation/canaries.js";
 import {
   type ClassifiedAllocations,
   classifyAllocations,
@@ -149,9 +149,7 @@ function* examineGroup(
   const step = nextStep(rollout, canary, { total, deployed, outdated: outdated.length, missing: missing.length });
   const keepsOldVersion = canary || !rollout.mayPlace;
   const copies = [...existing.current, ...existing.inPlace, ...outdated.map(({ previous }) => previous)];
-  // A node that has returned is unavailable until its copy serves again.
-  const endedOn = new Set([...lists.failed, ...lists.displaced].map(({ NodeID }) => NodeID));
-  const lacking = missing.filter(({ ID }) => endedOn.has(ID)).length;
+  const lacking = outdated.length === 0 ? 0 : yield* countLacking(run, keptVersion ?? job, group, missing, lists);
   const due = dueForReplacement(unapprovedFirst(outdated, oldVersion), ({ previous }) => previous, {
     budget: () => new DisruptionBudget(job, group.Name, copies, { lacking }),
     most: rollout.replacements === Infinity ? Infinity : step.replaced,
@@ -199,6 +197,29 @@ function* nodesWithoutCopy(
   const { nodes } = yield* run.loadNodes(version);
   const feasibility = run.feasibility(version, findGroup(version, group.Name) ?? group);
   return nodes.filter((node) => !taken.has(node.ID) && feasibility.infeasible(node) === null);
+}
+
+/**
+ * How many of the nodes without a copy count as unavailable: those whose copy has failed, or now returns. A node that
+ * has no room for its displaced copy does not, or it would hold up the release on all others.
+ */
+function* countLacking(
+  run: EvaluationRun,
+  version: Job,
+  group: TaskGroup,
+  missing: readonly Node[],
+  { failed, displaced }: ClassifiedAllocations,
+): Generator<void, number> {
+  const failedOn = new Set(failed.map(({ NodeID }) => NodeID));
+  const displacedFrom = new Set(displaced.map(({ NodeID }) => NodeID));
+  const hasRoom = (node: Node): boolean =>
+    isChoice(run.placer(version, findGroup(version, group.Name) ?? group).chooseOn(node));
+  let lacking = 0;
+  for (const [i, node] of missing.filter(({ ID }) => failedOn.has(ID) || displacedFrom.has(ID)).entries()) {
+    if (failedOn.has(node.ID) || hasRoom(node)) lacking++;
+    if ((i + 1) % NODES_PER_SLICE === 0) yield;
+  }
+  return lacking;
 }
 
 /** The earlier version whose tasks the job's version replaces, if there is one. */

@@ -1,7 +1,8 @@
 // What outlasts a gap between two allocations of a copy: its predecessor, and its group's approved version.
 import { describe, expect, test } from "@jest/globals";
-import { jobKey } from "@steppe/state";
+import { approvedCount, jobKey } from "@steppe/state";
 import { type Allocation, type Deployment, type Job, predecessorsOf } from "@steppe/structs";
+import { DisruptionBudget } from "../src/availability.js";
 import { type JobOptions, makeJob, TestState } from "./fixtures.js";
 import { why } from "./why.js";
 
@@ -251,6 +252,44 @@ describe("a version that awaits its promotion", () => {
   });
 });
 
+test("a system job's release goes on when a node that has returned has no room for its copy", () => {
+  const cluster = new Cluster({ type: "system", group: { Update: { MaxParallel: 1 } } }, 3);
+  const [away] = cluster.nodeIDs;
+  cluster.setNodes("down", [away]);
+  const node = cluster.store.get("nodes", away);
+  const ReservedResources = { ...node.ReservedResources, Memory: node.NodeResources.Memory };
+  const full = { ...node, ReservedResources, Status: "ready" };
+  cluster.apply("nodeRegister", { node: full, nowMs: cluster.nowMs, evaluations: [] });
+  cluster.release("b");
+  expect(cluster.releases()).toBe("ab");
+  cluster.becomeHealthy();
+  expect(cluster.releases()).toBe("bb");
+});
+
+describe("the approved count", () => {
+  const canary = (count: number) => ({ count, group: { Update: { MaxParallel: 1, Canary: 1 } } });
+  const waiting = (count: number) => ({ ...canary(count), job: { DependsOn: [{ Job: "db", Condition: "healthy" }] } });
+
+  test.each([
+    ["stays while a higher one awaits a promotion", [canary(5), canary(6)], 3],
+    ["falls at once, and does not rise again without a promotion", [canary(2), canary(3)], 2],
+    ["rises when the old version fills the group during a wait", [waiting(5)], 5],
+    ["outlasts the version that has waited", [waiting(5), canary(7)], 5],
+  ])("%s", (_, releases, count) => {
+    const cluster = new Cluster(canary(3), 3);
+    for (const [i, options] of releases.entries()) cluster.release(`b${i}`, options);
+    expect(cluster.live().filter(({ Job }) => Job.Version === 0)).toHaveLength(count);
+    cluster.report(cluster.live()[0], "failed");
+    const job = cluster.store.get("jobs", jobKey("default", "web"));
+    const wanted = { approvedCount: approvedCount(cluster.store, job, "g") };
+    for (const alloc of cluster.live()) cluster.report(alloc, "running", true);
+    expect([wanted.approvedCount, new DisruptionBudget(job, "g", cluster.live(), wanted).unavailable]).toEqual([
+      count,
+      1,
+    ]);
+  });
+});
+
 describe("a version whose deployment has failed", () => {
   const rolling = { count: 3, group: { Update: { MaxParallel: 1 } } };
 
@@ -270,6 +309,24 @@ describe("a version whose deployment has failed", () => {
     cluster.becomeHealthy();
     expect(cluster.live().map(({ ID }) => ID)).toEqual([serving.ID]);
     expect([cluster.releases(), cluster.deployment().Status]).toEqual(["a", "successful"]);
+  });
+
+  test("does not lend its scaling limits to the approved version", () => {
+    const limited = (Max: number) => ({ ...rolling, group: { ...rolling.group, Scaling: { Min: 1, Max } } });
+    const cluster = new Cluster(limited(4), 3);
+    cluster.release("b", limited(9));
+    cluster.setDeployment("failed");
+    expect(() => cluster.scale(5)).toThrow("version 0 is scaled, which allows a count from 1 to 4");
+    expect(cluster.scale(4)).toMatchObject({ earlierVersion: 0 });
+  });
+
+  test("is not what a count runs when the old copies were preempted", () => {
+    const cluster = failedAtFirstCopy();
+    const old = cluster.live().filter(({ Job }) => Job.Version === 0);
+    const allocsUpdated = old.map(({ ID }) => ({ ID, DesiredStatus: "evict" }));
+    const plan = { evalID: "", snapshotIndex: 0, allocsPlaced: [], deployment: null, deploymentUpdates: [] };
+    cluster.apply("planApply", { plans: [{ ...plan, allocsUpdated, evaluations: [] }] });
+    expect(cluster.scale(4)).toMatchObject({ earlierVersion: 0 });
   });
 
   test("is not what a higher count adds", () => {

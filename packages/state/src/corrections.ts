@@ -36,10 +36,17 @@ const CORRECTIONS = {
   changeGoals: { since: 4, commands: ["planApply"] },
   /** If a quota limits ports, its usage counts the ports. */
   countPorts: { since: 6, commands: ["quotaUpsert"] },
-  /** The approved version of each group is recorded, and a stop or a new count does not copy a rejected one. */
+  /** Each group's approved version and count are recorded, and a stop or a new count copies no rejected version. */
   keepApproved: {
     since: APPROVED_VERSIONS_LOG_VERSION,
-    commands: ["jobRegister", "jobScale", "jobDeregister", "deploymentStatusUpdate", "deploymentAllocHealth"],
+    commands: [
+      "jobRegister",
+      "jobScale",
+      "jobDeregister",
+      "deploymentStatusUpdate",
+      "deploymentAllocHealth",
+      "planApply",
+    ],
   },
 } as const satisfies Record<string, CorrectionRow>;
 

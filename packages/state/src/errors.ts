@@ -13,6 +13,11 @@ export const errors = defineErrors({
   jobChanged: { message: 'job "{jobID}" was changed meanwhile, and is not rolled back: try again', status: 409 },
   parentStopped: { message: 'job "{jobID}" is stopped: register it again before it is launched', status: 400 },
   scalingBlocked: { message: "job scaling blocked due to active deployment", status: 400 },
+  earlierScalingLimits: {
+    message:
+      "the current version has not passed its deployment, so version {version} is scaled, which allows a count from {min} to {max}: choose such a count, or run a job file",
+    status: 400,
+  },
   jobVersionNotFound: {
     message: 'job "{jobID}" in namespace "{namespace}" at version {version} not found',
     status: 404,

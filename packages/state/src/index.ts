@@ -117,4 +117,4 @@ export { ACL_BOOTSTRAP_KEY } from "./commands/access/acl.js";
 export { httpsRowKey, type HttpsWrite } from "./commands/https.js";
 export { domainConflict, encryptsHttpsRows, HTTPS_TABLES, jobsWithDomain } from "./rules/https.js";
 export { orderKey } from "./schema/rows.js";
-export { approvedVersion } from "./rules/jobs/approved-versions.js";
+export { approvedCount, approvedVersion, deploymentOf } from "./rules/jobs/approved-versions.js";

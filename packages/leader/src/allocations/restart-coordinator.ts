@@ -1,5 +1,5 @@
 import { isAbandonedBy, ownReschedulePolicy, rescheduleDecision, withoutSilentCopies } from "@steppe/scheduler";
-import { type Change, jobKey, type ReadView } from "@steppe/state";
+import { approvedCount, type Change, jobKey, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   changesNodeStatus,
@@ -117,7 +117,12 @@ export class RestartCoordinator implements Reconciler {
     const present = withoutSilentCopies(state, allocs);
     return job.TaskGroups.flatMap((group) => {
       const isProven = this.#provenGroupsByJob.get(key)?.has(group.Name) === true;
-      return nextRestarts(job, group, present, { isProven, isBeingScheduled, isNodeReady: this.#isNodeReady }).granted;
+      return nextRestarts(job, group, present, {
+        isProven,
+        isBeingScheduled,
+        approvedCount: approvedCount(state, job, group.Name),
+        isNodeReady: this.#isNodeReady,
+      }).granted;
     });
   }
 

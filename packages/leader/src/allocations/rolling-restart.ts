@@ -46,6 +46,8 @@ interface Knowledge {
   readonly isProven: boolean;
   /** The scheduler has yet to decide on which nodes the present version replaces failed copies of earlier ones. */
   readonly isBeingScheduled?: boolean;
+  /** The last count that has taken effect in the group. */
+  readonly approvedCount?: number | undefined;
   /** Whether a node takes new allocations. */
   readonly isNodeReady: (nodeID: string) => boolean;
 }
@@ -75,12 +77,15 @@ export function nextRestarts(
   job: Job,
   group: TaskGroup,
   all: readonly Allocation[],
-  { isProven, ...knowledge }: Knowledge,
+  { isProven, approvedCount, ...knowledge }: Knowledge,
 ): RestartRound {
   const allocs = all.filter((one) => one.TaskGroup === group.Name && one.Job.CreateIndex === job.CreateIndex);
   const live = allocs.filter((alloc) => !terminalStatus(alloc));
   const asking = live.filter(hasOpenRequest).sort((a, b) => a.CreateIndex - b.CreateIndex);
-  const budget = new DisruptionBudget(job, group.Name, allocs, { lacking: nodesLackingCopy(job, allocs, knowledge) });
+  const budget = new DisruptionBudget(job, group.Name, allocs, {
+    approvedCount,
+    lacking: nodesLackingCopy(job, allocs, knowledge),
+  });
   const down = budget.unavailable;
   const busy = live.filter(isRestarting);
   const crashed = down > 0 ? allocs.findLast((one) => one.ClientStatus === "failed" && isRestarting(one)) : undefined;
@@ -102,11 +107,16 @@ function reasonOf(broken: Allocation | undefined, busy: Allocation | undefined, 
 }
 
 /** One sentence for each group in which allocations wait for their restart. */
-export const describeRollingRestarts = (job: Job, allocs: readonly Allocation[]): string[] =>
+export const describeRollingRestarts = (
+  job: Job,
+  allocs: readonly Allocation[],
+  approvedCountOf?: (groupName: string) => number | undefined,
+): string[] =>
   !allocs.some(hasOpenRequest)
     ? []
     : job.TaskGroups.flatMap((group) => {
         const { waiting: count, reason } = nextRestarts(job, group, allocs, {
+          approvedCount: approvedCountOf?.(group.Name),
           isProven: false,
           isNodeReady: () => true,
         });

@@ -7,7 +7,7 @@ import {
   succeeds,
   withoutSilentCopies,
 } from "@steppe/scheduler";
-import { type Change, jobKey } from "@steppe/state";
+import { approvedCount, type Change, jobKey } from "@steppe/state";
 import {
   type Allocation,
   type DesiredTransition,
@@ -221,7 +221,8 @@ export class Drainer implements Reconciler {
     let budget = budgets.get(key);
     if (!budget) {
       const allocs = withoutSilentCopies(state, state.byIndex("allocations", "byJob", keyOf(alloc)));
-      budget = new DisruptionBudget(state.get("jobs", keyOf(alloc)) ?? alloc.Job, alloc.TaskGroup, allocs);
+      const [job, group] = [state.get("jobs", keyOf(alloc)) ?? alloc.Job, alloc.TaskGroup];
+      budget = new DisruptionBudget(job, group, allocs, { approvedCount: approvedCount(state, job, group) });
       for (const one of allocs) if (this.#isOverdue(one)) budget.take(one, Infinity);
       budgets.set(key, budget);
     }

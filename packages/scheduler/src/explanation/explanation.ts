@@ -1,4 +1,4 @@
-import { jobKey, type ReadView } from "@steppe/state";
+import { approvedCount, jobKey, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   AllocClientStatus,
@@ -21,6 +21,7 @@ import {
   terminalStatus,
 } from "@steppe/structs";
 import { DisruptionBudget } from "../availability.js";
+import { DISK_WAIT_MS } from "../reconciliation/disk-wait.js";
 import { type SchedulerContext, SchedulerCache } from "../context.js";
 import { EvaluationRun } from "../evaluation-run.js";
 import { isFullyRunning } from "../pending-tasks.js";
@@ -310,7 +311,7 @@ function endedDependencyNotes(view: ReadView, groups: readonly GroupExplanation[
 function diskNotes({ awaitedDiskNodes }: EvaluationRun, namesNodes: boolean): string[] {
   return [...awaitedDiskNodes].map(([group, { Name }]) => {
     const node = namesNodes ? `node ${Name}` : "a node";
-    return `group ${group}: a copy waits for ${node} with its sticky disk, until that has been down for 30 seconds`;
+    return `group ${group}: a copy waits for ${node} with its sticky disk, until that has been down for ${DISK_WAIT_MS / 1000} seconds`;
   });
 }
 
@@ -319,7 +320,7 @@ function budgetNotes({ view, allocs, deploymentID }: EvaluationRun, job: Job): s
   const isDeploying = view.get("deployments", deploymentID)?.Status === DeploymentStatus.running;
   return job.TaskGroups.flatMap(({ Name, Update, Migrate }) => {
     const live = allocs.filter((alloc) => alloc.TaskGroup === Name && !terminalStatus(alloc));
-    const { unavailable } = new DisruptionBudget(job, Name, allocs);
+    const { unavailable } = new DisruptionBudget(job, Name, allocs, { approvedCount: approvedCount(view, job, Name) });
     const copies = `${unavailable} of its copies ${unavailable === 1 ? "is" : "are"}`;
     const note = (what: string, limit = 0): string[] =>
       limit > 0 && unavailable >= limit

@@ -1,4 +1,4 @@
-import type { Allocation } from "@steppe/structs";
+import { type Allocation, isCanary } from "@steppe/structs";
 import { allocationLists, type ClassifiedAllocations } from "./classification.js";
 import type { Rollout } from "./deployments.js";
 import { newestByName } from "./names.js";
@@ -52,9 +52,4 @@ export function separateCanaries(lists: ClassifiedAllocations, rollout: Rollout)
     lists[name] = lists[name].filter((alloc) => !isCanary(alloc));
   }
   return canaries;
-}
-
-/** Promotion clears the flag. */
-export function isCanary(alloc: Allocation): boolean {
-  return alloc.DeploymentStatus?.Canary === true;
 }

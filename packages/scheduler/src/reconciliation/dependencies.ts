@@ -11,7 +11,7 @@ import {
   isParameterized,
   isPeriodic,
   type Job,
-  JobType,
+  runsOnEveryNode,
   type TaskGroup,
   terminalStatus,
 } from "@steppe/structs";
@@ -77,7 +77,7 @@ export function unmetReason(view: ReadView, dependency: Dependency): string | un
     const met = new Set(
       ofGroup
         .filter((alloc) => meets(view, alloc, version, Condition))
-        .map(({ Name, NodeID }) => (everyNode(job) ? NodeID : Name)),
+        .map(({ Name, NodeID }) => (runsOnEveryNode(job) ? NodeID : Name)),
     ).size;
     if (wanted === 0 || met < wanted) return `group ${group.Name}: ${met} of ${Math.max(wanted, 1)} ${Condition}`;
   }
@@ -94,11 +94,9 @@ function versionBeforeStop(view: ReadView, job: Job, allocs: readonly Allocation
   return last && job.TaskGroups.every(({ Name }) => !needsReplacement(last, job, Name)) ? last : job;
 }
 
-const everyNode = (job: Job): boolean => job.Type === JobType.system || job.Type === JobType.sysbatch;
-
 /** How many allocations must meet the condition: the group's count, or for a system job one on each node in use. */
 function requiredCount(job: Job, group: TaskGroup, allocs: readonly Allocation[]): number {
-  if (!everyNode(job)) return group.Count;
+  if (!runsOnEveryNode(job)) return group.Count;
   return new Set(
     allocs.filter(({ DesiredStatus }) => DesiredStatus === AllocDesiredStatus.run).map(({ NodeID }) => NodeID),
   ).size;

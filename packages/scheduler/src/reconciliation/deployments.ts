@@ -1,5 +1,5 @@
 import { type Random, timestampNs } from "@steppe/shared";
-import { jobKey, type ReadView } from "@steppe/state";
+import { deploymentOf, jobKey, type ReadView } from "@steppe/state";
 import {
   AllocClientStatus,
   clientTerminal,
@@ -37,16 +37,14 @@ export function findDeployments(
   job: Job | undefined,
 ): JobDeployments {
   const cancelled: DeploymentStatusUpdate[] = [];
-  let current: Deployment | undefined;
   for (const deployment of view.byIndex("deployments", "byJob", jobKey(namespace, jobID))) {
     const ofVersion = job && deployment.JobCreateIndex === job.CreateIndex && deployment.JobVersion === job.Version;
-    if (ofVersion && (!current || deployment.CreateIndex > current.CreateIndex)) current = deployment;
     if (!deploymentActive(deployment) || (ofVersion && !job.Stop)) continue;
     const StatusDescription =
       !job || job.Stop ? DeploymentStatusDescription.stoppedJob : DeploymentStatusDescription.newerJob;
     cancelled.push({ DeploymentID: deployment.ID, Status: DeploymentStatus.cancelled, StatusDescription });
   }
-  return { current, cancelled };
+  return { current: job && deploymentOf(view, job), cancelled };
 }
 
 /** Whether a group's changes are rolled out step by step under a deployment. */

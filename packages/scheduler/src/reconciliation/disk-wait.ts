@@ -1,7 +1,5 @@
-import { jobKey } from "@steppe/state";
 import {
   type Allocation,
-  EvalStatus,
   isSilentNode,
   keepsDisk,
   keepsFiles,
@@ -12,14 +10,13 @@ import {
 } from "@steppe/structs";
 
 import type { EvaluationRun } from "../evaluation-run.js";
-import { parseTimestampMs } from "../timestamps.js";
 import { disconnectPolicy, survivesDisconnect } from "./disconnection.js";
-import { FollowUps } from "./follow-ups.js";
+import { evaluateAt } from "./follow-ups.js";
 import { lastStarted } from "./predecessors.js";
 import { isDue } from "./reschedule.js";
 
 /** How long a node that is down is awaited for a disk. With the time before that, it covers a usual reboot. */
-const DISK_WAIT_MS = 30_000;
+export const DISK_WAIT_MS = 30_000;
 
 /**
  * The node for which a replacement waits, because elsewhere it would start without its sticky disk. That cannot be
@@ -37,16 +34,4 @@ export function awaitedDiskNode(run: EvaluationRun, group: TaskGroup, previous: 
   if (isDue(downMs + DISK_WAIT_MS, nowMs) || downMs > nowMs + DISK_WAIT_MS) return undefined;
   evaluateAt(run, downMs + DISK_WAIT_MS);
   return node;
-}
-
-function evaluateAt(run: EvaluationRun, atMs: number): void {
-  const { ID, Namespace, JobID } = run.evaluation;
-  const isPlanned = [...run.created, ...run.view.byIndex("evaluations", "byJob", jobKey(Namespace, JobID))].some(
-    (other) =>
-      other.ID !== ID && other.Status === EvalStatus.pending && parseTimestampMs(other.WaitUntil ?? "") === atMs,
-  );
-  if (isPlanned) return;
-  const followUps = new FollowUps(run);
-  followUps.wakeAt(atMs);
-  followUps.create();
 }

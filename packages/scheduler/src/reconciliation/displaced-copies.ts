@@ -1,15 +1,15 @@
 import type { ReadView } from "@steppe/state";
 import {
-  AllocClientStatus,
-  AllocDesiredStatus,
   type Allocation,
   findGroup,
+  isCanary,
   type Job,
   JobType,
+  lacksReplacement,
   nameIndex,
+  runsOnEveryNode,
   serverTerminal,
   type TaskGroup,
-  wasInterrupted,
 } from "@steppe/structs";
 
 import { wasStoppedSince } from "./job-versions.js";
@@ -49,12 +49,8 @@ export function hasSlot(alloc: Allocation, group: TaskGroup): boolean {
 }
 
 function isDisplaced(alloc: Allocation): boolean {
-  if (!serverTerminal(alloc) || alloc.NextAllocation) return false;
-  if (alloc.DesiredDescription === StopReason.notNeeded || alloc.DesiredDescription === StopReason.reconnected)
-    return false;
-  const wasPreempted = alloc.DesiredStatus === AllocDesiredStatus.evict;
-  const wasLost = alloc.ClientStatus === AllocClientStatus.lost;
-  return (wasInterrupted(alloc) || wasLost || wasPreempted) && !isServiceCanary(alloc);
+  if (!serverTerminal(alloc) || !lacksReplacement(alloc) || isServiceCanary(alloc)) return false;
+  return alloc.DesiredDescription !== StopReason.notNeeded && alloc.DesiredDescription !== StopReason.reconnected;
 }
 
 /** A new version of batch work begins afresh. */
@@ -63,8 +59,5 @@ function belongsTo({ Job: own }: Allocation, job: Job): boolean {
   return own.CreateIndex === job.CreateIndex && (!isBatch || own.Version === job.Version);
 }
 
-const runsOnEveryNode = ({ Type }: Job): boolean => Type === JobType.system || Type === JobType.sysbatch;
-
 /** The canary of a service runs beside the copy whose name it has. That of a system job is the copy of its node. */
-const isServiceCanary = (alloc: Allocation): boolean =>
-  !runsOnEveryNode(alloc.Job) && alloc.DeploymentStatus?.Canary === true;
+const isServiceCanary = (alloc: Allocation): boolean => !runsOnEveryNode(alloc.Job) && isCanary(alloc);

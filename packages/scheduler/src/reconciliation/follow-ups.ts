@@ -1,9 +1,20 @@
-import { type Allocation, EvalTrigger, evalTerminal } from "@steppe/structs";
+import { jobKey } from "@steppe/state";
+import { type Allocation, EvalStatus, EvalTrigger, evalTerminal, type Evaluation } from "@steppe/structs";
 import { delayedEvaluation } from "../evaluation-rows.js";
 import type { EvaluationRun } from "../evaluation-run.js";
+import { parseTimestampMs } from "../timestamps.js";
 
 /** Follow-ups that are due within this window share one evaluation. */
 const DELAY_WINDOW_MS = 5000;
+
+/** Has the job evaluated at this time, unless that is planned already. No allocation refers to the evaluation. */
+export function evaluateAt({ evaluation, context, created, view }: EvaluationRun, atMs: number): void {
+  const isForTime = ({ ID, Status, WaitUntil }: Evaluation): boolean =>
+    ID !== evaluation.ID && Status === EvalStatus.pending && parseTimestampMs(WaitUntil ?? "") === atMs;
+  if (created.some(isForTime)) return;
+  if (view.byIndex("evaluations", "byJob", jobKey(evaluation.Namespace, evaluation.JobID)).some(isForTime)) return;
+  created.push(delayedEvaluation(evaluation, atMs, EvalTrigger.allocReschedule, context.nowMs, context.random));
+}
 
 /** Creates delayed follow-up evaluations, and records each in its allocations' `FollowupEvalID`. */
 export class FollowUps {
@@ -32,8 +43,7 @@ export class FollowUps {
   create(): void {
     const { evaluation, context, created, builder } = this.#run;
     const { nowMs, random } = context;
-    for (const atMs of this.#wakeUpsMs)
-      created.push(delayedEvaluation(evaluation, atMs, EvalTrigger.allocReschedule, nowMs, random));
+    for (const atMs of this.#wakeUpsMs) evaluateAt(this.#run, atMs);
     const open = new Map<string, { id: string; untilMs: number }>();
     for (const { alloc, atMs, trigger } of this.#waiting.sort((a, b) => a.atMs - b.atMs)) {
       let followUp = open.get(trigger);

@@ -1,15 +1,16 @@
 import { must } from "@steppe/shared";
 import {
-  AllocClientStatus,
   type Allocation,
+  AllocClientStatus,
   type DesiredUpdates,
+  isCanary,
   type Job,
   nameIndex,
   type TaskGroup,
 } from "@steppe/structs";
 import { DisruptionBudget, dueForReplacement, stopsFirst } from "../availability.js";
 import { allocationName } from "./allocation-row.js";
-import { type CanaryGroup, isCanary, separateCanaries } from "./canaries.js";
+import { type CanaryGroup, separateCanaries } from "./canaries.js";
 import { type ClassifiedAllocations, isOfVersion, needsStop } from "./classification.js";
 import type { Rollout } from "./deployments.js";
 import { reconnectWinner } from "./disconnection.js";
@@ -69,6 +70,8 @@ export interface EarlierVersions {
   readonly keptVersion?: Job | undefined;
   /** The last version that has taken the group over. */
   readonly approved?: Job | undefined;
+  /** The last count that has taken effect. */
+  readonly approvedCount?: number | undefined;
 }
 
 export function noUpdates(): DesiredUpdates {
@@ -124,7 +127,7 @@ export function* reconcileGroup(
   lists: ClassifiedAllocations,
   rollout: Rollout,
   classifyUpdate: UpdateClassifier,
-  { keptVersion, approved }: EarlierVersions = {},
+  { keptVersion, approved, approvedCount }: EarlierVersions = {},
 ): Generator<void, GroupChanges> {
   const changes = noChanges();
   resolveReconnects(lists, changes);
@@ -163,7 +166,7 @@ export function* reconcileGroup(
   // Added allocations count against `max_parallel`: they try the new version before a working allocation is stopped.
   const limit = canarying || waits ? 0 : Math.max(rollout.replacements - missing - returning.length, 0);
   const due = dueForReplacement(outdated.destructive, (alloc) => alloc, {
-    budget: () => budgetOf(job, group, lists, kept, outdated.skipped),
+    budget: () => budgetOf(job, group, lists, { kept, skipped: outdated.skipped, approvedCount }),
     most: limit,
     maxParallel: group.Update?.MaxParallel ?? 0,
   });
@@ -193,19 +196,24 @@ export function* reconcileGroup(
   return changes;
 }
 
-/** `skipped` are the failed allocations that the new version leaves as they are. */
+interface Copies {
+  readonly kept: readonly Allocation[];
+  /** The failed allocations that the new version leaves as they are. */
+  readonly skipped: readonly Allocation[];
+  readonly approvedCount: number | undefined;
+}
+
 function budgetOf(
   job: Job,
   group: TaskGroup,
   lists: ClassifiedAllocations,
-  kept: readonly Allocation[],
-  skipped: readonly Allocation[],
+  { kept, skipped, approvedCount }: Copies,
 ): DisruptionBudget {
   const unreachable = new Set([...lists.disconnecting, ...lists.stopping]);
   const awaitsReschedule = new Set(lists.later.map(({ alloc }) => alloc));
   const abandoned = skipped.filter((alloc) => !awaitsReschedule.has(alloc)).length;
   const reachable = kept.filter((alloc) => !unreachable.has(alloc));
-  return new DisruptionBudget(job, group.Name, reachable, { abandoned });
+  return new DisruptionBudget(job, group.Name, reachable, { abandoned, approvedCount });
 }
 
 /** The displaced copies that the group lacks. */

@@ -65,7 +65,7 @@ export function isAbandonedBy(deployment: Deployment | undefined, alloc: Allocat
 
 /** The policy under which a system allocation that has filled its node's disk returns. Null for any other. */
 export const systemEvictionPolicy = (alloc: Allocation): ReschedulePolicy | null =>
-  wasEvicted(Object.values(alloc.TaskStates ?? {})) && alloc.Job.Type === JobType.system
+  alloc.Job.Type === JobType.system && wasEvicted(Object.values(alloc.TaskStates ?? {}))
     ? SYSTEM_EVICTION_POLICY
     : null;
 

@@ -1,7 +1,6 @@
 import { approvedVersion, type ReadView } from "@steppe/state";
-import { type Allocation, type Job, JobType } from "@steppe/structs";
+import { type Allocation, isCanary, type Job, JobType } from "@steppe/structs";
 
-import { isCanary } from "./canaries.js";
 import { needsStop } from "./classification.js";
 import { wasStoppedSince } from "./job-versions.js";
 import { StopReason } from "./stop-reasons.js";

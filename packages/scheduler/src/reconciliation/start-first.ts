@@ -1,6 +1,5 @@
-import { type Allocation, nameIndex, type TaskGroup, terminalStatus } from "@steppe/structs";
+import { type Allocation, isCanary, nameIndex, type TaskGroup, terminalStatus } from "@steppe/structs";
 
-import { isCanary } from "./canaries.js";
 import { allocationLists, type ClassifiedAllocations } from "./classification.js";
 
 /** Whether an allocation has taken the place of one that migrates with `start_first`. */

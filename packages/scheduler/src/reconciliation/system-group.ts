@@ -1,8 +1,9 @@
 import {
-  AllocClientStatus,
   type Allocation,
+  AllocClientStatus,
   type DesiredUpdates,
   EvalTrigger,
+  isCanary,
   isSilentNode,
   type Job,
   JobType,
@@ -15,7 +16,6 @@ import {
 import type { EvaluationRun } from "../evaluation-run.js";
 import { inPoolAndDatacenters, poolsClosedTo } from "../nodes/node-set.js";
 import { applyDisconnects } from "./allocation-changes.js";
-import { isCanary } from "./canaries.js";
 import { type ClassifiedAllocations, isOfVersion, needsStop } from "./classification.js";
 import { FollowUps } from "./follow-ups.js";
 import { systemEvictionPolicy } from "./reschedule.js";

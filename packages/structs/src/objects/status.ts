@@ -150,6 +150,9 @@ export const isPeriodic = (job: Pick<Job, "Periodic">): boolean => job.Periodic 
 export const isParameterized = (job: Pick<Job, "ParameterizedJob" | "Dispatched">): boolean =>
   job.ParameterizedJob !== null && !job.Dispatched;
 
+export const runsOnEveryNode = ({ Type }: Pick<Job, "Type">): boolean =>
+  Type === JobType.system || Type === JobType.sysbatch;
+
 /** Whether registering the job creates an evaluation. */
 export const needsEvaluation = (job: Pick<Job, "Periodic" | "ParameterizedJob" | "Dispatched">): boolean =>
   !isPeriodic(job) && !isParameterized(job);
@@ -157,6 +160,19 @@ export const needsEvaluation = (job: Pick<Job, "Periodic" | "ParameterizedJob" |
 /** Whether a drain or `alloc stop` has stopped the allocation. It then reports `complete` with its work unfinished. */
 export const wasInterrupted = (alloc: Pick<Allocation, "DesiredStatus" | "DesiredTransition">): boolean =>
   alloc.DesiredStatus === AllocDesiredStatus.stop && alloc.DesiredTransition?.Migrate === true;
+
+/** Whether the allocation was drained, lost or preempted, and has no replacement yet. */
+export const lacksReplacement = (
+  alloc: Pick<Allocation, "ClientStatus" | "DesiredStatus" | "DesiredTransition" | "NextAllocation">,
+): boolean =>
+  !alloc.NextAllocation &&
+  (wasInterrupted(alloc) ||
+    alloc.ClientStatus === AllocClientStatus.lost ||
+    alloc.DesiredStatus === AllocDesiredStatus.evict);
+
+/** Promotion clears the flag. */
+export const isCanary = (alloc: Pick<Allocation, "DeploymentStatus">): boolean =>
+  alloc.DeploymentStatus?.Canary === true;
 
 /** Whether the servers know that one of the allocation's tasks has started. */
 export const hasStarted = (alloc: Pick<Allocation, "ClientStatus" | "TaskStates">): boolean =>

@@ -33,6 +33,7 @@ import { crashingUntil, UNTIL_CHANGED_NS } from "../allocations/crash.js";
 /** The inputs from which a job's health is computed. */
 export interface JobFacts extends ProblemFacts {
   readonly evaluations: readonly Evaluation[];
+  readonly approvedCountOf?: (groupName: string) => number | undefined;
   /** For a periodic or parameterized job, the health of its last finished child. */
   readonly lastRun: Pick<JobHealth, "State" | "Description"> | undefined;
 }
@@ -104,7 +105,7 @@ function find(facts: Findings): Finding {
     ended(facts) ??
     rollingOut(facts) ??
     incomplete(facts) ?? [JobHealthState.healthy, ""];
-  const [restarts] = describeRollingRestarts(job, facts.allocations);
+  const [restarts] = describeRollingRestarts(job, facts.allocations, facts.approvedCountOf);
   if (restarts === undefined) return [state, description];
   return state === JobHealthState.healthy
     ? [JobHealthState.deploying, restarts]

@@ -1,5 +1,5 @@
 import { compileFilter, filterRowSchemas } from "@steppe/api";
-import { jobKey, modifyKey, newestRunFirst, type ReadView, rememberedRuns } from "@steppe/state";
+import { approvedCount, jobKey, modifyKey, newestRunFirst, type ReadView, rememberedRuns } from "@steppe/state";
 import {
   type Allocation,
   clientTerminal,
@@ -129,6 +129,7 @@ export function healthIn(view: ReadView, job: Job, nowMs: number): JobHealth {
   return healthOf({
     ...problemFacts(view, job, nowMs),
     evaluations: view.byIndex("evaluations", "byJob", key),
+    approvedCountOf: (group) => approvedCount(view, job, group),
     lastRun: lastRun ? healthIn(view, lastRun, nowMs) : collectedFailure(view, job),
   });
 }

@@ -1,5 +1,5 @@
 import { changedJob, explain, type Explanation, SchedulerCache, type WhatIf } from "@steppe/scheduler";
-import { jobKey, type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
+import { approvedCount, jobKey, type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import {
   any,
   type Constraint,
@@ -110,7 +110,7 @@ async function explainPlacement(
     })),
     Notes: [
       ...explanation.Notes,
-      ...describeRollingRestarts(job, allocs),
+      ...describeRollingRestarts(job, allocs, (group) => approvedCount(view, job, group)),
       ...describeMoves(allocs),
       ...vault.errors,
       ...vault.warnings,

@@ -8,6 +8,7 @@ import {
 } from "@steppe/structs";
 import { jobOfVersion } from "../../persistence/row-codec.js";
 import { reserveCSIVolumes } from "../../rules/csi/claims.js";
+import { recordAddedCopy } from "../../rules/jobs/approved-versions.js";
 import { recordVolumeClaims } from "../../rules/volumes/volume-claims.js";
 import type { Allocation } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
@@ -104,7 +105,7 @@ function applyPlan(txn: Txn, plan: PlanPayload, skippedAllocIDs: string[], nowNs
     if (existing) putServerSide(txn, { ...existing, ...change, Job: existing.Job });
   }
   for (const { ID, ...own } of plan.allocsPlaced)
-    if (!place(txn, { ID, ...plan.common, ...own })) skippedAllocIDs.push(ID);
+    if (!place(txn, { ID, ...plan.common, ...own }, plan.snapshotIndex)) skippedAllocIDs.push(ID);
   putEvaluations(txn, plan.evaluations);
 }
 
@@ -122,7 +123,7 @@ function putServerSide(txn: Txn, row: Allocation): void {
 }
 
 /** Places a new allocation, or updates one in place. False if there is no job to refer to. */
-function place(txn: Txn, placed: PlacedAllocation): boolean {
+function place(txn: Txn, placed: PlacedAllocation, snapshotIndex: number): boolean {
   const job = placed.Job
     ? jobOfVersion(txn, placed.Namespace, placed.JobID, placed.Job.Version, placed.Job.CreateIndex)
     : txn.get("jobs", `${placed.Namespace}\0${placed.JobID}`);
@@ -134,6 +135,7 @@ function place(txn: Txn, placed: PlacedAllocation): boolean {
   if (txn.uses("keepNewerWrites") && existing?.DesiredTransition) row.DesiredTransition = existing.DesiredTransition;
   putServerSide(txn, row);
   if (!existing) reserveCSIVolumes(txn, row);
+  if (!existing && txn.uses("keepApproved")) recordAddedCopy(txn, row, snapshotIndex);
   if (!existing && row.PreviousAllocation) linkPrevious(txn, row.PreviousAllocation, row.ID);
   return true;
 }

@@ -45,10 +45,14 @@ export const jobScale = command<JobScalePayload, JobScaleResult>({
     if (count !== null) {
       if (txn.byIndex("deployments", "byJob", key).some(deploymentActive)) throw errors.scalingBlocked();
       const running = runningSpecification(txn, job);
+      earlierVersion = running.earlierVersion;
+      // The handler has checked the limits of the current version.
+      const { Min: min = count, Max: max = count } = findGroup(running.job, name)?.Scaling ?? {};
+      if (earlierVersion !== undefined && (count < min || count > max))
+        throw errors.earlierScalingLimits({ version: earlierVersion, min, max });
       const TaskGroups = running.job.TaskGroups.map((one) => (one.Name === name ? { ...one, Count: count } : one));
       // Carry the submitted source text over to the new version: only a count differs.
       written = upsertJob(txn, { ...running.job, TaskGroups, SubmitTime: submitTimeNs }, running.submission);
-      earlierVersion = running.earlierVersion;
       putSubmitter(txn, written, payload.submitter);
     }
     putEvent(txn, job, name, { ...event, PreviousCount: group.Count, CreateIndex: txn.index });

@@ -1,10 +1,13 @@
-// Which version a group runs until a newer one has passed its deployment. The allocations cannot tell: they may all be
-// lost, collected, or replaced by canaries.
+// Which version and count a group runs until a newer version has passed its deployment. The allocations cannot tell:
+// they may all be lost, collected, or replaced by canaries.
 import {
+  type Allocation,
   type ApprovedVersions,
   type Deployment,
   type DeploymentState,
   DeploymentStatus,
+  findGroup,
+  isCanary,
   type Job,
   JobType,
   makeRecord,
@@ -19,27 +22,72 @@ type Reader = Pick<Txn, "get" | "byIndex">;
  * version has passed a deployment, or if `job` was written while a server of an older release was a member.
  */
 export function approvedVersion(read: Pick<Reader, "get">, job: Job, groupName: string): Job | undefined {
-  const row = read.get("approvedVersions", jobKey(job.Namespace, job.ID));
-  if (row?.JobModifyIndex !== job.JobModifyIndex || !Object.hasOwn(row.Groups, groupName)) return undefined;
-  return read.get("jobVersions", versionKey(job.Namespace, job.ID, row.Groups[groupName] ?? 0));
+  const version = entryOf(recordOf(read, job)?.Groups, groupName);
+  return version === undefined ? undefined : read.get("jobVersions", versionKey(job.Namespace, job.ID, version));
 }
+
+/**
+ * The last count that has taken effect in a group, until `job` places copies of its own. A higher count behind
+ * canaries has not. Undefined if the group has started afresh, or an older release has written `job`.
+ */
+export const approvedCount = (read: Pick<Reader, "get">, job: Job, groupName: string): number | undefined =>
+  entryOf(recordOf(read, job)?.Counts, groupName);
+
+function recordOf(read: Pick<Reader, "get">, job: Job): ApprovedVersions | undefined {
+  const row = read.get("approvedVersions", jobKey(job.Namespace, job.ID));
+  return row?.JobModifyIndex === job.JobModifyIndex ? row : undefined;
+}
+
+const entryOf = (byGroup: ApprovedVersions["Counts"], groupName: string): number | undefined =>
+  byGroup && Object.hasOwn(byGroup, groupName) ? byGroup[groupName] : undefined;
 
 /** Records the approved versions as `next` supersedes `existing`. Returns their numbers, which must stay stored. */
 export function recordApprovedVersions(txn: Txn, existing: Job, next: Job): number[] {
-  const Groups = makeRecord<number>();
+  const [Groups, Counts] = [makeRecord<number>(), makeRecord<number>()];
   const isRolledOut = existing.Type === JobType.service || existing.Type === JobType.system;
   if (isRolledOut && !existing.Stop && !next.Stop) {
-    const tookOver = takeoverTest(txn, existing);
-    for (const { Name, Count } of existing.TaskGroups) {
-      const approved = tookOver(Name) ? existing : approvedVersion(txn, existing, Name);
-      if (approved && Count > 0) Groups[Name] = approved.Version;
+    const deployment = deploymentOf(txn, existing);
+    let withCopies: ReadonlySet<string> | undefined;
+    const hasCopies = (name: string): boolean => (withCopies ??= groupsWithCopies(txn, existing)).has(name);
+    for (const { Name, Count } of existing.TaskGroups.filter((group) => group.Count > 0)) {
+      const state = deployment?.TaskGroups[Name];
+      // A group without a deployment is taken over by the version's first allocation.
+      const tookOver = deployment && state ? hasPassed(deployment, state) : hasCopies(Name);
+      const approved = tookOver ? existing : approvedVersion(txn, existing, Name);
+      if (approved) Groups[Name] = approved.Version;
+      // A lower count takes effect at once.
+      const count = tookOver || hasCopies(Name) ? Count : approvedCount(txn, existing, Name);
+      if (count !== undefined) Counts[Name] = Math.min(count, Count);
     }
   }
-  const versions = Object.values(Groups);
-  const row: ApprovedVersions = { Namespace: next.Namespace, JobID: next.ID, JobModifyIndex: txn.index, Groups };
-  if (versions.length > 0) txn.put("approvedVersions", row);
-  else txn.delete("approvedVersions", jobKey(next.Namespace, next.ID));
-  return versions;
+  const { Namespace, ID: JobID } = next;
+  if (Object.keys(Groups).length + Object.keys(Counts).length === 0)
+    txn.delete("approvedVersions", jobKey(Namespace, JobID));
+  else txn.put("approvedVersions", { Namespace, JobID, JobModifyIndex: txn.index, Groups, Counts });
+  return Object.values(Groups);
+}
+
+/**
+ * Records the count for which a plan has added `alloc`, if that runs an earlier version, whose own count may be lower.
+ * A group is filled up like that while a new version waits for its dependencies.
+ */
+export function recordAddedCopy(txn: Txn, alloc: Allocation, snapshotIndex: number): void {
+  const { Namespace, JobID, TaskGroup, Job: own } = alloc;
+  if (own.Type !== JobType.service || alloc.PreviousAllocation || isCanary(alloc)) return;
+  const job = txn.get("jobs", jobKey(Namespace, JobID));
+  if (!job || job.Stop || job.CreateIndex !== own.CreateIndex || job.Version === own.Version) return;
+  // A further version may have been registered since the plan was made.
+  const planned =
+    job.JobModifyIndex <= snapshotIndex
+      ? job
+      : txn
+          .list("jobVersions", { prefix: `${jobKey(Namespace, JobID)}\0` })
+          .findLast(({ JobModifyIndex }) => JobModifyIndex <= snapshotIndex);
+  const count = findGroup(planned, TaskGroup)?.Count ?? 0;
+  if (count <= (approvedCount(txn, job, TaskGroup) ?? 0)) return;
+  const { Groups = {}, Counts } = recordOf(txn, job) ?? {};
+  const { JobModifyIndex } = job;
+  txn.put("approvedVersions", { Namespace, JobID, JobModifyIndex, Groups, Counts: { ...Counts, [TaskGroup]: count } });
 }
 
 /** The latest deployment of this version of the job. */
@@ -58,19 +106,13 @@ export function hasPassed({ Status }: Deployment, group: DeploymentState): boole
   return group.HealthyAllocs >= group.DesiredTotal || (group.Promoted && Status !== DeploymentStatus.failed);
 }
 
-/** A group without a deployment is taken over by the version's first allocation. */
-function takeoverTest(read: Reader, job: Job): (groupName: string) => boolean {
-  const deployment = deploymentOf(read, job);
-  let placed: ReadonlySet<string> | undefined;
-  return (name) => {
-    const state = deployment?.TaskGroups[name];
-    if (deployment && state) return hasPassed(deployment, state);
-    placed ??= new Set(
-      read
-        .byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID))
-        .filter(({ Job: own }) => own.Version === job.Version && own.CreateIndex === job.CreateIndex)
-        .map(({ TaskGroup }) => TaskGroup),
-    );
-    return placed.has(name);
-  };
+/** The groups in which this version of the job has had a copy. A canary is none before its promotion. */
+function groupsWithCopies(read: Reader, job: Job): Set<string> {
+  return new Set(
+    read
+      .byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID))
+      .filter(({ Job: own }) => own.Version === job.Version && own.CreateIndex === job.CreateIndex)
+      .filter((alloc) => !isCanary(alloc))
+      .map(({ TaskGroup }) => TaskGroup),
+  );
 }

@@ -1,5 +1,4 @@
 import {
-  AllocClientStatus,
   type Allocation,
   deepEqual,
   dependencyCycle,
@@ -8,10 +7,11 @@ import {
   type DeploymentState,
   DeploymentStatus,
   findGroup,
+  isCanary,
   type Job,
   type JobSubmission,
+  lacksReplacement,
   terminalStatus,
-  wasInterrupted,
   withoutRolloutCoordination,
 } from "@steppe/structs";
 import { jobKey, versionKey } from "../../schema/rows.js";
@@ -82,8 +82,4 @@ function isHeldBack(deployment: Deployment, group: DeploymentState | undefined):
 }
 
 /** Whether the allocation is a copy that runs, or one that only lacks a node. */
-function isCopy(alloc: Allocation): boolean {
-  if (alloc.DeploymentStatus?.Canary) return false;
-  if (!terminalStatus(alloc)) return true;
-  return !alloc.NextAllocation && (wasInterrupted(alloc) || alloc.ClientStatus === AllocClientStatus.lost);
-}
+const isCopy = (alloc: Allocation): boolean => !isCanary(alloc) && (!terminalStatus(alloc) || lacksReplacement(alloc));
