@@ -101,3 +101,15 @@ test("a forced reschedule ends that wait, and a job whose files were deleted doe
   state.settle(state.evaluation(job));
   expect(state.liveAllocs(job)).toHaveLength(1);
 });
+
+test("the other copies of a group get nodes while one waits for the node that it has filled", () => {
+  const job = run({ count: 2, group: { EphemeralDisk: { Sticky: true, SizeMB: 10 } } });
+  const second = addSecondNode();
+  setLow(true);
+  const [evicted] = state.liveAllocs(job);
+  failAndWait(job, EVICTION_EVENT);
+  const [other] = state.liveAllocs(job);
+  failAndWait(job, "Not Restarting");
+  expect(other.Name).not.toBe(evicted.Name);
+  expect(state.liveAllocs(job)).toMatchObject([{ Name: other.Name, NodeID: second.ID }]);
+});

@@ -94,7 +94,7 @@ export function obstaclesOn(
   }
   const distinct = placer.distinctRejection(node);
   if (distinct) obstacles.push({ Stage: "distinct", Reason: distinct.reason });
-  const lowDisk = placer.lowDisk.refusal(node);
+  const lowDisk = placer.lowDisk.refusal(node, index);
   if (lowDisk !== undefined)
     obstacles.push({
       Stage: "resources",

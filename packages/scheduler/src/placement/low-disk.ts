@@ -9,6 +9,7 @@ import {
   type Job,
   JobType,
   keepsFiles,
+  nameIndex,
   type Node,
   serverTerminal,
   type TaskGroup,
@@ -19,11 +20,12 @@ import type { JobPlacements } from "./job-placements.js";
 
 export const LOW_DISK_REASON = "disk is nearly full";
 const FILLED_ELSEWHERE_REASON = "its files have filled the disk of another node";
+const NO_COPIES: ReadonlySet<number> = new Set();
 
 /**
  * A node whose disk is nearly full takes no additional work. It still takes back a copy that it has run, and a group
  * that writes to one of its host volumes: a database that restarts can run nowhere else. The version that has filled
- * the disk gets neither. While its volume or its sticky disk keeps that node full, it gets no other node either: it
+ * the disk gets neither. While a copy's volume or sticky disk keeps that node full, the copy gets no other node: it
  * would leave its files behind, and fill one node after the other.
  *
  * Having the node offer less disk was rejected, because any job could take the room that another had just freed.
@@ -33,10 +35,8 @@ export class LowDiskRule {
   readonly #job: Job;
   readonly #group: TaskGroup;
   readonly #placements: JobPlacements;
-  /** The group's allocations without a replacement, by node. Read on demand, because most clusters have room. */
-  #lastByNode: ReadonlyMap<string, readonly Allocation[]> | undefined;
-  /** The nodes on which this version was stopped for filling the disk, and has no replacement. */
-  #filled: readonly Node[] = [];
+  /** Read on demand, because most clusters have room. */
+  #lastAllocations: LastAllocations | undefined;
   readonly #writesVolume: boolean;
   readonly #leavesFiles: boolean;
 
@@ -51,29 +51,50 @@ export class LowDiskRule {
     this.#leavesFiles = hasOneNode && (this.#writesVolume || keepsFiles(job, group));
   }
 
-  /** Why the group cannot have a further allocation on the node, if it cannot. */
-  refusal(node: Node): string | undefined {
-    if (!isLow(node) && !this.#leavesFiles) return undefined;
-    const own = (this.#lastByNode ??= this.#readAllocations()).get(node.ID) ?? [];
-    if (!isLow(node))
-      return this.#filled.some((one) => isLow(one) && !isUnreachableNode(one)) ? FILLED_ELSEWHERE_REASON : undefined;
-    if (this.#filled.length > 0) return LOW_DISK_REASON;
-    const copies = new Set(own.map(({ Name }) => Name)).size;
+  /** Why the copy with this index cannot be placed on the node, if it cannot. */
+  refusal(node: Node, index: number): string | undefined {
+    if (!isLow(node)) return this.heldCopies.has(index) ? FILLED_ELSEWHERE_REASON : undefined;
+    const { byNode, hasFilledDisk } = this.#last;
+    if (hasFilledDisk) return LOW_DISK_REASON;
+    const copies = new Set(byNode.get(node.ID)?.map(({ Name }) => Name)).size;
     return this.#writesVolume || this.#placements.onNode(node.ID, this.#group.Name) < copies
       ? undefined
       : LOW_DISK_REASON;
   }
 
-  #readAllocations(): ReadonlyMap<string, readonly Allocation[]> {
-    const { Namespace, ID, JobModifyIndex } = this.#job;
-    const last = this.#view
-      .byIndex("allocations", "byJob", jobKey(Namespace, ID))
-      .filter(({ TaskGroup, NextAllocation }) => TaskGroup === this.#group.Name && !NextAllocation);
-    this.#filled = last
-      .filter((alloc) => alloc.Job.JobModifyIndex === JobModifyIndex && awaitsRoom(alloc))
-      .flatMap(({ NodeID }) => this.#view.get("nodes", NodeID) ?? []);
-    return groupBy(last, ({ NodeID }) => NodeID);
+  /** The indexes of the copies whose files keep a node full. The group's other copies still get nodes. */
+  get heldCopies(): ReadonlySet<number> {
+    return this.#leavesFiles ? this.#last.onFullNodes : NO_COPIES;
   }
+
+  get #last(): LastAllocations {
+    return (this.#lastAllocations ??= lastAllocations(this.#view, this.#job, this.#group));
+  }
+}
+
+/** What the allocations of a group that have no replacement say. */
+interface LastAllocations {
+  readonly byNode: ReadonlyMap<string, readonly Allocation[]>;
+  /** Whether one of this version was stopped for filling a disk. */
+  readonly hasFilledDisk: boolean;
+  /** The indexes of those whose node is still full. */
+  readonly onFullNodes: ReadonlySet<number>;
+}
+
+function lastAllocations(view: ReadView, job: Job, group: TaskGroup): LastAllocations {
+  const last = view
+    .byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID))
+    .filter(({ TaskGroup, NextAllocation }) => TaskGroup === group.Name && !NextAllocation);
+  const evicted = last.filter((alloc) => alloc.Job.JobModifyIndex === job.JobModifyIndex && awaitsRoom(alloc));
+  const isOnFullNode = ({ NodeID }: Allocation): boolean => {
+    const node = view.get("nodes", NodeID);
+    return node !== undefined && isLow(node) && !isUnreachableNode(node);
+  };
+  return {
+    byNode: groupBy(last, ({ NodeID }) => NodeID),
+    hasFilledDisk: evicted.length > 0,
+    onFullNodes: new Set(evicted.filter(isOnFullNode).map((alloc) => Math.max(nameIndex(alloc), 0))),
+  };
 }
 
 const isLow = (node: Node): boolean => node.Attributes?.[DISK_ATTRIBUTES.low] !== undefined;

@@ -130,8 +130,9 @@ export class GroupPlacer {
       const outcome = this.chooseOn(preferred, index, false);
       if ("node" in outcome) return outcome;
     }
-    // A node that was rejected for one allocation's volumes may have those of the next.
-    if (this.feasibility.perAllocation) for (const position of [...this.#rejections.keys()]) this.#reactivate(position);
+    // A node that was rejected for one allocation's volumes or files may suit the next.
+    if (this.feasibility.perAllocation || this.lowDisk.heldCopies.size > 0)
+      for (const position of [...this.#rejections.keys()]) this.#reactivate(position);
     const metric = newMetric(nodeSet, job.NodePool);
     const scored: ScoredNode[] = [];
     let best: { node: Node; grant: Grant; score: number } | undefined;
@@ -203,7 +204,7 @@ export class GroupPlacer {
     if (csi) return { kind: "filtered", reason: csi.reason };
     const contention = this.volumeContention(node, index);
     if (contention) return { kind: "exhausted", reason: contention.reason };
-    const lowDisk = this.lowDisk.refusal(node);
+    const lowDisk = this.lowDisk.refusal(node, index);
     if (lowDisk !== undefined) return { kind: "exhausted", reason: lowDisk };
     const fit = this.#scope.usage.of(node).fits(this.demand, this.#scope.random);
     return fit.ok ? fit : { kind: "exhausted", reason: fit.dimension };
@@ -243,7 +244,7 @@ export class GroupPlacer {
   #evictionOn(node: Node, index: number): Eviction | undefined {
     // Preemption frees capacity, but never takes a volume from its writer.
     if (this.volumeContention(node, index) || this.csiObstacle(node, index)) return undefined;
-    if (this.lowDisk.refusal(node) !== undefined) return undefined;
+    if (this.lowDisk.refusal(node, index) !== undefined) return undefined;
     const { view, usage, job, random } = this.#scope;
     return findEviction(view, usage, node, job, this.demand, random);
   }

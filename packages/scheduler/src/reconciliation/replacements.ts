@@ -93,14 +93,15 @@ function* placeOne(
   if (takesOverResources) run.release(previous);
   const penalized = previous && reschedules(placement) ? penalizedNodes(previous) : NO_PENALTY;
   const requiredNodeID = claim?.NodeID ?? targetNodeID;
-  const chosen = yield* run.placer(job, group).choose({
+  const placer = run.placer(job, group);
+  const chosen = yield* placer.choose({
     penalized,
     preferred: requiredNodeID ? run.view.get("nodes", requiredNodeID) : preferredNode(run, group, placement),
     index,
   });
   const outcome = isChoice(chosen) ? run.withinQuota(job, group, chosen, name) : chosen;
   if (!isChoice(outcome)) {
-    run.fail(group, outcome, index, hasOwnVolume);
+    run.fail(group, outcome, index, hasOwnVolume || placer.lowDisk.heldCopies.has(index));
     if (previousMustStop) run.builder.stop({ alloc: previous, reason: StopReason.migrating });
     else if (takesOverResources) run.retain(previous);
     return;
