@@ -50,9 +50,15 @@ export async function monitorEvaluation(invocation: Invocation, id: string, chec
   if (evaluation.Status !== "complete") return 1;
   // A deployment would wait without end.
   if (failures.some(([, metric]) => needsReservedPort(metric))) return 2;
-  const refusals = checksPorts ? await awaitPortClaims(invocation, id) : [];
-  for (const refusal of refusals) progress(refusal);
-  if (refusals.length > 0) return endForPort(invocation);
+  if (checksPorts) {
+    const onDelay = (): void => progress("Waiting until the allocations have their ports");
+    const { refusals, undecided } = await awaitPortClaims(invocation, evaluation, onDelay);
+    for (const refusal of refusals) progress(refusal);
+    if (refusals.length > 0) return endForPort(invocation);
+    for (const each of undecided)
+      progress(`Not started yet. See why with: steppe alloc status ${idText(each, verbose)}`);
+    if (undecided.length > 0) return 2;
+  }
   if (evaluation.DeploymentID) return monitorDeployment(invocation, evaluation.DeploymentID, checksPorts);
   return failures.length > 0 ? 2 : 0;
 }

@@ -1,32 +1,60 @@
 import type { ResponseOf } from "@steppe/api";
-import { sleep, systemClock } from "@steppe/shared";
+import { type Clock, sleep, systemClock } from "@steppe/shared";
+import type { Evaluation } from "@steppe/structs";
 
 import type { Invocation } from "../../invocation.js";
+import { readThroughOutage } from "../../outage.js";
 
 type AllocationStub = ResponseOf<"listEvaluationAllocations">[number];
 
 const START_FAILURE = /^(Setup|Driver) Failure$/;
 /** The refusals of the node agent and of a container engine. A port of another allocation is about to be free. */
 const PORT_REFUSAL = /is already in use on this node: (?!another allocation)|bind: address already in use/;
-/** A node claims an allocation's ports before its downloads, so a refusal comes within this time. */
-const CLAIM_WAIT_MS = 5000;
-const CLAIM_POLL_MS = 200;
+/** A node claims the ports when the previous allocation has stopped, and an engine after it has pulled the image. */
+const CLAIM_WAIT_MS = { usual: 5000, longest: 300_000 };
+const CLAIM_POLL_MS = { usual: 200, delayed: 1000 };
+/** After these events the node has claimed the ports. The task may now wait for a job that the caller runs next. */
+const WAITS_AFTER_CLAIM: ReadonlySet<string> = new Set(["Template", "Waiting for Volume", "Task hook failed"]);
 
 /** Whether the reason is a port that a program of the node has. No retry on that node can help. */
 export const isPortRefusal = (reason: string): boolean => PORT_REFUSAL.test(reason);
 
-/** Waits until the evaluation's allocations have their ports. Returns the refusals. */
-export async function awaitPortClaims({ api }: Invocation, id: string): Promise<string[]> {
-  const endMs = systemClock.monotonicMs() + CLAIM_WAIT_MS;
+export interface PortClaims {
+  readonly refusals: readonly string[];
+  /** The IDs of the allocations that had not come to their ports when the wait ended. */
+  readonly undecided: readonly string[];
+}
+
+/** Waits until the evaluation's allocations have their ports. `onDelay` is called once, if that takes a while. */
+export async function awaitPortClaims(
+  invocation: Invocation,
+  { ID: id, DeploymentID }: Pick<Evaluation, "ID" | "DeploymentID">,
+  onDelay: () => void,
+  clock: Clock = systemClock,
+): Promise<PortClaims> {
+  const startMs = clock.monotonicMs();
+  let isDelayed = false;
   for (;;) {
-    // The job has been registered, whatever becomes of this request.
-    const all = await api.request("listEvaluationAllocations", { id }).catch(() => []);
+    const all = await readThroughOutage(invocation, () => invocation.api.request("listEvaluationAllocations", { id }));
     const wanted = all.filter(({ DesiredStatus }) => DesiredStatus === "run");
     const refusals = startFailuresOf(wanted).filter(isPortRefusal);
-    const isPending = wanted.some(({ ClientStatus }) => ClientStatus === "pending");
-    if (refusals.length > 0 || !isPending || systemClock.monotonicMs() >= endMs) return refusals;
-    await sleep(systemClock, CLAIM_POLL_MS);
+    const undecided = wanted.filter(isStarting).map(({ ID }) => ID);
+    if (refusals.length > 0 || undecided.length === 0) return { refusals, undecided: [] };
+    const waitedMs = clock.monotonicMs() - startMs;
+    if (waitedMs >= CLAIM_WAIT_MS.longest) return { refusals, undecided };
+    if (waitedMs >= CLAIM_WAIT_MS.usual && !isDelayed) {
+      // The deployment shows a later refusal.
+      if (DeploymentID) return { refusals, undecided: [] };
+      isDelayed = true;
+      onDelay();
+    }
+    await sleep(clock, isDelayed ? CLAIM_POLL_MS.delayed : CLAIM_POLL_MS.usual);
   }
+}
+
+function isStarting({ ClientStatus, TaskStates }: AllocationStub): boolean {
+  const lastEvents = Object.values(TaskStates ?? {}).map(({ Events }) => Events?.at(-1)?.Type ?? "");
+  return ClientStatus === "pending" && !lastEvents.some((type) => WAITS_AFTER_CLAIM.has(type));
 }
 
 /** Finds out why tasks of a deployment could not start. They have no logs that would say so. */

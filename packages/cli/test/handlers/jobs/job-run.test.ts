@@ -3,8 +3,10 @@ import type { RequestListener } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { expect, test } from "@jest/globals";
+import { expect, jest, test } from "@jest/globals";
 
+import { ManualClock } from "../../../../shared/test/manual-clock.js";
+import { awaitPortClaims } from "../../../src/handlers/deployments/start-failures.js";
 import { answeredCall } from "../../answered-call.js";
 
 const ID = "11111111-2222-3333-4444-555555555555";
@@ -61,4 +63,33 @@ test("the port of an allocation that is stopping is no failure", async () => {
 test("the command does not wait for a job that publishes no port", async () => {
   const states = [PENDING, PENDING];
   expect([(await run("host", states)).code, states]).toEqual([0, [PENDING]]);
+});
+
+/** Waits for the ports of an allocation whose state is a function of the seconds that have passed. */
+async function claims(stateAt: (seconds: number) => object, DeploymentID = "") {
+  const clock = new ManualClock();
+  const startMs = clock.monotonicMs();
+  const seconds = () => (clock.monotonicMs() - startMs) / 1000;
+  const request = () => {
+    setImmediate(() => clock.advance(1000));
+    return Promise.resolve([stateAt(seconds())]);
+  };
+  const onDelay = jest.fn();
+  const result = await awaitPortClaims({ api: { request } }, { ID, DeploymentID }, onDelay, clock);
+  return { ...result, seconds: seconds(), delays: onDelay.mock.calls.length };
+}
+
+test("without a deployment, a refusal after a slow stop of the previous allocation is awaited", async () => {
+  const result = await claims((seconds) => (seconds < 40 ? PENDING : allocation("failed", PROGRAM)));
+  expect(result).toMatchObject({ refusals: [expect.stringContaining(PROGRAM)], seconds: 40, delays: 1 });
+});
+
+test("an allocation that does not come to its ports is no success, unless a deployment goes on", async () => {
+  expect(await claims(() => PENDING)).toMatchObject({ undecided: [ID], seconds: 300 });
+  expect(await claims(() => PENDING, ID)).toMatchObject({ undecided: [], seconds: 5, delays: 0 });
+});
+
+test("a task that has its ports and waits for a template does not hold up the command", async () => {
+  const waiting = { ...PENDING, TaskStates: { t: { Events: [{ Type: "Template" }] } } };
+  expect(await claims(() => waiting)).toEqual({ refusals: [], undecided: [], seconds: 0, delays: 0 });
 });
