@@ -82,9 +82,9 @@ export function permissionDenied(identity: ConsulIdentity, resource: Resource, a
 }
 
 /** Describes the token or role that lacks a permission. */
-function describeCaller({ authenticated, token, workload }: ConsulIdentity): string {
+function describeCaller({ authenticated, caller, workload }: ConsulIdentity): string {
   if (workload !== undefined) return `role '${taskRoleName(workload.namespace)}' of the task`;
-  return authenticated ? `token with AccessorID '${token?.AccessorID ?? "unknown"}'` : "anonymous token";
+  return authenticated ? `token with AccessorID '${caller}'` : "anonymous token";
 }
 
 /** Checks a permission of a request's caller. @throws `permissionDenied` */
