@@ -20,6 +20,7 @@ import { RegistrationFile } from "./agent/registration-file.js";
 import { confirmWrites } from "./agent/write-confirmation.js";
 import type { JsonResponse } from "./dependencies.js";
 import { DnsServer } from "./dns/dns-server.js";
+import { LastResponses } from "./dns/last-responses.js";
 import { type DnsOptions, dnsSettings } from "./dns/settings.js";
 import { jsonOf } from "./response-json.js";
 
@@ -65,6 +66,8 @@ export interface AgentRuntimeOptions {
   /** Sends a request to the catalog with the agent's own token. */
   readonly callCatalog: AntiEntropyOptions["callCatalog"];
   readonly tokens: TokenLookup;
+  /** Set on a node agent, whose DNS needs a server for each query. */
+  readonly isCatalogRemote?: true;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -140,7 +143,8 @@ export class AgentRuntime {
     const { settings, region, clock, random, logger } = this.#options;
     const { dns } = settings;
     if (dns === undefined) return;
-    const getJson = (url: string) => getJsonFrom(unaudited, url, dns.token ?? "");
+    const read = (url: string, signal?: AbortSignal) => getJsonFrom(unaudited, url, dns.token ?? "", signal);
+    const getJson = this.#options.isCatalogRemote ? new LastResponses(read, clock).getJson : read;
     const { host, port } = dns;
     const server = new DnsServer({ host, port, settings: dnsSettings(dns), region, getJson, clock, random, logger });
     try {
@@ -154,9 +158,14 @@ export class AgentRuntime {
 }
 
 /** Sends an in-process GET request with the given token, and returns the response's status and JSON. */
-export async function getJsonFrom(server: RequestServer, url: string, token: string): Promise<JsonResponse> {
+export async function getJsonFrom(
+  server: RequestServer,
+  url: string,
+  token: string,
+  signal?: AbortSignal,
+): Promise<JsonResponse> {
   const headers: Record<string, string> = token === "" ? {} : { "x-consul-token": token };
-  const request = makeRequest({ url, headers });
+  const request = makeRequest({ url, headers }, signal && { signal });
   const respond = server.find(request.path);
   if (respond === undefined) return { status: 404, data: undefined, headers: {} };
   const response = await respond(request);

@@ -1,3 +1,5 @@
+import { Resolver } from "node:dns/promises";
+
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
 import { Processes } from "../../support/processes/processes.js";
@@ -58,6 +60,7 @@ test("a service registers with the node agent beside it, whoever has the right, 
   };
   expect((await register("web", "")).status).toBe(403);
   expect((await register("db", token)).status).toBe(403);
+  expect((await register("db", token)).data).toContain(`'${(made.data as { AccessorID: string }).AccessorID}'`);
   expect((await register("web", "11111111-2222-3333-4444-555555555555")).status).toBe(403);
   expect((await register("web", token)).status).toBe(200);
   expect(Object.keys((await ask("node", "/v1/agent/services", { token })).data as object)).toEqual(["web"]);
@@ -98,4 +101,18 @@ test("a session is of the node whose agent was asked; what concerns servers is r
   expect((await ask("node", "/v1/agent/self", { token: root })).data).toMatchObject({
     Config: { NodeName: "node", Server: false },
   });
+});
+
+test("the node agent resolves a name that is in use while the server is silent, and fails for another", async () => {
+  await ask("node", "/v1/agent/token/default", { token: root, method: "PUT", body: { Token: root } });
+  const resolver = new Resolver({ timeout: 20_000, tries: 1 });
+  resolver.setServers([cluster.agent("node").dns]);
+  expect(await resolver.resolve4("consul.service.consul")).toEqual(["127.0.0.1"]);
+  cluster.signal("one", "SIGSTOP");
+  try {
+    expect(await resolver.resolve4("consul.service.consul")).toEqual(["127.0.0.1"]);
+    await expect(resolver.resolve4("other.service.consul")).rejects.toMatchObject({ code: "ESERVFAIL" });
+  } finally {
+    cluster.signal("one", "SIGCONT");
+  }
 });

@@ -70,6 +70,7 @@ export class NodeConsulApi implements RequestServer {
     const tokens = this.#storedTokens.lookup;
     this.#runtime = new AgentRuntime({
       tokens,
+      isCatalogRemote: true,
       settings: options,
       region,
       clock,
