@@ -5,4 +5,5 @@ export { isDamage, REFUSAL_ADVICE } from "./errors.js";
 export { encodedEntriesBytes, readEntries, writeEntries } from "./log-codec.js";
 export type { LogConfiguration } from "./log-recovery.js";
 export { type LogAppend, LogStore, openLogStore } from "./log-store.js";
+export type { Retries } from "./resuming-database.js";
 export { openRowStore, RowStore } from "./row-store.js";

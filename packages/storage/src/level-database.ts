@@ -5,17 +5,26 @@ import { Level } from "level";
 
 import type { Database, DatabaseTuning } from "./database.js";
 import { storageErrors } from "./errors.js";
+import { ResumingDatabase, type ResumingOptions } from "./resuming-database.js";
 import { reusedBatches } from "./reused-batches.js";
 
 const GROUP_AND_OTHERS = 0o077;
-const UNUSED_KEY = Buffer.from([0xff, 0xff, 0xff]);
 
 /**
  * Opens or creates the LevelDB database in the directory `path`, which only its owner can access. LevelDB holds a lock
  * on it, which the kernel releases when the process exits.
  * @throws `databaseInUse`, `databaseDamaged` or `databaseUnusable`
  */
-export async function openDatabase(path: string, tuning: DatabaseTuning): Promise<Database> {
+export async function openDatabase(
+  path: string,
+  tuning: DatabaseTuning,
+  options: Omit<ResumingOptions, "reopen"> = {},
+): Promise<Database> {
+  const reopen = (): Promise<Database> => openLevel(path, tuning);
+  return new ResumingDatabase(await reopen(), { ...options, reopen });
+}
+
+async function openLevel(path: string, tuning: DatabaseTuning): Promise<Database> {
   const database = new Level<Uint8Array, Uint8Array>(path, {
     keyEncoding: "buffer",
     valueEncoding: "buffer",
@@ -35,12 +44,6 @@ export async function openDatabase(path: string, tuning: DatabaseTuning): Promis
   }
   // The types of `level` cover only what browsers have too. In Node it is LevelDB, which can also compact.
   const opened = database as typeof database & Pick<Database, "compactRange">;
-  const compactRange = opened.compactRange.bind(opened);
-  opened.compactRange = async (from, to) => {
-    await compactRange(from, to);
-    // LevelDB drops the error of a manual compaction, and reports it with the next write.
-    await database.del(UNUSED_KEY, { sync: true });
-  };
   return Object.assign(opened, { batch: reusedBatches(database) });
 }
 

@@ -25,6 +25,7 @@ import {
   type PendingRestore,
   type StoredLog,
 } from "./log-recovery.js";
+import type { Retries } from "./resuming-database.js";
 import { checkTableFiles } from "./table-files.js";
 import { checkWriteAheadFiles } from "./write-ahead-log.js";
 
@@ -46,6 +47,8 @@ export interface LogStoreOptions {
   memoryBytes?: number;
   /** Opens the database. Default: LevelDB. */
   open?: OpenDatabase;
+  /** Lets LevelDB's writes wait while the disk is full. */
+  retries?: Retries | undefined;
 }
 
 /**
@@ -55,10 +58,10 @@ const CHUNK_BYTES = 256 * 1024;
 const DEFAULT_MEMORY_BYTES = 8 * 1024 * 1024;
 const EMPTY = new Uint8Array(0);
 
-async function openLevelDatabase(path: string, tuning: DatabaseTuning): Promise<Database> {
+async function openLevelDatabase(path: string, tuning: DatabaseTuning, retries?: Retries): Promise<Database> {
   await checkWriteAheadFiles(path);
   await checkTableFiles(path);
-  return openDatabase(path, tuning);
+  return openDatabase(path, tuning, { retries, isReadSynchronously: true });
 }
 
 /**
@@ -66,8 +69,8 @@ async function openLevelDatabase(path: string, tuning: DatabaseTuning): Promise<
  * `logTruncated`, `databaseInUse`, `databaseDamaged` or `databaseUnusable`.
  */
 export async function openLogStore(path: string, options: LogStoreOptions = {}): Promise<LogStore> {
-  const open = options.open ?? openLevelDatabase;
-  const database = await open(path, { writeBufferBytes: 8 * 1024 * 1024 });
+  const tuning = { writeBufferBytes: 8 * 1024 * 1024 };
+  const database = await (options.open?.(path, tuning) ?? openLevelDatabase(path, tuning, options.retries));
   const tail = new EntryTail(options.memoryBytes ?? DEFAULT_MEMORY_BYTES, 1);
   try {
     return new LogStore(path, database, tail, await loadLog(path, database, tail));

@@ -5,6 +5,7 @@ import { errorMessage, must, SteppeError, yieldToEventLoop } from "@steppe/share
 import type { Database, DatabaseTuning, OpenDatabase } from "./database.js";
 import { storageErrors } from "./errors.js";
 import { openDatabase } from "./level-database.js";
+import type { Retries } from "./resuming-database.js";
 import { RowChecksums, type RowTotals } from "./row-checksums.js";
 import { checkTableFiles } from "./table-files.js";
 import { cutWriteAheadFiles } from "./write-ahead-log.js";
@@ -51,18 +52,19 @@ const RESTORE_BATCH_CHARACTERS = 2 * 1024 * 1024;
 const SLICE_ROWS = 500;
 
 /** The caller must hold the data directory's lock. Writes that are dropped here are replayed from the Raft log. */
-async function openLevelDatabase(path: string, tuning: DatabaseTuning): Promise<Database> {
+async function openLevelDatabase(path: string, tuning: DatabaseTuning, retries?: Retries): Promise<Database> {
   const oldestLive = await checkTableFiles(path, { writesAreSynced: false });
   await cutWriteAheadFiles(path, oldestLive);
-  return openDatabase(path, tuning);
+  return openDatabase(path, tuning, { retries });
 }
 
 /**
- * Opens the row store in the directory `path`.
+ * Opens the row store in the directory `path`. `retries` lets LevelDB's writes wait while the disk is full.
  * @throws `tableDamaged`, `databaseDamaged`, `databaseInUse`, `databaseUnusable` or `rowsCorrupt`
  */
-export async function openRowStore(path: string, open: OpenDatabase = openLevelDatabase): Promise<RowStore> {
-  const database = await open(path, { writeBufferBytes: 8 * 1024 * 1024 });
+export async function openRowStore(path: string, open?: OpenDatabase, retries?: Retries): Promise<RowStore> {
+  const tuning = { writeBufferBytes: 8 * 1024 * 1024 };
+  const database = await (open?.(path, tuning) ?? openLevelDatabase(path, tuning, retries));
   try {
     const stored = await database.get(META_KEY);
     const meta = stored === undefined ? EMPTY_META : parseMeta(path, stored);

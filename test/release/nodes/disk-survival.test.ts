@@ -1,5 +1,7 @@
 // Real agents on a small ext4 file system. They keep 100 MB free, and their reserve has 50.
-import { execFileSync, spawnSync } from "node:child_process";
+import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { once } from "node:events";
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statfsSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
@@ -71,6 +73,35 @@ test("a server keeps writing when one call takes all free space", async () => {
   await cluster.kill("s", "SIGKILL");
   cluster.start("s");
   expect(await until(() => cluster.json<unknown[]>("s", "/v1/vars"), "the variables")).toHaveLength(5);
+});
+
+test("a server that needs new files on a full disk repeats its writes, and loses none", async () => {
+  cluster = await Processes.layOut([SERVER]);
+  const dataDir = giveDisk("s");
+  cluster.start("s");
+  await cluster.waitForNodes("s", 1);
+  await until(() => statSync(join(dataDir, "reserve/space")).size === 50 * MB, "the reserve");
+  let count = 0;
+  const write = () => {
+    const Items = { value: randomBytes(45_000).toString("base64") };
+    return cluster.json("s", `/v1/var/v${count++}`, { method: "PUT", body: { Items } });
+  };
+  // The other program takes the first parts of the reserve too, so that the allocated ends of the files are used up.
+  const other = spawn("sh", ["-c", `while :; do fallocate -l 1G ${dataDir}/large; done 2>/dev/null`]);
+  const hasFailed = (): boolean => cluster.log("s").includes("the server repeats its write");
+  const writes = (async () => {
+    while (!hasFailed() && count < 400) await write();
+  })();
+  await until(hasFailed, "a write that fails").finally(() => other.kill("SIGKILL"));
+  await once(other, "close");
+  rmSync(join(dataDir, "large"));
+  await writes;
+  await write();
+  expect(cluster.isRunning("s")).toBe(true);
+
+  await cluster.kill("s", "SIGKILL");
+  cluster.start("s");
+  expect(await until(() => cluster.json<unknown[]>("s", "/v1/vars"), "the variables")).toHaveLength(count);
 });
 
 test("an agent that is ended at each step of an eviction finishes it, and reports its cause", async () => {

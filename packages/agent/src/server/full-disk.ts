@@ -1,15 +1,10 @@
-import { rm, writeFile } from "node:fs/promises";
-import { join } from "node:path";
-
 import type { Client } from "@steppe/client";
-import { diskSpace } from "@steppe/linux";
 import { isDiskFull, sleep } from "@steppe/shared";
 
 import type { AgentParts } from "../parts.js";
+import { hasRoom } from "./disk-room.js";
 import { type RunningServer, startServer } from "./server.js";
 
-/** What a server needs in order to open its databases, and to work for a moment. */
-const NEEDED = { bytes: 4 * 1024 * 1024, inodes: 16 };
 const CHECK_INTERVAL_MS = 1000;
 /** A task can take at once what has been freed, so the space must stay free for this many checks. */
 const STEADY_CHECKS = 4;
@@ -47,21 +42,5 @@ export async function startServerWhenRoom(
     }
     const server = await startServerIfRoom(parts, () => client);
     if (server) return server;
-  }
-}
-
-async function hasRoom({ directory }: AgentParts): Promise<boolean> {
-  const { bytes, inodes } = await diskSpace(directory.path);
-  if (inodes.total > 0 && inodes.available < NEEDED.inodes) return false;
-  if (bytes.total === 0 || bytes.available >= NEEDED.bytes) return true;
-  // Root may be able to use blocks that do not count as available.
-  const probe = join(directory.path, "probe.tmp");
-  try {
-    await writeFile(probe, Buffer.alloc(NEEDED.bytes));
-    return true;
-  } catch (error) {
-    return !isDiskFull(error);
-  } finally {
-    await rm(probe, { force: true });
   }
 }

@@ -6,23 +6,24 @@ import { promisify } from "node:util";
 import { BACKGROUND, type Clock, inBackground, isDiskFull, type Timer } from "@steppe/shared";
 
 import type { AgentParts } from "../parts.js";
+import { hasReserve } from "./disk-room.js";
 
 /** Far more than a small cluster writes in the seconds that the node agent needs to make room. */
 const HEADROOM_BYTES = 4 * 1024 * 1024;
 const CHECK_INTERVAL_MS = 1000;
 
 /** For a server beside a node agent. Without a reserve, no room would be made. Returns the function that stops it. */
-export function keepLogHeadroom({ configuration, directory, wireClock }: AgentParts): () => Promise<void> {
-  const { disk_min_free_mb: minFreeMB = configuration.devMode ? 0 : undefined } = configuration.settings.client;
-  if (minFreeMB === 0) return () => Promise.resolve();
+export function keepLogHeadroom(parts: AgentParts): () => Promise<void> {
+  const { directory, wireClock } = parts;
+  if (!hasReserve(parts)) return () => Promise.resolve();
   const headroom = new LogHeadroom([directory.subdirectory("raft"), directory.subdirectory("state")], wireClock);
   return () => headroom.stop();
 }
 
 /**
  * Allocates blocks beyond the end of LevelDB's write-ahead files. A task can take all free space with one system call,
- * and the server then keeps writing into these blocks until the node agent has made room. Repeating a failed write was
- * rejected: LevelDB may have written a part of the record, and would lose the records after it at the next start.
+ * and the server then keeps writing into these blocks until the node agent has made room. That spares it the pause of
+ * a failed write, after which the database has to be opened again.
  */
 class LogHeadroom {
   readonly #directories: readonly string[];

@@ -24,6 +24,7 @@ import { LOG_VERSION, type StateStore } from "@steppe/state";
 import { type LogStore, openLogStore, type RowStore } from "@steppe/storage";
 
 import type { AgentParts } from "../parts.js";
+import { retriesOnFullDisk } from "./disk-room.js";
 import { loadStoredState } from "./stored-state.js";
 
 /** A server's stored data. */
@@ -51,14 +52,15 @@ export async function openDisk(parts: AgentParts): Promise<Disk> {
   const warn = (text: string): void => void logger.warn(text);
   const gossipKeys = await openGossipKeys(join(keystore, "serf.keyring"), configuration.settings.server.encrypt, warn);
   const peers = await RememberedPeers.open(join(directory.path, "servers.json"), warn);
-  const log = await openLogStore(directory.subdirectory("raft"));
+  let isOpen = false;
+  const retries = retriesOnFullDisk(parts, () => isOpen);
+  const log = await openLogStore(directory.subdirectory("raft"), { retries });
   const hasOtherServers = otherServers(log, raftIdOf(directory.nodeId)).size > 0;
-  const { rows, state } = await loadStoredState(directory.subdirectory("state"), log, warn, { hasOtherServers }).catch(
-    async (error: unknown) => {
-      await log.close();
-      throw error;
-    },
-  );
+  const loaded = loadStoredState(directory.subdirectory("state"), log, warn, { hasOtherServers, retries });
+  const { rows, state } = await loaded.catch(async (error: unknown) => {
+    await log.close();
+    throw error;
+  });
   let stopWatchingFormat = (): void => undefined;
   const close = async (): Promise<void> => {
     stopWatchingFormat();
@@ -71,6 +73,7 @@ export async function openDisk(parts: AgentParts): Promise<Disk> {
     const identity = await settleIdentity(parts, { log, rows, state });
     await replayCommitted(log, state);
     stopWatchingFormat = await keepFormatCurrent(directory, state, parts.onFatal);
+    isOpen = true;
     return { log, rows, state, keys, gossipKeys, peers, ...identity, close };
   } catch (error) {
     await close();

@@ -2,7 +2,7 @@ import { rename, rm } from "node:fs/promises";
 
 import { yieldToEventLoop } from "@steppe/shared";
 import { StateStore } from "@steppe/state";
-import { isDamage, type LogStore, openRowStore, type RowStore } from "@steppe/storage";
+import { isDamage, type LogStore, openRowStore, type Retries, type RowStore } from "@steppe/storage";
 
 export interface StoredState {
   readonly rows: RowStore;
@@ -18,10 +18,10 @@ export async function loadStoredState(
   path: string,
   log: Pick<LogStore, "firstIndex">,
   warn: (text: string) => void,
-  { hasOtherServers = false } = {},
+  { hasOtherServers = false, retries }: { hasOtherServers?: boolean; retries?: Retries } = {},
 ): Promise<StoredState> {
   try {
-    return await load(path);
+    return await load(path, retries);
   } catch (error) {
     const logIsComplete = log.firstIndex() === 1;
     if (!isDamage(error) || !(logIsComplete || hasOtherServers)) throw error;
@@ -31,12 +31,12 @@ export async function loadStoredState(
     const [finding] = error.message.split("; refusing");
     const source = logIsComplete ? "the Raft log" : "the leader";
     warn(`${finding}; rebuilding the state from ${source}. The damaged files are in ${aside}: check this disk`);
-    return await load(path);
+    return await load(path, retries);
   }
 }
 
-async function load(path: string): Promise<StoredState> {
-  const rows = await openRowStore(path);
+async function load(path: string, retries: Retries | undefined): Promise<StoredState> {
+  const rows = await openRowStore(path, undefined, retries);
   const state = new StateStore({ rowStore: rows, yieldNow: yieldToEventLoop });
   try {
     await state.load();
