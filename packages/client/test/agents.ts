@@ -24,12 +24,13 @@ export async function startClient(
   config: ClientConfig = {},
   logger = quietLogger,
   hooks = HOOKS,
+  clock = systemClock,
 ): Promise<Client> {
   const client = createClient({
     config: { network_interface: "lo", ...config },
     servers: addresses,
     dataDir,
-    clock: systemClock,
+    clock,
     random,
     logger,
     nodeName: "n1",

@@ -249,7 +249,10 @@ describe("allocations", () => {
     const second = { ...allocation([shellTask(`test ! -e ${marker}`)]), Name: first.Name };
     server.remove(first.ID);
     server.assign(second);
-    expect((await server.status(second.ID, "complete")).TaskStates?.["t"]).toMatchObject({ Restarts: 0 });
+    const state = (await server.status(second.ID, "complete")).TaskStates?.["t"];
+    expect(state).toMatchObject({ Restarts: 0 });
+    const waited = `Waiting for allocation ${first.ID} to end: it still holds the name ${first.Name}`;
+    expect(state?.Events?.map(({ DisplayMessage }) => DisplayMessage)).toContain(waited);
   });
 
   test("a sticky disk that starts empty says so in an event", async () => {
@@ -257,10 +260,11 @@ describe("allocations", () => {
     await startClient(() => [server.address], await temporaryDirectory());
     const group = { EphemeralDisk: { Sticky: true, SizeMB: 10, Migrate: false } };
     const moved = allocation([mockTask({ run_for: "1ms" })], { group, PreviousAllocation: "elsewhere" });
-    server.assign(moved);
+    server.assign(Object.assign(moved, { DiskNodeName: "n2" }));
     const events = (await server.status(moved.ID, "complete")).TaskStates?.["t"]?.Events;
     expect(events?.map(({ DisplayMessage }) => DisplayMessage)).toContain(
-      "Starting with an empty disk: cannot migrate the disk of allocation elsewhere: it is not on this node, and the ephemeral_disk does not set migrate",
+      "Starting with an empty disk: cannot migrate the disk of allocation elsewhere: it is not on this node, and the ephemeral_disk does not set migrate. " +
+        'The node n2 keeps the files for 7 days after it has stopped that allocation, in elsewhere/alloc/data of its alloc_dir. Copy them from there: see "steppe node status"',
     );
   });
 

@@ -1,12 +1,14 @@
 import { existsSync } from "node:fs";
-import { readFile } from "node:fs/promises";
+import { readFile, rm } from "node:fs/promises";
 import * as path from "node:path";
 
 import { afterEach, expect, test } from "@jest/globals";
+import { systemClock } from "@steppe/shared";
 import type { Allocation } from "@steppe/structs";
 
+import { HOOKS } from "../src/hook-list.js";
 import { startClient, startServer, stopAgents } from "./agents.js";
-import { allocation, mockTask, shellTask, temporaryDirectory } from "./fixtures.js";
+import { allocation, mockTask, quietLogger, shellTask, temporaryDirectory } from "./fixtures.js";
 import { until } from "../../../test/support/until.js";
 
 // One test for each line of "What a node's collector keeps" in docs/operating/garbage-collection.md.
@@ -19,7 +21,9 @@ const FULL_DISK = { gc_interval: "20ms", gc_disk_usage_threshold: 0, gc_inode_us
 async function setUp(config: object = FULL_DISK) {
   const server = await startServer();
   const dataDir = await temporaryDirectory();
-  await startClient(() => [server.address], dataDir, config);
+  const start = (clock = systemClock) =>
+    startClient(() => [server.address], dataDir, config, quietLogger, HOOKS, clock);
+  const client = await start();
   const directory = (row: Allocation): string => path.join(dataDir, "alloc", row.ID);
   const collected = (row: Allocation) => until(() => !existsSync(directory(row)), "the directory to go");
   /** The collector takes the oldest first: once a newer allocation is gone, it has passed over all older ones. */
@@ -29,7 +33,7 @@ async function setUp(config: object = FULL_DISK) {
     await server.status(row.ID, "complete");
     await collected(row);
   };
-  return { server, directory, collected, collectorRan };
+  return { server, client, start, directory, collected, collectorRan };
 }
 
 test("a running allocation stays", async () => {
@@ -69,7 +73,7 @@ test.each([
   await collected(first);
 });
 
-test("a sticky disk goes when the servers have forgotten its allocation, or its batch work is complete", async () => {
+test("an empty sticky disk goes when the servers have forgotten its allocation, or its batch work is complete", async () => {
   const { server, collected } = await setUp();
   const [failed, complete] = ["exit 1", "exit 0"].map((script) => allocation([shellTask(script)], { group }));
   server.assign(failed as Allocation, complete as Allocation);
@@ -78,4 +82,48 @@ test("a sticky disk goes when the servers have forgotten its allocation, or its 
   await collected(complete as Allocation);
   server.remove(failed?.ID ?? "");
   await collected(failed as Allocation);
+});
+
+/** A service with data, which the servers stop in one of two ways when its node returns after an outage. */
+async function leaveDisk(how: "stop" | "remove") {
+  const rig = await setUp();
+  const { server, client, directory } = rig;
+  const task = shellTask('echo kept >"$NOMAD_ALLOC_DIR/data/file"; exec sleep 3600');
+  const row = allocation([task], { group, type: "service" });
+  const file = path.join(directory(row), "alloc/data/file");
+  server.assign(row);
+  await until(() => existsSync(file), "the data");
+  server[how](row.ID);
+  await client.allocation(row.ID)?.done;
+  return { ...rig, row, file };
+}
+
+test.each(["stop", "remove"] as const)("a disk without a successor stays for 7 days after a %s", async (how) => {
+  const { server, client, start, directory, collected, collectorRan, row, file } = await leaveDisk(how);
+  server.remove(row.ID);
+  await collectorRan();
+  const restartAfter = async (agent: typeof client, days: number) => {
+    await agent.stop({ leaveTasksRunning: true });
+    const nowMs = (): number => systemClock.nowMs() + days * 86_400_000;
+    return await start(Object.assign(Object.create(systemClock) as typeof systemClock, { nowMs }));
+  };
+  const later = await restartAfter(client, 6.9);
+  await collectorRan();
+
+  expect(await readFile(file, "utf8")).toBe("kept\n");
+  const key = `unique.storage.kept.${row.ID}`;
+  expect(server.node?.Attributes[key]?.replace(/\d{4}-\d\d-\d\d$/, "DAY")).toBe(`${directory(row)} until DAY`);
+  await restartAfter(later, 7.1);
+  await collected(row);
+  await until(() => server.node?.Attributes[key] === undefined, "the attribute to go");
+});
+
+test("a disk without a successor goes when the servers release it, or the operator deletes its files", async () => {
+  const released = await leaveDisk("stop");
+  released.server.assign({ ...released.row, DesiredStatus: "stop", DiskReleased: true } as Allocation);
+  await released.collected(released.row);
+  const deleted = await leaveDisk("remove");
+  await rm(deleted.file);
+  await deleted.collected(deleted.row);
+  expect([released.file, deleted.file].map((file) => existsSync(path.dirname(file)))).toEqual([false, false]);
 });

@@ -1,7 +1,7 @@
 import * as http from "node:http";
 import type { AddressInfo } from "node:net";
 
-import type { AllocClientUpdate, Allocation, Node, ServiceKey } from "@steppe/structs";
+import type { AllocClientUpdate, Allocation, AssignedDisk, Node, ServiceKey } from "@steppe/structs";
 import { until } from "../../../test/support/until.js";
 
 /** The routes that servers have for node agents, on one changeable list of allocations. */
@@ -151,7 +151,12 @@ export class FakeServer {
       const rows = [...this.#allocations.values()].map((row) =>
         index === 0 || row.AllocModifyIndex > index
           ? row
-          : { ID: row.ID, AllocModifyIndex: row.AllocModifyIndex, DesiredStatus: row.DesiredStatus },
+          : {
+              ID: row.ID,
+              AllocModifyIndex: row.AllocModifyIndex,
+              DesiredStatus: row.DesiredStatus,
+              DiskReleased: (row as AssignedDisk).DiskReleased,
+            },
       );
       response.end(JSON.stringify(rows));
     };

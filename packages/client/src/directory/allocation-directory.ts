@@ -1,4 +1,4 @@
-import { chmod, lchown, mkdir, realpath, rename, rm, stat } from "node:fs/promises";
+import { chmod, lchown, mkdir, opendir, realpath, rename, rm, stat } from "node:fs/promises";
 import * as path from "node:path";
 import type { Readable } from "node:stream";
 
@@ -159,6 +159,13 @@ export class AllocationDirectory {
     return (await Promise.all(parts.map(exists))).includes(true);
   }
 
+  /** Whether one of these directories, relative to the root, has an entry. One that cannot be read may have. */
+  async hasFiles(directories: readonly string[]): Promise<boolean> {
+    const root = await this.resolveRoot();
+    if (root === undefined) return false;
+    return (await Promise.all(directories.map((one) => hasEntry(path.join(root, one))))).includes(true);
+  }
+
   /** Moves `alloc/data` and every task's `local` here from another allocation's directory on the same disk. */
   async adopt(previous: AllocationDirectory, tasks: readonly string[]): Promise<void> {
     await this.#makeRoot();
@@ -227,6 +234,15 @@ async function makeWorldWritable(directory: string): Promise<void> {
     await handle.chmod(0o777);
   } finally {
     await handle.close();
+  }
+}
+
+async function hasEntry(directory: string): Promise<boolean> {
+  try {
+    const entries = await opendir(directory);
+    return (await entries.read().finally(() => entries.close())) !== null;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code !== "ENOENT";
   }
 }
 

@@ -11,10 +11,9 @@ import {
 import {
   type Allocation,
   AllocClientStatus,
+  AllocDesiredStatus,
+  type AssignedDisk,
   clientTerminal,
-  findGroup,
-  JobType,
-  keepsDisk,
   predecessorsOf,
   serverTerminal,
   terminalStatus,
@@ -24,6 +23,7 @@ import { AllocationRunner, type RunnerContext } from "../runners/allocation-runn
 import { type Assignment, isFull } from "../servers/assignment-batcher.js";
 import type { UpdateQueue } from "../servers/update-queue.js";
 import type { StoredAllocation } from "../state/state-store.js";
+import { hasKeptDisk, leavesDisk } from "./kept-disks.js";
 
 /** Progress is saved in batches. A crash in between loses nothing that the drivers cannot recover. */
 const SAVE_DELAY_MS = 20;
@@ -125,6 +125,8 @@ export class AllocationSet {
         else if (terminalStatus(assignment)) this.#ignored.set(assignment.ID, assignment.AllocModifyIndex);
         else created.push(assignment);
       }
+      if (runner && (runner.allocation as AssignedDisk).DiskReleased !== assignment.DiskReleased)
+        this.#amend(runner, { DiskReleased: assignment.DiskReleased });
       if (runner) this.#syncStatus(runner, assignment);
       else this.#confirmStop(assignment);
       if (!changed || isFull(assignment)) runner?.confirm();
@@ -187,17 +189,16 @@ export class AllocationSet {
    * has only the end of its logs left, which its user needs now, unless it has a sticky disk.
    */
   async collectOldest(): Promise<boolean> {
-    for (const id of this.#collectable()) {
-      const runner = this.#runners.get(id);
-      if (runner?.evicted && runner.stickyPaths.length === 0) continue;
-      if (await this.collect(id)) return true;
+    for await (const runner of this.#collectable()) {
+      if (runner.evicted && runner.stickyPaths.length === 0) continue;
+      if (await this.collect(runner.id)) return true;
     }
     return false;
   }
 
   /** Collects all eligible allocations. */
   async collectAll(): Promise<void> {
-    for (const id of this.#collectable()) await this.collect(id);
+    for await (const { id } of this.#collectable()) await this.collect(id);
   }
 
   async close(): Promise<void> {
@@ -274,13 +275,27 @@ export class AllocationSet {
     this.#queue.add(ID, () => ({ ID, ClientStatus: AllocClientStatus.complete, ClientDescription, TaskStates: null }));
   }
 
-  /** Handles an allocation that the servers no longer list. If it is still running, it is stopped and removed. */
+  /**
+   * Handles an allocation that the servers no longer list. If it is still running, it is stopped, and removed unless it
+   * leaves a sticky disk.
+   */
   #withdraw(runner: AllocationRunner): void {
     if (runner.terminal || this.#withdrawn.has(runner.id)) return;
     this.#withdrawn.add(runner.id);
     this.#context.logger.info("an allocation was removed by the servers", { allocation: runner.id });
-    inBackground(runner.stop().then(() => this.#forget(runner)));
+    if (runner.stickyPaths.length > 0)
+      this.#amend(runner, { DesiredStatus: AllocDesiredStatus.stop, ClientStatus: AllocClientStatus.lost });
+    const forget = async (): Promise<void> => {
+      if (!(await hasKeptDisk(runner, this.#clock.nowMs()))) await this.#forget(runner);
+    };
+    inBackground(runner.stop().then(forget));
     runner.confirm();
+  }
+
+  /** Records what the servers have said without a new version of the allocation. */
+  #amend(runner: AllocationRunner, fields: Partial<Allocation> & AssignedDisk): void {
+    runner.update({ ...runner.allocation, ...fields });
+    this.#saveSoon();
   }
 
   #changed(runner: AllocationRunner): void {
@@ -319,7 +334,8 @@ export class AllocationSet {
 
   /** Collects the oldest terminal allocations beyond the limit, once the servers have their final status. */
   async #collect(): Promise<void> {
-    const collectable = this.#collectable();
+    const collectable: string[] = [];
+    for await (const { id } of this.#collectable()) collectable.push(id);
     let excess = collectable.length - this.#keepTerminal;
     for (const id of collectable) {
       if (this.#closed || excess <= 0) break;
@@ -330,16 +346,19 @@ export class AllocationSet {
       this.#collectTimer ??= this.#clock.after(COLLECT_RETRY_MS, () => this.#collectAgain(), BACKGROUND);
   }
 
-  /** The terminal allocations, oldest first, without those whose sticky disk a replacement may still take over. */
-  #collectable(): string[] {
+  /** The terminal allocations, oldest first, without those whose sticky disk is still needed. */
+  async *#collectable(): AsyncGenerator<AllocationRunner> {
     const takenOver = new Set<string>();
     for (const runner of this.#runners.values())
       if ([...runner.tasks.values()].some((task) => task.state.StartedAt !== null))
         for (const id of predecessorsOf(runner.allocation)) takenOver.add(id);
-    // The servers list an allocation at least until its replacement has started.
-    const isAwaited = (id: string): boolean =>
-      leavesDisk(this.#runners.get(id)) && !takenOver.has(id) && (this.#assigned?.has(id) ?? true);
-    return [...this.#terminal].filter((id) => !isAwaited(id));
+    for (const id of [...this.#terminal]) {
+      const runner = this.#runners.get(id);
+      if (!runner) continue;
+      // The servers list an allocation at least until its replacement has started.
+      const isAwaited = leavesDisk(runner) && !takenOver.has(id) && (this.#assigned?.has(id) ?? true);
+      if (!isAwaited && !(await hasKeptDisk(runner, this.#clock.nowMs()))) yield runner;
+    }
   }
 
   #collectAgain(): void {
@@ -362,14 +381,4 @@ export class AllocationSet {
       this.#context.logger.warn("cannot remove an allocation's directory", { allocation: runner.id, error });
     }
   }
-}
-
-/** Whether a replacement would take over the ephemeral disk. A batch allocation that completed is not replaced. */
-function leavesDisk(runner: AllocationRunner | undefined): boolean {
-  if (!runner) return false;
-  const { allocation } = runner;
-  const group = findGroup(allocation.Job, allocation.TaskGroup);
-  if (!group || !keepsDisk(group)) return false;
-  const isBatch = allocation.Job.Type === JobType.batch || allocation.Job.Type === JobType.sysbatch;
-  return !isBatch || serverTerminal(allocation) || runner.status.status !== AllocClientStatus.complete;
 }

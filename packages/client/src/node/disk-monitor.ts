@@ -8,6 +8,7 @@ import { DiskGuard } from "../disk/disk-guard.js";
 import { DiskPressure } from "../disk/disk-pressure.js";
 import { diskStatistics } from "../usage/host-statistics.js";
 import type { AllocationSet } from "./allocation-set.js";
+import { KeptDiskAttributes } from "./kept-disks.js";
 
 export interface DiskMonitorOptions {
   readonly settings: ClientSettings;
@@ -27,6 +28,7 @@ export class DiskMonitor {
   readonly #options: DiskMonitorOptions;
   readonly #guard: DiskGuard;
   readonly #pressure: DiskPressure;
+  readonly #kept: KeptDiskAttributes;
   readonly #diskMB: number;
   #isFull = false;
   #lowDirectory: string | undefined;
@@ -36,6 +38,7 @@ export class DiskMonitor {
     const minFreeMB = settings.disk_min_free_mb;
     this.#options = options;
     this.#diskMB = node.row.NodeResources.Disk.DiskMB;
+    this.#kept = new KeptDiskAttributes(options);
     this.#guard = new DiskGuard({
       intervalMs: settings.gc_interval,
       diskThreshold: settings.gc_disk_usage_threshold,
@@ -76,11 +79,12 @@ export class DiskMonitor {
   /** Call this before the node registers. */
   async start(): Promise<void> {
     this.#guard.start();
+    await this.#kept.start();
     await this.#pressure.start();
   }
 
   async stop(): Promise<void> {
-    await Promise.all([this.#pressure.stop(), this.#guard.stop()]);
+    await Promise.all([this.#pressure.stop(), this.#guard.stop(), this.#kept.stop()]);
   }
 
   /** Removes garbage now, if the disk is filling up. */

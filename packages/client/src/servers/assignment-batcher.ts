@@ -1,8 +1,8 @@
 import type { Clock } from "@steppe/shared";
-import type { Allocation } from "@steppe/structs";
+import type { Allocation, AssignedDisk } from "@steppe/structs";
 
 /** A full allocation, or only a stub if it has not changed since the query's index. */
-export type Assignment = Allocation | AssignmentStub;
+export type Assignment = (Allocation | AssignmentStub) & AssignedDisk;
 
 /** Older servers leave out `ClientStatus`. */
 type AssignmentStub = Pick<Allocation, "ID" | "AllocModifyIndex" | "DesiredStatus"> & { ClientStatus?: string };

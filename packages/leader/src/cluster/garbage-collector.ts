@@ -9,7 +9,15 @@ import {
   type TableName,
   tables,
 } from "@steppe/state";
-import { type Allocation, dependenciesOf, hasDependencies, type Job } from "@steppe/structs";
+import {
+  type Allocation,
+  dependenciesOf,
+  findGroup,
+  hasDependencies,
+  hasSucceeded,
+  type Job,
+  keepsFiles,
+} from "@steppe/structs";
 import type { JobHistory } from "../jobs/job-history.js";
 import type { LeaderContext } from "../loops/leader-context.js";
 import type { LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
@@ -106,6 +114,11 @@ export class GarbageCollector implements Reconciler {
     const silentNodes = new Set<string>();
     const removeJobs = async (garbage: Job[], decidedAt: number): Promise<void> => {
       const rows = garbage.filter((job) => !history?.needsRowsOf(tables.jobs.key(job)));
+      // A node deletes a sticky disk whose allocation has no job, because that means a purge.
+      const allocIDs = rows.flatMap((job) =>
+        idsOf(state.byIndex("allocations", "byJob", tables.jobs.key(job)).filter(mayLeaveFiles)),
+      );
+      for (const part of chunks(allocIDs)) await propose("evalDelete", { evalIDs: [], allocIDs: part, decidedAt });
       const jobs = rows.map(({ Namespace, ID }) => ({ namespace: Namespace, jobID: ID }));
       await propose("jobsGarbageCollect", { jobs, decidedAt });
       for (const key of rows.map(tables.jobs.key)) if (!state.get("jobs", key)) deletedJobs.add(key);
@@ -167,6 +180,11 @@ class Dependencies {
     for (const group of job.TaskGroups)
       for (const { Namespace, Job: id } of dependenciesOf(job, group.Name)) this.targets.add(jobKey(Namespace, id));
   }
+}
+
+function mayLeaveFiles(alloc: Allocation): boolean {
+  const group = findGroup(alloc.Job, alloc.TaskGroup);
+  return group !== undefined && keepsFiles(alloc.Job, group) && !hasSucceeded(alloc);
 }
 
 const keyOfJob = ({ Namespace, JobID }: Allocation): string => jobKey(Namespace, JobID);

@@ -222,6 +222,16 @@ describe("allocations and evaluations", () => {
     expect(has("allocations", old.ID)).toBe(false);
   });
 
+  test("an allocation with a sticky disk goes before its job, so that its node does not see a purge", async () => {
+    const job = run({ group: { EphemeralDisk: { Sticky: true, SizeMB: 10 } } });
+    const { ID } = first(job);
+    stop(job);
+    const seen: boolean[] = [];
+    overtaking.set("jobsGarbageCollect", () => seen.push(has("allocations", ID)));
+    await gc();
+    expect([seen, jobIDs()]).toEqual([[false], []]);
+  });
+
   test("a blocked evaluation stays", async () => {
     run({ cpu: 100_000 });
     await gc();

@@ -298,11 +298,11 @@ export class TestServer {
   }
 
   /** Places an allocation of a registered job, as the plan applier does. */
-  place(job: Job, id: string, nodeID: string): void {
-    this.placeAll(job, [id], nodeID);
+  place(job: Job, id: string, nodeID: string, fields: object = {}): void {
+    this.placeAll(job, [id], nodeID, fields);
   }
 
-  placeAll(job: Job, ids: readonly string[], nodeID: string): void {
+  placeAll(job: Job, ids: readonly string[], nodeID: string, fields: object = {}): void {
     const { Job: _, ...rest } = allocation(job, "", nodeID);
     const Job = { CreateIndex: job.CreateIndex, Version: job.Version };
     this.apply("planApply", {
@@ -310,7 +310,7 @@ export class TestServer {
         {
           evalID: "",
           snapshotIndex: 0,
-          allocsPlaced: ids.map((ID) => ({ ...rest, ID, Job }) as never),
+          allocsPlaced: ids.map((ID) => ({ ...rest, ...fields, ID, Job }) as never),
           allocsUpdated: [],
           deployment: null,
           deploymentUpdates: [],

@@ -1,4 +1,4 @@
-// How a node agent tells the servers about a disk that is nearly full.
+// How a node agent tells the servers about a disk that is nearly full, and about the sticky disks that it keeps.
 import type { TaskState } from "../objects/allocations/task-state.js";
 
 export const DISK_ATTRIBUTES = {
@@ -6,7 +6,23 @@ export const DISK_ATTRIBUTES = {
   low: "unique.storage.low",
   /** `true` while nothing can be written to the allocations' directory. */
   full: "unique.storage.full",
+  /** Followed by the ID of an allocation whose sticky disk no successor has taken: where it is, and until when. */
+  keptPrefix: "unique.storage.kept.",
 } as const;
+
+/** For how long a node keeps a sticky disk that no successor has taken. */
+export const KEPT_DISK_DAYS = 7;
+
+/** What the servers add to a node's assignment of an allocation with a sticky disk. Older servers add nothing. */
+export interface AssignedDisk {
+  /** The files are not needed any more: the job was purged, or a successor on another node runs with a copy. */
+  readonly DiskReleased?: true | undefined;
+  /** The name of the node on which the predecessor has left its disk. */
+  readonly DiskNodeName?: string | undefined;
+}
+
+/** The text of the task event by which the servers know that a disk has migrated. */
+export const diskReceivedMessage = (previousID: string): string => `Received the disk of allocation ${previousID}`;
 
 /** The type of the event with which a node stops a task whose allocation fills its disk. */
 export const EVICTION_EVENT = "Disk Resources Exceeded";

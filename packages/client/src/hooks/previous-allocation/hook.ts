@@ -1,5 +1,12 @@
 import { errorMessage } from "@steppe/shared";
-import { keepsDisk, keepsFiles, predecessorsOf } from "@steppe/structs";
+import {
+  type AssignedDisk,
+  diskReceivedMessage,
+  KEPT_DISK_DAYS,
+  keepsDisk,
+  keepsFiles,
+  predecessorsOf,
+} from "@steppe/structs";
 
 import { waitUnlessAborted } from "../../tasks/abortable-wait.js";
 import * as events from "../../tasks/task-events.js";
@@ -23,9 +30,11 @@ async function ensure(node: PortableContext, context: AllocationContext): Promis
     await waitUnlessAborted(context.signal, async () => await context.localAllocation(id)?.done);
   // The servers name no predecessor after a stop of the job, or if they have collected it while this node was away.
   const { Namespace, Name } = context.allocation;
-  for (const other of [...context.localAllocations()])
-    if (other.stopping && other.allocation.Namespace === Namespace && other.allocation.Name === Name)
-      await waitUnlessAborted(context.signal, () => other.done);
+  for (const other of [...context.localAllocations()]) {
+    if (!other.stopping || other.allocation.Namespace !== Namespace || other.allocation.Name !== Name) continue;
+    context.emit(events.waitingForResource(`the name ${Name}`, other.allocation.ID));
+    await waitUnlessAborted(context.signal, () => other.done);
+  }
   for (;;) {
     const held = findHolder(context.allocation, node.node(), [...context.localAllocations()]);
     if (!held) break;
@@ -56,7 +65,14 @@ async function inheritDisk(
     if (failure === undefined || context.signal.aborted) return undefined;
     reason = `cannot migrate the disk of allocation ${id}: ${failure}`;
   }
-  return reason;
+  // The oldest predecessor is the one that has run.
+  const oldest = predecessors.at(-1);
+  if (oldest === undefined || context.localAllocation(oldest)) return reason;
+  const { DiskNodeName: name } = context.allocation as AssignedDisk;
+  return (
+    `${reason}. ${name ? `The node ${name}` : "Its node"} keeps the files for ${KEPT_DISK_DAYS} days after it has ` +
+    `stopped that allocation, in ${oldest}/alloc/data of its alloc_dir. Copy them from there: see "steppe node status"`
+  );
 }
 
 /** Resolves with the reason if the allocation cannot get the disk from this predecessor. */
@@ -71,5 +87,6 @@ async function takeDisk(node: PortableContext, context: AllocationContext, id: s
   if (!group.EphemeralDisk.Migrate) return "it is not on this node, and the ephemeral_disk does not set migrate";
   context.emit(events.diskMigration(`Waiting for the disk of allocation ${id}`));
   const { failed } = await migrateDisk({ ...node, previous: id, nodeId: allocation.NodeID, directory, tasks, signal });
+  if (failed === undefined) context.emit(events.diskMigration(diskReceivedMessage(id)));
   return failed;
 }

@@ -7,14 +7,12 @@ import {
   AllocUpdateRequestSchema,
   clientTerminal,
   decode,
-  DISK_ATTRIBUTES,
   EvalTrigger,
   type Evaluation,
   findGroup,
   isSilentNode,
   isUnreachableNode,
   JobType,
-  keepsDisk,
   NETWORK_KEYS,
   type Node,
   type NodeContactResponse,
@@ -39,6 +37,7 @@ import { withMachine } from "../machines/machines.js";
 import { refusalOfReport } from "../report-order.js";
 import { writeResult } from "../response-meta.js";
 import { withoutVaultFallback } from "../vault.js";
+import { assignedDisk, hasStickyDisk, recordDiskState } from "./node-disks.js";
 import { checkHolder, noteHolder, refuseDuplicate } from "./node-holders.js";
 import { checkIntroduction, newIdentity } from "./node-introductions.js";
 import { keptAllocations, requireReturned } from "./node-return.js";
@@ -107,9 +106,11 @@ export const nodeAgentHandlers = {
     // Send only stubs of allocations that the agent already has, so that a placement on a full node stays cheap.
     const seenIndex = request.query.integer("index") ?? 0;
     const full = request.query.get("jobs") === "once" ? withJobsOnce() : (alloc: Allocation) => alloc;
-    const data = all
-      .filter(isAssigned)
-      .map((alloc) => (alloc.AllocModifyIndex > seenIndex ? full(alloc) : assignmentStub(alloc)));
+    const data = all.filter(isAssigned).map((alloc) => {
+      const row = alloc.AllocModifyIndex > seenIndex ? full(alloc) : assignmentStub(alloc);
+      const disk = assignedDisk(view, alloc);
+      return disk ? { ...row, ...disk } : row;
+    });
     return { data, index };
   },
 
@@ -160,24 +161,6 @@ async function replacedNode(
   }
 }
 
-/** Adds an event to the node when its disk has become nearly full, or has room again. */
-async function recordDiskState(context: ServerContext, before: Node | undefined, node: Node): Promise<void> {
-  const [was, directory] = [before, node].map((row) => row?.Attributes?.[DISK_ATTRIBUTES.low]);
-  const status = context.state.get("nodes", node.ID)?.Status;
-  if (was === directory || status !== NodeStatus.ready) return;
-  const message =
-    directory === undefined
-      ? "The disk has room again"
-      : `The disk of ${directory} is nearly full: the node takes no additional work`;
-  await context.propose("nodeStatusUpdate", {
-    nodeID: node.ID,
-    status,
-    nowMs: context.clock.nowMs(),
-    message,
-    evaluations: [],
-  });
-}
-
 /** The metadata of a drain that a node agent requested when it shut down. */
 const SHUTDOWN = { message: "the agent stops" };
 
@@ -201,9 +184,7 @@ async function restoreEligibility(context: ServerContext, node: Node): Promise<v
  * still need a sticky disk, so those are listed until the servers collect them.
  */
 function isAssigned(alloc: Allocation): boolean {
-  if (!serverTerminal(alloc) || !clientTerminal(alloc) || alloc.ClientStatus === "lost") return true;
-  const group = findGroup(alloc.Job, alloc.TaskGroup);
-  return group !== undefined && keepsDisk(group);
+  return !serverTerminal(alloc) || !clientTerminal(alloc) || alloc.ClientStatus === "lost" || hasStickyDisk(alloc);
 }
 
 /**

@@ -1,6 +1,7 @@
 import { expect, test } from "@jest/globals";
+import type { AssignedDisk, Job } from "@steppe/structs";
 
-import { secretOf, TestServer, uuid } from "../fixture.js";
+import { jobInput, secretOf, TestServer, uuid } from "../fixture.js";
 
 const NODE = uuid("a");
 
@@ -17,4 +18,60 @@ test("a node gets one event when its disk is nearly full, and one when it has ro
     "The disk of /var/lib/steppe is nearly full: the node takes no additional work",
     "The disk has room again",
   ]);
+});
+
+test("a node gets one event for a sticky disk that it keeps", async () => {
+  const server = new TestServer();
+  await server.addNode(NODE);
+  const row = server.state.get("nodes", NODE);
+  const kept = { "unique.storage.kept.1234": "/var/lib/steppe/alloc/1234 until 2027-01-07" };
+  for (const Attributes of [kept, kept, {}])
+    await server.ask("PUT", `/v1/node/${NODE}/register`, { Node: { ...row, Attributes } }, secretOf(NODE));
+
+  expect(server.state.get("nodes", NODE)?.Events.map(({ Message }) => Message)).toEqual([
+    "Node registered",
+    "No allocation has taken over a sticky disk. Its files stay in /var/lib/steppe/alloc/1234 until 2027-01-07",
+  ]);
+});
+
+/** An allocation with a migrating disk that has ended, and the means to read its assignment. */
+async function endedAllocation() {
+  const server = new TestServer();
+  const [old, next] = [uuid("b"), uuid("c")];
+  await server.addNode(NODE);
+  await server.ask("PUT", "/v1/jobs", { Job: jobInput("web") });
+  const job = (): Job => server.state.get("jobs", "default\0web") as Job;
+  const EphemeralDisk = { Sticky: true, Migrate: true, SizeMB: 300 };
+  const TaskGroups = job().TaskGroups.map((group) => ({ ...group, EphemeralDisk }));
+  await server.ask("PUT", "/v1/jobs", { Job: { ...job(), TaskGroups } });
+  server.place(job(), old, NODE);
+  const report = (ID: string, ClientStatus: string, TaskStates = {}) =>
+    server.ask("PUT", `/v1/node/${NODE}/allocations`, { Allocs: [{ ID, ClientStatus, TaskStates }] }, secretOf(NODE));
+  await report(old, "failed");
+  const assignment = async (id: string) => {
+    const { json } = await server.ask("GET", `/v1/node/${NODE}/assignments`, undefined, secretOf(NODE));
+    return (json as (AssignedDisk & { ID: string })[]).find(({ ID }) => ID === id);
+  };
+  return { server, job, old, next, report, assignment };
+}
+
+test("a purge releases a sticky disk, and a stop does not", async () => {
+  const { server, old, assignment } = await endedAllocation();
+  await server.ask("DELETE", "/v1/job/web");
+  expect(await assignment(old)).not.toHaveProperty("DiskReleased");
+  await server.ask("DELETE", "/v1/job/web?purge=true");
+  expect(await assignment(old)).toMatchObject({ DiskReleased: true });
+});
+
+test("a successor learns where the disk is, and releases it by starting with a copy", async () => {
+  const { server, job, old, next, report, assignment } = await endedAllocation();
+  server.place(job(), next, NODE, { PreviousAllocation: old });
+  expect(await assignment(next)).toMatchObject({ DiskNodeName: server.state.get("allocations", old)?.NodeName });
+  const started = (Message: string) => ({
+    web: { State: "running", StartedAt: "2026-01-01T00:00:00Z", Events: [{ Type: "Disk Migration", Message }] },
+  });
+  await report(next, "running", started("Starting with an empty disk"));
+  expect(await assignment(old)).not.toHaveProperty("DiskReleased");
+  await report(next, "running", started(`Received the disk of allocation ${old}`));
+  expect(await assignment(old)).toMatchObject({ DiskReleased: true });
 });

@@ -1,0 +1,66 @@
+// What the servers and a node tell each other about its disk, and about the sticky disks on it.
+import type { ServerContext } from "@steppe/server-context";
+import { jobKey, type ReadView } from "@steppe/state";
+import {
+  type Allocation,
+  type AssignedDisk,
+  clientTerminal,
+  DISK_ATTRIBUTES,
+  diskReceivedMessage,
+  findGroup,
+  keepsDisk,
+  type Node,
+  NodeStatus,
+  predecessorsOf,
+  serverTerminal,
+} from "@steppe/structs";
+
+/** A node has few events, and many disks must not displace all others. */
+const KEPT_EVENTS_MAX = 3;
+
+/** Adds an event to the node when its disk has become nearly full or has room again, and for each disk it keeps. */
+export async function recordDiskState(context: ServerContext, before: Node | undefined, node: Node): Promise<void> {
+  const { keptPrefix, low } = DISK_ATTRIBUTES;
+  const [was, now] = [before?.Attributes ?? {}, node.Attributes ?? {}];
+  const kept = Object.keys(now).filter((key) => key.startsWith(keptPrefix) && !(key in was));
+  const messages = kept
+    .slice(0, KEPT_EVENTS_MAX)
+    .map((key) => `No allocation has taken over a sticky disk. Its files stay in ${now[key]}`);
+  if (kept.length > KEPT_EVENTS_MAX) messages.push(`More sticky disks stay: see the attributes ${keptPrefix}*`);
+  if (was[low] !== now[low])
+    messages.push(
+      now[low] === undefined
+        ? "The disk has room again"
+        : `The disk of ${now[low]} is nearly full: the node takes no additional work`,
+    );
+  for (const message of messages) {
+    const status = context.state.get("nodes", node.ID)?.Status;
+    if (status !== NodeStatus.ready) return;
+    const nowMs = context.clock.nowMs();
+    await context.propose("nodeStatusUpdate", { nodeID: node.ID, status, nowMs, message, evaluations: [] });
+  }
+}
+
+export function hasStickyDisk(alloc: Allocation): boolean {
+  const group = findGroup(alloc.Job, alloc.TaskGroup);
+  return group !== undefined && keepsDisk(group);
+}
+
+/** What the allocation's node cannot know about its sticky disk. */
+export function assignedDisk(view: ReadView, alloc: Allocation): AssignedDisk | undefined {
+  if (!hasStickyDisk(alloc)) return undefined;
+  if (serverTerminal(alloc) || clientTerminal(alloc))
+    return isPurged(view, alloc) || hasMigrated(view, alloc) ? { DiskReleased: true } : undefined;
+  const previous = view.get("allocations", predecessorsOf(alloc).at(-1) ?? "");
+  return previous && { DiskNodeName: previous.NodeName };
+}
+
+/** The collector deletes such allocations before their job, so only a purge leaves them without it. */
+const isPurged = (view: ReadView, { Namespace, JobID, Job }: Allocation): boolean =>
+  view.get("jobs", jobKey(Namespace, JobID))?.CreateIndex !== Job.CreateIndex;
+
+function hasMigrated(view: ReadView, { ID, NextAllocation }: Allocation): boolean {
+  const states = Object.values(view.get("allocations", NextAllocation ?? "")?.TaskStates ?? {});
+  const message = diskReceivedMessage(ID);
+  return states.some((state) => state?.StartedAt && state.Events?.some((event) => event.Message === message));
+}
