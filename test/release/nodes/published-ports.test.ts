@@ -3,7 +3,6 @@ import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import type { Machine } from "../../support/machines/machine.js";
 import { missingForMachines } from "../../support/machines/prerequisite.js";
 import { CHECKOUT, IMAGE, ProductionCluster } from "../../support/machines/production-cluster.js";
-import { HEARTBEAT_GRACE } from "../../support/machines/timing.js";
 import { unlessMissing } from "../../support/prerequisite.js";
 import { withoutReleased } from "../../support/processes/released.js";
 import { notYet, until } from "../../support/until.js";
@@ -66,7 +65,7 @@ unlessMissing(missingForMachines ?? withoutReleased).describe("the ports of a ma
   }
 
   beforeAll(async () => {
-    cluster = await ProductionCluster.start({ release: "4a4472b5", setup: "commands", configuration: HEARTBEAT_GRACE });
+    cluster = await ProductionCluster.start({ release: "4a4472b5", setup: "commands" });
     machine = cluster.machine("server-3");
     await startProgram("0.0.0.0", 2200);
     await cluster.runJob(job("shadow", "bridge", [2200]));
