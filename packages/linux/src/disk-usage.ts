@@ -76,3 +76,15 @@ export async function writtenBytes(pids: readonly number[]): Promise<number | un
   }
   return sum;
 }
+
+let pageBytes: number | undefined;
+
+/** A counter of the bytes that all processes of the machine have written to files. Undefined if it is not known. */
+export async function machineWrittenBytes(): Promise<number | undefined> {
+  const read = (file: string): Promise<string> => readFile(file, "utf8").catch(() => "");
+  const pages = /^nr_dirtied (\d+)$/m.exec(await read("/proc/vmstat"))?.[1];
+  // Node does not tell the size of a page, but both of these are the resident size of this process.
+  pageBytes ??=
+    2 ** Math.round(Math.log2(process.memoryUsage.rss() / Number((await read("/proc/self/statm")).split(" ")[1])));
+  return Number(pages) * pageBytes || undefined;
+}

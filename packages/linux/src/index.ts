@@ -15,6 +15,7 @@ export {
   diskSpace,
   type DiskUnit,
   locateFile,
+  machineWrittenBytes,
   measureDirectories,
   writtenBytes,
 } from "./disk-usage.js";

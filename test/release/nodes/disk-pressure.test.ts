@@ -1,9 +1,10 @@
 // One node agent on a small ext4 file system. It keeps 100 MB free, and its reserve has 50.
-import { execFileSync } from "node:child_process";
+import { execFile, execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statfsSync, statSync } from "node:fs";
 import { writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { promisify } from "node:util";
 
 import { afterEach, beforeEach, expect } from "@jest/globals";
 import type { Allocation, Task } from "@steppe/structs";
@@ -155,12 +156,32 @@ test("when another program fills the disk, no task is stopped, and the agent use
   await until(() => statSync(fileOf(large, "t/file")).size === 30_000_000, "a file above the requested size");
   disk.fill();
 
-  await until(() => reserveMB() === 25 && freeMB() > 20 && isLow(), "half of the reserve");
+  await until(() => reserveMB() < 50 && freeMB() >= 12 && isLow(), "a part of the reserve");
+  expect(reserveMB()).toBeGreaterThan(25);
   server.stop(large.ID);
   await server.status(large.ID, "complete");
   disk.empty();
   await until(() => reserveMB() === 50 && !isLow(), "the whole reserve");
   expect(server.updates.get(database.ID)?.ClientStatus).toBe("running");
+});
+
+test.each([
+  ["slowly", 10],
+  ["with one call", 1000],
+])("idle services keep their files when another program fills the disk %s", async (_, stepMB) => {
+  await startNode();
+  const script = (mb: number): string => `head -c ${mb * MB} /dev/zero >../alloc/data/file; sleep 3600`;
+  // Without the first one's excess the disk would have room.
+  const services = [service(script(170)), service(script(40), { EphemeralDisk: { Sticky: true, SizeMB: 20 } })];
+  const sizes = (): number[] => services.map((one) => statSync(fileOf(one, "alloc/data/file")).size / MB);
+  server.assign(...services);
+  await until(() => sizes().join() === "170,40" && reserveMB() === 50, "the files");
+  const other = `while fallocate -l ${stepMB}M ${dataDir}/other.$((i=i+1)); do sleep 0.1; done 2>/dev/null`;
+  await promisify(execFile)("sh", ["-c", other]);
+
+  await until(() => reserveMB() < 50 && freeMB() >= 12 && isLow(), "the agent to use its reserve");
+  expect(sizes()).toEqual([170, 40]);
+  expect(services.map(({ ID }) => server.updates.get(ID)?.ClientStatus)).toEqual(["running", "running"]);
 });
 
 test("an agent starts on a full disk, and stops the task that takes whatever is freed", async () => {

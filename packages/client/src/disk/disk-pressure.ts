@@ -1,36 +1,40 @@
 import * as path from "node:path";
+import { crc32 } from "node:zlib";
 
 import { diskSpace, type DiskUnit, locateFile, readMountTable } from "@steppe/linux";
-import { errorMessage, inBackground, pause } from "@steppe/shared";
+import { errorMessage, groupBy, inBackground, pause } from "@steppe/shared";
 
-import { diskLimits, MIB, reserveBytes } from "../config/disk-limits.js";
+import { diskLimits, reserveBytes } from "../config/disk-limits.js";
 import { DiskRelief, type ReliefOptions } from "./disk-relief.js";
 import { DiskReserve } from "./disk-reserve.js";
+import { UsageBaselines } from "./usage-baselines.js";
 
 const UNITS: readonly DiskUnit[] = ["bytes", "inodes"];
-/** The next check is early enough for a task that writes this much in a millisecond. */
-const FASTEST_PER_MS: Readonly<Record<DiskUnit, number>> = { bytes: 4 * MIB, inodes: 200 };
-const INTERVAL_MIN_MS = 50;
-const INTERVAL_MAX_MS = 1000;
+/** A task can take all free space with one call, however much that is. A check costs one `statfs`. */
+const INTERVAL_MS = 50;
+const SEARCH_INTERVAL_MS = 1000;
 
 export interface DiskPressureOptions extends ReliefOptions {
   /** The agent's data directory, which gets the reserve. */
   readonly dataDir: string;
+  /** The directory for what must outlast the agent. */
+  readonly stateDirectory: string;
   /** The other directories whose file systems all tasks or the agent need. */
   readonly directories: () => Promise<readonly string[]>;
-  /** Called after each check, with a directory whose file system is nearly full, if there is one. */
+  /** Called each second and after a change, with a directory whose file system is nearly full, if there is one. */
   readonly onCheck: (lowDirectory: string | undefined) => void;
 }
 
 /**
- * Watches the file systems that the agent and the container engines write to, more often the fuller they are. A volume
- * on a file system of its own is not watched, because only its users notice when it is full.
+ * Watches the file systems that the agent and the container engines write to. A volume on a file system of its own is
+ * not watched, because only its users notice when it is full.
  */
 export class DiskPressure {
   readonly #options: DiskPressureOptions;
   readonly #stop = new AbortController();
   readonly #reliefs: DiskRelief[] = [];
   readonly #known = new Set<string>();
+  readonly #checks = new Set<Promise<void>>();
   #loop: Promise<void> | undefined;
   #isSearching = false;
   #lowDirectory: string | undefined;
@@ -56,27 +60,41 @@ export class DiskPressure {
     for (const relief of this.#reliefs) relief.stop();
     await this.#loop;
     for (const relief of this.#reliefs) relief.stop();
+    await Promise.all(this.#checks);
   }
 
   async #run(): Promise<void> {
     const { clock } = this.#options;
     const { signal } = this.#stop;
+    let searchAtMs = 0;
     while (!signal.aborted) {
-      this.#findDirectories();
-      const delaysMs = await Promise.all(this.#reliefs.map((relief) => this.#check(relief)));
+      const isSearchDue = clock.monotonicMs() >= searchAtMs;
+      if (isSearchDue) {
+        searchAtMs = clock.monotonicMs() + SEARCH_INTERVAL_MS;
+        this.#findDirectories();
+      }
+      await this.#check().catch((error: unknown) => this.#warn(error));
       if (signal.aborted) return;
-      this.#report();
-      await pause(clock, Math.max(INTERVAL_MIN_MS, Math.min(INTERVAL_MAX_MS, ...delaysMs)), signal);
+      if (isSearchDue) this.#report();
+      await pause(clock, INTERVAL_MS, signal);
     }
   }
 
-  /** Returns the time until the next check. */
-  async #check(relief: DiskRelief): Promise<number> {
-    try {
-      return (await relief.check()) / FASTEST_PER_MS[relief.disk.unit];
-    } catch (error) {
-      this.#warn(error);
-      return Infinity;
+  /** Does not wait for what the checks do, which can take seconds. */
+  async #check(): Promise<void> {
+    for (const [directory, reliefs] of groupBy(this.#reliefs, ({ disk }) => disk.directory)) {
+      const space = await diskSpace(directory);
+      for (const relief of reliefs) {
+        const wasLow = relief.isLow;
+        const check = relief
+          .check(space[relief.disk.unit])
+          .catch((error: unknown) => this.#warn(error))
+          .then(() => {
+            this.#checks.delete(check);
+            if (relief.isLow !== wasLow && !this.#stop.signal.aborted) this.#report();
+          });
+        this.#checks.add(check);
+      }
     }
   }
 
@@ -97,7 +115,12 @@ export class DiskPressure {
     if (device === undefined) return;
     this.#known.add(directory);
     if (this.#reliefs.some(({ disk }) => disk.device === device)) return;
-    for (const unit of UNITS) this.#reliefs.push(new DiskRelief(this.#options, { directory, device, unit }, reserve));
+    for (const unit of UNITS) {
+      // A device can have another number after a reboot.
+      const file = path.join(this.#options.stateDirectory, `disk-${unit}-${crc32(directory).toString(16)}.json`);
+      const baselines = await UsageBaselines.open(file);
+      this.#reliefs.push(new DiskRelief(this.#options, { directory, device, unit }, baselines, reserve));
+    }
   }
 
   #report(): void {

@@ -1,15 +1,20 @@
-import { type DiskSpace, diskSpace, type DiskUnit } from "@steppe/linux";
+import { type DiskSpace, diskSpace } from "@steppe/linux";
 import { errorMessage, inBackground } from "@steppe/shared";
 
-import { type DiskLimits, diskLimits, MIB } from "../config/disk-limits.js";
+import { type DiskLimits, diskLimits } from "../config/disk-limits.js";
+import type { AllocationRunner } from "../runners/allocation-runner.js";
 import * as events from "../tasks/task-events.js";
 import type { MeasuredDisk } from "./allocation-files.js";
 import type { DiskReserve } from "./disk-reserve.js";
 import { type Eviction, fastestGrowth, largestExcess } from "./eviction-choice.js";
+import { amountText, describeEviction } from "./eviction-reason.js";
+import type { UsageBaselines } from "./usage-baselines.js";
 import { type SurveyOptions, UsageSurvey } from "./usage-survey.js";
 
 /** A nearly full disk that does not change is measured this rarely. */
 const REMEASURE_MS = 5 * 60_000;
+/** Near the limit, a small change is measured after this time, so that it is not blamed for another program's. */
+const SETTLE_MS = 30_000;
 /** How long the removal of garbage, or of a stopped allocation's files, can delay the next choice. */
 const REMOVAL_WAIT_MS = 60_000;
 /** A task that takes what the reserve has released shows within this time. */
@@ -17,15 +22,14 @@ const RELEASE_INTERVAL_MS = 3000;
 const FILL_RETRY_MS = 3_600_000;
 
 export interface ReliefOptions extends SurveyOptions {
-  /** The setting `disk_min_free_mb`. */
-  readonly minFreeMB: number | undefined;
   /** Removes finished allocations and unused images. */
   readonly collectGarbage: () => Promise<void>;
 }
 
 /**
  * Keeps one file system from running out of one unit. From the cheapest step to the most expensive one, it removes
- * garbage, stops the allocation that is the cause, and releases the agent's reserve.
+ * garbage, stops the allocation that is the cause, and releases the agent's reserve. If writes already fail, it begins
+ * with a part of the reserve.
  */
 export class DiskRelief {
   readonly disk: MeasuredDisk;
@@ -33,21 +37,25 @@ export class DiskRelief {
   isLow = false;
   readonly #options: ReliefOptions;
   readonly #reserve: DiskReserve | undefined;
-  /** Exists while less than twice the limit is free, so that growth is known when the limit is reached. */
-  #survey: UsageSurvey | undefined;
-  #measured = { used: 0, atMs: 0, wasBelowLimit: false };
+  readonly #baselines: UsageBaselines;
+  readonly #survey: UsageSurvey;
+  #measured: { used: number; atMs: number; wasBelowLimit: boolean };
   #collectingSinceMs: number | undefined;
-  readonly #evictingSinceMs = new Map<string, number>();
+  readonly #evictingSinceMs = new Map<AllocationRunner, number>();
   #isDecided = true;
-  /** Since the disk last had room, an allocation was stopped whose volumes or sticky disk remain. */
-  #hasStoppedWriter = false;
+  #isStepping = false;
+  /** A part of the reserve was released since the free space fell below `critical`. */
+  #hasReleased = false;
   #releaseAtMs = 0;
   #fillAtMs = 0;
 
-  constructor(options: ReliefOptions, disk: MeasuredDisk, reserve: DiskReserve | undefined) {
+  constructor(options: ReliefOptions, disk: MeasuredDisk, baselines: UsageBaselines, reserve?: DiskReserve) {
     this.#options = options;
     this.disk = disk;
     this.#reserve = reserve;
+    this.#baselines = baselines;
+    this.#survey = new UsageSurvey(options, disk, baselines, () => this.#reserved);
+    this.#measured = { used: baselines.diskUsed ?? -Infinity, atMs: this.#nowMs, wasBelowLimit: false };
   }
 
   /** A node that was nearly full before the agent's restart must not take work meanwhile. */
@@ -56,107 +64,119 @@ export class DiskRelief {
     this.isLow = available < diskLimits(this.disk.unit, total, this.#options.minFreeMB).minFree;
   }
 
-  /** Takes the next step. Returns how much can be used up before the allocations have to be measured. */
-  async check(): Promise<number> {
-    let space = await this.#space();
+  /** Takes the next step, unless one is under way. Calls may overlap, so that no step delays the first release. */
+  async check(space: DiskSpace): Promise<void> {
     const limits = diskLimits(this.disk.unit, space.total, this.#options.minFreeMB);
-    if (limits.minFree === 0) return Infinity;
-    if (space.available >= 2 * limits.minFree) this.stop();
-    else {
-      const survey = (this.#survey ??= this.#beginSurvey());
-      if (this.#isMeasurementDue(space, limits)) {
-        await this.#measure(survey, space, limits);
-        space = await this.#space();
-      }
-      if (space.available < limits.minFree) await this.#relieve(survey, space, limits);
-    }
-    if (space.available >= limits.recovered) this.isLow = this.#hasStoppedWriter = false;
-    await this.#fillReserve(space, limits);
-    return space.available - 2 * limits.minFree;
+    if (limits.minFree === 0) return;
+    if (space.available >= limits.critical) this.#hasReleased = false;
+    else if (space.available < limits.critical / 4 && !this.#hasReleased) await this.#release();
+    if (this.#isStepping) return;
+    this.#isStepping = true;
+    await this.#step(space, limits).finally(() => (this.#isStepping = false));
   }
 
   stop(): void {
-    this.#survey?.stop();
-    this.#survey = undefined;
+    this.#survey.stop();
   }
 
-  #beginSurvey(): UsageSurvey {
-    this.#measured = { used: -Infinity, atMs: 0, wasBelowLimit: false };
-    return new UsageSurvey(this.#options, this.disk, () => this.#reserved);
+  async #step(space: DiskSpace, limits: DiskLimits): Promise<void> {
+    if (this.#isMeasurementDue(space, limits)) {
+      await this.#measure(space, limits);
+      space = await this.#space();
+    }
+    if (this.#survey.isStopped) return;
+    if (space.available < limits.minFree) await this.#relieve(space, limits);
+    if (space.available >= limits.recovered) this.isLow = false;
+    await this.#fillReserve(space, limits);
   }
 
-  /** A measurement is expensive, so the next one waits until an eighth of the free space has been used up. */
-  #isMeasurementDue({ used, available }: DiskSpace, { minFree, critical }: DiskLimits): boolean {
-    const last = this.#measured;
-    last.used = Math.min(last.used, used - this.#reserved);
-    if (used - this.#reserved - last.used >= Math.max(available / 8, critical / 4)) return true;
-    return available < minFree && (!last.wasBelowLimit || this.#nowMs - last.atMs >= REMEASURE_MS);
+  /** A measurement is expensive, so the next one waits until the free space has changed by an eighth. */
+  #isMeasurementDue(space: DiskSpace, { minFree, critical }: DiskLimits): boolean {
+    const [last, used, { available }] = [this.#measured, space.used - this.#reserved, space];
+    const ageMs = this.#nowMs - last.atMs;
+    last.used = Math.min(last.used, used);
+    const isSettling = available < 2 * minFree && ageMs >= SETTLE_MS;
+    const step = isSettling ? critical / 4 : Math.max(available / 8, critical / 4);
+    if (used - last.used >= step) return true;
+    if (available >= minFree) return (this.#baselines.diskUsed ?? 0) - used >= step;
+    return !last.wasBelowLimit || ageMs >= REMEASURE_MS;
   }
 
-  async #measure(survey: UsageSurvey, { used, available }: DiskSpace, { minFree }: DiskLimits): Promise<void> {
+  async #measure(space: DiskSpace, { minFree }: DiskLimits): Promise<void> {
+    const { used, available } = space;
     this.#measured = { used: used - this.#reserved, atMs: this.#nowMs, wasBelowLimit: available < minFree };
     this.#isDecided = false;
-    if (this.#collectingSinceMs === undefined) {
+    if (available < 2 * minFree && this.#collectingSinceMs === undefined) {
       this.#collectingSinceMs = this.#nowMs;
       inBackground(this.#options.collectGarbage().finally(() => (this.#collectingSinceMs = undefined)));
     }
-    await survey.measure();
+    await this.#survey.measure(space);
   }
 
-  async #relieve(survey: UsageSurvey, { available }: DiskSpace, limits: DiskLimits): Promise<void> {
+  async #relieve({ available }: DiskSpace, limits: DiskLimits): Promise<void> {
+    const survey = this.#survey;
     const isRecent = (sinceMs = -Infinity): boolean => this.#nowMs - sinceMs < REMOVAL_WAIT_MS;
     const isCollecting = isRecent(this.#collectingSinceMs);
     // A fast task would fill the disk before a large amount of garbage is gone.
     if (isCollecting && available >= limits.minFree / 2) return;
     this.isLow = true;
-    const isEvicting = [...this.#evictingSinceMs.values()].some((sinceMs) => isRecent(sinceMs));
+    const evicting = [...this.#evictingSinceMs].flatMap(([runner, sinceMs]) => (isRecent(sinceMs) ? [runner] : []));
     const isCritical = available < limits.critical;
     if (survey.hasNews || !this.#isDecided || isCritical) {
       const usages = survey.usages();
       // The space that is being freed may be enough.
-      const isFreeing = isEvicting || isCollecting;
-      const excess = isFreeing ? undefined : largestExcess(usages, available, limits, this.#hasStoppedWriter);
+      const isFreeing = evicting.length > 0 || isCollecting;
+      const excess = isFreeing ? undefined : largestExcess(usages, available, limits);
       const eviction = excess ?? fastestGrowth(usages, available, limits);
       this.#isDecided = !isFreeing;
-      if (eviction) return this.#evict(eviction, available, survey);
+      if (eviction) return this.#evict(eviction, available);
     }
-    if (isCritical && !isEvicting) await this.#releaseReserve(survey);
+    // A task that still runs would take what is released.
+    const isWriting = evicting.some(({ tasks }) => [...tasks.values()].some(({ handle }) => handle));
+    if (!isCritical || isWriting || !this.#mayRelease()) return;
+    survey.restart();
+    await this.#release();
   }
 
-  #evict(eviction: Eviction, available: number, survey: UsageSurvey): void {
+  #evict(eviction: Eviction, available: number): void {
     const { allocations, logger } = this.#options;
     const { id } = eviction.usage;
     const runner = [...allocations()].find((one) => one.id === id);
     if (!runner) return;
-    const reason = describeEviction(eviction, this.disk, available);
+    const reason = describeEviction(eviction, runner, this.disk.unit, available);
     logger.error("stopping an allocation that fills the disk", {
       allocation: id,
       job: runner.allocation.JobID,
       reason,
     });
-    this.#hasStoppedWriter ||= leavesItsGrowth(eviction);
     // What the other allocations have added meanwhile must not be compared with the space that is left now.
-    survey.restart();
-    this.#evictingSinceMs.set(id, this.#nowMs);
+    this.#survey.restart();
+    this.#evictingSinceMs.set(runner, this.#nowMs);
+    this.#releaseAtMs = 0;
     const stopped = runner.evict(events.evicted(reason, runner.allocation.AllocatedResources.Shared.DiskMB));
     inBackground(
-      survey.exclude(id, stopped).then(() => {
-        this.#evictingSinceMs.delete(id);
+      this.#survey.exclude(id, stopped).then(() => {
+        this.#evictingSinceMs.delete(runner);
         this.#measured.wasBelowLimit = false;
       }),
     );
   }
 
-  async #releaseReserve(survey: UsageSurvey): Promise<void> {
+  /** The second half goes slowly, and only when it is known that no task would take it. */
+  #mayRelease(): boolean {
+    if (this.#reserved > (this.#reserve?.size[this.disk.unit] ?? 0) / 2) return true;
+    return this.#reserved > 0 && this.#survey.isComplete && this.#nowMs >= this.#releaseAtMs;
+  }
+
+  async #release(): Promise<void> {
     const { unit, directory } = this.disk;
-    const reserve = this.#reserve;
-    if (!reserve || reserve.held[unit] === 0 || this.#nowMs < this.#releaseAtMs) return;
-    // The second half is kept until it is known that no task would take it.
-    if (!survey.isComplete && reserve.held[unit] < reserve.size[unit]) return;
+    if (!this.#reserve || this.#reserved === 0) return;
+    this.#hasReleased = true;
     this.#releaseAtMs = this.#nowMs + RELEASE_INTERVAL_MS;
-    survey.restart();
-    await reserve.releaseHalf(unit);
-    const left = amountText(reserve.held[unit], unit);
+    await this.#reserve.releasePart(unit);
+    // The next measurement shows who takes it.
+    this.#measured.wasBelowLimit = false;
+    const left = amountText(this.#reserved, unit);
     this.#options.logger.error("the disk is full: the agent uses its reserve. Free some space", { directory, left });
   }
 
@@ -186,21 +206,3 @@ export class DiskRelief {
     return this.#options.clock.monotonicMs();
   }
 }
-
-const leavesItsGrowth = ({ usage, cause }: Eviction): boolean =>
-  cause === "growth" && usage.latest.kept > usage.first.kept;
-
-function describeEviction(eviction: Eviction, { unit }: MeasuredDisk, available: number): string {
-  const { usage, amount } = eviction;
-  const text = (value: number): string => amountText(value, unit);
-  const start = `Stopped because the node's disk had only ${text(available)} free`;
-  const used = `${text(usage.latest.ephemeral)}, and its ephemeral_disk allows ${text(usage.requested)}`;
-  if (!leavesItsGrowth(eviction))
-    return `${start}. The allocation used ${used}. These files are deleted, except for the end of its logs`;
-  const kept = `Its volumes or its sticky disk hold ${text(usage.latest.kept)}`;
-  const fate = "These files stay, and the job waits until this node has room";
-  return `${start}. The allocation was filling it, and had just added ${text(amount)}. ${kept}. ${fate}`;
-}
-
-const amountText = (amount: number, unit: DiskUnit): string =>
-  unit === "bytes" ? `${Math.round(amount / MIB)} MB` : `${amount} inodes`;

@@ -4,23 +4,25 @@ import * as path from "node:path";
 import { promisify } from "node:util";
 
 import type { DiskUnit } from "@steppe/linux";
+import { Mutex } from "@steppe/shared";
 
-import { MIB, RESERVE_INODES } from "../config/disk-limits.js";
+import { RESERVE_INODES } from "../config/disk-limits.js";
 
 const SPACE_FILE = "space";
 const INODE_PREFIX = "inode.";
-/** A smaller rest is released at once. */
-const SMALLEST: Readonly<Record<DiskUnit, number>> = { bytes: 4 * MIB, inodes: 8 };
+/** The reserve is released in this many parts. */
+const PARTS = 8;
 
 /**
  * Blocks and inodes that the agent holds as files, and releases when the disk is full. Free space would be no reserve,
- * because any process can take it. A task can also take what is released, so each release gives up only half, and the
- * rest is still there when that task has been stopped.
+ * because any process can take it. A task can also take what is released, so each release gives up only a part, and
+ * the rest is still there when that task has been stopped.
  */
 export class DiskReserve {
   readonly size: Readonly<Record<DiskUnit, number>>;
   readonly held: Record<DiskUnit, number> = { bytes: 0, inodes: 0 };
   readonly #directory: string;
+  readonly #changes = new Mutex();
 
   private constructor(directory: string, bytes: number) {
     this.#directory = directory;
@@ -35,25 +37,24 @@ export class DiskReserve {
   }
 
   /** Brings the reserve to its size. */
-  async fill(unit: DiskUnit): Promise<void> {
-    try {
+  fill(unit: DiskUnit): Promise<void> {
+    return this.#change(async () => {
       await mkdir(this.#directory, { recursive: true, mode: 0o700 });
       if (unit === "bytes") await promisify(execFile)("fallocate", ["-l", String(this.size.bytes), this.#spaceFile]);
       else for (let index = 0; index < this.size.inodes; index++) await writeFile(this.#inodeFile(index), "");
-    } finally {
-      await this.#measure();
-    }
+    });
   }
 
-  async releaseHalf(unit: DiskUnit): Promise<void> {
-    const half = Math.floor(this.held[unit] / 2);
-    const kept = half < SMALLEST[unit] ? 0 : half;
-    try {
+  releasePart(unit: DiskUnit): Promise<void> {
+    return this.#change(async () => {
+      const kept = Math.max(0, this.held[unit] - Math.ceil(this.size[unit] / PARTS));
       if (unit === "bytes") await truncate(this.#spaceFile, kept);
       else for (let index = kept; index < this.size.inodes; index++) await rm(this.#inodeFile(index), { force: true });
-    } finally {
-      await this.#measure();
-    }
+    });
+  }
+
+  #change(change: () => Promise<void>): Promise<void> {
+    return this.#changes.run(() => change().finally(() => this.#measure()));
   }
 
   async #measure(): Promise<void> {

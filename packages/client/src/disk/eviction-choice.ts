@@ -3,10 +3,10 @@ import type { DiskLimits } from "../config/disk-limits.js";
 
 /** An allocation that would use up the free space within this time is stopped at once. */
 const TIME_TO_FULL_MS = 10_000;
-/** Deleting an idle allocation's files is in vain if others would use up that space within this time. */
-const GAIN_MIN_MS = 60_000;
 /** Allocations count as the cause of a disk's growth if they account for this share of it. */
 const SHARE_MIN = 0.5;
+/** An allocation with a smaller share of the disk's growth counts as idle. */
+const ACTIVE_MIN = 0.05;
 /** Allocations are not measured at the same moment, so this share of the largest growth counts as the same. */
 const SIMILAR = 0.8;
 /** An allocation is seen to append if its open files account for this share of its growth. */
@@ -24,14 +24,21 @@ export interface UsageSample {
   readonly appended: number;
   /** What all users of the file system held, apart from the agent's reserve. */
   readonly diskUsed: number;
+  readonly available: number;
+  /** A counter of what all processes of the machine have written. Undefined if that is not known. */
+  readonly machineWritten: number | undefined;
   readonly atMs: number;
 }
+
+export type Baseline = Pick<UsageSample, "ephemeral" | "diskUsed">;
 
 export interface AllocationUsage {
   readonly id: string;
   /** The size of its ephemeral disk. */
   readonly requested: number;
-  /** The first sample since the disk began to fill, or since the agent last released a part of its reserve. */
+  /** From the last time that the disk had room. */
+  readonly baseline: Baseline;
+  /** The last sample before the disk was nearly full, or before the agent last released a part of its reserve. */
   readonly first: UsageSample;
   readonly previous: UsageSample;
   readonly latest: UsageSample;
@@ -45,29 +52,27 @@ export interface Eviction {
 }
 
 /**
- * The allocation that most exceeds its ephemeral disk, provided that the disk would have room if none did. Otherwise
- * something else has filled the disk, and stopping allocations would not end that.
- *
- * An idle allocation does not pay for a fast writer. It is spared while that would take its space at once, and with
- * `hasStoppedWriter`, when the writer's files remain as the known cause, until the space is used up.
+ * Of the allocations that have filled the disk, the one that most exceeds its ephemeral disk, provided that the disk
+ * would have room if none of them did. Size alone is no reason: stopping an allocation deletes its files, and does not
+ * keep another program from taking that space too.
  */
 export function largestExcess(
   usages: readonly AllocationUsage[],
   available: number,
   limits: DiskLimits,
-  hasStoppedWriter = false,
 ): Eviction | undefined {
-  const excesses = usages.map((usage) => ({ usage, amount: excessOf(usage, usage.latest) }));
-  const [largest] = excesses.sort((a, b) => b.amount - a.amount);
-  const total = excesses.reduce((sum, { amount }) => sum + amount, 0);
-  if (!largest || total === 0 || available + total < limits.recovered) return undefined;
-  const { first, latest } = largest.usage;
-  if (latest.ephemeral - first.ephemeral < limits.critical / 4) {
-    if (hasStoppedWriter && available >= limits.critical) return undefined;
-    const perMs = growthSince(usages, "previous", limits)?.perMs ?? 0;
-    if (perMs * GAIN_MIN_MS >= available + latest.ephemeral) return undefined;
-  }
-  return { ...largest, cause: "excess" };
+  const growing = usages.flatMap((usage) => {
+    const { baseline, latest } = usage;
+    const amount = excessOf(usage, latest);
+    const [growth, diskGrowth] = [amount - excessOf(usage, baseline), latest.diskUsed - baseline.diskUsed];
+    const share = growth / diskGrowth;
+    return diskGrowth > 0 && share >= ACTIVE_MIN ? [{ usage, amount, growth, share }] : [];
+  });
+  const sum = (field: "amount" | "growth" | "share"): number => growing.reduce((total, one) => total + one[field], 0);
+  const [largest] = growing.sort((a, b) => b.amount - a.amount);
+  if (!largest || sum("share") < SHARE_MIN || sum("growth") < limits.critical / 4) return undefined;
+  if (available + sum("amount") < limits.recovered) return undefined;
+  return { usage: largest.usage, amount: largest.amount, cause: "excess" };
 }
 
 /**
@@ -81,7 +86,12 @@ export function fastestGrowth(
 ): Eviction | undefined {
   const recent = growthSince(usages, "previous", limits);
   if (recent && recent.perMs * TIME_TO_FULL_MS >= available) return recent.eviction;
-  return available < limits.critical ? growthSince(usages, "first", limits)?.eviction : undefined;
+  if (available >= limits.critical) return undefined;
+  const active = usages.filter((usage) => {
+    const { amount, share } = growthOf(usage, usage.previous, limits);
+    return amount > 0 && share >= ACTIVE_MIN;
+  });
+  return growthSince(active, "first", limits)?.eviction;
 }
 
 /** Undefined unless allocations have caused most of the disk's growth. */
@@ -90,7 +100,7 @@ function growthSince(
   start: "first" | "previous",
   limits: DiskLimits,
 ): { eviction: Eviction; perMs: number } | undefined {
-  const growths = usages.map((usage) => growthOf(usage, usage[start])).filter(({ amount }) => amount > 0);
+  const growths = usages.map((usage) => growthOf(usage, usage[start], limits)).filter(({ amount }) => amount > 0);
   // Several allocations can mount one volume. First come those whose own files have grown, then those that are known to
   // have written, and last those that may have.
   const proven = growths.filter(({ isProven }) => isProven);
@@ -119,22 +129,27 @@ interface Growth {
   readonly surplus: number;
 }
 
-function growthOf(usage: AllocationUsage, start: UsageSample): Growth {
+function growthOf(usage: AllocationUsage, start: UsageSample, limits: DiskLimits): Growth {
   const { latest } = usage;
   const counted = (latest.written ?? NaN) - (start.written ?? NaN);
+  const appended = latest.appended - start.appended;
+  const keptGrowth = latest.kept - start.kept;
+  // No counter shows a `fallocate`. One that takes the last space of a full disk is put down to the volume's users.
+  const byMachine = (latest.machineWritten ?? NaN) - (start.machineWritten ?? NaN);
+  const isAllocated = start.available < limits.critical && byMachine < keptGrowth * SHARE_MIN;
   // The counter falls when a task starts again.
-  const isProven = counted >= 0;
+  const isProven = isAllocated ? counted > 0 || appended > 0 : counted >= 0;
   // Other programs can write into a volume too.
-  const kept = Math.min(latest.kept - start.kept, isProven ? counted : Infinity);
+  const kept = Math.min(keptGrowth, isProven && !isAllocated ? counted : Infinity);
   const diskGrowth = latest.diskUsed - start.diskUsed;
   // Files that were moved here have not made the disk fuller.
   const amount = Math.min(kept + excessOf(usage, latest) - excessOf(usage, start), diskGrowth);
   const share = amount / diskGrowth;
-  const surplus = isProven ? Math.max(0, counted - amount) : 0;
-  const hasAppended = latest.appended - start.appended >= amount * APPENDED_MIN;
+  const surplus = counted > 0 ? Math.max(0, counted - (isAllocated ? 0 : amount)) : 0;
+  const hasAppended = appended >= amount * APPENDED_MIN;
   const perMs = amount / Math.max(1, latest.atMs - start.atMs);
   return { usage, amount, share, surplus, perMs, isProven, hasAppended };
 }
 
-const excessOf = ({ requested }: AllocationUsage, { ephemeral }: UsageSample): number =>
+const excessOf = ({ requested }: AllocationUsage, { ephemeral }: Baseline): number =>
   Math.max(0, ephemeral - requested);

@@ -1,15 +1,16 @@
 import { setMaxListeners } from "node:events";
 import { isDeepStrictEqual } from "node:util";
 
-import { diskSpace, type DiskSpace, isWithin, ProcessTable, readMountTable } from "@steppe/linux";
+import { diskSpace, type DiskSpace, isWithin, machineWrittenBytes, ProcessTable, readMountTable } from "@steppe/linux";
 import { type Clock, errorMessage, type Logger, pause, Semaphore } from "@steppe/shared";
 import type { Node } from "@steppe/structs";
 
-import { MIB } from "../config/disk-limits.js";
+import { diskLimits, MIB } from "../config/disk-limits.js";
 import type { AllocationRunner } from "../runners/allocation-runner.js";
 import { type AllocationFiles, type MachineView, measureAllocation, type MeasuredDisk } from "./allocation-files.js";
 import type { AllocationUsage, UsageSample } from "./eviction-choice.js";
 import { FileGrowth } from "./file-growth.js";
+import type { UsageBaselines } from "./usage-baselines.js";
 
 const WALKS_AT_ONCE = 8;
 /** How long a round waits for slow walks. Their results count when they arrive. */
@@ -17,19 +18,22 @@ const ROUND_MS = 1000;
 const RECOVERY_WAIT_MS = 10_000;
 
 export interface SurveyOptions {
+  /** The setting `disk_min_free_mb`. */
+  readonly minFreeMB: number | undefined;
   readonly allocations: () => Iterable<AllocationRunner>;
   readonly node: () => Node;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Measures the running allocations on a file system that is filling up, and keeps the samples that show growth. */
+/** Measures the running allocations on a file system, and keeps the samples that show growth. */
 export class UsageSurvey {
   /** A sample has arrived since `usages` was last called. */
   hasNews = false;
   readonly #options: SurveyOptions;
   readonly #disk: MeasuredDisk;
   readonly #reserved: () => number;
+  readonly #baselines: UsageBaselines;
   readonly #usages = new Map<string, AllocationUsage & Pick<AllocationFiles, "keptPaths">>();
   /** The volumes of allocations that are being stopped, by allocation. */
   readonly #unsettled = new Map<string, readonly string[]>();
@@ -39,12 +43,17 @@ export class UsageSurvey {
   readonly #stop = new AbortController();
 
   /** `reserved` is what the agent's reserve holds on this file system. */
-  constructor(options: SurveyOptions, disk: MeasuredDisk, reserved: () => number) {
+  constructor(options: SurveyOptions, disk: MeasuredDisk, baselines: UsageBaselines, reserved: () => number) {
     this.#options = options;
     this.#disk = disk;
+    this.#baselines = baselines;
     this.#reserved = reserved;
     // The measurement of each allocation listens.
     setMaxListeners(0, this.#stop.signal);
+  }
+
+  get isStopped(): boolean {
+    return this.#stop.signal.aborted;
   }
 
   get isComplete(): boolean {
@@ -54,8 +63,7 @@ export class UsageSurvey {
   /** The allocations that can still be stopped. */
   usages(): AllocationUsage[] {
     this.hasNews = false;
-    const running = new Set(this.#running().map(({ id }) => id));
-    for (const id of this.#usages.keys()) if (!running.has(id)) this.#usages.delete(id);
+    this.#dropEnded();
     const unsettled = [...this.#unsettled.values()].flat();
     return [...this.#usages.values()].filter(({ keptPaths }) => !overlap(keptPaths, unsettled));
   }
@@ -75,18 +83,36 @@ export class UsageSurvey {
       this.#usages.set(id, { ...usage, first: usage.latest, previous: usage.latest });
   }
 
-  /** Takes a sample of each allocation whose last one is complete. */
-  async measure(): Promise<void> {
+  /** Takes a sample of each allocation whose last one is complete. `space` is the present state of the disk. */
+  async measure(space: DiskSpace): Promise<void> {
     const { node, clock } = this.#options;
+    const baselines = this.#baselines;
+    const isRenewed = this.#hasRoom(space) || baselines.diskUsed === undefined;
+    const running = this.#dropEnded();
+    if (isRenewed) baselines.renew([...running], space.used - this.#reserved());
     const runners = this.#running().filter(({ id }) => !this.#measuring.has(id));
-    if (runners.length === 0) return;
-    const [mounts, processes] = await Promise.all([readMountTable(), ProcessTable.read()]);
-    const samples = Promise.all(runners.map((runner) => this.#sample(runner, { node: node(), mounts, processes })));
-    await pause(clock, ROUND_MS, this.#stop.signal, samples.then());
+    if (runners.length > 0) {
+      const [mounts, processes] = await Promise.all([readMountTable(), ProcessTable.read()]);
+      const samples = Promise.all(runners.map((runner) => this.#sample(runner, { node: node(), mounts, processes })));
+      await pause(clock, ROUND_MS, this.#stop.signal, samples.then());
+    }
+    // The disk may be full by now. The earlier file is still true.
+    if (isRenewed) await baselines.save().catch(() => undefined);
   }
 
   stop(): void {
     this.#stop.abort();
+  }
+
+  #hasRoom({ total, available }: DiskSpace): boolean {
+    return available >= diskLimits(this.#disk.unit, total, this.#options.minFreeMB).minFree;
+  }
+
+  /** Returns the IDs of the running allocations. */
+  #dropEnded(): Set<string> {
+    const running = new Set(this.#running().map(({ id }) => id));
+    for (const id of this.#usages.keys()) if (!running.has(id)) this.#usages.delete(id);
+    return running;
   }
 
   /** Those that have grown most come first, so that a fast writer is not measured after hundreds of others. */
@@ -111,13 +137,18 @@ export class UsageSurvey {
         () => measureAllocation(runner, this.#disk, view, signal),
         signal,
       );
-      const space = await diskSpace(directory);
+      const [space, machineWritten] = await Promise.all([
+        diskSpace(directory),
+        unit === "bytes" ? machineWrittenBytes() : undefined,
+      ]);
       const growth = this.#growths.get(runner) ?? new FileGrowth();
       this.#growths.set(runner, growth);
       const latest: UsageSample = {
         ...amounts,
         appended: growth.add(openFiles, clock.nowMs()),
         diskUsed: space[unit].used - this.#reserved(),
+        available: space[unit].available,
+        machineWritten,
         atMs: clock.monotonicMs(),
       };
       const known = this.#usages.get(runner.id);
@@ -125,7 +156,10 @@ export class UsageSurvey {
       const { first = latest, latest: previous = latest } =
         known && isDeepStrictEqual(known.keptPaths, keptPaths) ? known : {};
       const requested = requestedAmount(runner, space[unit], space.bytes);
-      this.#usages.set(runner.id, { id: runner.id, requested, first, previous, latest, keptPaths });
+      const hadRoom = ({ available }: UsageSample): boolean => this.#hasRoom({ ...space[unit], available });
+      const baseline = this.#baselines.add(runner.id, latest, hadRoom(latest));
+      const samples = { baseline, first: hadRoom(previous) ? previous : first, previous, latest };
+      this.#usages.set(runner.id, { id: runner.id, requested, ...samples, keptPaths });
       this.hasNews = true;
     } catch (error) {
       this.#usages.delete(runner.id);

@@ -1,3 +1,5 @@
+import * as path from "node:path";
+
 import type { Driver, ImageStore } from "@steppe/drivers";
 import { type Clock, inBackground, type Logger } from "@steppe/shared";
 import { DISK_ATTRIBUTES, type Node } from "@steppe/structs";
@@ -56,6 +58,7 @@ export class DiskMonitor {
     });
     this.#pressure = new DiskPressure({
       dataDir,
+      stateDirectory: path.join(clientDirectory, "state"),
       minFreeMB,
       directories: async () => [
         allocationsDirectory,

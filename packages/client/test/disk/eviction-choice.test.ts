@@ -16,50 +16,43 @@ interface Change {
 }
 
 /** Two samples of each allocation, between which the disk has grown by `diskGrowth`. Each has requested 300. */
-function usages(changes: Record<string, Change>, diskGrowth = 0, elapsedMs = 1000): AllocationUsage[] {
+function usages(
+  changes: Record<string, Change>,
+  diskGrowth = 0,
+  elapsedMs = 1000,
+  { available = 1000, machineWritten = diskGrowth } = {},
+): AllocationUsage[] {
   return Object.entries(changes).map(([id, { ephemeral = [0, 0], kept = [0, 0], written, appended = 0 }]) => {
     const grown = ephemeral[1] - ephemeral[0] + kept[1] - kept[0];
-    const first = { ephemeral: ephemeral[0], kept: kept[0], written: 0, appended: 0, diskUsed: 0, atMs: 0 };
+    const counters = { written: 0, appended: 0, machineWritten: 0, diskUsed: 0, atMs: 0 };
+    const first = { ephemeral: ephemeral[0], kept: kept[0], available, ...counters };
     const counter = written === "unknown" ? undefined : (written ?? grown);
     const amounts = { ephemeral: ephemeral[1], kept: kept[1], written: counter, appended };
-    const latest = { ...amounts, diskUsed: diskGrowth, atMs: elapsedMs };
-    return { id, requested: 300, first, previous: first, latest };
+    const latest = { ...amounts, available: 0, machineWritten, diskUsed: diskGrowth, atMs: elapsedMs };
+    return { id, requested: 300, baseline: first, first, previous: first, latest };
   });
 }
 
 describe("by size", () => {
+  const idle: Change = { ephemeral: [5000, 5000] };
+
   test.each<[string, Record<string, Change>, string | undefined]>([
-    ["the largest excess", { a: { ephemeral: [900, 900] }, b: { ephemeral: [5000, 5000] } }, "b"],
-    ["one of several that are too much together", { a: { ephemeral: [500, 500] }, b: { ephemeral: [450, 450] } }, "a"],
-    ["none whose excess would not end the shortage", { a: { ephemeral: [400, 400] } }, undefined],
-    ["none for a large volume", { database: { kept: [15_000, 15_000] } }, undefined],
+    ["the largest excess", { a: { ephemeral: [830, 900] }, b: { ephemeral: [4970, 5000] } }, "b"],
+    ["one of several that are too much together", { a: { ephemeral: [450, 500] }, b: { ephemeral: [400, 450] } }, "a"],
+    ["the writer, not a larger one that is idle", { idle, writer: { ephemeral: [800, 900] } }, "writer"],
+    ["none whose excess would not end the shortage", { idle, a: { ephemeral: [300, 400] } }, undefined],
+    ["none that is idle while another program writes", { idle }, undefined],
+    ["none that is idle while a volume grows", { idle, database: { kept: [0, 100] } }, undefined],
+    ["none that adds little while another program writes", { a: { ephemeral: [5000, 5020] } }, undefined],
+    ["none for a large volume", { database: { kept: [15_000, 15_100] } }, undefined],
     ["none on a node without allocations", {}, undefined],
   ])("stops %s", (_, changes, expected) => {
-    expect(largestExcess(usages(changes), 990, LIMITS)?.usage.id).toBe(expected);
+    expect(largestExcess(usages(changes, 100), 990, LIMITS)?.usage.id).toBe(expected);
   });
 
-  test("spares an idle allocation if a writer would take its space within a minute", () => {
-    const choose = (idleMB: number, writtenMB: number) =>
-      largestExcess(
-        usages({ idle: { ephemeral: [idleMB, idleMB] }, writer: { kept: [0, writtenMB] } }, writtenMB),
-        990,
-        LIMITS,
-      );
-    expect([choose(700, 50), choose(700, 10), choose(5000, 50)].map((one) => one?.usage.id)).toEqual([
-      undefined,
-      "idle",
-      "idle",
-    ]);
-  });
-
-  test("spares an idle allocation after the writer was stopped, until the space is used up", () => {
-    const choose = (ephemeral: readonly [number, number], available: number) =>
-      largestExcess(usages({ a: { ephemeral } }), available, LIMITS, true)?.usage.id;
-    expect([choose([2000, 2000], 200), choose([2000, 2000], 20), choose([1900, 2000], 200)]).toEqual([
-      undefined,
-      "a",
-      "a",
-    ]);
+  test("spares an idle allocation also when the space is used up", () => {
+    expect(largestExcess(usages({ idle }, 1000), 0, LIMITS)).toBeUndefined();
+    expect(fastestGrowth(usages({ idle }, 1000), 0, LIMITS)).toBeUndefined();
   });
 });
 
@@ -109,6 +102,24 @@ describe("by growth", () => {
     const slow = usages({ database: { kept: [15_000, 15_900] } }, 900, 24 * HOUR_MS);
     expect(fastestGrowth(slow, 100, LIMITS)).toBeUndefined();
     expect(fastestGrowth(slow, 30, LIMITS)?.usage.id).toBe("database");
+  });
+
+  test("spares one that has stopped growing before another program took the rest", () => {
+    const [usage] = usages({ a: { ephemeral: [300, 900] } }, 600, HOUR_MS);
+    const latest = { ...usage.latest, diskUsed: 970, atMs: 2 * HOUR_MS };
+    expect(fastestGrowth([{ ...usage, previous: usage.latest, latest }], 30, LIMITS)).toBeUndefined();
+  });
+
+  test("stops a task that takes the released reserve with fallocate, which no counter shows", () => {
+    const changes: Record<string, Change> = {
+      idle: { kept: [0, 16], written: 0 },
+      database: { kept: [0, 16], written: 2 },
+      loop: { kept: [0, 16], written: 0.01 },
+    };
+    const choose = (available: number, machineWritten: number) =>
+      fastestGrowth(usages(changes, 16, 100, { available, machineWritten }), 0, LIMITS)?.usage.id;
+    // In the last two, another program has written the files, or has made one call on a disk with room.
+    expect([choose(0, 2), choose(0, 18), choose(1000, 2)]).toEqual(["loop", undefined, undefined]);
   });
 
   test("does not count files that were moved on the disk", () => {
