@@ -2,9 +2,11 @@
 // server has 1,000 modules. So the sources are bundled once for a run. The test files of a process share one instance
 // of that bundle, which evaluates only the modules that they import. Each test file is a small bundle of its own, with
 // fresh instances of its helpers.
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { randomUUID } from "node:crypto";
+import { existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import { cachedDataVersionTag } from "node:v8";
 import { constants, Script } from "node:vm";
 
 import { build, transform } from "esbuild";
@@ -138,13 +140,27 @@ export async function bundleSources(directory, { linksMap }) {
   });
 }
 
+/** In older versions of Node, `import()` fails in a script that comes from a code cache. */
+const CAN_CACHE_CODE = parseInt(process.versions.node) >= 26;
+
+/** The first process of a run with this Node and these flags leaves V8's code cache for the others. */
+function compileSources(directory) {
+  const filename = sourcesFile(directory);
+  const cache = `${filename}.${cachedDataVersionTag()}`;
+  const cachedData = existsSync(cache) ? readFileSync(cache) : undefined;
+  const importModuleDynamically = constants.USE_MAIN_CONTEXT_DEFAULT_LOADER;
+  const script = new Script(readFileSync(filename, "utf8"), { filename, cachedData, importModuleDynamically });
+  if (cachedData === undefined && CAN_CACHE_CODE) {
+    const unfinished = `${cache}.${randomUUID()}`;
+    writeFileSync(unfinished, script.createCachedData());
+    renameSync(unfinished, cache);
+  }
+  return script;
+}
+
 /** Gives the tests' global object the bundle of the sources, where `bundleTest` expects it. */
 export function provideSources(directory, context) {
-  const filename = sourcesFile(directory);
-  const importModuleDynamically = constants.USE_MAIN_CONTEXT_DEFAULT_LOADER;
-  const instantiate = new Script(readFileSync(filename, "utf8"), { filename, importModuleDynamically }).runInContext(
-    context,
-  );
+  const instantiate = compileSources(directory).runInContext(context);
   let sources;
   context.instantiateSources = (require) => (sources ??= instantiate(require));
 }
@@ -162,8 +178,8 @@ const testImports = {
   },
 };
 
-/** Bundles a test file with its helpers and libraries. Returns the code and its source map. */
-export async function bundleTest(file) {
+/** Bundles each test file with its helpers and libraries. Returns the code and its source map by file. */
+async function buildTests(files) {
   const banner = [
     'import { createRequire as requireFrom } from "node:module";',
     "const require = requireFrom(import.meta.url);",
@@ -171,14 +187,24 @@ export async function bundleTest(file) {
   ];
   const { outputFiles } = await build({
     ...COMMON,
-    entryPoints: [file],
+    // Nothing is written. Each bundle's path is beside its file, because the map's paths are relative to it.
+    entryPoints: files.map((file) => ({ in: file, out: file.slice(1) })),
+    outdir: "/",
     plugins: [testImports, ownLocations],
     format: "esm",
     banner: { js: banner.join(" ") },
     sourcemap: "external",
-    outfile: `${file}.js`,
     write: false,
   });
-  const [map, code] = outputFiles.map(({ text }) => text);
-  return { code, map };
+  const texts = new Map(outputFiles.map(({ path, text }) => [path, text]));
+  return new Map(files.map((file) => [file, { code: texts.get(`${file}.js`), map: texts.get(`${file}.js.map`) }]));
 }
+
+let bundledTests = new Map();
+
+/** One build reads the helpers once for all files. If it fails, `bundleTest` reports the error for its own file. */
+export async function bundleTestsTogether(files) {
+  bundledTests = await buildTests(files).catch(() => new Map());
+}
+
+export const bundleTest = async (file) => bundledTests.get(file) ?? (await buildTests([file])).get(file);

@@ -5,11 +5,10 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { runInContext } from "node:vm";
 
-import { transform } from "esbuild";
 import { TestEnvironment } from "jest-environment-node";
 
 import { countResources, findLeaks } from "../../test/support/leaks.mjs";
-import { provideSources } from "./bundles.mjs";
+import { bundleTestsTogether, provideSources } from "./bundles.mjs";
 import { shareRsaKeys } from "./rsa-keys.mjs";
 
 /**
@@ -48,8 +47,8 @@ export default class Environment extends TestEnvironment {
     // In Jest's sandbox each read of a global calls into Node, which V8 cannot optimize. It can optimize constants.
     runInContext(`const { ${BUILT_INS} } = globalThis;`, context);
     provideSources(runDirectory, context);
-    // Starts the bundler's process now. It serves all files, and must not count as a leak of the first.
-    await transform("");
+    // This also starts the bundler's process, which must not count as a leak of the first file.
+    await bundleTestsTogether(files.map((file) => join(repository, file)));
     this.#initialVariables = { ...this.global.process.env };
     this.#initialResources = countResources();
     this.global.testFiles = { paths: files, load: (file, importFile) => this.#load(file, importFile) };
@@ -105,7 +104,7 @@ export default class Environment extends TestEnvironment {
     for (const name of Object.keys(env)) delete env[name];
     Object.assign(env, record.variables);
     process.env.TMPDIR = record.directory;
-    shareRsaKeys(runDirectory);
+    shareRsaKeys();
     this.#current = { record, start: readTimes(), resources: countResources() };
   }
 
