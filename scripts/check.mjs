@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 // `npm run check`: everything that is looked at before a change is taken. Files that changed since the last commit come
 // first. It goes on after a fault and lists all of them at the end. `npm run check -- format arrows` does only these
-// steps, and `npm run check -- changed` only the quick ones.
+// steps, and `npm run check -- changed` only the quick ones. `--built` is for a caller that has just run the build.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
@@ -37,7 +37,8 @@ const stepsForFiles = {
 /** Lists the files that are new or changed since the last commit; none outside of a clone. */
 const listChangedFiles = () => listChanges("HEAD")?.files.filter((file) => existsSync(join(root, file))) ?? [];
 
-const wanted = process.argv.slice(2);
+const isBuilt = process.argv.includes("--built");
+const wanted = process.argv.slice(2).filter((word) => word !== "--built");
 const isWanted = (name) => wanted.length === 0 || wanted.includes(name);
 const unknown = wanted.find((name) => name !== "changed" && !(name in steps));
 if (unknown !== undefined) {
@@ -72,7 +73,7 @@ async function runWanted(names) {
 await install();
 const changed = isWanted("changed") ? listChangedFiles() : [];
 if (changed.length > 0) await run("format", changed);
-if (isWanted("build") || isWanted("changed")) await run("build");
+if (!isBuilt && (isWanted("build") || isWanted("changed"))) await run("build");
 if (failed.has("build")) await runWanted(["format"]);
 else {
   if (changed.length > 0) await run("lint", changed);

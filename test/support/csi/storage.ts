@@ -40,8 +40,10 @@ export class Storage {
     mkdirSync(join(this.directory, "data"));
     writeFileSync(join(this.directory, "calls.jsonl"), "");
     const cwd = fileURLToPath(new URL("driver", import.meta.url));
-    const env = { ...process.env, CGO_ENABLED: "0" };
-    await promisify(execFile)(...withHostNetwork("go", ["build", "-o", this.program, "."]), { cwd, env });
+    // Optimization, debugging data and the compiler's garbage collection would be a third of the first build.
+    const env = { ...process.env, CGO_ENABLED: "0", GOGC: "400" };
+    const words = ["build", "-gcflags=all=-N -l -dwarf=false", "-ldflags=-w", "-o", this.program, "."];
+    await promisify(execFile)(...withHostNetwork("go", words), { cwd, env });
   }
 
   remove(): void {
