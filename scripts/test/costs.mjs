@@ -14,7 +14,7 @@ export const BUDGET_MINUTES = 26;
 /** The limit of a part of the release tier. It leaves a margin to the 15 minutes that a part may take. */
 export const PART_MINUTES = 12;
 /** The limit of the part that CI runs. */
-export const SMALL_PART_MINUTES = 2;
+export const SMALL_PART_MINUTES = 1;
 
 /** Costs are recorded on two processors, with three files at a time. */
 const [PROCESSORS, AT_ONCE] = [2, 3];

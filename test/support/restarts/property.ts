@@ -17,7 +17,7 @@ export async function checkRestarts(options: { externalConsul: boolean; share: n
     life.expectNoSecretOnDisk();
     await liveOn(life);
     // If a new hook is listed here, add a block that uses it to job.ts.
-    // The ingress is a job of its own, whose agent test/system/https ends at each step.
+    // The ingress is a job of its own, whose agent test/release/https ends at each step.
     const providers = [...HOOKS.map(({ name }) => name).filter((name) => name !== "httpsHook"), "csiHooks 2"];
     const unused = providers.filter((name) => !node.tried.some((line) => line.startsWith(`hook ${name}\t`)));
     expect(unused).toEqual(options.externalConsul ? ["meshHook"] : []);

@@ -4,6 +4,7 @@ import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import type { DomainStatus } from "../../../packages/structs/src/index.js";
 import { unlessMissing } from "../../support/prerequisite.js";
 import { endAgentAtIngressSteps } from "../../support/restarts/ingress.js";
+import { IS_RELEASE } from "../../support/search.js";
 import { until } from "../../support/until.js";
 import { ADDRESS, ADDRESS_IPV6, beside, type Call, DIRECTORY, missingForSite, Site } from "../../support/https/site.js";
 
@@ -110,6 +111,9 @@ unlessMissing(missingForSite).describe("the ingress", () => {
     expect(logs.text).not.toMatch(/letsencrypt|obtain|"error"/);
     expect(logs.text + site.log("agent")).not.toMatch(/PRIVATE KEY|steppe:\w{64}/);
   });
+
+  // test/release/https runs the long scenarios too. Every run of CI has a release and a renewal in first-site.test.ts.
+  if (!IS_RELEASE) return;
 
   test("loses no call in a release and in a bad one", async () => {
     const calls = await site.whileCalling(SHOP, async () => {

@@ -1,5 +1,7 @@
 import { execFile, spawnSync } from "node:child_process";
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
@@ -8,6 +10,7 @@ import { missingNotices } from "../../support/packaging/shipped-notices.js";
 import { statusError, until } from "../../support/until.js";
 import { unlessMissing } from "../../support/prerequisite.js";
 import { withHostNetwork } from "../../support/downloads.js";
+import { IS_RELEASE } from "../../support/search.js";
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 const run = promisify(execFile);
@@ -49,6 +52,19 @@ async function request(server: string, path: string, options: { method?: string;
   return { json: JSON.parse(text) as unknown, headers: response.headers };
 }
 
+/**
+ * Podman's arguments for an image of what is built here. The Dockerfile's last stage stays as it is, and so does the
+ * command that packs the program. The release tier also runs the stages that install and compile everything again.
+ */
+function reuseCheckout(): string[] {
+  const dockerfile = readFileSync(join(root, "Dockerfile"), "utf8");
+  const [, from, rest] = /^(FROM \S+ AS build)$[^]*?^(RUN mkdir \/opt\/steppe [^]*)/m.exec(dockerfile)!;
+  const file = join(tmpdir(), "Dockerfile");
+  writeFileSync(file, `${from}\nWORKDIR /src\n${rest}`);
+  // With "O", what the build writes does not reach the checkout.
+  return ["--file", file, "--volume", `${root}:/src:O`];
+}
+
 /** The image: podman needs the host's network and, behind a proxy of its own authority, that authority's certificate. */
 async function buildImage(): Promise<void> {
   const certificates = process.env["NODE_EXTRA_CA_CERTS"];
@@ -64,6 +80,7 @@ async function buildImage(): Promise<void> {
       "--format=docker",
       "--network=host",
       ...authority,
+      ...(IS_RELEASE ? [] : reuseCheckout()),
       "-t",
       "docker.io/library/steppe:local",
       ".",

@@ -1,0 +1,2 @@
+// Also releases, faults and renewals under steady calls.
+import "../../system/https/https.test.js";
