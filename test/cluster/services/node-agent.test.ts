@@ -112,6 +112,8 @@ test("the node agent resolves a name that is in use while the server is silent, 
   try {
     expect(await resolver.resolve4("consul.service.consul")).toEqual(["127.0.0.1"]);
     await expect(resolver.resolve4("other.service.consul")).rejects.toMatchObject({ code: "ESERVFAIL" });
+    // The first request to the silent server has timed out by now.
+    expect(await resolver.resolve4("consul.service.consul")).toEqual(["127.0.0.1"]);
   } finally {
     cluster.signal("one", "SIGCONT");
   }

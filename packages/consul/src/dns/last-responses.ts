@@ -13,6 +13,8 @@ const UNUSED_MAX_MS = 3_600_000;
 /** The limit on the instances and nodes of all kept responses together. */
 const ROWS_MAX = 10_000;
 const NO_SERVER: Response = { status: 503, data: undefined };
+/** These say nothing about the name: the servers are too busy, or the request was canceled by its timeout. */
+const UNANSWERED: ReadonlySet<number> = new Set([429, 499]);
 
 interface Kept {
   readonly response: Response;
@@ -55,6 +57,7 @@ export class LastResponses {
     const timeout = new AbortController();
     const timer = this.#clock.after(TIMEOUT_MS, () => timeout.abort(), BACKGROUND);
     const request = this.#getJson(url, timeout.signal)
+      .then((response) => (UNANSWERED.has(response.status) ? NO_SERVER : response))
       .catch(() => NO_SERVER)
       .then((response) => {
         timer.clear();

@@ -16,7 +16,7 @@ beforeEach(() => {
   responses = new LastResponses((_url, signal) => {
     requests++;
     if (response) return Promise.resolve(response);
-    return new Promise((_resolve, reject) => signal.addEventListener("abort", () => reject(new Error("aborted"))));
+    return new Promise((resolve) => signal.addEventListener("abort", () => resolve({ status: 499 })));
   }, clock);
 });
 
@@ -46,6 +46,11 @@ test("a name in use resolves while the servers are silent, and without delay onc
   await pass(4000);
   await query(found("b"));
   expect(await query(found("c"))).toEqual(found("c"));
+});
+
+test("a name in use resolves while the servers are too busy", async () => {
+  await query(found("a"));
+  expect([await query({ status: 429 }), await query({ status: 429 })]).toEqual([found("a"), found("a")]);
 });
 
 test("another name fails before its resolver gives up", async () => {
