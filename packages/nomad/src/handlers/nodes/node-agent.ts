@@ -37,7 +37,7 @@ import { withMachine } from "../machines/machines.js";
 import { refusalOfReport } from "../report-order.js";
 import { writeResult } from "../response-meta.js";
 import { withoutVaultFallback } from "../vault.js";
-import { assignedDisk, hasStickyDisk, recordDiskState } from "./node-disks.js";
+import { assignedDisk, hasStickyDisk, recordDiskState, releaseIndex } from "./node-disks.js";
 import { checkHolder, noteHolder, refuseDuplicate } from "./node-holders.js";
 import { checkIntroduction, newIdentity } from "./node-introductions.js";
 import { keptAllocations, requireReturned } from "./node-return.js";
@@ -102,13 +102,14 @@ export const nodeAgentHandlers = {
     requireReturned(view, node);
     const all = view.byIndex("allocations", "byNode", node.ID).map(withPromotionIndex);
     // Use AllocModifyIndex. The agent's own updates change only ModifyIndex, and must not wake its blocking query.
-    const index = all.reduce((highest, alloc) => Math.max(highest, alloc.AllocModifyIndex), 1);
+    let index = all.reduce((highest, alloc) => Math.max(highest, alloc.AllocModifyIndex), 1);
     // Send only stubs of allocations that the agent already has, so that a placement on a full node stays cheap.
     const seenIndex = request.query.integer("index") ?? 0;
     const full = request.query.get("jobs") === "once" ? withJobsOnce() : (alloc: Allocation) => alloc;
     const data = all.filter(isAssigned).map((alloc) => {
       const row = alloc.AllocModifyIndex > seenIndex ? full(alloc) : assignmentStub(alloc);
       const disk = assignedDisk(view, alloc);
+      if (disk?.DiskReleased) index = Math.max(index, releaseIndex(view, alloc));
       return disk ? { ...row, ...disk } : row;
     });
     return { data, index };

@@ -7,6 +7,7 @@ import {
   clientTerminal,
   DISK_ATTRIBUTES,
   diskReceivedMessage,
+  type Evaluation,
   findGroup,
   keepsDisk,
   type Node,
@@ -53,6 +54,18 @@ export function assignedDisk(view: ReadView, alloc: Allocation): AssignedDisk | 
     return isPurged(view, alloc) || hasMigrated(view, alloc) ? { DiskReleased: true } : undefined;
   const previous = view.get("allocations", predecessorsOf(alloc).at(-1) ?? "");
   return previous && { DiskNodeName: previous.NodeName };
+}
+
+/**
+ * The index of the change that has released the allocation's disk, or a later one. It wakes the node's blocking query,
+ * because the node never learns of a release once the servers have collected the allocation.
+ */
+export function releaseIndex(view: ReadView, alloc: Allocation): number {
+  if (!isPurged(view, alloc)) return view.get("allocations", alloc.NextAllocation ?? "")?.ModifyIndex ?? 0;
+  const key = jobKey(alloc.Namespace, alloc.JobID);
+  const newest = (highest: number, { CreateIndex }: Evaluation): number => Math.max(highest, CreateIndex);
+  // A purge leaves only its evaluation. The index of the table of jobs would wake the node for every other job.
+  return view.get("jobs", key)?.CreateIndex ?? view.byIndex("evaluations", "byJob", key).reduce(newest, 0);
 }
 
 /** The collector deletes such allocations before their job, so only a purge leaves them without it. */

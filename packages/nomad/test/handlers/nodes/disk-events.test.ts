@@ -52,19 +52,26 @@ async function endedAllocation() {
     const { json } = await server.ask("GET", `/v1/node/${NODE}/assignments`, undefined, secretOf(NODE));
     return (json as (AssignedDisk & { ID: string })[]).find(({ ID }) => ID === id);
   };
-  return { server, job, old, next, report, assignment };
+  /** The node's blocking query returns when this index rises. */
+  const index = async () => {
+    const { headers } = await server.ask("GET", `/v1/node/${NODE}/assignments`, undefined, secretOf(NODE));
+    return Number(headers["X-Nomad-Index"]);
+  };
+  return { server, job, old, next, report, assignment, index };
 }
 
 test("a purge releases a sticky disk, and a stop does not", async () => {
-  const { server, old, assignment } = await endedAllocation();
+  const { server, old, assignment, index } = await endedAllocation();
   await server.ask("DELETE", "/v1/job/web");
   expect(await assignment(old)).not.toHaveProperty("DiskReleased");
+  const before = await index();
   await server.ask("DELETE", "/v1/job/web?purge=true");
+  expect(await index()).toBeGreaterThan(before);
   expect(await assignment(old)).toMatchObject({ DiskReleased: true });
 });
 
 test("a successor learns where the disk is, and releases it by starting with a copy", async () => {
-  const { server, job, old, next, report, assignment } = await endedAllocation();
+  const { server, job, old, next, report, assignment, index } = await endedAllocation();
   server.place(job(), next, NODE, { PreviousAllocation: old });
   expect(await assignment(next)).toMatchObject({ DiskNodeName: server.state.get("allocations", old)?.NodeName });
   const started = (Message: string) => ({
@@ -72,6 +79,8 @@ test("a successor learns where the disk is, and releases it by starting with a c
   });
   await report(next, "running", started("Starting with an empty disk"));
   expect(await assignment(old)).not.toHaveProperty("DiskReleased");
+  const before = await index();
   await report(next, "running", started(`Received the disk of allocation ${old}`));
+  expect(await index()).toBeGreaterThan(before);
   expect(await assignment(old)).toMatchObject({ DiskReleased: true });
 });
