@@ -25,17 +25,20 @@ export interface PortClaims {
   readonly undecided: readonly string[];
 }
 
-/** Waits until the evaluation's allocations have their ports. `onDelay` is called once, if that takes a while. */
+type Evaluated = Pick<Evaluation, "ID" | "DeploymentID" | "JobID">;
+
+/** Waits until the job's allocations have their ports. `onDelay` is called once, if that takes a while. */
 export async function awaitPortClaims(
   invocation: Invocation,
-  { ID: id, DeploymentID }: Pick<Evaluation, "ID" | "DeploymentID">,
+  evaluation: Evaluated,
   onDelay: () => void,
   clock: Clock = systemClock,
 ): Promise<PortClaims> {
   const startMs = clock.monotonicMs();
+  const readAllocations = await allocationReader(invocation, evaluation);
   let isDelayed = false;
   for (;;) {
-    const all = await readThroughOutage(invocation, () => invocation.api.request("listEvaluationAllocations", { id }));
+    const all = await readThroughOutage(invocation, readAllocations);
     const wanted = all.filter(({ DesiredStatus }) => DesiredStatus === "run");
     const refusals = startFailuresOf(wanted).filter(isPortRefusal);
     const undecided = wanted.filter(isStarting).map(({ ID }) => ID);
@@ -44,7 +47,7 @@ export async function awaitPortClaims(
     if (waitedMs >= CLAIM_WAIT_MS.longest) return { refusals, undecided };
     if (waitedMs >= CLAIM_WAIT_MS.usual && !isDelayed) {
       // The deployment shows a later refusal.
-      if (DeploymentID) return { refusals, undecided: [] };
+      if (evaluation.DeploymentID) return { refusals, undecided: [] };
       isDelayed = true;
       onDelay();
     }
@@ -52,8 +55,24 @@ export async function awaitPortClaims(
   }
 }
 
+/** The evaluation of a repeated command places nothing, so without a deployment the whole version counts. */
+async function allocationReader(
+  invocation: Invocation,
+  { ID, DeploymentID, JobID: id }: Evaluated,
+): Promise<() => Promise<readonly AllocationStub[]>> {
+  const { api } = invocation;
+  if (DeploymentID) return () => api.request("listEvaluationAllocations", { id: ID });
+  const { Version } = await readThroughOutage(invocation, () => api.request("getJob", { id }));
+  const isCurrent = ({ JobVersion, NextAllocation }: AllocationStub): boolean =>
+    JobVersion >= Version && !NextAllocation;
+  return async () => (await api.request("listJobAllocations", { id })).filter(isCurrent);
+}
+
 function isStarting({ ClientStatus, TaskStates }: AllocationStub): boolean {
-  const lastEvents = Object.values(TaskStates ?? {}).map(({ Events }) => Events?.at(-1)?.Type ?? "");
+  const states = Object.values(TaskStates ?? {});
+  // An allocation is also pending while its tasks restart.
+  if (states.length > 0 && states.every(({ Events }) => Events?.some(({ Type }) => Type === "Started"))) return false;
+  const lastEvents = states.map(({ Events }) => Events?.at(-1)?.Type ?? "");
   return ClientStatus === "pending" && !lastEvents.some((type) => WAITS_AFTER_CLAIM.has(type));
 }
 

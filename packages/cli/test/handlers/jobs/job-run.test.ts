@@ -19,20 +19,23 @@ const allocation = (ClientStatus: string, DisplayMessage?: string): object => ({
   NodeID: ID,
   NodeName: "n1",
   TaskGroup: "g",
+  JobVersion: 1,
   DesiredStatus: "run",
   ClientStatus,
   TaskStates: { t: { Events: DisplayMessage ? [{ Type: "Setup Failure", DisplayMessage }] : [] } },
 });
 
-/** Runs a job with a static port. Each read of the evaluation's allocation gets the next of `states`. */
-function run(mode: string, states: object[], DeploymentID = "") {
+/** Runs a job with a static port. Each read of its allocation gets the next of `states`. */
+function run(mode: string, states: object[], DeploymentID = "", isRepeated = false) {
   const file = join(mkdtempSync(join(tmpdir(), "steppe-job-")), "job.json");
   const Networks = [{ Mode: mode, ReservedPorts: [{ Label: "ssh", Value: 22 }] }];
   const TaskGroups = [{ Name: "g", Networks, Tasks: [{ Name: "t", Driver: "exec" }] }];
   writeFileSync(file, JSON.stringify({ Job: { ID: "git", TaskGroups } }));
   const responses: Record<string, () => unknown> = {
-    [`/v1/evaluation/${ID}`]: () => ({ ID, Status: "complete", DeploymentID }),
-    [`/v1/evaluation/${ID}/allocations`]: () => [states.shift()],
+    [`/v1/evaluation/${ID}`]: () => ({ ID, JobID: "git", Status: "complete", DeploymentID }),
+    [`/v1/evaluation/${ID}/allocations`]: () => (isRepeated ? [] : [states.shift()]),
+    "/v1/job/git": () => ({ Version: 1 }),
+    "/v1/job/git/allocations": () => [states.shift()],
     [`/v1/deployment/${ID}`]: () => ({ ID, Status: "running", TaskGroups: { g: { UnhealthyAllocs: 1 } } }),
     [`/v1/deployment/allocations/${ID}`]: () => [allocation("failed", PROGRAM)],
   };
@@ -55,6 +58,14 @@ test.each([
   expect(code).toBe(1);
 });
 
+test.each([
+  ["fails again for the refused port", {}, 1],
+  ["ignores the refusal of an earlier version", { JobVersion: 0 }, 0],
+  ["ignores a refusal whose allocation was replaced", { NextAllocation: ID }, 0],
+])("a repeated command, which places nothing, %s", async (_, fields, code) => {
+  expect((await run("bridge", [{ ...allocation("failed", PROGRAM), ...fields }], "", true)).code).toBe(code);
+});
+
 test("the port of an allocation that is stopping is no failure", async () => {
   const states = [PENDING, allocation("pending", refusal("another allocation")), allocation("running")];
   expect([(await run("bridge", states)).code, states]).toEqual([0, []]);
@@ -70,7 +81,8 @@ async function claims(stateAt: (seconds: number) => object, DeploymentID = "") {
   const clock = new ManualClock();
   const startMs = clock.monotonicMs();
   const seconds = () => (clock.monotonicMs() - startMs) / 1000;
-  const request = () => {
+  const request = (endpoint: string) => {
+    if (endpoint === "getJob") return Promise.resolve({ Version: 1 });
     setImmediate(() => clock.advance(1000));
     return Promise.resolve([stateAt(seconds())]);
   };
@@ -92,4 +104,9 @@ test("an allocation that does not come to its ports is no success, unless a depl
 test("a task that has its ports and waits for a template does not hold up the command", async () => {
   const waiting = { ...PENDING, TaskStates: { t: { Events: [{ Type: "Template" }] } } };
   expect(await claims(() => waiting)).toEqual({ refusals: [], undecided: [], seconds: 0, delays: 0 });
+});
+
+test("a task that has run and restarts does not hold up the command", async () => {
+  const restarting = { ...PENDING, TaskStates: { t: { Events: [{ Type: "Started" }, { Type: "Restarting" }] } } };
+  expect(await claims(() => restarting)).toEqual({ refusals: [], undecided: [], seconds: 0, delays: 0 });
 });
