@@ -129,7 +129,7 @@ export class DiskRelief {
       const excess = isFreeing ? undefined : largestExcess(usages, available, limits);
       const eviction = excess ?? fastestGrowth(usages, available, limits);
       this.#isDecided = !isFreeing;
-      if (eviction) return this.#evict(eviction, available);
+      if (eviction) return this.#evict(eviction, available, limits);
     }
     // A task that still runs would take what is released.
     const isWriting = evicting.some(({ tasks }) => [...tasks.values()].some(({ handle }) => handle));
@@ -138,12 +138,12 @@ export class DiskRelief {
     await this.#release();
   }
 
-  #evict(eviction: Eviction, available: number): void {
+  #evict(eviction: Eviction, available: number, limits: DiskLimits): void {
     const { allocations, logger } = this.#options;
     const { id } = eviction.usage;
     const runner = [...allocations()].find((one) => one.id === id);
     if (!runner) return;
-    const reason = describeEviction(eviction, runner, this.disk.unit, available);
+    const reason = describeEviction(eviction, runner, this.disk.unit, available, limits);
     logger.error("stopping an allocation that fills the disk", {
       allocation: id,
       job: runner.allocation.JobID,

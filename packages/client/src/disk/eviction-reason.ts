@@ -2,7 +2,7 @@
 import type { DiskUnit } from "@steppe/linux";
 import { keepsFiles } from "@steppe/structs";
 
-import { MIB } from "../config/disk-limits.js";
+import { type DiskLimits, MIB } from "../config/disk-limits.js";
 import type { AllocationRunner } from "../runners/allocation-runner.js";
 import type { Eviction } from "./eviction-choice.js";
 
@@ -11,6 +11,7 @@ export function describeEviction(
   { id, allocation, group, directory }: AllocationRunner,
   unit: DiskUnit,
   available: number,
+  { recovered }: Pick<DiskLimits, "recovered">,
 ): string {
   const text = (value: number): string => amountText(value, unit);
   const isSticky = keepsFiles(allocation.Job, group);
@@ -22,10 +23,13 @@ export function describeEviction(
   }
   const kept = `Its volumes or its sticky disk hold ${text(usage.latest.kept)}`;
   const fate = "These files stay, and the job waits until this node has room";
-  const remedy = isSticky
+  const deletion = isSticky
     ? `Delete some in ${directory.root} on the node, or the whole sticky disk with: ` +
       `steppe operator api /v1/client/allocation/${id}/gc`
     : "Delete some on the node";
+  // The user must not delete a small database for the space that a neighbour has taken.
+  const isEnough = available + usage.latest.kept + usage.latest.ephemeral >= recovered;
+  const remedy = isEnough ? deletion : "Deleting them would not be enough: free other space on the node's disk";
   return `${start}. The allocation was filling it, and had just added ${text(amount)}. ${kept}. ${fate}. ${remedy}`;
 }
 
