@@ -2,6 +2,7 @@
 // capability without a description here fails `npm run generate`.
 import { DENY, expandRule, RULE_KINDS, VARIABLE_CAPABILITIES } from "../packages/access/dist/acl/capabilities.js";
 import { builtInPolicy, GLOBAL_MANAGEMENT_ID, rulesOf } from "../packages/consul/dist/access/grants.js";
+import { COMMAND_RIGHTS } from "../packages/cli/dist/command-rights.js";
 
 const NO_EFFECT = "nothing: accepted for compatibility";
 
@@ -23,13 +24,14 @@ const CAPABILITIES = {
     "alloc-exec": "running commands in isolated tasks",
     "alloc-lifecycle": "restarting, signalling and stopping allocations",
     "alloc-node-exec": "running commands in `raw_exec` tasks, together with `alloc-exec`",
+    "cancel-deployment": NO_EFFECT,
     "csi-list-volume": "listing CSI volumes",
     "csi-mount-volume": "using a CSI volume in a job",
     "csi-read-volume": "reading a CSI volume",
     "csi-register-plugin": "running a CSI plugin",
     "csi-write-volume": "changing CSI volumes and their snapshots",
     "delete-service-registration": "deleting the registration of a service",
-    "deregister-job": "stopping and purging jobs",
+    "deregister-job": "stopping jobs",
     "dispatch-job": "running parameterized jobs",
     "evaluate-job": "creating an evaluation for a job",
     "fail-deployment": "marking a deployment as failed",
@@ -47,7 +49,7 @@ const CAPABILITIES = {
     "pause-deployment": "pausing and resuming a deployment",
     "plan-job": "planning a job without running it",
     "promote-deployment": "promoting canaries",
-    "purge-job": NO_EFFECT,
+    "purge-job": "stopping and purging jobs",
     "read-fs": "reading the files and the output of tasks",
     "read-job": "reading jobs, allocations, evaluations, deployments and services",
     "read-job-scaling": "reading the counts of a job's groups",
@@ -77,7 +79,7 @@ const CAPABILITIES = {
     "license-read": NO_EFFECT,
     "license-write": NO_EFFECT,
     read: "reading the settings of autopilot and the scheduler",
-    "snapshot-save": "saving a snapshot",
+    "snapshot-save": "saving a snapshot, with all jobs. [Without a recovery key](backup.md), also with all tokens",
     write: "changing the settings of autopilot and the scheduler",
   },
 };
@@ -152,6 +154,10 @@ export function policyTables() {
     "variable capabilities": [
       ["Capability", "Allows"],
       ...Object.keys(VARIABLE_CAPABILITIES).map((name) => [code(name), describe(VARIABLES, name)]),
+    ],
+    commands: [
+      ["Capabilities", "Commands"],
+      ...COMMAND_RIGHTS.map(({ capabilities, commands }) => [code(...capabilities), code(...commands)]),
     ],
     "consul rules": [["Rule", "Values", "Covers"], ...consulRules.map(consulRow)],
   };

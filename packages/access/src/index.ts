@@ -4,6 +4,7 @@ export { admitAuthMethod, admitBindingRule, requireOnlyDefault } from "./login/a
 export { renderConsulRules } from "./acl/consul-rules.js";
 export { aclErrors } from "./acl/errors.js";
 export { contentHash } from "./acl/hash.js";
+export { changedMeanings } from "./acl/changed-meanings.js";
 export { parsePolicyRules } from "./acl/policy-rules.js";
 export { REDACTED, withoutSecrets } from "./acl/redaction.js";
 export {
@@ -46,7 +47,6 @@ export {
   withNewRoot,
 } from "./machines/authority.js";
 export {
-  certifiedMachine,
   isHostOrAddress,
   issueCertificate,
   type ManagedTls,
@@ -59,3 +59,4 @@ export { generateMachineKey, isSignedBy, publicKeyText, signCertificateRequest }
 export { ACME } from "./https/acme-client.js";
 export { type Acme, type AcmeAccount, AcmeProblem, type OrderProgress } from "./https/acme.js";
 export { hasRootKey, httpsSecretOf, ingressKeysOf, withHttpsSecret } from "./https/https-cipher.js";
+export { isHashOf, sealSecret, unsealSecret } from "./keyring/snapshot-secrets.js";

@@ -20,7 +20,8 @@ export const SUMS = "SHA256SUMS";
 
 /** The content of an archive's first file. */
 export interface ArchiveMetadata {
-  readonly Version: 1;
+  /** 2 with `SealedSecrets`. Steppe 0.2.0 refuses that, and would otherwise accept the sealed text as a secret. */
+  readonly Version: 1 | 2;
   readonly ID: string;
   readonly Index: number;
   readonly Term: number;
@@ -29,6 +30,8 @@ export interface ArchiveMetadata {
   readonly Size: number;
   /** The fingerprint of the recovery key that opens its root keys; absent if none does. */
   readonly RecoveryKey?: string;
+  /** The secrets of tokens and nodes are encrypted. */
+  readonly SealedSecrets?: true;
 }
 
 export interface Archive {

@@ -152,7 +152,7 @@ function checkSums(sums: ReadonlyMap<string, string>, list: string | undefined, 
 function parseMetadata(name: string, content: Buffer): ArchiveMetadata {
   try {
     const metadata = JSON.parse(content.toString()) as ArchiveMetadata;
-    if (metadata.Version === 1 && Number.isSafeInteger(metadata.Index)) return metadata;
+    if ([1, 2].includes(metadata.Version) && Number.isSafeInteger(metadata.Index)) return metadata;
   } catch {
     // The checksum matched, so the file was written this way. The error below covers it.
   }

@@ -13,6 +13,7 @@ import {
   stateHeapBytes,
 } from "@steppe/state";
 
+import type { RootKey } from "@steppe/structs";
 import type { ArchiveMetadata } from "./archive.js";
 import { restoredCSIRows } from "./csi/restored-claims.js";
 import { checkRestoreSpace } from "./disk-space.js";
@@ -24,7 +25,6 @@ import { openArchive } from "./open-archive.js";
 import { type Progress, countedChunks } from "./progress.js";
 import {
   isOwnSnapshot,
-  PART_BYTES,
   resealedRootKeys,
   restoredIndex,
   restoredMeta,
@@ -32,9 +32,10 @@ import {
   type ReplacedTables,
   withLiveKeys,
 } from "./restored-rows.js";
+import { withUnsealedSecrets } from "./sealed-secrets.js";
 import { type SnapshotSummary, summarize, type Unreadable } from "./summary.js";
+import { wholeLines } from "./whole-lines.js";
 
-const NEWLINE = 10;
 const PARTS_PER_DISK_CHECK = 16;
 
 export interface RestoreOptions {
@@ -52,7 +53,7 @@ export interface RestoreResult {
 
 /** What a restore reads of an archive. */
 export interface SavedRows {
-  readonly metadata: Pick<ArchiveMetadata, "Index" | "Size">;
+  readonly metadata: Pick<ArchiveMetadata, "Index" | "Size" | "SealedSecrets">;
   /** Without it, the state is read once more. */
   readonly summary?: SnapshotSummary;
   state(): AsyncIterable<Buffer>;
@@ -106,15 +107,16 @@ export async function restoreOpenArchive(
 async function restore(
   context: ServerContext,
   restoreID: string,
-  archive: SavedRows,
+  sealed: SavedRows,
   { keys, force, progress = { text: "" } }: RestoreOptions,
 ): Promise<RestoreResult> {
   const { logger, state } = context;
-  const summary = archive.summary ?? (await summarize(archive.state()));
-  await archive.checkDisk?.();
+  const summary = sealed.summary ?? (await summarize(sealed.state()));
+  await sealed.checkDisk?.();
   await checkFits(context, summary.heapBytes + swapBytes(summary.allocations, state.count("allocations")));
   const { rootKeys, unreadable } = resealedRootKeys(context, summary, keys);
   if (unreadable.keys > 0 && keys.length > 0 && !force) throw archiveErrors.keyDoesNotFit({ ...unreadable });
+  const archive = unsealed(context, sealed, rootKeys);
   // The check builds the second copy of the state.
   state.dropHistory();
   const firstIndex = restoredIndex(context, summary);
@@ -162,6 +164,12 @@ async function restore(
   }
   logger.warn(`the state of index ${saved.index} was restored at index ${index}`);
   return { index, unreadable };
+}
+
+function unsealed({ keyring, random }: ServerContext, archive: SavedRows, rootKeys: readonly RootKey[]): SavedRows {
+  if (archive.metadata.SealedSecrets !== true) return archive;
+  const [savedKeys, salt] = [keyring.withRootKeys(rootKeys), random.uuid()];
+  return { ...archive, state: () => withUnsealedSecrets(archive.state(), savedKeys, salt) };
 }
 
 function* restoredImports(saved: ReadView, index: number): Generator<void, RowOf<"imports">[]> {
@@ -234,22 +242,6 @@ async function proposeText(staging: Staging, summary: SnapshotSummary): Promise<
   // See `restoredAt`.
   await context.propose("metaSet", { key: ORIGIN_KEY, value: originOf(context.state) });
   return index;
-}
-
-/** Splits the text into pieces of about `PART_BYTES` at line ends. */
-async function* wholeLines(chunks: AsyncIterable<Buffer>): AsyncGenerator<string> {
-  let waiting: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of chunks) {
-    const end = bytes + chunk.byteLength < PART_BYTES ? 0 : chunk.lastIndexOf(NEWLINE) + 1;
-    if (end > 0) {
-      yield Buffer.concat([...waiting, chunk.subarray(0, end)]).toString();
-      [waiting, bytes] = [[], 0];
-    }
-    waiting.push(chunk.subarray(end));
-    bytes += chunk.byteLength - end;
-  }
-  if (bytes > 0) yield Buffer.concat(waiting).toString();
 }
 
 function abandon({ propose, logger }: ServerContext, restoreID: string): void {

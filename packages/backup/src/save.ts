@@ -1,9 +1,12 @@
 import { recoveryStatus } from "@steppe/access";
+import { requiredLogVersion } from "@steppe/peers";
 import type { ServerContext } from "@steppe/server-context";
 
+import { SEALED_SECRETS_LOG_VERSION } from "@steppe/structs";
 import { type Archive, createArchive, type Envelope } from "./archive.js";
 import { archiveErrors } from "./errors.js";
 import { type Progress, countedChunks } from "./progress.js";
+import { withSealedSecrets } from "./sealed-secrets.js";
 
 export interface SavedState extends Archive {
   readonly index: number;
@@ -13,7 +16,7 @@ export interface SavedState extends Archive {
 
 /** Archives this server's state as it is at the time of the call. The caller must consume or destroy the stream. */
 export async function saveState(
-  { raft, state, clock, random, operations }: ServerContext,
+  { raft, state, clock, random, operations, keyring }: ServerContext,
   progress: Progress,
   envelope: Envelope = "steppe",
 ): Promise<SavedState> {
@@ -25,18 +28,25 @@ export async function saveState(
   const servers = raft
     .configuration()
     .map(({ id, address, voter }) => ({ Suffrage: voter ? voting : notVoting, ID: id, Address: address }));
+  // While a server is older, it may be the one that has to restore the snapshot.
+  const isSealed = Fingerprint !== "" && requiredLogVersion(state) >= SEALED_SECRETS_LOG_VERSION;
+  const counted = countedChunks(chunks, progress, {
+    step: "Compressing the state",
+    canceled: archiveErrors.saveCanceled,
+  });
   const archive = await createArchive({
     directory: operations.archiveDirectory,
     id: random.uuid(),
-    chunks: countedChunks(chunks, progress, { step: "Compressing the state", canceled: archiveErrors.saveCanceled }),
+    chunks: isSealed ? withSealedSecrets(counted, keyring) : counted,
     envelope,
     metadata: {
-      Version: 1,
+      Version: isSealed ? 2 : 1,
       ID: `${term}-${index}-${clock.nowMs()}`,
       Index: index,
       Term: term,
       Configuration: { Servers: servers },
       ...(Complete && { RecoveryKey: Fingerprint }),
+      ...(isSealed && { SealedSecrets: true }),
     },
     nowMs: clock.nowMs(),
   });

@@ -1,4 +1,4 @@
-import { defineErrors, errorMessage } from "@steppe/shared";
+import { defineErrors, errorMessage, escapeControls } from "@steppe/shared";
 
 /** The command line's errors: invalid usage, and failed requests. */
 export const errors = defineErrors({
@@ -38,7 +38,9 @@ export const errors = defineErrors({
 });
 
 /** Formats an error as one line. A file system error becomes `PATH: reason`. */
-export function errorLine(error: unknown): string {
+export const errorLine = (error: unknown): string => escapeControls(describeError(error));
+
+function describeError(error: unknown): string {
   const { code, syscall, path, message } = error as Partial<NodeJS.ErrnoException>;
   // This is how Node reports a response that was cut off.
   if (code === "ECONNRESET" && message === "aborted") return errors.cutOff({}).message;

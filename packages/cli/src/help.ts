@@ -1,5 +1,6 @@
 import { appendTo, groupBy } from "@steppe/shared";
 
+import { capabilitiesOf } from "./command-rights.js";
 import type { Command } from "./command.js";
 import type { FlagSpecs } from "./flags.js";
 import { generalFlagsOf } from "./ignored-flags.js";
@@ -52,11 +53,13 @@ export function groupHelp(words: string): string {
 
 export function commandHelp(command: Command): string {
   const also = command.aliases?.length ? `\nAlso: ${command.aliases.map((name) => `steppe ${name}`).join(", ")}\n` : "";
+  const needed = capabilitiesOf(command.name)?.join(" and ");
   const own = flagLines(command.flags ?? {});
   return [
     `Usage: steppe ${command.name} [flags]${command.arguments === undefined ? "" : ` ${command.arguments}`}\n`,
     `${sentence(command.summary)}`,
     also,
+    ...(needed === undefined ? [] : [`With ACLs, the token needs ${needed}.\n`]),
     ...(own.length > 0 ? ["Flags:\n", ...own, ""] : []),
     "General flags:\n",
     ...flagLines(generalFlagsOf(command)),

@@ -1,3 +1,5 @@
+import { escapeControls } from "@steppe/shared";
+
 import { connectionSettings } from "./connection-settings.js";
 import { Connection } from "./connection.js";
 import { refreshContext } from "./context-refresh.js";
@@ -51,7 +53,7 @@ export class Invocation {
     const template = this.flags.text("t");
     if (template !== undefined) {
       const { renderGoTemplate } = await import("./go-template.js");
-      this.out.line(renderGoTemplate(template, value));
+      this.out.data(renderGoTemplate(template, value));
       return true;
     }
     if (!this.flags.switch("json")) return false;
@@ -61,7 +63,7 @@ export class Invocation {
 
   /** Writes a warning or a progress message to stderr, so that it stays out of output that programs parse. */
   note(text: string): void {
-    process.stderr.write(`${text}\n`);
+    process.stderr.write(`${escapeControls(text)}\n`);
   }
 
   /** Like `note`, but deferred until after the command's output, where the user will see it. */

@@ -1,11 +1,15 @@
 import { inspect } from "node:util";
 
+import { escapeControls, systemRandom } from "@steppe/shared";
+
 import type { Flags } from "./flags.js";
 import { switchedOn } from "./environment.js";
 import { tableLines } from "./text-table.js";
 
 type Colour = "bold" | "red" | "green" | "yellow" | "dim";
 const CODES: Record<Colour, string> = { bold: "1", red: "31", green: "32", yellow: "33", dim: "2" };
+/** Stands for the start of an escape code until a line is written. It is random, so that no name contains it. */
+const COLOUR_MARK = `<${systemRandom.uuid()}>`;
 
 /** The value of a table cell. Null, undefined and the empty string are printed as `<none>`. */
 export type Cell = string | number | boolean | null | undefined;
@@ -34,12 +38,18 @@ export class Output {
     return this.stream.isTTY === true;
   }
 
+  /** The result is for `line` and `heading`, which put in the escape codes. */
   colour(colour: Colour, text: string): string {
-    return this.#colours ? `\u001B[${CODES[colour]}m${text}\u001B[0m` : text;
+    return this.#colours ? `${COLOUR_MARK}${CODES[colour]}m${text}${COLOUR_MARK}0m` : text;
   }
 
   line(text = ""): void {
-    this.stream.write(`${text}\n`);
+    this.stream.write(`${escapeControls(text).replaceAll(COLOUR_MARK, "\u001B[")}\n`);
+  }
+
+  /** A line that programs read, such as a file's source. Only on a terminal are its control characters escaped. */
+  data(text: string): void {
+    this.stream.write(`${this.live ? escapeControls(text) : text}\n`);
   }
 
   /** Writes a response body as it arrives. */
@@ -72,5 +82,5 @@ export class Output {
 
 export function cellText(value: Cell): string {
   if (value === undefined || value === null || value === "") return "<none>";
-  return typeof value === "object" ? inspect(value) : String(value).replaceAll("\n", " ");
+  return typeof value === "object" ? inspect(value) : escapeControls(String(value)).replaceAll("\n", " ");
 }

@@ -1,4 +1,4 @@
-import { type Clock, systemClock } from "@steppe/shared";
+import { type Clock, escapeControls, systemClock } from "@steppe/shared";
 
 /** Work that is shorter than this shows nothing. */
 const DELAY_MS = 2000;
@@ -20,7 +20,7 @@ export async function withProgressLine<T>(
       line.nextMs = clock.monotonicMs() + INTERVAL_MS;
       line.isShown = true;
       // A line that wraps could not be erased.
-      stream.write(ERASE_LINE + text.slice(0, (stream.columns || 80) - 1));
+      stream.write(ERASE_LINE + escapeControls(text).slice(0, (stream.columns || 80) - 1));
     });
   } finally {
     line.nextMs = Infinity;

@@ -1,8 +1,10 @@
 import { once } from "node:events";
 import { readFile, writeFile } from "node:fs/promises";
+import { createServer } from "node:net";
 import * as path from "node:path";
 
 import { afterEach, expect, test } from "@jest/globals";
+import { decode, ServiceSchema } from "@steppe/structs";
 
 import { until } from "../../../test/support/until.js";
 import { HOOKS } from "../src/hook-list.js";
@@ -185,4 +187,43 @@ test("a hook that cannot be stopped is logged, and the earlier hooks are still s
   await client.allocation(row.ID)!.done;
   expect(calls.slice(-2)).toEqual(["finished a", "finished A"]);
   expect(lines.filter((line) => /cannot stop a hook.*"failing".*sealed/.test(line))).toHaveLength(2);
+});
+
+test("the output of a check has no value of a secret", async () => {
+  const secretHook: HookFactory = () => ({
+    forTask: () => ({ name: "secret", attributes: { "secret.db.password": "not-a-real-one" } }),
+  });
+  const { server } = await startNode(secretHook);
+  const check = {
+    Type: "script",
+    Command: "/bin/sh",
+    Args: ["-c", "echo -a ${secret.db.password}; exit 2"],
+    TaskName: "t",
+  };
+  const Checks = [{ ...check, Interval: 1e9, Timeout: 60e9 }];
+  const row = allocation([shellTask("sleep 600")], {
+    group: { Services: [decode(ServiceSchema, { Name: "s", Checks })] },
+  });
+  server.assign(row);
+  const outputs = () => server.upserts.flatMap((one) => one.Checks ?? []).map(({ Output }) => Output);
+  expect(await until(() => outputs().find((text) => text.includes("-a")))).toContain("-a <redacted>");
+});
+
+test("a task in the host's network gets no domain for the port of another program", async () => {
+  const { server } = await startNode();
+  const program = createServer().listen(0, "127.0.0.1");
+  await once(program, "listening");
+  const service = decode(ServiceSchema, { Name: "s", PortLabel: "http", HTTPS: ["shop.example.com"] });
+  const row = allocation([shellTask("sleep 600")], { group: { Services: [service] } });
+  const { port } = program.address();
+  row.AllocatedResources.Shared.Ports = [{ Label: "http", Value: port, To: 0, HostIP: "127.0.0.1" }];
+  server.assign(row);
+  const events = () => server.updates.get(row.ID)?.TaskStates?.["t"]?.Events ?? [];
+  const outcome = await until(() => events().find(({ Type }) => /Started|Failure/.test(Type))).finally(() =>
+    program.close(),
+  );
+  expect([outcome.DisplayMessage, server.services.size]).toEqual([
+    expect.stringContaining(`port ${port} is already in use`),
+    0,
+  ]);
 });

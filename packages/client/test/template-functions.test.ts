@@ -22,9 +22,21 @@ const ANSWERS: Record<string, unknown> = {
     { ServiceName: "db", Address: "10.0.0.2", Port: 5433, Tags: [] },
   ],
   "/v1/service/db?namespace=default&region=west": [{ ServiceName: "db", Address: "10.9.0.1", Port: 1, Tags: [] }],
-  "/v1/service/db?namespace=default&health=passing": [{ Port: 1 }],
-  "/v1/service/db?namespace=default&region=west&choose=1%7Calloc&health=any": [{ Port: 2 }],
-  "/v1/service/db?namespace=default&health=passing&filter=%22primary%22%20in%20Tags": [{ Port: 3, Tags: ["primary"] }],
+  "/v1/service/db?namespace=default&health=passing": [{ Address: "", Port: 1 }],
+  "/v1/service/db?namespace=default&region=west&choose=1%7Calloc&health=any": [{ Address: "", Port: 2 }],
+  "/v1/service/db?namespace=default&health=passing&filter=%22primary%22%20in%20Tags": [
+    { Address: "", Port: 3, Tags: ["primary"] },
+  ],
+  "/v1/service/local?namespace=default": [
+    { NodeID: "own", Address: "172.26.64.2" },
+    { NodeID: "other", Address: "172.26.64.3" },
+    { NodeID: "other", Address: "10.0.0.2" },
+  ],
+  "/consul/v1/health/service/local?passing=true": ["own", "other"].map((ID) => ({
+    Node: { ID, Node: ID },
+    Service: { ID: "_nomad-task-1", Address: "127.0.0.1" },
+    Checks: [],
+  })),
   "/v1/services?namespace=default": [{ Namespace: "default", Services: [{ ServiceName: "db", Tags: ["primary"] }] }],
 };
 
@@ -32,6 +44,7 @@ const required: Dependency[] = [];
 const ofCluster = clusterFunctions({
   namespace: "default",
   nodeName: "n1",
+  node: { ID: "own", HTTPAddr: "10.0.0.1:4646", Attributes: {} },
   env: { NOMAD_PORT_http: "8080", EMPTY: "" },
   fileOf: (file) => {
     throw new Error(`${file} is not there`);
@@ -53,6 +66,11 @@ describe("functions of a node agent", () => {
     ['{{ env "NOMAD_PORT_http" }}{{ envOrDefault "X" "y" }}{{ env "X" }}', "8080y"],
     ['{{ timestamp }} {{ timestamp "unix" }}', `2026-11-22T12:00:05Z ${Date.UTC(2026, 10, 22, 12, 0, 5) / 1000}`],
   ])("%s", (source, expected) => expect(render(source)).toBe(expected));
+
+  test("list no instance whose address is local to another node", () => {
+    expect(render('{{ range nomadService "local" }}{{ .Address }};{{ end }}')).toBe("172.26.64.2;10.0.0.2;");
+    expect(render('{{ range service "local" }}{{ .Node }};{{ end }}')).toBe("own;");
+  });
 
   test("variables: as a map, by their keys, one by one, and as JSON", () => {
     expect(render('{{ with nomadVar "nomad/jobs/web" }}{{ .user }}:{{ .password }}{{ end }}')).toBe('me:se"cret');

@@ -21,6 +21,7 @@ import { confirmWrites } from "./agent/write-confirmation.js";
 import type { JsonResponse } from "./dependencies.js";
 import { DnsServer } from "./dns/dns-server.js";
 import { LastResponses } from "./dns/last-responses.js";
+import type { OwnNode } from "./dns/resolution.js";
 import { type DnsOptions, dnsSettings } from "./dns/settings.js";
 import { jsonOf } from "./response-json.js";
 
@@ -54,6 +55,7 @@ export interface AgentSettings {
   readonly mounts?: NonNullable<HttpServerOptions["mounts"]>;
   /** How long to delay syncing a check whose output has changed but whose status has not. Default: 5 minutes. */
   readonly checkUpdateIntervalMs?: number;
+  readonly ownNode?: OwnNode;
   /** The DNS interface; undefined for none. */
   readonly dns?: (DnsOptions & DnsListener) | undefined;
 }
@@ -141,12 +143,22 @@ export class AgentRuntime {
 
   async #startDns(unaudited: RequestServer): Promise<void> {
     const { settings, region, clock, random, logger } = this.#options;
-    const { dns } = settings;
+    const { dns, ownNode } = settings;
     if (dns === undefined) return;
     const read = (url: string, signal?: AbortSignal) => getJsonFrom(unaudited, url, dns.token ?? "", signal);
     const getJson = this.#options.isCatalogRemote ? new LastResponses(read, clock).getJson : read;
     const { host, port } = dns;
-    const server = new DnsServer({ host, port, settings: dnsSettings(dns), region, getJson, clock, random, logger });
+    const server = new DnsServer({
+      host,
+      port,
+      settings: dnsSettings(dns),
+      region,
+      getJson,
+      ownNode,
+      clock,
+      random,
+      logger,
+    });
     try {
       await server.start();
       this.#dns = server;

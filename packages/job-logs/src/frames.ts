@@ -1,3 +1,4 @@
+import { escapeControls } from "@steppe/shared";
 // The frames of `/v1/job/:id/logs`, one JSON object per line. `{}` is a heartbeat. Browsers load this file too.
 
 /** A sender writes about this much at once. */
@@ -80,5 +81,5 @@ export function allocationLabel(jobId: string, { JobID = jobId, AllocName }: Log
 /** A line as text, for terminals and downloads. `~` follows an estimated time. */
 export function logLineText(jobId: string, line: LogLine): string {
   const source = `${line.AllocID.slice(0, 8)} ${allocationLabel(jobId, line)} ${line.Task} ${line.Type}`;
-  return `${line.Time}${line.Estimated ? "~" : " "} ${source} | ${line.Data}${line.Data.endsWith("\n") ? "" : "\n"}`;
+  return `${line.Time}${line.Estimated ? "~" : " "} ${escapeControls(source)} | ${line.Data}${line.Data.endsWith("\n") ? "" : "\n"}`;
 }

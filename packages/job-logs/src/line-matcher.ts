@@ -1,6 +1,6 @@
 import { Worker } from "node:worker_threads";
 
-import { BACKGROUND, type Clock, defineErrors, inBackground, Mutex, type Timer } from "@steppe/shared";
+import { BACKGROUND, type Clock, defineErrors, inBackground, KeyedMutex, Mutex, type Timer } from "@steppe/shared";
 
 const errors = defineErrors({
   slowLogPattern: {
@@ -42,6 +42,8 @@ parentPort.postMessage("ready");`;
 export class LineMatcher {
   readonly #clock: Clock;
   readonly #mutex = new Mutex();
+  /** Each namespace has at most one block in the queue of `#mutex`, so namespaces take turns. */
+  readonly #namespaces = new KeyedMutex();
   #worker: Worker | undefined;
   #idle: Timer | undefined;
 
@@ -50,7 +52,11 @@ export class LineMatcher {
   }
 
   /** The offsets at which the matching lines start. @throws `slowLogPattern`, and the signal's reason */
-  match({ source, flags }: RegExp, data: Buffer, signal: AbortSignal): Promise<Uint32Array> {
+  match(pattern: RegExp, data: Buffer, signal: AbortSignal, namespace = ""): Promise<Uint32Array> {
+    return this.#namespaces.run(namespace, () => this.#match(pattern, data, signal));
+  }
+
+  #match({ source, flags }: RegExp, data: Buffer, signal: AbortSignal): Promise<Uint32Array> {
     return this.#mutex.run(async () => {
       signal.throwIfAborted();
       this.#idle?.clear();

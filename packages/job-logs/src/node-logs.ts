@@ -24,6 +24,8 @@ export interface NodeLogsOptions {
   /** The wanted outputs. It is called again while following, to find new allocations. */
   readonly sources: () => readonly LogSource[];
   readonly query: LogQuery;
+  /** The namespace of the job. */
+  readonly namespace?: string | undefined;
   readonly clock: Clock;
   readonly signal: AbortSignal;
   /** How often a followed log is checked for new output. */
@@ -57,7 +59,7 @@ class NodeLogs {
     const { pattern } = query;
     this.#options = options;
     this.#slices = new EventLoopSlices(clock);
-    this.#match = pattern && ((data) => lineMatcherOf(clock).match(pattern, data, signal));
+    this.#match = pattern && ((data) => lineMatcherOf(clock).match(pattern, data, signal, options.namespace));
   }
 
   async *batches(): AsyncGenerator<NodeLogFrame[]> {

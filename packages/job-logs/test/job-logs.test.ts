@@ -118,6 +118,17 @@ test("a pattern that backtracks is stopped, and the next search works", async ()
   await clock.pass(5000);
 });
 
+test("the searches of namespaces take turns", async () => {
+  const clock = new ManualClock();
+  const matcher = new LineMatcher(clock);
+  const order: string[] = [];
+  const search = (namespace: string) =>
+    matcher.match(/x/, Buffer.from("x"), never, namespace).then(() => order.push(namespace));
+  await Promise.all(["a", "a", "a", "b"].map(search));
+  expect(order).toEqual(["a", "b", "a", "a"]);
+  await clock.pass(5000);
+});
+
 test("after a new connection, lines are dropped by their position, unless their file was truncated", () => {
   const resume = new LogResume();
   const accept = (Task: string, File: number, Offset: number, timeMs: number): boolean =>

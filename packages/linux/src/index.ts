@@ -23,7 +23,7 @@ export { errors as linuxErrors } from "./errors.js";
 export { type Listener, readListeners } from "./listeners.js";
 export { MemoryDirectories } from "./memory-directories.js";
 export { findMount, type MountEntry, readMountTable, sharesMountNamespaceWith } from "./mount-table.js";
-export { defaultRouteInterface, isContainerBridge } from "./network-interfaces.js";
+export { defaultRouteInterface, engineSubnets, isContainerBridge } from "./network-interfaces.js";
 export { measureOpenFiles, type WrittenFile } from "./open-files.js";
 export { chownTree, joinBytes, type TaskOwner } from "./ownership.js";
 export { containerParent, containerProcessLimit, ContainerProcessLimits } from "./process-limits.js";

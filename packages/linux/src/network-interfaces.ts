@@ -23,6 +23,19 @@ export function defaultRouteInterface(): string | undefined {
   return preferred(ipv4) ?? preferred(ipv6);
 }
 
+/** The bridges of container engines. No routes between machines lead to them, unlike those of some CNI plugins. */
+const ENGINE_BRIDGE = /^(docker\d+|br-[0-9a-f]{12}|(cni-)?podman\d+)$/;
+
+/** The IPv4 subnets of the container engines' bridges. The routing table also has those without a container. */
+export function engineSubnets(routes = readRoutes("/proc/net/route")): string[] {
+  return routes
+    .filter(([name = "", , gateway]) => ENGINE_BRIDGE.test(name) && gateway === "00000000")
+    .map(([, destination = "", , , , , , mask = ""]) => {
+      const length = Number.parseInt(mask, 16).toString(2).replaceAll("0", "").length;
+      return `${Buffer.from(destination, "hex").reverse().join(".")}/${length}`;
+    });
+}
+
 /** The fields of each line of a routing table. Empty on systems other than Linux. */
 function readRoutes(path: string): string[][] {
   try {

@@ -15,6 +15,7 @@ export const errors = defineErrors({
     message: "Job registration, dispatch, and scale are disabled by the scheduler configuration",
     status: 403,
   },
+  purgeDenied: { message: "Permission denied: a purge needs the capability purge-job or submit-job", status: 403 },
   jobNotFound: { message: "job not found", status: 404 },
   namedJobNotFound: { message: 'job "{jobID}" not found', status: 404 },
   unknownJob: { message: 'Unknown job "{jobID}"', status: 404 },

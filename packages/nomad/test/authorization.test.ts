@@ -1,8 +1,11 @@
+import { readFileSync } from "node:fs";
+
 import { beforeAll, describe, expect, test } from "@jest/globals";
 import { type Endpoint, endpointEntries } from "@steppe/api";
 
 import type { RootKey } from "@steppe/structs";
 
+import { expandRule, RULE_KINDS, type RuleKindName } from "../../access/src/acl/capabilities.js";
 import { requirementOf } from "../../access/src/acl/requirement.js";
 import { jobInput, TestServer, uuid } from "./handlers/fixture.js";
 
@@ -29,22 +32,23 @@ interface Cluster {
   token(rules: string): Promise<Record<string, string>>;
 }
 
-async function makeCluster(): Promise<Cluster> {
+async function makeCluster(Namespace = "default"): Promise<Cluster> {
   const server = new TestServer(undefined, { acl: true });
   const root = as(((await server.ask("PUT", "/v1/acl/bootstrap")).json as { SecretID: string }).SecretID);
-  const body = { Job: jobInput(JOB, { Type: "service", Meta: { owner: MARK } }) };
+  if (Namespace !== "default") await server.ask("PUT", "/v1/namespace", { Name: Namespace }, root);
+  const body = { Job: jobInput(JOB, { Namespace, Type: "service", Meta: { owner: MARK } }) };
   expect((await server.ask("PUT", "/v1/jobs", body, root)).status).toBe(200);
   await server.addNode(NODE);
   server.apply("rootKeyUpsert", { key: rootKey, previous: "inactive" });
-  const job = server.state.get("jobs", `default\0${JOB}`);
+  const job = server.state.get("jobs", `${Namespace}\0${JOB}`);
   if (!job) throw new Error("the job was registered");
   server.place(job, ALLOC, NODE);
   const evaluation = {
-    ...{ ID: EVAL, Namespace: "default", JobID: JOB, Status: "complete", Type: "service" },
+    ...{ ID: EVAL, Namespace, JobID: JOB, Status: "complete", Type: "service" },
     ...{ Priority: 50, TriggeredBy: "job-register", CreateTime: 1e18, ModifyTime: 1e18 },
   };
   server.apply("evalUpsert", { evaluations: [evaluation] } as never);
-  server.apply("planApply", { plans: [planWithDeployment()] } as never);
+  server.apply("planApply", { plans: [planWithDeployment(Namespace)] } as never);
   let count = 0;
   return {
     server,
@@ -58,9 +62,9 @@ async function makeCluster(): Promise<Cluster> {
   };
 }
 
-function planWithDeployment(): object {
+function planWithDeployment(Namespace: string): object {
   const deployment = {
-    ...{ ID: DEPLOYMENT, Namespace: "default", JobID: JOB, JobVersion: 0, JobModifyIndex: 1, JobSpecModifyIndex: 1 },
+    ...{ ID: DEPLOYMENT, Namespace, JobID: JOB, JobVersion: 0, JobModifyIndex: 1, JobSpecModifyIndex: 1 },
     ...{ JobCreateIndex: 1, IsMultiregion: false, TaskGroups: {}, Status: "running", StatusDescription: "" },
     ...{ EvalPriority: 50, CreateTime: 1e18, ModifyTime: 1e18 },
   };
@@ -81,7 +85,7 @@ const OBJECTS: readonly [prefix: string, id: string][] = [
   ["/v1/client/fs/logs/:id", ALLOC],
   ["/v1/evaluation/:id", EVAL],
   ["/v1/deployment/:id", DEPLOYMENT],
-  ...["allocations", "fail", "pause", "promote", "unblock"].map(
+  ...["allocations", "fail", "pause", "promote", "unblock", "allocation-health"].map(
     (verb) => [`/v1/deployment/${verb}/:id`, DEPLOYMENT] as [string, string],
   ),
   ["/v1/node/:id", NODE],
@@ -195,10 +199,32 @@ describe("every endpoint", () => {
             403,
             "has it",
           ]);
+          // An object's ID says which namespace is meant.
+          const team = await makeCluster("team");
+          const query = [ALLOC, EVAL, DEPLOYMENT].some((id) => path.includes(id)) ? "" : "?namespace=team";
+          expect([await ask(team, await team.token(rulesFor(all, "team")), query), "team"]).not.toEqual([403, "team"]);
         }
       });
     }
   }
+});
+
+/** Handlers check these for a part of a request. So they do `quota:read`. Their own tests try them. */
+const CHECKED_BY_HANDLERS = ["alloc-node-exec", "csi-register-plugin", "mount-readonly", "mount-readwrite"];
+
+test("every capability is checked, or the manual says that it has no effect", () => {
+  const manual = readFileSync(new URL("../../../docs/operating/policies.md", import.meta.url), "utf8");
+  const withoutEffect = [...manual.matchAll(/\| `([\w-]+)` +\| nothing: accepted/g)].map(([, name]) => name);
+  const checked = endpointEntries.flatMap(([, { capability }]) => requirementOf(capability).flat());
+  const unchecked = Object.entries(RULE_KINDS).flatMap(([rule, { capabilities }]) => {
+    const isChecked = (name: string) =>
+      CHECKED_BY_HANDLERS.includes(name) ||
+      `${rule}:${name}` === "quota:read" ||
+      checked.some((one) => one.scope === rule.replace("_", "") && one.name === name);
+    const granted = (name: string) => expandRule(rule as RuleKindName, "", [name]);
+    return [...capabilities].filter((name) => name !== "deny" && !granted(name).some(isChecked));
+  });
+  expect(unchecked.sort()).toEqual(withoutEffect.sort());
 });
 
 /** All rights in one namespace, and to look at nodes: what runs on them is others' business all the same. */

@@ -1,4 +1,5 @@
 export { AuditLog } from "./audit/audit-log.js";
+export { FORWARDED_FOR_HEADER } from "./audit/authorized-request.js";
 export type { AuditSettings } from "./audit/settings.js";
 export { gzipAround } from "./lists/gzip-member.js";
 export {

@@ -185,3 +185,11 @@ describe("a quota's ports", () => {
     expect(kept).not.toHaveProperty("Ports");
   });
 });
+
+test("a container's memory_hard_limit counts as its memory_max", () => {
+  const state = cluster({ MemoryMaxMB: 1000 });
+  const task = { Config: { image: "app:1", memory_hard_limit: 400 }, Resources: { MemoryMB: 32 } };
+  const job = makeJob({ count: 3, task });
+  state.settle(state.register(job));
+  expect([state.liveAllocs(job).length, usage(state, "small").kept.MemoryMaxMB]).toEqual([2, 800]);
+});

@@ -27,3 +27,4 @@ export { namespaceFlag } from "./namespace-flag.js";
 export { PendingMap } from "./pending-map.js";
 export { acceptProgress, PROGRESS_HEADER, PROGRESS_OPTION } from "./progress.js";
 export type { Logger } from "./logger.js";
+export { escapeControls } from "./control-characters.js";

@@ -1,4 +1,4 @@
-import { APPROVED_VERSIONS_LOG_VERSION } from "@steppe/structs";
+import { APPROVED_VERSIONS_LOG_VERSION, SEALED_SECRETS_LOG_VERSION } from "@steppe/structs";
 import type { COMMAND_IDS } from "./commands/ids.js";
 
 interface CorrectionRow {
@@ -48,6 +48,10 @@ const CORRECTIONS = {
       "planApply",
     ],
   },
+  /** A machine's row follows the pool of its node. */
+  recordMachinePool: { since: 8, commands: ["nodeRegister"] },
+  /** A node replaces the hash that a restore has left of its secret. The leader has compared them. */
+  replaceHashedSecret: { since: SEALED_SECRETS_LOG_VERSION, commands: ["nodeRegister"] },
 } as const satisfies Record<string, CorrectionRow>;
 
 export type Correction = keyof typeof CORRECTIONS;

@@ -112,7 +112,7 @@ export {
   serviceOwners,
 } from "./rules/services/service-owners.js";
 export type { JobWriteResult } from "./commands/jobs/jobs.js";
-export { usableJoinToken } from "./rules/machines.js";
+export { certifiedMachine, MACHINE_DOMAIN, usableJoinToken } from "./rules/machines.js";
 export { ACL_BOOTSTRAP_KEY } from "./commands/access/acl.js";
 export { httpsRowKey, type HttpsWrite } from "./commands/https.js";
 export { domainConflict, encryptsHttpsRows, HTTPS_TABLES, jobsWithDomain } from "./rules/https.js";

@@ -57,6 +57,7 @@ export * from "./objects/cluster.js";
 export * from "./objects/nodes/pool.js";
 export * from "./objects/network.js";
 export * from "./objects/cluster-network.js";
+export * from "./rules/local-addresses.js";
 export * from "./rules/nodes.js";
 export * from "./rules/services.js";
 export * from "./rules/usage-sum.js";

@@ -89,6 +89,7 @@ describeWithBrowser("the web interface where access is controlled", () => {
       return reader.locator("main .page-title .actions > *, main .primary, main .danger").allInnerTexts();
     };
     expect(await offers("/variables", "Your token cannot see anything here")).toEqual([]);
+    expect(await offers("/volumes", "There are no host volumes")).toEqual([]);
     expect(await offers("/jobs", /^web$/)).toEqual([]);
     expect(await offers("/jobs/web@default", "1 allocation wanted")).toEqual([]);
     expect(await offers("/jobs/run", "Your token cannot run jobs in the namespace default")).toEqual([]);

@@ -29,6 +29,12 @@ class PatternRules {
     return this.#globs.find(({ glob }) => glob.matches(name))?.grant;
   }
 
+  /** Whether the most specific rule for the name is a `deny`. */
+  denies(name: string): boolean {
+    const matches = this.#exact.has(name) || this.#globs.some(({ glob }) => glob.matches(name));
+    return matches && this.find(name) === undefined;
+  }
+
   /** The grants of all patterns. */
   *grants(): Iterable<Grant> {
     yield* this.#exact.values();
@@ -116,6 +122,7 @@ export class AccessList {
   /** Whether any capability is granted in the namespace, so that the caller may learn that it exists. */
   knowsNamespace(namespace: string): boolean {
     if ((this.#namespaces.find(namespace)?.size ?? 0) > 0) return true;
+    if (this.#namespaces.denies(namespace)) return false;
     return this.#variables.some((rule) => rule.grant !== undefined && rule.namespace.matches(namespace));
   }
 
@@ -136,12 +143,12 @@ export class AccessList {
     return this.#scopes.get(scope as Scope)?.has(capability) ?? false;
   }
 
-  /** Whether the operation is allowed on the variable. The most specific rule that matches namespace and path wins. */
+  /** Whether the operation is allowed on the variable. A denied namespace denies all its variables. */
   variable(operation: string, namespace: string, path: string): boolean {
     const key = `${namespace}\0${path}`;
     let grant = this.#byVariable.get(key);
     if (grant === undefined && !this.#byVariable.has(key)) {
-      grant = this.#variableRule(namespace, path)?.grant;
+      grant = this.#namespaces.denies(namespace) ? undefined : this.#variableRule(namespace, path)?.grant;
       addToCache(this.#byVariable, key, grant);
     }
     return grant?.has(operation) ?? false;
@@ -155,17 +162,25 @@ export class AccessList {
 
   /** Whether any rule allows the operation on some path in the namespace, or in any namespace (`*`). */
   someVariable(operation: string, namespace: string): boolean {
+    if (namespace !== "*" && this.#namespaces.denies(namespace)) return false;
     const inNamespace = (rule: VariableRule): boolean => namespace === "*" || rule.namespace.matches(namespace);
     return this.#variables.some((rule) => rule.grant?.has(operation) === true && inNamespace(rule));
   }
 
+  /**
+   * The most specific rule by namespace and path together, as in Nomad. But a long path in a wide namespace rule does
+   * not override what a narrower namespace rule denies.
+   */
   #variableRule(namespace: string, path: string): VariableRule | undefined {
-    return this.#variables.find((rule) => rule.path.matches(path) && rule.namespace.matches(namespace));
+    const matching = this.#variables.filter((rule) => rule.path.matches(path) && rule.namespace.matches(namespace));
+    const [narrowest] = matching.toSorted((a, b) => moreSpecific([a.namespace], [b.namespace]));
+    return narrowest && narrowest.grant === undefined ? narrowest : matching[0];
   }
 
   #add(policy: PolicyRules): void {
     for (const rule of policy.Namespaces ?? []) {
-      this.#namespaces.add(rule.Name, rule.Capabilities ?? []);
+      // An older release may have stored fewer capabilities for the coarse policy.
+      this.#namespaces.add(rule.Name, expandRule("namespace", rule.Policy, rule.Capabilities ?? []));
       for (const { PathSpec, Capabilities } of rule.Variables?.Paths ?? [])
         this.#addVariable(rule.Name, PathSpec, Capabilities);
     }

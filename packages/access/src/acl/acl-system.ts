@@ -1,7 +1,7 @@
 import type { Endpoint } from "@steppe/api";
 import { type Clock, sleep } from "@steppe/shared";
 import type { Change, StateStore } from "@steppe/state";
-import { type AclToken, TokenType } from "@steppe/structs";
+import { type AclToken, isHashedSecret, TokenType } from "@steppe/structs";
 
 import type { Raft } from "@steppe/peers";
 import {
@@ -14,6 +14,7 @@ import {
   type WorkloadClaims,
   webSocketSecret,
 } from "@steppe/pipeline";
+import { tokenWithSecret } from "../keyring/snapshot-secrets.js";
 import { AccessList } from "./access-list.js";
 import { aclErrors } from "./errors.js";
 import { ANONYMOUS_TOKEN, type CompiledPolicies, PolicyIdentity, WorkloadIdentity } from "./identities.js";
@@ -79,7 +80,7 @@ export class AclSystem implements AccessControl {
       this.#check(cached);
       return cached.identity;
     }
-    const [token] = this.#options.state.byIndex("aclTokens", "bySecret", secret);
+    const token = tokenWithSecret(this.#options.state, secret);
     return token === undefined ? undefined : this.#addToCache(secret, this.#tokenIdentity(token));
   }
 
@@ -170,7 +171,11 @@ export class AclSystem implements AccessControl {
 
   #observe(changes: readonly Change[]): void {
     for (const change of changes) {
-      if (change.table === "aclTokens" && change.before !== undefined) this.#cache.delete(change.before.SecretID);
+      if (change.table === "aclTokens" && change.before !== undefined) {
+        // The cache has such a token under the secret that its holder sends, which the row lacks.
+        if (isHashedSecret(change.before.SecretID)) return this.#clearCaches();
+        this.#cache.delete(change.before.SecretID);
+      }
       if (change.table === "aclPolicies" || change.table === "aclRoles" || change.table === "rootKeys")
         return this.#clearCaches();
     }

@@ -30,7 +30,13 @@ const NAMESPACE_WRITE = [
   "host-volume-create",
 ] as const;
 
-const NAMESPACE_SCALE = ["list-scaling-policies", "read-scaling-policy", "read-job-scaling", "scale-job"] as const;
+const NAMESPACE_SCALE = [
+  "list-scaling-policies",
+  "read-scaling-policy",
+  "read-job-scaling",
+  "read-job",
+  "scale-job",
+] as const;
 
 /** Fine-grained capabilities that no coarse policy includes. */
 const NAMESPACE_FINE = [
@@ -53,6 +59,7 @@ const NAMESPACE_FINE = [
   "promote-deployment",
   "pause-deployment",
   "fail-deployment",
+  "cancel-deployment",
   "unblock-deployment",
   "set-alloc-health-deployment",
   "pause-allocation",
@@ -88,7 +95,7 @@ export const RULE_KINDS = {
   node: kind({ read: ["read"], write: ["read", "write"] }),
   agent: kind({ read: ["read"], write: ["read", "write"] }),
   quota: kind({ read: ["read"], write: ["read", "write"] }),
-  plugin: kind({ list: ["list"], read: ["list", "read"] }),
+  plugin: kind({ list: ["list"], read: ["list", "read"], write: ["list", "read"] }),
 } as const;
 
 export type RuleKindName = keyof typeof RULE_KINDS;

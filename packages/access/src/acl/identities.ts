@@ -12,6 +12,9 @@ export const ANONYMOUS_TOKEN = placeholderToken({
   Policies: Object.freeze(["anonymous"]) as string[],
 });
 
+/** The variables in which `steppe migrate` describes the jobs of all namespaces. They need a management token. */
+const MIGRATION_RECORDS = "steppe/migrate/";
+
 /** The compiled permissions of a set of policies. `key` is never reused for other rules. */
 export interface CompiledPolicies {
   readonly key: string;
@@ -47,6 +50,7 @@ export class PolicyIdentity implements Identity {
   }
 
   allowsVariable(operation: string, namespace: string, path?: string): boolean {
+    if (namespace === "default" && path?.startsWith(MIGRATION_RECORDS) === true) return false;
     return path === undefined
       ? this.#list.someVariable(operation, namespace)
       : this.#list.variable(operation, namespace, path);

@@ -179,6 +179,11 @@ function variableRules(namespace: Block, label: string, report: Report): Namespa
   const block = singleBlock(namespace, "variables");
   if (!block) return null;
   checkKeys(block, ["path"], `variables of namespace "${label}"`, report);
+  // A path without a label is stored as "default", so a `deny` there would look effective and deny nothing.
+  const deniesNoPath = [block["path"]]
+    .flat()
+    .some((one) => isRecord(one) && [one["capabilities"]].flat().includes(DENY));
+  if (deniesNoPath) refuse(`a path in namespace ${label} needs a name, as in path "*" { ... }`);
   const paths = labelledBlocks(block, "path").map(([path, body]) => {
     const what = `variables path "${path}"`;
     checkKeys(body, ["capabilities"], what, report);

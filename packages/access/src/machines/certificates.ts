@@ -2,7 +2,7 @@ import { isIP } from "node:net";
 
 import { importKey, type Member, type Members, originOf } from "@steppe/peers";
 import type { Clock } from "@steppe/shared";
-import type { ReadView } from "@steppe/state";
+import { MACHINE_DOMAIN, type ReadView } from "@steppe/state";
 import { type CertificateRequest, type Machine, type MachineCertificate, MachineRole } from "@steppe/structs";
 import { type ApiRequest, VIA_HEADER } from "@steppe/pipeline";
 
@@ -12,7 +12,6 @@ import { machineErrors } from "./errors.js";
 import { isSignedBy } from "./machine-key.js";
 
 /** A certificate names its machine as `ID.machine.steppe`, before any name that the machine has chosen. */
-const MACHINE_DOMAIN = ".machine.steppe";
 /** Allows for clock skew: on another machine, a certificate that starts now might not be valid yet. */
 const BACKDATED_MS = 300_000;
 const NAMES_MAX = 64;
@@ -43,12 +42,6 @@ export function requireManagedTls({ managedTls }: Pick<IssuerContext, "managedTl
 }
 
 export const isHostOrAddress = (name: string): boolean => isIP(name) !== 0 || HOST_NAME.test(name);
-
-/** The machine that a verified certificate with these DNS names was issued to. */
-export function certifiedMachine(view: Pick<ReadView, "get">, names: readonly string[]): Machine | undefined {
-  const name = names.find((candidate) => candidate.endsWith(MACHINE_DOMAIN));
-  return name === undefined ? undefined : view.get("machines", name.slice(0, -MACHINE_DOMAIN.length));
-}
 
 /** The machine that has signed the request; undefined if the cluster does not know the key. @throws 400, 410 */
 export function requestingMachine(view: Pick<ReadView, "get">, request: CertificateRequest): Machine | undefined {

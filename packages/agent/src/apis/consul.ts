@@ -12,7 +12,12 @@ import { type SharedApiDependencies, sideApiOptions, startOptional } from "./opt
 import { consulWebInterface } from "./web-interface.js";
 
 /** Creates this server's Consul-compatible API. Without a listener, it still serves forwarded requests. */
-export function makeConsulApi(parts: AgentParts, shared: SharedApiDependencies, leaderWaitMs: number): ConsulApi {
+export function makeConsulApi(
+  parts: AgentParts,
+  shared: SharedApiDependencies,
+  leaderWaitMs: number,
+  client: () => Client | undefined,
+): ConsulApi {
   const { configuration, directory } = parts;
   const { consulApi } = configuration;
   return new ConsulApi({
@@ -21,6 +26,7 @@ export function makeConsulApi(parts: AgentParts, shared: SharedApiDependencies, 
     nodeName: configuration.name,
     address: splitAddress(configuration.advertise.http).host,
     mounts: consulWebInterface(configuration.bind.http.port),
+    ownNode: () => client()?.node,
     ...consulApi,
   });
 }
@@ -66,6 +72,7 @@ export async function startNodeConsulApi(
     clock,
     random,
     logger,
+    ownNode: () => client.node,
     node: () => ({ id: client.nodeId, secret: client.secretId }),
     forward: (request) => forward(withChanges(request, { path: CONSUL_AGENT_PREFIX + request.path })),
     context: { config: { version: version() }, agent: { reload, leave }, metrics },

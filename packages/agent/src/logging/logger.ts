@@ -1,3 +1,4 @@
+import { escapeControls } from "@steppe/shared";
 import winston from "winston";
 
 import type { Configuration } from "../configuration/index.js";
@@ -11,7 +12,7 @@ export const lineFormat = winston.format.printf(({ timestamp: at, level, message
   const rest = Object.entries(fields).map(
     ([key, value]) => ` ${key}=${typeof value === "string" ? value : JSON.stringify(value)}`,
   );
-  return `${String(at)} [${level.toUpperCase()}] ${String(message)}${rest.join("")}`;
+  return escapeControls(`${String(at)} [${level.toUpperCase()}] ${String(message)}${rest.join("")}`);
 });
 
 /** Hides secrets in the fields of a line. The objects among them belong to the caller, so they are copied first. */

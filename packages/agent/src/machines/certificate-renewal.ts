@@ -1,4 +1,4 @@
-import { certifiedMachine, issueCertificate, machineAuthorityOf, publicKeyText, regionServers } from "@steppe/access";
+import { issueCertificate, machineAuthorityOf, publicKeyText, regionServers } from "@steppe/access";
 import { createJsonTransport, endpoints } from "@steppe/api";
 import type { Client } from "@steppe/client";
 import type { AgentTls } from "@steppe/peers";
@@ -16,6 +16,7 @@ import {
 } from "@steppe/shared";
 import { readIfExists, writeDurably } from "@steppe/shared/small-file";
 import type { MachineCertificate } from "@steppe/structs";
+import { certifiedMachine } from "@steppe/state";
 
 import type { Configuration } from "../configuration/index.js";
 import { certificateRequest } from "./certificate-request.js";

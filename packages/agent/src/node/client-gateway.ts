@@ -10,6 +10,7 @@ import {
   closeServer,
   createEmbeddedMiddleware,
   createHttpServer,
+  FORWARDED_FOR_HEADER,
   listen,
   type Middleware,
   NodeRouter,
@@ -122,7 +123,8 @@ export class ClientGateway implements RequestServer {
   #withProof(request: ApiRequest): ApiRequest {
     if (!this.#client.started) return request;
     this.#proof ??= nodeProof(this.#client.nodeId, this.#client.secretId);
-    return withChanges(request, { headers: { [NODE_PROOF_HEADER]: this.#proof } });
+    const headers = { [NODE_PROOF_HEADER]: this.#proof, [FORWARDED_FOR_HEADER]: request.remoteAddress || undefined };
+    return withChanges(request, { headers });
   }
 
   #servers(): string[] {

@@ -34,7 +34,8 @@ export class ClusterAccess {
     const headers = Object.fromEntries(
       ["x-nomad-token", "authorization"].map((name) => [name, request.header(name) ?? ""]).filter(([, value]) => value),
     ) as Record<string, string>;
-    const response = await this.#forward(makeRequest({ url: endpoints.listAgentServers.path, headers }));
+    const { remoteAddress } = request;
+    const response = await this.#forward(makeRequest({ url: endpoints.listAgentServers.path, headers, remoteAddress }));
     return response.status === 200 ? undefined : response;
   }
 

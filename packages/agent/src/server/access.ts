@@ -3,7 +3,9 @@ import { join } from "node:path";
 
 import { type AccessControl, openAccess } from "@steppe/pipeline";
 import { decodeText } from "@steppe/shared/text";
-import { type AclSettings, AclSystem, type AclSystemOptions, machineErrors } from "@steppe/access";
+import { type AclSettings, AclSystem, type AclSystemOptions, changedMeanings, machineErrors } from "@steppe/access";
+import { requiredLogVersion } from "@steppe/peers";
+import { type ServerContext } from "@steppe/server-context";
 
 import type { AgentParts } from "../parts.js";
 
@@ -41,4 +43,13 @@ export function makeAccess(
   parts: Omit<AclSystemOptions, "clock">,
 ): AccessControl {
   return configuration.settings.acl.enabled ? new AclSystem({ ...parts, clock }) : openAccess;
+}
+
+/** The first log version of the releases that have today's meaning of policies. */
+const CHANGED_POLICIES_LOG_VERSION = 8;
+
+/** Names the policies that an upgrade changes. Every server does so at its starts, until all have been upgraded. */
+export function warnOfChangedPolicies({ state, logger }: Pick<ServerContext, "state" | "logger">): void {
+  if (requiredLogVersion(state) >= CHANGED_POLICIES_LOG_VERSION) return;
+  for (const change of changedMeanings([...state.scan("aclPolicies")])) logger.warn(`acl: ${change}`);
 }

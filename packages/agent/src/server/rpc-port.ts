@@ -51,8 +51,7 @@ export class RpcPortGuard {
       return true;
     }
     if (typeof proof !== "string") return this.#addressesOfEarlierAgents().has(address);
-    const node = this.#state.get("nodes", proof.split(" ", 1)[0] ?? "");
-    return node !== undefined && sameSecret(nodeProof(node.ID, node.SecretID), proof);
+    return isNodeProof(this.#state, proof);
   }
 
   #noteEarlierAgent(nodeID: string, secret: string, address: string): void {
@@ -76,6 +75,12 @@ export class RpcPortGuard {
     this.#earlierAgents = { index, addresses };
     return addresses;
   }
+}
+
+/** Whether a value of `NODE_PROOF_HEADER` comes from a registered node agent. */
+export function isNodeProof(state: Pick<ReadView, "get">, proof = ""): boolean {
+  const node = state.get("nodes", proof.split(" ", 1)[0] ?? "");
+  return node !== undefined && sameSecret(nodeProof(node.ID, node.SecretID), proof);
 }
 
 /** Hosts of the Controller API are nodes too, but have no agent with an HTTP address. */

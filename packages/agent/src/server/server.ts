@@ -1,6 +1,6 @@
 import type { IncomingMessage, Server as HttpServer } from "node:http";
 
-import { CONSUL_AGENT_PREFIX, CONSUL_PREFIX } from "@steppe/api";
+import { CONSUL_AGENT_PREFIX, CONSUL_PREFIX, NODE_PROOF_HEADER } from "@steppe/api";
 import type { Client } from "@steppe/client";
 import type { LeaderLoops } from "@steppe/leader";
 import {
@@ -52,13 +52,13 @@ import type { ServerConfiguration } from "../configuration/index.js";
 import { registerClientGauges } from "../node/client-report.js";
 import { refuseIfForOtherNode, serveOnNode, withLocalNode } from "../node/local-node.js";
 import type { AgentParts, StopOptions } from "../parts.js";
-import { makeAccess } from "./access.js";
+import { makeAccess, warnOfChangedPolicies } from "./access.js";
 import { registerStateSizeGauges, startSnapshotSchedule } from "./backup.js";
 import { Bootstrap } from "./bootstrap.js";
 import { ForeignNodeGuard } from "./foreign-nodes.js";
 import { makeOperations, makeReconciler } from "./operations.js";
 import { LeaderOnlyServices, PauseWatch } from "./pause-watch.js";
-import { RpcPortGuard } from "./rpc-port.js";
+import { isNodeProof, RpcPortGuard } from "./rpc-port.js";
 
 import { webInterface } from "../apis/web-interface.js";
 
@@ -97,6 +97,7 @@ export async function startServer(given: AgentParts, client: () => Client | unde
       clock.stop();
       metrics.stop();
     });
+    warnOfChangedPolicies(context);
     await parts.renewal?.attachServer(context);
     await listen(http, configuration.bind.http.host, configuration.bind.http.port);
     stops.push(async () => {
@@ -293,7 +294,7 @@ function makeApis(
 ) {
   const { leader_wait: leaderWaitMs } = parts.configuration.settings.server;
   const pipeline = new Pipeline({ handlers, ...shared, leaderWaitMs });
-  const consul = makeConsulApi(parts, shared, leaderWaitMs);
+  const consul = makeConsulApi(parts, shared, leaderWaitMs, client);
   const controller = makeControllerApi(parts, shared, leaderWaitMs);
   const apis = new Apis(
     pipeline,
@@ -304,9 +305,11 @@ function makeApis(
     { [CONSUL_AGENT_PREFIX]: consul.middleware },
   );
   const requests = withLocalNode(apis, client, parts.configuration.region);
+  const isFromNode = (request: ApiRequest): boolean =>
+    isNodeProof(shared.context.state, request.header(NODE_PROOF_HEADER));
   const api = {
     ...parts.listener,
-    pipeline: parts.audit?.wrap(requests, shared.access) ?? requests,
+    pipeline: parts.audit?.wrap(requests, shared.access, isFromNode) ?? requests,
     logger: parts.logger,
   };
   const foreignNodes = new ForeignNodeGuard(shared.context, membership);

@@ -54,6 +54,7 @@ export const serviceEndpoints = defineEndpoints({
     kind: "read",
     blocking: true,
     capability: "read-job",
+    namespaceOf: "object",
     responseSchema: Type.Array(ServiceInstanceSchema),
     summary: "The allocation's service instances.",
   },

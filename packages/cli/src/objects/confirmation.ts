@@ -1,3 +1,5 @@
+import { escapeControls } from "@steppe/shared";
+
 import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
 
@@ -25,7 +27,9 @@ export async function prompt(question: string): Promise<boolean> {
   const readline = createInterface({ input: process.stdin, output: process.stderr });
   const closed = new Promise<string>((resolve) => readline.once("close", () => resolve("")));
   try {
-    return /^y(es)?$/i.test((await Promise.race([readline.question(`${question} [y/N] `), closed])).trim());
+    return /^y(es)?$/i.test(
+      (await Promise.race([readline.question(`${escapeControls(question)} [y/N] `), closed])).trim(),
+    );
   } finally {
     readline.close();
   }

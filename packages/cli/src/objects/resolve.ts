@@ -138,6 +138,9 @@ export function emptyIfDenied(error: unknown): never[] {
   throw error;
 }
 
+/** For a read that only improves a command, which must also work for a token that may not read. */
+export const undefinedIfDenied = (error: unknown): undefined => emptyIfDenied(error)[0];
+
 const nodeCandidate = (node: { ID: string; Name: string; Status: string }): Candidate =>
   candidate(node.ID, `${node.Name} ${node.Status}`);
 
@@ -192,9 +195,15 @@ export async function notFoundHere(api: Connection, kind: string, id: string): P
   return others.length === 0 ? errors.notFound({ kind, id }) : inOtherNamespaces("job", id, others, kind);
 }
 
-/** Finds the job with this ID, or else the only one with this prefix. `-namespace='*'` searches all namespaces. */
+/**
+ * Finds the job with this ID, or else the only one with this prefix. `-namespace='*'` searches all namespaces. For a
+ * token that cannot list jobs, the argument is the whole ID.
+ */
 export async function resolveJob(api: Connection, prefix: string): Promise<NamespacedId> {
-  const rows = await api.request("listJobs", { query: { prefix } });
+  const rows = await api.request("listJobs", { query: { prefix } }).catch((error: unknown) => {
+    if (api.namespace === "*" || prefix === "") throw error;
+    return [...emptyIfDenied(error), { ID: prefix, Namespace: api.namespace || "default" }];
+  });
   const exact = rows.filter((row) => row.ID === prefix);
   const found = exact.length > 0 ? exact : rows;
   const [first] = found;

@@ -14,14 +14,17 @@ export interface JobOptions {
   readonly namespace?: string;
   /** Further fields of the group. */
   readonly group?: object;
+  /** Further fields of the job. */
+  readonly job?: object;
   readonly release?: string;
 }
 
-export async function registerJob({ cluster }: Stage, options: JobOptions = {}): Promise<string> {
-  const { id = newName("job"), namespace = "default", group, release = "1" } = options;
+export async function registerJob(stage: Stage, options: JobOptions = {}): Promise<string> {
+  const { id = newName("job"), namespace = stage.namespace, group, job, release = "1" } = options;
   const task = { Name: "t", Driver: "mock_driver", Config: { run_for: "1h" }, Env: { release } };
   const TaskGroups = [{ Name: "g", Update: { MaxParallel: 0 }, Tasks: [task], ...group }];
-  await cluster.api.put("/v1/jobs", { Job: { ID: id, Namespace: namespace, Datacenters: ["dc1"], TaskGroups } });
+  const Job = { ID: id, Namespace: namespace, Datacenters: ["dc1"], TaskGroups, ...job };
+  await stage.cluster.api.put("/v1/jobs", { Job });
   return id;
 }
 
@@ -56,7 +59,7 @@ export async function hostVolume({ steppe }: Stage, verb: "create" | "register",
 export const CSI_MODES = { AccessMode: "single-node-writer", AttachmentMode: "file-system" };
 
 /** Needs the plugin of `withFakeNode`. */
-export async function csiVolume({ cluster }: Stage, ID: string, Name = ID): Promise<void> {
-  const volume = { ID, Name, PluginID: "disks", RequestedCapabilities: [CSI_MODES] };
+export async function csiVolume({ cluster, namespace }: Stage, ID: string, Name = ID): Promise<void> {
+  const volume = { ID, Name, Namespace: namespace, PluginID: "disks", RequestedCapabilities: [CSI_MODES] };
   await cluster.api.put(`/v1/volume/csi/${ID}/create`, { Volumes: [volume] });
 }

@@ -91,7 +91,7 @@ export async function claimedCSIVolume(stage: Stage): Promise<string> {
   await csiVolume(stage, volume);
   const Volumes = { v: { Type: "csi", Source: volume, ...CSI_MODES } };
   const TaskGroups = [{ Name: "g", Volumes, Tasks: [{ Name: "t", Driver: "fake" }] }];
-  await stage.cluster.api.put("/v1/jobs", { Job: { ID: newName("job"), TaskGroups } });
+  await stage.cluster.api.put("/v1/jobs", { Job: { ID: newName("job"), Namespace: stage.namespace, TaskGroups } });
   await until(async () => (await stage.steppe.json(`volume status ${volume}`)).Claims.length > 0, "the claim");
   return volume;
 }

@@ -15,6 +15,8 @@ import { call, type Shown, wordsOf } from "../transcript.js";
 export interface Stage {
   readonly steppe: Caller;
   readonly cluster: Cluster;
+  /** Where objects are made, if not in `default`. */
+  readonly namespace?: string;
 }
 
 export const UUID = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/;
@@ -198,9 +200,9 @@ export async function withServer(
 }
 
 /** Waits until exactly this many allocations of the job should run, and do. */
-export async function running({ cluster }: Stage, job: string, count: number) {
+export async function running({ cluster, namespace }: Stage, job: string, count: number) {
   return until(async () => {
-    const all = await cluster.allocations(job);
+    const all = await cluster.allocations(job, namespace);
     return all.length === count && all.every(({ ClientStatus }) => ClientStatus === "running") && all;
   }, `${count} allocations of ${job}`);
 }

@@ -1,7 +1,7 @@
 import type * as os from "node:os";
 
 import { isContainerBridge } from "@steppe/linux";
-import { isPrivateRange, rangeContains } from "@steppe/structs";
+import { isLoopbackAddress, isPrivateRange } from "@steppe/structs";
 
 import type { ClientSettings } from "../config/settings.js";
 
@@ -12,9 +12,7 @@ export interface Underlay {
   readonly allowsPublic: boolean;
 }
 
-const isLoopback = (address: string): boolean => rangeContains("127.0.0.0/8", address);
-
-export const isPublic = (address: string): boolean => !isPrivateRange(address) && !isLoopback(address);
+export const isPublic = (address: string): boolean => !isPrivateRange(address) && !isLoopbackAddress(address);
 
 /**
  * Chooses the configured interface, or else among `known`, the addresses at which other machines reach this one
@@ -46,7 +44,7 @@ export function chooseUnderlay(
     candidates.find(({ address }) => isPrivateRange(address)) ??
     candidates.find(({ address }) => (allowsPublic ? isPublic(address) : false)) ??
     // An agent that advertises loopback is alone in its cluster.
-    (isLoopback(first.address) ? first : undefined);
+    (isLoopbackAddress(first.address) ? first : undefined);
   return (
     chosen ??
     `the address of ${first.device} is public, and the cluster network is not encrypted: set ` +

@@ -13,6 +13,7 @@ import {
   toggle,
   unused,
 } from "@steppe/structs/setting";
+import { DEFAULT_BRIDGE_SUBNETS } from "@steppe/structs";
 
 const WITHOUT_SUCH = "there is no such setting here";
 const ONE_FORMAT = "templates ask their agent's own servers";
@@ -162,9 +163,9 @@ export const CLIENT = block({
   cni_path: text("/opt/cni/bin:/usr/lib/cni", "Directories of CNI plugins"),
   cni_config_dir: text("/opt/cni/config", 'The directory for networks of `mode = "cni/NAME"`'),
   bridge_network_name: text("nomad", 'The bridge for groups with `mode = "bridge"`'),
-  bridge_network_subnet: text("172.26.64.0/20", "The bridge's IPv4 addresses"),
+  bridge_network_subnet: text(DEFAULT_BRIDGE_SUBNETS.ipv4, "The bridge's IPv4 addresses"),
   bridge_network_subnet_ipv6: optionalText(
-    "fd6e:6f6d:6164::/64",
+    DEFAULT_BRIDGE_SUBNETS.ipv6,
     "The bridge's IPv6 addresses, if the node has IPv6; empty for none",
   ),
   bridge_network_hairpin_mode: toggle(false, "Let tasks reach their own ports through the node's address"),

@@ -180,6 +180,8 @@ export interface TaskView {
   readonly environmentKnown: boolean;
   /** Undefined unless the task is running. */
   readonly handle: TaskHandle | undefined;
+  /** Replaces the values of the task's `secret` blocks. */
+  redact(message: string): string;
   /** Kills the running task and applies its restart policy, as if it had failed. */
   fail(reason: string): void;
 }

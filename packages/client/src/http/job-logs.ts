@@ -53,7 +53,7 @@ export function serveJobLogs({ allocations, clock, logger }: JobLogsOptions, req
   async function* frames(signal: AbortSignal): AsyncGenerator<NodeLogFrame[]> {
     yield [{ Now: new Date(clock.nowMs()).toISOString(), Allocations: runners().map(({ id }) => id) }];
     const sources = (): LogSource[] => runners().flatMap((runner) => sourcesOf(runner, query, clock));
-    yield* readNodeLogs({ sources, query, clock, signal });
+    yield* readNodeLogs({ sources, query, namespace, clock, signal });
   }
   const onError = (error: unknown): void =>
     logger.warn("cannot read a job's logs", { job, error: errorMessage(error) });

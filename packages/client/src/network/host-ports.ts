@@ -46,6 +46,12 @@ export class HostPorts {
     return mappings;
   }
 
+  /** For ports that a task binds itself. Their listener may be a task that is stopping. @throws `portInUse` */
+  async requireUnused(wanted: readonly PortMapping[]): Promise<void> {
+    const [conflict] = wanted.length === 0 ? [] : findConflicts(wanted, await readListeners());
+    if (conflict) throw Object.assign(this.#refusal(conflict), { recoverable: true });
+  }
+
   /** Opens the sockets that are missing. One that cannot be opened is left out, because the port works without it. */
   hold(allocationId: string, mappings: readonly PortMapping[], hasIPv6: boolean): Promise<void> {
     const wanted = mappings.flatMap(({ protocol, hostIP, hostPort: port }) =>

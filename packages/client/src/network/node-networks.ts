@@ -3,10 +3,10 @@ import { readdir, readFile } from "node:fs/promises";
 import { isIPv4 } from "node:net";
 import * as path from "node:path";
 
-import { findPrograms, isExecutable, type Listener } from "@steppe/linux";
+import { engineSubnets, findPrograms, isExecutable, type Listener } from "@steppe/linux";
 import { errorMessage, type Logger } from "@steppe/shared";
 import { readJson } from "@steppe/shared/json";
-import { LOOPBACK_NETWORK, NETWORK_ATTRIBUTES } from "@steppe/structs";
+import { LOCAL_SUBNETS_ATTRIBUTE, LOOPBACK_NETWORK, NETWORK_ATTRIBUTES } from "@steppe/structs";
 
 import type { ClientConfig } from "../config/config.js";
 import { CLIENT } from "../config/settings.js";
@@ -68,6 +68,13 @@ export async function findNodeNetworks(
     programs,
     lists,
     attributes: {
+      [LOCAL_SUBNETS_ATTRIBUTE]: [
+        settings.bridge_network_subnet,
+        settings.bridge_network_subnet_ipv6,
+        ...engineSubnets(),
+      ]
+        .filter(Boolean)
+        .join(),
       ...(files.size > 0 && (await pluginVersions(files.values()))),
       ...(missing === ""
         ? { "nomad.bridge.hairpin_mode": String(settings.bridge_network_hairpin_mode) }

@@ -131,6 +131,10 @@ export class TaskRunner {
     return this.#setup.environmentKnown;
   }
 
+  redact(message: string): string {
+    return this.#setup.redact(message);
+  }
+
   /** The running task, for signals and usage. */
   get handle(): TaskHandle | undefined {
     return this.#handle;

@@ -204,10 +204,14 @@ export class TaskSetup implements TaskContext {
 
   /** The task event for an error of the last `prepare`, or of the driver's start that followed it. */
   failureEvent(message: string): events.EventDraft {
-    // The values of `secret` blocks can be in any field that the error quotes.
+    return this.#failureEvent(this.redact(message));
+  }
+
+  /** The values of `secret` blocks can be in any field that an error quotes. */
+  redact(message: string): string {
     const redactor = new Redactor();
     redactor.add(this.#hooks.all.map((hook) => hook.attributes));
-    return this.#failureEvent(redactor.redact(message));
+    return redactor.redact(message);
   }
 
   /** Call this when the task has got a process. */

@@ -8,7 +8,7 @@ import { errors } from "../errors.js";
 import { type DnsAnswer, type DnsQuery, readQuery, writeAnswer } from "./messages.js";
 import { parseName } from "./names.js";
 import { type Protocol, Recursors } from "./recursors.js";
-import { type GetJson, DnsResolution } from "./resolution.js";
+import { type GetJson, DnsResolution, type OwnNode } from "./resolution.js";
 import type { DnsSettings } from "./settings.js";
 import { UdpListener } from "./udp-listener.js";
 
@@ -19,6 +19,7 @@ export interface DnsServerOptions {
   readonly settings: DnsSettings;
   readonly region: string;
   readonly getJson: GetJson;
+  readonly ownNode?: OwnNode | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;

@@ -1,7 +1,7 @@
 import { isIP, isIPv4, isIPv6 } from "node:net";
 
 import { NS_PER_MS, parseDuration, type Random, shuffle } from "@steppe/shared";
-import { CheckStatus, type VirtualAddress } from "@steppe/structs";
+import { CheckStatus, type Node, reachesCatalogInstance, type VirtualAddress } from "@steppe/structs";
 import type { Answer, RecordType } from "dns-packet";
 
 import { CONSUL_SERVICE } from "../catalog-names.js";
@@ -12,6 +12,9 @@ import { type DnsSettings, wholeSeconds } from "./settings.js";
 
 /** Sends a GET request to this agent's HTTP API, with its default token. */
 export type GetJson = (url: string) => Promise<{ readonly status: number; readonly data: unknown }>;
+
+/** The node of this agent, if it has one. Names resolve to no address of another node that this one has itself. */
+export type OwnNode = () => Node | undefined;
 
 export type ResponseCode = "NOERROR" | "SERVFAIL" | "NXDOMAIN";
 
@@ -39,6 +42,7 @@ export class DnsResolution {
   readonly #region: string;
   readonly #random: Random;
   readonly #recursors: Recursors | undefined;
+  readonly #ownNode: OwnNode | undefined;
 
   constructor(options: {
     getJson: GetJson;
@@ -46,7 +50,9 @@ export class DnsResolution {
     region: string;
     random: Random;
     recursors?: Recursors | undefined;
+    ownNode?: OwnNode | undefined;
   }) {
+    this.#ownNode = options.ownNode;
     this.#recursors = options.recursors;
     this.#getJson = options.getJson;
     this.#settings = options.settings;
@@ -182,7 +188,7 @@ export class DnsResolution {
     if (status !== 200) return undefined;
     const ownName = `${service}.service.${this.#settings.domain}`;
     const instances = (data as readonly InstanceView[])
-      .filter((instance) => this.#isHealthy(instance))
+      .filter((instance) => this.#isHealthy(instance) && this.#isReachable(instance))
       // An instance that advertises its service's own name is reached at its node's address.
       .map((one) =>
         canonicalName(addressOf(one)) === ownName ? { ...one, Service: { ...one.Service, Address: "" } } : one,
@@ -200,10 +206,18 @@ export class DnsResolution {
     if (status !== 200) return undefined;
     const { Nodes, Datacenter, DNS } = data as ExecutedQuery;
     return {
-      instances: shuffle([...Nodes], this.#random),
+      instances: shuffle(
+        Nodes.filter((instance) => this.#isReachable(instance)),
+        this.#random,
+      ),
       datacenter: Datacenter,
       ttlSeconds: wholeSeconds((parseDuration(DNS.TTL) ?? 0) / NS_PER_MS),
     };
+  }
+
+  #isReachable(instance: InstanceView): boolean {
+    const node = this.#ownNode?.();
+    return node === undefined || reachesCatalogInstance(node, instance);
   }
 
   #isHealthy({ Checks }: InstanceView): boolean {

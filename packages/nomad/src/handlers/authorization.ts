@@ -1,3 +1,4 @@
+import { isHashOf } from "@steppe/access";
 import { locationOfInstance, NODE_INSTANCE_HEADER } from "@steppe/api";
 import type { ReadView } from "@steppe/state";
 import { type Allocation, findGroup, groupCSIUses, type Job, type Node } from "@steppe/structs";
@@ -11,8 +12,9 @@ import { instanceOf } from "./nodes/node-holders.js";
  * Checks the endpoint's capability in an object's own namespace, whatever the query gives (`namespaceOf: "object"`).
  * @throws 403
  */
-export function requireNamespace(request: ParsedRequest, namespace: string): void {
-  if (!request.identity.allows(request.endpoint.capability, namespace)) throw errors.permissionDenied();
+export function requireNamespace(request: ParsedRequest, object: NonNullable<ParsedRequest["checkedObject"]>): void {
+  if (!request.identity.allows(request.endpoint.capability, object.Namespace)) throw errors.permissionDenied();
+  request.checkedObject ??= object;
 }
 
 /**
@@ -54,6 +56,10 @@ export function requireExec(request: ParsedRequest, alloc: Allocation, taskName:
     throw errors.permissionDenied();
 }
 
+/** A host of the Controller API has only its token's hash as a secret, which a snapshot reveals. */
+export const isSecretOf = (view: Pick<ReadView, "get">, node: Node, secret: string | undefined): boolean =>
+  sameSecret(node.SecretID, secret) && view.get("controllerHosts", node.ID) === undefined;
+
 /**
  * The node that the path names, authenticated by its secret. An agent with a copy of the node's data directory gets
  * 404, which makes it register. A restarted agent is served before it has registered, unless `exactly` is set.
@@ -62,7 +68,10 @@ export function requireExec(request: ParsedRequest, alloc: Allocation, taskName:
 export function authenticatedNode(view: ReadView, request: ParsedRequest<"id">, { exactly = false } = {}): Node {
   const node = view.get("nodes", request.params.id);
   if (!node) throw errors.nodeNotFound();
-  if (!sameSecret(node.SecretID, request.header(NODE_SECRET_HEADER))) throw errors.permissionDenied();
+  const secret = request.header(NODE_SECRET_HEADER);
+  // The registration stores the secret again, which the servers need for their calls to the node.
+  if (isHashOf(node.SecretID, secret)) throw errors.nodeNotFound();
+  if (!isSecretOf(view, node, secret)) throw errors.permissionDenied();
   // Older agents send no instance, and older servers do not forward it.
   const [held, sent = held] = [instanceOf(node), request.header(NODE_INSTANCE_HEADER)];
   if (exactly ? sent !== held : locationOfInstance(sent) !== locationOfInstance(held) && held !== "")

@@ -67,7 +67,8 @@ export async function* connectToNode(connection: NodeConnection): AsyncGenerator
   const beat = (): void => void (older.openRequests === 0 && connection.onResponse());
   const heartbeat = clock.every(OLDER_NODE_POLL_MS, beat, BACKGROUND);
   try {
-    for await (const frames of readNodeLogs({ sources, query, clock, signal, pollMs: OLDER_NODE_POLL_MS })) {
+    const options = { sources, query, namespace: request.namespace, clock, signal, pollMs: OLDER_NODE_POLL_MS };
+    for await (const frames of readNodeLogs(options)) {
       yield frames;
       // An upgraded agent serves files too, so nothing else would end this connection. The next one gets exact times.
       if (frames.some((frame) => "Through" in frame) && mergesLogs(state.get("nodes", node.ID))) return;

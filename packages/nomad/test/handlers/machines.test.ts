@@ -1,13 +1,15 @@
 import { randomUUID, X509Certificate } from "node:crypto";
 
 import { beforeEach, expect, test } from "@jest/globals";
-import { generateMachineKey, publicKeyText, signCertificateRequest } from "@steppe/access";
+import { AclSystem, generateMachineKey, publicKeyText, signCertificateRequest } from "@steppe/access";
 import { MachineManager } from "@steppe/leader";
+import { makeRequest, Pipeline } from "@steppe/pipeline";
 import { systemClock } from "@steppe/shared";
 
+import { handlers } from "../../src/handlers/index.js";
 import { withMachine } from "../../src/handlers/machines/machines.js";
 import { checkIntroduction } from "../../src/handlers/nodes/node-introductions.js";
-import { TestServer } from "./fixture.js";
+import { secretOf, TestServer, uuid } from "./fixture.js";
 
 const DAY_MS = 86_400_000;
 const ownKey = generateMachineKey();
@@ -93,6 +95,45 @@ test("a node registers with its machine's certificate, in its token's pool, unti
   await server.ask("DELETE", `/v1/cluster/machine/${body.Request.MachineID}`);
   expect(() => withMachine(server.context, {}, names)).toThrow("was removed");
   expect((await put("certificate", body.Request)).status).toBe(410);
+});
+
+test("a machine stays in its reserved pool as a new node too, and an introduction moves the machine itself", async () => {
+  await server.ask("PUT", "/v1/node/pools", { Name: "pool-a", Namespaces: ["a"] });
+  const body = applicant(await newToken({ NodePool: "pool-a" }));
+  await put("join", body);
+  const certifiedNames = [`${body.Request.MachineID}.machine.steppe`, "client.global.nomad"];
+  const pipeline = new Pipeline({ context: server.context, handlers });
+  const register = async (ID, NodePool, IntroductionToken = "") => {
+    const Node = { ID, Name: "m", Datacenter: "dc1", NodePool, SecretID: secretOf(ID)["x-steppe-node-secret"] };
+    const request = { method: "PUT", url: `/v1/node/${ID}/register`, headers: secretOf(ID), certifiedNames };
+    const content = Buffer.from(JSON.stringify({ Node, IntroductionToken }));
+    return (await pipeline.handle(makeRequest({ ...request, body: content }))).status;
+  };
+  const introduction = async (NodePool) =>
+    (await server.ask("PUT", "/v1/acl/identity/client-introduction-token", { NodePool })).json.JWT;
+  server.context.config.introduction.enforcement = "warn";
+  expect([await register(uuid("1"), "default"), await register(uuid("1"), "pool-a")]).toEqual([403, 200]);
+  expect(await register(uuid("2"), "default")).toBe(403);
+  expect(await register(uuid("1"), "default", await introduction("default"))).toBe(200);
+  expect([await register(uuid("2"), "pool-a"), await register(uuid("2"), "default")]).toEqual([403, 200]);
+  // The node that it has left behind in the other pool is no way back.
+  expect(await register(uuid("2"), "pool-a", await introduction("pool-a"))).toBe(200);
+  expect([await register(uuid("1"), "default"), await register(uuid("3"), "default")]).toEqual([403, 403]);
+  expect((await list("machines")).find(({ Name }) => Name === "m").NodePool).toBe("pool-a");
+});
+
+test("the certificate of a removed machine does not pass deny_anonymous", async () => {
+  const body = applicant(await newToken());
+  await put("join", body);
+  const { context } = server;
+  const access = new AclSystem({ ...context, verifier: undefined });
+  const strict = { ...context, acl: { ...context.acl, deniesAnonymous: true } };
+  const pipeline = new Pipeline({ context: strict, handlers, access });
+  const certifiedNames = [`${body.Request.MachineID}.machine.steppe`];
+  const status = async () => (await pipeline.handle(makeRequest({ url: "/v1/status/peers", certifiedNames }))).status;
+  expect(await status()).toBe(200);
+  await server.ask("DELETE", `/v1/cluster/machine/${body.Request.MachineID}`);
+  expect(await status()).toBe(403);
 });
 
 test("over the years the root is replaced, and only ephemeral machines and expired tokens are forgotten", async () => {

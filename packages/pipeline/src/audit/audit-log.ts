@@ -3,10 +3,11 @@ import { Readable } from "node:stream";
 import { type Clock, defineErrors, errorMessage, Glob, type Logger, type Random } from "@steppe/shared";
 
 import { type AccessControl, type Identity, NODE_SECRET_HEADER } from "../messages/access.js";
-import type { ApiRequest, ApiResponse } from "../messages/api-message.js";
+import { type ApiRequest, type ApiResponse, AUDIT_HEADER, withChanges } from "../messages/api-message.js";
 import type { RequestServer, Responder } from "../messages/request-server.js";
 import { errorResponse } from "../messages/response.js";
 import { AuditFile } from "./audit-file.js";
+import { authorizedRequestOf, FORWARDED_FOR_HEADER, workloadOf } from "./authorized-request.js";
 import type { AuditFilter, AuditSettings, AuditSink } from "./settings.js";
 
 const errors = defineErrors({
@@ -27,6 +28,23 @@ export interface AuditLogOptions {
 
 const LINE_BYTES = 700;
 
+/** The parameters that make a request do more than its path says. */
+const RECORDED_PARAMETERS = ["purge", "force", "global", "recurse"];
+
+/** How a server recognizes callers. A node agent learns the caller only from the servers' response. */
+interface Callers {
+  readonly access?: AccessControl | undefined;
+  readonly isFromNode?: ((request: ApiRequest) => boolean) | undefined;
+}
+
+/** What both events of a request have. */
+interface Call {
+  readonly id: string;
+  readonly request: ApiRequest;
+  readonly identity: Identity | undefined;
+  readonly forwardedFor: string | undefined;
+}
+
 type Stage = "OperationReceived" | "OperationComplete";
 
 interface Sink {
@@ -46,7 +64,7 @@ const isNodeAgentCall = (request: ApiRequest): boolean =>
 
 /**
  * Records two events for each request: one when it is received, and one with the response's status. Events contain no
- * bodies, query strings or secrets. A caller is identified by its token's accessor ID.
+ * bodies or secrets. A caller is identified by its token's accessor ID.
  */
 export class AuditLog {
   readonly #options: AuditLogOptions;
@@ -73,39 +91,43 @@ export class AuditLog {
     for (const { file } of this.#sinks) await file.close();
   }
 
-  /** Wraps a request server so that its requests are audited. Without `access`, events do not name the caller. */
-  wrap(requests: RequestServer, access?: AccessControl): RequestServer {
+  /** Wraps a request server so that its requests are audited. */
+  wrap(requests: RequestServer, access?: Callers["access"], isFromNode?: Callers["isFromNode"]): RequestServer {
+    const callers = { access, isFromNode };
     return {
       notFound: (path) => requests.notFound(path),
       find: (path) => {
         const respond = requests.find(path);
         if (respond === undefined) return undefined;
-        return (request) => (isNodeAgentCall(request) ? respond(request) : this.#serve(respond, request, access));
+        return (request) => (isNodeAgentCall(request) ? respond(request) : this.#serve(respond, request, callers));
       },
     };
   }
 
-  async #serve(respond: Responder, request: ApiRequest, access: AccessControl | undefined): Promise<ApiResponse> {
-    const id = this.#options.random.uuid();
-    const identity = await identityOf(request, access);
-    const received = this.#event(id, "OperationReceived", request, identity);
+  async #serve(respond: Responder, request: ApiRequest, { access, isFromNode }: Callers): Promise<ApiResponse> {
+    const call: Call = {
+      id: this.#options.random.uuid(),
+      request,
+      identity: await identityOf(request, access),
+      forwardedFor: isFromNode?.(request) ? request.header(FORWARDED_FOR_HEADER) : undefined,
+    };
+    const received = this.#event(call, "OperationReceived");
     const refusal = await this.#write(received, "OperationReceived", request);
     if (refusal !== undefined) return errorResponse(errors.auditRefused({ reason: refusal }));
-    const response = await respond(request);
-    const completed = this.#event(id, "OperationComplete", request, identity, response.status);
+    const response = await respond(withChanges(request, { headers: { [AUDIT_HEADER]: "1" } }));
+    const completed = this.#event(call, "OperationComplete", response);
     const loss = await this.#write(completed, "OperationComplete", request);
-    if (loss === undefined) return response;
+    if (loss === undefined) return request.header(AUDIT_HEADER) === undefined ? withoutAuditHeader(response) : response;
     if (response.body instanceof Readable) response.body.destroy();
     return errorResponse(errors.auditLost({ reason: loss }));
   }
 
-  #event(
-    id: string,
-    stage: Stage,
-    request: ApiRequest,
-    identity: Identity | undefined,
-    status?: number,
-  ): Record<string, unknown> {
+  #event({ id, request, identity, forwardedFor }: Call, stage: Stage, response?: ApiResponse): Record<string, unknown> {
+    const authorized = response && authorizedRequestOf(response);
+    const parameters = RECORDED_PARAMETERS.flatMap((name) => {
+      const value = request.query.get(name);
+      return value === undefined ? [] : [[name, value.slice(0, 5)] as const];
+    });
     const { clock, nodeAddress } = this.#options;
     const timestamp = new Date(clock.nowMs()).toISOString();
     return {
@@ -117,16 +139,22 @@ export class AuditLog {
         type: "audit",
         timestamp,
         version: 1,
-        auth: authOf(identity),
+        auth: (identity === undefined ? authorized?.auth : undefined) ?? authOf(identity),
         request: {
           id,
           operation: request.method,
           endpoint: request.path,
-          namespace: { id: request.query.get("namespace") || "default" },
-          request_meta: { remote_address: request.remoteAddress, user_agent: request.header("user-agent") ?? "" },
+          namespace: { id: authorized?.namespace ?? (request.query.get("namespace") || "default") },
+          ...(authorized?.object.id === undefined ? {} : { object: authorized.object }),
+          ...(parameters.length === 0 ? {} : { parameters: Object.fromEntries(parameters) }),
+          request_meta: {
+            remote_address: request.remoteAddress,
+            ...(forwardedFor === undefined ? {} : { forwarded_for: forwardedFor }),
+            user_agent: request.header("user-agent") ?? "",
+          },
           node_meta: { ip: nodeAddress },
         },
-        ...(status === undefined ? {} : { response: { status_code: status } }),
+        ...(response === undefined ? {} : { response: { status_code: response.status } }),
       },
     };
   }
@@ -163,6 +191,11 @@ export class AuditLog {
   }
 }
 
+function withoutAuditHeader(response: ApiResponse): ApiResponse {
+  const { [AUDIT_HEADER]: removed, ...headers } = response.headers;
+  return removed === undefined ? response : { ...response, headers };
+}
+
 /** The caller, or undefined for an unknown token. The pipeline rejects such a request later. */
 async function identityOf(request: ApiRequest, access: AccessControl | undefined): Promise<Identity | undefined> {
   try {
@@ -173,10 +206,7 @@ async function identityOf(request: ApiRequest, access: AccessControl | undefined
 }
 
 function authOf(identity: Identity | undefined): Record<string, unknown> {
-  if (identity?.workload !== undefined) {
-    const { namespace, jobID, allocationID, task } = identity.workload;
-    return { workload: { namespace, job_id: jobID, allocation_id: allocationID, task } };
-  }
+  if (identity?.workload !== undefined) return workloadOf(identity.workload);
   const token = identity?.token;
   if (token === undefined) return { accessor_id: "", name: "", global: false };
   const { AccessorID: accessor_id, Name: name, Global: global, Type: type, Policies: policies, CreateTime } = token;

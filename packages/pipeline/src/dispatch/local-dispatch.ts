@@ -15,7 +15,7 @@ export type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 const NO_TOKEN = { "x-nomad-token": undefined, authorization: undefined, "sec-websocket-protocol": undefined };
 
 /** The identity of a request before authentication. It has no permissions. */
-const UNAUTHENTICATED: Identity = {
+export const UNAUTHENTICATED: Identity = {
   key: "",
   caller: "",
   management: false,
@@ -75,19 +75,23 @@ export function checkAccess(dispatch: LocalDispatch, request: Mutable<ParsedRequ
 
 /** Sets the request's identity. @throws 403 if it lacks the endpoint's capability */
 function authorize(
-  { access, deniesAnonymous }: LocalDispatch,
+  { access, deniesAnonymous, isRemovedMachine }: LocalDispatch,
   request: Mutable<ParsedRequest>,
   identity: Identity,
 ): void {
   request.identity = identity;
-  if (deniesAnonymous === true && lacksCredentials(request)) throw httpErrors.anonymousDenied();
+  if (deniesAnonymous === true && lacksCredentials(request, isRemovedMachine)) throw httpErrors.anonymousDenied();
   access.authorize(identity, request.endpoint, request.namespace, request.params);
 }
 
-function lacksCredentials({ identity, endpoint, source }: ParsedRequest): boolean {
+function lacksCredentials(
+  { identity, endpoint, source }: ParsedRequest,
+  isRemovedMachine: LocalDispatch["isRemovedMachine"],
+): boolean {
   if (identity.token?.AccessorID !== ANONYMOUS_ACCESSOR_ID || endpoint.public === true) return false;
   // The certificate of an agent that forwards a request is not the caller's.
-  return source.header(VIA_HEADER) !== undefined || (source.certifiedNames ?? []).length === 0;
+  const names = source.header(VIA_HEADER) === undefined ? (source.certifiedNames ?? []) : [];
+  return names.length === 0 || isRemovedMachine?.(names) === true;
 }
 
 /** Stores the body in the request, parsed as the endpoint declares. @throws 400 */
@@ -106,6 +110,8 @@ export interface LocalDispatch {
   readonly access: AccessControl;
   /** `acl.deny_anonymous`. */
   readonly deniesAnonymous?: boolean | undefined;
+  /** Whether a certificate with these names was issued to a machine that has been removed since. */
+  readonly isRemovedMachine?: (certifiedNames: readonly string[]) => boolean;
   readonly handlers: AnyHandlers;
   /** The context that is passed to the handlers. */
   readonly context: unknown;

@@ -2,13 +2,16 @@ import { type Duplex, Readable } from "node:stream";
 
 import { type Match, Router, type TargetSources } from "@steppe/api";
 import { BACKGROUND, errorMessage, inBackground, InvariantError, SteppeError } from "@steppe/shared";
+import { certifiedMachine } from "@steppe/state";
 
+import { withAuthorizedRequest } from "../audit/authorized-request.js";
 import { parseWait, type WaitSpec } from "../blocking/wait-spec.js";
 import { httpErrors } from "../errors.js";
 import { type AccessControl, openAccess } from "../messages/access.js";
 import {
   type ApiRequest,
   type ApiResponse,
+  AUDIT_HEADER,
   TAKEN_OVER,
   toWireResponse,
   type WireResponse,
@@ -43,6 +46,7 @@ import {
   parseRequest,
   type Route,
   setBody,
+  UNAUTHENTICATED,
 } from "./local-dispatch.js";
 import { followedRegion, type PipelineContext } from "./pipeline-context.js";
 import { Reads } from "./reads.js";
@@ -87,7 +91,13 @@ export class Pipeline implements RequestServer {
     this.#context = context;
     this.#access = options.access ?? openAccess;
     const { deniesAnonymous } = context.acl;
-    this.#localDispatch = { access: this.#access, deniesAnonymous, handlers: options.handlers, context };
+    this.#localDispatch = {
+      access: this.#access,
+      deniesAnonymous,
+      isRemovedMachine: (names) => certifiedMachine(context.state, names)?.Removed === true,
+      handlers: options.handlers,
+      context,
+    };
     this.#reads = new Reads(context, options.handlers, dialect);
     const calls = new LeaderCalls(options.callLeader, context.raft, context.clock);
     this.#consistency = new Consistency({ raft: context.raft, calls, clock: context.clock, leaderWaitMs });
@@ -171,6 +181,22 @@ export class Pipeline implements RequestServer {
       request.namespace = resolved.namespace ?? request.namespace;
       if (resolved.id !== undefined) request.params = { ...route.params, id: resolved.id };
     }
+    return source.header(AUDIT_HEADER) === undefined ? this.#serveParsed(request) : this.#serveAudited(request);
+  }
+
+  async #serveAudited(request: Mutable<ParsedRequest>): Promise<ApiResponse> {
+    let response;
+    try {
+      response = await this.#serveParsed(request);
+    } catch (error) {
+      response = this.#failed(request.source, error);
+    }
+    // A request that was forwarded has no identity here, and the leader's response has the header already.
+    return request.identity === UNAUTHENTICATED ? response : withAuthorizedRequest(response, request);
+  }
+
+  #serveParsed(request: Mutable<ParsedRequest>): ApiResponse | Promise<ApiResponse> {
+    const { endpoint, source } = request;
     switch (endpoint.kind) {
       case "read":
         return this.#read(request);

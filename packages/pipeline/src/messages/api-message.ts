@@ -99,6 +99,9 @@ export interface WireRequest {
 /** Lists the forwarders that a request has passed. */
 export const VIA_HEADER = "x-steppe-via";
 
+/** Asks the server that authorizes a request to say what it has authorized. See `authorized-request.ts`. */
+export const AUDIT_HEADER = "x-steppe-audit";
+
 /** The headers that the leader needs. All others are dropped. */
 const FORWARDED_HEADERS = [
   "accept-encoding",
@@ -110,6 +113,7 @@ const FORWARDED_HEADERS = [
   "x-steppe-node-instance",
   "x-steppe-node-secret",
   "x-steppe-forwarded-region",
+  AUDIT_HEADER,
   VIA_HEADER,
 ];
 

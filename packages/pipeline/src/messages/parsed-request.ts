@@ -6,6 +6,11 @@ import type { Query } from "./query.js";
 
 export type ConsistencyMode = "default" | "stale" | "consistent";
 
+export interface NamespacedObject {
+  readonly Namespace: string;
+  readonly JobID?: string | undefined;
+}
+
 /** A request as handlers receive it: routed, authenticated, and with its body parsed. */
 export interface ParsedRequest<P extends string = string> {
   readonly name: string;
@@ -24,6 +29,8 @@ export interface ParsedRequest<P extends string = string> {
   readonly rawBody: Buffer | undefined;
   /** The caller. */
   readonly identity: Identity;
+  /** For the audit log: the object in whose own namespace the handler has found the right. */
+  checkedObject?: NamespacedObject;
   /** The header's value; the name in lower case. */
   header(name: string): string | undefined;
   readonly remoteAddress: string;

@@ -30,11 +30,14 @@ export function resolveTarget(sources: TargetSources, request: RequestParts): Re
 function valueAt(place: string, { query, params, body }: RequestParts): string {
   if (place.startsWith("?")) return query.get(place.slice(1)) ?? "";
   if (place.startsWith(":")) return params[place.slice(1)] ?? "";
-  const value = place.split(".").reduce(fieldOf, body) ?? "";
+  const value = fieldAt(body, place) ?? "";
   if (typeof value !== "string") throw httpErrors.invalidBody({ reason: `${place} must be a string` });
   // Parsing a job file fills in "global" if the file names no region, so that value does not select one.
   return place === "Job.Region" && value === "global" ? "" : value;
 }
+
+/** The value at a path such as `Job.Namespace`. */
+export const fieldAt = (body: unknown, place: string): unknown => place.split(".").reduce(fieldOf, body);
 
 /** Matches keys as Go's JSON decoder does: in any case, and the last match wins. */
 function fieldOf(object: unknown, name: string): unknown {

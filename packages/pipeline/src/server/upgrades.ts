@@ -63,7 +63,7 @@ async function upgrade(requests: RequestServer, message: IncomingMessage, socket
   const query = mark < 0 ? EMPTY_QUERY : new Query(url.slice(mark + 1));
   const request: ApiRequest = new HttpRequest(message, socket, path, query, 0, { message, socket, head });
   const response = await respond(request);
-  if (response !== TAKEN_OVER) refuse(socket, response);
+  if (response.status !== TAKEN_OVER.status) refuse(socket, response);
 }
 
 /** Writes a response directly to the socket, because Node provides no `ServerResponse` for an upgrade request. */

@@ -30,7 +30,7 @@ import { describeQueue } from "../reconciliation/launch-queue.js";
 import { scheduleRun } from "../schedule.js";
 import { csiNotes } from "./csi.js";
 import { JobOverlay } from "./job-overlay.js";
-import { type NodeSurvey, surveyNodes } from "./nearest-nodes.js";
+import { type NodeSurvey, surveyNodes, withoutNodes } from "./nearest-nodes.js";
 import { type ChangeIdea, changeIdeas } from "./smallest-change.js";
 import { changedJob, type WhatIf } from "./what-if.js";
 
@@ -105,6 +105,7 @@ export interface ExplanationOptions {
 /** How many suggested changes are tested before giving up. */
 const MAX_IDEAS_TRIED = 4;
 const MAX_NOTES = 10;
+const NODES_WITHHELD = 'Names and attributes of nodes are left out: the token lacks node { policy = "read" }';
 
 /** Runs the scheduler for the job as a dry run and reports what it found. Pure; yields like `schedule`. */
 export function* explain(
@@ -129,8 +130,8 @@ export function* explain(
   for (const group of wanted.Stop ? [] : wanted.TaskGroups) {
     const index = run.failedIndex.get(group.Name) ?? 0;
     const scope = { job: wanted, index, placer: run.placer(wanted, group), usage: run.usage, random: context.random };
-    const survey = yield* surveyNodes(view, scope, namesNodes ? maxNodes : 0);
-    if (!namesNodes) for (const filter of survey.Filters) filter.Examples.length = 0;
+    const whole = yield* surveyNodes(view, scope, maxNodes);
+    const survey = namesNodes ? whole : withoutNodes(whole);
     const live = run.allocs.filter((alloc) => alloc.TaskGroup === group.Name && !terminalStatus(alloc));
     const running = live.filter(isFullyRunning).length;
     const placeable = placed.get(group.Name) ?? 0;
@@ -170,6 +171,7 @@ export function* explain(
       ...diskNotes(run, namesNodes),
       ...claimNotes(run, wanted, namesNodes),
       ...csiNotes(view, run.allocs, namesNodes),
+      ...(!namesNodes && groups.some(({ Missing }) => Missing > 0) ? [NODES_WITHHELD] : []),
     ].slice(0, MAX_NOTES),
     Groups: groups,
   };
@@ -234,7 +236,7 @@ function* firstThatHelps(
   { group, missing, ideas }: Missing,
 ): Generator<void, GroupExplanation["SmallestChange"]> {
   for (const { description, whatIf, node } of ideas.slice(0, MAX_IDEAS_TRIED)) {
-    const suggestion = { Description: description, WhatIf: whatIf, ...(node === undefined ? {} : { NodeID: node }) };
+    const suggestion = { Description: description, WhatIf: whatIf, ...(node ? { NodeID: node } : {}) };
     if (!whatIf) return { ...suggestion, Places: 1, OfMissing: missing };
     const run = new EvaluationRun(new JobOverlay(view, changedJob(job, whatIf)), evaluation, context);
     yield* scheduleRun(run);

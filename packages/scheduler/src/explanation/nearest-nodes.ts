@@ -97,6 +97,18 @@ export function* surveyNodes(view: ReadView, scope: ExaminationScope, maxNodes: 
   };
 }
 
+/** The survey for a caller that may not read nodes. It keeps only the amounts that the nearest nodes lack. */
+export function withoutNodes(survey: NodeSurvey): NodeSurvey {
+  const anonymous = { NodeID: "", NodeName: "a node", NodeClass: "", Datacenter: "", NodePool: "" };
+  const lacksOnlyAmounts = ({ Lacks }: NearMiss): boolean =>
+    Lacks.every(({ Stage, Lacking }) => Stage === "resources" && Lacking !== undefined);
+  return {
+    ...survey,
+    Filters: survey.Filters.map((filter) => ({ ...filter, Examples: [] })),
+    NearestMisses: survey.NearestMisses.filter(lacksOnlyAmounts).map((miss) => ({ ...miss, ...anonymous })),
+  };
+}
+
 function countFilter(filters: Map<string, FilterCount>, { Stage, Reason }: Obstacle, node: Node): void {
   const key = `${Stage}\0${Reason}`;
   let count = filters.get(key);

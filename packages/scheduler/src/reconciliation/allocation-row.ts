@@ -1,13 +1,15 @@
-import type {
-  AllocatedPort,
-  AllocatedResources,
-  AllocatedTaskResources,
-  Job,
-  NetworkResource,
-  Node,
-  Port,
-  Resources,
-  TaskGroup,
+import {
+  type AllocatedPort,
+  type AllocatedResources,
+  type AllocatedTaskResources,
+  hardMemoryLimitMB,
+  type Job,
+  type NetworkResource,
+  type Node,
+  type Port,
+  type Resources,
+  type Task,
+  type TaskGroup,
 } from "@steppe/structs";
 import type { PortGrant } from "../nodes/ports.js";
 import { customResourcesOf, type Grant, nodeCapacity } from "../nodes/resources.js";
@@ -83,11 +85,12 @@ function buildRows(group: TaskGroup, grant: Grant, sharesPerCore: number, oversu
     sum.CPU += CpuShares;
     sum.Cores += cores?.length ?? 0;
     sum.MemoryMB += Resources.MemoryMB;
-    sum.MemoryMaxMB += (oversubscription && Resources.MemoryMaxMB) || Resources.MemoryMB;
+    const MemoryMaxMB = memoryMaxOf(task, oversubscription);
+    sum.MemoryMaxMB += MemoryMaxMB || Resources.MemoryMB;
     taskResources[Name] = own ? { ...Resources, Networks: own } : Resources;
     tasks[Name] = {
       Cpu: { CpuShares, ReservedCores: cores ? [...cores] : null },
-      Memory: { MemoryMB: Resources.MemoryMB, MemoryMaxMB: oversubscription ? Resources.MemoryMaxMB : 0 },
+      Memory: { MemoryMB: Resources.MemoryMB, MemoryMaxMB },
       Networks: own,
       Devices: grant.devices.has(Name) ? [...(grant.devices.get(Name) ?? [])] : null,
       ...(CustomIDs && { CustomIDs }),
@@ -153,4 +156,11 @@ function grantedPorts(ports: readonly PortGrant[]): AllocatedPort[] | null {
 /** An allocation's name: `job.group[index]`. */
 export function allocationName(job: Pick<Job, "ID">, group: string, index: number): string {
   return `${job.ID}.${group}[${index}]`;
+}
+
+/** The most memory that the task gets, which a quota counts. 0 if that is what it reserves. */
+function memoryMaxOf(task: Task, oversubscription: boolean): number {
+  const { MemoryMB, MemoryMaxMB } = task.Resources;
+  const [granted, hardMB] = [oversubscription ? MemoryMaxMB : 0, Math.ceil(hardMemoryLimitMB(task))];
+  return Number.isSafeInteger(hardMB) && hardMB > Math.max(granted, MemoryMB) ? hardMB : granted;
 }

@@ -1,6 +1,15 @@
-import type { JoinToken } from "@steppe/structs";
+import type { JoinToken, Machine } from "@steppe/structs";
 import { errors } from "../errors.js";
 import type { ReadView } from "../schema/read-view.js";
+
+/** A machine's certificate has the name ID + this. */
+export const MACHINE_DOMAIN = ".machine.steppe";
+
+/** The machine that a verified certificate with these DNS names was issued to. */
+export function certifiedMachine(view: Pick<ReadView, "get">, names: readonly string[]): Machine | undefined {
+  const name = names.find((candidate) => candidate.endsWith(MACHINE_DOMAIN));
+  return name === undefined ? undefined : view.get("machines", name.slice(0, -MACHINE_DOMAIN.length));
+}
 
 /** The token, if one more machine may join with it in this role. @throws 403 with the reason */
 export function usableJoinToken(view: Pick<ReadView, "get">, id: string, role: string, nowMs: number): JoinToken {

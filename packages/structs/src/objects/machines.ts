@@ -19,7 +19,7 @@ export const MachineSchema = struct("Machine", {
   Address: str(),
   /** ECDSA on P-256: SPKI in DER, as base64. */
   PublicKey: str(),
-  /** The pool that its token named. Its node may enter this pool even if the pool is reserved. */
+  /** The pool of its node, at first the one that its token named. Any new node of the machine starts from it. */
   NodePool: str(),
   /** The leader forgets the machine once its node has been garbage collected. */
   Ephemeral: bool(),

@@ -17,6 +17,10 @@ export interface NUMA extends Static<typeof NUMASchema> {}
 /** The start of the servers' error. The command line recognizes it, and then sets limits for a Compose file. */
 export const UNLIMITED_MEMORY_REFUSAL = "memory_hard_limit = -1 is not allowed";
 
+/** A container's `memory_hard_limit` in MB. 0 if it has none, -1 for no limit, and NaN if the node fills it in. */
+export const hardMemoryLimitMB = ({ Config }: { readonly Config: Readonly<Record<string, unknown>> | null }): number =>
+  Number(Config?.["memory_hard_limit"] ?? 0);
+
 /** The resources that a task requests. CPU is in MHz. A `MemoryMaxMB` of 0 means unset. */
 export const ResourcesSchema = struct("Resources", {
   CPU: int(),

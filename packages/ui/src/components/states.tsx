@@ -3,6 +3,7 @@ import type { ComponentChildren } from "preact";
 import { adviceFor, type Failure, isDenied } from "../data/failure.js";
 import { usePermissions } from "../data/permissions.js";
 import { session } from "../data/session.js";
+import { useStore } from "../data/store.js";
 import { Link, signInPath } from "../router.js";
 
 export function Loading({ label = "Loading" }: { label?: string }) {
@@ -45,10 +46,24 @@ export function Empty({ title, children }: { title: string; children?: Component
   );
 }
 
+interface NoneYetProps {
+  readonly title: string;
+  /** An operation that a token has if it may see such objects in the chosen namespace. */
+  readonly listedBy?: string;
+  readonly children?: ComponentChildren;
+}
+
 /** An empty state that distinguishes "nothing exists" from "this token cannot see anything". */
-export function NoneYet({ title, children }: { title: string; children?: ComponentChildren }) {
-  const { isKnown, seesAll } = usePermissions();
+export function NoneYet({ title, listedBy, children }: NoneYetProps) {
+  const { isKnown, seesAll, can } = usePermissions(useStore(session).namespace);
   if (!isKnown) return <Loading />;
+  if (!seesAll && listedBy !== undefined && can(listedBy))
+    return (
+      <Empty title={title}>
+        <p>Your token may not show everything.</p>
+        {children}
+      </Empty>
+    );
   return (
     <NoneVisible title={title} seesAll={seesAll}>
       {children}

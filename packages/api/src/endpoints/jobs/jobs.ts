@@ -77,9 +77,9 @@ export const jobEndpoints = defineEndpoints({
     method: "DELETE",
     path: "/v1/job/:id+",
     kind: "write",
-    capability: "deregister-job|submit-job",
+    capability: "deregister-job|purge-job|submit-job",
     responseSchema: JobDeregisterResponseSchema,
-    summary: "Stops a job. `purge=true` deletes it.",
+    summary: "Stops a job. `purge=true` deletes it, which `deregister-job` does not allow.",
   },
   listJobAllocations: {
     method: "GET",

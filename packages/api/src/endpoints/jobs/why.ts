@@ -16,6 +16,7 @@ export const whyEndpoints = defineEndpoints({
     path: "/v1/evaluation/:id/why",
     kind: "local",
     capability: "read-job",
+    namespaceOf: "object",
     responseSchema: EvaluationExplanationSchema,
     summary: "Explains what an evaluation placed, and what it could not place.",
   },

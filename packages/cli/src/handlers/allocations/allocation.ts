@@ -5,7 +5,7 @@ import { heldInstances } from "@steppe/structs/devices";
 import { errors } from "../../errors.js";
 import { ageText, idText, sizeText, timeText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
-import { namespacesOfJob, resolveId, resolveJob } from "../../objects/resolve.js";
+import { namespacesOfJob, resolveId, resolveJob, undefinedIfDenied } from "../../objects/resolve.js";
 import { newestFirst, printAllocations } from "../../objects/tables.js";
 import { targetId } from "../../objects/target.js";
 import { byId } from "../../request.js";
@@ -205,34 +205,34 @@ async function loadAllocationOrSuggestJob(invocation: Invocation, id: string): P
   }
 }
 
-/** The allocation that a command restarts, signals or stops. */
-async function allocationToInterrupt(invocation: Invocation): Promise<Allocation> {
-  return invocation.api.request("getAllocation", { id: await targetId(invocation, "allocation", invocation.arg(0)) });
+/** The allocation that a command restarts or signals, and its task, or "" for all. */
+async function taskToInterrupt(invocation: Invocation): Promise<{ id: string; task: string }> {
+  const id = await targetId(invocation, "allocation", invocation.arg(0));
+  const given = invocation.flags.text("task") ?? invocation.args[1];
+  if (given === undefined) return { id, task: "" };
+  const alloc = await invocation.api.request("getAllocation", { id }).catch(undefinedIfDenied);
+  return { id, task: alloc ? taskOf(alloc, given) : given };
 }
 
 export async function restartAllocation(invocation: Invocation): Promise<number> {
   const { api, flags } = invocation;
-  const alloc = await allocationToInterrupt(invocation);
-  const given = flags.text("task") ?? invocation.args[1];
-  const TaskName = given === undefined ? "" : taskOf(alloc, given);
-  await api.request("restartAllocation", { ...byId(alloc), body: { TaskName, AllTasks: flags.switch("all-tasks") } });
-  invocation.out.line(`Allocation "${idText(alloc.ID, invocation.verbose)}" restarted`);
+  const { id, task: TaskName } = await taskToInterrupt(invocation);
+  await api.request("restartAllocation", { id, body: { TaskName, AllTasks: flags.switch("all-tasks") } });
+  invocation.out.line(`Allocation "${idText(id, invocation.verbose)}" restarted`);
   return 0;
 }
 
 export async function signalAllocation(invocation: Invocation): Promise<number> {
   const { api, flags } = invocation;
-  const alloc = await allocationToInterrupt(invocation);
-  const given = flags.text("task") ?? invocation.args[1];
-  const Task = given === undefined ? "" : taskOf(alloc, given);
+  const { id, task: Task } = await taskToInterrupt(invocation);
   const Signal = flags.text("s") ?? "SIGKILL";
-  await api.request("signalAllocation", { ...byId(alloc), body: { Signal, Task } });
+  await api.request("signalAllocation", { id, body: { Signal, Task } });
   return 0;
 }
 
 export async function stopAllocation(invocation: Invocation): Promise<number> {
   const { api, flags } = invocation;
-  const alloc = await allocationToInterrupt(invocation);
+  const alloc = await api.request("getAllocation", { id: await targetId(invocation, "allocation", invocation.arg(0)) });
   // As in Nomad, running batch work again counts as an attempt to reschedule it.
   const reschedule = alloc.Job.Type === "batch" || undefined;
   const query = { no_shutdown_delay: flags.switch("no-shutdown-delay") || undefined, reschedule };

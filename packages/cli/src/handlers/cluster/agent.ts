@@ -31,7 +31,7 @@ export async function eventStream(invocation: Invocation): Promise<number> {
       // Empty objects are heartbeats.
       if (line.trim() === "" || line.trim() === "{}") continue;
       if (flags.has("t")) await invocation.printed(JSON.parse(line));
-      else process.stdout.write(`${line}\n`);
+      else invocation.out.line(line);
     }
   }
   return 0;

@@ -8,7 +8,14 @@ import { idText, sizeText, timeText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { toCell } from "../../objects/object-output.js";
 import { noteNextPage } from "../../objects/paging.js";
-import { emptyIfDenied, findMatch, type Match, matchByPrefix, nameFilter } from "../../objects/resolve.js";
+import {
+  emptyIfDenied,
+  findMatch,
+  type Match,
+  matchByPrefix,
+  nameFilter,
+  undefinedIfDenied,
+} from "../../objects/resolve.js";
 import { confirmMatch } from "../../objects/target.js";
 import { byId, type NamespacedId } from "../../request.js";
 import { printSection } from "./plugins.js";
@@ -126,7 +133,7 @@ export async function detachCSIVolume(invocation: Invocation): Promise<number> {
 
 /** A claim outlives its node. Of two nodes with one name, it is the one that is down that has the claim. */
 async function nodeToDetach({ api }: Invocation, volume: NamespacedId, given: string): Promise<Match> {
-  const { Claims } = await api.request("getCSIVolume", byId(volume));
+  const { Claims = [] } = (await api.request("getCSIVolume", byId(volume)).catch(undefinedIfDenied)) ?? {};
   const named = await api.request("listNodes", { query: { filter: nameFilter(given) } }).catch(emptyIfDenied);
   const isMeant = (id: string): boolean =>
     named.length > 0 ? named.some(({ ID }) => ID === id) : id.startsWith(given.toLowerCase());

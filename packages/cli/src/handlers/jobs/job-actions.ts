@@ -9,7 +9,7 @@ import { idText, timeText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { findCollectedJob } from "../../objects/collected-job.js";
 import { findProject } from "../../objects/project-jobs.js";
-import { resolveJob } from "../../objects/resolve.js";
+import { resolveJob, undefinedIfDenied } from "../../objects/resolve.js";
 import { targetJob } from "../../objects/target.js";
 import { byId, type NamespacedId } from "../../request.js";
 import { monitorDeployment } from "../deployments/monitor.js";
@@ -147,7 +147,9 @@ export async function scaleJob(invocation: Invocation): Promise<number> {
   if (!/^\d+$/.test(last)) throw errors.invalid({ reason: `COUNT must be a whole number, not "${last}"` });
   let group = invocation.args.length === 3 ? invocation.arg(1) : undefined;
   if (group === undefined) {
-    const job = await api.request("getJob", byId(name));
+    const job = await api.request("getJob", byId(name)).catch(undefinedIfDenied);
+    if (job === undefined)
+      throw errors.invalid({ reason: "Permission denied: the token cannot read the job, so name its group" });
     if (job.TaskGroups.length !== 1)
       throw errors.invalid({
         reason: `the job has several groups; name one of ${job.TaskGroups.map((one) => one.Name).join(", ")}`,

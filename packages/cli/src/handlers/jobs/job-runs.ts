@@ -14,19 +14,14 @@ const STATUS_RUNS_MAX = 5;
 const BARS = "▁▂▃▄▅▆▇█";
 const BARS_MAX = 60;
 
-/** Another user's text must not control the terminal. */
-export const printable = (text: string): string => stripVTControlCharacters(text).replace(/[^\P{Cc}\n\t]/gu, "");
-
 const hasFailed = ({ Status }: JobRun): boolean => Status === "failed";
 const durationNs = ({ StartTime, FinishTime }: JobRun): number => (StartTime > 0 ? FinishTime - StartTime : 0);
 const durationText = (run: JobRun): string =>
   run.StartTime > 0 && run.FinishTime > 0 ? spanText(durationNs(run)) : "";
 const metaText = ({ Meta }: JobRun): string =>
-  printable(
-    Object.entries(Meta)
-      .map(([name, value]) => `${name}=${value}`)
-      .join(" "),
-  );
+  Object.entries(Meta)
+    .map(([name, value]) => `${name}=${value}`)
+    .join(" ");
 
 export async function showRuns(invocation: Invocation): Promise<number> {
   const { api, args, out } = invocation;
@@ -136,7 +131,7 @@ function printLastFailure({ out }: Invocation, run: JobRun): void {
   out.heading(out.colour("red", "Last Failed Run"));
   out.pairs([
     ["Ended", timeText(run.FinishTime)],
-    ["Reason", printable(run.Reason)],
+    ["Reason", run.Reason],
     ["Details", `steppe job runs${namespaceFlag(run.Namespace)} ${word(run.JobID)} ${word(run.ID)}`],
   ]);
 }
@@ -149,7 +144,7 @@ async function showRun(invocation: Invocation, run: JobRun): Promise<number> {
     ["Run", run.ID],
     ["Job", run.JobID],
     ["Status", run.Status],
-    ["Reason", printable(run.Reason)],
+    ["Reason", run.Reason],
     ["Exit Code", run.ExitCode],
     ["Submitted", timeText(run.SubmitTime)],
     ["Started", timeText(run.StartTime)],
@@ -164,7 +159,7 @@ async function showRun(invocation: Invocation, run: JobRun): Promise<number> {
   for (const [stream, text] of Object.entries({ stdout: output.Stdout, stderr: output.Stderr })) {
     out.line();
     out.heading(`End of ${stream} of task "${run.Task}"`);
-    out.line(printable(text).trimEnd() || "<empty>");
+    out.line(stripVTControlCharacters(text).trimEnd() || "<empty>");
   }
   return 0;
 }

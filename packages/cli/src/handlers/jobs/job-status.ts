@@ -233,7 +233,7 @@ function printVariables({ out }: Invocation, { VariableFlags, Variables }: Respo
   const flags = Object.entries(VariableFlags ?? {}).map(([name, value]) => `${name} = ${JSON.stringify(value)}`);
   if (flags.length === 0 && !Variables) return;
   out.line();
-  for (const line of [...flags, ...(Variables ? [Variables.trimEnd()] : [])]) out.line(line);
+  for (const line of [...flags, ...(Variables ? [Variables.trimEnd()] : [])]) out.data(line);
 }
 
 export async function inspectJob(invocation: Invocation): Promise<number> {
@@ -244,7 +244,7 @@ export async function inspectJob(invocation: Invocation): Promise<number> {
   if (flags.switch("hcl")) {
     const job = await api.request("getJob", byId(name));
     const source = await api.request("getJobSubmission", byId(name, { version: version ?? job.Version }));
-    out.line(source.Source.trimEnd());
+    out.data(source.Source.trimEnd());
     if (flags.switch("with-vars")) printVariables(invocation, source);
     return 0;
   }

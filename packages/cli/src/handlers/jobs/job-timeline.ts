@@ -2,7 +2,6 @@ import { timeText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { resolveJobOrCollected } from "../../objects/collected-job.js";
 import { byId } from "../../request.js";
-import { printable } from "./job-runs.js";
 
 /** Prints the oldest event first, so that the newest ones stay on the screen. */
 export async function showTimeline(invocation: Invocation): Promise<number> {
@@ -17,7 +16,7 @@ export async function showTimeline(invocation: Invocation): Promise<number> {
       .map(({ Time, Kind, Message, Submitter }) => [
         timeText(Time),
         Kind,
-        printable(Submitter === "" ? Message : `${Message}, by ${Submitter}`),
+        Submitter === "" ? Message : `${Message}, by ${Submitter}`,
       ]),
   );
   return 0;

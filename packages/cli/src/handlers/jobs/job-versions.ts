@@ -1,6 +1,6 @@
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
-import { resolveJob } from "../../objects/resolve.js";
+import { resolveJob, undefinedIfDenied } from "../../objects/resolve.js";
 import { targetJob } from "../../objects/target.js";
 import { byId } from "../../request.js";
 
@@ -15,13 +15,13 @@ export async function tagVersion(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
   const job = await resolveJob(api, invocation.arg(0));
   const tag = tagName(invocation);
-  const version = flags.number("version") ?? (await api.request("getJob", byId(job))).Version;
+  const version = flags.number("version") ?? (await api.request("getJob", byId(job)).catch(undefinedIfDenied))?.Version;
   await api.request("tagJobVersion", {
     ...byId(job),
     name: tag,
-    body: { Version: version, Description: flags.text("description") ?? "" },
+    body: { ...(version !== undefined && { Version: version }), Description: flags.text("description") ?? "" },
   });
-  out.line(`Job version ${version} tagged with name "${tag}"`);
+  out.line(`${version === undefined ? "The latest job version" : `Job version ${version}`} tagged with name "${tag}"`);
   return 0;
 }
 

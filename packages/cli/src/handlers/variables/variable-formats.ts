@@ -33,10 +33,10 @@ export async function printedAs(
   value: Variable | Variable[],
 ): Promise<boolean> {
   if (format === "json") out.json(value);
-  else if (format === "hcl" && !Array.isArray(value)) out.line(variableHcl(value));
+  else if (format === "hcl" && !Array.isArray(value)) out.data(variableHcl(value));
   else if (format === "go-template") {
     const { renderGoTemplate } = await import("../../go-template.js");
-    out.line(renderGoTemplate(templateOf(flags) ?? "", value));
+    out.data(renderGoTemplate(templateOf(flags) ?? "", value));
   } else return false;
   return true;
 }

@@ -9,6 +9,7 @@ import type { Invocation } from "../../invocation.js";
 import { confirmOverwrite } from "../../objects/confirmation.js";
 import { otherNamespaceHint } from "../../objects/other-namespaces.js";
 import { listPage } from "../../objects/paging.js";
+import { undefinedIfDenied } from "../../objects/resolve.js";
 import { listResource } from "../../objects/resources.js";
 import { readSpecification } from "../../objects/specification.js";
 import { isEnvFile, parseEnvFile } from "./env-file.js";
@@ -44,7 +45,9 @@ export async function putVariable(invocation: Invocation): Promise<number> {
     throw errors.file({ path: source ?? "", reason: "it has no path: give PATH before it" });
   const namespace = api.namespace ?? specification.Namespace ?? undefined;
   const force = flags.switch("force");
-  const before = force ? undefined : await api.find("getVariable", { path, query: { namespace } });
+  const before = force
+    ? undefined
+    : await api.find("getVariable", { path, query: { namespace } }).catch(undefinedIfDenied);
   const Items = {
     ...stringItems(specification.Items),
     ...Object.fromEntries(pairs.map((pair) => readPair(invocation, pair))),
@@ -97,7 +100,7 @@ async function withoutSecretsInConflict<T>(write: () => Promise<T>): Promise<T> 
     if (!(error instanceof StatusError) || error.statusCode !== 409) throw error;
     const index = /"ModifyIndex":(\d+)/.exec(error.message)?.[1] ?? "another one";
     throw errors.invalid({
-      reason: `Check-and-Set conflict: the check index given is not the variable's, which is ${index}`,
+      reason: `Check-and-Set conflict: the check index given is not the variable's, which is ${index}. -force overwrites it`,
     });
   }
 }
@@ -117,7 +120,8 @@ export async function getVariable(invocation: Invocation): Promise<number> {
     const value = variable.Items?.[item];
     if (value === undefined) throw errors.notFound({ kind: "item", id: item });
     // A pipe gets the exact value. A terminal gets a newline too, so that the prompt starts on its own line.
-    out.stream.write(out.live ? `${value}\n` : value);
+    if (out.live) out.data(value);
+    else out.stream.write(value);
     return 0;
   }
   if (format !== "none" && !(await printedAs(invocation, format, variable))) printVariable(invocation, variable);

@@ -5,6 +5,7 @@ import {
   type IntentionDecisions,
   type MeshLeaf,
   type MeshRoots,
+  reachesCatalogInstance,
   routingWarning,
   type VirtualAddress,
 } from "@steppe/structs";
@@ -30,8 +31,8 @@ export interface Subscriber {
 export type Delivered = Map<string, unknown>;
 
 interface HealthEntry {
-  readonly Node: { readonly Address: string };
-  readonly Service: { readonly Address: string; readonly Port: number };
+  readonly Node: { readonly ID: string; readonly Address: string };
+  readonly Service: { readonly ID: string; readonly Address: string; readonly Port: number };
   readonly Checks: readonly { readonly Status: string }[];
 }
 
@@ -75,10 +76,12 @@ export class MeshWatch {
   readonly allocations = new Set<AllocationContext>();
   readonly #subscribers = new Set<Subscriber>();
   readonly #queries: WatchedQueries;
+  readonly #node: NodeContext["node"];
   /** A cache by service, valid until the next response. */
   readonly #upstreams = new Map<string, Upstream>();
 
-  constructor({ pool, consulToken, clock, random, logger }: NodeContext) {
+  constructor({ pool, consulToken, clock, random, logger, node }: NodeContext) {
+    this.#node = node;
     const onChange = (): void => {
       this.#upstreams.clear();
       for (const subscriber of this.#subscribers) subscriber.onChange();
@@ -219,8 +222,9 @@ export class MeshWatch {
   #addressesOf(subset: Subset): Address[] {
     const serves = ({ Status }: HealthEntry["Checks"][number]): boolean =>
       Status === CheckStatus.passing || (Status === CheckStatus.warning && !subset.onlyPassing);
+    const node = this.#node();
     const all = (this.#queries.read(instancesOf(subset)).value ?? []) as readonly HealthEntry[];
-    const entries = all.filter(({ Checks }) => Checks.every(serves));
+    const entries = all.filter((entry) => entry.Checks.every(serves) && reachesCatalogInstance(node, entry));
     const onBridge = new Map<string, Address>();
     for (const { allocation, group, networkStatus } of this.allocations) {
       if (group.Networks?.[0]?.Mode !== "bridge" || networkStatus.Address === "") continue;

@@ -1,4 +1,4 @@
-import { clusterNetworkOf, type NetworkResource } from "@steppe/structs";
+import { clusterNetworkOf } from "@steppe/structs";
 
 import type { ClusterNetwork } from "../../cluster-network/cluster-network.js";
 import { waitUnlessAborted } from "../../tasks/abortable-wait.js";
@@ -8,7 +8,7 @@ import type { AllocationContext, AllocationHook, HookProvider, TaskContext, Task
 import type { NodeContext } from "../node-context.js";
 import { AllocationNetwork, ownNetwork, reclaimAgentPorts, reviewNetworks } from "./allocation-network.js";
 import { ClusterMembership, openClusterNetwork } from "./cluster-membership.js";
-import { writeResolver } from "./resolver.js";
+import { hostNetworkHook } from "./host-network.js";
 
 const NETWORK_LOST: TaskChange = {
   mode: "restart",
@@ -46,7 +46,7 @@ function allocationHook(
   const { allocation, group, directory } = allocationContext;
   const resource = ownNetwork(group);
   const { resolverFile } = directory;
-  if (!resource) return resolverHook(group.Networks?.[0]?.DNS, resolverFile);
+  if (!resource) return hostNetworkHook(node, allocationContext);
   const tasks = new Map<string, { context: TaskContext; hook: TaskHook }>();
   const onLost = (): void => {
     for (const { context } of tasks.values()) context.applyChangeMode(NETWORK_LOST);
@@ -80,22 +80,6 @@ function allocationHook(
       if (!node.store.network(allocation.ID)) await membership?.leave();
     },
   };
-}
-
-/** Writes the resolv.conf of a group that uses the host's network with a `dns` block. Its tasks share one write. */
-function resolverHook(dns: NetworkResource["DNS"] | undefined, resolverFile: string): AllocationHook | undefined {
-  if (!dns) return undefined;
-  let written: Promise<void> | undefined;
-  const write = async ({ environment, running }: TaskContext): Promise<void> => {
-    if (running) return;
-    await (written ??= writeResolver(resolverFile, environment.interpolateValue(dns) as typeof dns).catch(
-      (error: unknown) => {
-        written = undefined;
-        throw error;
-      },
-    ));
-  };
-  return { name: "network", forTask: (context) => ({ name: "network", resolverFile, ensure: () => write(context) }) };
 }
 
 async function join(

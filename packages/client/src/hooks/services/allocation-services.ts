@@ -41,6 +41,8 @@ export interface AllocationServicesOptions {
   /** False while that environment is incomplete. */
   readonly isKnown?: (task: Task) => boolean;
   readonly handle: (task: string) => TaskHandle | undefined;
+  /** Everybody who can read the job sees the output of its checks. */
+  readonly redact?: CheckRunnerOptions["redact"];
   /** Replaces the allocation's registrations on the servers, and removes the `stale` ones of an earlier agent. */
   readonly register: (rows: readonly ServiceRegistration[], stale: readonly ServiceKey[]) => void;
   /** Takes the services with the provider `consul` instead of the servers, if the node has an external Consul. */
@@ -366,6 +368,7 @@ export class AllocationServices {
         this.#register();
         onCheckChange();
       },
+      redact: this.#options.redact,
       onLimit: () => onUnhealthy(task || undefined, check.Name),
       clock,
       random,

@@ -23,6 +23,8 @@ export interface CheckRunnerOptions {
   readonly task: string;
   /** Resolves with undefined if the status is unknown, which makes the check pending. */
   readonly probe: (timeoutMs: number, signal: AbortSignal) => Promise<ProbeResult | undefined>;
+  /** Removes secrets from the output of a probe. */
+  readonly redact?: ((output: string) => string) | undefined;
   /** Called after every probe. */
   readonly onResult?: (state: CheckState, output: string) => void;
   /** Called when the check's state has changed. */
@@ -126,7 +128,7 @@ export class CheckRunner {
   }
 
   async #probe(): Promise<void> {
-    const { check, probe, clock, random } = this.#options;
+    const { check, probe, redact, clock, random } = this.#options;
     const timeoutMs = Math.min(DELAY_MAX_MS, Math.max(MIN_TIMEOUT_MS, check.Timeout / NS_PER_MS));
     let result: ProbeResult | undefined;
     try {
@@ -135,6 +137,8 @@ export class CheckRunner {
       result = { status: "critical", output: `nomad: ${errorMessage(error)}`, code: 0 };
     }
     if (this.#stop.signal.aborted) return;
+    if (result && redact)
+      result = { ...result, output: redact(result.output), ...(result.report && { report: redact(result.report) }) };
     this.record(result);
     this.#options.onResult?.(this.#state, this.#output);
     this.#count(result?.status);

@@ -42,6 +42,7 @@ class ServicesHook implements AllocationHook {
       environment: (task) => must(context.tasks.get(task.Name), "every task has a runner").environment,
       isKnown: (task) => context.tasks.get(task.Name)?.environmentKnown === true,
       handle: (task) => context.tasks.get(task)?.handle,
+      redact: (output) => [...context.tasks.values()].reduce((text, task) => task.redact(text), output),
       register: (rows, stale) => registerServices(allocation.ID, rows, stale),
       consul: consul && new ConsulServices(consul.registrar, context),
       onCheckChange: () => context.onHealthChange(),

@@ -1,5 +1,6 @@
 import { CONSUL_PREFIX } from "@steppe/api";
 import { Mapping, type TemplateFunction, textOf, textOfBytes } from "@steppe/template";
+import { type Node, reachesCatalogInstance } from "@steppe/structs";
 
 import { encodePath } from "../../servers/variables.js";
 import type { Dependency } from "../../servers/watched-queries.js";
@@ -60,6 +61,7 @@ interface InstanceResponse {
 interface Options extends ClusterData {
   /** The node that the task runs on. */
   readonly nodeName: string;
+  readonly node: Node;
 }
 
 /** Functions that read Consul's API (consul-template's documentation, "API Functions"). */
@@ -108,7 +110,7 @@ function keyFunctions({ nodeName, read, require }: Options): Record<string, Temp
   };
 }
 
-function catalogFunctions({ nodeName, read }: Options): Record<string, TemplateFunction> {
+function catalogFunctions({ nodeName, node, read }: Options): Record<string, TemplateFunction> {
   const rows = <T>(path: string, parameters: readonly string[], label: string): readonly T[] =>
     (read(dependency(path, parameters, label)) as T[] | null | undefined) ?? [];
   /** `"TAG.NAME"`, with an optional health filter after `|` or as a second argument. */
@@ -124,6 +126,7 @@ function catalogFunctions({ nodeName, read }: Options): Record<string, TemplateF
       const healthy = statuses === undefined ? ["passing=true"] : [];
       const path = `health/${kind}/${encodeURIComponent(full.slice(dot + 1))}`;
       return rows<InstanceResponse>(path, [...healthy, ...tag, ...parameters], `health.${kind}(${text})`)
+        .filter((entry) => reachesCatalogInstance(node, entry))
         .map(instanceOf)
         .filter(({ Status }) => statuses === undefined || statuses.includes("any") || statuses.includes(Status));
     };

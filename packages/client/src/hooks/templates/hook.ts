@@ -217,6 +217,7 @@ class TemplatesHook implements TaskHook {
     const sources = {
       namespace: allocation.Namespace,
       nodeName: this.#node.consul ? AGENT_NODE : node.Name,
+      node,
       env: { ...environment.interpolationValues, ...secrets?.variables?.() },
       isEnvKnown: this.#context.environmentKnown,
       queries: this.#queries,

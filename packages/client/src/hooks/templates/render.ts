@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import * as path from "node:path";
 
 import { errorMessage } from "@steppe/shared";
-import type { Template } from "@steppe/structs";
+import { type Node, type Template } from "@steppe/structs";
 import { evaluate, PURE_FUNCTIONS, type Template as ParsedTemplate } from "@steppe/template";
 
 import type { Dependency, WatchedQueries } from "../../servers/watched-queries.js";
@@ -20,6 +20,7 @@ const LABELS_MAX = 20;
 export interface RenderSources {
   readonly namespace: string;
   readonly nodeName: string;
+  readonly node: Node;
   /** The task's environment, without the variables that templates add. */
   readonly env: Readonly<Record<string, string>>;
   /** False if that environment may still lack values. */
@@ -51,7 +52,7 @@ export interface Rendering {
 
 /** Renders a template with the cached data, and collects what is missing, so that template functions never block. */
 export function render(template: Template, parsed: ParsedTemplate, sources: RenderSources): Rendering {
-  const { namespace, nodeName, queries, secrets, files, settings, used } = sources;
+  const { namespace, nodeName, node, queries, secrets, files, settings, used } = sources;
   const hash = createHash("sha256").update(template.DestPath);
   const note = <T>(name: unknown, value: T): T => (hash.update(JSON.stringify([name, value])), value);
   const missing: MissingData[] = [];
@@ -91,7 +92,16 @@ export function render(template: Template, parsed: ParsedTemplate, sources: Rend
   const fileOf = (name: string): string =>
     settings.readsAnyFile && path.isAbsolute(name) ? name : files.readable(name);
   const { sockaddr } = settings;
-  const cluster = clusterFunctions({ ...pass, namespace, nodeName, env, sockaddr, fileOf, nowMs: () => sources.nowMs });
+  const cluster = clusterFunctions({
+    ...pass,
+    namespace,
+    nodeName,
+    node,
+    env,
+    sockaddr,
+    fileOf,
+    nowMs: () => sources.nowMs,
+  });
   const file = (name: unknown): unknown => note("file", cluster["file"]?.(name));
   const functions = withoutDenied(
     { ...PURE_FUNCTIONS, ...cluster, file, ...secrets?.functions(pass) },

@@ -11,6 +11,7 @@ import {
   textOf,
   textOfBytes,
 } from "@steppe/template";
+import { type Node, reachesInstance } from "@steppe/structs";
 
 import { encodePath, type VariableResponse } from "../../servers/variables.js";
 import type { Dependency } from "../../servers/watched-queries.js";
@@ -25,6 +26,8 @@ export interface ClusterFunctionsOptions extends ClusterData {
   readonly namespace: string;
   /** The name of the task's node in the catalog. */
   readonly nodeName: string;
+  /** Lists of instances leave out those whose address this node has itself. */
+  readonly node: Node;
   /** The task's environment variables and the node's attributes: `node.unique.name`, `attr.*`, `meta.*`. */
   readonly env: Readonly<Record<string, string>>;
   /** Resolves the path of a task's file on the host. @throws if it leads outside the allocation's directory */
@@ -153,7 +156,7 @@ function healthQuery(filters: readonly string[], tag: string): string {
   return `&health=${health}${tag === "" ? "" : `&filter=${encodeURIComponent(`${JSON.stringify(tag)} in Tags`)}`}`;
 }
 
-function serviceFunctions({ namespace: own, read }: ClusterFunctionsOptions): Record<string, TemplateFunction> {
+function serviceFunctions({ namespace: own, read, node }: ClusterFunctionsOptions): Record<string, TemplateFunction> {
   return {
     /**
      * `nomadService "TAG.NAME@REGION|HEALTH"`, or `nomadService COUNT KEY "NAME"`, which picks a stable subset for each
@@ -170,7 +173,10 @@ function serviceFunctions({ namespace: own, read }: ClusterFunctionsOptions): Re
       const choose = count === "" ? "" : `&choose=${encodeURIComponent(`${count}|${key}`)}`;
       const path = `/v1/service/${encodeURIComponent(name)}?${query(own)}${region}${choose}${healthQuery(filters, tag)}`;
       const rows = read({ path, label: `nomad.service(${full})` }) as ServiceResponse[] | null | undefined;
-      return (rows ?? []).filter(({ Tags: tags }) => tag === "" || (tags ?? []).includes(tag)).map(serviceOf);
+      return (rows ?? [])
+        .filter((row) => reachesInstance(node, row))
+        .filter(({ Tags: tags }) => tag === "" || (tags ?? []).includes(tag))
+        .map(serviceOf);
     },
     nomadServices: (target = "") => {
       const path = `/v1/services?${query(own)}${splitRegion(textOf(target)).region}`;

@@ -138,8 +138,14 @@ export function explainQuery(query: PreparedQuery, name: string, nodeName: strin
 
 /** A service instance as clients and other regions see it. */
 export interface InstanceView {
-  readonly Node: { readonly Node: string; readonly Address: string; readonly Meta: Readonly<Record<string, string>> };
+  readonly Node: {
+    readonly ID?: string;
+    readonly Node: string;
+    readonly Address: string;
+    readonly Meta: Readonly<Record<string, string>>;
+  };
   readonly Service: {
+    readonly ID?: string;
     readonly Service: string;
     readonly Address: string;
     readonly Port: number;

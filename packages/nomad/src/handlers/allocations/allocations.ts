@@ -34,7 +34,7 @@ export function allocationsOf(
 ): ReadResult {
   const options = stubOptions(request.query);
   const rows = view.byIndex("allocations", index, id);
-  for (const row of owner === undefined ? rows : [owner, ...rows]) requireNamespace(request, row.Namespace);
+  for (const row of owner === undefined ? rows : [owner, ...rows]) requireNamespace(request, row);
   return {
     data: rows.map((row) => allocStubView(row, options)),
     index: view.valueIndex("allocations", index, id),
@@ -63,7 +63,7 @@ export const allocationHandlers = {
     const id = parseID("alloc", request.params.id);
     const row = view.get("allocations", id);
     if (!row) return { missing: "alloc not found", index: view.rowIndex("allocations", id) };
-    requireNamespace(request, row.Namespace);
+    requireNamespace(request, row);
     return { row, render: allocView, index: row.ModifyIndex };
   },
 
@@ -71,7 +71,7 @@ export const allocationHandlers = {
     const id = parseID("alloc", request.params.id);
     const alloc = context.state.get("allocations", id);
     if (!alloc) throw errors.allocationNotFound();
-    requireNamespace(request, alloc.Namespace);
+    requireNamespace(request, alloc);
     const noDelay = request.query.bool("no_shutdown_delay");
     // Treat it like a failed allocation: replace it on another node, and count that against the reschedule policy.
     const reschedule = request.query.bool("reschedule");

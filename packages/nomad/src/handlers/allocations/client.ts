@@ -22,7 +22,7 @@ async function locate(
   const id = parseID("alloc", request.params.id);
   const alloc = await findOrCatchUp(context, () => context.state.get("allocations", id));
   if (!alloc) throw errors.unknownAllocation({ id });
-  requireNamespace(request, alloc.Namespace);
+  requireNamespace(request, alloc);
   const node = context.state.get("nodes", alloc.NodeID);
   if (!node) throw errors.unknownNode({ id: alloc.NodeID });
   return { alloc, node };

@@ -144,7 +144,7 @@ async function putVolumes(context: ServerContext, request: ParsedRequest, verb: 
   if (given.length === 0) throw csiErrors.noVolumes();
   if (given.length > ITEMS_PER_REQUEST_MAX) throw csiErrors.tooMany({ max: ITEMS_PER_REQUEST_MAX });
   const wanted = given.map((volume) => ({ ...volume, Namespace: volume.Namespace || request.namespace }));
-  for (const volume of wanted) requireNamespace(request, volume.Namespace);
+  for (const volume of wanted) requireNamespace(request, volume);
   for (const volume of wanted) {
     if (!state.get("namespaces", volume.Namespace))
       throw errors.volumeInvalid({ reason: `no namespace "${volume.Namespace}"` });

@@ -84,8 +84,8 @@ export const deploymentWriteHandlers = {
     const body = bodyOf(request);
     const healthy = body.HealthyAllocationIDs ?? [];
     const unhealthy = body.UnhealthyAllocationIDs ?? [];
-    if (healthy.length + unhealthy.length === 0) throw errors.healthNothing();
     const deployment = activeDeployment(context, request, "set health of allocations for");
+    if (healthy.length + unhealthy.length === 0) throw errors.healthNothing();
     checkAllocations(context, deployment, healthy, unhealthy);
     // Marking any allocation as unhealthy by hand fails the whole deployment.
     const fails = unhealthy.length > 0;
@@ -142,7 +142,7 @@ function bodyOf(request: ParsedRequest<"id">): DeploymentRequest {
 function activeDeployment({ state }: ServerContext, request: ParsedRequest<"id">, action: string): Deployment {
   const deployment = state.get("deployments", parseID("deployment", request.params.id));
   if (!deployment) throw errors.deploymentNotFound();
-  requireNamespace(request, deployment.Namespace);
+  requireNamespace(request, deployment);
   if (!deploymentActive(deployment)) throw errors.deploymentOver({ action });
   return deployment;
 }

@@ -18,7 +18,7 @@ export const deploymentHandlers = {
     const id = parseID("deployment", request.params.id);
     const row = view.get("deployments", id);
     if (!row) return { missing: "deployment not found", index: view.rowIndex("deployments", id) };
-    requireNamespace(request, row.Namespace);
+    requireNamespace(request, row);
     return { row, render: toDeploymentResponse, index: row.ModifyIndex };
   },
 

@@ -68,7 +68,7 @@ export const evaluationHandlers = {
     const id = parseID("eval", request.params.id);
     const row = view.get("evaluations", id);
     if (!row) return { missing: "eval not found", index: view.rowIndex("evaluations", id) };
-    requireNamespace(request, row.Namespace);
+    requireNamespace(request, row);
     if (!request.query.bool("related")) return { row, index: row.ModifyIndex };
     const relatives = related(view, row);
     const data = relatives.length === 0 ? row : withRelated(row, relatives);

@@ -95,6 +95,7 @@ export const jobHandlers = {
   deregisterJob: async (context, request) => {
     const { query, params, namespace } = request;
     const purge = query.bool("purge") ?? false;
+    if (purge && !request.identity.allows("purge-job|submit-job", namespace)) throw errors.purgeDenied();
     const priority = query.integer("eval_priority") ?? 0;
     if (priority < 0 || priority > 100) throw errors.evalPriority();
     const job = context.state.get("jobs", jobKey(namespace, params.id));

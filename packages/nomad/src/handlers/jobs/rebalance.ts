@@ -34,7 +34,7 @@ export const rebalanceHandlers = {
     const marks = Moves.map(({ AllocID, NodeID }) => {
       const alloc = state.get("allocations", AllocID);
       if (alloc === undefined) throw errors.allocationNotFound();
-      requireNamespace(request, alloc.Namespace);
+      requireNamespace(request, alloc);
       const group = findGroup(alloc.Job, alloc.TaskGroup);
       const reason = group && reasonToStay(alloc.Job, group);
       if (reason !== undefined) throw errors.rebalance({ reason: `${alloc.Name} stays: ${reason}` });
@@ -84,7 +84,7 @@ function jobsOf(view: ReadView, request: ParsedRequest): Job[] {
   const [id, pool] = [query.get("job"), query.get("node_pool")];
   if (!id === !pool) throw errors.rebalance({ reason: "name either a job or a node pool" });
   if (id) {
-    requireNamespace(request, namespace);
+    requireNamespace(request, { Namespace: namespace });
     const job = view.get("jobs", jobKey(namespace, id));
     if (job === undefined) throw errors.jobNotFound();
     return [job];

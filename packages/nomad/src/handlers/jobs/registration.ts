@@ -27,6 +27,7 @@ import { errors } from "../../errors.js";
 import { requireVolumes } from "../authorization.js";
 import { defaultPool, governanceErrors, unlimitedMemoryErrors } from "../namespaces/governance.js";
 import { writeMeta } from "../response-meta.js";
+import { addressScopeProblems } from "../services/address-scope.js";
 import { consulWarnings } from "../services/consul-checks.js";
 import { checkVaultUse } from "../vault.js";
 import { clusterWarnings } from "./cluster-warnings.js";
@@ -137,7 +138,8 @@ export function admit(
   resetServerFields(job, existing, config.region);
   const verdict = validateJob(job);
   const vault = checkVaultUse(context, job);
-  const problems = [...verdict.errors, ...templateProblems(job), ...vault.errors];
+  const addresses = addressScopeProblems(state, job);
+  const problems = [...verdict.errors, ...addresses.errors, ...templateProblems(job), ...vault.errors];
   if (problems.length > 0) throw errors.invalidJob({ text: formatErrors(problems) });
   const namespaceWarnings = admitInNamespace(context, request, job);
   const dependencyWarnings = checkDependencies(state, request, job);
@@ -150,6 +152,7 @@ export function admit(
       ...clusterWarnings(state, job),
       ...consulWarnings(context, job),
       ...vault.warnings,
+      ...addresses.warnings,
       ...namespaceWarnings,
       ...dependencyWarnings,
       ...(existing ? droppedFieldWarnings(existing, job) : []),

@@ -108,7 +108,7 @@ export const scalingHandlers = {
   getScalingPolicy: (view, request) => {
     const row = view.get("scalingPolicies", request.params.id);
     if (!row) return { missing: "policy not found", index: view.rowIndex("scalingPolicies", request.params.id) };
-    requireNamespace(request, namespaceOf(row.Target));
+    requireNamespace(request, { Namespace: namespaceOf(row.Target), JobID: row.Target?.["Job"] });
     return { row, index: row.ModifyIndex };
   },
 } satisfies Partial<Handlers>;

@@ -60,7 +60,7 @@ export const whyHandlers = {
     const view = context.state.snapshotView();
     const evaluation = view.get("evaluations", id);
     if (!evaluation) throw errors.evaluationNotFound();
-    requireNamespace(request, evaluation.Namespace);
+    requireNamespace(request, evaluation);
     const recorded = {
       EvalID: id,
       Status: evaluation.Status,

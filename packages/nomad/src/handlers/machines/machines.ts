@@ -1,4 +1,4 @@
-import { certifiedMachine, machineErrors, regionServers, requireManagedTls } from "@steppe/access";
+import { machineErrors, regionServers, requireManagedTls } from "@steppe/access";
 import { nodesByMachine } from "@steppe/leader";
 import type { ServerContext } from "@steppe/server-context";
 import {
@@ -13,6 +13,7 @@ import {
 } from "@steppe/structs";
 import { splitAddress } from "@steppe/api";
 import { sleep } from "@steppe/shared";
+import { certifiedMachine } from "@steppe/state";
 
 import type { Handlers } from "../nomad-context.js";
 import { errors } from "./errors.js";

@@ -1,5 +1,6 @@
 import type { ReadView } from "@steppe/state";
 import {
+  hardMemoryLimitMB,
   type Job,
   MESH_DRIVER,
   type Namespace,
@@ -55,17 +56,31 @@ export function governanceErrors(job: Job, namespace: Namespace, pool: NodePool 
   return [...found, ...unwrittenNetworkErrors(job, namespace)];
 }
 
-/** A container without a memory limit would defeat a quota on memory, or a pool's ban on oversubscription. */
+/**
+ * A container without a memory limit would defeat a quota on memory, or a pool's ban on oversubscription. So would a
+ * limit that the node fills in, or one that the quota does not count because it has no `memory_max`.
+ */
 export function unlimitedMemoryErrors(view: ReadView, job: Job): string[] {
-  const tasks = job.TaskGroups.flatMap(({ Tasks }) => Tasks);
-  if (!tasks.some(({ Config }) => Number(Config?.["memory_hard_limit"]) === -1)) return [];
+  const tasks = job.TaskGroups.flatMap(({ Tasks }) => Tasks).filter((task) => hardMemoryLimitMB(task) !== 0);
+  if (tasks.length === 0) return [];
   const quota = view.get("quotas", view.get("namespaces", job.Namespace)?.Quota ?? "");
   const limit = quota?.Limits.find(({ Region }) => Region === job.Region)?.RegionLimit;
-  if (limit?.MemoryMB || limit?.MemoryMaxMB)
-    return [`${UNLIMITED_MEMORY_REFUSAL}: the quota of namespace "${job.Namespace}" limits memory`];
-  if (view.get("nodePools", job.NodePool)?.SchedulerConfiguration?.MemoryOversubscriptionEnabled === false)
-    return [`${UNLIMITED_MEMORY_REFUSAL}: node pool "${job.NodePool}" forbids oversubscription`];
-  return [];
+  const byQuota = `the quota of namespace "${job.Namespace}" limits memory`;
+  const isBanned = view.get("nodePools", job.NodePool)?.SchedulerConfiguration?.MemoryOversubscriptionEnabled === false;
+  if (!limit?.MemoryMB && !limit?.MemoryMaxMB && !isBanned) return [];
+  const reason =
+    limit?.MemoryMB || limit?.MemoryMaxMB ? byQuota : `node pool "${job.NodePool}" forbids oversubscription`;
+  const found = tasks.flatMap((task) => {
+    const hardMB = hardMemoryLimitMB(task);
+    if (hardMB === -1) return `${UNLIMITED_MEMORY_REFUSAL}: ${reason}`;
+    if (!Number.isSafeInteger(hardMB))
+      return `task "${task.Name}": write memory_hard_limit as a whole number, because ${reason}`;
+    const isUncounted = limit?.MemoryMB && !limit.MemoryMaxMB && hardMB > task.Resources.MemoryMB;
+    return isUncounted
+      ? `task "${task.Name}": memory_hard_limit is above its memory, and ${byQuota}: raise memory instead`
+      : [];
+  });
+  return [...new Set(found)];
 }
 
 /** Checks the networks that a job gets without naming them: by leaving the block out, or through a variable. */

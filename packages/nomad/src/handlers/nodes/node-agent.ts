@@ -1,3 +1,4 @@
+import { isHashOf } from "@steppe/access";
 import { nowNs, NS_PER_MS } from "@steppe/shared";
 import {
   type Allocation,
@@ -31,7 +32,7 @@ import { NODE_SECRET_HEADER, type ParsedRequest, sameSecret, type WriteResult } 
 import type { Handlers } from "../nomad-context.js";
 import { heartbeatIntervalMs, jobEvaluation, nodeEvaluations } from "@steppe/leader";
 import { errors } from "../../errors.js";
-import { authenticatedNode } from "../authorization.js";
+import { authenticatedNode, isSecretOf } from "../authorization.js";
 import { parseID } from "../ids.js";
 import { withMachine } from "../machines/machines.js";
 import { refusalOfReport } from "../report-order.js";
@@ -155,7 +156,8 @@ async function replacedNode(
   for (;;) {
     const before = context.state.get("nodes", node.ID);
     if (!before) return undefined;
-    if (!sameSecret(before.SecretID, node.SecretID)) throw errors.permissionDenied();
+    if (!isSecretOf(context.state, before, node.SecretID) && !isHashOf(before.SecretID, node.SecretID))
+      throw errors.permissionDenied();
     await checkHolder(context, before, node, claim);
     // The check can take seconds, in which the node may have gone down, or another agent may have registered.
     if (context.state.get("nodes", node.ID) === before) return before;

@@ -1,8 +1,10 @@
 import { formatDuration, NS_PER_MS, parseDuration } from "@steppe/shared";
 import { decode, IntroductionTokenRequestSchema, type Node, type NodeRegisterRequest } from "@steppe/structs";
 
-import { awaitActiveKey, certifiedMachine } from "@steppe/access";
+import { awaitActiveKey } from "@steppe/access";
 import type { ServerContext } from "@steppe/server-context";
+import { certifiedMachine } from "@steppe/state";
+import { nodesByMachine } from "@steppe/leader";
 import { errors } from "../../errors.js";
 import type { Handlers } from "../nomad-context.js";
 
@@ -41,7 +43,8 @@ type Credentials = Pick<NodeRegisterRequest, "IntroductionToken" | "Identity">;
  *
  * An unknown node needs an introduction token, the node identity that it had before it was purged, or an agent's
  * certificate. Only an introduction token moves a node into or out of a reserved pool. Otherwise the node's operator
- * could get another team's tasks and their secrets by editing the agent's configuration.
+ * could get another team's tasks and their secrets by editing the agent's configuration. A machine's row has its pool,
+ * at first that of its join token, so the machine cannot leave that by registering as a new node.
  * @throws `notIntroduced`, `poolReserved`
  */
 export async function checkIntroduction(
@@ -53,21 +56,30 @@ export async function checkIntroduction(
   const { config, logger, nodeIdentities, state, acl } = context;
   const { enforcement } = config.introduction;
   const pool = node.NodePool || DEFAULT_POOL;
-  if (before?.NodePool === pool || (enforcement === "none" && !acl.enabled)) return;
-  if (await nodeIdentities.introduces(IntroductionToken, node)) return;
+  if (enforcement === "none" && !acl.enabled) return;
+  const isReserved = (name: string): boolean => (state.get("nodePools", name)?.Namespaces?.length ?? 0) > 0;
   const machine = certifiedMachine(state, certifiedNames);
-  // A join token is an introduction to the pool that it names.
-  if (machine !== undefined && before === undefined && (machine.NodePool || DEFAULT_POOL) === pool) return;
+  const ofMachine = machine && (machine.NodePool || DEFAULT_POOL);
+  // Older releases did not record a move in the machine's row, so a node's own row counts, unless another one differs.
+  const hasOtherNode = (): boolean =>
+    (nodesByMachine(state).get(machine?.ID ?? "") ?? []).some(
+      ({ ID, NodePool }) => ID !== node.ID && NodePool === ofMachine,
+    );
+  const staysReserved = ofMachine !== undefined && ofMachine !== pool && isReserved(ofMachine) && hasOtherNode();
+  const known = (staysReserved ? ofMachine : before?.NodePool) ?? ofMachine;
+  if (before?.NodePool === pool && !staysReserved) return;
+  if (await nodeIdentities.introduces(IntroductionToken, node)) return;
   // A server's own node is as trusted as the server.
   const isServer = certifiedNames.includes(`server.${config.region}.nomad`);
-  const previous = before?.NodePool ?? (await nodeIdentities.poolOf(Identity, node));
-  const isReserved = (name: string): boolean => (state.get("nodePools", name)?.Namespaces?.length ?? 0) > 0;
-  if (previous !== undefined) {
-    if (previous === pool || isServer || ![previous, pool].some(isReserved)) return;
+  const previous = known ?? (await nodeIdentities.poolOf(Identity, node));
+  if (previous === pool) return;
+  if (previous !== undefined && !isServer && [previous, pool].some(isReserved)) {
     logger.warn("a node tried to change its pool without an introduction", { node: node.ID, from: previous, to: pool });
     throw errors.poolReserved({ name: node.Name, previous, pool });
   }
-  if (enforcement === "none") return;
+  // A join token is an introduction only to the pool that it names.
+  const isIntroduced = before !== undefined || (machine === undefined && previous !== undefined);
+  if (isIntroduced || enforcement === "none") return;
   // A node's certificate names no pool, so it is no proof for a reserved one.
   const isAgent = isServer || (certifiedNames.includes(`client.${config.region}.nomad`) && !isReserved(pool));
   if (isAgent && enforcement !== "strict") return;

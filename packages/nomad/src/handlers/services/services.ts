@@ -77,7 +77,7 @@ export const serviceHandlers = {
     const id = parseID("alloc", request.params.id);
     const alloc = view.get("allocations", id);
     if (!alloc) return { missing: "alloc not found", index: view.rowIndex("allocations", id) };
-    requireNamespace(request, alloc.Namespace);
+    requireNamespace(request, alloc);
     const rows = view.byIndex("serviceRegistrations", "byAlloc", id).filter(isNomadService);
     return { rows, render: toNomadService, index: view.valueIndex("serviceRegistrations", "byAlloc", id) };
   },

@@ -1,4 +1,5 @@
 // The rules for changing and deleting dynamic host volumes. docs/running-jobs/volumes.md states them for users.
+import type { ParsedRequest } from "@steppe/pipeline";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
   ACCESS_MODES,
@@ -73,6 +74,17 @@ export function checkVolume(volume: DynamicHostVolume, verb: VolumeVerb): void {
     if (mode !== "" && !ACCESS_MODES.includes(mode))
       throw errors.volumeInvalid({ reason: `invalid access mode: "${mode}": use one of ${ACCESS_MODES.join(", ")}` });
   }
+}
+
+/**
+ * A node has one list of names, so the volumes of a Compose file end with `@NAMESPACE`. Nobody else may take those.
+ * @throws 400
+ */
+export function checkNameOwner(view: ReadView, { identity }: ParsedRequest, { Name }: DynamicHostVolume): void {
+  const [, owner] = /@([^@]+)$/.exec(Name) ?? [];
+  if (owner === undefined || !view.get("namespaces", owner) || identity.allows("host-volume-create", owner)) return;
+  const reason = `names that end with "@${owner}" belong to the namespace ${owner}: choose another name`;
+  throw errors.volumeInvalid({ reason });
 }
 
 /** @throws 409 if the update would swap the volume's data, or withdraw a capability that an allocation uses */

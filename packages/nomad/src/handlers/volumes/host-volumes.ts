@@ -22,6 +22,7 @@ import { requireNamespace } from "../authorization.js";
 import type { Handlers } from "../nomad-context.js";
 import {
   checkDeletion,
+  checkNameOwner,
   checkUpdate,
   checkVolume,
   describeUnlisted,
@@ -40,7 +41,7 @@ export const hostVolumeHandlers = {
   getHostVolume: (view, request) => {
     const row = view.get("hostVolumes", request.params.id.toLowerCase());
     if (row === undefined) return { missing: "volume not found", index: view.tableIndex("hostVolumes") };
-    requireNamespace(request, row.Namespace);
+    requireNamespace(request, row);
     const users = usersOf(view, row).map((alloc) => allocListStub(alloc, { resources: false, taskStates: true }));
     return { data: { ...row, Allocations: users }, index: row.ModifyIndex };
   },
@@ -51,7 +52,7 @@ export const hostVolumeHandlers = {
   deleteHostVolume: async (context, request) => {
     const volume = context.state.get("hostVolumes", request.params.id.toLowerCase());
     if (volume === undefined) throw errors.volumeNotFound();
-    requireNamespace(request, volume.Namespace);
+    requireNamespace(request, volume);
     const index = await deleteVolume(context, volume, request.query.bool("force") === true);
     return { data: {}, index };
   },
@@ -122,6 +123,7 @@ async function putVolume(context: ServerContext, request: ParsedRequest, verb: V
   };
   checkVolume(volume, verb);
   if (existing) checkUpdate(context.state, existing, volume, verb);
+  else checkNameOwner(context.state, request, volume);
   const notices = unlisted.filter((other) => other !== adopted).map(describeUnlisted);
   if (RefuseIfUnlisted && notices.length > 0) throw errors.volumeUnlisted({ notices: notices.join(". ") });
   const node = nodeFor(context, existing === undefined ? volume : { ...volume, NodeID: existing.NodeID }, notices);

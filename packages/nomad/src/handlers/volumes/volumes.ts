@@ -57,7 +57,7 @@ export const volumeHandlers = {
   deleteVolumeClaim: async (context, request) => {
     const claim = context.state.get("volumeClaims", request.params.id.toLowerCase());
     if (claim === undefined || claim.Released) throw errors.claimNotFound();
-    requireNamespace(request, claim.Namespace);
+    requireNamespace(request, claim);
     const { index } = await context.propose("volumeClaimDelete", { id: claim.ID });
     return { index };
   },

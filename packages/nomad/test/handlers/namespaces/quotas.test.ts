@@ -34,6 +34,20 @@ describe("quotas", () => {
     expect((await register("strict")).text).toContain('node pool "strict" forbids oversubscription');
   });
 
+  test("on memory refuse a container's limit that they would not count", async () => {
+    const server = await prepared();
+    const register = (memory_hard_limit: unknown) => {
+      const Config = { image: "app:1", memory_hard_limit };
+      const Tasks = [{ Name: "t", Driver: "docker", Config, Resources: { MemoryMB: 32 } }];
+      return server.ask("PUT", "/v1/jobs", { Job: { ID: "web", TaskGroups: [{ Name: "g", Tasks }] } });
+    };
+    expect((await register(32)).status).toBe(200);
+    expect((await register(8000)).text).toContain("memory_hard_limit is above its memory");
+    await server.ask("PUT", "/v1/quota", spec("team", { MemoryMB: 128, MemoryMaxMB: 128 }));
+    expect((await register(8000)).status).toBe(200);
+    for (const limit of ["${NOMAD_META_m}", 1e300]) expect((await register(limit)).text).toContain("as a whole number");
+  });
+
   test("are written, read with their hashes, listed by prefix, and deleted once nobody has them", async () => {
     const server = await prepared();
     const read = (await server.get("/v1/quota/team")).json as { Hash: string; Limits: { Hash: string }[] };

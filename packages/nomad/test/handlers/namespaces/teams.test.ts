@@ -113,3 +113,56 @@ test("a new node comes in by a certificate for agents of its region; a person's 
   for (const names of [[], ["cli.global.nomad", "localhost"], ["client.west.nomad"]])
     expect([names, await comesIn(names)]).toEqual([names, false]);
 });
+
+test.each([
+  ["deregister-job", [200, 403]],
+  ["purge-job", [200, 200]],
+  ["submit-job", [200, 200]],
+])("%s stops and purges a job as in Nomad", async (capability, statuses) => {
+  await server.ask("PUT", "/v1/jobs", { Job: jobInput("web") }, root);
+  const { headers } = await tokenWith(`namespace "default" { capabilities = ["${capability}"] }`);
+  const remove = async (query: string) =>
+    (await server.ask("DELETE", `/v1/job/web${query}`, undefined, headers)).status;
+  expect([await remove(""), await remove("?purge=true")]).toEqual(statuses);
+  expect((await server.get("/v1/job/web", root)).status).toBe(statuses[1] === 200 ? 404 : 200);
+});
+
+test("why tells a team how much is lacking, and that nodes are left out", async () => {
+  await server.addNode(NODE, "ready", {
+    Datacenter: "dc1",
+    Attributes: { "driver.mock_driver": "1", "driver.raw_exec": "1" },
+    NodeResources: { Cpu: { CpuShares: 4000 }, Memory: { MemoryMB: 1000 }, Disk: { DiskMB: 10_000 } },
+  });
+  const Job = jobInput("web");
+  Job.TaskGroups![0]!.Tasks![0]!.Resources = { MemoryMB: 900_000 };
+  await server.ask("PUT", "/v1/jobs", { Job }, root);
+  const { headers } = await tokenWith('namespace "default" { policy = "read" }');
+  const { json, text } = await server.get("/v1/job/web/why", headers);
+  expect(json.Groups[0].NearestMisses[0].Lacks[0]).toMatchObject({ Reason: "memory", Lacking: expect.any(Number) });
+  expect(json.Groups[0].SmallestChange.Description).toContain("memory");
+  expect(json.Notes).toContainEqual(expect.stringContaining("left out"));
+  expect(text).not.toMatch(new RegExp(`${server.state.get("nodes", NODE)!.Name}|${NODE}`));
+});
+
+test("a team cannot take the name of another team's volume", async () => {
+  await server.ask("PUT", "/v1/namespace/b", { Name: "b" }, root);
+  const { headers } = await tokenWith(WRITE);
+  const create = async (Name: string) =>
+    (await server.ask("PUT", "/v1/volume/host/create", { Volume: { Name } }, headers)).text;
+  expect(await create("wiki_data@b")).toContain("belong to the namespace b");
+  for (const name of ["wiki_data@default", "me@home"]) expect(await create(name)).toContain("no node is ready");
+});
+
+test("only a management token gets at the records of a migration", async () => {
+  await server.makeRootKey();
+  const path = "/v1/var/steppe/migrate/jobs/x";
+  expect((await server.ask("PUT", path, { Items: { switch: "{}" } }, root)).status).toBe(200);
+  const { headers } = await tokenWith(
+    'namespace "default" {\nvariables {\npath "*" { capabilities = ["read", "write", "destroy"] }\n}\n}',
+  );
+  for (const method of ["GET", "PUT", "DELETE"])
+    expect(await server.statusOf(method, path, method === "PUT" ? { Items: { a: "1" } } : undefined, headers)).toBe(
+      403,
+    );
+  expect((await server.get("/v1/vars", headers)).json).toEqual([]);
+});

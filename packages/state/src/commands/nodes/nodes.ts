@@ -4,8 +4,10 @@ import {
   type DrainMetadata,
   DrainStatus,
   type DrainStrategy,
+  isHashedSecret,
   isSilentNode,
   isUnreachableNode,
+  MACHINE_ATTRIBUTE,
   NodeEligibility,
   type NodeEvent,
   NodeStatus,
@@ -98,7 +100,8 @@ export const nodeRegister = command<NodeRegisterPayload, NodeWriteResult>({
   apply: (txn, payload) => {
     const { node, nowMs, evaluations } = payload;
     const existing = txn.get("nodes", node.ID);
-    if (existing && existing.SecretID !== node.SecretID) throw errors.nodeSecretMismatch();
+    const isRestored = existing && isHashedSecret(existing.SecretID) && txn.uses("replaceHashedSecret");
+    if (existing && existing.SecretID !== node.SecretID && !isRestored) throw errors.nodeSecretMismatch();
     node.Status ||= NodeStatus.initializing;
     if (existing) {
       node.SchedulingEligibility = existing.SchedulingEligibility;
@@ -117,12 +120,19 @@ export const nodeRegister = command<NodeRegisterPayload, NodeWriteResult>({
     }
     node.StatusUpdatedAt = existing?.Status === node.Status ? existing.StatusUpdatedAt : Math.floor(nowMs / 1000);
     ensurePool(txn, node.NodePool);
+    if (txn.uses("recordMachinePool")) recordMachinePool(txn, node);
     txn.put("nodes", node);
     if (existing) keepAllocations(txn, existing, payload);
     putEvaluations(txn, evaluations);
     return result(txn, evaluations);
   },
 });
+
+function recordMachinePool(txn: Txn, { Attributes, NodePool }: Node): void {
+  const machine = txn.get("machines", Attributes?.[MACHINE_ATTRIBUTE] ?? "");
+  if (machine && (machine.NodePool || "default") !== (NodePool || "default"))
+    txn.put("machines", { ...machine, NodePool });
+}
 
 /** Creates the node's pool if it does not exist. */
 function ensurePool(txn: Txn, name: string): void {

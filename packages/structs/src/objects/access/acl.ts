@@ -279,3 +279,11 @@ export const OidcCompleteAuthRequestSchema = struct("ACLOIDCCompleteAuthRequest"
   Code: str(),
   RedirectURI: str(),
 });
+
+/** From this log version on, the snapshots of a cluster with a recovery key contain no usable secret. */
+export const SEALED_SECRETS_LOG_VERSION = 8;
+
+export const HASHED_SECRET_PREFIX = "hashed-";
+
+/** Whether a restore without the recovery key has put this in place of a token's or a node's secret. */
+export const isHashedSecret = (secret: string): boolean => secret.startsWith(HASHED_SECRET_PREFIX);

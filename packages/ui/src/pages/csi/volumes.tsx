@@ -50,7 +50,7 @@ export function CSIVolumes() {
 
 function NoVolumes() {
   return (
-    <NoneYet title="There are no CSI volumes">
+    <NoneYet title="There are no CSI volumes" listedBy="getCSIVolume">
       <p>A CSI volume follows its allocation from node to node. Run your storage system's plugin as a job, then:</p>
       <pre>
         <code>{"steppe volume init -type csi\nsteppe volume create volume.hcl"}</code>

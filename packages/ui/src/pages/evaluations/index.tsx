@@ -65,7 +65,7 @@ function List({ rows, status }: { rows: readonly Evaluation[]; status: string })
         of="cluster"
         empty={
           text === "" && status === "" ? (
-            <NoneYet title="There are no evaluations">
+            <NoneYet title="There are no evaluations" listedBy="listEvaluations">
               <p>
                 The scheduler evaluates a job when it is registered, when nodes change, and when an allocation stops.
                 Results are kept for an hour.

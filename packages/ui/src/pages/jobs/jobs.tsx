@@ -77,7 +77,7 @@ const worstFirst = (a: JobRow, b: JobRow): number =>
 
 function NoJobs() {
   return (
-    <NoneYet title="Nothing runs here yet">
+    <NoneYet title="Nothing runs here yet" listedBy="listJobStatuses">
       <p>Write a job here, or in a terminal:</p>
       <pre>
         <code>{"steppe job init\nsteppe job run example.nomad.hcl"}</code>

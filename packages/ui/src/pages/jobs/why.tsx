@@ -71,9 +71,9 @@ function Nearest({ group }: { group: GroupExplanation }) {
     <div>
       <h4>Nearest nodes</h4>
       <ul class="misses">
-        {group.NearestMisses.slice(0, 3).map((miss) => (
-          <li key={miss.NodeID}>
-            <Link to={paths.node(miss.NodeID)}>{miss.NodeName}</Link>{" "}
+        {group.NearestMisses.slice(0, 3).map((miss, index) => (
+          <li key={index}>
+            {miss.NodeID === "" ? miss.NodeName : <Link to={paths.node(miss.NodeID)}>{miss.NodeName}</Link>}{" "}
             {withLocalTimes(miss.Lacks.map(({ Text }) => Text).join("; "))}
           </li>
         ))}

@@ -43,7 +43,7 @@ export function Variables() {
       <WhenLoaded live={variables}>
         {(rows) =>
           rows.length === 0 ? (
-            <NoneYet title="There are no variables yet">
+            <NoneYet title="There are no variables yet" listedBy="listVariables">
               <p>Variables are encrypted settings and secrets for jobs. A job can read those below nomad/jobs/NAME.</p>
               {create}
             </NoneYet>

@@ -75,7 +75,7 @@ export function Volumes() {
 
 function NoVolumes() {
   return (
-    <NoneYet title="There are no host volumes">
+    <NoneYet title="There are no host volumes" listedBy="getHostVolume">
       <p>A volume keeps files after an allocation stops. Describe one in a file, and create it on a node:</p>
       <pre>
         <code>{"steppe volume init\nsteppe volume create volume.hcl"}</code>
