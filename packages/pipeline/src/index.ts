@@ -72,7 +72,7 @@ export {
 export { type NodeHandler, NodeRouter } from "./dispatch/node-router.js";
 export { staticFiles } from "./server/static-files.js";
 export { parseWait, type WaitSpec } from "./blocking/wait-spec.js";
-export { webSocketSecret } from "./limits/request-secrets.js";
+export { webSocketSecret, withoutTokens } from "./limits/request-secrets.js";
 export { HttpLimiter, type HttpLimits } from "./limits/http-limiter.js";
 export { HttpHop } from "./regions/http-hop.js";
 export { type RegionCalls, regionCalls } from "./regions/region-calls.js";

@@ -1,10 +1,17 @@
 import { errorMessage, SteppeError } from "@steppe/shared";
 import { type Node, NodeStatus } from "@steppe/structs";
-import { NODE_TARGET_HEADER, type OutboundTls } from "@steppe/api";
+import { NODE_PROOF_HEADER, NODE_TARGET_HEADER, type OutboundTls } from "@steppe/api";
 
 import type { NodeAgents } from "@steppe/server-context";
 import { errors } from "../errors.js";
-import { type ApiRequest, type ApiResponse, HttpHop, NODE_SECRET_HEADER } from "@steppe/pipeline";
+import {
+  type ApiRequest,
+  type ApiResponse,
+  HttpHop,
+  NODE_SECRET_HEADER,
+  withChanges,
+  withoutTokens,
+} from "@steppe/pipeline";
 
 const LOOP_DETECTED = 508;
 
@@ -38,7 +45,9 @@ export class NodeForwarder implements NodeAgents {
     const peer = { role: "agent", region: this.#region } as const;
     const headers = { [NODE_SECRET_HEADER]: node.SecretID, [NODE_TARGET_HEADER]: node.ID };
     const where = { name: node.Name, address: node.HTTPAddr };
-    const response = await this.#hop.forward(request, node.HTTPAddr, headers, peer).catch((error: unknown) => {
+    // A node can be one team's own machine. It must not learn the token of an operator who looks at it.
+    const anonymous = withChanges(withoutTokens(request), { headers: { [NODE_PROOF_HEADER]: undefined } });
+    const response = await this.#hop.forward(anonymous, node.HTTPAddr, headers, peer).catch((error: unknown) => {
       throw error instanceof SteppeError
         ? error
         : errors.nodeUnreachable({ ...where, reason: errorMessage(error) }, error);

@@ -1,5 +1,6 @@
 import type { IncomingMessage } from "node:http";
 
+import { type ApiRequest, withChanges } from "../messages/api-message.js";
 import { Query } from "../messages/query.js";
 
 /** The headers from which an API reads a token. */
@@ -11,6 +12,14 @@ const WEB_SOCKET_TOKEN = /(?:^|,)\s*steppe\.token\.([\w.-]+)/;
 /** The secret in `Sec-WebSocket-Protocol: steppe.token.SECRET`, "" for none. */
 export const webSocketSecret = (protocols: string | undefined): string =>
   WEB_SOCKET_TOKEN.exec(protocols ?? "")?.[1] ?? "";
+
+/** The request without a token in any of its headers. */
+export function withoutTokens(request: ApiRequest): ApiRequest {
+  const protocols = request.header("sec-websocket-protocol")?.split(",");
+  const others = protocols?.filter((protocol) => !WEB_SOCKET_TOKEN.test(protocol)).join(",");
+  const removed = Object.fromEntries([...TOKEN_HEADERS, "authorization", "cookie"].map((name) => [name, undefined]));
+  return withChanges(request, { headers: { ...removed, "sec-websocket-protocol": others || undefined } });
+}
 
 /**
  * Every token in a request, from any place where an API would look. If the rate limit checked only one place, a client

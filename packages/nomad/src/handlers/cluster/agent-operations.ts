@@ -171,8 +171,12 @@ function forwarderFor(
   if (nodeID !== "") {
     const node = state.get("nodes", nodeID);
     if (node === undefined) throw errors.nodeNotFound();
+    if (node.ID === context.client?.nodeID()) return undefined;
+    // A server authorizes the request again, and so needs the token.
+    const server = members.members().find(({ id, httpAddress }) => httpAddress === node.HTTPAddr && id !== self.id);
+    if (server?.status === "alive") return (request) => context.agent.forwardTo(request, server.httpAddress);
     // Forward with the node's secret. Otherwise the node agent would send the request back to a server to authorize it.
-    return node.ID === context.client?.nodeID() ? undefined : (request) => context.nodeAgents.serve(node, request);
+    return (request) => context.nodeAgents.serve(node, request);
   }
   if (serverID === "") return undefined;
   const wanted = serverID === "leader" ? raft.leader()?.id : serverID;
