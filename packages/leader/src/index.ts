@@ -47,3 +47,4 @@ export { instancesOf, isProxyServing, namedDomains, proxiesOf } from "./https/ro
 export { servingInstances } from "./services/serving-instances.js";
 export { heartbeatIntervalMs } from "./nodes/heartbeat-times.js";
 export type { MachineProbe } from "./nodes/heartbeats.js";
+export { jobKeptMs, jobThresholds } from "./cluster/garbage.js";

@@ -92,7 +92,10 @@ export const SERVER_SETTINGS = block({
   ),
   node_gc_threshold: duration("24h", "How long to keep nodes that are down"),
   job_gc_interval: duration("5m", "How often to delete old objects"),
-  job_gc_threshold: duration("4h", "How long to keep finished jobs"),
+  job_gc_threshold: duration(
+    undefined,
+    "How long to keep finished jobs. Without it: 4 hours, and 90 days for stopped services and schedules",
+  ),
   eval_gc_threshold: duration("1h", "How long to keep finished evaluations and allocations"),
   batch_eval_gc_threshold: duration("24h", "The same for batch jobs"),
   deployment_gc_threshold: duration("1h", "How long to keep finished deployments"),

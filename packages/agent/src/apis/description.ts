@@ -118,7 +118,7 @@ const SERVER = {
   HeartbeatGrace: 0,
   JobDefaultPriority: null,
   JobGCInterval: "",
-  JobGCThreshold: "",
+  JobGCThreshold: "4h",
   JobMaxCount: null,
   JobMaxPriority: null,
   JobMaxSourceSize: "1M",

@@ -14,12 +14,13 @@ import { EventBroker, type MetricsRegistry, type NodeForwarder, type NomadContex
 import {
   AbandonedRestores,
   AclReplication,
+  CertificateManager,
   CSIClaimDriver,
   JobHistory,
+  jobThresholds,
   KeyringManager,
   LeaderLoops,
   LogVersions,
-  CertificateManager,
   MachineManager,
   MultiregionWatcher,
 } from "@steppe/leader";
@@ -189,7 +190,7 @@ function makeLoops(
       intervalMs: server.job_gc_interval,
       evaluationMs: server.eval_gc_threshold,
       batchEvaluationMs: server.batch_eval_gc_threshold,
-      jobMs: server.job_gc_threshold,
+      ...jobThresholds(server.job_gc_threshold),
       deploymentMs: server.deployment_gc_threshold,
       nodeMs: server.node_gc_threshold,
     },

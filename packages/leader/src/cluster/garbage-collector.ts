@@ -30,18 +30,25 @@ import {
   isGarbageEvaluation,
   isGarbageJob,
   isGarbageNode,
+  jobThresholds,
 } from "./garbage.js";
 
 const HOUR_MS = 3600e3;
-/** Nomad's defaults. */
+/** Nomad's defaults, except for stopped jobs. */
 const THRESHOLDS: GarbageThresholds = {
   evaluationMs: HOUR_MS,
   batchEvaluationMs: 24 * HOUR_MS,
-  jobMs: 4 * HOUR_MS,
+  ...jobThresholds(),
   deploymentMs: HOUR_MS,
   nodeMs: 24 * HOUR_MS,
 };
-const FORCED: GarbageThresholds = { evaluationMs: 0, batchEvaluationMs: 0, jobMs: 0, deploymentMs: 0, nodeMs: 0 };
+const FORCED: GarbageThresholds = {
+  evaluationMs: 0,
+  batchEvaluationMs: 0,
+  ...jobThresholds(0),
+  deploymentMs: 0,
+  nodeMs: 0,
+};
 const INTERVAL_MS = 300e3;
 const ROWS_PER_COMMAND = 500;
 const ROWS_PER_SLICE = 1000;

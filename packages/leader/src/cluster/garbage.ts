@@ -26,6 +26,8 @@ export interface GarbageThresholds {
   /** The same for batch and sysbatch jobs. */
   readonly batchEvaluationMs: number;
   readonly jobMs: number;
+  /** The same for stopped services and schedules, which people start again. */
+  readonly stoppedJobMs: number;
   readonly deploymentMs: number;
   readonly nodeMs: number;
 }
@@ -41,10 +43,26 @@ export interface CollectionRun {
   readonly copyRecords: CopyRecords;
 }
 
+const HOUR_MS = 3600e3;
+
+/** The thresholds of jobs. An operator's `job_gc_threshold` applies to all of them. */
+export const jobThresholds = (configuredMs?: number): Pick<GarbageThresholds, "jobMs" | "stoppedJobMs"> => ({
+  jobMs: configuredMs ?? 4 * HOUR_MS,
+  stoppedJobMs: configuredMs ?? 90 * 24 * HOUR_MS,
+});
+
+/** How long a job is kept once it has finished or is stopped. In a deleted namespace nobody can start it again. */
+export function jobKeptMs(view: ReadView, job: Job, thresholds: ReturnType<typeof jobThresholds>): number {
+  const runsOnce = job.ParentID !== "" || (isBatch(job.Type) && !job.Periodic && !job.ParameterizedJob);
+  return runsOnce || !view.get("namespaces", job.Namespace) ? thresholds.jobMs : thresholds.stoppedJobMs;
+}
+
 export function isGarbageJob(view: ReadView, job: Job, run: CollectionRun): boolean {
   const key = jobKey(job.Namespace, job.ID);
-  const isOld = (timeNs: number): boolean => olderThan(run, timeNs, run.thresholds.jobMs);
-  if (!jobFinished(job) || !isOld(job.SubmitTime) || run.dependedOn.has(key)) return false;
+  if (!jobFinished(job)) return false;
+  const keptMs = jobKeptMs(view, job, run.thresholds);
+  const isOld = (timeNs: number): boolean => olderThan(run, timeNs, keptMs);
+  if (!isOld(job.SubmitTime) || run.dependedOn.has(key)) return false;
   // A copy is stopped, but waits for its switch. The next import deletes it if the original is gone.
   if (isUnchangedCopy(view, "job", `${job.Namespace}/${job.ID}`)) return false;
   if (hasTaggedVersion(job, view.withPrefix("jobVersions", `${key}\0`))) return false;

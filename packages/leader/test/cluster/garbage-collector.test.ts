@@ -2,6 +2,7 @@ import { beforeEach, describe, expect, test } from "@jest/globals";
 import { jobKey, type TableName } from "@steppe/state";
 import type { Allocation, Job } from "@steppe/structs";
 import { GarbageCollector } from "../../src/cluster/garbage-collector.js";
+import { jobThresholds } from "../../src/cluster/garbage.js";
 import { makeJob, type JobOptions, TestState } from "../../../scheduler/test/fixtures.js";
 import { ManualClock } from "../../../shared/test/manual-clock.js";
 import { TestLeader } from "../fixtures.js";
@@ -12,6 +13,7 @@ const HOUR_MS = 3600e3;
 let cluster: TestState;
 let clock: ManualClock;
 let collector: GarbageCollector;
+let collectorWith: (thresholds?: object) => GarbageCollector;
 let nodeID: string;
 /** Entries that reach the log between the collector's decision and its command of that name. */
 let overtaking: Map<string, () => void>;
@@ -27,7 +29,9 @@ beforeEach(() => {
     overtaking.delete(name);
     return Promise.resolve({ index: 0, result: cluster.apply(name as never, payload as never) as never });
   };
-  collector = new GarbageCollector({ state: cluster.store, clock, random, logger, metrics, config, propose });
+  const context = { state: cluster.store, clock, random, logger, metrics, config, propose };
+  collectorWith = (thresholds) => new GarbageCollector(context, thresholds);
+  collector = collectorWith();
 });
 
 const gc = () => collector.collect(true);
@@ -67,7 +71,21 @@ const setNode = (status: string) =>
 const NO_RESCHEDULE = { ReschedulePolicy: { Attempts: 0, Unlimited: false } };
 
 describe("jobs", () => {
+  test("a stopped service or schedule stays for 90 days", async () => {
+    stop(run());
+    const schedule = makeJob({ id: "nightly", type: "batch", job: { Periodic: { Spec: "0 3 * * *" } } });
+    cluster.settle(cluster.register(schedule));
+    stop(schedule);
+    clock.advance(89 * 24 * HOUR_MS);
+    await collector.collect(false);
+    expect(jobIDs()).toEqual(["nightly", "web"]);
+    clock.advance(2 * 24 * HOUR_MS);
+    await collector.collect(false);
+    expect(jobIDs()).toEqual([]);
+  });
+
   test("a stopped service and a finished batch job go after their threshold, with all that is theirs", async () => {
+    collector = collectorWith(jobThresholds(4 * HOUR_MS));
     stop(run());
     finishedBatch();
     clock.advance(3.9 * HOUR_MS);

@@ -55,12 +55,18 @@ async function stopOne(invocation: Invocation, given: string): Promise<number> {
   // The description says so if the stop has returned to an earlier version. The token may be unable to read it.
   const stopped = query.purge ? undefined : await api.request("getJob", byId(name)).catch(() => undefined);
   if (stopped?.StatusDescription) invocation.note(`Warning: ${stopped.StatusDescription}`);
+  if (response.KeptUntil) invocation.note(keptText(name, response.KeptUntil));
   // Scripts read an evaluation's ID from stdout, and a periodic or parameterized job has none.
   if (collected) invocation.note(`Deleted the remembered runs of job "${name.ID}"`);
   else if (response.EvalID === "") invocation.note(`Job "${name.ID}" stopped`);
   else if (flags.switch("detach")) out.line(response.EvalID);
   else return followEvaluation(invocation, response);
   return 0;
+}
+
+function keptText({ ID, Namespace }: NamespacedId, until: string): string {
+  const start = `steppe job start${namespaceFlag(Namespace)} ${ID}`;
+  return `The job is kept until ${until.slice(0, 19)}Z. Until then, \`${start}\` starts it again`;
 }
 
 async function stopQueued(invocation: Invocation): Promise<number> {

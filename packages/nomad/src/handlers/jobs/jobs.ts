@@ -33,7 +33,7 @@ import { checkVaultUse } from "../vault.js";
 import { clusterWarnings } from "./cluster-warnings.js";
 import { closeQueue } from "./job-queues.js";
 import { deregisterInOtherRegions } from "./multiregion.js";
-import { awaitsReplacement, jobEvaluation } from "@steppe/leader";
+import { awaitsReplacement, jobEvaluation, jobKeptMs, jobThresholds } from "@steppe/leader";
 import { checkServiceNames } from "../services/service-ownership.js";
 import { checkedInput, register } from "./registration.js";
 import { submitterField } from "./submitter.js";
@@ -125,8 +125,11 @@ export const jobHandlers = {
     });
     if (failures.length > 0)
       throw errors.stoppedPartly({ region: context.config.region, reasons: failures.join("; ") });
+    const keptMs = jobKeptMs(context.state, job, jobThresholds(context.config.settings.job_gc_threshold));
     const data = {
       ...nothing,
+      // A repeated stop does not change the job.
+      ...(!purge && !job.Stop && { KeptUntil: new Date(context.clock.nowMs() + keptMs).toISOString() }),
       EvalID: evaluation?.ID ?? "",
       EvalCreateIndex: result.evalCreateIndex,
       JobModifyIndex: result.jobModifyIndex,

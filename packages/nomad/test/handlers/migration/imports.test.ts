@@ -32,7 +32,12 @@ describe("an imported job", () => {
     ]);
     expect((await ask("GET", "/v1/job/web/submission?version=3")).json.Source).toBe("# three");
     expect(server.state.count("evaluations")).toBe(0);
-    const run = { thresholds: { jobMs: 0 }, nowMs: Date.now(), dependedOn: new Set(), deletedJobs: new Set() };
+    const run = {
+      thresholds: { jobMs: 0, stoppedJobMs: 0 },
+      nowMs: Date.now(),
+      dependedOn: new Set(),
+      deletedJobs: new Set(),
+    };
     const isGarbage = () => isGarbageJob(server.state, server.state.get("jobs", "default\0web"), run);
     expect(isGarbage()).toBe(false);
     await ask("DELETE", "/v1/imports");

@@ -33,6 +33,7 @@ export const FAST_COLLECTOR = {
   evaluationMs: 4000,
   batchEvaluationMs: 8000,
   jobMs: 8000,
+  stoppedJobMs: 8000,
   deploymentMs: 4000,
   nodeMs: 8000,
 };

@@ -43,6 +43,8 @@ export const JobDeregisterResponseSchema = struct("JobDeregisterResponse", {
   JobModifyIndex: uint(),
   VolumeEvalID: str(),
   VolumeEvalIndex: uint(),
+  /** Not in Nomad: the collector keeps the stopped job at least until this time. */
+  KeptUntil: omit(str()),
   ...queryMeta,
 });
 export interface JobDeregisterResponse extends Static<typeof JobDeregisterResponseSchema> {}

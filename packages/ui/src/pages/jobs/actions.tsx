@@ -12,7 +12,8 @@ interface Props {
   readonly onClose: () => void;
 }
 
-export function StopDialog({ name, onClose }: Props) {
+export function StopDialog({ job, name, onClose }: Props & { job: Job }) {
+  const runsOnce = Boolean(job.ParentID) || (job.Type.endsWith("batch") && !job.Periodic && !job.ParameterizedJob);
   const [purge, setPurge] = useState(false);
   const run = async (): Promise<void> => {
     await stopJob(name, purge);
@@ -20,7 +21,10 @@ export function StopDialog({ name, onClose }: Props) {
   };
   return (
     <ActionDialog title={`Stop ${name.id}?`} action="Stop the job" danger run={run} onClose={onClose}>
-      <p>All its allocations stop. The job stays in the list, and you can start it again.</p>
+      <p>
+        All its allocations stop. You can start the job again for {runsOnce ? "4 hours" : "90 days"}, or for as long as
+        a<code> job_gc_threshold</code> of the servers says. Then it is deleted.
+      </p>
       <label class="check">
         <input type="checkbox" checked={purge} onChange={(event) => setPurge(event.currentTarget.checked)} />
         <span>Also delete the job with all its versions. This cannot be undone.</span>

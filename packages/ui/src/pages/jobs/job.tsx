@@ -155,7 +155,7 @@ function Actions({ job, name }: { job: JobData; name: JobName }) {
           {job.Stop ? "Start" : "Stop"}
         </button>
       )}
-      {dialog === "stop" && <StopDialog name={name} onClose={close} />}
+      {dialog === "stop" && <StopDialog job={job} name={name} onClose={close} />}
       {dialog === "start" && <StartDialog job={job} onClose={close} />}
       {dialog === "dispatch" && <DispatchDialog job={job} name={name} onClose={close} />}
       {dialog === "rebalance" && <RebalanceDialog name={name} onClose={close} />}
