@@ -19,9 +19,6 @@ export const errors = defineErrors({
   noRunAllocation: {
     message: 'job "{id}" has not run yet, or its runs have been collected: see `steppe job status{flags} {id}`',
   },
-  jobCollected: {
-    message: 'job "{id}" has been collected with its logs: `steppe job status{flags} {id}` shows what is remembered',
-  },
   badAnswer: { message: "the answer of {path} is not JSON: {reason}" },
   file: { message: "cannot read {path}: {reason}" },
   unwritten: { message: "cannot write {path}: {reason}" },

@@ -78,7 +78,10 @@ export const COMBINATIONS: Readonly<Record<string, readonly Combination[]>> = {
   "job plan": [["json-output", "with -t"]],
   "job status": [OF_ONE_JOB],
   "job stop": [["eval-priority no-shutdown-delay", "with -queued"]],
-  "job logs": [["i", "without -grep", "refuse"]],
+  "job logs": [
+    ["i A B C", "without -grep", "refuse"],
+    ["raw", "with -json"],
+  ],
   "job dispatch": [["wait", "with -detach"]],
   "job history": [
     ["p full diff-version diff-tag", "with -json"],

@@ -22,6 +22,7 @@ import { NodeApi, type NodeApiOptions } from "./http/node-api.js";
 import { findNodeNetworks, type NodeNetworks } from "./network/node-networks.js";
 import { agentNeeds } from "./node/agent-needs.js";
 import { AllocationSet } from "./node/allocation-set.js";
+import { DeletedLogs } from "./node/deleted-logs.js";
 import { followServers } from "./node/follow-servers.js";
 import { createMonitors } from "./node/monitors.js";
 import { NodeMetadata } from "./node/node-metadata.js";
@@ -277,11 +278,12 @@ class NodeAgent implements Client {
       hostVariables: inheritedVariables(config, process.env),
       ...logs,
     };
+    const keepTerminal = settings.gc_max_allocs;
     const onDiskFull = (): void => inBackground(monitors.disk.check());
-    const allocations = new AllocationSet({ context, queue, keepTerminal: settings.gc_max_allocs, onDiskFull });
+    const allocations = new AllocationSet({ ...state, context, queue, keepTerminal, onDiskFull });
     const watch = followServers({ ...this.#options, ...contact, nodeId: identity.nodeId, allocations });
     const shared = { config, allocations, allocationsDirectory, clock, logger };
-    const http = makeNodeApi({ ...shared, ...contact, node, metadata, proof, volumes, hooks });
+    const http = makeNodeApi({ ...shared, ...contact, ...state, node, metadata, proof, volumes, hooks });
     const monitors = createMonitors({ ...nodeContext, ...shared, registration, hooks, node, dataDir });
     return { ...contact, ...state, ...logs, identity, node, consul, hooks, watch, allocations, ...http, ...monitors };
   }
@@ -366,7 +368,8 @@ async function openState(config: ClientConfig, clientDirectory: string, clock: C
   const inMemory = CLIENT.settle(config).secrets_in_memory;
   const memory = new MemoryDirectories(inMemory ? undefined : "client.secrets_in_memory is false");
   const records = await TaskRecords.open({ directory: path.join(clientDirectory, "secrets"), memory, logger });
-  return { proof, memory, records, store: await StateStore.open(directory, logger) };
+  const deletedLogs = await DeletedLogs.open(path.join(clientDirectory, "deleted-logs.json"));
+  return { proof, memory, records, deletedLogs, store: await StateStore.open(directory, logger) };
 }
 
 interface NodeApiParts extends Omit<NodeApiOptions, "host" | "sampler" | "history" | "execDisabled"> {

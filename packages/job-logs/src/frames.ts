@@ -1,5 +1,5 @@
-import { escapeControls } from "@steppe/shared";
 // The frames of `/v1/job/:id/logs`, one JSON object per line. `{}` is a heartbeat. Browsers load this file too.
+import { escapeControls } from "@steppe/shared/control-characters";
 
 /** A sender writes about this much at once. */
 export const BATCH_BYTES = 32 * 1024;
@@ -53,11 +53,17 @@ export interface LogFailure {
 export interface LogOpening {
   readonly Now: string;
   readonly Allocations: readonly string[];
+  /** When the newest of the job's allocations ended whose logs the node has deleted. */
+  readonly DeletedThrough?: string;
+  /** The node applies `until`, `before` and `after`. An agent of 0.2.0 ignores them. */
+  readonly HasRanges?: true;
 }
 
 /** For the server: how many of the next lines a node has selected as the last `lines`. */
 export interface LogCount {
   readonly Count: number;
+  /** Rotation has removed wanted lines from before this time. */
+  readonly RotatedThrough?: string;
 }
 
 export type LogFrame = LogLine | LogNotice | LogProgress | LogFailure;
@@ -65,6 +71,8 @@ export type NodeLogFrame = LogFrame | LogOpening | LogCount;
 
 /** The path on which a node serves its part of a job's logs to a server. */
 export const NODE_LOGS_PATH = "/v1/client/job-logs";
+/** The response header by which a server says that it applies `until`, `before` and `after`. */
+export const LOG_RANGES_HEADER = "x-steppe-log-ranges";
 /** The attribute of nodes whose agent has that path. */
 export const NODE_LOGS_ATTRIBUTE = "unique.steppe.job_logs";
 

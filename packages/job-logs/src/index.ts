@@ -4,5 +4,5 @@ export * from "./frames.js";
 export { LogResume } from "./log-resume.js";
 export { EXACT_WITHIN_MS, type LogFile, type LogSource, type TimeMark } from "./log-source.js";
 export { readNodeLogs } from "./node-logs.js";
-export { type LogQuery, logQueryParameters, parseLogQuery } from "./query.js";
+export { type LogQuery, logQueryParameters, parseLogQuery, usesRanges } from "./query.js";
 export { TimeQueue } from "./time-queue.js";

@@ -1,14 +1,14 @@
+import { type FileBlock, type MatchLines, selectLines } from "./line-selection.js";
+import { lineEnd, lineStarts, NEWLINE } from "./lines.js";
 import { EXACT_WITHIN_MS, type LogFile, type LogSource, type TimeMark } from "./log-source.js";
 import type { LogQuery } from "./query.js";
 
-const NEWLINE = 0x0a;
 /** Reads start small, because a job can have thousands of outputs, and grow while they are consumed. */
 const BLOCK_BYTES_MIN = 8 * 1024;
 /** A longer line is divided. */
 const BLOCK_BYTES_MAX = 128 * 1024;
-
-/** Returns the offsets of the lines of a block that match the query's pattern. */
-export type MatchLines = (data: Buffer) => Promise<Uint32Array>;
+/** A last line without a newline is sent after so many looks that have found nothing new: about two seconds. */
+const QUIET_LOOKS = 8;
 
 export interface ReadLine {
   readonly data: Buffer;
@@ -19,11 +19,7 @@ export interface ReadLine {
   readonly isEstimated: boolean;
 }
 
-/** Whole lines of one file. */
-interface Block {
-  readonly file: LogFile;
-  readonly offset: number;
-  readonly data: Buffer;
+interface Block extends FileBlock {
   /** Where the wanted lines start. Undefined if all are wanted. */
   readonly starts: Uint32Array | undefined;
   /** The next line: an index into `starts`, or else an offset. */
@@ -38,6 +34,8 @@ export class LogReader {
   readonly source: LogSource;
   /** Set when files were removed before they were read. The caller resets it. */
   hasSkipped = false;
+  /** Set by `open` if rotation has removed wanted lines: the time of the oldest line that is left. */
+  rotatedThroughMs: number | undefined;
   readonly #query: LogQuery;
   readonly #match: MatchLines | undefined;
   /** The file that is being read, and those after it. */
@@ -50,6 +48,7 @@ export class LogReader {
   #isUnmarked = false;
   /** The last line of the last file is sent only when it has its newline. */
   #awaitsNewline = false;
+  #quietLooks = 0;
   #mayList = false;
   #hasEnded = false;
 
@@ -61,11 +60,19 @@ export class LogReader {
 
   /** Moves to the first wanted line. With `lines`, returns how many lines follow, which is at most that many. */
   async open(): Promise<number> {
-    const { sinceMs, lines, tailBytes } = this.#query;
+    const { sinceMs, untilMs, lines, tailBytes } = this.#query;
     await this.#list();
+    const [oldest] = this.#files;
+    if (untilMs !== undefined) await this.#cutAfter(untilMs);
     if (sinceMs !== undefined) await this.#seekTime(sinceMs);
     if (tailBytes !== undefined) await this.#seekTail(tailBytes);
-    return lines === undefined ? 0 : await this.#seekLastLines(lines);
+    const count = lines === undefined ? 0 : await this.#seekLastLines(lines);
+    if (oldest && oldest.index > 0 && tailBytes === undefined && count < (lines ?? Infinity)) {
+      const [first] = await this.source.marks(oldest.index, () => true);
+      const timeMs = first?.timeMs ?? oldest.modifiedMs;
+      if (timeMs > (sinceMs ?? 0)) this.rotatedThroughMs = timeMs;
+    }
+    return count;
   }
 
   /** Lets the reader look once more for new output and new marks. */
@@ -101,9 +108,12 @@ export class LogReader {
     const current = this.#files[0];
     // Check these first, so that the sizes include everything that the task wrote before it exited.
     this.#hasEnded = source.hasEnded();
-    this.#awaitsNewline = this.#query.follow && this.#query.tailBytes === undefined && source.isRunning();
+    const isOpen = this.#query.follow && this.#query.tailBytes === undefined && source.isRunning();
     this.#mayList = false;
     const files = await source.files(current?.index);
+    const [last, lastBefore] = [files.at(-1), this.#files.at(-1)];
+    this.#quietLooks = last?.index === lastBefore?.index && last?.size === lastBefore?.size ? this.#quietLooks + 1 : 0;
+    this.#awaitsNewline = isOpen && this.#quietLooks < QUIET_LOOKS;
     const first = files[0];
     if (first === undefined) return;
     this.#files = files;
@@ -128,12 +138,16 @@ export class LogReader {
       if (file && data) {
         const offset = this.#position;
         this.#position += data.length;
-        return (this.#block = { file, offset, data, starts: await this.#match?.(data), next: 0 });
+        return (this.#block = { file, offset, data, starts: await this.#select({ file, offset, data }), next: 0 });
       }
       if (this.#files.length > 1) this.#nextFile();
       else if (this.#mayList) await this.#list();
       else return undefined;
     }
+  }
+
+  #select(block: FileBlock): Promise<Uint32Array> | undefined {
+    return this.#match && selectLines(this.source, block, this.#match, this.#query);
   }
 
   /** The next whole lines of a file, or a part of a very long one. */
@@ -185,6 +199,18 @@ export class LogReader {
     }
   }
 
+  /** Treats the output as if it ended with the last line of that time. */
+  async #cutAfter(untilMs: number): Promise<void> {
+    for (const [at, file] of this.#files.entries()) {
+      const page = await this.source.marks(file.index, (mark) => mark.timeMs > untilMs);
+      const reached = page.findIndex((mark) => mark.timeMs > untilMs);
+      const olderBytes = Math.min(file.size, (reached < 0 ? page.at(-1) : page[reached - 1])?.offset ?? 0);
+      if (olderBytes === file.size || (reached < 0 && file.modifiedMs <= untilMs)) continue;
+      this.#files = [...this.#files.slice(0, at), { ...file, size: await this.#lineStart(file, olderBytes) }];
+      return;
+    }
+  }
+
   /** The start of the line that has the byte at `offset`. */
   async #lineStart(file: LogFile, offset: number): Promise<number> {
     for (const length of [BLOCK_BYTES_MIN, BLOCK_BYTES_MAX]) {
@@ -227,7 +253,8 @@ export class LogReader {
         blockBytes = Math.min(BLOCK_BYTES_MAX, 2 * blockBytes);
         if (whole === data.length && mayGrow) continue;
         const skip = whole === data.length ? 0 : whole;
-        const starts = (await this.#match?.(data.subarray(skip))) ?? lineStarts(data.subarray(skip));
+        const block = { file, offset: start + skip, data: data.subarray(skip) };
+        const starts = (await this.#select(block)) ?? lineStarts(block.data);
         const taken = Math.min(starts.length, wanted - count);
         count += taken;
         end = start + skip + (count < wanted ? 0 : (starts[starts.length - taken] ?? 0));
@@ -246,14 +273,6 @@ function endMark({ size, modifiedMs, createdMs }: LogFile, last: TimeMark | unde
   const earliestMs = last?.timeMs ?? createdMs;
   const isEstimated = Math.abs(modifiedMs - earliestMs) > EXACT_WITHIN_MS;
   return { offset: size, timeMs: Math.max(modifiedMs, last?.timeMs ?? 0), isEstimated };
-}
-
-const lineEnd = (data: Buffer, start: number): number => data.indexOf(NEWLINE, start) + 1 || data.length;
-
-function lineStarts(data: Buffer): number[] {
-  const starts: number[] = [];
-  for (let start = 0; start < data.length; start = lineEnd(data, start)) starts.push(start);
-  return starts;
 }
 
 /** The last character may be incomplete. In UTF-8 it has up to three continuation bytes. */

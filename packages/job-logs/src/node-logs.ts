@@ -9,7 +9,8 @@ import {
   type NodeLogFrame,
 } from "./frames.js";
 import { lineMatcherOf } from "./line-matcher.js";
-import { LogReader, type MatchLines, type ReadLine } from "./log-reader.js";
+import type { MatchLines } from "./line-selection.js";
+import { LogReader, type ReadLine } from "./log-reader.js";
 import { EXACT_WITHIN_MS, type LogSource } from "./log-source.js";
 import type { LogQuery } from "./query.js";
 import { TimeQueue } from "./time-queue.js";
@@ -67,7 +68,8 @@ class NodeLogs {
     const total = await this.#openNew(query);
     const Count = Math.min(total, query.lines ?? 0);
     this.#surplus = total - Count;
-    yield [{ Count }];
+    const rotatedMs = [...this.#readers.values()].reduce((ms, one) => Math.max(ms, one.rotatedThroughMs ?? 0), 0);
+    yield [{ Count, ...(rotatedMs > 0 && { RotatedThrough: new Date(rotatedMs).toISOString() }) }];
     if (!query.follow) return yield* this.#merge(Infinity);
     while (!signal.aborted) {
       const throughMs = Math.floor(clock.nowMs()) - HOLD_MS;

@@ -118,6 +118,89 @@ test("a pattern that backtracks is stopped, and the next search works", async ()
   await clock.pass(5000);
 });
 
+test("`until`, context and `lines` select the same as going through all lines", async () => {
+  const write = fc.record({
+    isMatch: fc.integer({ min: 0, max: 5 }).map((draw) => draw === 0),
+    length: fc.constantFrom(0, 40, 5000),
+  });
+  const counts = fc.record({ before: fc.nat(3), after: fc.nat(3), untilMs: fc.nat(40), count: fc.option(fc.nat(10)) });
+  const property = fc.asyncProperty(fc.array(write, { maxLength: 40, size: "max" }), counts, async (writes, asked) => {
+    const { before, after, untilMs, count } = asked;
+    const all = writes.map(({ isMatch, length }, atMs) => ({
+      atMs,
+      text: `${isMatch ? "!" : ""}${atMs}${"x".repeat(length)}\n`,
+    }));
+    const early = all.slice(0, untilMs + 1);
+    const wanted = early.filter((_, at) =>
+      early.slice(Math.max(0, at - after), at + before + 1).some(({ text }) => text.startsWith("!")),
+    );
+    const until = new Date(START_MS + untilMs).toISOString();
+    const parameters = {
+      until,
+      pattern: "^!",
+      before: String(before),
+      after: String(after),
+      lines: String(count ?? "all"),
+    };
+    const lines = await linesOf([sourceOf("t", [all])], parameters);
+    expect(lines.map(({ Data }) => Data)).toEqual(
+      wanted.slice(Math.max(0, wanted.length - (count ?? Infinity))).map(({ text }) => text),
+    );
+  });
+  await fc.assert(property, { seed: 74, numRuns: 60 });
+});
+
+test.each(["2026-12-30 11:29", "2026-12-30T11:29:00Z", "2026-12-30T12:29+0100", "2026-12-30 12:29:00 +01:00"])(
+  "%s is a time",
+  (since) => expect(parseLogQuery(new Map([["since", since]]), 0).sinceMs).toBe(Date.UTC(2026, 11, 30, 11, 29)),
+);
+
+test("a node says from when its lines are complete, if rotation has removed wanted ones", async () => {
+  const whole = sourceOf("t", [
+    [{ text: "a\n", atMs: 1 }],
+    [
+      { text: "b\n", atMs: 5 },
+      { text: "c\n", atMs: 9 },
+    ],
+  ]);
+  const source = { ...whole, files: () => whole.files(1) };
+  const through = async (parameters) => (await batchesOf([source], parameters).next()).value[0].RotatedThrough;
+  const at = (ms: number) => new Date(START_MS + ms).toISOString();
+  expect([await through({ lines: "all" }), await through({ lines: "3" }), await through({ since: at(2) })]).toEqual([
+    at(5),
+    at(5),
+    at(5),
+  ]);
+  expect([await through({ lines: "2" }), await through({ since: at(5) })]).toEqual([undefined, undefined]);
+});
+
+test("a followed line without a newline is sent after a short silence", async () => {
+  const source = {
+    ...sourceOf("t", [[{ text: "Waiting...", atMs: 0 }]]),
+    isRunning: () => true,
+    hasEnded: () => false,
+  };
+  const query = parseLogQuery(
+    new Map([
+      ["lines", "5"],
+      ["follow", "true"],
+    ]),
+    START_MS,
+  );
+  const seen = [];
+  for await (const frames of readNodeLogs({
+    sources: () => [source],
+    query,
+    clock: systemClock,
+    signal: never,
+    pollMs: 1,
+  })) {
+    seen.push(...frames.flatMap((frame) => frame.Data ?? ("Through" in frame ? "look" : [])));
+    if (seen.length > 20) break;
+  }
+  expect([seen[0], seen.filter((one) => one !== "look")]).toEqual(["look", ["Waiting..."]]);
+});
+
 test("the searches of namespaces take turns", async () => {
   const clock = new ManualClock();
   const matcher = new LineMatcher(clock);

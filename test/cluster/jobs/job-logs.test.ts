@@ -119,7 +119,7 @@ test("a silent node is named, and the other node's lines are printed", async () 
   expect(follower.lines.map(({ Data }) => Data)).toEqual(["on b\n", "on a\n"]);
 });
 
-test("a periodic job has the logs of its runs until they are collected", async () => {
+test("a periodic job has the logs of its runs until the node deletes them", async () => {
   const periodic =
     'type = "batch"\nperiodic { crons = ["0 3 29 2 *"] }\nreschedule {\nattempts = 0\nunlimited = false\n}';
   await runJob(
@@ -147,10 +147,21 @@ test("a periodic job has the logs of its runs until they are collected", async (
     await cluster.json("s1", "/v1/system/gc", { method: "PUT" }).catch(() => undefined);
     return (await cluster.json("s1", "/v1/jobs?prefix=nightly/")).length === 0;
   }, "the run to be collected");
-  expect(await jobLogs("nightly")).toEqual(none);
+  expect(await jobLogs("nightly")).toMatchObject({ stdout: expect.stringContaining("no space"), stderr: "", code: 0 });
   await expect(allocLogs()).rejects.toMatchObject({ stderr: none.stderr });
   await until(async () => {
     await cluster.request("b", "/v1/client/gc", { method: "PUT" });
     return !existsSync(times);
   }, "the node to remove the times with the logs");
+  const deleted = await until(async () => {
+    const printed = await jobLogs("nightly");
+    return /The lines are complete from \S+ on: nodes have deleted/.test(printed.stderr) && printed;
+  }, "the start of what is complete");
+  expect(deleted).toEqual(none);
+});
+
+test("without a leader, -stale still gives the lines", async () => {
+  for (const name of ["s2", "s3"]) await cluster.kill(name, "SIGKILL");
+  await until(async () => (await cluster.request("s1", "/v1/status/leader?stale")).text === '""', "no leader");
+  expect((await steppeAt(cluster, "s1", "job", "logs", "-stale", "-raw", "-group=a", "pair")).stdout).toBe("on a\n");
 });

@@ -5,7 +5,7 @@ import type { JobRunsResponse } from "@steppe/structs";
 
 import type { Connection } from "../connection.js";
 import { byId, type NamespacedId } from "../request.js";
-import { resolveJob } from "./resolve.js";
+import { emptyIfDenied, resolveJob } from "./resolve.js";
 
 /** Undefined for an unknown job, on an older server, and for a token that cannot read the job. */
 export function readRuns(api: Connection, job: NamespacedId): Promise<JobRunsResponse | undefined> {
@@ -21,7 +21,7 @@ export async function findCollectedJob(api: Connection, ID: string): Promise<Nam
   const job = { ID, Namespace: api.namespace || "default" };
   const [run] = (await readRuns(api, job))?.Finished ?? [];
   if (!run?.IsCollected) return undefined;
-  const existing = await api.request("listJobs", { query: { prefix: ID } });
+  const existing = await api.request("listJobs", { query: { prefix: ID } }).catch(emptyIfDenied);
   return existing.some((row) => row.ID === ID) ? undefined : job;
 }
 

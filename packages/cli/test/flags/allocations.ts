@@ -102,6 +102,10 @@ async function mergedLogs({ steppe }: Stage): Promise<void> {
     await steppe.fails(`job logs ${flag}=typo shell`, "none of its allocations has that group or task");
   await steppe.fails("job logs -since=yesterday shell", "since must be a duration such as 90m");
   await steppe.fails("job logs -grep=( shell", "the pattern is not valid");
+  await steppe.shows("job logs -until=2020-01-01 shell", /^$/);
+  await steppe.shows("job logs '-until=2099-01-01 11:29+0100' -grep=^b$ shell", onlyB);
+  await steppe.shows("job logs -raw -group=b -stdout -grep=^7$ -A=2 -B=1 shell", /^6\n7\n8\n9$/);
+  await steppe.shows("job logs -raw -group=b -stdout -grep=^7$ -C=1 shell", /^6\n7\n8$/);
   await steppe.fails("job logs -i shell", "-i would have no effect without -grep");
 
   const tokenFor = async (capability: string) => {

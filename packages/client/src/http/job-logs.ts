@@ -18,6 +18,7 @@ import { type Clock, errorMessage, type Logger } from "@steppe/shared";
 
 import { LogDirectory } from "../directory/log-directory.js";
 import type { AllocationSet } from "../node/allocation-set.js";
+import type { DeletedLogs } from "../node/deleted-logs.js";
 import type { AllocationRunner } from "../runners/allocation-runner.js";
 import { countOf, type NodeRequest, type NodeResponse, streamResponse } from "./message.js";
 
@@ -32,12 +33,14 @@ export const JOB_LOGS_ENDPOINT: Endpoint = {
 
 interface JobLogsOptions {
   readonly allocations: AllocationSet;
+  readonly deletedLogs: DeletedLogs;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 /** Streams the lines of all allocations of a job on this node, in order of time. */
-export function serveJobLogs({ allocations, clock, logger }: JobLogsOptions, request: NodeRequest): NodeResponse {
+export function serveJobLogs(options: JobLogsOptions, request: NodeRequest): NodeResponse {
+  const { allocations, deletedLogs, clock, logger } = options;
   const query = parseLogQuery(request.query, clock.nowMs());
   const [namespace, job] = [request.query.get("namespace"), request.query.get("job") ?? ""];
   // A node keeps the files of a purged job, which a later job of the same name must not show.
@@ -51,7 +54,15 @@ export function serveJobLogs({ allocations, clock, logger }: JobLogsOptions, req
         (query.group === "" || TaskGroup === query.group),
     );
   async function* frames(signal: AbortSignal): AsyncGenerator<NodeLogFrame[]> {
-    yield [{ Now: new Date(clock.nowMs()).toISOString(), Allocations: runners().map(({ id }) => id) }];
+    const deletedMs = deletedLogs.endedMs(namespace ?? "", job, createIndex);
+    yield [
+      {
+        Now: new Date(clock.nowMs()).toISOString(),
+        Allocations: runners().map(({ id }) => id),
+        HasRanges: true,
+        ...(deletedMs !== undefined && { DeletedThrough: new Date(deletedMs).toISOString() }),
+      },
+    ];
     const sources = (): LogSource[] => runners().flatMap((runner) => sourcesOf(runner, query, clock));
     yield* readNodeLogs({ sources, query, namespace, clock, signal });
   }

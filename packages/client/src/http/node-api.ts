@@ -19,6 +19,7 @@ import type { HostVolumes } from "../volumes/host-volumes.js";
 import { ConfinedFiles } from "./confined-files.js";
 import { serveExec } from "./exec-session.js";
 import { followFile, jsonFrames, type StreamItem, plainBytes } from "./file-stream.js";
+import type { DeletedLogs } from "../node/deleted-logs.js";
 import { serveJobLogs } from "./job-logs.js";
 import { followLogs } from "./log-stream.js";
 import {
@@ -37,6 +38,7 @@ import { volumeOperations } from "./volume-operations.js";
 
 export interface NodeApiOptions {
   readonly allocations: AllocationSet;
+  readonly deletedLogs: DeletedLogs;
   readonly metadata: NodeMetadata;
   readonly proof: NodeProof;
   readonly instance: { readonly id: string };

@@ -23,7 +23,8 @@ import { AllocationRunner, type RunnerContext } from "../runners/allocation-runn
 import { type Assignment, isFull } from "../servers/assignment-batcher.js";
 import type { UpdateQueue } from "../servers/update-queue.js";
 import type { StoredAllocation } from "../state/state-store.js";
-import { hasKeptDisk, leavesDisk } from "./kept-disks.js";
+import type { DeletedLogs } from "./deleted-logs.js";
+import { endedMs, hasKeptDisk, leavesDisk } from "./kept-disks.js";
 
 /** Progress is saved in batches. A crash in between loses nothing that the drivers cannot recover. */
 const SAVE_DELAY_MS = 20;
@@ -39,6 +40,7 @@ export class AllocationSet {
   readonly #queue: UpdateQueue;
   readonly #keepTerminal: number;
   readonly #onDiskFull: () => void;
+  readonly #deletedLogs: DeletedLogs | undefined;
   readonly #clock: Clock;
   readonly #runners = new Map<string, AllocationRunner>();
   /** Terminal allocations, oldest first. Their directories are kept so that users can read their logs and files. */
@@ -62,7 +64,9 @@ export class AllocationSet {
     keepTerminal: number;
     /** Called when a write has failed for lack of space. */
     onDiskFull: () => void;
+    deletedLogs?: DeletedLogs;
   }) {
+    this.#deletedLogs = options.deletedLogs;
     this.#queue = options.queue;
     this.#keepTerminal = options.keepTerminal;
     this.#onDiskFull = options.onDiskFull;
@@ -377,6 +381,8 @@ export class AllocationSet {
     this.#saveSoon();
     try {
       await runner.directory.destroy();
+      const hasStarted = [...runner.tasks.values()].some(({ state }) => state.StartedAt);
+      if (hasStarted) await this.#deletedLogs?.record(runner.allocation, endedMs(runner) || this.#clock.nowMs());
     } catch (error) {
       this.#context.logger.warn("cannot remove an allocation's directory", { allocation: runner.id, error });
     }

@@ -39,7 +39,7 @@ export async function hasKeptDisk(runner: AllocationRunner, nowMs: number): Prom
 }
 
 /** NaN if no task has recorded its end. */
-function endedMs({ tasks }: AllocationRunner): number {
+export function endedMs({ tasks }: AllocationRunner): number {
   const times = [...tasks.values()].flatMap(({ state }) => (state.FinishedAt ? [Date.parse(state.FinishedAt)] : []));
   return times.length > 0 ? Math.max(...times) : NaN;
 }

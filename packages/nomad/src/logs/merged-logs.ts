@@ -7,12 +7,13 @@ import {
   type LogNotice,
   TimeQueue,
 } from "@steppe/job-logs";
+import { poolsClosedTo } from "@steppe/scheduler";
 import { EventLoopSlices, groupBy, inBackground, namespaceFlag, pause } from "@steppe/shared";
 import { jobKey } from "@steppe/state";
 import { type Allocation, terminalStatus } from "@steppe/structs";
 
 import { reasonForNoLines } from "./missing-logs.js";
-import type { JobLogsRequest } from "./node-connection.js";
+import { type JobLogsRequest, mergesLogs } from "./node-connection.js";
 import { type FeedListener, NodeFeed } from "./node-feed.js";
 
 /** How often new nodes are looked for. Nodes hold a line for longer, so a new node's first line is in order. */
@@ -20,7 +21,9 @@ const POLL_MS = 250;
 /** A job with many allocations is looked at less often. */
 const POLL_MS_PER_ALLOCATION = 0.25;
 const PROGRESS_MS = 1000;
-const NO_RUNS = "it has not run yet, or its runs have been collected";
+/** In a cluster of up to so many nodes, all are asked for allocations that the servers have collected. */
+const SEARCHED_NODES_MAX = 64;
+const NO_RUNS = "it has not run yet, or the nodes have deleted its runs";
 
 /**
  * Merges the lines of all nodes that have allocations of a job, or of its runs. Each node sends its lines in order, so
@@ -32,6 +35,8 @@ export class MergedLogs implements FeedListener {
   readonly #startMs: number;
   readonly #feeds = new Map<string, NodeFeed>();
   #allocations: ReadonlyMap<string, readonly Allocation[]> = new Map();
+  /** The nodes that were asked although they have none of `#allocations`. */
+  readonly #searched = new Set<string>();
   #messages: (LogNotice | LogFailure)[] = [];
   #hasChanged = false;
   #wake: (() => void) | undefined;
@@ -63,6 +68,7 @@ export class MergedLogs implements FeedListener {
     const slices = new EventLoopSlices(context.clock);
     try {
       this.#findNodes(this.#request);
+      if (query.tailBytes === undefined) this.#searchOtherNodes();
       while (!this.#signal.aborted) {
         this.#hasChanged = false;
         // Everything on a node that gets its first allocation later is new.
@@ -103,16 +109,54 @@ export class MergedLogs implements FeedListener {
     this.#allocations = groupBy(wanted, ({ NodeID }) => NodeID);
     this.#nextLookMs = clock.monotonicMs() + Math.max(POLL_MS, (all.length + runs.length) * POLL_MS_PER_ALLOCATION);
     for (const [nodeId, feed] of this.#feeds) {
-      if (this.#allocations.has(nodeId) || feed.head) continue;
+      const isNeeded = this.#allocations.has(nodeId) || this.#searched.has(nodeId);
+      // A feed that is done still has something to report until the merge has begun.
+      if (feed.head || (feed.isDone ? this.#surplus === undefined : isNeeded)) continue;
       feed.close();
       this.#feeds.delete(nodeId);
     }
-    for (const nodeId of this.#allocations.keys()) {
-      if (this.#feeds.has(nodeId)) continue;
-      const feed = new NodeFeed(nodeId, request, this, this.#signal);
-      this.#feeds.set(nodeId, feed);
-      inBackground(feed.run());
+    for (const nodeId of this.#allocations.keys()) if (!this.#feeds.has(nodeId)) this.#open(nodeId, request);
+  }
+
+  #open(nodeId: string, request: JobLogsRequest): void {
+    const feed = new NodeFeed(nodeId, request, this, this.#signal);
+    this.#feeds.set(nodeId, feed);
+    inBackground(feed.run());
+  }
+
+  /** Nodes keep an allocation's files for longer than the servers keep its row. */
+  #searchOtherNodes(): void {
+    const { context, namespace, query } = this.#request;
+    if (context.state.count("nodes") > SEARCHED_NODES_MAX) {
+      const collectedMs = this.#startMs - context.config.settings.eval_gc_threshold;
+      if (query.lines === undefined)
+        this.#reportStart(collectedMs, "in a cluster of this size, collected allocations are not searched for");
+      return;
     }
+    // Another team's machine must neither learn of the request nor add lines.
+    const closed = poolsClosedTo(context.state, namespace);
+    for (const node of context.state.scan("nodes")) {
+      if (this.#feeds.has(node.ID) || !mergesLogs(node) || closed.has(node.NodePool)) continue;
+      this.#searched.add(node.ID);
+      this.#open(node.ID, this.#request);
+    }
+  }
+
+  /** Call this when all nodes have said what they have. */
+  #reportGaps(feeds: readonly NodeFeed[]): void {
+    const latest = (field: "deletedThroughMs" | "rotatedThroughMs"): number =>
+      feeds.reduce((ms, feed) => Math.max(ms, feed[field]), 0);
+    const { lines, tailBytes } = this.#request.query;
+    const hasEnough = tailBytes !== undefined || (lines !== undefined && (this.#surplus ?? 0) >= 0);
+    const [deletedMs, rotatedMs] = [hasEnough ? 0 : latest("deletedThroughMs"), latest("rotatedThroughMs")];
+    if (rotatedMs > deletedMs) this.#reportStart(rotatedMs, "older log files were rotated away");
+    else this.#reportStart(deletedMs, "nodes have deleted allocations that ended before");
+  }
+
+  #reportStart(startMs: number, reason: string): void {
+    if (startMs <= (this.#request.query.sinceMs ?? 0)) return;
+    const Notice = `The lines are complete from ${new Date(startMs).toISOString()} on: ${reason}`;
+    this.onMessage({ Kind: "removed", Notice });
   }
 
   #noneNotice(): LogNotice[] {
@@ -127,7 +171,9 @@ export class MergedLogs implements FeedListener {
   /** Undefined unless every node has said that it has none of the job's allocations. */
   #reasonForEmptyNodes(): string | undefined {
     const { context, namespace, jobId } = this.#request;
-    if (![...this.#feeds.values()].every(({ isEmpty }) => isEmpty)) return undefined;
+    const hasNothing = ([nodeId, feed]: [string, NodeFeed]): boolean =>
+      feed.isEmpty || (feed.isDone && !feed.hasResponded && !this.#allocations.has(nodeId));
+    if (![...this.#feeds].every(hasNothing)) return undefined;
     // A node may not have heard of its allocation yet.
     if ([...this.#allocations.values()].flat().some(({ ClientStatus }) => ClientStatus === "pending")) return undefined;
     const isPending = context.state.get("jobs", jobKey(namespace, jobId))?.Status === "pending";
@@ -140,7 +186,10 @@ export class MergedLogs implements FeedListener {
     const dueMs = feeds.reduce((ms, feed) => (feed.isAwaited ? Math.min(ms, feed.reachedMs) : ms), Infinity);
     // A node sends its count before its first line.
     if (dueMs === -Infinity) return [];
-    this.#surplus ??= feeds.reduce((sum, { count }) => sum + count, 0) - (this.#request.query.lines ?? Infinity);
+    if (this.#surplus === undefined) {
+      this.#surplus = feeds.reduce((sum, { count }) => sum + count, 0) - (this.#request.query.lines ?? Infinity);
+      this.#reportGaps(feeds);
+    }
     const queue = new TimeQueue<NodeFeed>();
     for (const feed of feeds) if (feed.head && feed.head.orderMs <= dueMs) queue.add(feed.head.orderMs, feed);
     const lines: LogLine[] = [];

@@ -48,7 +48,7 @@ interface OlderConnection extends NodeConnection {
   openRequests: number;
 }
 
-const mergesLogs = (node: Node | undefined): boolean => node?.Attributes[NODE_LOGS_ATTRIBUTE] === "true";
+export const mergesLogs = (node: Node | undefined): boolean => node?.Attributes[NODE_LOGS_ATTRIBUTE] === "true";
 
 /** The frames of one node. */
 export async function* connectToNode(connection: NodeConnection): AsyncGenerator<NodeLogFrame[]> {

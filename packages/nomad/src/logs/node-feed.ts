@@ -6,6 +6,7 @@ import {
   type LogOpening,
   LogResume,
   type NodeLogFrame,
+  usesRanges,
 } from "@steppe/job-logs";
 import { errorMessage, formatDuration, NS_PER_MS, pause, SteppeError, type Timer } from "@steppe/shared";
 import { clientTerminal, NodeStatus } from "@steppe/structs";
@@ -37,6 +38,11 @@ export class NodeFeed {
   count = 0;
   /** The node has said that it has none of the job's allocations. */
   isEmpty = false;
+  hasResponded = false;
+  /** The node has deleted allocations that ended at or before this time. 0 if it has deleted none. */
+  deletedThroughMs = 0;
+  /** Rotation has removed wanted lines from before this time, or 0. */
+  rotatedThroughMs = 0;
   readonly #nodeId: string;
   readonly #request: JobLogsRequest;
   readonly #listener: FeedListener;
@@ -49,7 +55,6 @@ export class NodeFeed {
   #silence: Timer | undefined;
   #isSilent = false;
   #isDone = false;
-  #hasResponded = false;
   #requestedMs = 0;
   /** How far the node's clock is ahead of the server's, if that is more than the delay of a request explains. */
   #skewMs = 0;
@@ -64,6 +69,10 @@ export class NodeFeed {
   /** Whether later lines of other nodes must wait for this one. */
   get isAwaited(): boolean {
     return !this.#isSilent && !this.#isDone;
+  }
+
+  get isDone(): boolean {
+    return this.#isDone;
   }
 
   get head(): FeedLine | undefined {
@@ -94,7 +103,7 @@ export class NodeFeed {
     while (!this.#isDone) {
       await this.#read().catch((error: unknown) => {
         // An agent that restarts is back in a moment. Waiting for it keeps the lines in order.
-        if (!query.follow || !this.#hasResponded) this.#giveUp(reasonOf(error));
+        if (!query.follow || !this.hasResponded) this.#giveUp(reasonOf(error));
       });
       if (!query.follow) break;
       await pause(context.clock, this.#isSilent ? RETRY_SILENT_MS : RETRY_MS, this.#signal);
@@ -133,7 +142,7 @@ export class NodeFeed {
     this.#silence?.clear();
     if (this.#isSilent) this.#notify("reachable", "answers again. Its lines from the meantime follow");
     this.#isSilent = false;
-    this.#hasResponded = true;
+    this.hasResponded = true;
     this.#lines = [];
     this.#next = 0;
     for (const frame of frames) this.#receive(frame);
@@ -148,8 +157,10 @@ export class NodeFeed {
     } else if ("Through" in frame) {
       this.#resume.reach(Date.parse(frame.Through));
       this.#reach(Date.parse(frame.Through));
-    } else if ("Count" in frame) this.count = frame.Count;
-    else if ("Now" in frame) this.#open(frame);
+    } else if ("Count" in frame) {
+      this.count = frame.Count;
+      this.rotatedThroughMs = Date.parse(frame.RotatedThrough ?? "") || 0;
+    } else if ("Now" in frame) this.#open(frame);
     else this.#listener.onMessage(frame);
   }
 
@@ -159,14 +170,18 @@ export class NodeFeed {
     return (this.reachedMs = Math.max(this.reachedMs, Math.min(nodeMs - this.#skewMs || 0, nowMs)));
   }
 
-  #open({ Now, Allocations }: LogOpening): void {
+  #open({ Now, Allocations, DeletedThrough = "", HasRanges }: LogOpening): void {
     const nodeMs = Date.parse(Now);
     const skewMs = nodeMs - Math.min(Math.max(nodeMs, this.#requestedMs), this.#request.context.clock.nowMs());
     this.#skewMs = Math.abs(skewMs) > EXACT_WITHIN_MS ? skewMs : 0;
     const amount = formatDuration(Math.round(Math.abs(skewMs) / 1000) * 1000 * NS_PER_MS);
-    if (this.#skewMs !== 0)
+    if (this.#skewMs !== 0 && Allocations.length > 0)
       this.#notify("clock", `has a clock that is ${amount} ${skewMs > 0 ? "ahead" : "behind"}, and so are its times`);
     this.isEmpty = Allocations.length === 0;
+    this.deletedThroughMs = Date.parse(DeletedThrough) || 0;
+    if (this.isEmpty && this.#isOnlySearched) return this.close();
+    if (!HasRanges && usesRanges(this.#request.query))
+      this.#notify("skipped", "runs an older version, which ignores the end time and lines of context: upgrade it");
     if (this.reachedMs > -Infinity) return;
     const present = new Set(Allocations);
     const removed = this.#request
@@ -192,9 +207,19 @@ export class NodeFeed {
   #giveUp(reason: string): void {
     if (this.#isDone) return;
     this.#connection.abort();
+    if (this.#isOnlySearched) {
+      this.#notify("removed", `cannot be reached. It may have logs of the job's collected allocations: ${reason}`);
+      this.close();
+      return this.#listener.onChange();
+    }
     if (!this.#isSilent) this.#notify("unreachable", `cannot be reached, so its lines are missing: ${reason}`);
     this.#isSilent = true;
     this.#listener.onChange();
+  }
+
+  /** The servers know of no allocation of the job on this node. */
+  get #isOnlySearched(): boolean {
+    return this.#request.allocationsOn(this.#nodeId).length === 0;
   }
 
   #notify(Kind: LogNotice["Kind"], text: string): void {

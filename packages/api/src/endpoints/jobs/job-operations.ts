@@ -131,7 +131,7 @@ export const jobOperationEndpoints = defineEndpoints({
     kind: "stream",
     capability: "read-logs|read-fs",
     responseTypes: ["application/json"],
-    summary: "All tasks' lines in order of time: `lines`, `since`, `pattern`, `group`, `task`, `type`, `follow`.",
+    summary: "All tasks' lines by time: `lines`, `since`, `until`, `pattern`, `group`, `task`, `type`, `follow`.",
   },
   getJobScale: {
     method: "GET",

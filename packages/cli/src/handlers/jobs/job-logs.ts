@@ -1,12 +1,18 @@
 import { once } from "node:events";
 
-import { type LogLine, logLineText, LogResume, type NodeLogFrame, readFrames } from "@steppe/job-logs";
-import { namespaceFlag, sleep, StatusError, SteppeError, systemClock } from "@steppe/shared";
+import {
+  LOG_RANGES_HEADER,
+  type LogLine,
+  logLineText,
+  LogResume,
+  type NodeLogFrame,
+  readFrames,
+} from "@steppe/job-logs";
+import { sleep, SteppeError, systemClock } from "@steppe/shared";
 
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
-import { findCollectedJob } from "../../objects/collected-job.js";
-import { resolveJob } from "../../objects/resolve.js";
+import { resolveJobOrCollected } from "../../objects/collected-job.js";
 import { readThroughOutage } from "../../outage.js";
 import { byId, type NamespacedId, type Query } from "../../request.js";
 
@@ -26,32 +32,20 @@ export async function showJobLogs(invocation: Invocation): Promise<number> {
   const query: Query = {
     lines: lines ?? "all",
     since: flags.text("since"),
+    until: flags.text("until"),
     pattern: flags.text("grep"),
+    before: flags.number("B") ?? flags.number("C"),
+    after: flags.number("A") ?? flags.number("C"),
     ignore_case: flags.optionalSwitch("i"),
     group: flags.text("group"),
     task: flags.text("task"),
     type: types.length === 1 ? types[0] : undefined,
     follow: flags.switch("f"),
   };
-  const collected = await findCollectedJob(invocation.api, invocation.arg(0));
-  if (collected) {
-    const { ID: id, Namespace } = collected;
-    throw errors.jobCollected({ id, flags: namespaceFlag(Namespace) });
-  }
-  const job = await findJob(invocation);
+  const job = await resolveJobOrCollected(invocation.api, invocation.arg(0));
   await checkNames(invocation, job);
   const printer = new LogPrinter(invocation, job);
   return flags.switch("f") ? await printer.follow(query) : await printer.print(query);
-}
-
-const isDenied = (error: unknown): boolean => error instanceof StatusError && error.statusCode === 403;
-
-/** A token that may only read logs cannot list jobs. It has to give the whole ID. */
-function findJob({ api, args: [given = ""] }: Invocation): Promise<NamespacedId> {
-  return resolveJob(api, given).catch((error: unknown) => {
-    if (!isDenied(error)) throw error;
-    return { ID: given, Namespace: api.namespace ?? "default" };
-  });
 }
 
 /** A mistyped name would look like a silent job. This is only a note, because an earlier version may have had it. */
@@ -112,6 +106,10 @@ class LogPrinter {
     let timer = startTimer();
     const request = { ...byId(this.#job, query), timeoutMs: 0, signal: silent.signal };
     const body = await this.#invocation.api.stream("streamJobLogs", request).finally(() => timer.clear());
+    if (!body.headers[LOG_RANGES_HEADER] && (query["until"] ?? query["before"] ?? query["after"]) !== undefined) {
+      body.destroy();
+      throw errors.invalid({ reason: "-until, -A, -B and -C need newer servers: upgrade them" });
+    }
     return (async function* (): AsyncGenerator<NodeLogFrame[]> {
       try {
         timer = startTimer();
@@ -146,6 +144,7 @@ class LogPrinter {
     if (!(line as Partial<LogLine>).Time) throw errors.logsNeedUpgrade();
     if (!this.#resume.accept(line, Date.parse(line.Time))) return "";
     if (this.#isJson) return `${JSON.stringify(line)}\n`;
+    if (this.#invocation.flags.switch("raw")) return line.Data.endsWith("\n") ? line.Data : `${line.Data}\n`;
     if (line.Estimated && !this.#hasExplainedMark) {
       this.#hasExplainedMark = true;
       this.#invocation.note("A line with ~ was written at that time or earlier: its exact time is not known");

@@ -1,6 +1,6 @@
-import { parseLogQuery, writeFrames } from "@steppe/job-logs";
-import { errorMessage } from "@steppe/shared";
-import { jobKey } from "@steppe/state";
+import { LOG_RANGES_HEADER, parseLogQuery, writeFrames } from "@steppe/job-logs";
+import { errorMessage, NS_PER_MS } from "@steppe/shared";
+import { jobKey, rememberedRuns } from "@steppe/state";
 
 import { errors } from "../../errors.js";
 import { MergedLogs } from "../../logs/merged-logs.js";
@@ -8,20 +8,29 @@ import type { Handlers } from "../nomad-context.js";
 
 /** The logs of all tasks of a job, merged into one stream in order of time. */
 export const jobLogHandlers = {
-  streamJobLogs: async (context, { namespace, params, source, query: parameters }) => {
+  streamJobLogs: async (context, { namespace, params, source, mode, query: parameters }) => {
     const { clock, logger } = context;
-    const query = parseLogQuery(parameters, clock.nowMs());
+    const asked = parseLogQuery(parameters, clock.nowMs());
     // Any server may receive this request, so catch up with the leader first.
-    await context.raft.readIndex();
-    const job = context.state.get("jobs", jobKey(namespace, params.id));
-    if (!job) throw errors.unknownJob({ jobID: params.id });
-    const request = { context, source, namespace, jobId: job.ID, createIndex: job.CreateIndex, query };
+    if (mode !== "stale") await context.raft.readIndex();
+    const key = jobKey(namespace, params.id);
+    const job = context.state.get("jobs", key);
+    const runs = job ? [] : rememberedRuns(context.state, key);
+    if (!job && runs.length === 0) throw errors.unknownJob({ jobID: params.id });
+    // A collected job has no index left, so its first run tells it from a purged job of the same name.
+    const firstRunMs = runs.reduce((ms, { SubmitTime }) => Math.min(ms, SubmitTime / NS_PER_MS), Infinity);
+    const query = job ? asked : { ...asked, sinceMs: Math.max(asked.sinceMs ?? 0, Math.floor(firstRunMs)) };
+    const request = { context, source, namespace, jobId: params.id, createIndex: job?.CreateIndex ?? 0, query };
     const stream = writeFrames(
       (signal) => new MergedLogs(request, signal).batches(),
       clock,
       source.signal,
       (error) => logger.error(`reading the logs of job ${params.id}: ${errorMessage(error)}`),
     );
-    return { stream, contentType: "application/json", headers: { "Cache-Control": "no-cache" } };
+    return {
+      stream,
+      contentType: "application/json",
+      headers: { "Cache-Control": "no-cache", [LOG_RANGES_HEADER]: "true" },
+    };
   },
 } satisfies Partial<Handlers>;
