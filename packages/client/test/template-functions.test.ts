@@ -32,8 +32,8 @@ const ANSWERS: Record<string, unknown> = {
     { NodeID: "other", Address: "172.26.64.3" },
     { NodeID: "other", Address: "10.0.0.2" },
   ],
-  "/consul/v1/health/service/local?passing=true": ["own", "other"].map((ID) => ({
-    Node: { ID, Node: ID },
+  "/consul/v1/health/service/local?passing=true": ["own", "other"].map((Node, at) => ({
+    Node: { ID: "of-a-server", Node, Address: `10.0.0.${at + 1}` },
     Service: { ID: "_nomad-task-1", Address: "127.0.0.1" },
     Checks: [],
   })),

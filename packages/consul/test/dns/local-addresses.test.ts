@@ -5,11 +5,12 @@ import { parseName } from "../../src/dns/names.js";
 import { DnsResolution } from "../../src/dns/resolution.js";
 import { dnsSettings } from "../../src/dns/settings.js";
 
-const instance = (ID: string, Address: string) => ({
-  Node: { ID, Node: ID, Address: "10.0.0.9", Meta: {} },
+const instance = (Node: string, Address: string) => ({
+  Node: { ID: "of-a-server", Node, Datacenter: "global", Address: "10.0.0.9", Meta: {} },
   Service: { ID: "_nomad-task-1", Service: "web", Address, Port: 80, Weights: { Passing: 1, Warning: 1 } },
   Checks: [],
 });
+const Attributes = { "unique.consul.name": "own", "consul.datacenter": "global" };
 const Nodes = [instance("own", "172.26.64.2"), instance("other", "172.26.64.3"), instance("other", "10.0.0.2")];
 
 test.each([
@@ -21,7 +22,7 @@ test.each([
     settings: dnsSettings({}),
     region: "global",
     random: seededRandom(1),
-    ownNode: () => ({ ID: "own", HTTPAddr: "10.0.0.1:4646", Attributes: {} }),
+    ownNode: () => ({ ID: "own", HTTPAddr: "10.0.0.1:4646", Attributes }),
   });
   const { answers } = await resolution.resolve(name, "A", parseName(name, "consul"));
   expect(answers.map((answer) => answer.data).sort()).toEqual(["10.0.0.2", "172.26.64.2"]);

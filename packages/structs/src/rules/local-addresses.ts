@@ -18,8 +18,7 @@ export const localSubnetsOf = ({ Attributes }: Pick<Node, "Attributes">): string
   Attributes?.[LOCAL_SUBNETS_ATTRIBUTE]?.split(",").filter(Boolean) ?? Object.values(DEFAULT_BRIDGE_SUBNETS);
 
 /** An agent that advertises a loopback address is on one machine with all other agents of its cluster. */
-export const sharesMachine = ({ HTTPAddr }: Pick<Node, "HTTPAddr">): boolean =>
-  isLoopbackAddress(HTTPAddr.replace(/:\d+$/, "").replace(/^\[|\]$/g, ""));
+export const sharesMachine = (node: Pick<Node, "HTTPAddr">): boolean => isLoopbackAddress(hostOf(node));
 
 /**
  * Whether a connection from the caller's node to this address stays on that node, so that it cannot reach an instance
@@ -40,16 +39,23 @@ export const reachesInstance = (
 
 /** An entry of Consul's health API. */
 export interface CatalogInstance {
-  readonly Node: { readonly ID?: string };
+  readonly Node: { readonly Node: string; readonly Address: string; readonly Datacenter?: string };
   readonly Service: { readonly ID?: string; readonly Address: string };
 }
 
 /** What no job has registered is given out as it is, because its address may be meant for every node. */
-export const reachesCatalogInstance = (
-  caller: Caller & Pick<Node, "ID">,
-  { Node, Service }: CatalogInstance,
-): boolean =>
-  !isJobService(Service.ID ?? "") || reachesInstance(caller, { NodeID: Node.ID ?? "", Address: Service.Address });
+export const reachesCatalogInstance = (caller: Caller, { Node, Service }: CatalogInstance): boolean =>
+  !isJobService(Service.ID ?? "") || !staysOnNode(caller, Service.Address) || isOwnCatalogNode(caller, Node);
+
+/**
+ * The ID does not tell: the catalog has a server's machine under the server's ID, and an external Consul has IDs of
+ * its own. The address counts too, because the name is unknown until an external Consul has responded.
+ */
+const isOwnCatalogNode = (caller: Caller, { Node, Address, Datacenter }: CatalogInstance["Node"]): boolean =>
+  Address === hostOf(caller) ||
+  (Node === caller.Attributes?.["unique.consul.name"] && Datacenter === caller.Attributes["consul.datacenter"]);
+
+const hostOf = ({ HTTPAddr }: Pick<Node, "HTTPAddr">): string => HTTPAddr.replace(/:\d+$/, "").replace(/^\[|\]$/g, "");
 
 function ipv6RangeContains(range: string, address: string): boolean {
   const [first = "", length] = range.split("/");

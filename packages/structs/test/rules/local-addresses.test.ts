@@ -33,6 +33,23 @@ test.each(["127.0.0.1:4646", "[::1]:4646"])("agents that advertise %s share thei
 
 test("an instance that no job has registered keeps its address", () => {
   const reaches = (ID: string) =>
-    reachesCatalogInstance(caller(), { Node: { ID: "other" }, Service: { ID, Address: "127.0.0.1" } });
+    reachesCatalogInstance(caller(), {
+      Node: { Node: "other", Address: "10.0.0.2" },
+      Service: { ID, Address: "127.0.0.1" },
+    });
   expect(["proxy", "_nomad-task-1"].map(reaches)).toEqual([true, false]);
+});
+
+test.each([
+  ["a server's machine, which the catalog has under the server's ID", "m1", "global", "10.0.0.1", true],
+  ["an external Consul that advertises another address", "m1", "global", "192.168.0.1", true],
+  ["an external Consul whose name is not known yet", "consul-1", "dc1", "10.0.0.1", true],
+  ["another node", "m2", "global", "10.0.0.2", false],
+  ["a node of the same name in another region", "m1", "west", "10.9.0.1", false],
+])("whether a local address in the catalog is the node's own: %s", (_, Node, Datacenter, Address, isOwn) => {
+  const own = { ...caller(), Attributes: { "unique.consul.name": "m1", "consul.datacenter": "global" } };
+  const Service = { ID: "_nomad-task-1", Address: "172.26.64.2" };
+  expect(reachesCatalogInstance(own, { Node: { ID: "not-the-node-s", Node, Datacenter, Address }, Service })).toBe(
+    isOwn,
+  );
 });

@@ -1,6 +1,7 @@
 import { CONSUL_AGENT_PREFIX } from "@steppe/api";
 import type { Address, SidecarUpdate, Split } from "@steppe/sidecar";
 import {
+  type CatalogInstance,
   CheckStatus,
   type IntentionDecisions,
   type MeshLeaf,
@@ -31,7 +32,7 @@ export interface Subscriber {
 export type Delivered = Map<string, unknown>;
 
 interface HealthEntry {
-  readonly Node: { readonly ID: string; readonly Address: string };
+  readonly Node: CatalogInstance["Node"];
   readonly Service: { readonly ID: string; readonly Address: string; readonly Port: number };
   readonly Checks: readonly { readonly Status: string }[];
 }

@@ -139,8 +139,8 @@ export function explainQuery(query: PreparedQuery, name: string, nodeName: strin
 /** A service instance as clients and other regions see it. */
 export interface InstanceView {
   readonly Node: {
-    readonly ID?: string;
     readonly Node: string;
+    readonly Datacenter?: string;
     readonly Address: string;
     readonly Meta: Readonly<Record<string, string>>;
   };
