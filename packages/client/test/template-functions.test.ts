@@ -32,6 +32,12 @@ const ANSWERS: Record<string, unknown> = {
     { NodeID: "other", Address: "172.26.64.3" },
     { NodeID: "other", Address: "10.0.0.2" },
   ],
+  "/v1/service/local?namespace=default&choose=1%7Ck": [{ NodeID: "other", Address: "172.26.64.3" }],
+  "/v1/service/local?namespace=default&choose=999999999%7Ck": [
+    { NodeID: "other", Address: "172.26.64.3" },
+    { NodeID: "own", Address: "172.26.64.2" },
+    { NodeID: "other", Address: "10.0.0.2" },
+  ],
   "/consul/v1/health/service/local?passing=true": ["own", "other"].map((Node, at) => ({
     Node: { ID: "of-a-server", Node, Address: `10.0.0.${at + 1}` },
     Service: { ID: "_nomad-task-1", Address: "127.0.0.1" },
@@ -70,6 +76,10 @@ describe("functions of a node agent", () => {
   test("list no instance whose address is local to another node", () => {
     expect(render('{{ range nomadService "local" }}{{ .Address }};{{ end }}')).toBe("172.26.64.2;10.0.0.2;");
     expect(render('{{ range service "local" }}{{ .Node }};{{ end }}')).toBe("own;");
+  });
+
+  test("choose the next instance in place of one that is local to another node", () => {
+    expect(render('{{ range nomadService 1 "k" "local" }}{{ .Address }};{{ end }}')).toBe("172.26.64.2;");
   });
 
   test("variables: as a map, by their keys, one by one, and as JSON", () => {

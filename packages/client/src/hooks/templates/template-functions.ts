@@ -156,6 +156,9 @@ function healthQuery(filters: readonly string[], tag: string): string {
   return `&health=${health}${tag === "" ? "" : `&filter=${encodeURIComponent(`${JSON.stringify(tag)} in Tags`)}`}`;
 }
 
+/** The highest count that the parameter `choose` takes. */
+const ALL_INSTANCES = "999999999";
+
 function serviceFunctions({ namespace: own, read, node }: ClusterFunctionsOptions): Record<string, TemplateFunction> {
   return {
     /**
@@ -170,13 +173,20 @@ function serviceFunctions({ namespace: own, read, node }: ClusterFunctionsOption
       const { name: full, region } = splitRegion(target);
       const dot = full.indexOf(".");
       const [tag, name] = dot < 0 ? ["", full] : [full.slice(0, dot), full.slice(dot + 1)];
-      const choose = count === "" ? "" : `&choose=${encodeURIComponent(`${count}|${key}`)}`;
-      const path = `/v1/service/${encodeURIComponent(name)}?${query(own)}${region}${choose}${healthQuery(filters, tag)}`;
-      const rows = read({ path, label: `nomad.service(${full})` }) as ServiceResponse[] | null | undefined;
-      return (rows ?? [])
-        .filter((row) => reachesInstance(node, row))
-        .filter(({ Tags: tags }) => tag === "" || (tags ?? []).includes(tag))
-        .map(serviceOf);
+      const instances = (limit: string): ServiceResponse[] => {
+        const choose = limit === "" ? "" : `&choose=${encodeURIComponent(`${limit}|${key}`)}`;
+        const parameters = `${query(own)}${region}${choose}${healthQuery(filters, tag)}`;
+        const path = `/v1/service/${encodeURIComponent(name)}?${parameters}`;
+        return (read({ path, label: `nomad.service(${full})` }) as ServiceResponse[] | null | undefined) ?? [];
+      };
+      const isReached = (row: ServiceResponse): boolean => reachesInstance(node, row);
+      const chosen = instances(count);
+      // The servers choose without knowing the node. The next in their order replace those that it cannot reach.
+      const rows =
+        count === "" || chosen.every(isReached)
+          ? chosen.filter(isReached)
+          : instances(ALL_INSTANCES).filter(isReached).slice(0, Number(count));
+      return rows.filter(({ Tags: tags }) => tag === "" || (tags ?? []).includes(tag)).map(serviceOf);
     },
     nomadServices: (target = "") => {
       const path = `/v1/services?${query(own)}${splitRegion(textOf(target)).region}`;
