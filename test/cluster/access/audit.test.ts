@@ -74,6 +74,7 @@ test("a follower records the namespace and the job in which the leader has check
     namespace: { id: "b" },
     object: { id: allocation, job_id: "web" },
   });
+  expect(lineOf(["n"], "GET", files).request.namespace).toEqual({ id: "b" });
 });
 
 test("both lines of a request through a node agent have the token and the caller's address", async () => {

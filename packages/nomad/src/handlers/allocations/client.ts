@@ -2,7 +2,15 @@ import { SteppeError } from "@steppe/shared";
 import type { Allocation, Node } from "@steppe/structs";
 
 import type { ServerContext } from "@steppe/server-context";
-import { type ApiRequest, type ApiResponse, type ParsedRequest, TAKEN_OVER } from "@steppe/pipeline";
+import {
+  type ApiRequest,
+  type ApiResponse,
+  type ParsedRequest,
+  Query,
+  TAKEN_OVER,
+  withChanges,
+  withoutParameters,
+} from "@steppe/pipeline";
 import { errors } from "../../errors.js";
 import { requireExec, requireNamespace } from "../authorization.js";
 import { parseID } from "../ids.js";
@@ -10,8 +18,14 @@ import type { Handlers } from "../nomad-context.js";
 
 /** Forwards the request to the node agent that runs the allocation. */
 async function forwardToAllocation(context: ServerContext, request: ParsedRequest<"id">): Promise<ApiResponse> {
-  const { node } = await locate(context, request);
-  return await context.nodeAgents.serve(node, request.source);
+  const { alloc, node } = await locate(context, request);
+  return await context.nodeAgents.serve(node, inNamespaceOf(alloc, request.source));
+}
+
+/** The node's audit log records the namespace of the query, which the caller must not choose. */
+function inNamespaceOf({ Namespace }: Allocation, request: ApiRequest): ApiRequest {
+  const given = withoutParameters(request.query.text, ["namespace"]);
+  return withChanges(request, { query: new Query(`namespace=${Namespace}${given && `&${given}`}`) });
 }
 
 /** Finds the path's allocation and its node, and checks the caller's access to its namespace. @throws 404, 403 */
@@ -84,7 +98,7 @@ async function exec(context: ServerContext, request: ParsedRequest<"id">): Promi
   requireExec(request, alloc, request.query.get("task") ?? "");
   // Check this last. A browser hides why a WebSocket was rejected, so the page repeats the request without the upgrade.
   if (request.source.upgrade === undefined) throw errors.noWebSocket();
-  return await context.nodeAgents.serve(node, request.source);
+  return await context.nodeAgents.serve(node, inNamespaceOf(alloc, request.source));
 }
 
 /** Endpoints that node agents serve. The server finds the node, authorizes the request and forwards it. */

@@ -30,7 +30,7 @@ export const jobActionHandlers = {
     const node = context.state.get("nodes", alloc.NodeID);
     if (!node) throw errors.unknownNode({ id: alloc.NodeID });
     // The node agent takes the command from the allocation's own job version, and interpolates the task's environment.
-    const query = new URLSearchParams({ action, task });
+    const query = new URLSearchParams({ action, task, namespace: alloc.Namespace });
     for (const name of ["tty", "ws_handshake"]) {
       const value = request.query.get(name);
       if (value !== undefined) query.set(name, value);
