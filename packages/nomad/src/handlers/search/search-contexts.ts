@@ -35,7 +35,7 @@ export interface NamedCandidate {
 const EVERYWHERE = "*";
 
 /** Rows of a table keyed by `ID` that may have a namespace. */
-function byID(table: "allocations" | "evaluations" | "deployments" | "nodes") {
+function byID(table: "allocations" | "evaluations" | "deployments" | "nodes" | "hostVolumes") {
   return function* (view: ReadView, prefix: string, namespace: string): Generator<Candidate> {
     for (const row of view.scan(table, { prefix })) {
       const own = "Namespace" in row ? row.Namespace : "";
@@ -141,8 +141,6 @@ function* volumeIDs(view: ReadView, prefix: string, namespace: string): Generato
     if (ID.startsWith(prefix)) yield { id: ID, namespace: Namespace };
 }
 
-const NOTHING = { ids: () => [], tables: [] };
-
 /** All search contexts, in the order in which error messages list them. */
 export const SEARCH_CONTEXTS: readonly SearchContext[] = [
   { name: "allocs", tables: ["allocations"], capability: "read-job", ids: byID("allocations"), names: allocNames },
@@ -175,5 +173,5 @@ export const SEARCH_CONTEXTS: readonly SearchContext[] = [
     ids: byName("namespaces", true),
     names: plainNames("namespaces", "namespaces"),
   },
-  { name: "host_volumes", capability: "host-volume-read", ...NOTHING },
+  { name: "host_volumes", tables: ["hostVolumes"], capability: "host-volume-read", ids: byID("hostVolumes") },
 ];

@@ -51,6 +51,14 @@ describe("host volumes", () => {
     ]);
   });
 
+  test("are found by the beginning of their ID, in their namespace", async () => {
+    const { ID } = await create();
+    const found = async (Namespace: string) =>
+      (await server.ask("PUT", "/v1/search", { Prefix: ID.slice(0, 4), Context: "host_volumes", Namespace })).json;
+    expect(await found("default")).toMatchObject({ Matches: { host_volumes: [ID] } });
+    expect(await found("other")).toMatchObject({ Matches: { host_volumes: null } });
+  });
+
   test("that only their node knows cause a warning, or a refusal for a caller who asks for one", async () => {
     const node = { ...server.state.get("nodes", NODE)!, HostVolumes: { data: { ID: uuid("d"), Path: "/volumes/d" } } };
     server.apply("nodeRegister", { node, nowMs: 1, evaluations: [] });
