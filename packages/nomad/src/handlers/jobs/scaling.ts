@@ -6,6 +6,7 @@ import {
   decode,
   EvalTrigger,
   findGroup,
+  formatErrors,
   type Job,
   type JobScaleRequest,
   JobScaleRequestSchema,
@@ -19,6 +20,7 @@ import {
 import { errors } from "../../errors.js";
 import { submitterField } from "./submitter.js";
 import { requireNamespace } from "../authorization.js";
+import { unlimitedMemoryErrors } from "../namespaces/governance.js";
 import type { Handlers } from "../nomad-context.js";
 import { readMeta } from "../response-meta.js";
 import { requireRegistrationEnabled } from "./registration.js";
@@ -63,6 +65,10 @@ export const scalingHandlers = {
     const group = findGroup(job, name);
     if (!group) throw errors.scaleGroupUnknown({ group: name });
     checkCount(job, group, input);
+    // The job may be older than its namespace's quota, or than the rule.
+    const isGrowing = input.Count !== null && input.Count > group.Count;
+    const uncounted = isGrowing ? unlimitedMemoryErrors(context.state, { ...job, TaskGroups: [group] }) : [];
+    if (uncounted.length > 0) throw errors.invalidJob({ text: formatErrors(uncounted) });
     const changes = input.Count !== null;
     const evaluation = changes && needsEvaluation(job) ? jobEvaluation(context, job, EvalTrigger.jobScaling) : null;
     const timeNs = nowNs(context.clock);

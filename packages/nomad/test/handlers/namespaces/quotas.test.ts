@@ -48,6 +48,21 @@ describe("quotas", () => {
     for (const limit of ["${NOMAD_META_m}", 1e300]) expect((await register(limit)).text).toContain("as a whole number");
   });
 
+  test.each([-1, 8000, "${NOMAD_META_m}"])(
+    "on memory keep an older job with the limit %s from growing",
+    async (memory_hard_limit) => {
+      const server = await prepared();
+      await server.ask("PUT", "/v1/quota", spec("team", { CPU: 1000 }));
+      const Tasks = [{ Name: "t", Driver: "docker", Config: { image: "app:1", memory_hard_limit } }];
+      const Job = { ID: "web", TaskGroups: [{ Name: "g", Count: 2, Tasks }] };
+      expect((await server.ask("PUT", "/v1/jobs", { Job })).status).toBe(200);
+      await server.ask("PUT", "/v1/quota", spec("team", { MemoryMB: 1000 }));
+      const scale = (Count: number) => server.ask("PUT", "/v1/job/web/scale", { Target: { Group: "g" }, Count });
+      expect(await scale(3)).toMatchObject({ status: 400, text: expect.stringContaining("memory_hard_limit") });
+      expect((await scale(1)).status).toBe(200);
+    },
+  );
+
   test("are written, read with their hashes, listed by prefix, and deleted once nobody has them", async () => {
     const server = await prepared();
     const read = (await server.get("/v1/quota/team")).json as { Hash: string; Limits: { Hash: string }[] };
