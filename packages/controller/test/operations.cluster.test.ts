@@ -277,6 +277,18 @@ describe("the codes of the seed", () => {
     world.settle();
     await host.beat();
     const launchOf = (id: string) => [...host.containers.values()].find((each) => each.engineID === id)?.launchID;
+    await host.report();
+    await world.server.ask("PUT", "/v1/acl/policy/nodes", { Name: "nodes", Rules: 'node { policy = "read" }' }, secret);
+    const reader = await world.server.ask(
+      "PUT",
+      "/v1/acl/token",
+      { Type: "client", Policies: ["dev", "nodes"] },
+      secret,
+    );
+    const shownTo = async (token: string) =>
+      (await world.get(`/host/${host.id}/status`, token)).json.containerStatus.map(({ launchID }) => launchID);
+    expect(await shownTo(root)).toHaveLength(2);
+    expect(await shownTo(reader.json.SecretID)).toEqual([launchOf(mine)]);
     const register = async (info: object) => {
       const { engineInstanceID, engineInstanceToken } = (await world.post("/engine/register", info, host.token)).json;
       return { id: engineInstanceID as string, token: engineInstanceToken as string };

@@ -1,6 +1,8 @@
+import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
+import { WebSocket } from "ws";
 
 import { Processes } from "../../support/processes/processes.js";
 import { until } from "../../support/until.js";
@@ -67,6 +69,23 @@ test("metadata is set on the node that the body names, or else on the agent that
   expect((await set("n", { Meta: { b: "2" } })).status).toBe(200);
   expect((await set("n", { NodeID: "22222222-2222-2222-2222-222222222222", Meta: { c: "3" } })).status).toBe(404);
   expect((await cluster.json<{ Dynamic: object }>("n", "/v1/client/metadata")).Dynamic).toEqual({ a: "1", b: "2" });
+});
+
+test.each(["s", "n"])("a terminal through the agent %s closes when its token is deleted", async (agent) => {
+  const task = { Name: "t", Driver: "raw_exec", Config: { command: "/bin/sleep", args: ["600"] } };
+  await put("/v1/jobs", { Job: { ID: "shell", TaskGroups: [{ Name: "g", Tasks: [task] }] } });
+  const allocations = () => cluster.json<{ ID: string; ClientStatus: string }[]>("s", "/v1/job/shell/allocations");
+  const { ID } = await until(async () => (await allocations()).find((one) => one.ClientStatus === "running"));
+  const token = await put<{ SecretID: string; AccessorID: string }>("/v1/acl/token", { Type: "management" });
+  const command = JSON.stringify(["/bin/sh", "-c", "echo open; exec sleep 600"]);
+  const query = new URLSearchParams({ task: "t", command }).toString();
+  const socket = new WebSocket(`ws://${cluster.agent(agent).http}/v1/client/allocation/${ID}/exec?${query}`, {
+    headers: { "X-Nomad-Token": token.SecretID },
+  });
+  await once(socket, "message");
+  expect(socket.readyState).toBe(WebSocket.OPEN);
+  await cluster.request("s", `/v1/acl/token/${token.AccessorID}`, { method: "DELETE" });
+  await until(() => socket.readyState === WebSocket.CLOSED, "the terminal's end");
 });
 
 test("a template follows its variable, also after the key of its identity was removed by force", async () => {

@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from "node:child_process";
-import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import https from "node:https";
 import { connect as connectPlain } from "node:net";
 import { tmpdir } from "node:os";
@@ -154,6 +154,25 @@ describe("a cluster with certificates", () => {
       expect(await speak(rpc, shown, request)).not.toContain("200 OK");
       expect(await speak(serf, shown, ping)).toBe("");
     }
+  });
+
+  test("Consul's API speaks only HTTPS", async () => {
+    const request = Buffer.from("GET /v1/status/leader HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    const { consul } = cluster.agent("s1");
+    await until(async () => (await speak(consul, cliPair(), request)).includes("200 OK"), "Consul's API");
+    expect(await speak(consul, "plain", request)).not.toContain("200 OK");
+  });
+
+  test("the tls commands overwrite no file, and keys and snapshots are for their owner alone", () => {
+    const keys = ["nomad-agent-ca-key.pem", "global-server-nomad-key.pem"];
+    const before = keys.map(read);
+    for (const line of ["tls ca create", "tls cert create -server"])
+      expect(() => steppe(line.split(" "))).toThrow("already exists");
+    expect(keys.map(read)).toEqual(before);
+    const own = "-ca-cert=nomad-agent-ca.pem -client-cert=global-cli-nomad.pem -client-key=global-cli-nomad-key.pem";
+    steppe(`operator snapshot save -address=https://${cluster.agent("s1").http} ${own} state.snap`.split(" "));
+    for (const file of [...keys, "state.snap"])
+      expect([file, statSync(join(certificates, file)).mode & 0o777]).toEqual([file, 0o600]);
   });
 
   test("a node's certificate is good for the API, but does not make a server of anybody", async () => {

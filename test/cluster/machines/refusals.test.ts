@@ -1,6 +1,6 @@
 // Tags: never-repeat
 import { once } from "node:events";
-import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { createServer } from "node:https";
 import { createServer as createTcpServer } from "node:net";
 import { join } from "node:path";
@@ -156,6 +156,11 @@ describe("without a token or a certificate", () => {
     await until(() => socket.closed);
     expect(received).toBe("");
   });
+});
+
+test("a machine's key and root's token are for their owner alone", () => {
+  for (const name of ["key.pem", "token"])
+    expect([name, statSync(join(server.dataDir, "tls", name)).mode & 0o077]).toEqual([name, 0]);
 });
 
 test("no secret is in an agent's log", () => {

@@ -133,7 +133,7 @@ describe.each(["its node", "the other node", "a server"])("asked of %s", (where)
 
   test("neither links nor secrets lead out", async () => {
     const secrets = join(directory, "t/secrets");
-    mkdirSync(secrets, { recursive: true });
+    for (const path of [secrets, join(directory, "t/private")]) mkdirSync(path, { recursive: true });
     writeFileSync(join(secrets, "token"), "secret");
     for (const [name, target] of [
       ["passwd", "/etc/passwd"],
@@ -150,7 +150,7 @@ describe.each(["its node", "the other node", "a server"])("asked of %s", (where)
       expect((await fs(path.endsWith("up") ? "ls" : "cat", `path=${path}`)).status).toBeGreaterThanOrEqual(400);
     for (const path of ["t/secrets/token", "alloc/data/token", "alloc/../t/secrets/token"])
       expect((await fs("cat", `path=${path}`)).status).toBe(403);
-    expect((await fs("ls", "path=t/secrets")).status).toBe(403);
+    for (const path of ["t/secrets", "t/private"]) expect((await fs("ls", `path=${path}`)).status).toBe(403);
   });
 
   test("statistics of the allocation and of its node", async () => {

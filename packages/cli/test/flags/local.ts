@@ -113,6 +113,8 @@ async function throughTls(steppe: Caller, address: string): Promise<void> {
   await steppe.fails(`namespace list ${own} -ca-cert=ca.pem -tls-server-name=other`, "set -tls-server-name");
   for (const trust of ["-ca-cert=ca.pem", "-ca-path=authorities", "-tls-skip-verify"])
     await steppe.shows(`namespace list ${own} ${trust}`, "default");
+  await steppe.ok(`node add edge ${own} -ca-cert=ca.pem ${SIGNING}`);
+  expect(steppe.requests).toContain('"TTL":"30m"');
   const script = await steppe.ok(
     `node add edge ${own} -ca-cert=ca.pem ${SIGNING} -node-pool=gpu -dc=ams -ttl=2m -config-dir=/etc/s -data-dir=/srv/s`,
   );

@@ -62,6 +62,15 @@ describe("rights", () => {
     expect(rights(write, deny, read).allows("node", "read", "n")).toBe(false);
   });
 
+  test("a service's intentions can be read unless its rule denies it, and changed only if the rule says so", () => {
+    const access = (rule: string) =>
+      (["read", "write"] as const).map((word) => rights(`service "db" {\n${rule}\n}`).allows("intention", word, "db"));
+    expect(access('policy = "write"')).toEqual([true, false]);
+    expect(access('policy = "deny"')).toEqual([false, false]);
+    expect(access('policy = "write"\nintentions = "deny"')).toEqual([false, false]);
+    expect(access('policy = "read"\nintentions = "write"')).toEqual([true, true]);
+  });
+
   test("everything below a prefix needs a rule above it and none below that takes it away", () => {
     const all = 'key_prefix "a" { policy = "write" }';
     expect(rights(all).allowsPrefix("key", "write", "a/b")).toBe(true);

@@ -4,6 +4,7 @@ import type { AddressInfo } from "node:net";
 import { connect, createServer } from "node:tls";
 
 import { afterEach, expect, test } from "@jest/globals";
+import { tableNames } from "@steppe/state";
 import { canonicalizeJob, type MeshLeaf, type MeshRoots, nodeToken } from "@steppe/structs";
 
 import { until } from "../../../../test/support/until.js";
@@ -157,6 +158,9 @@ test("a node or a task gets only the leaves of its running allocation, and a key
   for (const name of ["plain", "bank-api"]) expect(await statuses(name)).toEqual([403, 403, 403, 403, 403]);
   const [nodesLeaf, tasksLeaf] = [await leafOf("shop-api", tokens[0]), await leafOf("shop-api", tokens[2])];
   expect(nodesLeaf.PrivateKeyPEM).not.toBe(tasksLeaf.PrivateKeyPEM);
+  const stored = tableNames.map((table) => JSON.stringify([...server.state.scan(table)])).join();
+  expect(stored).toContain(allocID);
+  expect(stored).not.toContain(nodesLeaf.PrivateKeyPEM.split("\n")[1]);
   const write = await consul.ask(
     "PUT",
     "/v1/connect/intentions/exact?source=a&destination=shop-api",
