@@ -1,5 +1,6 @@
 import * as http from "node:http";
 import * as https from "node:https";
+import type { Socket } from "node:net";
 
 import { systemClock } from "@steppe/shared";
 
@@ -15,6 +16,8 @@ export interface HttpProbe extends TlsProbe {
   readonly outputBytesMax?: number;
   /** How many consecutive redirects are followed. None by default. */
   readonly redirectsMax?: number;
+  /** The only ports that may be reached on this machine's loopback, also by a name or a redirect. Default: all. */
+  readonly loopbackPorts?: readonly number[] | undefined;
 }
 
 const OUTPUT_BYTES = 3072;
@@ -51,6 +54,7 @@ export function probeHttp(probe: HttpProbe, timeoutMs: number, signal: AbortSign
       timer.clear();
       resolve(result);
     };
+    request.once("socket", (socket) => socket.prependOnceListener("connect", () => checkPeer(probe, socket)));
     let received: http.IncomingMessage | undefined;
     request.on("error", (error) => {
       // Bytes after a complete response, such as the body of a 204, do not change the result.
@@ -66,6 +70,14 @@ export function probeHttp(probe: HttpProbe, timeoutMs: number, signal: AbortSign
     });
     request.end(body === "" ? undefined : body);
   });
+}
+
+/** Runs before a byte is sent. Only the connected socket shows where a name or `0.0.0.0` has led. */
+function checkPeer({ loopbackPorts }: HttpProbe, socket: Socket): void {
+  const { remoteAddress = "", remotePort = 0 } = socket;
+  if (!/^(::ffff:)?127\.|^::1$/.test(remoteAddress) || (loopbackPorts?.includes(remotePort) ?? true)) return;
+  const advice = 'Check a port of the group, or use address_mode = "alloc"';
+  socket.destroy(new Error(`port ${remotePort} of the node's loopback belongs to another program. ${advice}`));
 }
 
 /**

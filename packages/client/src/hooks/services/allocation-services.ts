@@ -25,6 +25,7 @@ import type { TaskEnvironment } from "../../tasks/task-environment.js";
 import { httpProbeResult, probeContainer, type ProbeResult, probeResult, probeScript } from "./check-probes.js";
 import { CheckRunner, type CheckRunnerOptions } from "./check-runner.js";
 import { ConsulCheck, type ConsulServices } from "./consul-services.js";
+import { loopbackPortsOf } from "./loopback-ports.js";
 import { meshFields, sidecarFields, sidecarServiceOf } from "./mesh.js";
 
 /** As in Nomad and Consul. A check of `/` often leads to a login page. */
@@ -403,6 +404,7 @@ export class AllocationServices {
           tlsServerName,
           tlsSkipVerify,
           redirectsMax: CHECK_REDIRECTS_MAX,
+          loopbackPorts: loopbackPortsOf(this.#options.allocation),
         };
         return httpProbeResult(probe, await probeHttp(probe, timeoutMs, signal));
       }
