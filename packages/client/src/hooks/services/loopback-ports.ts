@@ -7,7 +7,7 @@ import { type Allocation, findGroup, runsContainers } from "@steppe/structs";
 export function loopbackPortsOf({ Job, TaskGroup, AllocatedResources }: Allocation): number[] | undefined {
   const { Networks, Tasks = [] } = findGroup(Job, TaskGroup) ?? {};
   const [network] = Networks ?? [];
-  const isGroupOnHost = network ? ["", "host"].includes(network.Mode) : undefined;
+  const isGroupOnHost = network ? ["", "host"].includes(network.Mode ?? "") : undefined;
   const isOnHost = Tasks.some(
     ({ Driver, Config }) => Config?.["network_mode"] === "host" || (isGroupOnHost ?? !runsContainers(Driver)),
   );
