@@ -6,6 +6,8 @@ import {
   type DeploymentState,
   DeploymentStatus,
   DeploymentStatusDescription,
+  JobType,
+  nodeReady,
 } from "@steppe/structs";
 import type { DryRuns } from "../evaluations/dry-runs.js";
 import type { LeaderContext } from "../loops/leader-context.js";
@@ -85,6 +87,7 @@ export class DeploymentWatcher implements Reconciler {
   observe(changes: readonly Change[], queue: LoopQueue): void {
     for (const change of changes) {
       if (change.table === "allocations" && this.#active.size > 0) this.#allocationChanged(change, queue);
+      if (change.table === "nodes" && this.#active.size > 0) this.#nodeChanged(change, queue);
       if (change.table !== "deployments") continue;
       const { key, before, after } = change;
       if (!after || !deploymentActive(after)) {
@@ -103,6 +106,15 @@ export class DeploymentWatcher implements Reconciler {
     const deployment = state.byIndex("deployments", "byJob", key).find(({ ID }) => this.#active.has(ID));
     const job = deployment && state.get("jobs", key);
     if (deployment && job && changesBudget(deployment, job, before, after)) queue.enqueue(deployment.ID);
+  }
+
+  /** A system job's deployment continues without a node that is closed, and a cordon or a drain evaluates no job. */
+  #nodeChanged({ before, after }: Change<"nodes">, queue: LoopQueue): void {
+    if (!before || !after || !nodeReady(before) || nodeReady(after)) return;
+    const { state } = this.#context;
+    for (const { Namespace, ID } of state.byIndex("jobs", "onEveryNode", JobType.system))
+      for (const deployment of state.byIndex("deployments", "byJob", jobKey(Namespace, ID)))
+        if (this.#active.has(deployment.ID)) queue.enqueue(deployment.ID);
   }
 
   #track({ ID, TaskGroups }: Deployment, onTrackMs = -Infinity): void {

@@ -242,6 +242,19 @@ describe("on a manual clock", () => {
     expect(latest()?.StatusDescription).toContain("progress deadline");
   });
 
+  test("a system job's deployment ends when the only node that it waits for becomes ineligible", async () => {
+    const job = makeJob({ type: "system", group: { Update: update } });
+    const { NodeResources } = leader.addNode();
+    const full = leader.addNode({ NodeResources: { ...NodeResources, Memory: { MemoryMB: 1 } } });
+    await run(job);
+    await report(fresh(job, 0), true);
+    expect(latest()?.Status).toBe("running");
+    const cordon = { nodeID: full.ID, eligibility: "ineligible", nowMs: clock.nowMs(), evaluations: [] };
+    leader.applyNow("nodeEligibility", cordon);
+    await settle();
+    expect(latest()?.Status).toBe("successful");
+  });
+
   test("the health of a node that has left does not save a system job's deployment", async () => {
     const job = makeJob({ type: "system", group: { Update: update } });
     await run(job);
