@@ -148,6 +148,15 @@ describe("a replacement", () => {
     },
   );
 
+  test("follows a lost copy whose node has returned and reported its end", () => {
+    const cluster = new Cluster({ group: STICKY }, 1);
+    const [first] = cluster.live();
+    cluster.setNodes("down");
+    cluster.report(first, "complete");
+    cluster.setNodes("ready");
+    expect(cluster.live()).toMatchObject([{ PreviousAllocation: first.ID }]);
+  });
+
   test("follows a copy that was preempted, and keeps its reschedule attempts", () => {
     const cluster = new Cluster({ group: STICKY }, 1);
     const [{ ID }] = cluster.live();

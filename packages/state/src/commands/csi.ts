@@ -10,6 +10,7 @@ import {
   csiUses,
   type CSIVolume,
   type Evaluation,
+  LOST_SINCE,
   terminalStatus,
 } from "@steppe/structs";
 
@@ -178,7 +179,7 @@ function markLost(txn: Txn, { AllocID, VolumeID }: CSIClaim, nowNs: number): voi
   txn.put("allocations", {
     ...alloc,
     DesiredStatus: AllocDesiredStatus.stop,
-    DesiredDescription: `alloc is lost since its volume ${VolumeID} was detached`,
+    DesiredDescription: `${LOST_SINCE} its volume ${VolumeID} was detached`,
     ClientStatus: AllocClientStatus.lost,
     AllocModifyIndex: txn.index,
     ModifyTime: nowNs,

@@ -161,13 +161,20 @@ export const needsEvaluation = (job: Pick<Job, "Periodic" | "ParameterizedJob" |
 export const wasInterrupted = (alloc: Pick<Allocation, "DesiredStatus" | "DesiredTransition">): boolean =>
   alloc.DesiredStatus === AllocDesiredStatus.stop && alloc.DesiredTransition?.Migrate === true;
 
+/** Begins the `DesiredDescription` of a lost allocation. It stays when a node returns and reports another status. */
+export const LOST_SINCE = "alloc is lost since";
+
 /** Whether the allocation was drained, lost or preempted, and has no replacement yet. */
 export const lacksReplacement = (
-  alloc: Pick<Allocation, "ClientStatus" | "DesiredStatus" | "DesiredTransition" | "NextAllocation">,
+  alloc: Pick<
+    Allocation,
+    "ClientStatus" | "DesiredStatus" | "DesiredDescription" | "DesiredTransition" | "NextAllocation"
+  >,
 ): boolean =>
   !alloc.NextAllocation &&
   (wasInterrupted(alloc) ||
     alloc.ClientStatus === AllocClientStatus.lost ||
+    alloc.DesiredDescription?.startsWith(LOST_SINCE) === true ||
     alloc.DesiredStatus === AllocDesiredStatus.evict);
 
 /** Promotion clears the flag. */
