@@ -208,10 +208,10 @@ function* countLacking(
   version: Job,
   group: TaskGroup,
   missing: readonly Node[],
-  { failed, displaced }: ClassifiedAllocations,
+  { failed, displaced, migrating }: ClassifiedAllocations,
 ): Generator<void, number> {
   const failedOn = new Set(failed.map(({ NodeID }) => NodeID));
-  const displacedFrom = new Set(displaced.map(({ NodeID }) => NodeID));
+  const displacedFrom = new Set([...displaced, ...migrating].map(({ NodeID }) => NodeID));
   const hasRoom = (node: Node): boolean =>
     isChoice(run.placer(version, findGroup(version, group.Name) ?? group).chooseOn(node));
   let lacking = 0;

@@ -275,6 +275,16 @@ test("a system job's release goes on when a node that has returned has no room f
   expect(cluster.releases()).toBe("bb");
 });
 
+test("a system job's release counts a copy that a cancelled drain still replaces", () => {
+  const cluster = new Cluster({ type: "system", group: { Update: { MaxParallel: 1 } } }, 3);
+  const allocs = { [cluster.live()[0].ID]: { Migrate: true } };
+  cluster.apply("allocDesiredTransition", { allocs, evaluations: [] });
+  cluster.release("b");
+  expect(cluster.releases()).toBe("aab");
+  cluster.becomeHealthy();
+  expect(cluster.releases()).toBe("abb");
+});
+
 describe("the approved count", () => {
   const canary = (count: number) => ({ count, group: { Update: { MaxParallel: 1, Canary: 1 } } });
   const waiting = (count: number) => ({ ...canary(count), job: { DependsOn: [{ Job: "db", Condition: "healthy" }] } });
