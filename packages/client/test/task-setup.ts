@@ -31,6 +31,8 @@ export async function setUpTask(
   const task = {
     running: false,
     hasRun: false,
+    isStopped: false,
+    outageMs: 0,
     state: { Restarts: 0 },
     changes: [] as TaskChange[],
     events: [] as string[],
@@ -60,6 +62,8 @@ export async function setUpTask(
       networkStatus: () => NO_ADDRESS,
       hostVariables: {},
       createHooks,
+      isStopped: () => task.isStopped,
+      outageMs: () => task.outageMs,
     },
     task,
   );

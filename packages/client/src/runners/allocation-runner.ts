@@ -404,6 +404,7 @@ export class AllocationRunner implements AllocationContext {
       record: records.of(this.id, options.task.Name),
       networkStatus: () => this.networkStatus,
       createHooks: (context) => this.#hooks.forTask(context),
+      isStopped: () => this.#tasks.intention === "stop",
       onStopping: (runner) => this.#beforeTaskStops(runner),
       onRollingChange: (runner, reason) => this.#rolling.request(runner, reason),
       onChange: () => this.#tasksChanged(),

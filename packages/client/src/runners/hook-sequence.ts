@@ -22,11 +22,15 @@ export class HookSequence<H extends Hook> {
     this.#options = options;
   }
 
-  /** Before a start: ensures one hook after the other. Resolves with the first failure, which may be the abort. */
-  async ensureInOrder(): Promise<{ hook: H; error: unknown } | undefined> {
+  /**
+   * Before a start: ensures one hook after the other. Resolves with the first failure, which may be the abort. A hook
+   * that is not ready fails only once `mayWait` returns false.
+   */
+  async ensureInOrder(mayWait = (): boolean => true): Promise<{ hook: H; error: unknown } | undefined> {
+    const isFinal = (error: unknown): boolean => !(error instanceof NotReady && mayWait());
     for (const step of this.#steps) {
       try {
-        await waitUnlessAborted(this.#options.signal, () => step.ensure((error) => !(error instanceof NotReady)));
+        await waitUnlessAborted(this.#options.signal, () => step.ensure(isFinal));
       } catch (error) {
         return { hook: step.hook, error };
       }

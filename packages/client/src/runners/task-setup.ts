@@ -30,6 +30,10 @@ export interface TaskSetupOptions {
   /** The agent's environment, for drivers that pass it on to tasks. */
   hostVariables: Readonly<Record<string, string | undefined>>;
   createHooks: (context: TaskContext) => TaskHook[];
+  /** Whether the allocation has been told to stop. */
+  isStopped: () => boolean;
+  /** `Registration.outageMs` */
+  outageMs: () => number;
   clock: Clock;
   random: Random;
   logger: Logger;
@@ -45,6 +49,12 @@ interface Given {
   /** The variables of all hooks. */
   readonly added: Readonly<Record<string, string>>;
 }
+
+/**
+ * How long a poststop task of a stopped allocation waits for a hook, without the time in which no server responds. What
+ * it lacks may never come, and other allocations wait for this one's ports and memory.
+ */
+const STOPPED_WAIT_MS = 60_000;
 
 const ANONYMOUS: TaskCredentials = { token: "", renewRevoked: () => Promise.resolve(false) };
 
@@ -191,7 +201,10 @@ export class TaskSetup implements TaskContext {
   async prepare(): Promise<TaskConfig> {
     this.#owner = undefined;
     this.#given = undefined;
-    const failure = await this.#hooks.ensureInOrder();
+    const { clock, outageMs, isStopped } = this.#options;
+    const connectedMs = (): number => clock.monotonicMs() - outageMs();
+    const untilMs = connectedMs() + STOPPED_WAIT_MS;
+    const failure = await this.#hooks.ensureInOrder(() => !isStopped() || connectedMs() < untilMs);
     this.#failureEvent = failure?.hook.failureEvent ?? events.setupFailure;
     if (failure) throw failure.error;
     this.#changes.onStarting();
