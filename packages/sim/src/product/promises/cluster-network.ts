@@ -2,7 +2,7 @@ import type { Change, ReadView } from "@steppe/state";
 import { clusterNetworkOf, type GroupEntry, NETWORK_KEYS } from "@steppe/structs";
 
 import type { Problem } from "../model/observations.js";
-import type { Application } from "../nodes/application.js";
+import { type Application, MAIN_TASK } from "../nodes/application.js";
 import type { Machine } from "../nodes/machine.js";
 import type { Nodes } from "../nodes/nodes.js";
 
@@ -25,16 +25,17 @@ export function changedAddress(change: Change): Problem | undefined {
 export function* wrongNames(view: ReadView, nodes: Nodes): Generator<Problem> {
   const rule = "a name leads to the copies that serve";
   if (!view.get("clusterNetwork", NETWORK_KEYS.range)) return;
-  const addressOf = ({ allocationId }: Application): string | undefined =>
+  const addressOf = ({ allocationId }: Pick<Application, "allocationId">): string | undefined =>
     nodes.machines.map(({ addresses }) => addresses.get(allocationId)).find(Boolean);
   const addresses = nodes.running.flatMap((application) => addressOf(application) ?? []);
   if (new Set(addresses).size < addresses.length) yield { rule, text: "two copies have the same address" };
-  for (const { name, clusterNetwork: own, running } of nodes.machines) {
+  for (const machine of nodes.machines) {
+    const { name, clusterNetwork: own, running } = machine;
     if (!own) {
       yield { rule, text: `${name} has not joined the cluster network` };
       continue;
     }
-    for (const other of nodes.machines.filter((machine) => machine.name !== name)) {
+    for (const other of nodes.machines.filter((one) => one !== machine)) {
       const subnets = own.layout.peers.filter(({ HostIP }) => HostIP === other.address).map((one) => one.Assigned);
       if (!subnets.some((first) => `${first}/24` === other.clusterNetwork?.layout.subnet))
         yield { rule, text: `${name} has no route to the subnet of ${other.name}` };
@@ -43,14 +44,27 @@ export function* wrongNames(view: ReadView, nodes: Nodes): Generator<Problem> {
     for (const { Namespace, job, group } of namedGroups(view)) {
       if (!namespaces.has(Namespace)) continue;
       const entry = view.get("clusterNetwork", NETWORK_KEYS.groups(Namespace, job, group)) as GroupEntry | undefined;
-      const copies = nodes.running.filter((one) => one.jobID === job && one.group === group);
-      const serving = copies.filter(({ isServing }) => isServing);
-      const wanted = (serving.length > 0 ? serving : copies).map(addressOf).sort().join(", ");
+      const wanted = instancesOf(nodes, machine, job, group)
+        .flatMap((allocationId) => addressOf({ allocationId }) ?? [])
+        .sort()
+        .join(", ");
       const found = [...(own.targets.get(entry?.Assigned ?? "") ?? [])].sort().join(", ");
       if (!entry?.Assigned) yield { rule, text: `${job} has no address`, job };
       else if (found !== wanted) yield { rule, text: `on ${name}, ${job} leads to [${found}], not [${wanted}]`, job };
     }
   }
+}
+
+/** The allocations that serve, or else those in which a task runs, or else those that start on the caller's node. */
+function instancesOf(nodes: Nodes, caller: Machine, job: string, group: string): string[] {
+  const tasks = nodes.machines
+    .flatMap(({ processes }) => processes)
+    .filter((one) => one.jobID === job && one.group === group);
+  const serving = tasks.filter(({ task, isServing }) => task === MAIN_TASK && isServing);
+  if (tasks.length > 0) return [...new Set((serving.length > 0 ? serving : tasks).map((one) => one.allocationId))];
+  return [...(nodes.agentOn(caller)?.allocations.values() ?? [])]
+    .filter(({ terminal, allocation }) => !terminal && allocation.JobID === job && allocation.TaskGroup === group)
+    .map(({ allocation }) => allocation.ID);
 }
 
 function* namedGroups(view: ReadView): Generator<{ Namespace: string; job: string; group: string }> {
