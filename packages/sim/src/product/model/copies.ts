@@ -70,10 +70,27 @@ function unapprovedCopy(group: Group): Problem | undefined {
   return { rule: VERSION, text: `${describeCopy(outdated)} runs release ${outdated.release}` };
 }
 
-function excess({ wanted, name, copies, rules, model }: Group): Problem | undefined {
+/** With `start_first`, a copy that was asked to move stays while its replacement does not serve. */
+function awaitsReplacement({ copies, rules, model }: Group, old: Copy): boolean {
+  const wasAskedToMove =
+    model.hasHappened("rebalance", rules.id, 0) ||
+    model
+      .node(old.nodeID)
+      .between(0)
+      .some((wanted) => wanted === "drained" || wanted === "emptied");
+  const others = copies.filter((one) => one.name === old.name && one !== old);
+  return rules.startFirst && wasAskedToMove && others.some(({ isServing }) => !isServing);
+}
+
+function excess(group: Group): Problem | undefined {
+  const { wanted, name, copies, rules } = group;
   const allowed = wanted.version.count + (wanted.rollout === "successful" ? 0 : rules.canary);
-  const mayBeMoving = ({ nodeID }: Copy): boolean => rules.startFirst && model.node(nodeID).now.includes("drained");
-  const count = copies.filter((copy) => !mayBeMoving(copy)).length;
+  // Two copies that do not serve can each look like the other's replacement.
+  const waiting = copies.filter((copy) => awaitsReplacement(group, copy));
+  const others = copies.filter((copy) => !waiting.includes(copy));
+  const count =
+    others.length +
+    new Set(waiting.map((copy) => copy.name).filter((one) => others.every((copy) => copy.name !== one))).size;
   return count > allowed ? { rule: COUNT, text: `${count} copies of ${rules.id}.${name} run` } : undefined;
 }
 

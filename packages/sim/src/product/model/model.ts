@@ -28,7 +28,8 @@ export type Intent =
 export type WantedNode = "eligible" | "ineligible" | "drained" | "emptied";
 
 /** Events after which the manual promises less. The subject of each is a job, a node, or with "" the cluster. */
-export type Incident = "restore" | "purge" | "cancelQueue" | "deleteClaim" | "nodeAway" | "journalLost" | "eviction";
+export type Incident =
+  "restore" | "purge" | "cancelQueue" | "deleteClaim" | "nodeAway" | "journalLost" | "eviction" | "rebalance";
 
 const AS_ASKED = "a job is what its team asked for";
 

@@ -20,6 +20,7 @@ export interface Copy {
   readonly startedMs: number;
   /** Undefined while it runs. */
   readonly endedMs: number | undefined;
+  readonly isServing: boolean;
   /** Whether it has exited by itself with an error. */
   readonly hasCrashed: boolean;
   /** Whether it has done its work. */
