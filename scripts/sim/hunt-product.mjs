@@ -3,15 +3,18 @@
 import { contentsOf, scriptOf, simulateProduct } from "@steppe/sim";
 
 const budgetMs = Number(process.argv[4]);
-const { needs = [], firstSeed = 1, lastSeed = Infinity } = JSON.parse(process.argv[5]);
+const { needs = [], seeds = Array.from({ length: 100_000 }, (_, at) => at + 1) } = JSON.parse(process.argv[5]);
 const beganMs = performance.now();
 let found;
-for (let seed = firstSeed; seed <= lastSeed && found === undefined && performance.now() - beganMs < budgetMs; seed++) {
+let runs = 0;
+for (const seed of seeds) {
+  if (found !== undefined || performance.now() - beganMs >= budgetMs) break;
   const script = scriptOf(seed);
   const contents = contentsOf(script);
   if (!needs.every((name) => contents.includes(name))) continue;
   const { violation } = await simulateProduct(script);
-  if (violation !== undefined) found = { seed, simulation: `seed ${seed}: ${violation.rule}` };
+  runs++;
+  if (violation !== undefined) found = { seed, simulation: `seed ${seed} (run ${runs}): ${violation.rule}` };
 }
 process.stdout.write(`${JSON.stringify({ ...found, seconds: (performance.now() - beganMs) / 1000 })}\n`);
 process.exit(0);

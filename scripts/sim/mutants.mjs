@@ -21,12 +21,13 @@ export async function runMutants(mutations, { only, budgetMs = BUDGET_MS }) {
   mkdirSync(directory, { recursive: true });
   const queue = [...chosen.entries()];
   const rows = [];
+  const soundSeeds = new Set();
   const worker = async () => {
     for (let next = queue.shift(); next !== undefined; next = queue.shift()) {
       const [number, mutation] = next;
       const bundle = join(directory, `${number}.mjs`);
       const found = await (mutation.test ? runTest(mutation, bundle) : hunt(mutation, bundle, budgetMs));
-      if (mutation.suite === "product" && found.seed !== undefined) await requireSoundSeed(found.seed, bundle);
+      if (mutation.suite === "product" && found.seed !== undefined) soundSeeds.add(found.seed);
       rows[number] = row(mutation, found);
       console.log(rows[number]);
     }
@@ -40,6 +41,7 @@ export async function runMutants(mutations, { only, budgetMs = BUDGET_MS }) {
     }
     console.log("| mutation | in | transcript or test | simulator | seconds |\n| --- | --- | --- | --- | --- |");
     await Promise.all(Array.from({ length: Math.min(2, availableParallelism()) }, worker));
+    if (soundSeeds.size > 0) await requireSoundSeeds([...soundSeeds], join(directory, "sound.mjs"));
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
@@ -49,11 +51,10 @@ export async function runMutants(mutations, { only, budgetMs = BUDGET_MS }) {
 }
 
 /** A seed that also fails without the planted bug has not found that bug. */
-async function requireSoundSeed(seed, bundle) {
-  const directed = { firstSeed: seed, lastSeed: seed };
-  const { simulation } = await hunt({ suite: "product", directed }, bundle, BUDGET_MS);
+async function requireSoundSeeds(seeds, bundle) {
+  const { seed, simulation } = await hunt({ suite: "product", directed: { seeds } }, bundle, seeds.length * BUDGET_MS);
   if (simulation !== undefined)
-    throw new Error(`Seed ${seed} fails without a mutation. To see why: npm run sim -- --seed ${seed} --replay`);
+    throw new Error(`Without a mutation: ${simulation}. To see why: npm run sim -- --seed ${seed} --replay`);
 }
 
 /** Runs the mutation's test, which must pass without the bug. */
