@@ -6,6 +6,7 @@ const LOOPS: Readonly<Record<string, readonly string[]>> = {
   "blocked-evaluations": [],
   heartbeats: [],
   "disconnected-nodes": ["lost_after = 4s"],
+  "stranded-allocations": ["purgeNodeAtPlan"],
   "lost-services": ["lost_after = 4s"],
   "cluster-network": ["hasClusterNetwork"],
   deployments: [],

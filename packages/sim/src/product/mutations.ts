@@ -244,7 +244,7 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   },
   {
     name: "a lower count keeps the copies that are down",
-    needs: ["isNarrow", "web", "scale", "deployAndHalt"],
+    needs: ["actWhileDown"],
     file: `${RECONCILIATION}/names.ts`,
     before: "firsts.length > count ? firsts.filter(stopsFirst) : []",
     after: "firsts.slice(0, 0)",
@@ -255,6 +255,13 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     file: "packages/state/src/rules/jobs/rejected-versions.ts",
     before: "if (!newest) return unchanged;",
     after: "if (!newest || newest.Version >= 0) return unchanged;",
+  },
+  {
+    name: "a nearly full node takes any work",
+    needs: ["crowdDisk"],
+    file: "packages/scheduler/src/placement/low-disk.ts",
+    before: "node.Attributes?.[DISK_ATTRIBUTES.low] !== undefined",
+    after: "node.Attributes?.[DISK_ATTRIBUTES.low] === null",
   },
   {
     name: "an old copy returns in the new version during a pause",

@@ -194,6 +194,7 @@ export class Machine implements Kernel {
       secret: this.random.uuid(),
       meta: {},
       memoryMB: AMPLE_MEMORY_MB,
+      isDiskLow: false,
       hostVolumes: new Map(),
     };
   }

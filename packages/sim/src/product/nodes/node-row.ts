@@ -1,5 +1,13 @@
 import { computedClass } from "@steppe/client";
-import { CSI_NO_VOLUME_LIMIT, decode, NETWORK_ATTRIBUTES, type Node, NODE_FEATURES, NodeSchema } from "@steppe/structs";
+import {
+  CSI_NO_VOLUME_LIMIT,
+  decode,
+  DISK_ATTRIBUTES,
+  NETWORK_ATTRIBUTES,
+  type Node,
+  NODE_FEATURES,
+  NodeSchema,
+} from "@steppe/structs";
 
 import { CSI_PLUGIN } from "./storage-system.js";
 
@@ -15,6 +23,7 @@ export interface NodeSettings {
   readonly secret: string;
   meta: Readonly<Record<string, string>>;
   memoryMB: number;
+  isDiskLow: boolean;
   /** The names of its dynamic host volumes, by ID. */
   readonly hostVolumes: Map<string, string>;
 }
@@ -23,7 +32,7 @@ export interface NodeSettings {
 export function describeNode(
   name: string,
   address: string,
-  { id, secret, meta, memoryMB, hostVolumes }: NodeSettings,
+  { id, secret, meta, memoryMB, isDiskLow, hostVolumes }: NodeSettings,
   hasController: boolean,
 ): Node {
   const plugin = { PluginID: CSI_PLUGIN, Healthy: true, RequiresControllerPlugin: true };
@@ -47,6 +56,7 @@ export function describeNode(
       [NETWORK_ATTRIBUTES.address]: address,
       "plugins.host_volume.mkdir.version": "0.0.1",
       "steppe.features": NODE_FEATURES.join(","),
+      ...(isDiskLow && { [DISK_ATTRIBUTES.low]: "/var/lib/steppe" }),
     },
     Drivers: { raw_exec: { Detected: true, Healthy: true } },
     NodeResources: {

@@ -1,6 +1,6 @@
 import { NS_PER_MS } from "@steppe/shared";
 import { type Change, jobKey, type ReadView } from "@steppe/state";
-import type { Allocation, Deployment, Job, Node } from "@steppe/structs";
+import { type Allocation, type Deployment, DISK_ATTRIBUTES, type Job, type Node } from "@steppe/structs";
 
 import { EPOCH_MS } from "../../process.js";
 import { type Comparison, undrainedNodes, wrongCopies } from "../model/copies.js";
@@ -14,11 +14,13 @@ import { type Application, MAIN_TASK } from "../nodes/application.js";
 import type { Machine } from "../nodes/machine.js";
 import type { Nodes } from "../nodes/nodes.js";
 import { HOST_VOLUME } from "../nodes/node-row.js";
-import { type CommittedState, describe } from "./committed-state.js";
+import { type CommittedState, describe, isLive } from "./committed-state.js";
 
 /** How much older than a new allocation the state can be on which a sound leader has placed it. */
 const PLANNING_MS = 200;
 const CORDON = "an ineligible node gets no work";
+
+const isDiskLow = (node: Node | undefined): boolean => node?.Attributes?.[DISK_ATTRIBUTES.low] !== undefined;
 
 /** Tells the model what users see of the cluster and what the machines do, and returns where the two differ. */
 export class RequestPromises {
@@ -30,6 +32,8 @@ export class RequestPromises {
   /** When each periodic job last had an unfinished child, and the last time of the schedule that was checked. */
   readonly #busyMs = new Map<string, number>();
   #checkedDueMs = 0;
+  /** Since when the servers have known that a node's disk is nearly full. */
+  readonly #lowSinceMs = new Map<string, number>();
 
   constructor(model: Model, state: CommittedState, nodes: Nodes) {
     this.model = model;
@@ -137,6 +141,7 @@ export class RequestPromises {
 
   #onNode(id: string, before: Node | undefined, after: Node | undefined): void {
     if (!after) this.model.forgetNode(id);
+    if (!isDiskLow(before) && isDiskLow(after)) this.#lowSinceMs.set(id, this.#state.nowMs);
     if ([before, after].some((node) => node?.Status === "down" || node?.Status === "disconnected"))
       this.model.note("nodeAway", id);
   }
@@ -164,6 +169,8 @@ export class RequestPromises {
     if (!model.rules.has(alloc.Job.ParentID || job)) return undefined;
     if (!model.node(NodeID).between(sinceMs).includes("eligible"))
       return { rule: CORDON, text: `${describe(alloc)} is placed`, job };
+    if (this.#addsToFullDisk(alloc, before, sinceMs))
+      return { rule: "a nearly full node gets no additional work", text: `${describe(alloc)} is placed`, job };
     const previous = before.get("allocations", alloc.PreviousAllocation ?? "");
     const { release } = versionOf(alloc.Job, TaskGroup);
     if (!previous || !model.rules.has(job) || versionOf(previous.Job, TaskGroup).release === release) return undefined;
@@ -173,6 +180,16 @@ export class RequestPromises {
       .every((one) => one?.rollout === "paused" && one.version.release === release && one.established);
     const text = `${describe(alloc)} is placed with release ${release}, although its deployment is paused`;
     return isHeld ? { rule: "only the approved version runs", text, job } : undefined;
+  }
+
+  /** Such a node takes back as many copies as it has run, and the jobs that write to one of its host volumes. */
+  #addsToFullDisk({ NodeID, JobID, TaskGroup }: Allocation, before: ReadView, sinceMs: number): boolean {
+    if (!isDiskLow(before.get("nodes", NodeID)) || (this.#lowSinceMs.get(NodeID) ?? Infinity) > sinceMs) return false;
+    if (this.model.rules.get(JobID)?.volume === "host") return false;
+    const onNode = (view: ReadView): Allocation[] =>
+      view.byIndex("allocations", "byNode", NodeID).filter((one) => one.JobID === JobID && one.TaskGroup === TaskGroup);
+    const countNames = (allocs: readonly Allocation[]): number => new Set(allocs.map(({ Name }) => Name)).size;
+    return countNames(onNode(this.#state.view).filter(isLive)) > countNames(onNode(before));
   }
 
   #wrongVictim(before: Allocation, after: Allocation): Problem | undefined {

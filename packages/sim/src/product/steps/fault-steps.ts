@@ -1,6 +1,6 @@
 import { evictionEvent } from "@steppe/client";
 import { inBackground, type Random } from "@steppe/shared";
-import { LOG_VERSION } from "@steppe/state";
+import { LOG_VERSION, type PlanPayload } from "@steppe/state";
 
 import { Nemesis } from "../../nemesis.js";
 import type { SimulatedServer } from "../../server.js";
@@ -101,11 +101,57 @@ export async function failAllocation(
   }
 }
 
-function loseDisk(scenario: Scenario, machine: Machine): void {
-  scenario.parts.nodes.powerOff(machine);
+function replaceDisk(scenario: Scenario, machine: Machine, downSeconds: number): void {
+  const { nodes, story, model } = scenario.parts;
+  story.tell(`${machine.name} loses its disk, and returns as a new node`);
+  nodes.powerOff(machine);
   noteLostJournal(scenario, machine);
   machine.eraseDisk();
-  scenario.parts.model.node(machine.settings.id);
+  model.node(machine.settings.id);
+  scenario.later(downSeconds, () => nodes.boot(machine));
+}
+
+export function cutOff(scenario: Scenario, machine: Machine, silentSeconds: number): void {
+  scenario.parts.story.tell(`${machine.name} is cut off for ${silentSeconds} s`);
+  machine.isCutOff = true;
+  scenario.later(silentSeconds, () => (machine.isCutOff = false));
+}
+
+/** The node reports that its disk is nearly full, or that it has room again. */
+export function setDiskLow({ parts: { nodes } }: Scenario, machine: Machine, isLow: boolean): void {
+  if (machine.settings.isDiskLow === isLow) return;
+  machine.settings.isDiskLow = isLow;
+  nodes.agentOn(machine)?.fingerprintAgain();
+}
+
+function crowdDisk(scenario: Scenario, machine: Machine, random: Random): void {
+  const lowSeconds = seconds(random, 15);
+  scenario.parts.story.tell(`the disk of ${machine.name} is nearly full for ${lowSeconds} s`);
+  setDiskLow(scenario, machine, true);
+  scenario.later(lowSeconds, () => setDiskLow(scenario, machine, false));
+}
+
+/** Longer than a request needs to reach the leader. */
+const SLOW_WRITE_MS = 50;
+
+/** A node is purged while the servers' disks write a plan, so the purge's evaluations miss what that plan places. */
+function purgeNodeAtPlan(scenario: Scenario, random: Random): void {
+  const { servers, nodes } = scenario.parts;
+  const [takeAway, downSeconds] = [chance(random, 0.25) ? replaceDisk : cutOff, 3 + seconds(random, 6)];
+  // The purge evaluates the jobs that the node has had, and a deployment evaluates its own.
+  const isOverlooked = ({ NodeID, JobID, DeploymentID }: PlanPayload["allocsPlaced"][number]): boolean =>
+    !DeploymentID && scenario.view.byIndex("allocations", "byNode", NodeID).every((other) => other.JobID !== JobID);
+  const purgeTarget = (_leader: SimulatedServer, payload: unknown): void => {
+    if (scenario.haveFaultsEnded) return;
+    const placed = (payload as { plans: PlanPayload[] }).plans.flatMap(({ allocsPlaced }) => allocsPlaced);
+    const machine = nodes.machineOf(placed.find(isOverlooked)?.NodeID ?? "");
+    if (!machine) return void servers.atNextProposal.set("planApply", purgeTarget);
+    for (const { disk } of servers.all) disk.stall(SLOW_WRITE_MS);
+    const path = `/v1/node/${machine.settings.id}/purge`;
+    takeAway(scenario, machine, downSeconds);
+    inBackground(scenario.send({ text: `node purge ${machine.name}`, path }));
+  };
+  servers.atNextProposal.set("planApply", purgeTarget);
 }
 
 /** What happens to machines and processes. Every fault ends by itself. */
@@ -117,13 +163,18 @@ export const FAULT_STEPS: Readonly<Record<string, Step>> = {
   failAllocation: onMachine((scenario, machine, random) =>
     failAllocation(scenario, machine, pick(random, machine.running), () => scenario.haveFaultsEnded),
   ),
-  fillDisk: onMachine(({ parts: { nodes, story, model } }, machine, random) => {
+  crowdDisk: onMachine((scenario, machine, random) => {
+    for (const one of chance(random, 0.4) ? scenario.parts.nodes.machines : [machine]) crowdDisk(scenario, one, random);
+  }),
+  fillDisk: onMachine((scenario, machine, random) => {
+    const { nodes, story, model } = scenario.parts;
     const { allocationId = "", jobID = "", name } = pick(random, machine.running) ?? {};
     const runner = nodes.agentOn(machine)?.allocations.get(allocationId);
     // After a second eviction, the replacement waits for longer than a run does.
     if (!runner || model.hasHappened("eviction", jobID, 0)) return;
     story.tell(`${name} fills the disk of ${machine.name}`, jobID);
     model.note("eviction", jobID);
+    crowdDisk(scenario, machine, random);
     inBackground(runner.evict(evictionEvent("Stopped because the node's disk is full.", 300)));
   }),
   failCheck: onMachine((_scenario, machine, random) => {
@@ -155,19 +206,11 @@ export const FAULT_STEPS: Readonly<Record<string, Step>> = {
     nodes.powerOff(machine);
     scenario.later(downSeconds, () => nodes.boot(machine));
   }),
-  replaceDisk: onMachine((scenario, machine, random) => {
-    const { nodes, story } = scenario.parts;
-    story.tell(`${machine.name} loses its disk, and returns as a new node`);
-    loseDisk(scenario, machine);
-    scenario.later(seconds(random, 10), () => nodes.boot(machine));
-  }),
+  replaceDisk: onMachine((scenario, machine, random) => replaceDisk(scenario, machine, seconds(random, 10))),
   silenceNode: onMachine((scenario, machine, random) => {
     const silentSeconds = seconds(random, 20);
-    for (const one of chance(random, 0.2) ? scenario.parts.nodes.machines : [machine]) {
-      scenario.parts.story.tell(`${one.name} is cut off for ${silentSeconds} s`);
-      one.isCutOff = true;
-      scenario.later(silentSeconds, () => (one.isCutOff = false));
-    }
+    for (const one of chance(random, 0.2) ? scenario.parts.nodes.machines : [machine])
+      cutOff(scenario, one, silentSeconds);
   }),
   stallStorage: (scenario, random) => {
     const { nodes, story } = scenario.parts;
@@ -195,23 +238,7 @@ export const FAULT_STEPS: Readonly<Record<string, Step>> = {
     );
     return restoreSnapshot(scenario, random, false);
   },
-  /** The purge is proposed while a plan is, so its evaluations miss what that plan places on an empty node. */
-  purgeNodeAtPlan: (scenario) => {
-    const { servers, nodes, story } = scenario.parts;
-    const purgeTarget = (_leader: SimulatedServer, plan: unknown): void => {
-      const text = JSON.stringify(plan);
-      const isEmpty = (id: string): boolean => scenario.view.byIndex("allocations", "byNode", id).length === 0;
-      const machine = nodes.machines.find(({ settings }) => text.includes(settings.id) && isEmpty(settings.id));
-      if (scenario.haveFaultsEnded) return;
-      if (!machine) return void servers.atNextProposal.set("planApply", purgeTarget);
-      const path = `/v1/node/${machine.settings.id}/purge`;
-      story.tell(`${machine.name} loses its disk, and returns as a new node`);
-      loseDisk(scenario, machine);
-      scenario.later(4, () => nodes.boot(machine));
-      inBackground(scenario.send({ text: `node purge ${machine.name}`, path }));
-    };
-    servers.atNextProposal.set("planApply", purgeTarget);
-  },
+  purgeNodeAtPlan,
   isolateServer: ofNemesis((nemesis, random) => nemesis.isolate(random)),
   transferLeadership: ofNemesis(({ operator }) => operator.transfer()),
   changeServers: ofNemesis(({ operator }) => operator.change()),

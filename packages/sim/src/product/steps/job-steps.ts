@@ -5,7 +5,7 @@ import { type Allocation, type Deployment, deploymentActive, type Job, type Reba
 import type { Intent } from "../model/model.js";
 import { type Application, BAD_VALUE } from "../nodes/application.js";
 import { describe, isLive } from "../promises/committed-state.js";
-import { chance, pick, seconds } from "./choices.js";
+import { chance, oneOf, pick, seconds } from "./choices.js";
 import {
   jobPath,
   MALFORMED_CONFIG,
@@ -99,15 +99,57 @@ const stop = ({ scenario, job, send }: JobStepContext): Promise<unknown> =>
     intent: { kind: "stop", job: job.id, serving: servingReleases(scenario, job) },
   });
 
+async function deploy({ scenario, job, random, number }: JobStepContext): Promise<void> {
+  const bug = isLongRunning(job) ? pick(random, BUGS) : undefined;
+  const name = `r${number}`;
+  const migration = { name, bug: chance(random, 0.3) ? ("crash" as const) : undefined };
+  if (job.needs && !(await scenario.send(runJob(scenario, job.needs, migration)))) return;
+  await scenario.send(runJob(scenario, job, { name, bug }));
+}
+
+async function rebalance({ scenario, job, live, random, send }: JobStepContext): Promise<void> {
+  const target = pick(random, scenario.parts.nodes.machines);
+  const path = `/v1/jobs/rebalance?job=${job.id}&namespace=${job.namespace}`;
+  const planned = await scenario.request<RebalancePlan>({ method: "GET", path }).catch(() => undefined);
+  // The nodes are rarely uneven, so the operator also chooses moves by hand.
+  const chosen = live.flatMap(({ ID, NodeID }) =>
+    target && NodeID !== target.settings.id ? { AllocID: ID, NodeID: target.settings.id, NodeName: target.name } : [],
+  );
+  const Moves = planned?.Moves.length ? planned.Moves : chosen;
+  const targets = Moves.map(({ NodeName }) => NodeName).join(", ");
+  if (Moves.length === 0) return;
+  scenario.parts.model.note("rebalance", job.id);
+  await send(`job rebalance ${job.id} (to ${targets})`, path, { Moves });
+}
+
+/** Resolves with false if the faults end first. */
+async function awaitDeployment({ scenario, job, random, number }: JobStepContext): Promise<boolean> {
+  const pollMs = 200 + random.next() * 2000;
+  while (!scenario.haveFaultsEnded && contextOf(scenario, job, random, number).deployment) await scenario.sleep(pollMs);
+  return !scenario.haveFaultsEnded;
+}
+
+function scale({ scenario, job, random, send }: JobStepContext): Promise<unknown> {
+  const upTo = (most: number): number => 1 + Math.floor(random.next() * most);
+  const count = oneOf(
+    random,
+    0,
+    job.countMax,
+    job.countMax,
+    upTo(job.countMax),
+    upTo(job.count - 1),
+    upTo(job.count - 1),
+  );
+  const group = pick(random, scenario.parts.model.rules.get(job.id)?.groups ?? []) ?? "";
+  const body = { Count: count, Target: { Group: group } };
+  return send(`job scale ${job.id} ${group} ${count}`, jobPath(job, "/scale"), body, {
+    intent: { kind: "scale", job: job.id, group, count, serving: servingReleases(scenario, job) },
+  });
+}
+
 /** What teams do with their jobs. */
 export const JOB_STEPS: Readonly<Record<string, Step>> = {
-  deploy: onJob(anyJob, async ({ scenario, job, random, number }) => {
-    const bug = isLongRunning(job) ? pick(random, BUGS) : undefined;
-    const name = `r${number}`;
-    const migration = { name, bug: chance(random, 0.3) ? ("crash" as const) : undefined };
-    if (job.needs && !(await scenario.send(runJob(scenario, job.needs, migration)))) return;
-    await scenario.send(runJob(scenario, job, { name, bug }));
-  }),
+  deploy: onJob(anyJob, deploy),
   updateInPlace: onJob(isLongRunning, ({ scenario, job, number }) =>
     scenario.send(runJob(scenario, job, { name: "r0", ...scenario.releases.get(job.id), tag: `t${number}` })),
   ),
@@ -125,13 +167,24 @@ export const JOB_STEPS: Readonly<Record<string, Step>> = {
     const halt = chance(random, 0.65) ? failDeployment : pauseDeployment;
     if (!scenario.haveFaultsEnded) await halt(contextOf(scenario, job, random, number));
   }),
-  scale: onJob(isService, ({ scenario, job, random, send }) => {
-    const count = chance(random, 0.4) ? job.countMax : Math.floor(random.next() * (job.countMax + 1));
-    const group = pick(random, scenario.parts.model.rules.get(job.id)?.groups ?? []) ?? "";
-    const body = { Count: count, Target: { Group: group } };
-    return send(`job scale ${job.id} ${group} ${count}`, jobPath(job, "/scale"), body, {
-      intent: { kind: "scale", job: job.id, group, count, serving: servingReleases(scenario, job) },
-    });
+  scale: onJob(isService, async (context) => {
+    // The servers refuse a new count during a deployment, so most teams wait for its end.
+    if (chance(context.random, 0.2) || (await awaitDeployment(context))) await scale(context);
+  }),
+  /** A command for a job of which the servers know that a copy is down. Independent steps rarely meet in that time. */
+  actWhileDown: onJob(isService, async (context) => {
+    const { scenario, job, random, number } = context;
+    const { nodes } = scenario.parts;
+    if (!(await awaitDeployment(context))) return;
+    const copy = pick(
+      random,
+      nodes.running.filter(({ jobID }) => jobID === job.id),
+    );
+    if (!copy) return;
+    nodes.machineOf(copy.nodeID)?.sicken(copy, (5 + seconds(random, 8)) * 1000);
+    await scenario.sleep(3000 + random.next() * 2000);
+    const act = oneOf<JobAction>(random, scale, scale, deploy, rebalance);
+    if (!scenario.haveFaultsEnded) await act(contextOf(scenario, job, random, number));
   }),
   stop: onJob(anyJob, stop),
   stopAndStart: onJob(anyJob, async (context) => {
@@ -201,18 +254,7 @@ export const JOB_STEPS: Readonly<Record<string, Step>> = {
     scenario.parts.promises.disruptions.stoppedByHand.add(alloc.ID);
     return send(`alloc stop ${describe(alloc)}`, `/v1/allocation/${alloc.ID}/stop`);
   }),
-  rebalance: onJob(isService, async ({ scenario, job, live, random, send }) => {
-    const target = pick(random, scenario.parts.nodes.machines);
-    const path = `/v1/jobs/rebalance?job=${job.id}&namespace=${job.namespace}`;
-    const planned = await scenario.request<RebalancePlan>({ method: "GET", path }).catch(() => undefined);
-    // The nodes are rarely uneven, so the operator also chooses moves by hand.
-    const chosen = live.flatMap(({ ID, NodeID }) =>
-      target && NodeID !== target.settings.id ? { AllocID: ID, NodeID: target.settings.id, NodeName: target.name } : [],
-    );
-    const Moves = planned?.Moves.length ? planned.Moves : chosen;
-    const targets = Moves.map(({ NodeName }) => NodeName).join(", ");
-    if (Moves.length > 0) await send(`job rebalance ${job.id} (to ${targets})`, path, { Moves });
-  }),
+  rebalance: onJob(isService, rebalance),
   cancelRebalance: onJob(isService, ({ job, send }) =>
     send(`job rebalance -cancel ${job.id}`, `/v1/jobs/rebalance?job=${job.id}&namespace=${job.namespace}`, undefined, {
       method: "DELETE",

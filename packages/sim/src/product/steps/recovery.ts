@@ -9,7 +9,7 @@ import { AMPLE_MEMORY_MB } from "../nodes/node-row.js";
 import { isLive } from "../promises/committed-state.js";
 import { unsettled } from "../promises/convergence.js";
 import * as commands from "./commands.js";
-import { failAllocation, install } from "./fault-steps.js";
+import { cutOff, failAllocation, install, setDiskLow } from "./fault-steps.js";
 import { DISK, type SimulatedJob } from "./jobs.js";
 import { missingPrerequisites } from "./preparation.js";
 import type { Scenario } from "./scenario.js";
@@ -67,13 +67,11 @@ async function failCopy(scenario: Scenario): Promise<void> {
 }
 
 async function cutOffBusiestNode(scenario: Scenario): Promise<void> {
-  const { nodes, story } = scenario.parts;
+  const { nodes } = scenario.parts;
   const countJobs = ({ running }: Machine): number => new Set(running.map(({ jobID }) => jobID)).size;
   const machine = nodes.machines.reduce((a, b) => (countJobs(b) > countJobs(a) ? b : a));
-  story.tell(`${machine.name} is cut off for ${OUTAGE_MS / 1000} s`);
-  machine.isCutOff = true;
+  cutOff(scenario, machine, OUTAGE_MS / 1000);
   await scenario.sleep(OUTAGE_MS);
-  machine.isCutOff = false;
 }
 
 async function endFaults(scenario: Scenario): Promise<void> {
@@ -85,6 +83,7 @@ async function endFaults(scenario: Scenario): Promise<void> {
   for (const machine of nodes.machines) {
     machine.isCutOff = false;
     for (const application of machine.running) application.isSick = false;
+    setDiskLow(scenario, machine, false);
     nodes.boot(machine);
   }
   // A paused server still has requests to handle, which must not arrive after the operators' corrections.

@@ -20,6 +20,7 @@ const WEIGHTS: Readonly<Record<string, number>> = {
   maintain: 2,
   failAllocation: 2,
   scale: 3,
+  actWhileDown: 3,
   updateInPlace: 2,
   promote: 2,
   rebalance: 3,
@@ -36,6 +37,7 @@ const WEIGHTS: Readonly<Record<string, number>> = {
   upgradeServer: 2,
   pauseServer: 2,
   interruptWrite: 5,
+  purgeNodeAtPlan: 3,
   loseSite: 0.5,
   loseLeaderInRestore: 0.5,
   blackout: 0.5,
@@ -43,13 +45,15 @@ const WEIGHTS: Readonly<Record<string, number>> = {
 
 /** The steps that a run always has beside a job, because little happens to that job without them. */
 const STEPS_OF_JOBS: Readonly<Record<string, readonly string[]>> = {
-  worker: ["dispatch", "purge", "collectGarbage"],
+  worker: ["dispatch", "purge", "collectGarbage", "purgeNodeAtPlan"],
+  report: ["purgeNodeAtPlan"],
   licensed: ["applyLicence", "drainAndCancel"],
   db: ["deploy", "interruptWrite"],
   cache: ["maintain"],
   store: ["deployTwice", "maintain"],
   shipper: ["deploy", "maintain"],
-  rush: ["deploy"],
+  api: ["purgeNodeAtPlan"],
+  rush: ["deploy", "purgeNodeAtPlan"],
 };
 
 /** The steps that act on any service or system job. */
@@ -65,11 +69,15 @@ const NARROW_STEPS = [
   "failAllocation",
   "failCheck",
   "fillDisk",
+  "crowdDisk",
   "reboot",
   "silenceNode",
   "purgeNodeAtPlan",
   "killServer",
 ];
+
+/** Long enough for the servers to know what a step has done to a copy. */
+const CALM_MS = 2500;
 
 /** Everything that a seed decides before the run begins. */
 export interface Script {
@@ -102,6 +110,8 @@ export interface Script {
   readonly hasLastOutage: boolean;
   /** Whether it has one job and three kinds of steps. */
   readonly isNarrow: boolean;
+  /** Whether a step leaves the one before it time to take effect. Such steps last half as long again. */
+  readonly isCalm: boolean;
   /** How long the steps last. */
   readonly seconds: number;
   /** `number` names a step in a shrunk run, and seeds its choices. */
@@ -124,8 +134,10 @@ export function drawScript(seed: number, seconds = 30): Script {
   const narrow = drawNarrowRun(seed);
   const enabled = narrow?.steps ?? broad;
   const meanMs = Math.max(oneOf(random, 500, 1000, 2000), narrow ? 1000 : 0);
+  const isCalm = narrow?.isCalm === true;
+  const gapMs = (): number => (isCalm ? CALM_MS + exponential(random, 500) : exponential(random, meanMs));
   const steps: Script["steps"][number][] = [];
-  for (let atMs = exponential(random, meanMs); atMs < seconds * 1000; atMs += exponential(random, meanMs))
+  for (let atMs = gapMs(); atMs < seconds * (isCalm ? 1500 : 1000); atMs += gapMs())
     steps.push({ number: steps.length + 1, atMs, name: pickWeighted(random, enabled) });
   const hasController = chance(random, 0.75);
   const hasClusterNetwork = chance(random, 0.4) && logVersion === LOG_VERSION;
@@ -138,6 +150,7 @@ export function drawScript(seed: number, seconds = 30): Script {
     logVersion,
     jobs: narrow?.jobs ?? jobs,
     isNarrow: narrow !== undefined,
+    isCalm,
     seconds,
     steps,
     ...features,
@@ -145,13 +158,15 @@ export function drawScript(seed: number, seconds = 30): Script {
 }
 
 /** One job, one way to release it, and two other steps. Among many steps, a given sequence of three is too rare. */
-function drawNarrowRun(seed: number): { jobs: string[]; steps: string[] } | undefined {
+function drawNarrowRun(seed: number): { jobs: string[]; steps: string[]; isCalm: boolean } | undefined {
   const random = seededRandom(seed + 3_000_017);
   if (!chance(random, 0.4)) return undefined;
   const job = oneOf(random, "web", "web", "shop", "licensed", "store", "store", "shipper");
   const release = oneOf(random, "deploy", "deployTwice", "deployAndHalt", "deployAndHalt");
   const common = oneOf(random, "scale", "scale", "maintain", "maintain", "stopAndStart");
-  return { jobs: [job], steps: [release, common, pick(random, NARROW_STEPS) ?? common] };
+  const steps = [release, common, pick(random, NARROW_STEPS) ?? common];
+  const isCalm = chance(random, 0.4);
+  return { jobs: [job], steps: isCalm ? [...steps, "actWhileDown"] : steps, isCalm };
 }
 
 function drawFeatures(
