@@ -220,6 +220,14 @@ describe("a version that awaits its promotion", () => {
     expect(cluster.releases()).toBe(expected);
   });
 
+  test("gets its canaries if it is submitted while all copies are being moved", () => {
+    const cluster = new Cluster({ count: 2, group: { Update: { MaxParallel: 1, Canary: 1 } } }, 3);
+    const allocs = Object.fromEntries(cluster.live().map(({ ID }) => [ID, { Migrate: true }]));
+    cluster.apply("allocDesiredTransition", { allocs, evaluations: [] });
+    cluster.release("b");
+    expect(cluster.releases()).toBe("aab");
+  });
+
   test("of a system job takes the nodes of earlier canaries for its own", () => {
     const cluster = new Cluster(system, 3);
     for (const name of "bcdefg") {

@@ -151,7 +151,8 @@ export function* reconcileGroup(
   const waits = keptVersion !== undefined;
   // A deployment that another group begins must plan canaries also for old copies that are only now replaced.
   const willBeOutdated = waits && needsReplacement(keptVersion, job, group.Name);
-  const hasOutdated = willBeOutdated || outdated.destructive.length > 0 || lacksOldCopy(job, replaced, lists, rollout);
+  const hasOutdated =
+    willBeOutdated || outdated.destructive.length > 0 || replacesOldCopy(job, [...replaced, ...moved], rollout);
   const canarying = inCanaryPhase(group, canaries, rollout, hasOutdated);
   changes.desiredCanaries = canarying ? rollout.canaries : 0;
   const versionOf = (previous: Allocation): Job | undefined => {
@@ -240,15 +241,10 @@ function inCanaryPhase(group: TaskGroup, canaries: CanaryGroup, rollout: Rollout
   return rollout.canarying || canaries.own.length > 0 || hasOutdated;
 }
 
-/** Whether a release begins while a copy of an earlier version has no node. That copy needs a canary like any other. */
-function lacksOldCopy(
-  job: Job,
-  replaced: ReadonlySet<Allocation>,
-  { lost, displaced }: ClassifiedAllocations,
-  rollout: Rollout,
-): boolean {
+/** Whether a release begins while a copy of an earlier version gets a replacement. It needs a canary like any other. */
+function replacesOldCopy(job: Job, leaving: readonly Allocation[], rollout: Rollout): boolean {
   if (rollout.canaries === 0 || rollout.deploymentID !== undefined || rollout.hasFailed) return false;
-  return [...lost, ...displaced].some((one) => replaced.has(one) && needsReplacement(one.Job, job, one.TaskGroup));
+  return leaving.some((one) => needsReplacement(one.Job, job, one.TaskGroup));
 }
 
 /** The allocation's version, unless its deployment has found it unhealthy and a version before it is approved. */
