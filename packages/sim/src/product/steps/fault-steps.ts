@@ -113,6 +113,7 @@ function replaceDisk(scenario: Scenario, machine: Machine, downSeconds: number):
 
 export function cutOff(scenario: Scenario, machine: Machine, silentSeconds: number): void {
   scenario.parts.story.tell(`${machine.name} is cut off for ${silentSeconds} s`);
+  scenario.parts.model.note("nodeAway", machine.settings.id);
   machine.isCutOff = true;
   scenario.later(silentSeconds, () => (machine.isCutOff = false));
 }
