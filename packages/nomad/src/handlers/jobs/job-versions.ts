@@ -136,6 +136,8 @@ function recordsStop(view: Pick<ReadView, "get">, version: Job): boolean {
   });
   if (!version.Stop || version.Version === 0) return false;
   const previous = view.get("jobVersions", versionKey(version.Namespace, version.ID, version.Version - 1));
+  // A stop during an unapproved release has the groups of an earlier version, and a description that says so.
+  if (previous?.Stop === false && version.StatusDescription) return true;
   if (!previous || !jobSpecEqual(withoutStop(previous), withoutStop(version))) return false;
   return !previous.Stop || recordsStop(view, previous);
 }

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "@jest/globals";
 import type { Job } from "@steppe/structs";
 
-import { jobInput, TestServer } from "../fixture.js";
+import { jobInput, TestServer, uuid } from "../fixture.js";
 
 const register = (server: TestServer, fields = {}) =>
   server.ask("PUT", "/v1/jobs", { Job: jobInput("web", fields), Submission: { Source: "source", Format: "hcl2" } });
@@ -23,6 +23,24 @@ describe("a stop is a version", () => {
     await revert(server, 0);
     await revert(server, 1);
     expect(await history(server)).toEqual(["0 running", "1 stopped", "2 running", "3 stopped"]);
+  });
+
+  test("a revert to a stop that has returned to the approved version stops the job too", async () => {
+    const server = new TestServer();
+    const current = async () => (await server.get("/v1/job/web")).json as Job;
+    await register(server);
+    await server.addNode(uuid("1"));
+    server.place(await current(), uuid("2"), uuid("1"));
+    await register(server, { Priority: 60 });
+    const ofJob = { Namespace: "default", JobID: "web", JobVersion: 1, JobCreateIndex: (await current()).CreateIndex };
+    const deployment = { ...ofJob, ID: uuid("3"), Status: "paused", TaskGroups: { g: { DesiredTotal: 1 } } };
+    const nothing = { allocsPlaced: [], allocsUpdated: [], deploymentUpdates: [], evaluations: [] };
+    server.apply("planApply", { plans: [{ ...nothing, evalID: "", snapshotIndex: 0, deployment }] } as never);
+    await stop(server);
+    expect(await current()).toMatchObject({ Version: 2, Priority: 50 });
+    await revert(server, 0);
+    await revert(server, 2);
+    expect((await history(server)).slice(2)).toEqual(["2 stopped", "3 running", "4 stopped"]);
   });
 
   test("it has the source, while the tag and stability stay with the version that ran", async () => {
