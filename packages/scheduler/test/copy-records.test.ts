@@ -371,6 +371,16 @@ describe("a version whose deployment has failed", () => {
     expect(cluster.releases()).toBe("aaaaa");
   });
 
+  test("is not what a start runs after a superseded deployment has changed the old copies' tasks in place", () => {
+    const options = { count: 3, group: { Update: { MaxParallel: 1, Canary: 1 } } };
+    const cluster = new Cluster(options, 3);
+    cluster.release("a", { ...options, task: { KillSignal: "SIGHUP" } });
+    cluster.release("b");
+    cluster.setDeployment("failed");
+    cluster.stopAndStart();
+    expect(cluster.releases()).toBe("aaa");
+  });
+
   test("is not what a start after a stop runs, but can be run again on request", () => {
     const cluster = failedAtFirstCopy();
     expect(cluster.stopAndStart().StatusDescription).toBe(

@@ -65,8 +65,10 @@ function versionsStillRunning(txn: Txn, job: Job): Map<string, Job> {
     .sort((a, b) => a.Job.Version - b.Job.Version);
   for (const { Name } of held) {
     const running = [...new Set(old.filter(({ TaskGroup }) => TaskGroup === Name).map(({ Job }) => Job))];
-    const approved = approvedVersion(txn, job, Name) ?? running[0];
-    if (approved && running.some((version) => standsFor(version, approved, Name))) versions.set(Name, approved);
+    const approved = approvedVersion(txn, job, Name);
+    // All old copies can have left the approved version, by an update whose deployment was superseded.
+    const kept = approved && running.some((version) => standsFor(version, approved, Name)) ? approved : running[0];
+    if (kept) versions.set(Name, kept);
   }
   return versions;
 }
