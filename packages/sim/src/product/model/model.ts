@@ -46,7 +46,7 @@ export class Model {
   readonly #groups = new Map<string, Possibilities<Wanted>>();
   readonly #variables = new Map<string, Possibilities<boolean>>();
   readonly #nodes = new Map<string, Possibilities<WantedNode>>();
-  /** The versions that an operator has marked as stable. */
+  /** The versions that an operator has marked as stable, or whose deployment has succeeded as it was superseded. */
   readonly #marked: JobFile[] = [];
   readonly #incidents = new Map<string, { untilMs: number }[]>();
 

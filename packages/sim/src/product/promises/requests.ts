@@ -1,5 +1,5 @@
 import { NS_PER_MS } from "@steppe/shared";
-import { type Change, jobKey, type ReadView } from "@steppe/state";
+import { type Change, jobKey, type ReadView, versionKey } from "@steppe/state";
 import { type Allocation, type Deployment, DISK_ATTRIBUTES, type Job, type Node } from "@steppe/structs";
 
 import { EPOCH_MS } from "../../process.js";
@@ -151,12 +151,15 @@ export class RequestPromises {
     return before && !after ? this.model.forgetJob(before.ID) : undefined;
   }
 
-  /** A deployment can end just after a newer version has superseded it, which then means nothing. */
+  /** A deployment can end just after a newer version has superseded it. A success then only makes it stable. */
   #onVerdict(
     { Namespace, JobID, JobVersion, JobCreateIndex, Status }: Deployment,
     before: ReadView,
   ): Problem | undefined {
     const job = before.get("jobs", jobKey(Namespace, JobID));
+    const file = before.get("jobVersions", versionKey(Namespace, JobID, JobVersion));
+    if (Status === "successful" && file?.CreateIndex === JobCreateIndex)
+      this.model.begin({ kind: "markStable", job: JobID, file })("acknowledged");
     if (job?.Version !== JobVersion || job.CreateIndex !== JobCreateIndex || job.Stop) return undefined;
     return Status === "successful" || Status === "failed" ? this.model.judge(job, Status) : undefined;
   }
