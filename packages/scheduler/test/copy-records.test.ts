@@ -455,3 +455,22 @@ test.each([
   cluster.setNodes("ready");
   expect(cluster.live()).toMatchObject([{ Name: kept, PreviousAllocation: expect.any(String) }]);
 });
+
+test.each([
+  ["keeps both allocations of a copy whose old one serves", true, ["web.g[0]", "web.g[1]", "web.g[1]"]],
+  ["stops both allocations of a copy that is down", false, ["web.g[0]", "web.g[2]"]],
+])("a lower count during a move with start_first %s", (_, isHealthy, names) => {
+  const cluster = new Cluster({ count: 3, group: { Update: { MaxParallel: 0 } } }, 3);
+  const old = cluster.live()[1];
+  const allocs = { [old.ID]: { Migrate: true, StartFirst: true } };
+  cluster.apply("allocDesiredTransition", { allocs, evaluations: [] });
+  cluster.evaluateJob();
+  const TaskStates = { t: { State: "running", Health: isHealthy ? "healthy" : "unhealthy" } };
+  cluster.apply("allocClientUpdate", {
+    allocs: [{ ID: old.ID, ClientStatus: "running", TaskStates }],
+    evaluations: [],
+    nowNs: 0,
+  });
+  cluster.scale(2);
+  expect(cluster.live().map(({ Name }) => Name)).toEqual(names);
+});

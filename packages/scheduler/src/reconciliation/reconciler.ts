@@ -15,7 +15,7 @@ import { type ClassifiedAllocations, isOfVersion, needsStop } from "./classifica
 import type { Rollout } from "./deployments.js";
 import { reconnectWinner } from "./disconnection.js";
 import { byName, NameIndexes, newestByName, splitByCount } from "./names.js";
-import { separateSucceeded } from "./start-first.js";
+import { isReleased, separateSucceeded, succeeds } from "./start-first.js";
 import { StopReason } from "./stop-reasons.js";
 import { needsReplacement } from "./task-changes.js";
 import { PLACEMENTS_PER_BATCH } from "../placement-batches.js";
@@ -131,23 +131,20 @@ export function* reconcileGroup(
 ): Generator<void, GroupChanges> {
   const changes = noChanges();
   resolveReconnects(lists, changes);
-  for (const alloc of separateSucceeded(lists, group)) changes.stops.push({ alloc, reason: StopReason.migrating });
+  const succeeded = separateSucceeded(lists);
   const canaries = separateCanaries(lists, rollout);
   for (const alloc of canaries.stale) if (needsStop(alloc)) changes.stops.push({ alloc, reason: StopReason.notNeeded });
   stopLost([...lists.lost, ...lists.stopping, ...canaries.lost], changes);
   for (const alloc of canaries.disconnecting) changes.disconnects.push(alloc);
-  const { kept, replaced, names } = yield* keepAndReplace(job, group, lists, changes);
+  const { kept, replaced, names } = yield* keepAndReplace(job, group, lists, succeeded, changes);
   // A halted deployment adds no copies, but one that only lacked room comes back.
   const returning = displacedWithSlot(job, lists, [...kept, ...replaced], group);
   for (const alloc of returning) replaced.add(alloc);
   yield;
   const migrating = new Set(lists.migrating);
   const moved = kept.filter((alloc) => migrating.has(alloc));
-  const outdated = splitUpdates(
-    job,
-    kept.filter((alloc) => !migrating.has(alloc) && !lists.awaited.has(alloc)),
-    classifyUpdate,
-  );
+  const updatable = kept.filter((alloc) => !migrating.has(alloc) && !lists.awaited.has(alloc));
+  const outdated = splitUpdates(job, updatable, classifyUpdate);
   const waits = keptVersion !== undefined;
   // A deployment that another group begins must plan canaries also for old copies that are only now replaced.
   const willBeOutdated = waits && needsReplacement(keptVersion, job, group.Name);
@@ -257,6 +254,7 @@ function* keepAndReplace(
   job: Job,
   group: TaskGroup,
   lists: ClassifiedAllocations,
+  succeeded: readonly Allocation[],
   changes: GroupChanges,
 ): Generator<void, { kept: Allocation[]; replaced: Set<Allocation>; names: NameIndexes }> {
   const disconnected = [...lists.disconnecting, ...lists.unknown];
@@ -274,13 +272,19 @@ function* keepAndReplace(
   const isReplaced = (alloc: Allocation): boolean =>
     Boolean(alloc.NextAllocation) && (newest.get(alloc.Name) ?? 0) >= alloc.CreateIndex;
   const awaited = disconnected.filter((alloc) => lists.awaited.has(alloc) && !isReplaced(alloc));
-  const { kept, excess } = splitByCount(job, [...present, ...awaited], group.Count, stopsFirst(job, group));
+  const isDown = stopsFirst(job, group);
+  // A copy that moves with `start_first` serves as long as its old allocation does.
+  const isCopyDown = (alloc: Allocation): boolean =>
+    isDown(alloc) && succeeded.every((old) => !succeeds(alloc, old) || isDown(old));
+  const { kept, excess } = splitByCount(job, [...present, ...awaited], group.Count, isCopyDown);
   yield;
   const vacant = unavailable.filter((alloc) => !isReplaced(alloc) && !lists.awaited.has(alloc));
   const replaced = new Set(byName(vacant, job).slice(0, Math.max(group.Count - kept.length, 0)));
   for (const alloc of [...excess, ...lists.rescheduled.filter((each) => !replaced.has(each))])
     if (needsStop(alloc)) changes.stops.push({ alloc, reason: StopReason.notNeeded });
   const wanted = new Set([...kept, ...replaced].map(({ Name }) => Name));
+  for (const alloc of succeeded)
+    if (isReleased(alloc, group, wanted)) changes.stops.push({ alloc, reason: StopReason.migrating });
   for (const alloc of disconnected) {
     if (excess.includes(alloc)) continue;
     if (!wanted.has(alloc.Name)) changes.stops.push({ alloc, reason: StopReason.notNeeded });

@@ -8,17 +8,20 @@ export const succeeds = (successor: Allocation, leaving: Allocation): boolean =>
   successor.CreateIndex > leaving.CreateIndex &&
   isCanary(successor) === isCanary(leaving);
 
-/**
- * Takes the allocations whose replacements have been started first out of the lists, so that they do not count twice.
- * Returns those that are to stop now: the leader has released them, or the group has shrunk.
- */
-export function separateSucceeded(lists: ClassifiedAllocations, group: TaskGroup): Allocation[] {
+/** Takes the allocations whose replacements have started first out of the lists, so that they do not count twice. */
+export function separateSucceeded(lists: ClassifiedAllocations): Allocation[] {
   const leaving = lists.migrating.filter((alloc) => alloc.DesiredTransition?.StartFirst !== undefined);
   if (leaving.length === 0) return [];
   const others = allocationLists.flatMap((name) => lists[name]);
   const succeeded = new Set(leaving.filter((alloc) => others.some((other) => succeeds(other, alloc))));
   lists.migrating = lists.migrating.filter((alloc) => !succeeded.has(alloc));
-  return [...succeeded].filter((alloc) => !alloc.DesiredTransition?.StartFirst || nameIndex(alloc) >= group.Count);
+  return [...succeeded];
+}
+
+/** Whether a succeeded allocation stops now: the leader has released it, or a lower count has no place for its copy. */
+export function isReleased(old: Allocation, group: TaskGroup, wantedNames: ReadonlySet<string>): boolean {
+  if (!old.DesiredTransition?.StartFirst) return true;
+  return isCanary(old) ? nameIndex(old) >= group.Count : !wantedNames.has(old.Name);
 }
 
 /**
