@@ -148,11 +148,12 @@ export class ClusterNetwork {
     while (this.#awaited(id, request) !== undefined && clock.monotonicMs() < untilMs && !request.signal.aborted)
       await pause(clock, untilMs - clock.monotonicMs(), this.#arrival.signal);
     request.signal.throwIfAborted();
+    // The check for an overlap must come before the first member, which would keep the network up in spite of one.
+    if (this.#members.size === 0 && this.#awaited(id, request) === undefined) await this.#sync();
+    request.signal.throwIfAborted();
+    // A node without members gives up its subnet whenever the servers lack it, also during that check.
     const [awaited, layout] = [this.#awaited(id, request), this.#layout];
     if (awaited !== undefined || !layout) return awaited ?? NO_SUBNET;
-    // The check for an overlap must come before the first member, which would keep the network up in spite of one.
-    if (this.#members.size === 0) await this.#sync();
-    request.signal.throwIfAborted();
     const kept = this.#members.get(id)?.address ?? request.heldAddress;
     const isTaken = [...this.#members].some(([other, { address }]) => other !== id && address === kept);
     const isKept = rangeContains(layout.subnet, kept) && !isTaken;

@@ -2,7 +2,7 @@ import { appendFile, readFile, stat } from "node:fs/promises";
 import * as path from "node:path";
 
 import { afterEach, describe, expect, test } from "@jest/globals";
-import { seededRandom, systemClock } from "@steppe/shared";
+import { seededRandom, systemClock, yieldToEventLoop } from "@steppe/shared";
 import { addressText, isClusterRange, type NetworkEntry, parseRange } from "@steppe/structs";
 import fc from "fast-check";
 
@@ -125,12 +125,12 @@ describe("a node's part", () => {
         waiting[0] = resolve;
         signal.addEventListener("abort", () => reject(new Error("aborted")));
       });
-    const seen = { subnet: "", moved: 0, attributes: {}, saved: stored };
+    const seen = { subnet: "", moved: 0, attributes: {}, saved: stored, applied: Promise.resolve() };
     const setup = {
       mtu: 1450,
       distrust() {},
       writeNames: () => Promise.resolve(),
-      apply: ({ layout }: { layout: { subnet: string } }) => Promise.resolve(void (seen.subnet = layout.subnet)),
+      apply: ({ layout }: { layout: { subnet: string } }) => seen.applied.then(() => (seen.subnet = layout.subnet)),
       remove: () => Promise.resolve(void (seen.subnet = "")),
     };
     network = new ClusterNetwork({
@@ -191,6 +191,14 @@ describe("a node's part", () => {
     await send(entriesWith("10.232.7.0"));
     expect(seen).toMatchObject({ subnet: "10.232.7.0/24", moved: 1 });
     expect(await join("first")).toMatchObject({ address: "10.232.7.2" });
+  });
+
+  test("a first task gets no address if the servers drop the node while its rules are being written", async () => {
+    const { join, send, seen } = start({ entries: entriesWith("10.232.1.0"), members: {}, lastAddress: "" });
+    seen.applied = until(() => !Object.values(network.attributes).includes("10.232.1.0/24")).then(() => undefined);
+    // The join replaces the open query with one for its namespace.
+    const [lease] = await Promise.all([join("first"), yieldToEventLoop().then(() => send([]))]);
+    expect(lease).toBe("the servers have not yet given this node a subnet");
   });
 
   test("after a reboot a task waits for an interface that gets its address late", async () => {
