@@ -89,8 +89,9 @@ export class DataModel {
 
   /** Whether users may have ended the copy since this start, so that the next one of its name is another copy. */
   #hasEndedSince({ id, type, disk }: JobRules, { name, group, allocationId, startedMs }: Copy): boolean {
+    const decidedMs = this.#decidedMs.get(allocationId) ?? 0;
     // The command that has asked for the copy is acknowledged a moment after its placement.
-    const sinceMs = Math.min((this.#decidedMs.get(allocationId) ?? 0) + RESPONSE_MS, startedMs);
+    const sinceMs = Math.min(decidedMs + RESPONSE_MS, startedMs);
     // Scaling down may stop any copy without a disk, because it stops first what does not serve.
     const counts = this.#model
       .group(id, group)
@@ -98,7 +99,7 @@ export class DataModel {
       .map((one) => (one?.isStopped === false ? one.version.count : 0));
     const index = type === "system" ? 0 : Number(/\[(\d+)\]$/.exec(name)?.[1]);
     const isScaled = !disk && new Set(counts).size > 1 && Math.max(...counts) > 1;
-    return isScaled || counts.some((count) => count <= index) || this.#model.hasHappened("restore", "", sinceMs);
+    return isScaled || counts.some((count) => count <= index) || this.#model.hasHappened("restore", "", decidedMs);
   }
 
   #lostDisk(rules: JobRules, start: FirstStart, earlier: readonly Copy[]): Problem | undefined {
