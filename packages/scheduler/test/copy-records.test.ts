@@ -228,6 +228,14 @@ describe("a version that awaits its promotion", () => {
     expect(cluster.releases()).toBe("aab");
   });
 
+  test("lets an old copy return that its node had stopped before a restore", () => {
+    const cluster = new Cluster({ count: 2, group: { Update: { MaxParallel: 1, Canary: 1 } } }, 3);
+    cluster.release("b");
+    cluster.report(cluster.live()[0], "complete");
+    cluster.evaluateJob();
+    expect(cluster.releases()).toBe("aab");
+  });
+
   test("of a system job takes the nodes of earlier canaries for its own", () => {
     const cluster = new Cluster(system, 3);
     for (const name of "bcdefg") {

@@ -1,5 +1,6 @@
 import type { ReadView } from "@steppe/state";
 import {
+  AllocClientStatus,
   type Allocation,
   findGroup,
   isCanary,
@@ -49,9 +50,14 @@ export function hasSlot(alloc: Allocation, group: TaskGroup): boolean {
 }
 
 function isDisplaced(alloc: Allocation): boolean {
-  if (!serverTerminal(alloc) || !lacksReplacement(alloc) || isServiceCanary(alloc)) return false;
+  if (!serverTerminal(alloc)) return hasEndedUnasked(alloc) && !isCanary(alloc);
+  if (!lacksReplacement(alloc) || isServiceCanary(alloc)) return false;
   return alloc.DesiredDescription !== StopReason.notNeeded && alloc.DesiredDescription !== StopReason.reconnected;
 }
+
+/** After a restore, the servers can want an allocation of a service that its node has stopped since the snapshot. */
+const hasEndedUnasked = ({ Job, ClientStatus, NextAllocation }: Allocation): boolean =>
+  Job.Type === JobType.service && ClientStatus === AllocClientStatus.complete && !NextAllocation;
 
 /** A new version of batch work begins afresh. */
 function belongsTo({ Job: own }: Allocation, job: Job): boolean {
