@@ -3,6 +3,7 @@ import { describe, expect, test } from "@jest/globals";
 import { approvedCount, jobKey } from "@steppe/state";
 import { type Allocation, type Deployment, type Job, predecessorsOf } from "@steppe/structs";
 import { DisruptionBudget } from "../src/availability.js";
+import { StopReason } from "../src/reconciliation/stop-reasons.js";
 import { type JobOptions, makeJob, TestState } from "./fixtures.js";
 import { why } from "./why.js";
 
@@ -155,6 +156,16 @@ describe("a replacement", () => {
     cluster.report(first, "complete");
     cluster.setNodes("ready");
     expect(cluster.live()).toMatchObject([{ PreviousAllocation: first.ID }]);
+  });
+
+  test.each([StopReason.updating, StopReason.rescheduled])("follows a copy whose plan did only this: %s", (reason) => {
+    const cluster = new Cluster({ group: STICKY }, 1);
+    const [{ ID }] = cluster.live();
+    const allocsUpdated = [{ ID, DesiredStatus: "stop", DesiredDescription: reason }];
+    const plan = { evalID: "", snapshotIndex: 0, allocsPlaced: [], deployment: null, deploymentUpdates: [] };
+    cluster.apply("planApply", { plans: [{ ...plan, allocsUpdated, evaluations: [] }] });
+    cluster.evaluateJob();
+    expect(cluster.live()).toMatchObject([{ PreviousAllocation: ID }]);
   });
 
   test("follows a copy that was preempted, and keeps its reschedule attempts", () => {

@@ -51,9 +51,13 @@ export function hasSlot(alloc: Allocation, group: TaskGroup): boolean {
 
 function isDisplaced(alloc: Allocation): boolean {
   if (!serverTerminal(alloc)) return hasEndedUnasked(alloc) && !isCanary(alloc);
-  if (!lacksReplacement(alloc) || isServiceCanary(alloc)) return false;
+  if (!(lacksReplacement(alloc) || wasReplacementRejected(alloc)) || isServiceCanary(alloc)) return false;
   return alloc.DesiredDescription !== StopReason.notNeeded && alloc.DesiredDescription !== StopReason.reconnected;
 }
+
+/** A plan is applied node by node, so it can stop an allocation although the node of its replacement was taken. */
+const wasReplacementRejected = ({ DesiredDescription: reason, NextAllocation }: Allocation): boolean =>
+  !NextAllocation && (reason === StopReason.updating || reason === StopReason.rescheduled);
 
 /** After a restore, the servers can want an allocation of a service that its node has stopped since the snapshot. */
 const hasEndedUnasked = ({ Job, ClientStatus, NextAllocation }: Allocation): boolean =>
