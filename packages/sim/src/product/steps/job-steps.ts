@@ -211,7 +211,9 @@ export const JOB_STEPS: Readonly<Record<string, Step>> = {
   revert: onJob(isLongRunning, ({ scenario, job, stored, random, send }) => {
     const JobVersion = Math.max(0, (stored?.Version ?? 0) - seconds(random, 2));
     const file = scenario.view.get("jobVersions", versionKey(job.namespace, job.id, JobVersion));
-    if (!file) return undefined;
+    const previous = scenario.view.get("jobVersions", versionKey(job.namespace, job.id, JobVersion - 1));
+    // Only a plain stop is certain to stop the job again, and the model has no history to tell the other cases.
+    if (!file || (file.Stop && (previous?.Stop !== false || scenario.parts.hasOlderServers))) return undefined;
     const intent: Intent = file.Stop ? { kind: "stop", job: job.id, serving: [] } : submission(scenario, file);
     return send(
       `job revert ${job.id} ${JobVersion}`,
