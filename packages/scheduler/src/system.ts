@@ -1,9 +1,11 @@
 import {
+  AllocClientStatus,
   type Allocation,
   type Deployment,
   deploymentActive,
   DeploymentStatus,
   type DesiredUpdates,
+  EvalTrigger,
   findGroup,
   isCanary,
   type Job,
@@ -165,6 +167,7 @@ function* examineGroup(
   for (const node of [...canaryNodes, ...others.filter(({ ID }) => !canaryNodeIDs.has(ID))]) {
     const isNewCanary = canaryNodeIDs.has(node.ID);
     const previous = previousOn.get(node.ID) ?? null;
+    if (!isNewCanary && version !== job && keepsFailing(run, previous)) continue;
     work.push({ node, previous, replaces: false, canary: isNewCanary, job: isNewCanary ? job : version });
   }
   const waiting = outdated.length - due.length;
@@ -185,6 +188,17 @@ function* examineGroup(
     keepsOldVersion,
     waitsForJobs: run.holdsPlacements(job, group, work.length > 0),
   };
+}
+
+/**
+ * A deployment evaluates its job whenever a copy fails. It brings an old copy back only once in a row, or one that
+ * fails at its start would be replaced several times a second.
+ */
+function keepsFailing({ view, evaluation }: EvaluationRun, last: Allocation | null): boolean {
+  if (evaluation.TriggeredBy !== EvalTrigger.deploymentWatcher || last?.ClientStatus !== AllocClientStatus.failed)
+    return false;
+  const before = view.get("allocations", last.PreviousAllocation ?? "");
+  return before?.ClientStatus === AllocClientStatus.failed && before.Job.Version === last.Job.Version;
 }
 
 /** The nodes on which this version of the group can run, and that have no copy of it. */

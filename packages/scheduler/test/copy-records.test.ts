@@ -1,100 +1,14 @@
 // What outlasts a gap between two allocations of a copy: its predecessor, and its group's approved version.
 import { describe, expect, test } from "@jest/globals";
 import { approvedCount, jobKey } from "@steppe/state";
-import { type Allocation, type Deployment, type Job, predecessorsOf } from "@steppe/structs";
+import { predecessorsOf } from "@steppe/structs";
 import { DisruptionBudget } from "../src/availability.js";
 import { StopReason } from "../src/reconciliation/stop-reasons.js";
-import { type JobOptions, makeJob, TestState } from "./fixtures.js";
+import { type JobOptions, makeJob } from "./fixtures.js";
+import { Cluster } from "./released-job.js";
 import { why } from "./why.js";
 
 const STICKY = { EphemeralDisk: { Sticky: true, SizeMB: 10 }, Update: { MaxParallel: 0 } };
-
-class Cluster extends TestState {
-  readonly nodeIDs: string[];
-  readonly job: Job;
-
-  /** Runs the release `a` until it is stable. */
-  constructor(
-    readonly options: JobOptions,
-    nodes: number,
-  ) {
-    super();
-    this.nodeIDs = Array.from({ length: nodes }, () => this.addNode().ID);
-    this.job = this.release("a");
-    this.becomeHealthy();
-  }
-
-  release(name: string, options: JobOptions = this.options): Job {
-    const job = makeJob({ ...options, task: { ...options.task, Env: { RELEASE: name } } });
-    this.settle(this.register(job));
-    return job;
-  }
-
-  evaluateJob(): void {
-    this.settle(this.evaluation(this.job, "node-update"));
-  }
-
-  becomeHealthy(): void {
-    for (const alloc of this.live()) this.report(alloc, "running", true);
-    this.evaluateJob();
-  }
-
-  live(): Allocation[] {
-    return this.liveAllocs(this.job).sort((a, b) => a.Name.localeCompare(b.Name) || a.CreateIndex - b.CreateIndex);
-  }
-
-  /** The releases that run or are to run, in alphabetical order. */
-  releases(): string {
-    return this.live()
-      .map(({ Job, TaskGroup }) => Job.TaskGroups.find(({ Name }) => Name === TaskGroup).Tasks[0].Env.RELEASE)
-      .sort()
-      .join("");
-  }
-
-  setNodes(status: string, nodeIDs = this.nodeIDs): void {
-    for (const nodeID of nodeIDs)
-      this.apply("nodeStatusUpdate", { nodeID, status, nowMs: this.nowMs, evaluations: [] });
-    this.evaluateJob();
-  }
-
-  deployment(): Deployment {
-    return [...this.store.scanIndex("deployments", "byCreate")].at(-1);
-  }
-
-  setDeployment(Status: string): void {
-    const update = { DeploymentID: this.deployment().ID, Status, StatusDescription: "" };
-    this.apply("deploymentStatusUpdate", { update });
-    this.evaluateJob();
-  }
-
-  scale(count: number, group = "g") {
-    const event = { Time: 0, Count: count, Message: "", Error: false, Meta: null, EvalID: null };
-    const target = { namespace: "default", jobID: "web", group };
-    const result = this.apply("jobScale", { ...target, count, event, evaluation: null, submitTimeNs: 0 });
-    this.evaluateJob();
-    return result;
-  }
-
-  stopAndStart(): Job {
-    this.apply("jobDeregister", {
-      namespace: "default",
-      jobID: "web",
-      purge: false,
-      evaluation: null,
-      submitTimeNs: 0,
-    });
-    this.evaluateJob();
-    const stopped = this.store.get("jobs", jobKey("default", "web"));
-    this.settle(this.register({ ...stopped, Stop: false }));
-    return stopped;
-  }
-
-  forgetEndedAllocations(): void {
-    const live = new Set(this.live().map(({ ID }) => ID));
-    const allocIDs = this.allocs(this.job).flatMap(({ ID }) => (live.has(ID) ? [] : ID));
-    this.apply("evalDelete", { evalIDs: [], allocIDs });
-  }
-}
 
 describe("a replacement", () => {
   test("names all its predecessors back to the last that started, and no earlier one", () => {
@@ -243,6 +157,20 @@ describe("a version that awaits its promotion", () => {
     const cluster = new Cluster({ count: 2, group: { Update: { MaxParallel: 1, Canary: 1 } } }, 3);
     cluster.release("b");
     cluster.report(cluster.live()[0], "complete");
+    cluster.evaluateJob();
+    expect(cluster.releases()).toBe("aab");
+  });
+
+  test("of a system job does not bring an old copy back again and again that fails at its start", () => {
+    const cluster = new Cluster(system, 3);
+    cluster.release("b");
+    const { NodeID } = cluster.live().find(({ Job }) => Job.Version === 0);
+    for (const expected of ["aab", "ab"]) {
+      const copy = cluster.live().find((one) => one.NodeID === NodeID);
+      cluster.report(copy, "failed");
+      cluster.settle(cluster.evaluation(cluster.job, "deployment-watcher"));
+      expect(cluster.releases()).toBe(expected);
+    }
     cluster.evaluateJob();
     expect(cluster.releases()).toBe("aab");
   });
