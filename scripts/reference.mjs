@@ -178,7 +178,7 @@ function cliPage() {
     "A flag that has no effect in a call gets a warning on stderr: `-namespace` for an object that has none, `-json` with `-t`, or a flag of Nomad's for something that Steppe does not do. It is refused where the command would otherwise do more or less than you asked, as in `intention allow -namespace` or `node drain -force -deadline`. Variables and contexts get neither.",
     "`-y` is `-yes`, and `list` is `status` for jobs, allocations, nodes, volumes and plugins. For a command of `consul`, `docker` or `kubectl`, such as `get pods`, the error names Steppe's. A file named `-` is the standard input or output; where that cannot work, as for a new recovery key, it is refused.",
     "A command that deletes or stops something acts on a prefix of an ID only [when it is confirmed](../operating/garbage-collection.md#names-ids-and-prefixes).",
-    "An error is one line, and exit code 1; `STEPPE_DEBUG=1` adds the stack. `job plan` exits with 1 if something would change, and 255 for an error. `job run` exits with 2 if something cannot be placed. `alloc exec`, `job action` and `var lock` exit as their command does.",
+    "An error is one line, and exit code 1; `STEPPE_DEBUG=1` adds the stack. [Exit codes](../running-jobs/exit-codes.md) has the others, and what each command waits for.",
     "`run`, `plan`, `stop`, `status`, `validate`, `inspect`, `init`, `logs`, `exec` and `fs` work without their first word. `steppe agent -config=FILE_OR_DIRECTORY` starts an agent, and `steppe agent -dev` one with temporary state. Its other flags override [settings](configuration.md).",
     "## Common flags",
     table(

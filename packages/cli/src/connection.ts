@@ -29,7 +29,6 @@ interface HttpRequest extends RequestOptions {
 }
 
 const TIMEOUT_MS = 60_000;
-const BLOCK_MS = 60_000;
 const STALE_HINT = "add -stale to read what this server knows";
 
 /**
@@ -97,13 +96,14 @@ export class Connection {
     return this.#json(name, request);
   }
 
-  /** A blocking query: the server responds when its state is newer than `index`, or after a minute. */
+  /** A blocking query: the server responds when its state is newer than `index`, or after `waitMs`. */
   block<N extends EndpointsWith<{ blocking: true }>>(
     name: N,
     request: ApiRequest<N>,
     index: number,
+    waitMs: number,
   ): Promise<ApiResponse<ResponseOf<N>>> {
-    return this.#json(name, blocking(request, { index }));
+    return this.#json(name, blocking(request, { index }, waitMs));
   }
 
   /** A blocking query that returns only the rows that have changed since `index`, if the server still knows them. */
@@ -111,8 +111,9 @@ export class Connection {
     name: N,
     request: ApiRequest<N>,
     index: number,
+    waitMs: number,
   ): Promise<ApiResponse<ListResponse<RowOf<N>>>> {
-    return this.#json(name, blocking(request, { changes: true, index }));
+    return this.#json(name, blocking(request, { changes: true, index }, waitMs));
   }
 
   /** Like `request`, but returns the response body as a stream. */
@@ -249,8 +250,8 @@ export class Connection {
   }
 }
 
-function blocking(request: RequestOptions, query: Query): RequestOptions {
-  return { ...request, query: { ...request.query, ...query, wait: `${BLOCK_MS}ms` }, timeoutMs: BLOCK_MS + TIMEOUT_MS };
+function blocking(request: RequestOptions, query: Query, waitMs: number): RequestOptions {
+  return { ...request, query: { ...request.query, ...query, wait: `${waitMs}ms` }, timeoutMs: waitMs + TIMEOUT_MS };
 }
 
 export async function readBody(response: AsyncIterable<Buffer>): Promise<string> {

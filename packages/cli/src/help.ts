@@ -6,6 +6,30 @@ import type { FlagSpecs } from "./flags.js";
 import { generalFlagsOf } from "./ignored-flags.js";
 import { commands } from "./table.js";
 
+const FIRST_STEPS = `Where to begin:
+
+  steppe agent -dev        starts a cluster of one machine, for trials
+  steppe cluster init      makes this machine the first of a real cluster
+  steppe job init          writes an example job file
+  steppe job run FILE      runs a job file or a Compose file
+  steppe job status        shows what runs, and what has failed
+  steppe ui                opens the web interface
+`;
+
+/** What the groups are about whose names do not say it. */
+const GROUPS: Readonly<Record<string, string>> = {
+  acl: "tokens and their permissions",
+  alloc: "an allocation: one copy of a job's group on a node",
+  cluster: "the machines of a cluster, and their certificates",
+  context: "the clusters that this command knows",
+  deployment: "the release of a job's new version",
+  eval: "an evaluation: one run of the scheduler for a job",
+  job: "a job: what you want to run, and how many copies",
+  node: "a machine that runs jobs",
+  operator: "the servers' state, backups and keys",
+  var: "variables: secrets and settings for jobs",
+};
+
 /** The top-level help: one entry for each command group and each standalone command. */
 export function overview(): string {
   const groups = groupBy(commands, ({ name }) => name.split(" ")[0] ?? "");
@@ -14,9 +38,10 @@ export function overview(): string {
     .map(([name, members]) => {
       const own = members.filter((command) => command.name === name).map(({ summary }) => summary);
       const others = members.filter((command) => command.name !== name);
-      return `  ${name.padEnd(12)} ${wrapped([...own, ...verbs(name, others)])}`;
+      const about = GROUPS[name] === undefined ? "" : `${GROUPS[name]}\n${" ".repeat(15)}`;
+      return `  ${name.padEnd(12)} ${about}${wrapped([...own, ...verbs(name, others)])}`;
     });
-  return `Usage: steppe COMMAND [arguments]\n\n  ${"agent".padEnd(12)} starts an agent: a server, a client (node agent), or both\n${lines.join("\n")}\n\nrun, plan, stop, status, validate, inspect, init, logs, exec and fs work without their first word.\n\`steppe COMMAND -help\` describes a command and its flags.\n`;
+  return `Usage: steppe COMMAND [arguments]\n\n  ${"agent".padEnd(12)} starts an agent: a server, a client (node agent), or both\n${lines.join("\n")}\n\nrun, plan, stop, status, validate, inspect, init, logs, exec and fs work without\ntheir first word. \`steppe COMMAND -help\` describes a command and its flags.\n\n${FIRST_STEPS}`;
 }
 
 /** The subcommands of a group. Those with the same leading words are merged: `policy list|info`. */
@@ -69,9 +94,13 @@ export function commandHelp(command: Command): string {
 
 const sentence = (text: string): string => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
 
+/** The words that fit between the flag's name and column 80. */
+const FLAG_TEXT_LINE = /\S(.{0,45}\S)?(?= |$)|\S+/g;
+
 function flagLines(specs: FlagSpecs): string[] {
   return Object.entries(specs).map(([name, { kind, help }]) => {
     const left = `-${name}${kind === "switch" ? "" : `=${kind === "list" ? "VALUE" : kind.toUpperCase()}`}`;
-    return `  ${left.padEnd(30)} ${help}${kind === "list" ? "; may be repeated" : ""}`;
+    const text = `${help}${kind === "list" ? "; may be repeated" : ""}`;
+    return `  ${left.padEnd(30)} ${text.match(FLAG_TEXT_LINE)?.join(`\n${" ".repeat(33)}`) ?? ""}`;
   });
 }

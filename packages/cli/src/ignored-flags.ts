@@ -74,7 +74,10 @@ const VARIABLE_OUTPUT: readonly Combination[] = [
 
 /** For each command, the flags that it ignores in some calls. A handler may refuse further combinations itself. */
 export const COMBINATIONS: Readonly<Record<string, readonly Combination[]>> = {
-  "job run": [["detach wait check-index preserve-counts preserve-resources eval-priority", "with -output"]],
+  "job run": [
+    ["detach wait retry check-index preserve-counts preserve-resources eval-priority", "with -output"],
+    ["retry", "with -check-index", "refuse"],
+  ],
   "job plan": [["json-output", "with -t"]],
   "job status": [OF_ONE_JOB],
   "job stop": [["eval-priority no-shutdown-delay", "with -queued"]],

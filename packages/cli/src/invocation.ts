@@ -17,6 +17,8 @@ export interface CommandOutline {
   readonly arguments?: string;
   readonly summary: string;
   readonly flags?: FlagSpecs;
+  /** The command waits for the cluster. It needs a row in `test/waits`. */
+  readonly waits?: true;
 }
 
 /** One run of a command: its arguments and flags, its connection and its output. */
@@ -26,7 +28,7 @@ export class Invocation {
   #connection: Connection | undefined;
 
   constructor(
-    readonly command: { readonly name: string },
+    readonly command: Pick<CommandOutline, "name" | "waits">,
     /** All commands, for shell completion. */
     readonly commands: readonly CommandOutline[],
     readonly args: readonly string[],

@@ -132,6 +132,7 @@ export async function run(argv: readonly string[]): Promise<number> {
     process.stderr.write(`steppe: ${errorLine(error)}${next}\n`);
     if (process.env["STEPPE_DEBUG"] !== undefined && error instanceof Error)
       process.stderr.write(`${error.stack ?? ""}\n`);
-    return 1;
+    // The work may still succeed, so a script must not take this for its failure.
+    return error instanceof SteppeError && error.code === "outcomeUnknown" ? 2 : 1;
   }
 }

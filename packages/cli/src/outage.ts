@@ -25,7 +25,7 @@ export async function readThroughOutage<T>(invocation: Invocation, read: () => P
   }
 }
 
-function isOutage(error: unknown): boolean {
+export function isOutage(error: unknown): boolean {
   if (error instanceof StatusError) return error.statusCode >= 500;
   return ["unreachable", "timedOut", "ECONNRESET"].includes((error as { code?: string }).code ?? "");
 }

@@ -51,3 +51,9 @@ export interface NamespacedId {
 export function byId({ ID, Namespace }: NamespacedId, query: Query = {}): { id: string; query: Query } {
   return { id: ID, query: { namespace: Namespace, ...query } };
 }
+
+/** The job of an allocation, an evaluation or a deployment. */
+export const jobOf = ({ JobID, Namespace }: { JobID: string; Namespace: string }): NamespacedId => ({
+  ID: JobID,
+  Namespace,
+});

@@ -24,7 +24,10 @@ const TIME = /^\d{4}-\d\d-\d\dT[\d:.]+Z$/;
 /** The position between the version and the commit in the name of a build, which wraps like two words. */
 const BEFORE_COMMIT = /(?<=^\d+\.\d+\.\d+\+)/;
 
-/** Narrows the widest column until the table fits: first down to each column's longest word, then further. */
+/** An ID is copied into the next command, so such a column never wraps, even if the table is then too wide. */
+const ID_HEADING = /(^| )ID$|^(Job|Run)$/;
+
+/** Narrows the widest column until the table fits: to its longest word, to its longest part of one, and further. */
 function fittingWidths(rows: readonly (readonly string[])[], total: number): number[] {
   const columns = rows[0]?.map((_, column) => rows.map((row) => row[column] ?? "")) ?? [];
   const widths = columns.map((cells) => longest(cells));
@@ -32,7 +35,13 @@ function fittingWidths(rows: readonly (readonly string[])[], total: number): num
   if (excess <= 0) return widths;
   const words = columns.map((cells) => longest(cells.flatMap((cell) => cell.replace(BEFORE_COMMIT, " ").split(" "))));
   const parts = columns.map((cells) => Math.max(0, ...cells.map(smallestWidth)));
-  for (const least of [words, parts]) {
+  const pieces = columns.map((cells, column) =>
+    Math.max(longest(cells.flatMap((cell) => cell.split(/ |(?<=[-_./:,])/))), parts[column] ?? 0),
+  );
+  const ids = columns.map(([heading = "", ...cells]) => (ID_HEADING.test(heading) ? longest(cells) : 0));
+  const piecesFit = pieces.reduce((sum, width) => sum + width + GAP.length, -GAP.length) <= total;
+  for (const limits of [words, ...(piecesFit ? [pieces] : []), parts]) {
+    const least = limits.map((width, column) => Math.max(width, ids[column] ?? 0));
     while (excess > 0) {
       const shrinking = widths.map((width, column) => (width > (least[column] ?? 0) ? width : 0));
       const widest = Math.max(0, ...shrinking);
@@ -71,5 +80,5 @@ function lineEnd(text: string, width: number): number {
   const space = text.lastIndexOf(" ", width);
   if (space > 0) return space;
   const sign = Math.max(...["-", "_", ".", "/", ":", ","].map((one) => text.lastIndexOf(one, width - 1)));
-  return sign > width / 2 ? sign + 1 : width;
+  return sign > width / 2 || (sign > 0 && text.length - sign - 1 <= width) ? sign + 1 : width;
 }

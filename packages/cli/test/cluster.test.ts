@@ -37,9 +37,10 @@ const HEALTH = {
 const unhealthy: RequestListener = (_request, response) =>
   response.writeHead(429, { "content-type": "application/json" }).end(JSON.stringify(HEALTH));
 
-test("a cluster in bad health is shown as one in good health is", async () => {
+test("a cluster in bad health is shown as one in good health is, with the exit code of Nomad", async () => {
   const { code, out } = await callWith(unhealthy, "operator", "autopilot", "health");
-  expect([code, out]).toEqual([0, expect.stringMatching(/^Healthy += false\n[^]*fourth\.global/)]);
+  expect([code, out]).toEqual([1, expect.stringMatching(/^Healthy += false\n[^]*fourth\.global/)]);
+  expect((await callWith(unhealthy, "operator", "autopilot", "health", "-json")).code).toBe(1);
 });
 
 test("who is asked too often says so by the same status, and that is an error", async () => {

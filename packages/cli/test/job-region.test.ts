@@ -19,7 +19,8 @@ const agent: RequestListener = (request, response) => {
   asked.push(`${pathname} ${searchParams.get("region")} ${searchParams.get("namespace")}`);
   const evaluation = { ID, EvalID: ID, Status: "complete", TriggeredBy: "job-register", JobID: "web", Warnings: "" };
   response.setHeader("content-type", "application/json");
-  response.end(JSON.stringify(pathname.endsWith("/allocations") ? [] : evaluation));
+  const job = { Namespace: "shop", Type: "service", TaskGroups: [] };
+  response.end(JSON.stringify(pathname.endsWith("/allocations") ? [] : { ...job, ...evaluation }));
 };
 
 test("a job is followed in the region and the namespace that its file names", async () => {

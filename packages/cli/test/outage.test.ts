@@ -21,14 +21,14 @@ const status =
 
 const JOB = { ID: "once", Type: "batch", Version: 0, JobModifyIndex: 1, Status: "dead", TaskGroups: [{ Count: 1 }] };
 const DONE = { ID: "a", Name: "once.g[0]", JobVersion: 0, DesiredStatus: "run", ClientStatus: "complete" };
-const EVALUATED = [json({ Status: "complete", JobID: "once" }), json([])];
+const EVALUATED = [json({ Status: "complete", JobID: "once", Namespace: "default" }), json([])];
 
 /** Runs `job run -wait`. The agent accepts the job, and answers the further requests in this order. */
 function runAndWait(replies: Reply[]) {
   const file = join(mkdtempSync(join(tmpdir(), "job-")), "once.json");
   writeFileSync(file, JSON.stringify({ Job: JOB }));
   const left = [json({ EvalID: "e", JobModifyIndex: 1, Warnings: "" }), ...replies];
-  return answeredCall((_, response) => void left.shift()!(response), ["job", "run", "-wait", file]);
+  return answeredCall((_, response) => void (left.shift() ?? json({}))(response), ["job", "run", "-wait", file]);
 }
 
 test("a restart of the server and an election do not fail a job that succeeds", async () => {
@@ -46,5 +46,5 @@ test("a purge is reported, and not retried", async () => {
 test("work that ran out of time fails with that reason", async () => {
   const ClientDescription = "Allocation exceeded max_run_duration";
   const { code, out } = await runAndWait([...EVALUATED, json(JOB), json([{ ...DONE, ClientDescription }])]);
-  expect([code, out]).toEqual([1, expect.stringContaining(ClientDescription)]);
+  expect([code, out]).toEqual([1, expect.stringContaining("exceeded max_run_duration")]);
 });

@@ -49,6 +49,19 @@ describe("a table", () => {
     ).toContain(`${id}  a name`);
   });
 
+  test("keeps a column of IDs and the words of headings whole, and parts a type at its slash", () => {
+    const rows = [
+      ["ID", "Datacenter", "Type"],
+      ["report/dispatch-1700000000-1a2b3c4d", "dc1", "batch/parameterized"],
+    ];
+    expect(tableLines(rows, 64).flat()).toEqual([
+      "ID                                   Datacenter  Type",
+      "report/dispatch-1700000000-1a2b3c4d  dc1         batch/",
+      "                                                 parameterized",
+    ]);
+    expect(shown(rows, 40)).toContain("report/dispatch-1700000000-1a2b3c4d");
+  });
+
   test("holds every character of every cell, and fits where a column has six characters", () => {
     const text = fc.stringMatching(/^[a-z0-9./ -]{0,40}$/);
     fc.assert(

@@ -268,7 +268,6 @@ async function allocations(stage: Stage): Promise<void> {
   await cluster.until(async () => (await t.quietly(`alloc status ${short}`)).includes("Restart Signaled"));
   await cluster.until(async () => (await t.quietly(`alloc status ${short}`)).split(" Started  ").length === 3);
   await t.do("job restart -yes -on-error fail -batch-size 50% shell");
-  await cluster.until(async () => (await t.quietly(`alloc status ${short}`)).split(" Started  ").length === 4);
   await t.do("job restart -on-error never shell");
   await t.do("job restart -batch-size 0% shell");
   await t.do("alloc exec -e none -i=false -t=false -job -group other shell /bin/true");

@@ -97,6 +97,8 @@ export class Transcript {
       [/: Error: E/g, ": E"],
       // The clock was advanced by an hour: whether the node's heartbeat was in time for that is the machine's affair.
       [/^.* Node (heartbeat missed|reregistered by heartbeat)\n/gm, ""],
+      // Whether a wait is long enough to be announced depends on the machine.
+      [/^! Waiting for (?!the certificate).*\n/gm, ""],
       // How often progress is told depends on the machine: the end remains.
       [/ {4}Status {6}= running\n {4}Description = .*\n(?: {6}.*\n)*(?= {4}Status)/g, ""],
     ];

@@ -59,6 +59,7 @@ export class LeaderLoops {
   readonly periodic: PeriodicDispatcher;
   readonly garbageCollector: GarbageCollector;
   readonly variableLocks: VariableLocks;
+  readonly turns = new DisruptionTurns();
   readonly #pending: PendingEvaluations;
   readonly #stranded: StrandedAllocations;
   readonly #runner: LoopRunner;
@@ -77,7 +78,7 @@ export class LeaderLoops {
     this.applier = new PlanApplier(context, this.#usages);
     const pacer = options.pacesRounds === true ? new RoundPacer(context.clock) : undefined;
     this.#pending = new PendingEvaluations(context, this.broker);
-    const turns = new DisruptionTurns();
+    const { turns } = this;
     this.#worker = new EvaluationWorker(context, this.broker, this.#pending, this.applier, this.#usages, turns, pacer);
     this.#dryRuns = new DryRuns(context, this.#usages, (key) => this.#willBeEvaluated(key));
     this.blocked = new BlockedEvaluations(context, this.broker, this.#pending, this.#dryRuns, this.#usages);

@@ -9,6 +9,7 @@ import {
   JobType,
   keepsFiles,
   PresentHealth,
+  reportedHealth,
   RollingRestartStatus,
   type TaskGroup,
   terminalStatus,
@@ -59,16 +60,10 @@ export function isRestarting({ TaskStates, DesiredTransition }: Allocation): boo
   });
 }
 
-/** Older node agents, hosts of the Controller API and `health_check = "manual"` give only a verdict. */
+/** An allocation that is going to get a verdict is not healthy before that. */
 function healthOf(alloc: Allocation): string {
-  const states = Object.values(alloc.TaskStates ?? {});
-  if (states.some(({ RollingRestart }) => RollingRestart?.Status === RollingRestartStatus.failed))
-    return PresentHealth.unhealthy;
-  const reported = states.find(({ Health }) => Health)?.Health;
+  const reported = reportedHealth(alloc);
   if (reported !== undefined) return reported;
-  const hasRecovered = states.some(({ RollingRestart }) => RollingRestart?.Status === RollingRestartStatus.done);
-  const verdict = hasRecovered || alloc.DeploymentStatus?.Healthy;
-  if (typeof verdict === "boolean") return verdict ? PresentHealth.healthy : PresentHealth.unhealthy;
   const { Migrate } = findGroup(alloc.Job, alloc.TaskGroup) ?? {};
   const getsVerdict = alloc.DeploymentID || (Migrate && Migrate.HealthCheck !== "manual");
   return getsVerdict ? PresentHealth.starting : PresentHealth.healthy;

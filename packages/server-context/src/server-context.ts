@@ -56,6 +56,8 @@ export interface LeaderLoopControls {
   renewLock(namespace: string, path: string): boolean;
   /** The time of day to compare the variable's lock delay with, corrected for jumps of the clock. */
   timeForLockMs(namespace: string, path: string): number;
+  /** The turns in which deployments, drains and restarts take copies of a job down. The keys are job keys. */
+  disruptionTurns(): { isTaken(key: string): boolean; hold<T>(keys: string[], proposal: Promise<T>): Promise<T> };
   /** Deletes finished objects regardless of their age. Resolves when the deletion is committed. */
   collectGarbage(): Promise<void>;
   /** The job types that this server schedules while it is the leader. */

@@ -17,7 +17,7 @@ const server = declareFor("server");
 const serverCounter = declareFor("server", "counter");
 const leader = declareFor("leader");
 const leaderTimer = (help: string): MetricDeclaration => declareFor("leader", "summary")("ms", help);
-const blockedJob = declareFor("leader", "gauge", ["job", "namespace"]);
+const job = declareFor("leader", "gauge", ["job", "namespace"]);
 const blockedNodes = declareFor("leader", "gauge", ["datacenter", "node_class", "node_pool"]);
 const group = declareFor("leader", "gauge", ["job", "namespace", "task_group"]);
 const queue = declareFor("leader", "gauge", ["engine_id", "engine", "namespace"]);
@@ -87,8 +87,8 @@ export const METRICS = {
   "nomad.nomad.blocked_evals.total_blocked": leader("evaluations", "evaluations waiting for resources"),
   "nomad.nomad.blocked_evals.total_escaped": leader("evaluations", "those that every change of a node retries"),
   "nomad.nomad.blocked_evals.total_quota_limit": leader("evaluations", "those that wait for a quota"),
-  "nomad.nomad.blocked_evals.job.cpu": blockedJob("MHz", "processor time that the job waits for"),
-  "nomad.nomad.blocked_evals.job.memory": blockedJob("MB", "memory that the job waits for"),
+  "nomad.nomad.blocked_evals.job.cpu": job("MHz", "processor time that the job waits for"),
+  "nomad.nomad.blocked_evals.job.memory": job("MB", "memory that the job waits for"),
   "nomad.nomad.blocked_evals.cpu": blockedNodes("MHz", "processor time that jobs wait for on such nodes"),
   "nomad.nomad.blocked_evals.memory": blockedNodes("MB", "memory that jobs wait for on such nodes"),
   "nomad.nomad.worker.invoke_scheduler.service": leaderTimer("time to schedule a service job"),
@@ -117,6 +117,10 @@ export const METRICS = {
   "nomad.nomad.job_summary.failed": group("allocations", "failed allocations"),
   "nomad.nomad.job_summary.lost": group("allocations", "allocations on lost nodes"),
   "nomad.nomad.job_summary.unknown": group("allocations", "allocations on unreachable nodes"),
+  "steppe.job.last_run_failed": job(
+    "0 or 1",
+    "whether the last finished run of a batch, periodic or parameterized job has failed",
+  ),
   "steppe.leader.loop.last_run_age_seconds": loop("s", "time since the loop's last run or full pass ended"),
   "steppe.leader.loop.failing": loop("0 or 1", "whether the loop has work whose last attempt failed"),
   "steppe.leader.loop.failures": loopCounter("runs", "runs of the loop that failed; only for Prometheus"),

@@ -85,6 +85,7 @@ export function makeContext(options: ContextParts): { context: NomadContext; loo
       heartbeat: (nodeID) => loops.heartbeats.beat(nodeID),
       timeForLockMs: (namespace, path) => loops.variableLocks.timeForLockMs(namespace, path),
       renewLock: (namespace, path) => loops.variableLocks.renew(namespace, path),
+      disruptionTurns: () => loops.turns,
       collectGarbage: () => loops.garbageCollector.collect(true),
       schedulerKinds: () => loops.broker.kinds,
       setSchedulerKinds: (kinds) => loops.broker.setKinds(kinds),

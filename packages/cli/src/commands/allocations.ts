@@ -102,6 +102,7 @@ export const allocationCommands: readonly Command[] = [
     arguments: "ALLOC",
     summary: "stops an allocation and replaces it",
     flags: { ...DETACH, ...VERBOSE, ...CONFIRM_PREFIX, "no-shutdown-delay": flag.switch("skip shutdown_delay") },
+    waits: true,
     run: async (invocation) => (await allocation()).stopAllocation(invocation),
   },
   {

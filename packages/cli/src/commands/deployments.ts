@@ -29,6 +29,7 @@ export const deploymentCommands: readonly Command[] = [
       wait: flag.duration("accepted for compatibility: changes appear immediately"),
       filter: flag.text("as in deployment list"),
     },
+    waits: true,
     run: async (invocation) => (await deployment()).showDeployment(invocation),
   },
   ...(["fail", "pause", "resume", "unblock", "promote"] as const).map((verb): Command => ({
@@ -41,6 +42,7 @@ export const deploymentCommands: readonly Command[] = [
       ...((verb === "fail" || verb === "promote") && CONFIRM_PREFIX),
       ...(verb === "promote" && { group: flag.list("only this group") }),
     },
+    ...(verb !== "pause" && { waits: true }),
     run: async (invocation) => (await deployment()).changeDeployment(invocation, verb),
   })),
 ];

@@ -20,6 +20,7 @@ export const evaluationCommands: readonly Command[] = [
     arguments: "[EVAL]",
     summary: "shows an evaluation, and why allocations could not be placed",
     flags: { ...OUTPUT_FLAGS, ...VERBOSE, monitor: flag.switch("follow it until it is complete") },
+    waits: true,
     run: async (invocation) => (await evaluations()).showEvaluation(invocation),
   },
   {

@@ -17,6 +17,7 @@ export const httpsCommands: readonly Command[] = [
       yes: flag.switch("do not ask for confirmation"),
       ...DETACH,
     },
+    waits: true,
     run: async (invocation) => (await import("../handlers/https/ingress.js")).setUpIngress(invocation),
   },
   {
@@ -24,6 +25,7 @@ export const httpsCommands: readonly Command[] = [
     arguments: "JOB",
     summary: "shows a job's HTTPS domains, each with its certificate's expiry or why it has none",
     flags: { ...OUTPUT_FLAGS, retry: flag.switch("repeat failed orders as soon as the rate limits allow") },
+    waits: true,
     run: async (invocation) => (await import("../handlers/https/domains.js")).showDomains(invocation),
   },
 ];

@@ -21,6 +21,7 @@ export const machineCommands: readonly Command[] = [
       "certificate-ttl": flag.duration("the lifetime of certificates (24h)"),
       "recovery-key": flag.text("the recovery key's file, which is created unless it exists (~/steppe-recovery.key)"),
     },
+    waits: true,
     run: async (invocation) => (await import("../handlers/machines/init.js")).initCluster(invocation),
   },
   {
@@ -32,6 +33,7 @@ export const machineCommands: readonly Command[] = [
       server: flag.switch("fail unless the token is for a server"),
       node: flag.switch("fail unless the token is for a node"),
     },
+    waits: true,
     run: async (invocation) => (await import("../handlers/machines/join.js")).joinCluster(invocation),
   },
   {

@@ -38,7 +38,7 @@ export async function showEvaluation(invocation: Invocation): Promise<number> {
   const { api, flags, out, verbose } = invocation;
   if (invocation.args.length === 0) return listEvaluations(invocation);
   const id = await resolveId(api, "evaluation", invocation.arg(0));
-  if (flags.switch("monitor")) return (await import("./deployments/monitor.js")).monitorEvaluation(invocation, id);
+  if (flags.switch("monitor")) return (await import("./deployments/monitor.js")).monitorRelease(invocation, id);
   const one = await api.request("getEvaluation", { id });
   if (await invocation.printed(one)) return 0;
   const failures = Object.entries(one.FailedTGAllocs ?? {});

@@ -20,6 +20,9 @@ export async function targetJob(invocation: Invocation, given: string): Promise<
   // The whole ID of a job in another namespace is a forgotten -namespace, not a prefix.
   const others = await namespacesOfJob(invocation.api, given);
   if (others.length > 0) throw inOtherNamespaces("job", given, others);
+  // `web` is a name of its own rather than short for `web-prod`: a script means a job that no longer exists.
+  if (hasYesFlag(invocation) && given !== "" && /^[-_./]/.test(job.ID.slice(given.length)))
+    throw errors.invalid({ reason: `no job has the ID "${given}". To change the job "${job.ID}", give its whole ID` });
   await confirmMatch(invocation, {
     ID: job.ID,
     description: `in ${job.Namespace}`,

@@ -26,7 +26,10 @@ const ofNode = (rest: string) => async (stage: Stage) => ({
 /** Each command that deletes, stops or overwrites an object that a prefix can name, and how to make such an object. */
 export const TARGETS: Record<string, (stage: Stage) => Promise<Target>> = {
   "job stop": ofJob("-purge -detach @"),
-  "job restart": ofJob("@"),
+  "job restart": async (stage) => {
+    const Update = { MaxParallel: 1, MinHealthyTime: 0, HealthCheck: "task_states" };
+    return { id: (await runningJob(stage, { group: { Update } })).job, rest: "@" };
+  },
   "job scale": ofJob("-detach @ 0"),
   "job revert": async (stage) => {
     const id = await registerJob(stage);

@@ -103,7 +103,8 @@ async function batchCompletion({ steppe }: Stage): Promise<void> {
   await steppe.shows("job run -wait -var code=0 once.hcl", 'Job "once" is complete');
   // An unchanged job does not run again, and has the same outcome.
   await steppe.shows("job run -wait -var code=0 once.hcl", 'Job "once" is complete');
-  expect(await steppe.ok("job run -wait -var code=3 once.hcl", 1)).toMatch(/has failed: 2 of 3 .*\n.*once.second/);
+  expect(await steppe.ok("job run -wait -var code=3 once.hcl", 1)).toMatch(/has failed: once.second.* code 3/);
+  await steppe.fails("job run -wait -retry -var code=3 once.hcl", /created: [^]*has failed/);
   await steppe.shows("job run -wait -var code=0 once.hcl", 'Job "once" is complete');
   await steppe.ok("job stop -purge once");
 }

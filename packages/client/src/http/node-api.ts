@@ -323,13 +323,10 @@ function actionCommand({ group, tasks }: AllocationRunner, name: string, action:
 async function restart(runner: AllocationRunner, request: NodeRequest): Promise<Result> {
   const body = await objectBody(request);
   const name = textOf(body, "taskname");
-  if (body.get("alltasks") === true) {
-    if (name !== "") throw errors.badBody({ reason: "AllTasks and TaskName exclude each other" });
-    await runner.restartAll();
-    return jsonResponse({ Index: 0 });
-  }
+  const [allTasks, rolling] = [body.get("alltasks") === true, body.get("rolling") === true];
+  if (allTasks && name !== "") throw errors.badBody({ reason: "AllTasks and TaskName exclude each other" });
   if (name !== "" && !runner.tasks.has(name)) throw errors.restartTaskMissing({ task: name });
-  await runner.restart(name === "" ? undefined : name);
+  await runner.restart(name === "" ? undefined : name, { allTasks, rolling });
   return jsonResponse({ Index: 0 });
 }
 

@@ -47,7 +47,7 @@ export function rulesOf(strategy: MigrateStrategy): HealthRules {
   };
 }
 
-const isLongRunning = ({ Lifecycle }: Task): boolean => !Lifecycle?.Hook || Lifecycle.Sidecar;
+export const isLongRunning = (task: Task | undefined): boolean => !task?.Lifecycle?.Hook || task.Lifecycle.Sidecar;
 
 /**
  * Identifies the present starts of the long-running tasks. Undefined unless all of them run, and the prestart tasks

@@ -21,6 +21,7 @@ import {
   type TaskGroup,
   TaskStateName,
   wasEvicted,
+  USER_RESTART_REASON,
 } from "@steppe/structs";
 
 import { AllocationDirectory } from "../directory/allocation-directory.js";
@@ -37,6 +38,7 @@ import { newGate } from "../tasks/task-order.js";
 import { AllocationHooks } from "./allocation-hooks.js";
 import { AllocationTasks, type AllocationTasksOptions } from "./allocation-tasks.js";
 import { type ClientStatus, clientStatus } from "./client-status.js";
+import { isLongRunning } from "./allocation-health.js";
 import { DeploymentHealth } from "./deployment-health.js";
 import { HealthMonitor } from "./health-monitor.js";
 import { RollingRestarts } from "./rolling-restart.js";
@@ -281,19 +283,24 @@ export class AllocationRunner implements AllocationContext {
     return this.stop();
   }
 
-  /** Restarts one running task, or all running tasks. Resolves when that is recorded. @throws `taskNotRunning` */
-  restart(name: string | undefined): Promise<void> {
+  /**
+   * Restarts one running task, all running tasks, or with `allTasks` the whole lifecycle. Resolves when that is
+   * recorded. With `rolling`, a service's restart waits for the leader's grant. @throws `taskNotRunning`
+   */
+  restart(name: string | undefined, { allTasks = false, rolling = false } = {}): Promise<void> {
     const running = this.#tasks.all.filter((task) => task.state.State === TaskStateName.running);
     const chosen = running.filter((task) => name === undefined || task.name === name);
-    if (chosen.length === 0) throw errors.taskNotRunning();
-    for (const task of chosen) task.restart();
+    const waits = rolling && !this.#allocation.Job.Type.endsWith("batch") && !this.signal.aborted;
+    const serving = waits ? chosen.filter((task) => isLongRunning(this.#tasks.definitionOf(task.name))) : [];
+    if (serving.length > 0) for (const task of serving) this.#rolling.request(task, USER_RESTART_REASON, allTasks);
+    else if (allTasks) this.restartAll();
+    else if (chosen.length === 0) throw errors.taskNotRunning();
+    else for (const task of chosen) task.restart();
     return this.#saved();
   }
 
-  /** The same for the whole lifecycle, including tasks that have ended. @throws `taskNotRunning` */
-  restartAll(): Promise<void> {
+  restartAll(): void {
     this.#tasks.restart();
-    return this.#saved();
   }
 
   /** Stops supervising the tasks and leaves them running. Called when the agent exits. */

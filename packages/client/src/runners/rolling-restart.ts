@@ -18,14 +18,15 @@ export interface RestartedAllocation {
   readonly allocation: Allocation;
   readonly group: TaskGroup;
   readonly tasks: ReadonlyMap<string, TaskRunner>;
+  restartAll(): void;
 }
 
 const { waiting, restarting, failed, done } = RollingRestartStatus;
 
 /**
- * The node's part of `change_mode = "rolling"`. A task asks for a restart in its state, and the leader grants it in the
- * allocation's `DesiredTransition`. The node then reports whether the allocation became healthy again. Everything is in
- * the tasks' states, so the next agent continues where this one stopped.
+ * The node's part of `change_mode = "rolling"` and of `job restart`. A task asks for a restart in its state, and the
+ * leader grants it in the allocation's `DesiredTransition`. The node then reports whether the allocation became healthy
+ * again. Everything is in the tasks' states, so the next agent continues where this one stopped.
  */
 export class RollingRestarts {
   readonly #owner: RestartedAllocation;
@@ -42,8 +43,8 @@ export class RollingRestarts {
     this.#checksHealthy = checksHealthy;
   }
 
-  /** Called when a file or a secret of a task has changed. */
-  request(task: TaskRunner, Reason: string): void {
+  /** Called when a file or a secret of a task has changed, or an operator restarts the job. */
+  request(task: TaskRunner, Reason: string, allTasks = false): void {
     const { State, StartedAt, RollingRestart: before } = task.state;
     if (StartedAt === null || task.dead) return;
     const known = [...this.#owner.tasks.values()].map(({ state }) => state.RollingRestart?.Request ?? 0);
@@ -51,7 +52,9 @@ export class RollingRestarts {
     // A task that serves nothing at the moment needs no permission.
     const isDown = State !== TaskStateName.running || before?.Status === restarting || before?.Status === failed;
     if (isDown) this.#forgetHealth();
-    const request = { Status: isDown ? restarting : waiting, Request, Reason, OutdatedStart: StartedAt };
+    const AllTasks = allTasks || (before?.Status === waiting && before.AllTasks);
+    const Status = isDown ? restarting : waiting;
+    const request = { Status, Request, Reason, OutdatedStart: StartedAt, ...(AllTasks && { AllTasks }) };
     task.setRollingRestart(request, ...(isDown ? [] : [events.waitingForRollingRestart(Reason)]));
   }
 
@@ -87,7 +90,8 @@ export class RollingRestarts {
       task.setRollingRestart({ ...request, Status: restarting });
     } else if (request?.Status === restarting && isOutdated(task.state) && task.handle && !this.#issued.has(request)) {
       this.#issued.add(request);
-      task.restart(request.Reason);
+      if (request.AllTasks) this.#owner.restartAll();
+      else task.restart(request.Reason);
     }
   }
 

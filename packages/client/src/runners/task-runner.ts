@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 
 import { type Driver, type ExitResult, isRecoverable, type TaskHandle } from "@steppe/drivers";
 import { Backoff, errorMessage, inBackground, NS_PER_MS, pause } from "@steppe/shared";
-import { type RollingRestart, type Task, type TaskState, TaskStateName } from "@steppe/structs";
+import { type RollingRestart, type Task, type TaskState, TaskStateName, USER_RESTART_REASON } from "@steppe/structs";
 
 import type { LogRotator } from "../directory/log-files.js";
 import type { LogTimeRecorder } from "../directory/log-time-recorder.js";
@@ -182,7 +182,7 @@ export class TaskRunner {
   }
 
   /** Restarts a running task now, regardless of its restart policy. @throws `taskNotRunning` */
-  restart(reason = "User requested task to restart"): void {
+  restart(reason = USER_RESTART_REASON): void {
     if (this.state.State !== TaskStateName.running) throw errors.taskNotRunning();
     this.#requestStop("restart", reason);
   }

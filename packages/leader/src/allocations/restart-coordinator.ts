@@ -31,8 +31,9 @@ import {
 const COALESCE_MS = 50;
 
 /**
- * Grants the restarts of `change_mode = "rolling"`, within each group's `max_parallel`. The loop's keys are job keys.
- * An allocation requests a restart when the data in one of its templates changes. That data is called the "value".
+ * Grants the restarts of `change_mode = "rolling"` and `job restart`, within each group's `max_parallel`. The loop's
+ * keys are job keys. An allocation requests a restart when an operator asks for it, or when the data in one of its
+ * templates changes. That data is called the "value".
  */
 export class RestartCoordinator implements Reconciler {
   readonly name = "rolling-restarts";

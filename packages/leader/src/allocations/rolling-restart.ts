@@ -1,13 +1,15 @@
-import { DisruptionBudget, isRestarting } from "@steppe/scheduler";
-import { mayHaveTaskField } from "@steppe/state";
+import { DisruptionBudget, isRestarting, withoutSilentCopies } from "@steppe/scheduler";
+import { approvedCount, jobKey, mayHaveTaskField, type ReadView } from "@steppe/state";
 import {
   type Allocation,
+  findGroup,
   type Job,
   JobType,
   type RollingRestart,
   RollingRestartStatus,
   type TaskGroup,
   terminalStatus,
+  USER_RESTART_REASON,
 } from "@steppe/structs";
 
 const { waiting, failed } = RollingRestartStatus;
@@ -19,6 +21,9 @@ function restartRequests(alloc: Allocation | undefined, status: string): Rolling
     one?.Status === status ? one : [],
   );
 }
+
+const isByUser = ({ TaskStates }: Allocation): boolean =>
+  Object.values(TaskStates ?? {}).some(({ RollingRestart }) => RollingRestart?.Reason === USER_RESTART_REASON);
 
 /** The number of the newest request with this status; 0 if there is none. */
 export const newestRequest = (alloc: Allocation | undefined, status: string): number =>
@@ -100,8 +105,20 @@ export function nextRestarts(
   return { granted, waiting: asking.length - granted.length, reason: reasonOf(broken, busy[0], down) };
 }
 
+/** Whether an allocation can be replaced now, within the limit that a restart in place has. */
+export function canBeSpared(view: ReadView, alloc: Allocation): boolean {
+  const key = jobKey(alloc.Namespace, alloc.JobID);
+  const job = view.get("jobs", key);
+  const group = job && findGroup(job, alloc.TaskGroup);
+  if (!job || !group || job.Type.endsWith("batch") || alloc.DesiredTransition?.Migrate) return true;
+  const all = view.byIndex("allocations", "byJob", key).filter(({ Job }) => Job.CreateIndex === job.CreateIndex);
+  const wanted = { approvedCount: approvedCount(view, job, group.Name) };
+  const budget = new DisruptionBudget(job, group.Name, withoutSilentCopies(view, all), wanted);
+  return budget.take(alloc, group.Update?.MaxParallel || 1);
+}
+
 function reasonOf(broken: Allocation | undefined, busy: Allocation | undefined, down: number): string {
-  if (broken) return `${broken.Name} did not become healthy with the new value`;
+  if (broken) return `${broken.Name} did not become healthy ${isByUser(broken) ? "again" : "with the new value"}`;
   if (busy) return `${busy.Name} is being restarted, and is not healthy yet`;
   return down > 0 ? `${down} of the group are not healthy` : "they restart one after another";
 }
@@ -120,5 +137,7 @@ export const describeRollingRestarts = (
           isProven: false,
           isNodeReady: () => true,
         });
-        return count === 0 ? [] : `group ${group.Name}: ${count} still run with an old value, because ${reason}`;
+        const asking = allocs.filter((alloc) => alloc.TaskGroup === group.Name && hasOpenRequest(alloc));
+        const state = asking.every(isByUser) ? "wait for a restart" : "still run with an old value";
+        return count === 0 ? [] : `group ${group.Name}: ${count} ${state}, because ${reason}`;
       });

@@ -5,20 +5,19 @@ import {
   AllocClientStatus,
   type Allocation,
   clientTerminal,
+  failureReason,
   findGroup,
-  hasDoneItsWork,
   type Job,
   type JobRun,
   JobStatus,
   JobType,
   lastFailure,
   needsEvaluation,
-  RUN_LIMIT_DESCRIPTION,
+  runOutcome,
   RunOutputStatus,
   RunStatus,
-  serverTerminal,
+  stopReason,
   type TaskState,
-  wasInterrupted,
 } from "@steppe/structs";
 
 const META_BYTES_MAX = 1024;
@@ -129,28 +128,11 @@ const statesOf = (alloc: Allocation): [task: string, state: TaskState][] =>
 function outcomeOf(job: Job, { version, allocs }: Attempt): Outcome {
   if (allocs.length === 0)
     return { Status: RunStatus.stopped, Reason: job.Stop ? "it was stopped before it started" : "nothing was placed" };
-  // The last allocation of each place decides, unless it was stopped for an earlier one whose node has returned. A
-  // sysbatch job has the same names on every node.
-  const placeOf = ({ Name, NodeID }: Allocation): string => (job.Type === JobType.sysbatch ? Name + NodeID : Name);
-  const decided = new Set(allocs.filter((alloc) => !serverTerminal(alloc)).map(placeOf));
-  const deciding = allocs.filter((alloc) => !serverTerminal(alloc) || !decided.has(placeOf(alloc)));
-  const last = [...new Map(deciding.map((alloc) => [placeOf(alloc), alloc])).values()];
-  const unfinished = last.filter((alloc) => !hasDoneItsWork(alloc));
-  const failed = unfinished.findLast(hasFailed);
-  if (failed) return failureOf(failed);
-  const wanted = job.Type === JobType.batch ? version.TaskGroups.reduce((sum, { Count }) => sum + Count, 0) : 0;
-  if (unfinished.length > 0 || (job.Stop && last.length < wanted))
-    return {
-      Status: RunStatus.stopped,
-      Reason: job.Stop ? "it was stopped" : "its allocation was stopped or replaced",
-    };
-  return { Status: RunStatus.complete, Reason: "", ExitCode: 0 };
+  const outcome = runOutcome(version, allocs);
+  if (outcome.status === "failed") return failureOf(outcome.allocation);
+  if (outcome.status === "complete") return { Status: RunStatus.complete, Reason: "", ExitCode: 0 };
+  return { Status: RunStatus.stopped, Reason: job.Stop ? "it was stopped" : stopReason(outcome.missing) };
 }
-
-const hasFailed = (alloc: Allocation): boolean =>
-  alloc.ClientStatus !== AllocClientStatus.complete ||
-  alloc.ClientDescription === RUN_LIMIT_DESCRIPTION ||
-  wasInterrupted(alloc);
 
 function failureOf(alloc: Allocation): Outcome {
   const states = statesOf(alloc);
@@ -164,15 +146,10 @@ function failureOf(alloc: Allocation): Outcome {
     Task: shortened(Task),
     OutputStatus: state?.StartedAt && isLogged ? RunOutputStatus.pending : RunOutputStatus.none,
   };
-  if (alloc.ClientStatus === AllocClientStatus.lost) return { ...outcome, Reason: `node ${alloc.NodeName} was lost` };
-  if (alloc.ClientDescription === RUN_LIMIT_DESCRIPTION) return { ...outcome, Reason: "it exceeded max_run_duration" };
-  if (alloc.ClientStatus === AllocClientStatus.complete)
-    return { ...outcome, Reason: `it was stopped on ${alloc.NodeName} before it had finished` };
-  const failure = state && lastFailure([{ ...alloc, TaskStates: { [Task]: state } }]);
+  const own = { ...alloc, TaskStates: state ? { [Task]: state } : {} };
+  const failure = alloc.ClientStatus === AllocClientStatus.failed ? lastFailure([own]) : undefined;
   const hasExited = state?.Events?.some(({ Type, Time }) => Type === "Terminated" && Time === failure?.Time);
-  if (failure) return { ...outcome, Reason: failure.Message, ExitCode: hasExited ? failure.ExitCode : null };
-  const fatal = state?.Events?.findLast(({ FailsTask }) => FailsTask);
-  return { ...outcome, Reason: fatal ? `${Task}: ${fatal.DisplayMessage}` : alloc.ClientDescription || "it failed" };
+  return { ...outcome, Reason: failureReason(own), ExitCode: failure && hasExited ? failure.ExitCode : null };
 }
 
 /** The metadata that fits. Of a dispatch only the parameters count, because the rest is the same in every run. */

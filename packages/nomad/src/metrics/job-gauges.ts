@@ -1,6 +1,6 @@
 import { type Clock, EventLoopSlices } from "@steppe/shared";
-import { jobKey, type ReadView } from "@steppe/state";
-import { childJobLabels, JobStatus, type JobSummary, type MetricName } from "@steppe/structs";
+import { jobKey, newestRunFirst, type ReadView, rememberedRuns } from "@steppe/state";
+import { childJobLabels, type Job, JobStatus, type JobSummary, type MetricName, RunStatus } from "@steppe/structs";
 
 import type { LabelledGauge } from "./metrics-registry.js";
 
@@ -42,6 +42,8 @@ function* collect(view: ReadView, { withoutDispatched }: JobSummaryOptions): Gen
     jobs.set(job.Status, (jobs.get(job.Status) ?? 0) + 1);
     const summary = view.get("jobSummaries", jobKey(job.Namespace, job.ID));
     yield;
+    const lastRun = lastRunGauge(view, job);
+    if (lastRun) gauges.push(lastRun);
     if (summary === undefined || (withoutDispatched && job.Dispatched)) continue;
     for (const [group, counts] of Object.entries(summary.Summary)) {
       const labels = { job: job.ID, task_group: group, namespace: job.Namespace, ...childJobLabels(job) };
@@ -52,4 +54,12 @@ function* collect(view: ReadView, { withoutDispatched }: JobSummaryOptions): Gen
   for (const [status, name] of Object.entries(STATUS_GAUGES))
     gauges.push({ name, labels: {}, value: jobs.get(status) ?? 0 });
   return gauges;
+}
+
+/** The counts of allocations cannot show this: one that ran out of time is `complete`, and runs are collected. */
+function lastRunGauge(view: ReadView, { ID, Namespace, Type, ParentID, Stop }: Job): LabelledGauge | undefined {
+  if (!Type.endsWith("batch") || ParentID !== "" || Stop) return undefined;
+  const [last] = rememberedRuns(view, jobKey(Namespace, ID)).toSorted(newestRunFirst);
+  const value = Number(last?.Status === RunStatus.failed);
+  return last && { name: "steppe.job.last_run_failed", labels: { job: ID, namespace: Namespace }, value };
 }

@@ -1,4 +1,4 @@
-import { always, any, bool, float, int, list, map, nanos, str, struct, time, uint } from "../schema/builders.js";
+import { always, any, bool, float, int, list, map, nanos, omit, str, struct, time, uint } from "../schema/builders.js";
 
 /** Schemas of a node agent's responses. Sizes are in bytes and times in nanoseconds. */
 
@@ -104,7 +104,12 @@ export const NodeMetadataSchema = struct("NodeMetaResponse", {
 export const NodeMetadataRequestSchema = struct("NodeMetaApplyRequest", { NodeID: str(), Meta: map(any()) });
 
 /** Body of PUT /v1/client/allocation/:id/restart. */
-export const AllocRestartRequestSchema = struct("AllocRestartRequest", { TaskName: str(), AllTasks: bool() });
+export const AllocRestartRequestSchema = struct("AllocRestartRequest", {
+  TaskName: str(),
+  AllTasks: bool(),
+  /** The restart waits until the group can spare the copy. A Steppe extension. */
+  Rolling: omit(bool()),
+});
 
 /** Body of PUT /v1/client/allocation/:id/signal. */
 export const AllocSignalRequestSchema = struct("AllocSignalRequest", { Task: str(), Signal: str() });

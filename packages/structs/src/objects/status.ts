@@ -66,6 +66,22 @@ export type AllocClientStatus = (typeof AllocClientStatus)[keyof typeof AllocCli
 
 export const TaskStateName = { pending: "pending", running: "running", dead: "dead" } as const;
 
+export const RollingRestartStatus = {
+  waiting: "waiting",
+  restarting: "restarting",
+  failed: "failed",
+  done: "done",
+} as const;
+
+/** `starting`: tasks run and no check fails, but not yet for `min_healthy_time`. `unknown`: a check has no result. */
+export const PresentHealth = {
+  healthy: "healthy",
+  starting: "starting",
+  unhealthy: "unhealthy",
+  unknown: "unknown",
+} as const;
+export type PresentHealth = keyof typeof PresentHealth;
+
 export const NodeStatus = {
   initializing: "initializing",
   ready: "ready",
@@ -202,7 +218,9 @@ export const hasSucceeded = (
   alloc.ClientDescription !== RUN_LIMIT_DESCRIPTION;
 
 /** Like `hasSucceeded`, but also true if a stop has reached the servers or the node after the tasks had finished. */
-export function hasDoneItsWork(alloc: Allocation): boolean {
+export function hasDoneItsWork(
+  alloc: Pick<Allocation, "DesiredStatus" | "ClientStatus" | "ClientDescription" | "TaskStates">,
+): boolean {
   if (hasSucceeded(alloc)) return true;
   if (alloc.ClientStatus !== AllocClientStatus.complete || alloc.ClientDescription === RUN_LIMIT_DESCRIPTION)
     return false;

@@ -167,5 +167,11 @@ export const dispatchJob = (
 export const launchJob = (job: JobName): Promise<unknown> =>
   request(jobPath(job, "/periodic/force"), { method: "PUT" });
 
+export const rescheduleJob = (job: JobName): Promise<unknown> =>
+  request(jobPath(job, "/evaluate"), {
+    method: "PUT",
+    body: { JobID: job.id, EvalOptions: { ForceReschedule: true } },
+  });
+
 /** Text as base64 of its UTF-8 bytes. */
 export const base64 = (text: string): string => base64Of(new TextEncoder().encode(text));

@@ -1,9 +1,19 @@
-// A rolling restart, in the steps of `steppe job restart`. The servers know nothing of it: the page drives it.
+// A rolling restart, in the steps of `steppe job restart`. The page requests one restart after the other,
+// and the servers hold each back until its group can spare the copy.
 import { pause, systemClock } from "@steppe/shared/clock";
-import type { AllocListStub, Allocation } from "@steppe/structs";
+import type { AllocListStub, Allocation, Job } from "@steppe/structs";
+import {
+  failureReason,
+  isServing,
+  restartObstacle,
+  restartOrder,
+  type RestartStage,
+  restartStage,
+} from "@steppe/structs/outcomes";
+import { terminalStatus } from "@steppe/structs/status";
 
 import { failureOf, isTransient, RequestError } from "./failure.js";
-import { type JobName, jobPath } from "./job-requests.js";
+import { jobPath } from "./job-requests.js";
 import { request } from "./request.js";
 
 /** A blocking query would hold one of the browser's six connections. */
@@ -12,44 +22,60 @@ const POLL_MS = 500;
 export interface RestartProgress {
   readonly done: number;
   readonly total: number;
-  /** The name of the allocation that is restarting. */
+  /** What the restart waits for. */
   readonly current: string;
 }
 
-const isRunning = ({ ClientStatus, DesiredStatus }: Pick<Allocation, "ClientStatus" | "DesiredStatus">): boolean =>
-  ClientStatus === "running" && DesiredStatus === "run";
+const STAGE_TEXTS: Readonly<Partial<Record<RestartStage, string>>> = {
+  queued: "waits until its group can spare it",
+  starting: "is starting, and is not healthy yet",
+  replaced: "is being replaced",
+};
 
-/** Restarts the running allocations one by one, until the signal aborts. @throws for the first that does not restart */
+/** Restarts the running allocations one by one, until the signal aborts. @throws for the first that is not healthy */
 export async function restartJob(
-  job: JobName,
+  job: Job,
   onProgress: (progress: RestartProgress) => void,
   signal: AbortSignal,
 ): Promise<void> {
-  const running = (await request<AllocListStub[]>(jobPath(job, "/allocations"))).filter(isRunning);
+  const all = await request<AllocListStub[]>(jobPath({ id: job.ID, namespace: job.Namespace }, "/allocations"));
+  const running = restartOrder(all);
   if (running.length === 0) throw new RequestError(400, "The job has no running allocation");
+  const [broken] = job.Type === "service" ? job.TaskGroups.flatMap((group) => restartObstacle(group, all) ?? []) : [];
+  if (broken) throw new RequestError(400, `${broken.Name} has failed. First replace it with "Try again"`);
   for (const [done, { ID, Name }] of running.entries()) {
-    if (signal.aborted) return;
-    onProgress({ done, total: running.length, current: Name });
-    await restartInPlace(ID, signal);
+    const onStage = (stage: RestartStage): void =>
+      onProgress({ done, total: running.length, current: `${Name} ${STAGE_TEXTS[stage] ?? "is stopping"}` });
+    if (!signal.aborted) await restartInPlace(ID, onStage, signal);
   }
 }
 
-async function restartInPlace(id: string, signal: AbortSignal): Promise<void> {
-  const read = (): Promise<Allocation> => request(`/v1/allocation/${id}`);
-  const before = await read();
-  if (!isRunning(before) || signal.aborted) return;
-  const tasks = Object.entries(before.TaskStates ?? {}).filter(([, { State }]) => State === "running");
-  await request(`/v1/client/allocation/${id}/restart`, { method: "PUT", body: { TaskName: "", AllTasks: false } });
-  // A task that waits for a prestart task is pending, although its allocation counts as running.
-  const hasRestarted = ({ TaskStates: now }: Allocation): boolean =>
-    tasks.every(([name, { StartedAt }]) => now?.[name]?.State !== "pending" && now?.[name]?.StartedAt !== StartedAt);
-  while (!signal.aborted) {
-    const now = await read().catch(unlessTransient);
-    if (now?.ClientStatus === "failed") throw new RequestError(400, `${now.Name} has failed after its restart`);
-    if (now !== undefined && (now.DesiredStatus !== "run" || hasRestarted(now))) return;
-    await pause(systemClock, POLL_MS, signal);
-  }
+const read = (id: string): Promise<Allocation> => request(`/v1/allocation/${id}`);
+
+async function restartInPlace(id: string, onStage: (stage: RestartStage) => void, signal: AbortSignal): Promise<void> {
+  const before = await read(id);
+  if (signal.aborted) return;
+  const body = { TaskName: "", AllTasks: false, Rolling: true };
+  if (!terminalStatus(before)) await request(`/v1/client/allocation/${id}/restart`, { method: "PUT", body });
+  const isDone = async (): Promise<boolean> => {
+    const now = await read(id);
+    const stage = restartStage(before, now);
+    onStage(stage);
+    if (stage === "failed") throw notHealthy(now);
+    return stage === "replaced" ? isReplaced(now) : stage === "done";
+  };
+  while (!signal.aborted && !(await isDone().catch(unlessTransient))) await pause(systemClock, POLL_MS, signal);
 }
+
+async function isReplaced({ Name, NextAllocation, DesiredTransition }: Allocation): Promise<boolean> {
+  if (!NextAllocation && !DesiredTransition?.Migrate) throw new RequestError(400, `${Name} was stopped`);
+  const next = NextAllocation ? await read(NextAllocation) : undefined;
+  if (next && (terminalStatus(next) || next.DeploymentStatus?.Healthy === false)) throw notHealthy(next);
+  return next !== undefined && isServing(next);
+}
+
+const notHealthy = (alloc: Allocation): RequestError =>
+  new RequestError(400, `${alloc.Name} is not healthy after its restart: ${failureReason(alloc)}`);
 
 function unlessTransient(error: unknown): undefined {
   if (isTransient(failureOf(error))) return undefined;

@@ -33,6 +33,6 @@ export const allocationEndpoints = defineEndpoints({
     namespaceOf: "object",
     body: "optional",
     responseSchema: AllocStopResponseSchema,
-    summary: "Stops an allocation and replaces it.",
+    summary: "Stops an allocation and replaces it. `rolling=true` gets status 409 while the group cannot spare it.",
   },
 });

@@ -122,7 +122,9 @@ export const clientEndpoints = defineEndpoints({
     namespaceOf: "object",
     bodySchema: AllocRestartRequestSchema,
     responseSchema: IndexResponseSchema,
-    summary: "Restarts one task (`TaskName`), all running ones, or finished ones too (`AllTasks`).",
+    summary:
+      "Restarts one task (`TaskName`), all running ones, or finished ones too (`AllTasks`). With `Rolling`, " +
+      "that waits until the group can spare the copy.",
   },
   signalAllocation: {
     method: "PUT",

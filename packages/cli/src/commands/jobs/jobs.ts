@@ -55,12 +55,14 @@ export const jobCommands: readonly Command[] = [
       ...STORAGE_FLAGS,
       ...FOREIGN_FLAGS,
       wait: flag.switch("wait until a batch job has finished; exit code 1: it has failed"),
+      retry: flag.switch("run an unchanged batch job again if it has failed"),
       "check-index": flag.number("only if the job has this modify index; 0: only if it is new"),
       output: flag.switch("only print the job as JSON"),
       ...PRESERVE_FLAGS,
       "eval-priority": flag.number("the evaluation's priority"),
       "policy-override": flag.ignored("switch"),
     },
+    waits: true,
     run: async (invocation) => (await run(invocation)).runJob(invocation),
   },
   {
@@ -120,6 +122,7 @@ export const jobCommands: readonly Command[] = [
       "eval-priority": flag.number("the evaluation's priority"),
       "no-shutdown-delay": flag.switch("skip shutdown_delay"),
     },
+    waits: true,
     run: async (invocation) => (await actions()).stopJob(invocation),
   },
   {
@@ -141,6 +144,7 @@ export const jobCommands: readonly Command[] = [
     arguments: "JOB VERSION",
     summary: "runs an earlier version again; VERSION is a number or a tag",
     flags: { ...DETACH, ...VERBOSE, ...CONFIRM_PREFIX },
+    waits: true,
     run: async (invocation) => (await actions()).revertJob(invocation),
   },
   {
@@ -167,6 +171,7 @@ export const jobCommands: readonly Command[] = [
     arguments: "JOB",
     summary: "promotes the canaries of the newest deployment",
     flags: { ...DETACH, ...VERBOSE, ...CONFIRM_PREFIX, group: flag.list("only this group") },
+    waits: true,
     run: async (invocation) => (await actions()).promoteJob(invocation),
   },
   {
@@ -179,6 +184,7 @@ export const jobCommands: readonly Command[] = [
       ...CONFIRM_PREFIX,
       "check-index": flag.number("only if the job has this modify index"),
     },
+    waits: true,
     run: async (invocation) => (await actions()).scaleJob(invocation),
   },
   {
@@ -201,6 +207,7 @@ export const jobCommands: readonly Command[] = [
       priority: flag.number("the new job's priority (the job's)"),
       wait: flag.switch("wait until the new job is complete; exit code 1 if it fails"),
     },
+    waits: true,
     run: async (invocation) => (await actions()).dispatchJob(invocation),
   },
   {
@@ -208,6 +215,7 @@ export const jobCommands: readonly Command[] = [
     arguments: "JOB",
     summary: "runs a periodic job now",
     flags: { ...DETACH, ...VERBOSE },
+    waits: true,
     run: async (invocation) => (await actions()).forcePeriodic(invocation),
   },
   {
@@ -216,6 +224,7 @@ export const jobCommands: readonly Command[] = [
     arguments: "JOB",
     summary: "starts a job that was stopped",
     flags: { ...DETACH, ...VERBOSE },
+    waits: true,
     run: async (invocation) => (await actions()).startJob(invocation),
   },
   {
@@ -259,24 +268,26 @@ export const jobCommands: readonly Command[] = [
       ...VERBOSE,
       "force-reschedule": flag.switch("replace failed allocations now"),
     },
+    waits: true,
     run: async (invocation) => (await actions()).evaluateJob(invocation),
   },
   {
     name: "job restart",
     arguments: "JOB",
-    summary: "restarts a job's allocations in batches",
+    summary: "restarts a job's allocations, and keeps the service up",
     flags: {
       ...VERBOSE,
       group: flag.list("only this group"),
       task: flag.text("only this task"),
       "all-tasks": flag.switch("include finished tasks"),
-      "batch-size": flag.text("allocations at a time, or a percentage (1)"),
+      "batch-size": flag.text("allocations at a time, or a percentage; may exceed max_parallel (1)"),
       "batch-wait": flag.text("time between batches, or ask (0s)"),
       reschedule: flag.switch("replace allocations instead of restarting them"),
       "no-shutdown-delay": flag.switch("with -reschedule: skip shutdown_delay"),
       "on-error": flag.text("after an error: ask or fail (ask; in scripts: fail)"),
       yes: flag.switch("do not ask, and accept a prefix of an ID"),
     },
+    waits: true,
     run: async (invocation) => (await import("../../handlers/jobs/job-restart.js")).restartJob(invocation),
   },
   {
@@ -357,6 +368,7 @@ export const jobCommands: readonly Command[] = [
       cancel: flag.switch("cancel the moves that have not begun"),
       ...VERBOSE,
     },
+    waits: true,
     run: async (invocation) => (await import("../../handlers/jobs/job-rebalance.js")).rebalance(invocation),
   },
 ];

@@ -43,6 +43,7 @@ export const nodeCommands: readonly Command[] = [
       meta: flag.list("KEY=VALUE: stored with the drain"),
       yes: flag.switch("do not ask, and accept a prefix of an ID"),
     },
+    waits: true,
     run: async (invocation) => (await node()).drainNode(invocation),
   },
   {

@@ -8,9 +8,11 @@ import type { Invocation } from "../../invocation.js";
 import { namespacesOfJob, resolveId, resolveJob, undefinedIfDenied } from "../../objects/resolve.js";
 import { newestFirst, printAllocations } from "../../objects/tables.js";
 import { targetId } from "../../objects/target.js";
-import { byId } from "../../request.js";
+import { byId, jobOf } from "../../request.js";
 import { allocationsOfLastRun } from "../jobs/last-run.js";
-import { followEvaluation } from "../jobs/job-run.js";
+import { awaitStop } from "../../waiting/jobs.js";
+import { DONE, EXIT, report } from "../../waiting/verdict.js";
+import { judgePlacement, monitorEvaluation } from "../deployments/monitor.js";
 import type { Usage } from "./allocation-statistics.js";
 
 type Allocation = ResponseOf<"getAllocation">;
@@ -237,9 +239,15 @@ export async function stopAllocation(invocation: Invocation): Promise<number> {
   const reschedule = alloc.Job.Type === "batch" || undefined;
   const query = { no_shutdown_delay: flags.switch("no-shutdown-delay") || undefined, reschedule };
   const response = await api.request("stopAllocation", byId(alloc, query));
-  if (!flags.switch("detach")) return followEvaluation(invocation, response);
-  invocation.out.line(response.EvalID);
-  return 0;
+  if (flags.switch("detach")) {
+    invocation.out.line(response.EvalID);
+    return 0;
+  }
+  const { evaluation } = await monitorEvaluation(invocation, response.EvalID);
+  const placement = judgePlacement(evaluation);
+  if (placement.code === EXIT.failed) return report(invocation, placement);
+  const stop = await awaitStop(invocation, jobOf(alloc), ({ ID }) => ID === alloc.ID);
+  return report(invocation, stop === DONE ? placement : stop);
 }
 
 export async function showChecks(invocation: Invocation): Promise<number> {

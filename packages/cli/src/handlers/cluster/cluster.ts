@@ -163,7 +163,9 @@ export async function autopilotHealth(invocation: Invocation): Promise<number> {
   const { out } = invocation;
   const response = await invocation.api.request("getAutopilotHealth");
   if (response.Warning !== undefined) invocation.note(`Warning: ${response.Warning}\n`);
-  if (await invocation.printed(response)) return 0;
+  // As in Nomad.
+  const code = response.Healthy ? 0 : 1;
+  if (await invocation.printed(response)) return code;
   out.pairs([
     ["Healthy", response.Healthy],
     ["FailureTolerance", response.FailureTolerance],
@@ -186,7 +188,7 @@ export async function autopilotHealth(invocation: Invocation): Promise<number> {
       columns.map((one) => (one === "ID" ? idText(server.ID, invocation.verbose) : server[one])),
     ),
   );
-  return 0;
+  return code;
 }
 
 type SchedulerConfig = BodyOf<"setSchedulerConfiguration">;

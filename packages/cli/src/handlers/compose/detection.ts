@@ -4,7 +4,7 @@ import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
 
 const COMPOSE_FLAGS = ["env-file", "profile", "project-name", "node"];
-const JOB_FILE_FLAGS = ["var", "var-file", "hcl2-strict", "consul-namespace", "vault-namespace"];
+const JOB_FILE_FLAGS = ["retry", "var", "var-file", "hcl2-strict", "consul-namespace", "vault-namespace"];
 /** How a job begins in HCL and in JSON. */
 const JOB_FILE = /^job\s+"[^"\n]*"\s*\{|^\s*\{\s*"(Job|job|ID)"\s*:/m;
 const JOB_FILE_BYTES_MAX = 16 * 1024 * 1024;

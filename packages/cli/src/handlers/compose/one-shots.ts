@@ -1,13 +1,15 @@
 // The services that run once for each change, such as migrations. Their finished batch jobs are the record of that.
 import { type OneShot, REVISION_META } from "@steppe/compose";
-import { errorMessage, sleep, StatusError, systemClock } from "@steppe/shared";
-import { hasSucceeded, type Job } from "@steppe/structs";
+import { errorMessage, StatusError, systemClock } from "@steppe/shared";
+import { hasSucceeded, type Job, runOutcome } from "@steppe/structs";
 
 import { nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { jobCommand } from "../../objects/project-jobs.js";
 import { readThroughOutage } from "../../outage.js";
-import { type AllocationRow, PLACEMENT_PATIENCE_MS, POLL_MS, printLastOutput, Progress } from "./progress.js";
+import { printLastOutput } from "../../waiting/verdict.js";
+import { wait, waitingFor } from "../../waiting/wait.js";
+import { type AllocationRow, PLACEMENT_PATIENCE_MS, Progress } from "./progress.js";
 
 /** The key in `meta` that makes a new version of a job that has failed. */
 const ATTEMPT_META = "compose_attempt";
@@ -30,10 +32,11 @@ export async function lastRunOf(invocation: Invocation, { job: wanted }: OneShot
   const job = await readThroughOutage(invocation, () => api.find("getJob", { id }));
   if (job === undefined) return { status: "due", job, allocations: [] };
   const all = await readThroughOutage(invocation, () => api.request("listJobAllocations", { id }));
-  const allocations = all.filter(({ JobVersion }) => JobVersion === job.Version);
+  const allocations = all
+    .filter(({ JobVersion }) => JobVersion === job.Version)
+    .sort((a, b) => a.CreateIndex - b.CreateIndex);
   if (job.Stop || job.Meta?.[REVISION_META] !== wanted.Meta[REVISION_META]) return { status: "due", job, allocations };
-  const complete = new Set(allocations.filter(hasSucceeded).map(({ Name }) => Name));
-  if (job.TaskGroups.every(({ Count }) => complete.size >= Count)) return { status: "complete", job, allocations };
+  if (runOutcome(job, allocations).status === "complete") return { status: "complete", job, allocations };
   return { status: job.Status === "dead" ? "due" : "running", job, allocations };
 }
 
@@ -48,15 +51,17 @@ export function nextAttempt({ job }: OneShot, last: LastRun): OneShot["job"] {
 export async function awaitEarlierRun(invocation: Invocation, oneShot: OneShot): Promise<void> {
   const progress = new Progress(invocation);
   const { ID } = oneShot.job;
-  while (oneShot.mustComplete) {
+  if (!oneShot.mustComplete) return;
+  await wait(invocation, async () => {
     const { status, job, allocations } = await lastRunOf(invocation, oneShot);
-    if (status !== "due" || job?.Stop || !allocations.some(({ ClientStatus }) => ClientStatus === "running")) return;
+    if (status !== "due" || job?.Stop || !allocations.some(({ ClientStatus }) => ClientStatus === "running"))
+      return undefined;
     progress.show(
       ID,
       `Waiting for the earlier run of ${oneShot.service}. ${jobCommand(invocation.api, "stop", ID)} ends it`,
     );
-    await sleep(systemClock, POLL_MS);
-  }
+    return waitingFor();
+  });
 }
 
 /** Moves the tag to the job's current version. */
@@ -76,7 +81,7 @@ export async function keepFromCollection(invocation: Invocation, id: string): Pr
 }
 
 /** Resolves with the exit code: 1 for a failure, and 2 if it finds no node. */
-export async function followRun(invocation: Invocation, oneShot: OneShot): Promise<number> {
+export function followRun(invocation: Invocation, oneShot: OneShot): Promise<number> {
   const { out, flags } = invocation;
   const { service, mustComplete, isBeforeRelease } = oneShot;
   const { ID } = oneShot.job;
@@ -87,7 +92,7 @@ export async function followRun(invocation: Invocation, oneShot: OneShot): Promi
   };
   const beganMs = systemClock.monotonicMs();
   let [placedMs, pendingMs] = [beganMs, beganMs];
-  for (; ; await sleep(systemClock, POLL_MS)) {
+  return wait(invocation, async () => {
     const { status, allocations } = await lastRunOf(invocation, oneShot);
     if (status === "complete") return end(0, "is complete");
     if (allocations.some(({ ClientStatus }) => ClientStatus === "running")) progress.show(ID, `${service}: running`);
@@ -108,5 +113,6 @@ export async function followRun(invocation: Invocation, oneShot: OneShot): Promi
     if (!(await progress.showObstacles(ID))) placedMs = nowMs;
     if (nowMs - placedMs > PLACEMENT_PATIENCE_MS || (allocations.length === 0 && nowMs - beganMs > START_PATIENCE_MS))
       return end(2, `cannot start yet. See ${jobCommand(invocation.api, "why", ID)}, and run the same command again`);
-  }
+    return waitingFor();
+  });
 }

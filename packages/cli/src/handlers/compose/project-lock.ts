@@ -1,18 +1,18 @@
 import { randomUUID } from "node:crypto";
 import { constants } from "node:os";
 
-import { sleep, StatusError, systemClock } from "@steppe/shared";
+import { StatusError } from "@steppe/shared";
 
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
 import { type HeldLock, release, renewUntilLost } from "../../objects/held-lock.js";
 import { statePath } from "../../objects/project-jobs.js";
-import { readThroughOutage } from "../../outage.js";
+import { isOutage } from "../../outage.js";
+import { wait, waitingFor } from "../../waiting/wait.js";
 import { type ProjectState, withPolicyHint } from "./project.js";
 
 /** After a run was killed, the next one waits this long. */
 const TTL = "15s";
-const RETRY_MS = 500;
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
 
 export interface ProjectLock {
@@ -55,21 +55,24 @@ export async function withProjectLock<T>(
   }
 }
 
-async function acquire(invocation: Invocation, project: string): Promise<HeldLock> {
+function acquire(invocation: Invocation, project: string): Promise<HeldLock> {
   const { api } = invocation;
   const path = statePath(project);
   // With an ID of its own, the request can be repeated.
   const lock = { ID: randomUUID(), TTL, LockDelay: "1s" };
   const request = { path, query: { "lock-acquire": "" }, body: { Lock: lock } };
-  for (let attempt = 0; ; attempt++) {
+  let isAnnounced = false;
+  return wait(invocation, async () => {
     try {
-      await readThroughOutage(invocation, () => api.request("putVariable", request));
+      await api.request("putVariable", request);
       return { path, namespace: api.namespace, lock };
     } catch (error) {
+      if (isOutage(error)) throw error;
       if (!(error instanceof StatusError) || error.statusCode !== 409) throw withPolicyHint(error, project);
-      if (attempt === 0)
+      if (!isAnnounced)
         invocation.note(`Waiting for another run of "${project}". One that was killed ends after ${TTL}`);
-      await sleep(systemClock, RETRY_MS);
+      isAnnounced = true;
+      return waitingFor();
     }
-  }
+  });
 }

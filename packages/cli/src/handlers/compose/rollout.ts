@@ -1,14 +1,16 @@
 // Follows a version of the project's main job until all its services are healthy.
 import type { RowOf } from "@steppe/api";
 import { PULL_TIME_NS } from "@steppe/compose";
-import { errorMessage, NS_PER_MS, sleep, systemClock } from "@steppe/shared";
+import { errorMessage, NS_PER_MS, systemClock } from "@steppe/shared";
 import { deploymentActive, type Job, PresentHealth } from "@steppe/structs";
 
 import { nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { jobCommand } from "../../objects/project-jobs.js";
 import { readThroughOutage } from "../../outage.js";
-import { type AllocationRow, PLACEMENT_PATIENCE_MS, POLL_MS, printLastOutput, Progress } from "./progress.js";
+import { printLastOutput } from "../../waiting/verdict.js";
+import { wait, waitingFor } from "../../waiting/wait.js";
+import { type AllocationRow, PLACEMENT_PATIENCE_MS, Progress } from "./progress.js";
 
 const CRASHES_MAX = 3;
 /** How long after the others have started a service may still crash. At its first start, they may need time. */
@@ -61,10 +63,10 @@ export class Rollout {
   }
 
   /** Resolves with the exit code: 1 for a failure, and 2 if a service finds no node. */
-  async follow(): Promise<number> {
+  follow(): Promise<number> {
     const { ID, Version } = this.job;
     let [placedMs, deployingMs] = [systemClock.monotonicMs(), systemClock.monotonicMs()];
-    for (; ; await sleep(systemClock, POLL_MS)) {
+    return wait(this.invocation, async () => {
       const snapshot = await this.#read(Version);
       const { job, deployment, allocations } = snapshot;
       if (deployment?.Status === "failed") return this.#reportFailure(deployment);
@@ -82,27 +84,26 @@ export class Rollout {
       if (nowMs - placedMs > PLACEMENT_PATIENCE_MS) return this.#giveUpPlacing(isDeploying ? deployment : undefined);
       if (nowMs - deployingMs > PATIENCE_MAX_MS)
         return this.#end(1, `is not healthy. See ${jobCommand(this.invocation.api, "why", ID)}`);
-    }
+      return waitingFor();
+    });
   }
 
   async #read(version: number): Promise<Snapshot> {
     const { api } = this.invocation;
     const id = this.job.ID;
-    return readThroughOutage(this.invocation, async () => {
-      // The job is read first: if it has been reverted, the deployments then show why.
-      const job = await api.find("getJob", { id });
-      const deployments = await api.request("listJobDeployments", { id });
-      const allocations = await api.request("listJobAllocations", { id });
-      return {
-        job,
-        deployment: deployments.find(
-          (each) => each.JobVersion === version && each.JobCreateIndex === this.job.CreateIndex,
-        ),
-        allocations: allocations.filter(
-          (each) => each.JobVersion === version && each.DesiredStatus === "run" && !each.NextAllocation,
-        ),
-      };
-    });
+    // The job is read first: if it has been reverted, the deployments then show why.
+    const job = await api.find("getJob", { id });
+    const deployments = await api.request("listJobDeployments", { id });
+    const allocations = await api.request("listJobAllocations", { id });
+    return {
+      job,
+      deployment: deployments.find(
+        (each) => each.JobVersion === version && each.JobCreateIndex === this.job.CreateIndex,
+      ),
+      allocations: allocations.filter(
+        (each) => each.JobVersion === version && each.DesiredStatus === "run" && !each.NextAllocation,
+      ),
+    };
   }
 
   /** Returns whether all copies are healthy. */
@@ -197,22 +198,20 @@ export class Rollout {
     return this.#awaitRevert();
   }
 
-  async #awaitRevert(): Promise<number> {
+  #awaitRevert(): Promise<number> {
     const version = this.job.Version + 1;
     const again = "Correct the file, and run it again";
-    for (const endMs = systemClock.monotonicMs() + REVERT_PATIENCE_MS; systemClock.monotonicMs() < endMs;) {
+    const why = jobCommand(this.invocation.api, "why", this.job.ID);
+    return wait(this.invocation, async (state) => {
       const { job, deployment } = await this.#read(version);
       if (job?.Version !== version) return this.#end(1, `has failed, and was not reverted. ${again}`);
       if (deployment?.Status === "successful")
         return this.#end(1, `has failed, and the version before it runs. ${again}`);
-      if (deployment && !deploymentActive(deployment)) break;
+      if ((deployment && !deploymentActive(deployment)) || state.hasLasted(REVERT_PATIENCE_MS))
+        return this.#end(1, `has failed, and the version before it is not healthy. See ${why}`);
       this.#progress.show("revert", "Returning to the version before");
-      await sleep(systemClock, POLL_MS);
-    }
-    return this.#end(
-      1,
-      `has failed, and the version before it is not healthy. See ${jobCommand(this.invocation.api, "why", this.job.ID)}`,
-    );
+      return waitingFor();
+    });
   }
 
   #end(code: number, text: string): number {

@@ -5,6 +5,7 @@ import { listPage } from "../../objects/paging.js";
 import { resolveId } from "../../objects/resolve.js";
 import { printDeployments } from "../../objects/tables.js";
 import { targetId } from "../../objects/target.js";
+import { report } from "../../waiting/verdict.js";
 import { printDeployment } from "./deployment-output.js";
 import { monitorDeployment } from "./monitor.js";
 
@@ -23,9 +24,7 @@ export async function showDeployment(invocation: Invocation): Promise<number> {
   const deployment = await api.request("getDeployment", { id });
   if (await invocation.printed(deployment)) return 0;
   printDeployment(invocation, deployment);
-  // The exit code reports whether monitoring worked, not whether the deployment succeeded.
-  if (flags.switch("monitor")) await monitorDeployment(invocation, id);
-  return 0;
+  return flags.switch("monitor") ? report(invocation, await monitorDeployment(invocation, id)) : 0;
 }
 
 const ACTIONS = {
@@ -57,7 +56,7 @@ export async function changeDeployment(invocation: Invocation, verb: Verb): Prom
     if (response.EvalID) out.line(`Evaluation ID: ${response.EvalID}`);
     return 0;
   }
-  const code = await monitorDeployment(invocation, id);
+  const verdict = await monitorDeployment(invocation, id);
   // For `deployment fail`, a failed deployment is the intended outcome.
-  return verb === "fail" ? 0 : code;
+  return verb === "fail" ? 0 : report(invocation, verdict);
 }

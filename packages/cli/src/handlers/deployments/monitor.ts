@@ -1,33 +1,38 @@
-import type { ResponseOf } from "@steppe/api";
+import type { ResponseOf, RowOf } from "@steppe/api";
 import type { AllocMetric, AwaitedJob, Evaluation } from "@steppe/structs";
-import { RESERVED_BY_NODE } from "@steppe/structs/status";
+import { failureReason, isServing } from "@steppe/structs/outcomes";
+import { deploymentActive, RESERVED_BY_NODE } from "@steppe/structs/status";
 
 import { idText, nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { readThroughOutage } from "../../outage.js";
+import { byId, jobOf } from "../../request.js";
+import { awaitCopies, judgeRun, refusedPort, type Release, retryAdvice } from "../../waiting/jobs.js";
+import { isPortRefusal, startFailuresOf } from "../../waiting/start-failures.js";
+import { commandFor, DONE, EXIT, failed, report, unfinished, type Verdict } from "../../waiting/verdict.js";
+import { wait, waitingFor } from "../../waiting/wait.js";
 import { printDeployment } from "./deployment-output.js";
-import { awaitPortClaims, isPortRefusal, StartFailures } from "./start-failures.js";
 
 type Deployment = ResponseOf<"getDeployment">;
 
-/**
- * Monitors an evaluation and then its deployment. The exit code is 2 for placement failures and 1 for other failures.
- * With `checksPorts`, a port that a node refuses is such a failure at once.
- */
-export async function monitorEvaluation(invocation: Invocation, id: string, checksPorts = false): Promise<number> {
+/** A node claims the ports at once, unless an image has to be pulled. The deployment shows a later refusal. */
+const PORT_CLAIM_MS = 5000;
+/** A deployment shows its own progress, and by default takes ten seconds for each step. */
+const DEPLOYMENT_QUIET_MS = 15_000;
+
+/** Prints an evaluation's progress. Resolves with its last state, and the number of allocations that it has placed. */
+export async function monitorEvaluation(
+  invocation: Invocation,
+  id: string,
+): Promise<{ evaluation: Evaluation; placed: number }> {
   const { api, out, verbose } = invocation;
   const progress = (text: string): void => out.line(`    ${nowText()}: ${text}`);
   out.line(`==> ${nowText()}: Monitoring evaluation "${idText(id, verbose)}"`);
-  let index = 0;
-  let evaluation: Evaluation;
-  for (;;) {
-    const response = await readThroughOutage(invocation, () => api.block("getEvaluation", { id }, index));
-    evaluation = response.data;
-    if (index === 0)
-      progress(`Evaluation triggered by ${evaluation.TriggeredBy === "" ? "job" : `job "${evaluation.JobID}"`}`);
-    index = response.index;
-    if (evaluation.Status !== "pending") break;
-  }
+  const evaluation = await wait(invocation, async (state) => {
+    const one = await state.watch("getEvaluation", { id });
+    return one.Status === "pending" ? waitingFor("the scheduler") : one;
+  });
+  progress(`Evaluation triggered by ${evaluation.TriggeredBy === "" ? "job" : `job "${evaluation.JobID}"`}`);
   if (evaluation.DeploymentID) progress(`Evaluation within deployment: "${idText(evaluation.DeploymentID, verbose)}"`);
   const placed = await readThroughOutage(invocation, () => api.request("listEvaluationAllocations", { id }));
   for (const allocation of placed) {
@@ -47,25 +52,54 @@ export async function monitorEvaluation(invocation: Invocation, id: string, chec
       out.line(`    Evaluation "${idText(evaluation.BlockedEval, verbose)}" waits for capacity to place the rest`);
   }
   for (const line of waitLines(evaluation.AwaitedJobs)) out.line(`    ${line}`);
-  if (evaluation.Status !== "complete") return 1;
-  // A deployment would wait without end.
-  if (failures.some(([, metric]) => needsReservedPort(metric))) return 2;
-  if (checksPorts) {
-    const onDelay = (): void => progress("Waiting until the allocations have their ports");
-    const { refusals, undecided } = await awaitPortClaims(invocation, evaluation, onDelay);
-    for (const refusal of refusals) progress(refusal);
-    if (refusals.length > 0) return endForPort(invocation);
-    for (const each of undecided)
-      progress(`Not started yet. See why with: steppe alloc status ${idText(each, verbose)}`);
-    if (undecided.length > 0) return 2;
-  }
-  if (evaluation.DeploymentID) return monitorDeployment(invocation, evaluation.DeploymentID, checksPorts);
-  return failures.length > 0 ? 2 : 0;
+  return { evaluation, placed: placed.filter(({ CreateIndex }) => CreateIndex >= evaluation.CreateIndex).length };
 }
 
-function endForPort({ out }: Invocation): number {
-  out.line(`==> ${nowText()}: A node has refused a port. The job stays registered, and the servers may try it again`);
-  return 1;
+/** Whether the scheduler has placed everything. Work in the queue of `max_running` counts as accepted. */
+export function judgePlacement(evaluation: Evaluation): Verdict {
+  const job = jobOf(evaluation);
+  const why = `See why with ${commandFor("why", job)}`;
+  if (evaluation.Status !== "complete")
+    return failed(`The evaluation has not succeeded: ${evaluation.StatusDescription || evaluation.Status}`, why);
+  if (isHeldBack(evaluation)) return unfinished(`Job "${job.ID}" is held back by depends_on`, why);
+  return lacksRoom(evaluation) ? unfinished(`Not all of job "${job.ID}" is placed yet`, why) : DONE;
+}
+
+export const lacksRoom = ({ FailedTGAllocs }: Evaluation): boolean => Object.keys(FailedTGAllocs ?? {}).length > 0;
+
+const isHeldBack = ({ AwaitedJobs, JobID }: Evaluation): boolean =>
+  (AwaitedJobs ?? []).some((awaited) => awaited.Condition !== "queued" && awaited.JobID !== JobID);
+
+/** Follows an evaluation and its deployment, and with `copies` waits until these serve. */
+export async function monitorRelease(
+  invocation: Invocation,
+  id: string,
+  copies?: Pick<Release, "group" | "checksPorts">,
+): Promise<number> {
+  const { api } = invocation;
+  const { evaluation, placed } = await monitorEvaluation(invocation, id);
+  const placement = judgePlacement(evaluation);
+  // A deployment waits for room. It would wait without end for a reserved port, or for a job that nobody runs.
+  const isHopeless = isHeldBack(evaluation) || Object.values(evaluation.FailedTGAllocs ?? {}).some(needsReservedPort);
+  if (placement.code === EXIT.failed || isHopeless || (placement !== DONE && !evaluation.DeploymentID))
+    return report(invocation, placement);
+  if (evaluation.DeploymentID) {
+    const verdict = await monitorDeployment(invocation, evaluation.DeploymentID, copies?.checksPorts);
+    if (verdict !== DONE) return report(invocation, verdict);
+  }
+  if (copies === undefined) return EXIT.done;
+  const job = jobOf(evaluation);
+  const release = { ...copies, job, index: evaluation.CreateIndex };
+  if (!evaluation.Type.endsWith("batch"))
+    return report(
+      invocation,
+      await awaitCopies(invocation, { ...release, needsTrial: placed > 0 && !evaluation.DeploymentID }),
+    );
+  // A repeated command places nothing, so the outcome is that of the earlier run.
+  const earlier = placed > 0 ? undefined : await readThroughOutage(invocation, () => api.find("getJob", byId(job)));
+  if (earlier?.Status === "dead" && !earlier.Stop && earlier.TaskGroups.some(({ Count }) => Count > 0))
+    return report(invocation, await readThroughOutage(invocation, () => judgeRun(invocation, earlier)));
+  return copies.checksPorts ? report(invocation, await awaitCopies(invocation, release)) : EXIT.done;
 }
 
 /** Whether every node that suits the group reserves one of its ports. */
@@ -106,40 +140,69 @@ export function failureLines(metric: AllocMetric): string[] {
   return lines;
 }
 
-/** Prints a deployment's progress until it finishes or needs a manual promotion. */
-export async function monitorDeployment(invocation: Invocation, id: string, checksPorts = false): Promise<number> {
+/**
+ * Prints a deployment's progress until it finishes or needs a manual promotion. Only a successful one gives `DONE`.
+ * With `checksPorts`, a port that a node refuses is a failure at once.
+ */
+export function monitorDeployment(invocation: Invocation, id: string, checksPorts = false): Promise<Verdict> {
   const { api, out, verbose } = invocation;
-  out.line(`==> ${nowText()}: Monitoring deployment "${idText(id, verbose)}"`);
-  let index = 0;
-  let before = "";
-  const startFailures = new StartFailures(invocation);
-  for (;;) {
+  const name = `deployment "${idText(id, verbose)}"`;
+  out.line(`==> ${nowText()}: Monitoring ${name}`);
+  const shown = { text: "", announcements: 0, unhealthy: 0, failures: new Set<string>() };
+  // The deployment's outcome does not depend on this request.
+  const readAllocations = () => api.request("listDeploymentAllocations", { id }).catch(() => []);
+  return wait(invocation, async (state) => {
     // Not a stale read: a lagging follower may not have the deployment that this command has just created.
-    const response = await readThroughOutage(invocation, () => api.block("getDeployment", { id }, index));
-    index = response.index;
-    const { data } = response;
-    const lines = deploymentLines(data);
-    const failures = await startFailures.next(data);
+    const deployment = await state.watch("getDeployment", { id });
+    const unhealthy = Object.values(deployment.TaskGroups).reduce((sum, group) => sum + group.UnhealthyAllocs, 0);
+    const mayHaveNews = unhealthy !== shown.unhealthy || (checksPorts && !state.hasLasted(PORT_CLAIM_MS));
+    const failures = startFailuresOf(mayHaveNews ? await readAllocations() : []).filter(
+      (one) => !shown.failures.has(one),
+    );
+    const refusal = checksPorts ? failures.find(isPortRefusal) : undefined;
+    if (refusal !== undefined) return refusedPort(jobOf(deployment), refusal);
+    const text = deploymentLines(deployment).join("\n");
+    const isNew = text !== shown.text;
     // On a terminal each update overwrites the previous one. In a file they are appended.
-    if (out.live && before !== "") out.stream.write(`\u001B[${before.split("\n").length}A\u001B[J`);
-    for (const failure of failures) out.line(`    ${nowText()}: ${failure}`);
-    const text = lines.join("\n");
-    if (text !== before || (out.live && failures.length > 0)) out.line(text);
-    before = text;
-    if (data.Status === "running" && waitsForPromotion(data)) {
-      out.line(
-        `==> ${nowText()}: Canaries are healthy; run \`steppe deployment promote ${idText(id, verbose)}\` to continue`,
-      );
-      return 0;
+    if (out.live && (isNew || failures.length > 0) && shown.text !== "" && shown.announcements === state.announcements)
+      out.stream.write(`\u001B[${shown.text.split("\n").length}A\u001B[J`);
+    for (const failure of failures) {
+      out.line(`    ${nowText()}: ${failure}`);
+      shown.failures.add(failure);
     }
-    if (!["running", "pending", "initializing", "blocked", "unblocking", "paused"].includes(data.Status)) {
-      out.line(`==> ${nowText()}: Deployment "${idText(id, verbose)}" finished with status "${data.Status}"`);
-      out.line();
-      printDeployment(invocation, data);
-      return data.Status === "successful" ? 0 : 1;
+    if (isNew || (out.live && failures.length > 0)) {
+      out.line(text);
+      shown.announcements = state.announcements;
     }
-    if (checksPorts && failures.some(isPortRefusal)) return endForPort(invocation);
-  }
+    Object.assign(shown, { text, unhealthy });
+    if (deployment.Status === "running" && waitsForPromotion(deployment)) {
+      const promote = `\`steppe deployment promote ${idText(id, verbose)}\``;
+      return { code: EXIT.done, text: `Canaries are healthy; run ${promote} to continue` };
+    }
+    if (deploymentActive(deployment))
+      return state.hasLasted(DEPLOYMENT_QUIET_MS) ? waitingFor(name, jobOf(deployment)) : waitingFor();
+    out.line(`==> ${nowText()}: Deployment "${idText(id, verbose)}" finished with status "${deployment.Status}"`);
+    out.line();
+    printDeployment(invocation, deployment);
+    if (deployment.Status === "successful") return DONE;
+    out.line();
+    return explainFailure(deployment, deployment.Status === "failed" ? await readAllocations() : []);
+  });
+}
+
+function explainFailure(deployment: Deployment, allocations: readonly RowOf<"listDeploymentAllocations">[]): Verdict {
+  const { JobVersion, Status, StatusDescription } = deployment;
+  const job = jobOf(deployment);
+  const version = `Version ${JobVersion} of job "${job.ID}"`;
+  if (Status !== "failed")
+    return failed(`${version} was not released: ${StatusDescription}`, `${commandFor("timeline", job)} shows how`);
+  const unproven = allocations.filter((one) => one.DeploymentStatus?.Healthy !== true && !isServing(one));
+  const culprit = unproven.find((one) => one.DeploymentStatus?.Healthy === false) ?? unproven[0];
+  const cause = culprit ? `${culprit.Name}: ${failureReason(culprit)}` : StatusDescription;
+  const next = StatusDescription.includes("rolling back")
+    ? `The version before it returns: ${commandFor("status", job)} shows how far that is`
+    : retryAdvice(job);
+  return failed(`${version} has failed: ${cause}`, next, culprit);
 }
 
 /** Whether the canaries are healthy and wait for an operator. Groups with `auto_promote` do not wait. */

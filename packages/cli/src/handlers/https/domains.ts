@@ -1,13 +1,13 @@
-import { namespaceFlag, NS_PER_MS, sleep, systemClock } from "@steppe/shared";
+import { namespaceFlag, NS_PER_MS } from "@steppe/shared";
 import type { DomainStatus, JobInput } from "@steppe/structs";
 
 import { timeText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { resolveJob } from "../../objects/resolve.js";
-import { readThroughOutage } from "../../outage.js";
 import { byId, type NamespacedId } from "../../request.js";
+import { EXIT } from "../../waiting/verdict.js";
+import { wait, waitingFor } from "../../waiting/wait.js";
 
-const POLL_MS = 500;
 const ORDER_WAIT_MS = 60_000;
 
 export async function showDomains(invocation: Invocation): Promise<number> {
@@ -17,10 +17,16 @@ export async function showDomains(invocation: Invocation): Promise<number> {
   const domains = await (flags.switch("retry")
     ? awaitOrders(invocation, byId(job))
     : api.request("listJobDomains", byId(job)));
-  if (await invocation.printed(domains)) return 0;
+  const code = flags.switch("retry") ? codeOfOrders(domains) : EXIT.done;
+  if (await invocation.printed(domains)) return code;
   if (domains.length === 0) out.line("No service of the job has https");
   else printTable(invocation, domains);
-  return 0;
+  return code;
+}
+
+function codeOfOrders(domains: readonly DomainStatus[]): number {
+  if (domains.some(({ Ordering }) => Ordering)) return EXIT.unfinished;
+  return domains.some(({ State }) => State === "failed") ? EXIT.failed : EXIT.done;
 }
 
 /** Not `domainsOf`, because loading the schemas would slow down every call of these commands. */
@@ -51,16 +57,15 @@ export async function reportUrls(invocation: Invocation, job: JobInput & { ID: s
     out.line(`To try earlier, run \`steppe job domains${namespaceFlag(Namespace)} -retry ${job.ID}\``);
 }
 
-async function awaitOrders(invocation: Invocation, request: ReturnType<typeof byId>): Promise<DomainStatus[]> {
-  const deadlineMs = systemClock.monotonicMs() + ORDER_WAIT_MS;
-  for (let isFirst = true; ; isFirst = false) {
-    const domains = await readThroughOutage(invocation, () => invocation.api.request("listJobDomains", request));
-    const ordered = domains.filter(({ Ordering }) => Ordering);
-    if (ordered.length === 0 || systemClock.monotonicMs() >= deadlineMs) return domains;
-    if (isFirst)
-      invocation.note(`Waiting for the certificate of ${ordered[0]?.Domain}${ordered[1] ? " and others" : ""}`);
-    await sleep(systemClock, POLL_MS);
-  }
+function awaitOrders(invocation: Invocation, request: ReturnType<typeof byId>): Promise<DomainStatus[]> {
+  return wait(invocation, async (state) => {
+    const domains = await invocation.api.request("listJobDomains", request);
+    const [first, second] = domains.filter(({ Ordering }) => Ordering);
+    if (first === undefined || state.hasLasted(ORDER_WAIT_MS)) return domains;
+    if (!state.hasLasted(1))
+      invocation.note(`Waiting for the certificate of ${first.Domain}${second ? " and others" : ""}`);
+    return waitingFor();
+  });
 }
 
 const timeOf = (ms: number): string => timeText(ms * NS_PER_MS);

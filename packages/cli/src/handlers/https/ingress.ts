@@ -1,17 +1,15 @@
-import { sleep, systemClock } from "@steppe/shared";
 import { INGRESS_JOB, type IngressSettings, type IngressStatus } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
 import { confirmOverwrite } from "../../objects/confirmation.js";
-import { readThroughOutage } from "../../outage.js";
 import { byId } from "../../request.js";
-import { monitorEvaluation } from "../deployments/monitor.js";
+import { wait, waitingFor } from "../../waiting/wait.js";
+import { monitorRelease } from "../deployments/monitor.js";
 import { ingressJob, JOB_FLAGS, type JobChoices } from "./ingress-job.js";
 
 const LETS_ENCRYPT = "https://acme-v02.api.letsencrypt.org/directory";
 const MEMORY_MIN_MB = 64;
-const POLL_MS = 500;
 /** The deployment has waited for the proxies that it started. This is for one that was down before. */
 const PROXY_WAIT_MS = 30_000;
 const WHY = `\`steppe job why -namespace ${INGRESS_JOB.Namespace} ${INGRESS_JOB.ID}\` says why`;
@@ -34,7 +32,7 @@ export async function setUpIngress(invocation: Invocation): Promise<number> {
   const { EvalID, Warnings } = await api.request("registerJob", { query: { namespace: name }, body: { Job: job } });
   if (Warnings !== "") out.line(out.colour("yellow", `Job Warnings:\n${Warnings}\n`));
   if (flags.switch("detach")) return 0;
-  const code = await monitorEvaluation(invocation, EvalID);
+  const code = await monitorRelease(invocation, EvalID);
   const proxies = await awaitProxies(invocation, code === 0 ? PROXY_WAIT_MS : 0);
   out.line();
   if (proxies.length === 0) throw errors.invalid({ reason: `no node runs a proxy: ${WHY}` });
@@ -85,13 +83,11 @@ async function requireNode({ api, flags }: Invocation, choices: JobChoices): Pro
 
 const isStarting = ({ State }: IngressStatus["Proxies"][number]): boolean => State === "starting";
 
-async function awaitProxies(invocation: Invocation, waitMs: number): Promise<IngressStatus["Proxies"]> {
-  const deadlineMs = systemClock.monotonicMs() + waitMs;
-  for (;;) {
-    const { Proxies } = await readThroughOutage(invocation, () => invocation.api.request("getIngress"));
-    if (!Proxies.some(isStarting) || systemClock.monotonicMs() >= deadlineMs) return Proxies;
-    await sleep(systemClock, POLL_MS);
-  }
+function awaitProxies(invocation: Invocation, waitMs: number): Promise<IngressStatus["Proxies"]> {
+  return wait(invocation, async (state) => {
+    const { Proxies } = await invocation.api.request("getIngress");
+    return !Proxies.some(isStarting) || state.hasLasted(waitMs) ? Proxies : waitingFor("the proxies", INGRESS_JOB);
+  });
 }
 
 async function destroyIngress(invocation: Invocation): Promise<number> {

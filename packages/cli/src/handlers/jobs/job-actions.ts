@@ -1,6 +1,7 @@
 import type { BodyOf, ResponseOf } from "@steppe/api";
 import { namespaceFlag, StatusError } from "@steppe/shared";
 import type { TaskGroup } from "@steppe/structs";
+import { serverTerminal } from "@steppe/structs/status";
 
 import { errors } from "../../errors.js";
 import { readFile } from "../../file.js";
@@ -12,36 +13,48 @@ import { findProject } from "../../objects/project-jobs.js";
 import { resolveJob, undefinedIfDenied } from "../../objects/resolve.js";
 import { targetJob } from "../../objects/target.js";
 import { byId, type NamespacedId } from "../../request.js";
-import { monitorDeployment } from "../deployments/monitor.js";
+import { awaitCompletion, awaitStop } from "../../waiting/jobs.js";
+import { EXIT, report, worseCode } from "../../waiting/verdict.js";
+import { judgePlacement, lacksRoom, monitorDeployment, monitorEvaluation } from "../deployments/monitor.js";
 import { followEvaluation, printDiff } from "./job-run.js";
 
 type Submission = ResponseOf<"getJobSubmission">;
 
-async function follow(invocation: Invocation, response: { EvalID: string }, done: string): Promise<number> {
+async function follow(
+  invocation: Invocation,
+  response: { EvalID: string },
+  done: string,
+  awaitsCopies = false,
+): Promise<number> {
   if (response.EvalID === "") {
     invocation.out.line(done);
     return 0;
   }
-  return followEvaluation(invocation, response);
+  return followEvaluation(invocation, response, awaitsCopies ? {} : undefined);
 }
 
 export async function stopJob(invocation: Invocation): Promise<number> {
   if (invocation.flags.switch("queued")) return stopQueued(invocation);
-  let worst = 0;
+  const stopping: NamespacedId[] = [];
   // After a purge, a repeated ID would be taken for the prefix of another job.
   for (const given of new Set(invocation.args)) {
     const jobs = await findProject(invocation.api, given);
     const [first] = jobs;
     // A Compose project may have only batch jobs left.
-    if (!first || jobs.some(({ ID }) => ID === given)) worst = Math.max(worst, await stopOne(invocation, given));
+    if (!first || jobs.some(({ ID }) => ID === given)) stopping.push(...(await stopOne(invocation, given)));
     if (!first) continue;
     const { stopRestOfProject } = await import("../../objects/project-removal.js");
     await stopRestOfProject(invocation, { ID: given, Namespace: first.Namespace }, jobs);
+    if (!invocation.flags.switch("detach")) stopping.push(...jobs.filter(({ Status }) => Status !== "dead"));
   }
+  // The waits come last, so that a task that takes long to stop does not delay the other jobs.
+  let worst: number = EXIT.done;
+  for (const job of stopping) worst = worseCode(worst, await report(invocation, await awaitStop(invocation, job)));
   return worst;
 }
 
-async function stopOne(invocation: Invocation, given: string): Promise<number> {
+/** Resolves with the job, if the command has to wait for its tasks. */
+async function stopOne(invocation: Invocation, given: string): Promise<NamespacedId[]> {
   const { api, flags, out } = invocation;
   const collected = flags.switch("purge") ? await findCollectedJob(api, given) : undefined;
   const name = collected ?? (await targetJob(invocation, given));
@@ -60,8 +73,8 @@ async function stopOne(invocation: Invocation, given: string): Promise<number> {
   if (collected) invocation.note(`Deleted the remembered runs of job "${name.ID}"`);
   else if (response.EvalID === "") invocation.note(`Job "${name.ID}" stopped`);
   else if (flags.switch("detach")) out.line(response.EvalID);
-  else return followEvaluation(invocation, response);
-  return 0;
+  else return monitorEvaluation(invocation, response.EvalID).then(() => [name]);
+  return [];
 }
 
 function keptText({ ID, Namespace }: NamespacedId, until: string): string {
@@ -128,7 +141,7 @@ export async function revertJob(invocation: Invocation): Promise<number> {
     number = tagged.Version;
   }
   const response = await api.request("revertJob", { ...byId(name), body: { JobID: name.ID, JobVersion: number } });
-  return follow(invocation, response, "Reverted");
+  return follow(invocation, response, "Reverted", true);
 }
 
 export async function promoteJob(invocation: Invocation): Promise<number> {
@@ -141,7 +154,7 @@ export async function promoteJob(invocation: Invocation): Promise<number> {
     id: deployment.ID,
     body: { DeploymentID: deployment.ID, ...(groups.length > 0 ? { Groups: [...groups] } : { All: true }) },
   });
-  if (!flags.switch("detach")) return monitorDeployment(invocation, deployment.ID);
+  if (!flags.switch("detach")) return report(invocation, await monitorDeployment(invocation, deployment.ID));
   invocation.out.line(`Evaluation ID: ${EvalID}`);
   return 0;
 }
@@ -179,7 +192,10 @@ export async function scaleJob(invocation: Invocation): Promise<number> {
     });
   });
   if (response.Warnings) invocation.note(`Warning: ${response.Warnings}`);
-  return followEvaluation(invocation, response, { action: "scale" });
+  const code = await followEvaluation(invocation, response, { action: "scale", group });
+  if (code !== EXIT.done || response.EvalID === "" || invocation.flags.switch("detach")) return code;
+  // A lower count is not reached while the surplus still runs.
+  return report(invocation, await awaitStop(invocation, name, (one) => one.TaskGroup === group && serverTerminal(one)));
 }
 
 export async function dispatchJob(invocation: Invocation): Promise<number> {
@@ -204,25 +220,17 @@ export async function dispatchJob(invocation: Invocation): Promise<number> {
   ]);
   out.line();
   if (flags.switch("detach")) return 0;
-  const code = await follow(invocation, response, "Dispatched");
-  return flags.switch("wait") && code === 0
-    ? waitUntilDead(invocation, { ID: response.DispatchedJobID, Namespace: name.Namespace })
-    : code;
-}
-
-/** Waits until the job is dead. The exit code is 1 if an allocation did not complete and was not replaced. */
-async function waitUntilDead({ api, out }: Invocation, job: NamespacedId): Promise<number> {
-  for (let index = 0; ;) {
-    const response = await api.block("getJob", byId(job), index);
-    if (response.data.Status === "dead") break;
-    index = response.index;
+  if (!flags.switch("wait")) return follow(invocation, response, "Dispatched");
+  // A repeated idempotency token gives the earlier job, and no evaluation.
+  if (response.EvalID !== "") {
+    const { evaluation } = await monitorEvaluation(invocation, response.EvalID);
+    if (evaluation.Status !== "complete" || lacksRoom(evaluation))
+      return report(invocation, judgePlacement(evaluation));
   }
-  const allocations = await api.request("listJobAllocations", byId(job));
-  const failed = allocations.some(
-    (one) => (one.ClientStatus !== "complete" || one.DesiredTransition?.MigrateDisablePlacement) && !one.NextAllocation,
-  );
-  out.line(`Job "${job.ID}" has ${failed ? "failed" : "completed"}`);
-  return failed ? 1 : 0;
+  const verdict = await awaitCompletion(invocation, { ...name, ID: response.DispatchedJobID });
+  if (verdict.code !== EXIT.done) return report(invocation, verdict);
+  out.line(`Job "${response.DispatchedJobID}" has completed`);
+  return EXIT.done;
 }
 
 export async function forcePeriodic(invocation: Invocation): Promise<number> {
@@ -277,7 +285,7 @@ export async function evaluateJob(invocation: Invocation): Promise<number> {
     EvalOptions: { ForceReschedule: flags.switch("force-reschedule") },
   };
   const response = await api.request("evaluateJob", { ...byId(name), body });
-  if (!flags.switch("detach")) return follow(invocation, response, "Evaluated");
+  if (!flags.switch("detach")) return follow(invocation, response, "Evaluated", flags.switch("force-reschedule"));
   invocation.out.line(`Created eval ID: "${idText(response.EvalID, invocation.verbose)}"`);
   return 0;
 }

@@ -3,6 +3,7 @@ import type { Job, JobChildrenSummary } from "@steppe/structs";
 
 import { spanText, zonedTimeText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
+import { readStates } from "./job-overview.js";
 import { printRunSummary } from "./job-runs.js";
 
 /** Whether the job is the parent of dispatches. A dispatched child has the `parameterized` block too. */
@@ -48,12 +49,13 @@ export async function printLaunches(
   const pending = launched.filter(({ Status }) => Status === "pending").sort((a, b) => a.CreateIndex - b.CreateIndex);
   const queued = pending.slice(Math.max(0, (limit ?? Infinity) - Running));
   const positions = new Map(queued.map(({ ID }, at) => [ID, ` (number ${at + 1} in the queue)`]));
+  const stateOf = out.live ? await readStates(invocation, job) : ({ Status }: { Status: string }) => Status;
   out.line();
   out.heading(dispatched ? "Dispatched Jobs" : "Previously Launched Jobs");
   if (launched.length === 0) out.line(`No instances of the job ${dispatched ? "dispatched" : "launched"}`);
   else
     out.table(
       ["ID", "Status"],
-      launched.map(({ ID, Status }) => [ID, Status + (positions.get(ID) ?? "")]),
+      launched.map((run) => [run.ID, stateOf(run) + (positions.get(run.ID) ?? "")]),
     );
 }

@@ -1,9 +1,14 @@
 import type { ResponseOf } from "@steppe/api";
+import { terminalStatus } from "@steppe/structs/status";
 
 import { errors } from "../../errors.js";
 import { idText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { prompt } from "../../objects/confirmation.js";
+import { jobOf } from "../../request.js";
+import { awaitReplacement } from "../../waiting/replacement.js";
+import { commandFor, DONE, EXIT, failed, report, type Verdict, worseCode } from "../../waiting/verdict.js";
+import { wait, waitingFor } from "../../waiting/wait.js";
 
 type Move = ResponseOf<"planRebalance">["Moves"][number];
 
@@ -32,8 +37,10 @@ export async function rebalance(invocation: Invocation): Promise<number> {
   if (flags.switch("dry-run") || !(await isConfirmed(invocation, plan.Moves.length))) return 0;
   await api.request("rebalance", { body: { Moves: plan.Moves } });
   out.line(`The servers move ${plan.Moves.length} allocation(s), at the pace of each group's migrate block`);
-  if (!flags.switch("detach")) for (const move of plan.Moves) await waitForMove(invocation, move);
-  return 0;
+  let worst: number = EXIT.done;
+  for (const move of flags.switch("detach") ? [] : plan.Moves)
+    worst = worseCode(worst, await report(invocation, await awaitMove(invocation, move)));
+  return worst;
 }
 
 /** A script gets the plan only, unless it says -yes. */
@@ -44,14 +51,21 @@ async function isConfirmed({ flags, out }: Invocation, count: number): Promise<b
   return false;
 }
 
-async function waitForMove({ api, out }: Invocation, { AllocID, Name, FromNodeName }: Move): Promise<void> {
-  for (let index = 0; ;) {
-    const alloc = await api.request("getAllocation", { id: AllocID, query: { index, wait: "1m" } });
-    if (alloc.DesiredStatus !== "run" || !["pending", "running"].includes(alloc.ClientStatus)) break;
-    const { MoveTo, Migrate } = alloc.DesiredTransition ?? {};
-    if (!MoveTo && !Migrate)
-      return out.line(`${Name} stays on ${FromNodeName}: its move was cancelled, or its target does not take it`);
-    index = alloc.ModifyIndex;
+async function awaitMove(invocation: Invocation, { AllocID: id, Name, FromNodeName }: Move): Promise<Verdict> {
+  const alloc = await wait(invocation, async (state) => {
+    const one = await state.watch("getAllocation", { id });
+    const { MoveTo, Migrate } = one.DesiredTransition ?? {};
+    const isPlanned = !terminalStatus(one) && (MoveTo || Migrate);
+    return isPlanned ? waitingFor(`${Name} to leave ${FromNodeName}`, jobOf(one)) : one;
+  });
+  const job = jobOf(alloc);
+  if (terminalStatus(alloc)) {
+    const verdict = await awaitReplacement(invocation, job, id);
+    if (verdict === DONE) invocation.out.line(`${Name} has left ${FromNodeName}`);
+    return verdict;
   }
-  out.line(`${Name} has left ${FromNodeName}`);
+  return failed(
+    `${Name} stays on ${FromNodeName}: its move was cancelled, or its target does not take it`,
+    `For a new plan, run ${commandFor("rebalance", job)}`,
+  );
 }

@@ -1,17 +1,44 @@
-import { errorMessage, NS_PER_MS, parseDuration } from "@steppe/shared";
-import type { Allocation, TaskState } from "@steppe/structs";
+import type { RowOf } from "@steppe/api";
+import { errorMessage, NS_PER_MS, parseDuration, sleep, StatusError, systemClock } from "@steppe/shared";
+import type { Allocation, Job } from "@steppe/structs";
+import {
+  type AllocationFacts,
+  failureReason,
+  restartObstacle,
+  restartOrder,
+  restartStage,
+} from "@steppe/structs/outcomes";
 
-import type { Connection } from "../../connection.js";
 import { errors } from "../../errors.js";
 import { idText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { prompt, askForConfirmation } from "../../objects/confirmation.js";
 import { targetJob } from "../../objects/target.js";
-import { byId, type NamespacedId } from "../../request.js";
+import { isOutage, readThroughOutage } from "../../outage.js";
+import { byId } from "../../request.js";
+import { awaitReplacement } from "../../waiting/replacement.js";
+import {
+  commandFor,
+  DONE,
+  EXIT,
+  failed,
+  PATIENCE_MS,
+  report,
+  unfinished,
+  type Verdict,
+  worseCode,
+} from "../../waiting/verdict.js";
+import { wait, waitingFor } from "../../waiting/wait.js";
+
+type AllocationRow = RowOf<"listJobAllocations">;
+
+/** How long a node may take to show a request whose response was lost. */
+const REQUEST_SEEN_MS = 60_000;
 
 /**
- * Restarts the job's allocations in batches, in place or by rescheduling. A batch must be running again before the next
- * one starts.
+ * Restarts the job's allocations in batches, in place or by rescheduling. A batch must be healthy again before the next
+ * one starts. The servers hold back each restart until the group can spare the copy, unless the operator has chosen
+ * batches above `max_parallel`.
  */
 export async function restartJob(invocation: Invocation): Promise<number> {
   const { api, out, verbose, flags } = invocation;
@@ -20,39 +47,60 @@ export async function restartJob(invocation: Invocation): Promise<number> {
     throw errors.flagValue({ flag: "on-error", expected: "ask or fail", value: onError });
   const pause = pauseOf(invocation);
   const name = await targetJob(invocation, invocation.arg(0));
-  if (flags.switch("reschedule") && (await api.request("getJob", byId(name))).Type === "sysbatch")
+  const job = await api.request("getJob", byId(name));
+  if (flags.switch("reschedule") && job.Type === "sysbatch")
     throw errors.invalid({ reason: "a sysbatch allocation that stops is not replaced: leave out -reschedule" });
-  const running = await runningAllocations(invocation, name);
+  const groups = flags.list("group");
+  const unknown = groups.find((group) => !job.TaskGroups.some(({ Name }) => Name === group));
+  if (unknown !== undefined) throw errors.invalid({ reason: `the job "${job.ID}" has no group "${unknown}"` });
+  const all = await api.request("listJobAllocations", byId(name));
+  const running = restartOrder(all.filter(({ TaskGroup }) => groups.length === 0 || groups.includes(TaskGroup)));
   const size = batchSize(flags.text("batch-size") ?? "1", running.length);
+  const refusal = refusalOf(job, all, running, size);
+  if (refusal) return report(invocation, refusal);
   if (!(await askForConfirmation(invocation, `Restart ${running.length} allocation(s) of the job "${name.ID}"?`)))
     return 1;
   const canPrompt = onError === "ask" && !flags.switch("yes") && process.stdin.isTTY === true;
-  let failures = 0;
+  let [code, restarted]: [number, number] = [EXIT.done, 0];
   for (let at = 0; at < running.length; at += size) {
     const batch = running.slice(at, at + size);
     out.line(`==> Restarting ${batch.map((one) => idText(one.ID, verbose)).join(", ")}`);
-    const results = await Promise.allSettled(batch.map((one) => restartOne(invocation, one)));
-    const reasons = results.flatMap((one) => (one.status === "rejected" ? [errorMessage(one.reason)] : []));
-    failures += reasons.length;
-    for (const reason of reasons) invocation.note(`Not restarted: ${reason}`);
-    const last = at + size >= running.length;
-    if (reasons.length > 0 && !last && !(canPrompt && (await prompt("Continue with the others?")))) break;
-    if (!last && !(await pause())) return 1;
+    const verdicts = await Promise.all(batch.map((one) => restartOne(invocation, job, one, batch)));
+    for (const verdict of verdicts) code = worseCode(code, await report(invocation, verdict));
+    const done = verdicts.filter((verdict) => verdict === DONE).length;
+    restarted += done;
+    if (at + size >= running.length) break;
+    if (done < batch.length && !(canPrompt && (await prompt("Continue with the others?")))) break;
+    if (!(await pause())) break;
   }
-  if (failures > 0) throw errors.invalid({ reason: `${failures} allocation(s) of "${name.ID}" were not restarted` });
-  out.line(`==> ${running.length} allocation(s) of "${name.ID}" restarted`);
-  return 0;
+  if (restarted === running.length) {
+    out.line(`==> ${restarted} allocation(s) of "${name.ID}" restarted`);
+    return EXIT.done;
+  }
+  const rest = `${running.length - restarted} of ${running.length} allocation(s)`;
+  invocation.note(`${rest} of "${name.ID}" were not restarted, or are not healthy`);
+  return code || EXIT.failed;
 }
 
-async function runningAllocations({ api, flags }: Invocation, name: NamespacedId): Promise<{ ID: string }[]> {
-  const groups = flags.list("group");
-  const all = await api.request("listJobAllocations", byId(name));
-  return all.filter(
-    (one) =>
-      one.ClientStatus === "running" &&
-      one.DesiredStatus === "run" &&
-      (groups.length === 0 || groups.includes(one.TaskGroup)),
+function refusalOf(
+  job: Job,
+  all: readonly AllocationRow[],
+  running: readonly AllocationRow[],
+  size: number,
+): Verdict | undefined {
+  const replace = commandFor("eval -force-reschedule", job);
+  if (running.length === 0)
+    return failed(
+      `Job "${job.ID}" has no running allocation to restart`,
+      `To start it, run ${job.Stop ? commandFor("start", job) : replace}`,
+    );
+  const limited = job.TaskGroups.filter(
+    ({ Name, Update }) => size <= (Update?.MaxParallel || 1) && running.some(({ TaskGroup }) => TaskGroup === Name),
   );
+  const [broken] = job.Type === "service" ? limited.flatMap((group) => restartObstacle(group, all) ?? []) : [];
+  if (!broken) return undefined;
+  const text = `Nothing was restarted, because ${broken.Name} has failed: ${failureReason(broken)}`;
+  return failed(text, `First replace it with ${replace}`, broken);
 }
 
 /** Parses a count or a percentage such as `25%`. */
@@ -73,50 +121,107 @@ function pauseOf({ flags }: Invocation): () => Promise<boolean> {
     throw errors.flagValue({ flag: "batch-wait", expected: "a duration such as 30s, or ask", value: text });
   const waitMs = waitNs / NS_PER_MS;
   return async () => {
-    if (waitMs > 0) await new Promise((resolve) => setTimeout(resolve, waitMs));
+    if (waitMs > 0) await sleep(systemClock, waitMs);
     return true;
   };
 }
 
-/** Resolves when the allocation, or its replacement, is running. */
-function restartOne(invocation: Invocation, { ID }: { ID: string }): Promise<void> {
-  return invocation.flags.switch("reschedule") ? replace(invocation, ID) : restartInPlace(invocation, ID);
+interface Restart {
+  readonly job: Job;
+  readonly before: Allocation;
+  /** The servers decide when the group can spare the copy. */
+  readonly isRolling: boolean;
+  readonly healthyWithinMs: number;
 }
 
-async function restartInPlace({ api, flags }: Invocation, id: string): Promise<void> {
-  const task = flags.text("task");
-  const before = Object.entries((await api.request("getAllocation", { id })).TaskStates ?? {}).filter(
-    ([name, { State }]) => State === "running" && (task === undefined || task === name),
-  );
-  await api.request("restartAllocation", { id, body: { TaskName: task ?? "", AllTasks: flags.switch("all-tasks") } });
-  await until(api, id, (one) => {
-    if (one.ClientStatus === "failed") throw errors.invalid({ reason: `allocation ${id} has failed` });
-    if (one.DesiredStatus !== "run") return true;
-    return before.every(([name, earlier]) => hasRestarted(earlier, one.TaskStates?.[name]));
-  });
-}
-
-/** A task that waits for a prestart task has no start time, although its allocation counts as running. */
-const hasRestarted = (earlier: TaskState, now: TaskState | undefined): boolean =>
-  now?.State !== "pending" && now?.StartedAt !== earlier.StartedAt;
-
-async function replace({ api, flags }: Invocation, id: string): Promise<void> {
-  await api.request("stopAllocation", {
-    id,
-    query: { no_shutdown_delay: flags.switch("no-shutdown-delay") || undefined },
-  });
-  const { NextAllocation: next = "" } = await until(api, id, (one) => !!one.NextAllocation);
-  await until(api, next, (one) => {
-    if (one.ClientStatus === "failed" || one.DesiredStatus !== "run")
-      throw errors.invalid({ reason: `allocation ${next}, which replaces ${id}, is ${one.ClientStatus}` });
-    return one.ClientStatus === "running";
-  });
-}
-
-async function until(api: Connection, id: string, condition: (allocation: Allocation) => boolean): Promise<Allocation> {
-  for (let index = 0; ;) {
-    const response = await api.block("getAllocation", { id }, index);
-    if (condition(response.data)) return response.data;
-    index = response.index;
+async function restartOne(
+  invocation: Invocation,
+  job: Job,
+  { ID: id, Name, TaskGroup }: AllocationFacts,
+  batch: readonly AllocationFacts[],
+): Promise<Verdict> {
+  const update = job.TaskGroups.find((group) => group.Name === TaskGroup)?.Update;
+  const isRolling = batch.filter((one) => one.TaskGroup === TaskGroup).length <= (update?.MaxParallel || 1);
+  const healthyWithinMs = (update?.HealthyDeadline ?? 0) / NS_PER_MS || PATIENCE_MS;
+  try {
+    const before = await readThroughOutage(invocation, () => invocation.api.request("getAllocation", { id }));
+    const restart = { job, before, isRolling, healthyWithinMs };
+    if (before.DesiredStatus !== "run") return await awaitReplacement(invocation, job, id, healthyWithinMs);
+    return await (invocation.flags.switch("reschedule") ? replace : restartInPlace)(invocation, restart);
+  } catch (error) {
+    if (!(error instanceof StatusError)) throw error;
+    return failed(`${Name} was not restarted: ${errorMessage(error)}`, `See ${commandFor("status", job)}`);
   }
+}
+
+const budgetText = ({ Name }: Allocation): string => `the group to have enough healthy copies to spare ${Name}`;
+
+async function restartInPlace(invocation: Invocation, restart: Restart): Promise<Verdict> {
+  const { api, flags } = invocation;
+  const { job, before, isRolling, healthyWithinMs } = restart;
+  const { ID: id, Name } = before;
+  const task = flags.text("task");
+  const body = { TaskName: task ?? "", AllTasks: flags.switch("all-tasks"), Rolling: isRolling };
+  const why = `See why with ${commandFor("why", job)}`;
+  await sendOnce(invocation, () => api.request("restartAllocation", { id, body }));
+  const verdict = await wait(invocation, async (state) => {
+    const now = await state.watch("getAllocation", { id });
+    const unhealthy = (): Verdict =>
+      failed(`${Name} is not healthy after its restart: ${failureReason(now)}`, why, now);
+    const within = (ms: number, what: string, otherwise: () => Verdict) =>
+      state.hasWaitedFor(what, ms) ? otherwise() : waitingFor(what, job);
+    switch (restartStage(before, now, task)) {
+      case "unseen":
+        return within(REQUEST_SEEN_MS, `node ${now.NodeName} to report the restart of ${Name}`, () =>
+          failed(`It is unknown whether ${Name} was restarted`, `See \`steppe alloc status ${idText(id, false)}\``),
+        );
+      case "queued":
+        return within(PATIENCE_MS, budgetText(now), () =>
+          unfinished(`${Name} restarts when its group can spare it. Too many copies are unavailable now`, why),
+        );
+      case "stopping":
+        return waitingFor(`${Name} to stop`, job);
+      case "starting":
+        return within(healthyWithinMs, `${Name} to be healthy`, unhealthy);
+      case "failed":
+        return unhealthy();
+      case "done":
+        return DONE;
+      case "replaced":
+        return undefined;
+    }
+  });
+  return verdict ?? awaitReplacement(invocation, job, id, healthyWithinMs);
+}
+
+/** A restart must not happen twice. So the write is repeated only after a refused connection, which sends nothing. */
+async function sendOnce(invocation: Invocation, write: () => Promise<unknown>): Promise<void> {
+  const refusal = await readThroughOutage(invocation, async () => {
+    try {
+      await write();
+    } catch (error) {
+      if (error instanceof StatusError) return error;
+      // After any other outage, the allocation has to show whether the request has arrived.
+      if (!isOutage(error) || (error as { cause?: { code?: string } }).cause?.code === "ECONNREFUSED") throw error;
+    }
+    return undefined;
+  });
+  if (refusal) throw refusal;
+}
+
+async function replace(invocation: Invocation, { job, before, isRolling, healthyWithinMs }: Restart): Promise<Verdict> {
+  const { api, flags } = invocation;
+  const query = { no_shutdown_delay: flags.switch("no-shutdown-delay") || undefined, rolling: isRolling || undefined };
+  // To stop an allocation twice does no harm.
+  const isStopped = await wait(invocation, (state) =>
+    api.request("stopAllocation", { id: before.ID, query }).then(
+      () => true,
+      (error: unknown) => {
+        if (!(error instanceof StatusError) || error.statusCode !== 409) throw error;
+        return state.hasLasted(PATIENCE_MS) ? false : waitingFor(budgetText(before), job);
+      },
+    ),
+  );
+  if (isStopped) return awaitReplacement(invocation, job, before.ID, healthyWithinMs);
+  return failed(`${before.Name} was not stopped: its group cannot spare it`, `See why with ${commandFor("why", job)}`);
 }

@@ -2,10 +2,13 @@ import type { BodyOf, ResponseOf } from "@steppe/api";
 import { SteppeError } from "@steppe/shared";
 
 import { errorLine, errors } from "../../errors.js";
+import { nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
-import { describeFailure, monitorEvaluation, waitLines } from "../deployments/monitor.js";
+import { jobOf } from "../../request.js";
+import { awaitCompletion, judgeRun, type Release } from "../../waiting/jobs.js";
+import { EXIT, report } from "../../waiting/verdict.js";
+import { describeFailure, monitorEvaluation, monitorRelease, waitLines } from "../deployments/monitor.js";
 import { reportUrls } from "../https/domains.js";
-import { checkWaitable, monitorCompletion } from "./job-completion.js";
 import { nextLaunchText } from "./job-launches.js";
 import { type ApiJob, readJob } from "./job-source.js";
 
@@ -17,6 +20,7 @@ export async function runJob(invocation: Invocation): Promise<number> {
     return 0;
   }
   if (flags.switch("wait")) checkWaitable(invocation, job);
+  if (flags.switch("retry")) await stopIfFailed(invocation, job.ID);
   const checkIndex = flags.number("check-index");
   const response = await api.request("registerJob", {
     body: {
@@ -28,6 +32,11 @@ export async function runJob(invocation: Invocation): Promise<number> {
     },
   });
   if (response.Warnings !== "") out.line(out.colour("yellow", `Job Warnings:\n${response.Warnings}\n`));
+  if (flags.switch("wait")) {
+    const { evaluation } = await monitorEvaluation(invocation, response.EvalID);
+    out.line(`==> ${nowText()}: Waiting for job "${job.ID}" to finish`);
+    return report(invocation, await awaitCompletion(invocation, jobOf(evaluation), response.JobModifyIndex));
+  }
   const code = await followEvaluation(invocation, response, {
     action: "registration",
     job,
@@ -35,7 +44,30 @@ export async function runJob(invocation: Invocation): Promise<number> {
   });
   if (flags.switch("detach") && response.EvalID !== "") out.line(`Job Modify Index: ${response.JobModifyIndex}`);
   if (code === 0 && !flags.switch("detach")) await reportUrls(invocation, job);
-  return flags.switch("wait") ? monitorCompletion(invocation, job.ID, response.JobModifyIndex) : code;
+  return code;
+}
+
+/**
+ * Only a new version of a batch job runs again, and a registration after a stop is one. The stop is a registration too,
+ * so that a pipeline's token needs no further capability.
+ */
+async function stopIfFailed(invocation: Invocation, id: string): Promise<void> {
+  const { api } = invocation;
+  const job = await api.find("getJob", { id });
+  if (!job?.Type.endsWith("batch") || job.Status !== "dead" || job.Stop) return;
+  if ((await judgeRun(invocation, job)).code === EXIT.done) return;
+  const body = { Job: { ...job, Stop: true }, EnforceIndex: true, JobModifyIndex: job.JobModifyIndex };
+  await api.request("registerJob", { body });
+}
+
+/** Refuses `-wait` before the registration, for a job that has no end to wait for. */
+function checkWaitable({ flags }: Invocation, job: ApiJob): void {
+  if (flags.switch("detach")) throw errors.usage({ expected: "either -wait or -detach", command: "steppe job run" });
+  if (job.Type !== "batch" || job.Periodic || job.ParameterizedJob)
+    throw errors.usage({
+      expected: "a batch job that is neither periodic nor parameterized, if -wait is given",
+      command: "steppe job run",
+    });
 }
 
 /** Whether a node or its container engine can refuse one of the job's ports. */
@@ -57,23 +89,24 @@ export const preserved = (flags: Invocation["flags"]): BodyOf<"planJob" | "regis
   Object.fromEntries(PRESERVING.filter(([name]) => flags.switch(name)).map(([, field]) => [field, true]));
 
 /** A successful change of a job. Scripts for Nomad's command line look for `Job ACTION successful`. */
-interface JobChange {
-  readonly action: "registration" | "start" | "scale";
+interface JobChange extends Pick<Release, "group" | "checksPorts"> {
+  readonly action?: "registration" | "start" | "scale";
   /** Given if the job may be periodic. */
   readonly job?: Pick<ApiJob, "ID" | "Periodic">;
-  /** A node may refuse one of the job's ports. */
-  readonly checksPorts?: boolean;
 }
 
-/** Monitors the evaluation, or with -detach prints its ID. Registering a periodic or parameterized job creates none. */
+/**
+ * Monitors the evaluation, or with -detach prints its ID. Registering a periodic or parameterized job creates none.
+ * After a `change`, the job's copies must serve too.
+ */
 export async function followEvaluation(
   invocation: Invocation,
   { EvalID }: { EvalID: string },
   change?: JobChange,
 ): Promise<number> {
   const { api, out, flags } = invocation;
-  if (EvalID !== "" && !flags.switch("detach")) return monitorEvaluation(invocation, EvalID, change?.checksPorts);
-  if (change !== undefined) out.line(`Job ${change.action} successful`);
+  if (EvalID !== "" && !flags.switch("detach")) return monitorRelease(invocation, EvalID, change);
+  if (change?.action !== undefined) out.line(`Job ${change.action} successful`);
   if (EvalID !== "") out.line(`Evaluation ID: ${EvalID}`);
   else if (change?.job?.Periodic) {
     // Read the job back: the server has filled in the defaults that the file omits.

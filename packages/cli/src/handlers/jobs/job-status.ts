@@ -7,11 +7,13 @@ import type { Invocation } from "../../invocation.js";
 import { resolveJob } from "../../objects/resolve.js";
 import { newestFirst, printAllocations, printDeployments } from "../../objects/tables.js";
 import { byId, type NamespacedId } from "../../request.js";
+import { readHealth } from "../../waiting/wait.js";
 import { printNames } from "../cluster-network.js";
 import { printDeployment } from "../deployments/deployment-output.js";
 import { failureLines, waitLines } from "../deployments/monitor.js";
 import { printDomains } from "../https/domains.js";
 import { isParameterized, nextLaunchText, printLaunches } from "./job-launches.js";
+import { printOverview, statusText } from "./job-overview.js";
 import { printCollected, printRunSummary } from "./job-runs.js";
 
 type JobStub = RowOf<"listJobs">;
@@ -25,6 +27,7 @@ async function listJobs(invocation: Invocation): Promise<number> {
   const listing = api.request("listJobs", { query: { summary: false } });
   const [jobs, problems] = await Promise.all([listing, describeProblems(invocation)]);
   if (jobs.length === 0) out.line("No running jobs");
+  else if (out.live) await printOverview(invocation, jobs);
   else printJobs(invocation, jobs);
   for (const line of problems) invocation.note(line);
   return 0;
@@ -64,9 +67,6 @@ export function printJobs({ api, out }: Invocation, jobs: readonly JobStub[]): v
     ]),
   );
 }
-
-const statusText = ({ Status, Stop }: Pick<JobStub, "Status" | "Stop">): string =>
-  Stop ? `${Status} (stopped)` : Status;
 
 const wantsJson = ({ flags }: Invocation): boolean => flags.switch("json") || flags.has("t");
 /** How many jobs' reports are fetched concurrently. */
@@ -149,13 +149,10 @@ function printActions({ out }: Invocation, job: Job): void {
   out.table(["Action Name", "Task Group", "Task"], rows);
 }
 
-/** The job's health as the server computes it. Older servers do not report it. */
-async function healthOf({ api }: Invocation, { ID, Namespace }: NamespacedId): Promise<[string, string][]> {
-  const query = { namespace: Namespace, filter: `ID == ${JSON.stringify(ID)}`, brief: true, include_children: true };
-  const [status] = await api.request("listJobStatuses", { query });
-  if (!status?.Health) return [];
-  const { State, Description } = status.Health;
-  return [["Health", Description === "" ? State : `${State} (${Description})`]];
+async function healthOf(invocation: Invocation, job: NamespacedId): Promise<[string, string][]> {
+  const health = await readHealth(invocation, job);
+  if (!health) return [];
+  return [["Health", health.Description === "" ? health.State : `${health.State} (${health.Description})`]];
 }
 
 const SUMMARY_COLUMNS = ["Queued", "Starting", "Running", "Failed", "Complete", "Lost", "Unknown"] as const;

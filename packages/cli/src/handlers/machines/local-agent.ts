@@ -4,7 +4,7 @@ import { promisify } from "node:util";
 
 import { type Configuration, EVERY_ADDRESS } from "@steppe/agent/configuration";
 import { withPort } from "@steppe/api";
-import { errorMessage, sleep, systemClock } from "@steppe/shared";
+import { errorMessage } from "@steppe/shared";
 
 import { connectionSettings } from "../../connection-settings.js";
 import { Connection } from "../../connection.js";
@@ -12,13 +12,13 @@ import { currentContextName, selectContext, writeContext } from "../../contexts.
 import { Flags } from "../../flags.js";
 import type { Invocation } from "../../invocation.js";
 import { acceptsConnection } from "../../reachability.js";
+import { wait, waitingFor } from "../../waiting/wait.js";
 import { setupErrors } from "./errors.js";
 import { type LocalMachine, PACKAGE_CONFIG_DIR } from "./local-machine.js";
 
 /** The context with which commands on a machine of the cluster reach its agent. */
 const LOCAL_CONTEXT = "local";
 const WAIT_MS_MAX = 180_000;
-const POLL_MS = 200;
 
 async function systemctl(action: string): Promise<void> {
   await promisify(execFile)("systemctl", [action, "steppe"]).catch((error: unknown) => {
@@ -76,18 +76,13 @@ export async function startLocalAgent(
 }
 
 /** Repeats `probe` until it returns a value. @throws `notReady`, with the probe's last error */
-export async function waitFor<T>(
-  invocation: Invocation,
-  what: string,
-  probe: () => Promise<T | undefined>,
-): Promise<T> {
+export function waitFor<T>(invocation: Invocation, what: string, probe: () => Promise<T | undefined>): Promise<T> {
   invocation.note(`Waiting for ${what}`);
-  const deadlineMs = systemClock.monotonicMs() + WAIT_MS_MAX;
-  for (;;) {
+  return wait(invocation, async (state) => {
     let reason = "";
     const result = await probe().catch((error: unknown) => void (reason = `: ${errorMessage(error)}`));
     if (result !== undefined) return result;
-    if (systemClock.monotonicMs() > deadlineMs) throw setupErrors.notReady({ what, reason });
-    await sleep(systemClock, POLL_MS);
-  }
+    if (state.hasLasted(WAIT_MS_MAX)) throw setupErrors.notReady({ what, reason });
+    return waitingFor();
+  });
 }

@@ -7,7 +7,7 @@ import type { Invocation } from "../../invocation.js";
 
 const MEBIBYTE = 1024 * 1024;
 
-export const TERMINAL_STATUSES = new Set(["complete", "failed", "lost"]);
+const TERMINAL_STATUSES = new Set(["complete", "failed", "lost"]);
 
 /** Prints how much of the node's capacity is allocated. This, not actual usage, decides further placements. */
 export function printAllocated({ out }: Invocation, node: Node, allocations: readonly Allocation[]): void {

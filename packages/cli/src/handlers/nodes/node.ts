@@ -1,11 +1,11 @@
-import type { BodyOf, ListResponse, RowOf } from "@steppe/api";
+import type { BodyOf, RowOf } from "@steppe/api";
 import { formatDuration, NS_PER_SECOND } from "@steppe/shared";
 import { nodeBuild } from "@steppe/shared/build-name";
 import type { Allocation, Node } from "@steppe/structs";
 import { shownNodeStatus } from "@steppe/structs/status";
 import { attributeText, deviceName } from "@steppe/structs/devices";
 
-import type { ApiResponse, Connection } from "../../connection.js";
+import type { Connection } from "../../connection.js";
 import { errors } from "../../errors.js";
 import { argumentPair, keyAndValue } from "../../flags.js";
 import { ageText, idText, nowText } from "../../formatting.js";
@@ -18,7 +18,8 @@ import { confirmMatch, targetId } from "../../objects/target.js";
 import type { Cell } from "../../output.js";
 import { clusterNetworkRows } from "../cluster-network.js";
 import { printSection } from "../csi/plugins.js";
-import { printAllocated, printHostStatistics, TERMINAL_STATUSES } from "./node-resources.js";
+import { monitorDrain } from "./drain-monitor.js";
+import { printAllocated, printHostStatistics } from "./node-resources.js";
 
 type NodeRow = RowOf<"listNodes">;
 
@@ -260,94 +261,6 @@ async function confirmDrain(invocation: Invocation, node: Match): Promise<boolea
   await confirmMatch(invocation, node);
   if (!node.isExact || node.ID === invocation.args[0]) return true;
   return askForConfirmation(invocation, `Drain the node ${node.ID}?`);
-}
-
-/** A response to one of the two blocking queries that monitor a drain. */
-type DrainUpdate =
-  | { readonly of: "allocations"; readonly response: ApiResponse<ListResponse<Allocation>> }
-  | { readonly of: "node"; readonly response: ApiResponse<Node> };
-
-/** Prints the allocations' status changes until the drain is complete and all drained allocations have stopped. */
-async function monitorDrain(invocation: Invocation, id: string): Promise<number> {
-  const { api, out, verbose } = invocation;
-  const progress = (text: string): void => out.line(`${nowText()}: ${text}`);
-  const known = new Map<string, Allocation>();
-  const abort = new AbortController();
-  const request = { id, signal: abort.signal };
-  const watchAllocations = async (index: number): Promise<DrainUpdate> => ({
-    of: "allocations",
-    response: await api.blockForChanges("listNodeAllocations", request, index),
-  });
-  const watchNode = async (index: number): Promise<DrainUpdate> => ({
-    of: "node",
-    response: await api.block("getNode", request, index),
-  });
-  let allocations = watchAllocations(0);
-  let node: Promise<DrainUpdate> | undefined = watchNode(0);
-  try {
-    for (;;) {
-      const { of, response }: DrainUpdate = await Promise.race(
-        node === undefined ? [allocations] : [allocations, node],
-      );
-      if (of === "allocations") {
-        applyChanges(response.data, known, (alloc, text) => progress(`Alloc "${idText(alloc, verbose)}" ${text}`));
-        const stopping = [...known.values()].filter(
-          (one) => one.DesiredStatus !== "run" && !TERMINAL_STATUSES.has(one.ClientStatus),
-        );
-        if (node === undefined && stopping.length === 0) {
-          progress(`All allocations on node "${id}" have stopped`);
-          for (const text of strandedGroups(id, [...known.values()])) invocation.note(text);
-          return 0;
-        }
-        allocations = watchAllocations(response.index);
-      } else if (response.data.DrainStrategy !== null) node = watchNode(response.index);
-      else {
-        progress(`Drain complete for node ${id}, which is ${response.data.SchedulingEligibility}`);
-        node = undefined;
-        allocations.catch(() => undefined);
-        allocations = watchAllocations(0);
-      }
-    }
-  } finally {
-    for (const pending of [allocations, node]) pending?.catch(() => undefined);
-    abort.abort();
-  }
-}
-
-/** A warning for each drained group with a host volume that has found no other node, and so is down. */
-function strandedGroups(nodeID: string, allocations: readonly Allocation[]): Set<string> {
-  const stranded = allocations.filter(({ Job, TaskGroup, DesiredTransition, NextAllocation }) => {
-    const volumes = Object.values(Job.TaskGroups.find(({ Name }) => Name === TaskGroup)?.Volumes ?? {});
-    return DesiredTransition?.Migrate && !NextAllocation && volumes.some(({ Type }) => Type === "host");
-  });
-  return new Set(
-    stranded.map(
-      ({ JobID, TaskGroup }) =>
-        `Warning: "${TaskGroup}" of job "${JobID}" is down, and its volume is on this node. ` +
-        `It returns after \`steppe node eligibility -enable ${idText(nodeID, false)}\``,
-    ),
-  );
-}
-
-/** Updates `known` from a whole list or from its changes, and reports each change of a client status. */
-function applyChanges(
-  changes: ListResponse<Allocation>,
-  known: Map<string, Allocation>,
-  report: (id: string, text: string) => void,
-): void {
-  const isWhole = "length" in changes;
-  const written = isWhole ? changes : changes.Written;
-  for (const allocation of written) {
-    const { ID, ClientStatus } = allocation;
-    const before = known.get(ID)?.ClientStatus;
-    known.set(ID, allocation);
-    if (before !== undefined && before !== ClientStatus) report(ID, `status ${before} -> ${ClientStatus}`);
-  }
-  const listed = new Set(written.map(({ ID }) => ID));
-  const removed = isWhole
-    ? [...known.keys()].filter((id) => !listed.has(id))
-    : changes.Removed.flatMap(({ ID }) => ID ?? []);
-  for (const id of removed) known.delete(id);
 }
 
 export async function nodeEligibility(invocation: Invocation): Promise<number> {

@@ -4,7 +4,7 @@ import { expect, test } from "@jest/globals";
 
 import { answeredCall } from "../../answered-call.js";
 
-const JOB = { ID: "web", Namespace: "default" };
+const JOB = { ID: "web", Namespace: "default", TaskGroups: [] };
 
 const allocation = (ClientStatus: string, prestart: string, main: object) => ({
   ID: "11111111-2222-3333-4444-555555555555",

@@ -1,5 +1,5 @@
 import { type Allocation, type AllocListStub, allocListStub, EvalTrigger, serverTerminal } from "@steppe/structs";
-import type { ReadView } from "@steppe/state";
+import { jobKey, type ReadView } from "@steppe/state";
 
 import { listSource, type ParsedRequest, type Query, type ReadResult } from "@steppe/pipeline";
 import { errors } from "../../errors.js";
@@ -7,7 +7,7 @@ import { requireNamespace } from "../authorization.js";
 import { checkIDPrefix, parseID } from "../ids.js";
 import type { Handlers } from "../nomad-context.js";
 import { withCrashingUntil } from "./crash.js";
-import { jobEvaluation, withoutDelay } from "@steppe/leader";
+import { canBeSpared, jobEvaluation, withoutDelay } from "@steppe/leader";
 
 /** Parses `?resources=` and `?task_states=`. */
 export function stubOptions(query: Query): { resources: boolean; taskStates: boolean } {
@@ -72,13 +72,16 @@ export const allocationHandlers = {
     const alloc = context.state.get("allocations", id);
     if (!alloc) throw errors.allocationNotFound();
     requireNamespace(request, alloc);
+    const key = jobKey(alloc.Namespace, alloc.JobID);
+    const turns = request.query.bool("rolling") ? context.duties.disruptionTurns() : undefined;
+    if (turns && (turns.isTaken(key) || !canBeSpared(context.state, alloc))) throw errors.cannotBeSpared();
     const noDelay = request.query.bool("no_shutdown_delay");
     // Treat it like a failed allocation: replace it on another node, and count that against the reschedule policy.
     const reschedule = request.query.bool("reschedule");
     const evaluation = jobEvaluation(context, alloc.Job, EvalTrigger.allocStop, {
       JobModifyIndex: alloc.Job.ModifyIndex,
     });
-    const { index } = await context.propose("allocDesiredTransition", {
+    const proposal = context.propose("allocDesiredTransition", {
       allocs: {
         [id]: {
           // An allocation that is already stopped has its replacement, so only the other flags still apply.
@@ -89,6 +92,7 @@ export const allocationHandlers = {
       },
       evaluations: [evaluation],
     });
+    const { index } = await (turns?.hold([key], proposal) ?? proposal);
     return { data: { EvalID: evaluation.ID, Index: index }, index };
   },
 } satisfies Partial<Handlers>;

@@ -9,6 +9,8 @@ import {
   describeAwaited,
   EvalStatus,
   type Evaluation,
+  failureReason,
+  isServing,
   type Job,
   type JobHealth,
   JobHealthState,
@@ -16,8 +18,10 @@ import {
   lastFailure,
   needsEvaluation,
   placementFailureReason,
+  reportedHealth,
+  runOutcome,
+  stopReason,
   type TaskFailure,
-  wasInterrupted,
 } from "@steppe/structs";
 import { isFullyRunning } from "@steppe/scheduler";
 
@@ -136,20 +140,20 @@ function ended(facts: Findings): Finding | undefined {
     return [JobHealthState.failed, failure?.Message ?? `${failed[0]?.Name} is ${failed[0]?.ClientStatus}`];
   if (job.Status !== "dead") return undefined;
   const isBatch = job.Type === JobType.batch || job.Type === JobType.sysbatch;
-  const interrupted = isBatch && !job.Stop ? unfinishedWork(job, allocations) : undefined;
-  if (interrupted)
-    return [JobHealthState.failed, `${interrupted.Name} was stopped on ${interrupted.NodeName} before it had finished`];
-  return isBatch && allocations.length > 0 ? [JobHealthState.complete, ""] : [JobHealthState.stopped, ""];
+  return isBatch && allocations.length > 0 ? outcomeOfLastRun(allocations) : [JobHealthState.stopped, ""];
 }
 
-/** An allocation that a drain or `alloc stop` has ended, and whose work has not been started again. */
-function unfinishedWork(job: Job, allocations: readonly Allocation[]): Allocation | undefined {
-  return allocations.find(
-    (alloc) =>
-      wasInterrupted(alloc) &&
-      alloc.Job.Version === job.Version &&
-      (job.Type === JobType.sysbatch || alloc.DesiredTransition?.MigrateDisablePlacement === true),
+function outcomeOfLastRun(allocations: readonly Allocation[]): Finding {
+  const { Job: version } = allocations.reduce((a, b) => (b.Job.JobModifyIndex > a.Job.JobModifyIndex ? b : a));
+  const own = allocations.filter(({ Job }) => Job.JobModifyIndex === version.JobModifyIndex);
+  const outcome = runOutcome(
+    version,
+    own.sort((a, b) => a.CreateIndex - b.CreateIndex),
   );
+  if (outcome.status === "complete") return [JobHealthState.complete, ""];
+  if (outcome.status === "stopped") return [JobHealthState.stopped, stopReason(outcome.missing)];
+  const { allocation } = outcome;
+  return [JobHealthState.failed, failureReason(allocation).replace(/^it /, () => `${allocation.Name} `)];
 }
 
 function rollingOut({ job, deployment, current, evaluations, problems }: Findings): Finding | undefined {
@@ -157,7 +161,8 @@ function rollingOut({ job, deployment, current, evaluations, problems }: Finding
   const { Status: status, StatusDescription: description } = deployment;
   const problem = describeProblems(problems);
   const detailed = problem === undefined ? description : `${description}; ${problem}`;
-  if (status === DeploymentStatus.failed) return [JobHealthState.degraded, `its deployment failed: ${detailed}`];
+  if (status === DeploymentStatus.failed && !servesWholeVersion(job, current))
+    return [JobHealthState.degraded, `its deployment failed: ${detailed}`];
   if (!deploymentActive(deployment)) return undefined;
   const canaries = Object.values(deployment.TaskGroups).filter(awaitsPromotion);
   if (canaries.length > 0 && canaries.every((group) => group.HealthyAllocs >= group.DesiredCanaries))
@@ -167,6 +172,11 @@ function rollingOut({ job, deployment, current, evaluations, problems }: Finding
   if (problem !== undefined && !current.some(isFullyRunning)) return undefined;
   return [JobHealthState.deploying, detailed];
 }
+
+/** True after the copies of a failed deployment have been rescheduled with success. */
+const servesWholeVersion = (job: Job, current: readonly Allocation[]): boolean =>
+  current.length >= (job.Type === JobType.service ? job.TaskGroups.reduce((sum, { Count }) => sum + Count, 0) : 1) &&
+  current.every((alloc) => alloc.Job.Version === job.Version && reportedHealth(alloc) && isServing(alloc));
 
 function incomplete({ job, current, evaluations, problems }: Findings): Finding | undefined {
   const running = current.filter(isFullyRunning).length;

@@ -58,8 +58,7 @@ export const httpAddressOf = ({ address }: ServerAddress): string => address.rep
 /** The context of the real handlers, and the real loops, of a server without ACLs in a region of its own. */
 export function makeContext(parts: ContextParts): { context: NomadContext; loops: LeaderLoops } {
   const { address, state, raft, members, clock, random } = parts;
-  const keyring = new SimulatedKeyring(state, parts.keys);
-  const lifetimeMaxMs = SETTINGS.root_key_rotation_threshold;
+  const [keyring, lifetimeMaxMs] = [new SimulatedKeyring(state, parts.keys), SETTINGS.root_key_rotation_threshold];
   const signing = { view: state, keyring, clock, random, region: REGION, issuer: "", lifetimeMaxMs };
   const context: NomadContext = {
     ...parts,
@@ -80,6 +79,7 @@ export function makeContext(parts: ContextParts): { context: NomadContext; loops
       heartbeat: (nodeID) => loops.heartbeats.beat(nodeID),
       timeForLockMs: (namespace, path) => loops.variableLocks.timeForLockMs(namespace, path),
       renewLock: (namespace, path) => loops.variableLocks.renew(namespace, path),
+      disruptionTurns: () => loops.turns,
       collectGarbage: () => loops.garbageCollector.collect(true),
       schedulerKinds: () => loops.broker.kinds,
       loopErrors: absent,

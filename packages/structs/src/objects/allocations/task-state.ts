@@ -8,6 +8,7 @@ import {
   list,
   map,
   nanos,
+  omit,
   ptr,
   str,
   struct,
@@ -44,14 +45,7 @@ export const TaskEventSchema = struct("TaskEvent", {
 });
 export interface TaskEvent extends Static<typeof TaskEventSchema> {}
 
-export const RollingRestartStatus = {
-  waiting: "waiting",
-  restarting: "restarting",
-  failed: "failed",
-  done: "done",
-} as const;
-
-/** The last restart that `change_mode = "rolling"` has caused. */
+/** The last restart that `change_mode = "rolling"` or `job restart` has requested. */
 const RollingRestartSchema = struct("RollingRestart", {
   Status: str(),
   /** It grows with every change. */
@@ -59,17 +53,10 @@ const RollingRestartSchema = struct("RollingRestart", {
   Reason: str(),
   /** The `StartedAt` of the process that has the old value. */
   OutdatedStart: str(),
+  /** The whole lifecycle runs again, including tasks that have ended. */
+  AllTasks: omit(bool()),
 });
 export interface RollingRestart extends Static<typeof RollingRestartSchema> {}
-
-/** `starting`: tasks run and no check fails, but not yet for `min_healthy_time`. `unknown`: a check has no result. */
-export const PresentHealth = {
-  healthy: "healthy",
-  starting: "starting",
-  unhealthy: "unhealthy",
-  unknown: "unknown",
-} as const;
-export type PresentHealth = keyof typeof PresentHealth;
 
 /** The state of one task: `State` is pending, running or dead. Times are RFC 3339 or null. */
 export const TaskStateSchema = struct("TaskState", {

@@ -65,6 +65,10 @@ const LABELS: Readonly<Record<string, string>> = {
   InPlaceUpdate: "to update in place",
   DestructiveUpdate: "to replace",
   Canary: "to create as canaries",
+  RescheduleNow: "to reschedule now",
+  RescheduleLater: "to reschedule later",
+  Disconnect: "on disconnected nodes",
+  Reconnect: "on nodes that have returned",
   Ignore: "unchanged",
   Preemptions: "that evict others",
 };

@@ -5,6 +5,7 @@ import { Status } from "../../components/status.js";
 import { withLocalTimes } from "../../format.js";
 import { paths, withQuery } from "../../paths.js";
 import { Link } from "../../router.js";
+import { RescheduleButton } from "./restart.js";
 
 /** The status that gives each kind of problem its colour, and its label. */
 const KINDS: Readonly<Record<string, readonly [status: string, label: string]>> = {
@@ -38,6 +39,7 @@ export function Problems({ job, problems }: { job: Job; problems: readonly Alloc
           );
         })}
       </ul>
+      {problems.some(({ Kind }) => Kind === "failed") && <RescheduleButton job={job} />}
     </Card>
   );
 }

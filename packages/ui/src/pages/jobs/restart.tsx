@@ -2,7 +2,7 @@ import type { Job } from "@steppe/structs";
 import { useEffect, useMemo, useState } from "preact/hooks";
 
 import { ActionDialog } from "../../components/dialog.js";
-import type { JobName } from "../../data/job-requests.js";
+import { type JobName, rescheduleJob } from "../../data/job-requests.js";
 import { restartJob, type RestartProgress } from "../../data/job-restart.js";
 import { usePermissions } from "../../data/permissions.js";
 
@@ -18,22 +18,22 @@ export function RestartButton({ job, name }: { job: Job; name: JobName }) {
           Restart
         </button>
       )}
-      {isOpen && <RestartDialog name={name} onClose={() => setIsOpen(false)} />}
+      {isOpen && <RestartDialog job={job} onClose={() => setIsOpen(false)} />}
     </>
   );
 }
 
-function RestartDialog({ name, onClose }: { name: JobName; onClose: () => void }) {
+function RestartDialog({ job, onClose }: { job: Job; onClose: () => void }) {
   const [progress, setProgress] = useState<RestartProgress>();
   const closed = useMemo(() => new AbortController(), []);
   useEffect(() => () => closed.abort(), []);
   // A restart that was cancelled must not close a dialog that has been opened since.
-  const run = () => restartJob(name, setProgress, closed.signal).then(() => closed.signal.aborted || onClose());
+  const run = () => restartJob(job, setProgress, closed.signal).then(() => closed.signal.aborted || onClose());
   return (
-    <ActionDialog title={`Restart ${name.id}?`} action="Restart the job" run={run} staysOpen onClose={onClose}>
+    <ActionDialog title={`Restart ${job.ID}?`} action="Restart the job" run={run} staysOpen onClose={onClose}>
       <p>
-        The allocations restart in place, one at a time. Each must run again before the next restarts; health checks are
-        not awaited.
+        The allocations restart in place, one at a time. Each must be healthy again before the next restarts. A group
+        with one copy is down meanwhile.
       </p>
       <p>Keep this dialog open. If you close it, or an allocation fails, the rest are not restarted.</p>
       <p role="status">
@@ -47,5 +47,28 @@ function RestartDialog({ name, onClose }: { name: JobName; onClose: () => void }
         )}
       </p>
     </ActionDialog>
+  );
+}
+
+/** A failed allocation cannot be restarted. This replaces it, as `steppe job eval -force-reschedule` does. */
+export function RescheduleButton({ job: { ID: id, Namespace: namespace } }: { job: Job }) {
+  const [isOpen, setIsOpen] = useState(false);
+  if (!usePermissions(namespace).can("evaluateJob")) return null;
+  return (
+    <div>
+      <button type="button" onClick={() => setIsOpen(true)}>
+        Try again
+      </button>
+      {isOpen && (
+        <ActionDialog
+          title={`Try ${id} again?`}
+          action="Replace them"
+          run={() => rescheduleJob({ id, namespace })}
+          onClose={() => setIsOpen(false)}
+        >
+          <p>New allocations of the same version take the place of the failed ones.</p>
+        </ActionDialog>
+      )}
+    </div>
   );
 }

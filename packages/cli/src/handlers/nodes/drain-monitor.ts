@@ -1,0 +1,113 @@
+import type { ListResponse } from "@steppe/api";
+import type { Allocation, Node } from "@steppe/structs";
+import { clientTerminal, serverTerminal, wasInterrupted } from "@steppe/structs/status";
+
+import { idText, nowText } from "../../formatting.js";
+import type { Invocation } from "../../invocation.js";
+import { byId, jobOf } from "../../request.js";
+import { commandFor, DONE, failed, report, unfinished, type Verdict } from "../../waiting/verdict.js";
+import { wait, waitingFor } from "../../waiting/wait.js";
+
+const JOBS_NAMED = 3;
+
+/** Prints the allocations' status changes until the drain has ended and all drained allocations have stopped. */
+export async function monitorDrain(invocation: Invocation, id: string): Promise<number> {
+  const { api, out, verbose } = invocation;
+  const progress = (text: string): void => out.line(`${nowText()}: ${text}`);
+  const known = new Map<string, Allocation>();
+  let isComplete = false;
+  const verdict = await wait(invocation, async (state) => {
+    // The node is read first, so that the allocations are at least as new as the end of the drain.
+    const node = await api.request("getNode", { id });
+    applyChanges(await state.watchChanges("listNodeAllocations", { id }), known, (alloc, text) =>
+      progress(`Alloc "${idText(alloc, verbose)}" ${text}`),
+    );
+    const live = [...known.values()].filter((one) => !clientTerminal(one));
+    if (node.DrainStrategy !== null) return waitingForJobs(live);
+    if (node.LastDrain?.Status !== "complete" || node.SchedulingEligibility === "eligible")
+      return notDrained(node, live.length);
+    if (!isComplete) progress(`Drain complete for node ${id}, which is ${node.SchedulingEligibility}`);
+    isComplete = true;
+    // At its deadline, a drain ends before the scheduler has stopped what was marked to move.
+    const leaving = live.filter((one) => serverTerminal(one) || one.DesiredTransition?.Migrate);
+    if (leaving.length > 0) return waitingForJobs(leaving);
+    const stranded = await findStranded(invocation, [...known.values()]);
+    if (stranded === undefined) return waitingFor("the scheduler to place the replacements");
+    progress(`All allocations on node "${id}" have stopped`);
+    return judgeStranded(invocation, node, stranded);
+  });
+  return report(invocation, verdict);
+}
+
+function waitingForJobs(allocations: readonly Allocation[]): ReturnType<typeof waitingFor> {
+  // System jobs stop last, so they are rarely the reason.
+  const others = allocations.filter(({ Job }) => Job.Type !== "system");
+  const [first, ...rest] = others.length > 0 ? others : allocations;
+  if (first === undefined) return waitingFor("the drain to end");
+  const names = [...new Set([first, ...rest].map(({ JobID }) => `"${JobID}"`))];
+  const more = names.length > JOBS_NAMED ? ` and ${names.length - JOBS_NAMED} more` : "";
+  const jobs = `${names.slice(0, JOBS_NAMED).join(", ")}${more}`;
+  return waitingFor(`${rest.length + 1} allocation(s) of ${jobs} to leave the node`, jobOf(first));
+}
+
+function notDrained({ ID, Name, LastDrain }: Node, running: number): Verdict {
+  const what = LastDrain?.Status === "canceled" ? "was cancelled" : LastDrain ? "has been undone" : "has not begun";
+  return failed(
+    `The drain of node "${Name}" ${what}, and ${running} allocation(s) run there`,
+    `To empty the node, run \`steppe node drain -enable ${idText(ID, false)}\``,
+  );
+}
+
+/** One drained allocation of each service's group that has found no other node. Undefined while that is undecided. */
+async function findStranded({ api }: Invocation, all: readonly Allocation[]): Promise<Allocation[] | undefined> {
+  const unreplaced = all.filter((one) => one.Job.Type === "service" && wasInterrupted(one) && !one.NextAllocation);
+  const byGroup = new Map(unreplaced.map((one) => [JSON.stringify([one.Namespace, one.JobID, one.TaskGroup]), one]));
+  const stranded: Allocation[] = [];
+  for (const alloc of byGroup.values()) {
+    const evaluations = (await api.find("listJobEvaluations", byId(jobOf(alloc)))) ?? [];
+    if (evaluations.some(({ Status, WaitUntil }) => Status === "pending" && !isLater(WaitUntil))) return undefined;
+    if (evaluations.some(({ Status }) => Status === "blocked")) stranded.push(alloc);
+  }
+  return stranded;
+}
+
+const isLater = (time: string | null | undefined): boolean => Date.parse(time ?? "") > Date.now();
+
+/** `-force` asks only for an empty node. Every other drain also asks that its services run elsewhere. */
+function judgeStranded(invocation: Invocation, node: Node, stranded: readonly Allocation[]): Verdict {
+  const enable = `\`steppe node eligibility -enable ${idText(node.ID, false)}\``;
+  for (const alloc of stranded) {
+    const { Job, JobID, TaskGroup } = alloc;
+    const volumes = Object.values(Job.TaskGroups.find(({ Name }) => Name === TaskGroup)?.Volumes ?? {});
+    const problem = volumes.some(({ Type }) => Type === "host")
+      ? `is down, and its volume is on this node. It returns after ${enable}`
+      : `has found no other node: see ${commandFor("why", jobOf(alloc))}`;
+    invocation.note(`Warning: "${TaskGroup}" of job "${JobID}" ${problem}`);
+  }
+  if (stranded.length === 0 || invocation.flags.switch("force")) return DONE;
+  return unfinished(
+    `The node is empty, but ${stranded.length} group(s) lack a replacement`,
+    `Make room on another node, or after the maintenance run ${enable}`,
+  );
+}
+
+/** Updates `known` from a whole list or from its changes, and reports each change of a client status. */
+function applyChanges(
+  changes: ListResponse<Allocation>,
+  known: Map<string, Allocation>,
+  onChange: (id: string, text: string) => void,
+): void {
+  const isWhole = "length" in changes;
+  const written = isWhole ? changes : changes.Written;
+  for (const allocation of written) {
+    const { ID, ClientStatus } = allocation;
+    const before = known.get(ID)?.ClientStatus;
+    known.set(ID, allocation);
+    if (before !== undefined && before !== ClientStatus) onChange(ID, `status ${before} -> ${ClientStatus}`);
+  }
+  const listed = new Set(written.map(({ ID }) => ID));
+  const removed = isWhole
+    ? [...known.keys()].filter((id) => !listed.has(id))
+    : changes.Removed.flatMap(({ ID }) => ID ?? []);
+  for (const id of removed) known.delete(id);
+}

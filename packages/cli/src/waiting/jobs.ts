@@ -1,0 +1,164 @@
+// The states of a job that commands wait for: its copies serve, its work is complete, its tasks have stopped.
+import type { RowOf } from "@steppe/api";
+import type { Job } from "@steppe/structs";
+import { failureReason, isServing, reportedHealth, runOutcome, stopReason } from "@steppe/structs/outcomes";
+import { clientTerminal, serverTerminal, terminalStatus } from "@steppe/structs/status";
+
+import type { Invocation } from "../invocation.js";
+import { byId, type NamespacedId } from "../request.js";
+import { isPortRefusal, isStarting, startFailuresOf } from "./start-failures.js";
+import { commandFor, DONE, EXIT, failed, PATIENCE_MS, unfinished, type Verdict } from "./verdict.js";
+import { wait, waitingFor } from "./wait.js";
+
+type AllocationRow = RowOf<"listJobAllocations">;
+
+/** A task without `min_healthy_time` is healthy from its first moment, even if it crashes in the second. */
+const TRIAL_MS = 1000;
+
+export interface Release {
+  readonly job: NamespacedId;
+  /** The index of the command's evaluation. A later change of the job is somebody else's. */
+  readonly index: number;
+  /** Only this group matters. */
+  readonly group?: string | undefined;
+  /** A port that a node refuses is a failure at once. */
+  readonly checksPorts?: boolean | undefined;
+  /** New allocations have been placed, and no deployment has judged them. */
+  readonly needsTrial?: boolean;
+}
+
+const superseded = (name: NamespacedId): Verdict =>
+  failed(`Job "${name.ID}" was stopped or changed before it finished`, `${commandFor("timeline", name)} shows how`);
+
+export const refusedPort = (name: NamespacedId, refusal: string): Verdict =>
+  failed(
+    refusal,
+    `A node has refused a port. The job stays registered, and may be tried again: see ${commandFor("why", name)}`,
+  );
+
+export const retryAdvice = (name: NamespacedId): string =>
+  `Run a corrected job file, or try the same version again with ${commandFor("eval -force-reschedule", name)}`;
+
+/** Waits until all copies of the job's version serve. Batch work only has to get as far as its ports. */
+export function awaitCopies(invocation: Invocation, release: Release): Promise<Verdict> {
+  const { api } = invocation;
+  const { job: name, index } = release;
+  return wait(invocation, async (state) => {
+    const job = await api.find("getJob", byId(name));
+    if (job === undefined || job.JobModifyIndex > index) return superseded(name);
+    // The command itself has registered a stopped version.
+    if (job.Stop) return DONE;
+    const deployment = await api.request("getJobDeployment", byId(name));
+    const isOwn = deployment?.JobVersion === job.Version && deployment.JobCreateIndex === job.CreateIndex;
+    const hasFailed = isOwn && deployment.Status === "failed";
+    const all = await api.request("listJobAllocations", byId(name));
+    const { lacking, unready } = countCopies(job, all, release.group, hasFailed);
+    if (lacking === 0) {
+      const trial = `the tasks of job "${name.ID}" to keep running`;
+      return !release.needsTrial || state.hasWaitedFor(trial, TRIAL_MS) ? DONE : waitingFor(trial);
+    }
+    const refusal = release.checksPorts ? startFailuresOf(unready).find(isPortRefusal) : undefined;
+    if (refusal !== undefined) return refusedPort(name, refusal);
+    const isOverdue = state.hasLasted(PATIENCE_MS);
+    // A failed deployment has judged its copies already, and places no more.
+    const broken =
+      unready.find(clientTerminal) ??
+      unready.find((one) => (hasFailed && one.CreateIndex < index) || (isOverdue && hasRunBadly(one)));
+    const cause = hasFailed ? `Version ${job.Version} of job "${name.ID}" has failed` : `Job "${name.ID}" has failed`;
+    if (broken) return failed(`${cause}: ${broken.Name}: ${failureReason(broken)}`, retryAdvice(name), broken);
+    if (hasFailed && unready.length === 0)
+      return failed(
+        `${cause}: ${deployment.StatusDescription}, and ${lacking} of its allocations were not placed`,
+        `Run a changed job file, or return to an earlier version of ${commandFor("history", name)}`,
+      );
+    const what = `${lacking} allocation(s) of job "${name.ID}"`;
+    if (isOverdue) return unfinished(`${what} do not run yet`, `See why with ${commandFor("why", name)}`);
+    return waitingFor(`${what} to be healthy`, name);
+  });
+}
+
+const hasRunBadly = (alloc: AllocationRow): boolean =>
+  reportedHealth(alloc) === "unhealthy" && Object.values(alloc.TaskStates ?? {}).some(({ StartedAt }) => StartedAt);
+
+/** How many ready copies the groups lack, and the allocations that should have been those copies. */
+function countCopies(
+  job: Job,
+  all: readonly AllocationRow[],
+  onlyGroup: string | undefined,
+  hasFailed: boolean,
+): { lacking: number; unready: AllocationRow[] } {
+  const isBatch = job.Type.endsWith("batch");
+  const isReady = (alloc: AllocationRow): boolean =>
+    isBatch ? !isStarting(alloc) && !startFailuresOf([alloc]).some(isPortRefusal) : isServing(alloc);
+  const count = { lacking: 0, unready: [] as AllocationRow[] };
+  for (const { Name, Count } of job.TaskGroups.filter((group) => (onlyGroup ?? group.Name) === group.Name)) {
+    const wanted = all.filter((one) => one.TaskGroup === Name && !serverTerminal(one) && !one.NextAllocation);
+    const live = wanted.filter((one) => !clientTerminal(one));
+    const own = wanted.filter(({ JobVersion }) => JobVersion === job.Version);
+    // A failed copy does not count once others have taken its place.
+    const supplied = new Set(live.map(({ NodeID }) => NodeID));
+    const isMadeUpFor = ({ NodeID }: AllocationRow): boolean =>
+      job.Type === "service" ? own.filter((one) => !clientTerminal(one)).length >= Count : supplied.has(NodeID);
+    const unready = own.filter((one) => !isReady(one) && !(clientTerminal(one) && !isBatch && isMadeUpFor(one)));
+    const outdated = hasFailed ? live.filter(({ JobVersion }) => JobVersion !== job.Version).length : 0;
+    const lacking = job.Type === "service" ? Count - own.filter(isReady).length : unready.length + outdated;
+    if (lacking <= 0) continue;
+    count.lacking += lacking;
+    count.unready.push(...unready);
+  }
+  return count;
+}
+
+/** Waits until a batch job has nothing left to run or retry. A version after `index` would be other work. */
+export function awaitCompletion(invocation: Invocation, name: NamespacedId, index = Infinity): Promise<Verdict> {
+  return wait(invocation, async (state) => {
+    const job = await state.watch("getJob", byId(name)).catch(undefinedIfMissing);
+    if (job === undefined || job.Stop || job.JobModifyIndex > index) return superseded(name);
+    return job.Status === "dead" ? judgeRun(invocation, job) : waitingFor(`job "${name.ID}" to finish`, name);
+  });
+}
+
+function undefinedIfMissing(error: unknown): undefined {
+  if ((error as { statusCode?: number }).statusCode === 404) return undefined;
+  throw error;
+}
+
+/** The verdict on a batch job that is dead. */
+export async function judgeRun({ api }: Invocation, job: Job): Promise<Verdict> {
+  const all = await api.request("listJobAllocations", byId(job));
+  const own = all.filter(({ JobVersion }) => JobVersion === job.Version).sort((a, b) => a.CreateIndex - b.CreateIndex);
+  const outcome = runOutcome(job, own);
+  if (outcome.status === "complete") return { code: EXIT.done, text: `Job "${job.ID}" is complete` };
+  const next = job.ParentID
+    ? `${commandFor("runs", { ID: job.ParentID, Namespace: job.Namespace })} shows this run and the others`
+    : "An unchanged job does not run again: change it, or add -retry to `steppe job run`";
+  if (outcome.status === "stopped") return failed(`Job "${job.ID}" has failed: ${stopReason(outcome.missing)}`, next);
+  const { allocation } = outcome;
+  return failed(`Job "${job.ID}" has failed: ${allocation.Name}: ${failureReason(allocation)}`, next, allocation);
+}
+
+/**
+ * Waits until the tasks of the allocations that `isMeant` selects have exited. Without it, that is the whole job, which
+ * must also stay stopped. Every task has a `kill_timeout`, so the wait needs no limit of its own.
+ */
+export function awaitStop(
+  invocation: Invocation,
+  name: NamespacedId,
+  isMeant?: (alloc: AllocationRow) => boolean,
+): Promise<Verdict> {
+  const { api } = invocation;
+  return wait(invocation, async (state) => {
+    const all = (await state.watch("listJobAllocations", byId(name, { all: true })).catch(undefinedIfMissing)) ?? [];
+    const left = all.filter((one) => !clientTerminal(one) && (isMeant?.(one) ?? true));
+    if (left.length === 0) return DONE;
+    if (!isMeant && left.some((one) => !terminalStatus(one)) && (await api.find("getJob", byId(name)))?.Stop === false)
+      return failed(`Job "${name.ID}" was started again`, `${commandFor("timeline", name)} shows how`);
+    const [unknown] = left;
+    if (unknown && left.every(({ ClientStatus }) => ClientStatus === "unknown"))
+      return unfinished(
+        `${unknown.Name} may still run, because its node is disconnected`,
+        `It stops when the node returns: see \`steppe node status ${unknown.NodeName}\``,
+      );
+    return waitingFor(`${left.length} allocation(s) of job "${name.ID}" to stop`);
+  });
+}

@@ -1,0 +1,38 @@
+import { failureReason, isServing } from "@steppe/structs/outcomes";
+import { clientTerminal, hasSucceeded, serverTerminal } from "@steppe/structs/status";
+
+import type { Invocation } from "../invocation.js";
+import { byId, type NamespacedId } from "../request.js";
+import { commandFor, DONE, failed, PATIENCE_MS, unfinished, type Verdict } from "./verdict.js";
+import { wait, waitingFor } from "./wait.js";
+
+/** Waits until an allocation that was told to stop has done so, and its replacement serves or has done its work. */
+export function awaitReplacement(
+  invocation: Invocation,
+  job: NamespacedId,
+  id: string,
+  healthyWithinMs = PATIENCE_MS,
+): Promise<Verdict> {
+  const { api } = invocation;
+  const why = `See why with ${commandFor("why", job)}`;
+  return wait(invocation, async (state) => {
+    const old = await api.request("getAllocation", { id });
+    if (!old.NextAllocation) {
+      const current = await api.find("getJob", byId(job));
+      if (current === undefined || current.Stop)
+        return failed(`Job "${job.ID}" was stopped`, `${commandFor("timeline", job)} shows how`);
+      const place = `a node for the replacement of ${old.Name}`;
+      if (state.hasWaitedFor(place, PATIENCE_MS)) return unfinished(`${old.Name} has no replacement yet`, why);
+      return waitingFor(place, job);
+    }
+    const next = await api.request("getAllocation", { id: old.NextAllocation });
+    if (serverTerminal(next)) return failed(`The replacement of ${old.Name} was stopped`, why);
+    const hasEnded = clientTerminal(next);
+    if (hasEnded && hasSucceeded(next)) return DONE;
+    const health = `the replacement of ${old.Name} to be healthy`;
+    if (hasEnded || next.DeploymentStatus?.Healthy === false || state.hasWaitedFor(health, healthyWithinMs))
+      return failed(`The replacement of ${old.Name} has failed: ${failureReason(next)}`, why, next);
+    if (!clientTerminal(old)) return waitingFor(`${old.Name} to stop`);
+    return isServing(next) ? DONE : waitingFor(health, job);
+  });
+}

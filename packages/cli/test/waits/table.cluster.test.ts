@@ -1,0 +1,93 @@
+import { expect, jest, test } from "@jest/globals";
+
+import { until } from "../../../../test/support/until.js";
+import { Wait } from "../../src/waiting/wait.js";
+import { Running, testCells, withCluster } from "./cases.js";
+import type { Site } from "./site.js";
+
+const newSite = withCluster();
+const run = (site: Site, line: string) => new Running(line).finish(site);
+
+testCells(newSite, "cluster");
+
+test.each(["", "-reschedule"])("job restart %s stops no copy while another is missing", async (flag) => {
+  const site = newSite();
+  await site.deploy({ count: 2 });
+  for (const { name } of site.cluster.nodes) await site.setEligible(name, false);
+  await site.cluster.api.put(`/v1/allocation/${(await site.allocations())[0].ID}/stop`, {});
+  await until(async () => (await site.allocations()).some(({ ClientStatus }) => ClientStatus === "complete"));
+  const [last] = site.processes();
+  // The command announces its wait after five seconds.
+  const { hasLasted } = Wait.prototype;
+  jest.spyOn(Wait.prototype, "hasLasted").mockImplementation(function (this: Wait, ms) {
+    return hasLasted.call(this, ms / 10);
+  });
+  const running = new Running(`job restart ${flag} ${site.id}`);
+  await until(() => running.hasEnded || running.written.err.includes("enough healthy copies to spare"));
+  expect([running.hasEnded, site.processes()]).toEqual([false, [last]]);
+  jest.restoreAllMocks();
+  await site.setEligible("node-1", true);
+  await until(() => site.processes().length === 2, "the missing copy");
+  expect(site.processes()).toContainEqual(last);
+  expect((await running.finish(site)).code).toBe(0);
+  expect(site.processes()).toHaveLength(2);
+  expect(site.processes()).not.toContainEqual(last);
+});
+
+test("job restart leaves the other copies alone until the first is healthy, and if it never is", async () => {
+  const site = newSite();
+  await site.deploy({ count: 3, update: { MaxParallel: 3 } });
+  site.set("crash");
+  const { code, err } = await run(site, `job restart ${site.id}`);
+  expect([code, err, site.processes().length]).toEqual([1, expect.stringContaining("3 of 3 allocation(s)"), 2]);
+});
+
+test("job restart of a job without a running copy says how to start it", async () => {
+  const site = newSite();
+  site.set("crash");
+  await run(site, `job run ${site.file()}`);
+  const { code, out } = await run(site, `job restart ${site.id}`);
+  expect([code, out]).toEqual([1, expect.stringContaining(`steppe job eval -force-reschedule ${site.id}`)]);
+});
+
+test("-yes does not take the name of a job that is gone for a prefix of another", async () => {
+  const site = newSite();
+  await site.deploy();
+  const { code, err } = await run(site, `job stop -yes ${site.id.replace(/-x$/, "")}`);
+  expect([code, err, site.runs("1")]).toEqual([1, expect.stringContaining("give its whole ID"), true]);
+});
+
+test("a release that depends_on holds back is no success", async () => {
+  const site = newSite();
+  const group = { DependsOn: [{ Job: "typo", Condition: "complete" }] };
+  const { code, out } = await run(site, `job run ${site.file({ group })}`);
+  expect([code, out]).toEqual([2, expect.stringMatching(/waits for job "typo"[^]*`steppe job why/)]);
+  expect(site.started()).toEqual([]);
+});
+
+test("a failed batch job fails again when it is repeated, and runs again with -retry", async () => {
+  const site = newSite();
+  const file = site.file({ type: "batch" });
+  site.set("crash");
+  await run(site, `job run -wait ${file}`);
+  site.clear("crash");
+  expect(await run(site, `job run ${file}`)).toMatchObject({
+    code: 1,
+    out: expect.stringContaining("-retry"),
+  });
+  for (const _ of [1, 2]) expect((await run(site, `job run -wait -retry ${file}`)).code).toBe(0);
+  expect([site.has("done"), site.started().length]).toEqual([true, 1]);
+});
+
+test("work that timed out has failed for the job's health, its runs and the metric alike", async () => {
+  const site = newSite();
+  site.set("hold");
+  await site.register({ type: "batch", job: { ParameterizedJob: {} }, group: { MaxRunDuration: 60e9 } });
+  await run(site, `job dispatch -wait ${site.id}`);
+  const { out } = await run(site, `job status ${site.id}`);
+  expect(out).toMatch(/Health += degraded \(its last run has failed: .* exceeded max_run_duration\)/);
+  const metric = new RegExp(`^steppe_job_last_run_failed\\{.*job="${site.id}".*\\} 1$`, "m");
+  await site.advanceUntil(async () =>
+    metric.test(await (await fetch(`${site.cluster.address}/v1/metrics?format=prometheus`)).text()),
+  );
+});

@@ -1,0 +1,161 @@
+// What counts as success, for the commands, the web interface, the health of jobs and the history of runs.
+// This module imports no schema, so that the command line and the browser can load it quickly.
+import type { Allocation } from "../../objects/allocations/allocation.js";
+import type { TaskState } from "../../objects/allocations/task-state.js";
+import type { Job } from "../../objects/jobs/job.js";
+import type { TaskGroup } from "../../objects/jobs/task-group.js";
+import {
+  AllocClientStatus,
+  clientTerminal,
+  hasDoneItsWork,
+  JobType,
+  PresentHealth,
+  RollingRestartStatus,
+  RUN_LIMIT_DESCRIPTION,
+  serverTerminal,
+  TaskStateName,
+  wasInterrupted,
+} from "../../objects/status.js";
+import { describeFailure, failureIn } from "../task-failure.js";
+
+/** The fields that a whole allocation and a row of a list have in common. */
+export type AllocationFacts = Pick<
+  Allocation,
+  | "ID"
+  | "Name"
+  | "NodeID"
+  | "NodeName"
+  | "TaskGroup"
+  | "DesiredStatus"
+  | "DesiredTransition"
+  | "ClientStatus"
+  | "ClientDescription"
+  | "TaskStates"
+  | "DeploymentStatus"
+  | "NextAllocation"
+>;
+
+/** Older node agents, hosts of the Controller API and `health_check = "manual"` give only a verdict, or nothing. */
+export function reportedHealth({ TaskStates, DeploymentStatus }: AllocationFacts): string | undefined {
+  const states = Object.values(TaskStates ?? {});
+  if (states.some(({ RollingRestart }) => RollingRestart?.Status === RollingRestartStatus.failed))
+    return PresentHealth.unhealthy;
+  const reported = states.find(({ Health }) => Health)?.Health;
+  if (reported !== undefined) return reported;
+  const hasRecovered = states.some(({ RollingRestart }) => RollingRestart?.Status === RollingRestartStatus.done);
+  const verdict = hasRecovered || DeploymentStatus?.Healthy;
+  if (typeof verdict !== "boolean") return undefined;
+  return verdict ? PresentHealth.healthy : PresentHealth.unhealthy;
+}
+
+/** Whether the allocation runs, and is healthy as far as anything reports its health. */
+export const isServing = (alloc: AllocationFacts): boolean =>
+  alloc.ClientStatus === AllocClientStatus.running &&
+  !serverTerminal(alloc) &&
+  (reportedHealth(alloc) ?? PresentHealth.healthy) === PresentHealth.healthy;
+
+/** Why an allocation has not done its work, or does not serve. */
+export function failureReason(alloc: AllocationFacts): string {
+  if (alloc.ClientStatus === AllocClientStatus.lost) return `node ${alloc.NodeName} was lost`;
+  if (alloc.ClientDescription === RUN_LIMIT_DESCRIPTION) return "it exceeded max_run_duration";
+  if (alloc.ClientStatus === AllocClientStatus.complete)
+    return `it was stopped on ${alloc.NodeName} before it had finished`;
+  const states = Object.entries(alloc.TaskStates ?? {}).filter(([, state]) => Boolean(state));
+  const failedFirst = states.toSorted(([, a], [, b]) => Number(b.Failed) - Number(a.Failed));
+  for (const [task, state] of failedFirst) {
+    const failure = failureIn(state);
+    if (failure) return describeFailure(task, failure);
+    const fatal = state.Events?.findLast(({ FailsTask, Type }) => FailsTask || Type === "Alloc Unhealthy");
+    if (fatal) return `${task}: ${fatal.DisplayMessage}`;
+  }
+  return clientTerminal(alloc) ? alloc.ClientDescription || "it failed" : "it is not healthy";
+}
+
+export type RunOutcome<Alloc> =
+  | { readonly status: "complete" }
+  | { readonly status: "failed"; readonly allocation: Alloc }
+  /** `missing` counts the allocations that were never placed. */
+  | { readonly status: "stopped"; readonly missing: number };
+
+/** The outcome of a batch job's version, from its allocations in the order of their creation. */
+export function runOutcome<Alloc extends AllocationFacts>(
+  version: Pick<Job, "Type" | "TaskGroups">,
+  allocs: readonly Alloc[],
+): RunOutcome<Alloc> {
+  // The last allocation of each place decides, unless it was stopped for an earlier one whose node has returned. A
+  // sysbatch job has the same names on every node.
+  const isCounted = version.Type !== JobType.sysbatch;
+  const placeOf = ({ Name, NodeID }: Alloc): string => (isCounted ? Name : Name + NodeID);
+  const decided = new Set(allocs.filter((alloc) => !serverTerminal(alloc)).map(placeOf));
+  const deciding = allocs.filter((alloc) => !serverTerminal(alloc) || !decided.has(placeOf(alloc)));
+  const last = [...new Map(deciding.map((alloc) => [placeOf(alloc), alloc])).values()];
+  const unfinished = last.filter((alloc) => !hasDoneItsWork(alloc));
+  const allocation = unfinished.findLast(hasFailed);
+  if (allocation) return { status: "failed", allocation };
+  const wanted = isCounted ? version.TaskGroups.reduce((sum, { Count }) => sum + Count, 0) : 1;
+  const missing = Math.max(0, wanted - last.length);
+  return unfinished.length + missing > 0 ? { status: "stopped", missing } : { status: "complete" };
+}
+
+/** Why a run has the outcome `stopped`, although nobody has stopped its job. */
+export const stopReason = (missing: number): string =>
+  missing > 0 ? `${missing} of its allocations did not run in this version` : "its allocation was stopped or replaced";
+
+const hasFailed = (alloc: AllocationFacts): boolean =>
+  alloc.ClientStatus !== AllocClientStatus.complete ||
+  alloc.ClientDescription === RUN_LIMIT_DESCRIPTION ||
+  wasInterrupted(alloc);
+
+/** The reason in a task's events for a restart that an operator has requested. */
+export const USER_RESTART_REASON = "User requested task to restart";
+
+/**
+ * - `unseen`: the servers have no sign of the request yet.
+ * - `queued`: too many copies of the group are unavailable.
+ * - `replaced`: the allocation has been told to stop, and its replacement counts instead.
+ */
+export type RestartStage = "unseen" | "queued" | "stopping" | "starting" | "done" | "failed" | "replaced";
+
+/** How far the restart of an allocation's tasks, or of one, has come. `before` was read before the request. */
+export function restartStage(before: AllocationFacts, now: AllocationFacts, task?: string): RestartStage {
+  if (serverTerminal(now)) return "replaced";
+  if (clientTerminal(now)) return hasDoneItsWork(now) ? "done" : "failed";
+  const pairs = Object.entries(before.TaskStates ?? {})
+    .filter(([name, { State }]) => State === TaskStateName.running && (task ?? name) === name)
+    .map(([name, earlier]) => [earlier, now.TaskStates?.[name] ?? earlier] as const);
+  const requested = pairs.filter(([earlier, state]) => requestOf(state) > requestOf(earlier));
+  const statuses = requested.map(([, { RollingRestart }]) => RollingRestart?.Status);
+  if (statuses.includes(RollingRestartStatus.failed)) return "failed";
+  if (statuses.includes(RollingRestartStatus.waiting)) return "queued";
+  // Without such a request, as on an older node agent, the tasks' states have to tell.
+  const restarted = requested.length > 0 ? requested : pairs;
+  if (restarted.some(([earlier, state]) => !hasStopped(earlier, state)))
+    return requested.length > 0 || pairs.some(([a, b]) => lastEventTime(a) !== lastEventTime(b))
+      ? "stopping"
+      : "unseen";
+  // A task that waits for a prestart task is pending, although its allocation counts as running.
+  const isStarting = restarted.some(([, { State }]) => State === TaskStateName.pending);
+  return isStarting || statuses.includes(RollingRestartStatus.restarting) || !isServing(now) ? "starting" : "done";
+}
+
+const requestOf = ({ RollingRestart }: TaskState): number => RollingRestart?.Request ?? 0;
+const lastEventTime = ({ Events }: TaskState): number | undefined => Events?.at(-1)?.Time;
+const hasStopped = (earlier: TaskState, now: TaskState): boolean =>
+  now.StartedAt !== earlier.StartedAt || now.Restarts > earlier.Restarts;
+
+/** The allocations that a restart of a job takes, in its order: first those whose restart costs nothing. */
+export const restartOrder = <Alloc extends AllocationFacts>(allocs: readonly Alloc[]): Alloc[] =>
+  allocs
+    .filter((alloc) => alloc.ClientStatus === AllocClientStatus.running && !serverTerminal(alloc))
+    .sort((a, b) => Number(isServing(a)) - Number(isServing(b)));
+
+/** A failed copy that nothing will replace, if such copies alone would hold back the group's restarts for ever. */
+export function restartObstacle<Alloc extends AllocationFacts & Pick<Allocation, "FollowupEvalID">>(
+  { Name, Count, Update }: Pick<TaskGroup, "Name" | "Count" | "Update">,
+  allocs: readonly Alloc[],
+): Alloc | undefined {
+  const own = allocs.filter((alloc) => alloc.TaskGroup === Name && !serverTerminal(alloc) && !alloc.NextAllocation);
+  const lacking = Count - own.filter((alloc) => !clientTerminal(alloc) || alloc.FollowupEvalID).length;
+  const isHeldBack = lacking >= (Update?.MaxParallel || 1) && own.some(isServing);
+  return isHeldBack ? own.find((alloc) => clientTerminal(alloc) && !alloc.FollowupEvalID) : undefined;
+}

@@ -1,0 +1,31 @@
+import { expect, test } from "@jest/globals";
+
+import { restartStage, RUN_LIMIT_DESCRIPTION, runOutcome } from "../src/index.js";
+
+const JOB = { Type: "batch", TaskGroups: [{ Count: 1 }, { Count: 1 }] };
+const work = (Name: string, fields = {}) => ({ Name, DesiredStatus: "run", ClientStatus: "complete", ...fields });
+
+test.each([
+  ["complete", "all of its work is done", [work("dump"), work("upload")]],
+  ["complete", "a retry has succeeded", [work("dump", { ClientStatus: "failed" }), work("dump"), work("upload")]],
+  ["stopped", "a group never found a node", [work("dump")]],
+  ["failed", "a group ran out of time", [work("dump"), work("upload", { ClientDescription: RUN_LIMIT_DESCRIPTION })]],
+])("a run is %s if %s", (status, _, allocations) => {
+  expect(runOutcome(JOB, allocations).status).toBe(status);
+});
+
+const copy = (task: object) => ({
+  DesiredStatus: "run",
+  ClientStatus: "running",
+  TaskStates: { t: { State: "running", StartedAt: "1", Restarts: 0, Health: "healthy", ...task } },
+});
+
+test.each([
+  ["unseen", {}],
+  ["stopping", { Events: [{ Time: 1 }] }],
+  ["starting", { StartedAt: "2", Health: "unknown" }],
+  ["starting", { StartedAt: "2", Health: "starting" }],
+  ["done", { StartedAt: "2" }],
+])("on a node that ignores `Rolling`, a restart is %s with %j", (stage, task) => {
+  expect(restartStage(copy({}), copy(task))).toBe(stage);
+});
