@@ -1,5 +1,5 @@
 import { jobKey, type ReadView } from "@steppe/state";
-import { type Evaluation, EvalTrigger, type Job, JobType, type Node, terminalStatus } from "@steppe/structs";
+import { clientTerminal, type Evaluation, EvalTrigger, type Job, JobType, type Node } from "@steppe/structs";
 import { newEvaluation } from "@steppe/scheduler";
 
 import { newIdAndTime, type RowSource } from "../evaluations/job-evaluation.js";
@@ -21,7 +21,7 @@ export function nodeEvaluations(
     jobs.set(jobKey(Namespace, JobID), { Namespace, JobID, Priority: job?.Priority ?? 50, Type });
   for (const alloc of state.byIndex("allocations", "byNode", node.ID)) {
     const key = jobKey(alloc.Namespace, alloc.JobID);
-    if (jobs.has(key) || (alloc.Job.Type === JobType.sysbatch && terminalStatus(alloc))) continue;
+    if (jobs.has(key) || (alloc.Job.Type === JobType.sysbatch && clientTerminal(alloc))) continue;
     const job = state.get("jobs", key);
     add(alloc.Namespace, alloc.JobID, job, (job ?? alloc.Job).Type);
   }
