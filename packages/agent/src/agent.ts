@@ -5,6 +5,7 @@ import { AuditLog, type Middleware } from "@steppe/pipeline";
 import { openDataDirectory } from "@steppe/storage";
 import type { Logger } from "winston";
 
+import { overdueCertificateMs } from "./apis/certificate-metric.js";
 import { withAdvertisedAddress } from "./advertised-address.js";
 import { makeListener, openTls, watchCertificate } from "./apis/listener.js";
 import { NodeDiscovery } from "./discovery/discovery.js";
@@ -205,6 +206,7 @@ function makeClient(
     ...(tls && { tls: (address) => tls.optionsFor(address, { role: "server", region: configuration.region }) }),
     consul: externalConsul(configuration.file),
     catalogDns: configuration.consulApi?.dns,
+    overdueCertificateMs: () => overdueCertificateMs({ tls, renewal }),
     tlsEnabled: tls?.settings.http === true,
     // Report a Consul version, so that jobs with Consul services can be placed here. The servers provide the catalog.
     versions: { nomad: NOMAD_VERSION, consul: CONSUL_API_VERSION, steppe: version() },

@@ -43,7 +43,7 @@ export {
   nodeProof,
 } from "./client/node-proof.js";
 export { type OutboundTls, type PeerName, type PeerTls, ResumingAgent, withoutDelay } from "./client/peer-tls.js";
-export { limitBytes, sendLimitedRequest } from "./client/limited-request.js";
+export { limitBytes, type LimitedRequest, sendLimitedRequest } from "./client/limited-request.js";
 export { proxyAgent, proxyOf } from "./client/proxy.js";
 export type { ResponseMeta, QueryValues } from "./client/query.js";
 export { aborted, timedOut, unreachable } from "./client/errors.js";

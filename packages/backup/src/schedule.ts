@@ -43,6 +43,8 @@ export class SnapshotSchedule {
   /** When the newest snapshot was saved: null if there is none, undefined until the directory has been read. */
   #newestMs: number | null | undefined;
   #failedMs = -Infinity;
+  /** Why the last attempt has failed, or "". */
+  #error = "";
   /** No recovery key opens the last snapshot. The next one is then due as soon as there is a key. */
   #lacksKey = false;
 
@@ -57,6 +59,10 @@ export class SnapshotSchedule {
     const { clock } = this.#context;
     if (typeof this.#newestMs !== "number") return clock.monotonicMs() - this.#startedMs;
     return Math.max(0, clock.nowMs() - this.#newestMs);
+  }
+
+  status(): { AgeMs: number; IntervalMs: number; Error: string } {
+    return { AgeMs: Math.round(this.ageMs), IntervalMs: this.#settings.intervalMs, Error: this.#error };
   }
 
   start(): void {
@@ -77,7 +83,8 @@ export class SnapshotSchedule {
     this.#running = this.#saveIfDue()
       .catch((error: unknown) => {
         this.#failedMs = clock.monotonicMs();
-        logger.error(`cannot save a snapshot in ${this.#settings.directory}: ${errorMessage(error)}`);
+        this.#error = `cannot save a snapshot in ${this.#settings.directory}: ${errorMessage(error)}`;
+        logger.error(this.#error);
       })
       .finally(() => (this.#running = undefined));
   }
@@ -93,12 +100,14 @@ export class SnapshotSchedule {
     // A snapshot from the future means that the clock was set back.
     const isOld = this.#newestMs === null || Math.abs(clock.nowMs() - this.#newestMs) >= intervalMs;
     const hasGainedKey = this.#lacksKey && recoveryStatus(state).Complete;
-    if (!(isOld || hasGainedKey) || raft.leader() === undefined) return;
+    // A failure is retried even if no snapshot is due, because only a success shows that its cause is gone.
+    if (!(isOld || hasGainedKey || this.#error !== "") || raft.leader() === undefined) return;
     // A server that is cut off must not replace its snapshots by copies of an outdated state.
     await raft.readIndex();
     const saved = await this.#save(prefix);
     const older = (await this.#list(prefix)).filter(({ name }) => name !== saved);
     for (const { name } of older.slice(retain - 1)) await rm(join(directory, name), { force: true });
+    this.#error = "";
   }
 
   /** Returns the file's name. The file appears only when it is complete and on disk. */

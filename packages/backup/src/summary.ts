@@ -1,6 +1,6 @@
 import { isSecretNeeded } from "@steppe/access";
 import { yieldToEventLoop } from "@steppe/shared";
-import { HTTPS_TABLES, type MetaRow, rowHeapBytes, snapshotRows } from "@steppe/state";
+import { SECRET_TABLES, type MetaRow, rowHeapBytes, snapshotRows } from "@steppe/state";
 import type { CSIVolume, EncryptedVariable, RememberedRun, RootKey } from "@steppe/structs";
 
 import { archiveErrors } from "./errors.js";
@@ -58,7 +58,7 @@ export async function summarize(
       } else if (table === "jobRuns") {
         const { Output } = row as RememberedRun;
         if (Output) otherKeysInUse.add(Output.KeyID);
-      } else if (HTTPS_TABLES.some((name) => name === table)) otherKeysInUse.add((row as { KeyID: string }).KeyID);
+      } else if (SECRET_TABLES.some((name) => name === table)) otherKeysInUse.add((row as { KeyID: string }).KeyID);
       if (table === "meta" || retainedCount() > countBefore) retainedBytes += rowBytes;
     }
     if (heapBytes > budgetBytes || retainedBytes > budgetBytes * WORKING_SHARE)

@@ -147,6 +147,10 @@ export const COMBINATIONS: Readonly<Record<string, readonly Combination[]>> = {
   "operator raft remove-peer": [["peer-address", "with -peer-id", "refuse"]],
   "tls ca create": [["additional-domain", "without -name-constraint", "refuse"]],
   "monitor export": [["logs-since", "without -service-name"]],
+  "setup alerts": [
+    ["webhook heartbeat format", "with -destroy", "refuse"],
+    ["yes", "without -destroy"],
+  ],
   "setup ingress": [
     ["email acme-directory acme-ca-file image driver node-pool node-class memory detach", "with -destroy", "refuse"],
     ["yes", "without -destroy"],

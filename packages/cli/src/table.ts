@@ -14,6 +14,7 @@ import { scalingCommands } from "./commands/jobs/scaling.js";
 import { keyringCommands } from "./commands/keyring.js";
 import { machineCommands } from "./commands/machines.js";
 import { httpsCommands } from "./commands/https.js";
+import { problemCommands } from "./commands/problems.js";
 import { meshCommands } from "./commands/mesh.js";
 import { migrateCommands } from "./commands/migration.js";
 import { namespaceCommands } from "./commands/namespaces.js";
@@ -37,6 +38,7 @@ export const commands: readonly Command[] = [
   ...variableCommands,
   ...volumeCommands,
   ...httpsCommands,
+  ...problemCommands,
   ...meshCommands,
   ...clusterCommands,
   ...machineCommands,

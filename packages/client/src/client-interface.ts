@@ -32,6 +32,8 @@ export interface ClientOptions {
   tls?: JsonTransportOptions["tls"];
   /** Whether this agent itself serves HTTPS. */
   tlsEnabled?: boolean;
+  /** When the agent's certificate expires, if it should have been renewed by now. Heartbeats report it. */
+  overdueCertificateMs?: () => number | undefined;
   /** The agent's own ports, which no task gets. */
   listeners?: readonly Listener[];
   /** A server runs in the same process, so more is reserved. */

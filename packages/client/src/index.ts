@@ -30,3 +30,4 @@ export { type Connection, connectOver } from "./servers/connection.js";
 export type { StoredAllocation, StoredProgress } from "./state/state-store.js";
 export { TaskRecord } from "./state/task-records.js";
 export { evicted as evictionEvent } from "./tasks/task-events.js";
+export { diskLimits } from "./config/disk-limits.js";

@@ -48,3 +48,8 @@ export { servingInstances } from "./services/serving-instances.js";
 export { heartbeatIntervalMs } from "./nodes/heartbeat-times.js";
 export type { MachineProbe } from "./nodes/heartbeats.js";
 export { jobKeptMs, jobThresholds } from "./cluster/garbage.js";
+export { formatOfUrl, minuteText, titleOf } from "./problems/alert-message.js";
+export { alertsRow, alertTargetsOf, sendAlert, sendHeartbeat } from "./problems/alert-targets.js";
+export { type AlertFailures, PROBLEM_INTERVAL_MS, type ProblemFinder, ProblemLoop } from "./problems/problem-loop.js";
+export { type Finding, ProblemTimeline, type RecordChanges } from "./problems/problem-timeline.js";
+export { QuorumAlert } from "./problems/quorum-alert.js";

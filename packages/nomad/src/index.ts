@@ -11,4 +11,6 @@ export { handlers } from "./handlers/index.js";
 export type { NomadContext } from "./handlers/nomad-context.js";
 export { type LabelledGauge, MetricsRegistry } from "./metrics/metrics-registry.js";
 export { registerServerGauges } from "./metrics/server-gauges.js";
+export type { ServerReport } from "./problems/machine-problems.js";
+export { ProblemMonitor } from "./problems/problem-monitor.js";
 export { acceptsNodeFrom, isAdopted } from "./handlers/nodes/node-adoption.js";

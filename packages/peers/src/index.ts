@@ -58,7 +58,7 @@ export { ConnectionLimit } from "./rpc/connection-limit.js";
 export { reserveOpenFiles } from "./rpc/open-files.js";
 export { FRAME_BYTES_MAX, FRAME_PAYLOAD } from "./rpc/frames.js";
 export { decodeMessage, encodeMessage } from "./rpc/message-codec.js";
-export { type PeerRequestHandler, routePeerRequests } from "./rpc/peer-requests.js";
+export { peerRequest, type PeerRequestHandler, routePeerRequests } from "./rpc/peer-requests.js";
 export { cameByRpcPort, serveConnection } from "./rpc/serve-connection.js";
 export { RpcTransport } from "./rpc/transport.js";
 export type { RpcHandlers } from "./rpc/types.js";

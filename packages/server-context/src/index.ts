@@ -5,6 +5,7 @@ export type {
   LogExportOptions,
   LogStreamOptions,
   NodeAgents,
+  Problems,
   ServerConfig,
   ServerContext,
 } from "./server-context.js";

@@ -9,7 +9,7 @@ import type {
   OidcRequests,
   WorkloadIdentities,
 } from "@steppe/access";
-import type { Node } from "@steppe/structs";
+import type { AgentReport, Node, Problem } from "@steppe/structs";
 
 import type { ApiRequest, ApiResponse, Metrics, PipelineContext, RegionCalls } from "@steppe/pipeline";
 import type { SERVER_SETTINGS } from "./server-settings.js";
@@ -65,6 +65,16 @@ export interface LeaderLoopControls {
   setSchedulerKinds(kinds: readonly string[]): void;
   /** The last error of each loop that is failing, by the name of the loop. */
   loopErrors(): Record<string, string>;
+}
+
+/** The present problems of the region. */
+export interface Problems {
+  /** The leader's list, or this server's own if it reaches no leader. */
+  list(): Promise<readonly Problem[]>;
+  /** The list from what this server knows, without a request to another. */
+  ownList(): Promise<readonly Problem[]>;
+  /** Takes the report from a node's heartbeat. */
+  noteReport(nodeID: string, report: AgentReport): void;
 }
 
 /** Operator actions on the Raft cluster. */
@@ -141,6 +151,8 @@ export interface ServerContext extends PipelineContext {
   readonly stateComparison?: Pick<StateComparison, "result" | "differs">;
   readonly duties: LeaderLoopControls;
   readonly operations: ClusterOperations;
+  /** Absent in a context that runs without other servers and loops. */
+  readonly problems?: Problems;
   readonly acl: AclSettings;
   /** OIDC logins that are waiting for the user's browser to return. */
   readonly oidcRequests: OidcRequests;

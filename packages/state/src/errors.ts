@@ -32,6 +32,7 @@ export const errors = defineErrors({
       '{domain} belongs to the job "{jobID}" in the namespace "{namespace}", until that job drops it or is purged',
     status: 400,
   },
+  alertsChanged: { message: "the settings of alerts have changed meanwhile: try again", status: 409 },
   ingressChanged: { message: "the ingress or its certificates were changed meanwhile: try again", status: 409 },
   joinTokenRefused: { message: "the join token {reason}: `steppe cluster token create` makes a new one", status: 403 },
   joinTokenRole: {

@@ -115,6 +115,7 @@ export type { JobWriteResult } from "./commands/jobs/jobs.js";
 export { certifiedMachine, MACHINE_DOMAIN, usableJoinToken } from "./rules/machines.js";
 export { ACL_BOOTSTRAP_KEY } from "./commands/access/acl.js";
 export { httpsRowKey, type HttpsWrite } from "./commands/https.js";
-export { domainConflict, encryptsHttpsRows, HTTPS_TABLES, jobsWithDomain } from "./rules/https.js";
+export { domainConflict, HTTPS_TABLES, jobsWithDomain } from "./rules/https.js";
+export { encryptsSecretRows, SECRET_TABLES } from "./rules/keyring.js";
 export { orderKey } from "./schema/rows.js";
 export { approvedCount, approvedVersion, deploymentOf } from "./rules/jobs/approved-versions.js";

@@ -24,6 +24,7 @@ const queue = declareFor("leader", "gauge", ["engine_id", "engine", "namespace"]
 const leaderCounter = declareFor("leader", "counter");
 const loop = declareFor("leader", "gauge", ["loop"]);
 const domain = declareFor("leader", "gauge", ["domain", "namespace"]);
+const problem = declareFor("leader", "gauge", ["kind", "severity"]);
 const loopCounter = declareFor("leader", "counter", ["loop"]);
 const NODE = ["node_id", "datacenter", "node_class", "node_pool", "node_status", "node_scheduling_eligibility"];
 const client = declareFor("client", "gauge", NODE);
@@ -120,6 +121,10 @@ export const METRICS = {
   "steppe.job.last_run_failed": job(
     "0 or 1",
     "whether the last finished run of a batch, periodic or parameterized job has failed",
+  ),
+  "steppe.problems": problem(
+    "problems",
+    "the problems of `steppe cluster health`; also from a server without a leader",
   ),
   "steppe.leader.loop.last_run_age_seconds": loop("s", "time since the loop's last run or full pass ended"),
   "steppe.leader.loop.failing": loop("0 or 1", "whether the loop has work whose last attempt failed"),

@@ -1,5 +1,5 @@
 import { fingerprintOf } from "@steppe/peers";
-import { encryptsHttpsRows, type ReadView } from "@steppe/state";
+import { encryptsSecretRows, type ReadView } from "@steppe/state";
 import type { RootKey } from "@steppe/structs";
 
 import { KeyState } from "./keyring.js";
@@ -30,7 +30,7 @@ export function neededRootKeys(view: Pick<ReadView, "scan" | "scanIndex" | "byIn
     const [variable] = view.scanIndex("variables", "byKey", { prefix: key.KeyID });
     const [volume] = view.scanIndex("csiVolumes", "byKey", { prefix: key.KeyID });
     const [run] = view.scanIndex("jobRuns", "byKey", { prefix: key.KeyID });
-    const encryptsRows = (variable ?? volume ?? run) !== undefined || encryptsHttpsRows(view, key.KeyID);
+    const encryptsRows = (variable ?? volume ?? run) !== undefined || encryptsSecretRows(view, key.KeyID);
     return isSecretNeeded(key, encryptsRows) || encryptsAuthority(view, key);
   });
 }

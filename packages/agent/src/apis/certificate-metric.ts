@@ -10,3 +10,8 @@ export function registerCertificateGauge(metrics: MetricsRegistry, { tls, wireCl
     metrics.gauge("steppe.tls.certificate_remaining_seconds", Math.floor(remainingMs / 1000));
   });
 }
+
+/** When the agent's certificate expires, if it should have been renewed by now. */
+export function overdueCertificateMs({ tls, renewal }: Pick<AgentParts, "tls" | "renewal">): number | undefined {
+  return tls && (renewal ? renewal.isOverdue : tls.renewalDue) ? Date.parse(tls.validUntil) : undefined;
+}

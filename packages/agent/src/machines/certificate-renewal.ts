@@ -93,6 +93,14 @@ export class CertificateRenewal {
     return this.#certificate?.Servers ?? [];
   }
 
+  /** Half of the certificate's lifetime is over, so renewals have failed for a long time. */
+  get isOverdue(): boolean {
+    const { tls, clock } = this.#options;
+    return (
+      this.#certificate !== undefined && Date.parse(tls.validUntil) - clock.nowMs() < this.#certificate.LifetimeMs / 2
+    );
+  }
+
   /** Call this before the server starts, which needs a certificate if it has to copy its state from the leader. */
   start(): void {
     this.#loops.push(

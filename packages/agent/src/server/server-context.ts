@@ -23,6 +23,7 @@ import {
   LogVersions,
   MachineManager,
   MultiregionWatcher,
+  ProblemLoop,
 } from "@steppe/leader";
 import { type ApiRequest, type ApiResponse, followedRegion, type RegionCalls } from "@steppe/pipeline";
 
@@ -35,6 +36,7 @@ import type { ServerConfiguration } from "../configuration/index.js";
 
 import { machineProbe } from "./machine-probe.js";
 import { makeAgentOperations } from "./operations.js";
+import { type PeerChannel, ServerProblems } from "./problems.js";
 import { clientHealth, clientStatistics } from "../node/client-report.js";
 import { describeConfiguration } from "../apis/description.js";
 import { version } from "../version.js";
@@ -45,6 +47,7 @@ export interface ContextParts {
   readonly state: StateStore;
   readonly stateComparison: StateComparison;
   readonly raft: RaftDriver;
+  readonly peers: PeerChannel;
   readonly membership: Membership;
   readonly metrics: MetricsRegistry;
   readonly operations: ClusterOperations;
@@ -57,7 +60,11 @@ export interface ContextParts {
 }
 
 /** Creates the context that all handlers and loops share, and the loops that only the leader runs. */
-export function makeContext(options: ContextParts): { context: NomadContext; loops: LeaderLoops } {
+export function makeContext(options: ContextParts): {
+  context: NomadContext;
+  loops: LeaderLoops;
+  problems: ServerProblems;
+} {
   const { parts, settings, state, raft, membership, metrics, operations, nodeAgents } = options;
   const { configuration, logger, clock, random } = parts;
   const { server } = configuration.settings;
@@ -93,6 +100,11 @@ export function makeContext(options: ContextParts): { context: NomadContext; loo
         Object.fromEntries(loops.status().flatMap(({ name, lastError }) => (lastError ? [[name, lastError]] : []))),
     },
     operations,
+    problems: {
+      list: () => problems.monitor.list(),
+      ownList: () => problems.monitor.ownList(),
+      noteReport: (nodeID, report) => problems.monitor.noteReport(nodeID, report),
+    },
     acl: aclSettings(parts),
     oidcRequests: new OidcRequests(clock),
     nodeAgents: withClusterID(nodeAgents, state),
@@ -118,9 +130,11 @@ export function makeContext(options: ContextParts): { context: NomadContext; loo
     ),
   };
   const loops = makeLoops(options, context);
+  const problems = new ServerProblems(parts, context, options.peers);
+  loops.add([new ProblemLoop(context, problems.monitor)]);
   const { num_schedulers: workers, enabled_schedulers: kinds } = server;
   if (workers === 0 || kinds !== undefined) loops.broker.setKinds(workers === 0 ? [] : (kinds ?? []));
-  return { context, loops };
+  return { context, loops, problems };
 }
 
 const managedTlsOf = ({ parts: { renewal, configuration }, gossipKeys }: ContextParts): ServerContext["managedTls"] =>

@@ -92,7 +92,7 @@ export async function startServer(given: AgentParts, client: () => Client | unde
     const assembled = assemble(parts, disk, client);
     const { context, raft, membership, metrics, loops, forwarder, nodeAgents, operations, reconciler, http, consul } =
       assembled;
-    const { controller, middleware, stateComparison } = assembled;
+    const { controller, middleware, stateComparison, problems } = assembled;
     stops.push(() => {
       clock.stop();
       metrics.stop();
@@ -134,6 +134,7 @@ export async function startServer(given: AgentParts, client: () => Client | unde
     reconciler.start();
     const snapshots = startSnapshotSchedule(context, metrics, parts.directory.path);
     stops.push(() => snapshots?.stop());
+    stops.push(problems.start(snapshots));
     return { context, middleware, stop };
   } catch (error) {
     await stop({ leave: false });
@@ -229,7 +230,7 @@ function makeRaft(
   const source = { isLeader: () => raft.isLeader(), hasDiverged: () => stateComparison.result().diverged };
   peerRoutes.set(STATE_TRANSFER_PATH, serveState({ log: disk.log, stateMachine: disk.state, ...source }));
   peerRoutes.set(STATE_COMPARISON_PATH, (body) => stateComparison.respond(body));
-  return { transport, raft, stateComparison };
+  return { transport, peerRoutes, raft, stateComparison };
 }
 
 /** Creates and connects the parts. Nothing listens or runs yet. */
@@ -238,7 +239,7 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
   const settings = must(configuration.server, "the caller has checked");
   const metrics = new MetricsRegistry(clock);
   const late: LateBound = {};
-  const { transport, raft, stateComparison } = makeRaft(parts, disk, settings, late, metrics);
+  const { transport, peerRoutes, raft, stateComparison } = makeRaft(parts, disk, settings, late, metrics);
   const membership = (late.membership = makeMembership(parts, settings, disk, raft));
   const reconciler = makeReconciler({ parts, disk, raft, membership, stateComparison }, () => context);
   const operations = makeOperations({ parts, raft, membership, reconciler });
@@ -251,7 +252,8 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
   });
   const forwardToRegion = (request: ApiRequest, region: string) => forwarder.forward(request, region);
   const regions = regionCalls(forwarder, () => regionsOf(membership));
-  const { context, loops } = makeContext({
+  const { context, loops, problems } = makeContext({
+    peers: { transport, routes: peerRoutes },
     parts,
     settings,
     state: disk.state,
@@ -281,7 +283,7 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
   registerCertificateGauge(metrics, parts);
   late.apis = apis;
   late.http = http;
-  const own = { context, raft, stateComparison, membership, metrics, loops, operations, reconciler };
+  const own = { context, raft, stateComparison, membership, metrics, loops, operations, reconciler, problems };
   return { ...own, forwarder, nodeAgents, http, middleware, consul, controller };
 }
 

@@ -14,6 +14,7 @@ import { csiEndpoints } from "./csi.js";
 import { deploymentEndpoints } from "./deployments.js";
 import { evaluationEndpoints } from "./evaluations.js";
 import { httpsEndpoints } from "./https.js";
+import { problemEndpoints } from "./problems.js";
 import { jobHistoryEndpoints } from "./jobs/job-history.js";
 import { jobOperationEndpoints, scalingEndpoints } from "./jobs/job-operations.js";
 import { jobParseEndpoints } from "./jobs/job-parse.js";
@@ -51,6 +52,7 @@ export const endpoints = {
   ...clientEndpoints,
   ...serviceEndpoints,
   ...httpsEndpoints,
+  ...problemEndpoints,
   ...evaluationEndpoints,
   ...eventEndpoints,
   ...deploymentEndpoints,

@@ -10,6 +10,7 @@ import { type Layout, layoutOf } from "./layout.js";
 import { freeAddress, type Member, type MemberRequest, MEMBERS_MAX } from "./members.js";
 import { namesFor } from "./names.js";
 import type { NetworkSetup } from "./node-setup.js";
+import type { PeerProbes } from "./peer-probes.js";
 import type { Underlay } from "./underlay.js";
 
 /** How long `join` waits for the servers before it returns the reason. */
@@ -21,6 +22,8 @@ export interface ClusterNetworkOptions extends NodeCallOptions {
   /** Returns the reason if this node has none now. */
   readonly findUnderlay: () => Underlay | string;
   readonly setup: NetworkSetup;
+  /** Without them, the node does not report which other nodes it reaches. */
+  readonly probes?: PeerProbes;
   /** What an earlier agent has saved. */
   readonly stored: ClusterNetworkState | undefined;
   readonly save: (state: ClusterNetworkState) => Promise<void>;
@@ -119,8 +122,15 @@ export class ClusterNetwork {
     if (typeof found !== "string") this.#underlay = found;
     this.follow();
     this.#setup.distrust();
-    if (this.#layout) inBackground(this.#sync());
+    if (this.#layout) inBackground(this.#sync().then(() => this.#probe()));
     else this.#reportState();
+  }
+
+  async #probe(): Promise<void> {
+    const { probes } = this.#options;
+    if (!probes || !this.#layout || this.#isClosed) return;
+    await probes.run(this.#layout);
+    if (!this.#isClosed) this.#reportState();
   }
 
   async close(): Promise<void> {
@@ -285,7 +295,14 @@ export class ClusterNetwork {
     // Even an empty attribute changes the node's class, which would cost evaluations for every node that joins.
     this.#hasHadProblem ||= problem !== "";
     const missing = this.#hasHadProblem && { [NETWORK_ATTRIBUTES.missing]: problem };
-    this.#report({ ...this.attributes, ...missing, [NETWORK_ATTRIBUTES.subnet]: this.#layout?.subnet ?? "" });
+    const { probes } = this.#options;
+    const unreachable = probes && { [NETWORK_ATTRIBUTES.unreachable]: probes.unreachable.join(",") };
+    this.#report({
+      ...this.attributes,
+      ...missing,
+      ...unreachable,
+      [NETWORK_ATTRIBUTES.subnet]: this.#layout?.subnet ?? "",
+    });
   }
 
   async #save(): Promise<void> {

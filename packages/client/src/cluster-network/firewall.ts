@@ -131,7 +131,7 @@ function portRanges(ascending: readonly number[]): string[] {
 
 /** Lets the network's packets pass where the policy of FORWARD is DROP, as Docker sets it. */
 function forwarding({ layout, deadTargets }: FirewallInput): OwnedTable {
-  const { range, subnet } = layout;
+  const { range, subnet, gateway } = layout;
   const reset = "-p tcp -j REJECT --reject-with tcp-reset";
   const rejections = [
     // A virtual address that is still there after the translation has no target.
@@ -140,7 +140,7 @@ function forwarding({ layout, deadTargets }: FirewallInput): OwnedTable {
     `-d ${range} -j ${CHAIN_PREFIX}DEAD`,
   ];
   return {
-    jumps: { FORWARD: `${CHAIN_PREFIX}FORWARD`, OUTPUT: `${CHAIN_PREFIX}OUTPUT` },
+    jumps: { INPUT: `${CHAIN_PREFIX}INPUT`, FORWARD: `${CHAIN_PREFIX}FORWARD`, OUTPUT: `${CHAIN_PREFIX}OUTPUT` },
     shared: [ADMIN_CHAIN],
     chains: {
       ...chainByAddress(
@@ -148,6 +148,10 @@ function forwarding({ layout, deadTargets }: FirewallInput): OwnedTable {
         "-d",
         deadTargets.map((address) => [address, [reset]]),
       ),
+      // The probes of other nodes get their response even where the policy of INPUT is DROP.
+      [`${CHAIN_PREFIX}INPUT`]: [
+        `-i ${VXLAN_DEVICE} -d ${gateway} -p tcp --dport ${VXLAN_PORT} -j REJECT --reject-with tcp-reset`,
+      ],
       [`${CHAIN_PREFIX}OUTPUT`]: rejections,
       [`${CHAIN_PREFIX}FORWARD`]: [
         ...rejections,

@@ -33,6 +33,7 @@ interface ConnectionSettings {
   readonly preferredServers?: () => readonly string[];
   readonly onServersUnreachable?: () => void;
   readonly tls?: JsonTransportOptions["tls"];
+  readonly overdueCertificateMs?: () => number | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -89,7 +90,8 @@ export function connectOver(settings: ConnectionSettings, parts: OpenParts): Con
     logger,
   });
   const common = { pool, nodeId, clock, random, logger };
-  const registration: Registration = new Registration({ ...common, node, proof, cluster, instance });
+  const report = () => ({ TimeMs: Math.round(clock.nowMs()), CertificateExpiryMs: settings.overdueCertificateMs?.() });
+  const registration: Registration = new Registration({ ...common, node, report, proof, cluster, instance });
   const queue = new UpdateQueue({ ...common, reconnectDelayMs });
   return { transport, queries, pool, cluster, instance, registration, queue, services: new ServiceRegistrar(common) };
 }

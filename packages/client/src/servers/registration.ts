@@ -10,7 +10,7 @@ import {
   pause,
   type Random,
 } from "@steppe/shared";
-import { type Node, type NodeContactResponse, NodeEligibility, NodeStatus } from "@steppe/structs";
+import { type AgentReport, type Node, type NodeContactResponse, NodeEligibility, NodeStatus } from "@steppe/structs";
 
 import type { AgentInstance } from "./agent-instance.js";
 import type { ClusterBinding } from "./cluster-binding.js";
@@ -68,6 +68,7 @@ export class Registration {
   readonly ready: Promise<void>;
   readonly #pool: ServerPool;
   readonly #node: () => Node;
+  readonly #report: (() => AgentReport) | undefined;
   readonly #proof: OwnRecords["proof"];
   readonly #cluster: OwnRecords["cluster"];
   readonly #instance: OwnRecords["instance"];
@@ -95,9 +96,12 @@ export class Registration {
   #duplicate = "";
   #loop: Promise<void> | undefined;
 
-  constructor(options: OwnRecords & Omit<NodeCallOptions, "nodeId"> & { node: () => Node }) {
+  constructor(
+    options: OwnRecords & Omit<NodeCallOptions, "nodeId"> & { node: () => Node; report?: () => AgentReport },
+  ) {
     this.#pool = options.pool;
     this.#node = options.node;
+    this.#report = options.report;
     this.#proof = options.proof;
     this.#cluster = options.cluster;
     this.#instance = options.instance;
@@ -180,7 +184,8 @@ export class Registration {
     const [known, missedIndex] = [this.#registered, this.#missedIndex];
     try {
       if (this.#registered) {
-        await this.#accept(await this.#put("heartbeat", { Status: NodeStatus.ready, ...this.#proof.renewalRequest() }));
+        const body = { Status: NodeStatus.ready, Report: this.#report?.(), ...this.#proof.renewalRequest() };
+        await this.#accept(await this.#put("heartbeat", body));
       } else await this.#register();
       if (this.#retry.hasFailed) this.#logger.info("the servers answer again");
       this.#retry.reset();

@@ -1,6 +1,12 @@
 import { nowNs, NS_PER_MS, yieldToEventLoop } from "@steppe/shared";
-import { encryptsHttpsRows, HTTPS_TABLES, NO_ROOT_KEY } from "@steppe/state";
-import { type EncryptedVariable, MACHINE_AUTHORITY_KEY, MESH_AUTHORITY_KEY, type RootKey } from "@steppe/structs";
+import { encryptsSecretRows, HTTPS_TABLES, NO_ROOT_KEY } from "@steppe/state";
+import {
+  ALERTS_KEY,
+  type EncryptedVariable,
+  MACHINE_AUTHORITY_KEY,
+  MESH_AUTHORITY_KEY,
+  type RootKey,
+} from "@steppe/structs";
 
 import {
   activeFromMs,
@@ -59,7 +65,7 @@ export class KeyringManager implements Reconciler {
     if (active === undefined) return this.#createFirst(signal);
     await shareRootKeys(this.#context);
     if ((await this.#transferIfUnable()) || !this.#context.keyring.canOpen(active)) return;
-    await this.#rekeyAuthorities(active);
+    await this.#rekeySingleRows(active);
     await this.#encryptVolumes(keys, signal);
     await this.#rekeyRunOutputs(keys, signal);
     await this.#rekeyHttps(keys, signal);
@@ -144,8 +150,8 @@ export class KeyringManager implements Reconciler {
       await propose("rootKeyUpsert", { key: { ...done, State: KeyState.inactive }, previous: KeyState.inactive });
   }
 
-  /** Keeps the keys of the certificate authorities encrypted with the active key. */
-  async #rekeyAuthorities({ KeyID }: RootKey): Promise<void> {
+  /** Keeps the keys of the certificate authorities and the URLs for alerts encrypted with the active key. */
+  async #rekeySingleRows({ KeyID }: RootKey): Promise<void> {
     const { state, keyring, propose } = this.#context;
     const rekeyed = <Row extends { KeyID: string; Data: string }>(row: Row | undefined, name: string) => {
       const previous = row && state.get("rootKeys", row.KeyID);
@@ -156,6 +162,8 @@ export class KeyringManager implements Reconciler {
     if (ofMesh) await propose("meshAuthoritySet", { authority: ofMesh });
     const ofMachines = rekeyed(state.get("machineAuthority", MACHINE_AUTHORITY_KEY), MACHINE_AUTHORITY_KEY);
     if (ofMachines) await propose("machineAuthoritySet", { authority: ofMachines });
+    const alerts = rekeyed(state.get("alerts", ALERTS_KEY), ALERTS_KEY);
+    if (alerts) await propose("alertsSet", { alerts });
   }
 
   /** Keeps the secrets of CSI volumes encrypted with the active key, also those that an earlier release has stored. */
@@ -200,7 +208,7 @@ export class KeyringManager implements Reconciler {
   }
 
   #encryptsRows({ KeyID }: RootKey): boolean {
-    if (encryptsHttpsRows(this.#context.state, KeyID)) return true;
+    if (encryptsSecretRows(this.#context.state, KeyID)) return true;
     const tables = ["variables", "csiVolumes", "jobRuns"] as const;
     return tables.some((table) => this.#context.state.byIndex(table, "byKey", KeyID).length > 0);
   }

@@ -24,6 +24,7 @@ import { schedulerWorkerHandlers } from "./evaluations/scheduler-workers.js";
 import { domainHandlers } from "./https/domains.js";
 import { ingressHandlers } from "./https/ingress.js";
 import { proxyHandlers } from "./https/proxies.js";
+import { problemHandlers } from "./problems.js";
 import { jobActionHandlers } from "./jobs/job-actions.js";
 import { jobLaunchHandlers } from "./jobs/job-launches.js";
 import { jobLogHandlers } from "./jobs/job-logs.js";
@@ -85,6 +86,7 @@ export const handlers: Handlers = {
   ...ingressHandlers,
   ...domainHandlers,
   ...proxyHandlers,
+  ...problemHandlers,
   ...clusterNetworkHandlers,
   ...evaluationHandlers,
   ...eventHandlers,

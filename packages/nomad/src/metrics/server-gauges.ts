@@ -8,6 +8,7 @@ import { jobGauges, type JobSummaryOptions } from "./job-gauges.js";
 import { type LeaderLoops, SCHEDULER_KINDS } from "@steppe/leader";
 import { failureTolerance, type RaftDriver } from "@steppe/peers";
 import type { LabelledGauge, MetricsRegistry } from "./metrics-registry.js";
+import { problemGauges } from "./problem-gauges.js";
 import { queueGauges } from "./queue-gauges.js";
 
 export interface GaugeSources {
@@ -98,6 +99,7 @@ export function registerServerGauges(metrics: MetricsRegistry, sources: GaugeSou
       const ms = id === context.config.id ? undefined : raft.msSinceContact(id);
       if (ms !== undefined) metrics.sample("nomad.raft.leader.lastContact", ms);
     }
+    const problems = leads || raft.leader() === undefined ? await context.problems?.ownList() : undefined;
     const own = readings.map(([name, value]) => ({ name, value, labels: {} }));
     metrics.replaceGauges("leader", [
       ...own,
@@ -106,6 +108,7 @@ export function registerServerGauges(metrics: MetricsRegistry, sources: GaugeSou
       ...ofBlocked,
       ...(leads ? certificateGauges(context.state, context.clock.nowMs()) : []),
       ...(leads ? loopGauges(sources) : []),
+      ...(problems ? problemGauges(problems) : []),
     ]);
   });
 }

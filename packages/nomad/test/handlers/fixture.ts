@@ -26,6 +26,7 @@ import { AclSystem, Keyring, NodeIdentities, OidcRequests, type ServerKeys, Work
 import { type ServerContext, SERVER_SETTINGS } from "@steppe/server-context";
 import { handlers } from "../../src/handlers/index.js";
 import type { NomadContext } from "../../src/handlers/nomad-context.js";
+import { ProblemMonitor } from "../../src/problems/problem-monitor.js";
 import { makeRequest, openAccess, Pipeline } from "@steppe/pipeline";
 import { Router } from "../../../api/src/router.js";
 import { withShared } from "../../../../test/support/prerequisite.js";
@@ -210,6 +211,8 @@ export class TestServer {
       ...options.context,
     };
     this.context = context;
+    const nothing = () => Promise.resolve(undefined);
+    Object.assign(context, { problems: new ProblemMonitor(context, { report: nothing, problemsOf: nothing }) });
     const { state } = this;
     const access = options.acl ? new AclSystem({ state, clock, raft: context.raft, verifier: identities }) : openAccess;
     this.#pipeline = new Pipeline({ context, handlers, access, callLeader: unused, forwardToRegion: unused });

@@ -7,7 +7,7 @@ import type { RpcHandlers, RpcRequest, RpcResponse } from "./types.js";
 const PEER_METHOD = "PEER";
 
 export type CallPeer = (peer: number, request: RpcRequest) => Promise<RpcResponse>;
-export type PeerRequestHandler = (body: unknown) => RpcResponse;
+export type PeerRequestHandler = (body: unknown) => RpcResponse | Promise<RpcResponse>;
 
 export function peerRequest(path: string, body: unknown): RpcRequest {
   return { method: PEER_METHOD, url: path, headers: {}, body: Buffer.from(JSON.stringify(body)), remoteAddress: "" };

@@ -130,4 +130,6 @@ export const COMMAND_IDS = {
   190: "clusterNetworkUpdate",
   200: "httpsWrite",
   201: "nodeSilence",
+  210: "problemsUpdate",
+  211: "alertsSet",
 } as const;

@@ -52,6 +52,7 @@ import {
 import { deploymentAllocHealth, deploymentDelete, deploymentPromote, deploymentStatusUpdate } from "./deployments.js";
 import { evalDelete, evalUpsert } from "./evaluations.js";
 import { httpsWrite } from "./https.js";
+import { alertsSet, problemsUpdate } from "./problems.js";
 import { COMMAND_IDS } from "./ids.js";
 import { jobEventsKeep, jobRunOutputsSet, jobRunsRecord } from "./jobs/job-history.js";
 import { jobLaunch, periodicSkip } from "./jobs/job-launches.js";
@@ -137,6 +138,8 @@ export const commands = {
   machineSet,
   machinesCollect,
   httpsWrite,
+  problemsUpdate,
+  alertsSet,
   meshAuthoritySet,
   virtualAddressesAssign,
   clusterNetworkUpdate,

@@ -1,6 +1,6 @@
 import type { RootKey } from "@steppe/structs";
 import { errors } from "../errors.js";
-import { encryptsHttpsRows } from "../rules/https.js";
+import { encryptsSecretRows } from "../rules/keyring.js";
 import { command } from "./command.js";
 
 export interface RootKeyUpsertPayload {
@@ -43,7 +43,7 @@ export const rootKeyDelete = command<{ keyIDs: string[]; force: boolean }, { ind
       if (!force && txn.byIndex("variables", "byKey", id).length > 0) throw errors.rootKeyInUse();
       if (!force && txn.byIndex("csiVolumes", "byKey", id).length > 0) throw errors.rootKeyInUse();
       if (!force && txn.byIndex("jobRuns", "byKey", id).length > 0) throw errors.rootKeyInUse();
-      if (!force && encryptsHttpsRows(txn, id)) throw errors.rootKeyInUse();
+      if (!force && encryptsSecretRows(txn, id)) throw errors.rootKeyInUse();
     }
     for (const id of keyIDs) txn.delete("rootKeys", id);
     return { index: txn.index };

@@ -12,9 +12,6 @@ export type HttpsTable = (typeof HTTPS_TABLES)[number];
 
 type View = Pick<ReadView, "get" | "byIndex">;
 
-export const encryptsHttpsRows = (view: Pick<ReadView, "byIndex">, keyID: string): boolean =>
-  HTTPS_TABLES.some((table) => view.byIndex(table, "byKey", keyID).length > 0);
-
 /** The jobs that name the domain, stopped ones too. They are all of one namespace. */
 export const jobsWithDomain = (view: View, domain: string): Job[] => view.byIndex("jobs", "byDomain", domain);
 

@@ -2,6 +2,8 @@ import {
   type AclPolicy,
   type AclRole,
   type AclToken,
+  type Alerts,
+  ALERTS_KEY,
   type ApprovedVersions,
   type AuthMethod,
   type BindingRule,
@@ -36,6 +38,7 @@ import {
   type NetworkScope,
   type OneTimeToken,
   ownedName,
+  type ProblemRecord,
   type QuotaSpec,
   type QuotaUsage,
   type RememberedRun,
@@ -436,6 +439,8 @@ export const tables = {
     { byKey: byRootKey },
     { addedLater: true },
   ),
+  alerts: table("alerts", (_: Alerts) => ALERTS_KEY, { byKey: byRootKey }, { addedLater: true }),
+  problems: table("problems", (row: ProblemRecord) => row.ID, {}, { addedLater: true }),
   controllerHosts: table("controllerHosts", (row: ControllerHost) => row.ID, {
     byToken: { value: (row: ControllerHost) => row.TokenHash, unique: true },
     byMachine: {

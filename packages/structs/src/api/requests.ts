@@ -1,4 +1,5 @@
 import type { Static } from "@sinclair/typebox";
+import { AgentReportSchema } from "../objects/problems.js";
 import { AllocClientUpdateSchema } from "../objects/allocations/allocation.js";
 import { type Job, JobSchema, JobSubmissionSchema } from "../objects/jobs/job.js";
 import { NodeSchema } from "../objects/nodes/node.js";
@@ -97,6 +98,8 @@ export const NodeHeartbeatRequestSchema = struct("NodeHeartbeatRequest", {
   WantsIdentity: bool(),
   /** Set when the agent is shutting down and wants its allocations drained first. */
   Drain: ptr(DrainSpecSchema),
+  /** Older node agents send none. */
+  Report: ptr(AgentReportSchema),
 });
 
 /** Body of PUT /v1/operator/keyring/recovery. `PublicKey` is an X25519 key: SPKI in DER, as base64. */

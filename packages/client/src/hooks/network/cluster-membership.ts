@@ -11,6 +11,7 @@ import { ClusterNetwork, type ClusterNetworkState } from "../../cluster-network/
 import { CLUSTER_PLUGINS, type Lease } from "../../cluster-network/cni-list.js";
 import { type MemberRequest, memberRequest } from "../../cluster-network/members.js";
 import { LinuxSetup } from "../../cluster-network/node-setup.js";
+import { PeerProbes } from "../../cluster-network/peer-probes.js";
 import { chooseUnderlay, type Underlay } from "../../cluster-network/underlay.js";
 import { CLIENT } from "../../config/settings.js";
 import { readState, writeState } from "../../state/state-file.js";
@@ -31,6 +32,7 @@ export async function openClusterNetwork(node: NodeContext): Promise<ClusterNetw
   const own = {
     findUnderlay,
     setup: new LinuxSetup(logger),
+    probes: new PeerProbes(),
     stored,
     save: (state: object) => writeState(stateFile, state),
   };

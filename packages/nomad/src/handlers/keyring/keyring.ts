@@ -1,5 +1,5 @@
 import { EventLoopSlices, nowNs, NS_PER_MS, parseDuration } from "@steppe/shared";
-import { encryptsHttpsRows, type ReadView } from "@steppe/state";
+import { encryptsSecretRows, type ReadView } from "@steppe/state";
 import { clientTerminal, type RootKey } from "@steppe/structs";
 
 import type { Handlers } from "../nomad-context.js";
@@ -93,7 +93,7 @@ async function checkUnused({ state, clock, config }: ServerContext, key: RootKey
   if (volumes.length > 0) throw keyringErrors.keyHoldsVolumes({ count: volumes.length });
   const runs = state.byIndex("jobRuns", "byKey", key.KeyID);
   if (runs.length > 0) throw keyringErrors.keyHoldsRuns({ count: runs.length });
-  if (encryptsHttpsRows(state, key.KeyID)) throw keyringErrors.keyHoldsCertificates();
+  if (encryptsSecretRows(state, key.KeyID)) throw keyringErrors.keyHoldsCertificates();
   if (encryptsAuthority(state, key)) throw keyringErrors.keyHoldsAuthority();
   if (key.State === KeyState.prepublished) return;
   const keys = [...state.scan("rootKeys")];

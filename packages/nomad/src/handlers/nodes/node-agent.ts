@@ -77,8 +77,10 @@ export const nodeAgentHandlers = {
       Status: status,
       WantsIdentity: wants,
       Drain: drain,
+      Report: report,
     } = decode(NodeHeartbeatRequestSchema, request.body ?? {});
     if (!REPORTABLE_STATUSES.includes(status)) throw errors.invalidNodeStatus();
+    if (report) context.problems?.noteReport(node.ID, report);
     if (drain) {
       const nowMs = context.clock.nowMs();
       const drainStrategy = drainStrategyOf(drain, node, nowMs);

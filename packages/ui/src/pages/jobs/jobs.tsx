@@ -20,6 +20,7 @@ import { useAt } from "../../data/timer-hooks.js";
 import { matchesQuery, number, plural } from "../../format.js";
 import { paths } from "../../paths.js";
 import { Link, setQuery, useRoute } from "../../router.js";
+import { ClusterProblems } from "../problems.js";
 import { SelectedJobs } from "./selected-jobs.js";
 
 /** The health states that the "broken" filter matches. */
@@ -62,6 +63,7 @@ export function Jobs() {
         </IfAllowed>
       }
     >
+      <ClusterProblems />
       <WhenLoaded live={jobs}>{(rows) => (rows.length === 0 ? <NoJobs /> : <JobList rows={rows} />)}</WhenLoaded>
     </Page>
   );

@@ -1,0 +1,102 @@
+// Connects a server's list of problems to the other servers, to its own disk, certificate and snapshots, and to time.
+import { join } from "node:path";
+
+import type { SnapshotSchedule } from "@steppe/backup";
+import { diskLimits } from "@steppe/client";
+import { PROBLEM_INTERVAL_MS, QuorumAlert } from "@steppe/leader";
+import { diskSpace } from "@steppe/linux";
+import { ProblemMonitor, type ServerReport } from "@steppe/nomad";
+import { peerRequest, type PeerRequestHandler, raftIdOf, type RpcTransport } from "@steppe/peers";
+import type { ServerContext } from "@steppe/server-context";
+import { BACKGROUND, inBackground } from "@steppe/shared";
+import { readIfExists, writeDurably } from "@steppe/shared/small-file";
+import type { Problem } from "@steppe/structs";
+
+import { overdueCertificateMs } from "../apis/certificate-metric.js";
+import type { AgentParts } from "../parts.js";
+
+const REPORT_PATH = "/problems/report";
+const LIST_PATH = "/problems/list";
+const REPORT_TIMEOUT_MS = 2000;
+/** Longer than the election that follows a leader's silence. */
+const LIST_TIMEOUT_MS = 5000;
+
+export interface PeerChannel {
+  readonly transport: RpcTransport;
+  readonly routes: Map<string, PeerRequestHandler>;
+}
+
+export class ServerProblems {
+  readonly monitor: ProblemMonitor;
+  readonly #parts: AgentParts;
+  readonly #context: ServerContext;
+  readonly #transport: RpcTransport;
+  #snapshots: SnapshotSchedule | undefined;
+  #isDiskLow = false;
+
+  constructor(parts: AgentParts, context: ServerContext, { transport, routes }: PeerChannel) {
+    this.#parts = parts;
+    this.#context = context;
+    this.#transport = transport;
+    this.monitor = new ProblemMonitor(context, {
+      report: async (id) =>
+        id === context.config.id ? this.#report() : await this.#call<ServerReport>(id, REPORT_PATH, REPORT_TIMEOUT_MS),
+      problemsOf: (id) => this.#call<Problem[]>(id, LIST_PATH, LIST_TIMEOUT_MS),
+    });
+    const respond = (value: unknown) => ({ status: 200, headers: {}, body: JSON.stringify(value) });
+    routes.set(REPORT_PATH, () => respond(this.#report()));
+    routes.set(LIST_PATH, async () => respond(await this.monitor.ownList()));
+  }
+
+  /** Starts what every server does by itself. Returns the function that stops it. */
+  start(snapshots: SnapshotSchedule | undefined): () => Promise<void> {
+    const { clock, directory } = this.#parts;
+    this.#snapshots = snapshots;
+    const file = join(directory.path, "quorum-alert.json");
+    const storage = { read: () => readIfExists(file), write: (text: string) => writeDurably(file, text) };
+    const alert = new QuorumAlert(this.#context, storage);
+    const stopped = new AbortController();
+    let running: Promise<unknown> | undefined;
+    const step = (): void => {
+      if (running) return;
+      running = alert.step(this.monitor.quorum(), stopped.signal).finally(() => (running = undefined));
+      inBackground(running);
+    };
+    const timers = [step, () => inBackground(this.#measureDisk())].map((run) =>
+      clock.every(PROBLEM_INTERVAL_MS, run, BACKGROUND),
+    );
+    return async () => {
+      for (const timer of timers) timer.clear();
+      stopped.abort();
+      await running?.catch(() => undefined);
+    };
+  }
+
+  #report(): ServerReport {
+    const { clock, directory } = this.#parts;
+    return {
+      TimeMs: Math.round(clock.nowMs()),
+      CertificateExpiryMs: overdueCertificateMs(this.#parts),
+      LowDisk: this.#isDiskLow ? directory.path : undefined,
+      Snapshots: this.#snapshots?.status(),
+    };
+  }
+
+  /** By a node's default limits. A node agent in this process watches the directory itself. */
+  async #measureDisk(): Promise<void> {
+    const { configuration, directory } = this.#parts;
+    if (configuration.client !== undefined) return;
+    const space = await diskSpace(directory.path).catch(() => undefined);
+    this.#isDiskLow = (["bytes", "inodes"] as const).some((unit) => {
+      const { total = 0, available = 0 } = space?.[unit] ?? {};
+      return available < diskLimits(unit, total, undefined)[this.#isDiskLow ? "recovered" : "minFree"];
+    });
+  }
+
+  async #call<T>(serverID: string, path: string, timeoutMs: number): Promise<T | undefined> {
+    const response = await this.#transport
+      .call(raftIdOf(serverID), peerRequest(path, {}), AbortSignal.timeout(timeoutMs))
+      .catch(() => undefined);
+    return response?.status === 200 && typeof response.body === "string" ? (JSON.parse(response.body) as T) : undefined;
+  }
+}

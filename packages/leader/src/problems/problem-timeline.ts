@@ -1,0 +1,139 @@
+// Decides what is recorded and sent, from how long each problem has lasted. Pure data: time is passed in.
+import { isWorse, type Problem, type ProblemRecord } from "@steppe/structs";
+
+/** Longer than a reboot or the restart of an agent. Shorter holds have reported slow pulls and busy servers. */
+export const ALERT_AFTER_MS = 120_000;
+/** A shorter problem costs no write, and an election restarts its time. */
+const RECORD_AFTER_MS = 20_000;
+const WORSE_AFTER_MS = 30_000;
+/** A problem that returns within this time is the same one, so that one that comes and goes is sent once. */
+const END_AFTER_MS = 60_000;
+/** A new leader needs this long to see every problem itself. The slowest is a region that does not respond. */
+const NEW_LEADER_MS = 90_000;
+/** The time between two looks counts only up to this, because the problem may have been absent in between. */
+const GAP_MS_MAX = 30_000;
+
+export interface Finding extends Omit<Problem, "SinceMs"> {
+  /** Given if the state or a server knows the start. Otherwise the start is when the problem was first found. */
+  readonly SinceMs?: number;
+  /** The problem may be over, and is only listed until that is certain. No alert begins for it. */
+  readonly isFading?: boolean;
+}
+
+export interface Times {
+  readonly nowMs: number;
+  readonly monotonicMs: number;
+}
+
+interface Sighting {
+  finding: Finding;
+  readonly sinceMs: number;
+  isPresent: boolean;
+  last: Times;
+  /** The sum of the times in which the problem was present. */
+  lastedMs: number;
+  /** For how long it has been critical without a break. */
+  criticalMs: number;
+}
+
+export interface RecordChanges {
+  readonly records: ProblemRecord[];
+  readonly removed: string[];
+}
+
+interface RecordFacts extends Times {
+  readonly hasAlerts: boolean;
+  /** Whether nothing is known of the record's subject, so that its absence from the findings proves no end. */
+  readonly isUnknown: (record: ProblemRecord) => boolean;
+}
+
+type RecordOf = (id: string) => ProblemRecord | undefined;
+
+export class ProblemTimeline {
+  readonly #sightings = new Map<string, Sighting>();
+  readonly #startedMs: number;
+
+  constructor(monotonicMs: number) {
+    this.#startedMs = monotonicMs;
+  }
+
+  /** Takes all present problems, and returns them with their starts. */
+  note(findings: readonly Finding[], times: Times, recordOf: RecordOf): Problem[] {
+    const ids = new Set(findings.map(({ ID }) => ID));
+    for (const [id, sighting] of this.#sightings) {
+      if (ids.has(id)) continue;
+      sighting.isPresent = false;
+      // A recorded problem keeps its sighting, which has the time of its end.
+      if (isOver(sighting, times) && (recordOf(id)?.EndMs ?? 1) > 0) this.#sightings.delete(id);
+    }
+    return findings.map((finding) => {
+      const sighting = this.#sightings.get(finding.ID) ?? firstSighting(finding, times, recordOf(finding.ID));
+      const passedMs = sighting.isPresent ? Math.min(times.monotonicMs - sighting.last.monotonicMs, GAP_MS_MAX) : 0;
+      const staysCritical = finding.Severity === "critical" && sighting.finding.Severity === "critical";
+      sighting.lastedMs += passedMs;
+      sighting.criticalMs = staysCritical && sighting.isPresent ? sighting.criticalMs + passedMs : 0;
+      Object.assign(sighting, { finding, isPresent: true, last: times });
+      this.#sightings.set(finding.ID, sighting);
+      const { isFading: _, ...problem } = finding;
+      return { ...problem, SinceMs: sighting.sinceMs };
+    });
+  }
+
+  /** The writes that bring the stored records into line with the last call of `note`. */
+  changes(stored: readonly ProblemRecord[], facts: RecordFacts): RecordChanges {
+    const changes: RecordChanges = { records: [], removed: [] };
+    const byId = new Map(stored.map((record) => [record.ID, record]));
+    for (const [id, sighting] of this.#sightings) {
+      const record = sighting.isPresent ? changedRecord(sighting, byId.get(id)) : undefined;
+      if (record) changes.records.push(record);
+    }
+    for (const record of stored) {
+      const EndMs = record.EndMs || this.#endOf(record, facts);
+      if (EndMs === 0) continue;
+      if (this.#sightings.get(record.ID)?.isPresent) continue;
+      if (record.Due === "" || !facts.hasAlerts) changes.removed.push(record.ID);
+      else if (record.EndMs === 0) changes.records.push({ ...record, EndMs });
+    }
+    return changes;
+  }
+
+  /** 0 unless the problem has certainly ended. */
+  #endOf(record: ProblemRecord, facts: RecordFacts): number {
+    if (facts.isUnknown(record)) return 0;
+    const sighting = this.#sightings.get(record.ID);
+    if (sighting) return isOver(sighting, facts) ? Math.round(sighting.last.nowMs) : 0;
+    const leadsMs = facts.monotonicMs - this.#startedMs;
+    return leadsMs >= NEW_LEADER_MS ? Math.round(facts.nowMs - NEW_LEADER_MS) : 0;
+  }
+}
+
+const isOver = ({ isPresent, last }: Sighting, { monotonicMs }: Times): boolean =>
+  !isPresent && monotonicMs - last.monotonicMs >= END_AFTER_MS;
+
+function firstSighting(finding: Finding, times: Times, record: ProblemRecord | undefined): Sighting {
+  const sinceMs = Math.round(record?.SinceMs ?? Math.min(finding.SinceMs ?? Infinity, times.nowMs));
+  // The time under earlier leaders counts, but not all of it: the whole cluster may have been off since the record.
+  const inheritedMs = Math.min(Math.max(0, times.nowMs - sinceMs), ALERT_AFTER_MS - RECORD_AFTER_MS);
+  return { finding, sinceMs, isPresent: false, last: times, lastedMs: record ? inheritedMs : 0, criticalMs: 0 };
+}
+
+/** The record of a present problem, if it has to be written. Its text is that of the last alert that was due. */
+function changedRecord(sighting: Sighting, stored: ProblemRecord | undefined): ProblemRecord | undefined {
+  const { finding, sinceMs, lastedMs, criticalMs } = sighting;
+  if (!stored && lastedMs < RECORD_AFTER_MS) return undefined;
+  const { Due = "", Sent = "" } = stored ?? {};
+  const hasLasted = Due === "" ? lastedMs >= ALERT_AFTER_MS : criticalMs >= WORSE_AFTER_MS;
+  const isDue = hasLasted && !finding.isFading && isWorse(finding.Severity, Due);
+  if (stored && !isDue) return stored.EndMs === 0 ? undefined : { ...stored, EndMs: 0 };
+  const { ID, Kind, Severity, Namespace, Subject, Summary, Command } = finding;
+  const progress = { Due: isDue ? Severity : Due, Sent, EndMs: 0, CreateIndex: 0, ModifyIndex: 0 };
+  return { ID, Kind, Severity, Namespace, Subject, Summary, Command, SinceMs: sinceMs, ...progress };
+}
+
+export const awaitsAlert = ({ Due, Sent, EndMs }: ProblemRecord): boolean => EndMs > 0 || isWorse(Due, Sent);
+
+/** The writes after the webhook has accepted a message with these records. */
+export const afterAlert = (sent: readonly ProblemRecord[]): RecordChanges => ({
+  records: sent.filter(({ EndMs }) => EndMs === 0).map((record) => ({ ...record, Sent: record.Due })),
+  removed: sent.filter(({ EndMs }) => EndMs > 0).map(({ ID }) => ID),
+});

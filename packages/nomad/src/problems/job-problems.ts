@@ -1,0 +1,196 @@
+// Which states of a job's health need a person. A start, a release, a restart and a move pass through bad states too.
+import type { Finding } from "@steppe/leader";
+import { isFullyRunning } from "@steppe/scheduler";
+import { namespaceFlag, NS_PER_MS } from "@steppe/shared";
+import { type Change, jobKey, type ReadView } from "@steppe/state";
+import {
+  type Allocation,
+  type AllocationProblem,
+  clientTerminal,
+  DeploymentStatus,
+  EvalStatus,
+  isSilentNode,
+  type Job,
+  type JobHealth,
+  JobHealthState,
+  JobStatus,
+  JobType,
+  lastFailure,
+  needsEvaluation,
+} from "@steppe/structs";
+
+import { allocationProblems, currentAllocations } from "../handlers/allocations/allocation-problems.js";
+import { healthIn, problemFacts } from "../handlers/jobs/job-statuses.js";
+import { finding, shellWord } from "./finding.js";
+
+/** As long as a deployment waits for progress by default. */
+const START_MS_MAX = 10 * 60_000;
+/** A job counts as crashing for ten minutes after a crash. After this time it may already have recovered. */
+const CRASH_FADES_MS = 60_000;
+/** A job that is not plainly well is examined again after this time, because time alone can change the result. */
+const UNSETTLED_MS = 20_000;
+/** In case a change was missed. */
+const FULL_PASS_MS = 10 * 60_000;
+
+/** A problem, or `unsettled` for a job that has none yet but is not healthy either. */
+type Verdict = Finding | "unsettled" | undefined;
+type Cause = Pick<Finding, "Summary" | "isFading">;
+
+const WELL: readonly string[] = [JobHealthState.healthy, JobHealthState.stopped, JobHealthState.complete];
+
+const CAUSES: Readonly<Record<AllocationProblem["Kind"], string>> = {
+  failed: "has a failed allocation",
+  restarting: "is crashing",
+  check: "fails a health check",
+  unhealthy: "has an allocation that is unhealthy or on an unreachable node",
+  waiting: "has a task that cannot start",
+};
+
+/** The problems of all jobs. While it follows the state's changes, it examines only the jobs that they concern. */
+export class JobProblems {
+  readonly #verdicts = new Map<string, { readonly verdict: Verdict; readonly atMs: number }>();
+  #changedJobs = new Set<string>();
+  #changedNodes = new Set<string>();
+  #isFollowing = false;
+  /** By the monotonic clock. */
+  #nextFullPassMs = -Infinity;
+
+  /** Whether `observe` gets every change from now on. */
+  setFollowing(isFollowing: boolean): void {
+    this.#isFollowing = isFollowing;
+    this.#nextFullPassMs = -Infinity;
+  }
+
+  observe(changes: readonly Change[]): void {
+    for (const change of changes) {
+      if (change.table === "jobs") {
+        const job = change.after ?? change.before;
+        if (job) this.#changedJobs.add(jobKey(job.Namespace, job.ID));
+        if (job?.ParentID) this.#changedJobs.add(jobKey(job.Namespace, job.ParentID));
+      } else if (change.table === "nodes") {
+        if (change.after && isSilentNode(change.before) !== isSilentNode(change.after))
+          this.#changedNodes.add(change.after.ID);
+      } else if (isAboutJob(change)) {
+        const row = change.after ?? change.before;
+        if (row) this.#changedJobs.add(jobKey(row.Namespace, row.JobID));
+      }
+    }
+  }
+
+  /** `view` must have all changes that were observed before the first step. */
+  *find(view: ReadView, nowMs: number, monotonicMs: number): Generator<void, Finding[]> {
+    for (const key of this.#outdated(view, monotonicMs)) {
+      const job = view.get("jobs", key);
+      const verdict = job && job.ParentID === "" ? examine(view, job, nowMs) : undefined;
+      if (verdict) this.#verdicts.set(key, { verdict, atMs: monotonicMs });
+      else this.#verdicts.delete(key);
+      yield;
+    }
+    return [...this.#verdicts.values()].flatMap(({ verdict }) => (typeof verdict === "object" ? verdict : []));
+  }
+
+  #outdated(view: ReadView, monotonicMs: number): Set<string> {
+    const [keys, nodes] = [this.#changedJobs, this.#changedNodes];
+    [this.#changedJobs, this.#changedNodes] = [new Set(), new Set()];
+    const isFull = !this.#isFollowing || monotonicMs >= this.#nextFullPassMs;
+    for (const [key, { atMs }] of this.#verdicts) if (isFull || monotonicMs - atMs >= UNSETTLED_MS) keys.add(key);
+    for (const id of nodes)
+      for (const { Namespace, JobID } of view.byIndex("allocations", "byNode", id)) keys.add(jobKey(Namespace, JobID));
+    if (!isFull) return keys;
+    this.#nextFullPassMs = monotonicMs + FULL_PASS_MS;
+    for (const { Namespace, ID, ParentID } of view.scan("jobs")) if (ParentID === "") keys.add(jobKey(Namespace, ID));
+    return keys;
+  }
+}
+
+const JOB_TABLES = ["allocations", "deployments", "evaluations", "serviceRegistrations", "jobRuns"] as const;
+const isAboutJob = (change: Change): change is Extract<Change, { table: (typeof JOB_TABLES)[number] }> =>
+  (JOB_TABLES as readonly string[]).includes(change.table);
+
+function examine(view: ReadView, job: Job, nowMs: number): Verdict {
+  if (job.Stop) return undefined;
+  const health = healthIn(view, job, nowMs);
+  if (!needsEvaluation(job)) return examineParent(view, job, health, nowMs);
+  if (WELL.includes(health.State)) return undefined;
+  const facts = problemFacts(view, job, nowMs);
+  const current = currentAllocations(facts.allocations);
+  const problems = allocationProblems(facts);
+  const cause = causeOf(view, { ...facts, health, current, problems });
+  if (!cause) return "unsettled";
+  if (isBatch(job)) return jobFinding(job, cause, health.Description);
+  const unwell = new Set(problems.map(({ AllocID }) => AllocID));
+  const working = current.filter((alloc) => isFullyRunning(alloc) && !unwell.has(alloc.ID)).length;
+  const count = job.Type === JobType.service ? job.TaskGroups.reduce((sum, group) => sum + group.Count, 0) : 0;
+  const Summary = `${cause.Summary} (${working} of ${Math.max(count || current.length, working)} healthy)`;
+  const isDown = working === 0 && !cause.isFading;
+  return { ...jobFinding(job, { ...cause, Summary }, health.Description), Severity: isDown ? "critical" : "warning" };
+}
+
+/** Runs are reported under their parent. Dispatched runs that wait for room are a queue, and no problem. */
+function examineParent(view: ReadView, job: Job, health: JobHealth, nowMs: number): Verdict {
+  if (health.State === JobHealthState.degraded)
+    return jobFinding(job, { Summary: "has failed in its last run" }, health.Description);
+  if (job.Periodic === null) return undefined;
+  const runs = view.byIndex("jobs", "byParent", jobKey(job.Namespace, job.ID));
+  const oldest = runs.find(({ Status }) => Status !== JobStatus.dead);
+  const verdict = oldest && examine(view, oldest, nowMs);
+  if (typeof verdict !== "object") return oldest && "unsettled";
+  const cause = { Summary: "has a run that cannot start, or keeps failing", isFading: verdict.isFading === true };
+  return { ...jobFinding(job, cause, verdict.Detail), Command: verdict.Command };
+}
+
+function jobFinding({ ID, Namespace }: Job, cause: Cause, Detail: string): Finding {
+  const name = Namespace === "default" ? ID : `${ID} in namespace ${Namespace}`;
+  const Command = `steppe job status${namespaceFlag(Namespace)} ${shellWord(ID)}`;
+  const Summary = `Job ${name} ${cause.Summary}`;
+  return finding("job", ID, { ...cause, Namespace, Severity: "warning", Summary, Detail, Command });
+}
+
+const isBatch = ({ Type }: Job): boolean => Type === JobType.batch || Type === JobType.sysbatch;
+
+interface Evidence extends ReturnType<typeof problemFacts> {
+  readonly health: JobHealth;
+  readonly current: readonly Allocation[];
+  readonly problems: readonly AllocationProblem[];
+}
+
+/** Undefined while all that is wrong may be an ordinary start. */
+function causeOf(view: ReadView, evidence: Evidence): Cause | undefined {
+  const { job, health, current, problems, deployment, nowMs } = evidence;
+  const ageMs = (timeNs: number): number => nowMs - timeNs / NS_PER_MS;
+  if (health.State === JobHealthState.failed) return { Summary: "has failed" };
+  if (deployment?.JobVersion === job.Version && deployment.Status === DeploymentStatus.failed)
+    return { Summary: `has a failed deployment of version ${job.Version}` };
+  const byId = new Map(current.map((alloc) => [alloc.ID, alloc]));
+  const lasting = problems.filter((problem) => !isOrdinaryStart(job, problem, byId.get(problem.AllocID), ageMs));
+  const other = lasting.find(({ Kind }) => Kind !== "restarting");
+  const isCrashing = health.State === JobHealthState.crashing;
+  const crashAgeMs = ageMs(lastFailure(evidence.allocations)?.Time ?? 0);
+  const hasRecovered = crashAgeMs >= CRASH_FADES_MS && current.every((one) => isFullyRunning(one) || isDone(one));
+  if (isCrashing && !hasRecovered) return { Summary: CAUSES.restarting };
+  if (other) return { Summary: CAUSES[other.Kind] };
+  const evaluations = view.byIndex("evaluations", "byJob", jobKey(job.Namespace, job.ID));
+  // A job that waits for another one is as well as that job.
+  const blocked = evaluations.filter(({ Status }) => Status === EvalStatus.blocked);
+  if (blocked.some(({ AwaitedJobs }) => !AwaitedJobs?.length)) return { Summary: "cannot be placed" };
+  if (isCrashing) return { Summary: "has crashed in the last ten minutes", isFading: true };
+  const isIncomplete = health.State === JobHealthState.pending || health.State === JobHealthState.degraded;
+  const changedNs = current.reduce((last, { ModifyTime }) => Math.max(last, ModifyTime), job.SubmitTime ?? 0);
+  const isStuck = isIncomplete && !isBatch(job) && ageMs(changedNs) >= START_MS_MAX;
+  return isStuck ? { Summary: "has not started all of its allocations" } : undefined;
+}
+
+const isDone = (alloc: Allocation): boolean => clientTerminal(alloc) && alloc.ClientStatus === "complete";
+
+/** A new allocation downloads its image, runs its prestart tasks, and fails its checks until it has started. */
+function isOrdinaryStart(
+  job: Job,
+  { Kind, Message }: AllocationProblem,
+  alloc: Allocation | undefined,
+  ageMs: (timeNs: number) => number,
+): boolean {
+  const isNew = alloc !== undefined && ageMs(alloc.CreateTime) < START_MS_MAX;
+  // A template that lacks a variable waits for a person.
+  if (Kind === "waiting") return !Message.includes("is waiting: Missing:") && (isNew || isBatch(job));
+  return Kind === "check" && isNew && (alloc.DeploymentStatus?.Healthy ?? null) === null;
+}

@@ -1,0 +1,162 @@
+import { recoveryStatus } from "@steppe/access";
+import {
+  type AlertFailures,
+  domainStatuses,
+  type Finding,
+  ingressProblem,
+  minuteText,
+  usableCertificate,
+} from "@steppe/leader";
+import { followedRegion } from "@steppe/pipeline";
+import type { ServerContext } from "@steppe/server-context";
+import { compareTexts, groupBy, namespaceFlag } from "@steppe/shared";
+import type { ReadView } from "@steppe/state";
+import { domainsOf, DomainState, isUnresponsiveNode, isWorse, type Job, PROBLEM_KINDS } from "@steppe/structs";
+
+import { agentLog, finding, roughSpan, shellWord } from "./finding.js";
+import {
+  certificateProblems,
+  clockProblems,
+  diskProblems,
+  machineName,
+  networkProblems,
+  nodeProblems,
+  type Received,
+  serverProblems,
+} from "./machine-problems.js";
+
+const DAY_MS = 86_400_000;
+/** A renewal begins when a third of the lifetime is left. By this share it has failed for days. */
+const RENEWAL_OVERDUE_SHARE = 0.25;
+/** A large state takes minutes to save. */
+const SAVE_MS_MAX = 10 * 60_000;
+const REPLICATION_LOOP = "acl-replication";
+const KINDS = Object.keys(PROBLEM_KINDS);
+
+/** What a server knows besides its state. */
+export interface Observations {
+  /** Set while this server has no leader. */
+  readonly quorum: Finding | undefined;
+  /** The last reports of the servers and nodes that respond, by the machine's name. */
+  readonly reports: ReadonlyMap<string, Received>;
+  readonly alertFailures: AlertFailures;
+  readonly jobs: readonly Finding[];
+}
+
+/** The one list of present problems, for the API, the metric and the alerts. The worst come first. */
+export function* findProblems(context: ServerContext, view: ReadView, seen: Observations): Generator<void, Finding[]> {
+  const { raft, operations, clock, managedTls } = context;
+  const servers = serverProblems(context, view, raft.isLeader() ? operations.serverHealth() : []);
+  const deadServers = new Set(servers.filter(({ Severity }) => Severity === "critical").map(({ Subject }) => Subject));
+  const nodes = [...view.scan("nodes")];
+  const responding = nodes.filter((node) => !isUnresponsiveNode(node));
+  const clocks = clockProblems(seen.reports);
+  const wrongClocks = new Set(clocks.map(({ Subject }) => Subject));
+  const parts = [
+    () => (seen.quorum ? [seen.quorum, ...servers] : servers),
+    // One machine that has died is one problem.
+    () => nodeProblems(view, nodes).filter(({ Subject }) => !deadServers.has(Subject)),
+    () => diskProblems(responding, seen.reports),
+    () => clocks,
+    () => networkProblems(responding),
+    // A machine judges its certificate by its own clock.
+    () =>
+      certificateProblems(seen.reports, managedTls !== undefined).filter(({ Subject }) => !wrongClocks.has(Subject)),
+    () => snapshotProblems(view, seen.reports),
+    () => regionProblems(context),
+    () => loopProblems(context),
+    () => alertProblems(seen.alertFailures),
+    () => seen.jobs,
+  ];
+  const byId = new Map<string, Finding>();
+  const add = (found: readonly Finding[]): void => {
+    for (const one of found) if (isWorse(one.Severity, byId.get(one.ID)?.Severity ?? "")) byId.set(one.ID, one);
+  };
+  for (const part of parts) yield add(part());
+  const isServed = ingressProblem(view) === undefined;
+  for (const job of new Set<Job>(view.scanIndex("jobs", "byDomain")))
+    yield add(domainProblems(view, job, isServed, clock.nowMs()));
+  const rank = ({ Severity, Kind }: Finding): number => KINDS.indexOf(Kind) + (Severity === "critical" ? 0 : 100);
+  return [...byId.values()].sort((a, b) => rank(a) - rank(b) || compareTexts(a.ID, b.ID));
+}
+
+/** It says only what this server knows: the others may have a leader, behind a partition. */
+export function quorumProblem({ raft, members, config }: ServerContext, SinceMs: number): Finding {
+  const voters = new Set(raft.configuration().flatMap(({ id, voter }) => (voter ? [id] : [])));
+  const reached = members.members().filter(({ id, status }) => status === "alive" && voters.has(id)).length;
+  const reach = voters.size === 0 ? "has not joined a cluster" : `reaches ${reached} of ${voters.size} servers`;
+  const Summary = `Server ${config.name} has no leader, and ${reach}. Without one, tasks run on, but nothing is scheduled`;
+  return finding("quorum", "", { Severity: "critical", Summary, Command: "steppe server members", SinceMs });
+}
+
+function snapshotProblems(view: ReadView, reports: ReadonlyMap<string, Received>): Finding[] {
+  const saving = [...reports].flatMap(([name, { Snapshots }]) => (Snapshots ? [{ name, ...Snapshots }] : []));
+  const found = saving
+    .filter(({ AgeMs, IntervalMs, Error }) => Error !== "" || AgeMs > 2 * IntervalMs + SAVE_MS_MAX)
+    .map(({ name, AgeMs, IntervalMs, Error }) =>
+      finding("snapshot", name, {
+        Severity: AgeMs > IntervalMs + DAY_MS ? "critical" : "warning",
+        Summary: `Server ${name} cannot save snapshots, and has saved none for ${roughSpan(AgeMs)}`,
+        Detail: Error,
+        Command: agentLog(name),
+      }),
+    );
+  if (saving.length === 0 || view.count("rootKeys") === 0) return found;
+  const { Complete, Fingerprint } = recoveryStatus(view);
+  if (Complete) return found;
+  const Summary = "No recovery key opens the snapshots, so their secrets would be lost with the servers";
+  const Command = `steppe operator recovery-key ${Fingerprint === "" ? "create recovery.key" : "status"}`;
+  return [...found, finding("snapshot", "", { Severity: "warning", Summary, Command })];
+}
+
+/** Gossip notices a silent region within seconds, and the replication only when its blocking queries time out. */
+function regionProblems({ members, config }: ServerContext): Finding[] {
+  const others = members.members().filter(({ region, status }) => region !== config.region && status !== "left");
+  return [...groupBy(others, ({ region }) => region)]
+    .filter(([, servers]) => servers.every(({ status }) => status === "failed"))
+    .map(([region]) => {
+      const Summary = `No server of region ${region} responds`;
+      return finding("replication", region, { Severity: "warning", Summary, Command: "steppe server members" });
+    });
+}
+
+function loopProblems(context: ServerContext): Finding[] {
+  const { duties, config } = context;
+  const Command = agentLog(machineName(config.name, config.region));
+  return Object.entries(duties.loopErrors()).map(([name, Detail]) => {
+    const region = name === REPLICATION_LOOP ? followedRegion(context) : undefined;
+    const Summary = region
+      ? `Tokens, policies and namespaces are not being copied from region ${region}`
+      : `The leader's loop ${name} fails`;
+    return finding(region ? "replication" : "loop", region ?? name, { Severity: "warning", Summary, Detail, Command });
+  });
+}
+
+function alertProblems({ webhook, heartbeat }: AlertFailures): Finding[] {
+  const problem = (subject: string, Summary: string): Finding =>
+    finding("alerts", subject, { Severity: "warning", Summary, Command: "steppe setup alerts" });
+  return [
+    ...(webhook === undefined ? [] : [problem("webhook", `Alerts are not delivered: ${webhook}`)]),
+    ...(heartbeat === undefined ? [] : [problem("heartbeat", `The heartbeat is not delivered: ${heartbeat}`)]),
+  ];
+}
+
+function domainProblems(view: ReadView, job: Job, isServed: boolean, nowMs: number): Finding[] {
+  const isFresh = (domain: string): boolean => {
+    const { IssueTimeMs = 0, ExpiryTimeMs = 0 } = usableCertificate(view, domain) ?? {};
+    return ExpiryTimeMs - nowMs > (ExpiryTimeMs - IssueTimeMs) * RENEWAL_OVERDUE_SHARE;
+  };
+  if (job.Stop || (isServed && domainsOf(job).every(isFresh))) return [];
+  const { Namespace } = job;
+  const Command = `steppe job domains${namespaceFlag(Namespace)} ${shellWord(job.ID)}`;
+  return domainStatuses(view, job, nowMs).flatMap(({ Domain, State, ExpiryTimeMs, Ordering, Problem }): Finding[] => {
+    const problem = (Severity: Finding["Severity"], what: string): Finding[] => [
+      finding("domain", Domain, { Namespace, Severity, Summary: `${Domain} ${what}`, Detail: Problem, Command }),
+    ];
+    if (!isServed) return problem("critical", "is not served, because no proxy of the ingress works");
+    if (isFresh(Domain) || (State === DomainState.pending && Ordering)) return [];
+    if (State !== DomainState.valid) return problem("critical", "has no valid certificate");
+    const isNear = ExpiryTimeMs - nowMs < 3 * DAY_MS;
+    return problem(isNear ? "critical" : "warning", `has a certificate that expires at ${minuteText(ExpiryTimeMs)}`);
+  });
+}
