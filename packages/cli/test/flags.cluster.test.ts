@@ -22,6 +22,7 @@ import { migrationAreas } from "./flags/migration.js";
 import { nodeAreas } from "./flags/nodes.js";
 import { objectAreas } from "./flags/objects.js";
 import { operatorAreas } from "./flags/operator.js";
+import { problemAreas } from "./flags/problems.js";
 
 // Each function in flags/ calls commands against a real cluster, and asserts what their flags do. The last test fails
 // for a flag that none of these calls has passed, or that its command has not read. Later areas use the objects of
@@ -36,6 +37,7 @@ const AREAS = [
   nodeAreas,
   meshAreas,
   httpsAreas,
+  problemAreas,
   machineAreas,
   operatorAreas,
   csiAreas,

@@ -141,3 +141,14 @@ test("a job over both regions takes a token that both know, and its deployment g
       return status === 200 && (JSON.parse(text) as { Status: string } | null)?.Status === "successful";
     }, `the deployment in ${region} to succeed`);
 });
+
+test("a region lists it as a problem while it cannot copy from the authoritative one", async () => {
+  const problems = async (): Promise<{ ID: string }[]> =>
+    (JSON.parse((await ask("eu", "GET", "/v1/problems", SECRET)).text) as { Problems: never[] }).Problems;
+  const isListed = async (): Promise<boolean> => (await problems()).some(({ ID }) => ID === "replication/global");
+  await until(async () => !(await isListed()), "no problem with the replication");
+  await cluster.kill("global", "SIGKILL");
+  await until(isListed, "the problem");
+  cluster.start("global");
+  await until(async () => !(await isListed()), "the problem's end");
+});

@@ -94,9 +94,9 @@ export class ServerProblems {
   }
 
   async #call<T>(serverID: string, path: string, timeoutMs: number): Promise<T | undefined> {
-    const response = await this.#transport
-      .call(raftIdOf(serverID), peerRequest(path, {}), AbortSignal.timeout(timeoutMs))
-      .catch(() => undefined);
-    return response?.status === 200 && typeof response.body === "string" ? (JSON.parse(response.body) as T) : undefined;
+    const signal = AbortSignal.timeout(timeoutMs);
+    const { status, body } = await this.#transport.call(raftIdOf(serverID), peerRequest(path, {}), signal);
+    if (status >= 500) throw new Error(`the server has responded with status ${status}`);
+    return status === 200 && typeof body === "string" ? (JSON.parse(body) as T) : undefined;
   }
 }

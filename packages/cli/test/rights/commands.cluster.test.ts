@@ -56,10 +56,11 @@ async function tokenWith(capabilities: readonly string[], namespace = "team"): P
 }
 
 const WITHOUT_CLUSTER = /^(context|tls|config|fmt|version|completion|host-agent)|(init|schema|generate|verify)$/;
-const FOR_MANAGEMENT = /^(acl|cluster|migrate|setup|system|operator raft|operator recovery-key)( |$)/;
+const FOR_MANAGEMENT = /^(acl|cluster(?! health)|migrate|setup|system|operator raft|operator recovery-key)( |$)/;
 const OTHERS = [
   // These show or do what the token's rights allow.
   "status",
+  "cluster health",
   "namespace list",
   "namespace status",
   "event stream",

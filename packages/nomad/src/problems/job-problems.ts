@@ -79,7 +79,7 @@ export class JobProblems {
 
   /** `view` must have all changes that were observed before the first step. */
   *find(view: ReadView, nowMs: number, monotonicMs: number): Generator<void, Finding[]> {
-    for (const key of this.#outdated(view, monotonicMs)) {
+    for (const key of yield* this.#outdated(view, monotonicMs)) {
       const job = view.get("jobs", key);
       const verdict = job && job.ParentID === "" ? examine(view, job, nowMs) : undefined;
       if (verdict) this.#verdicts.set(key, { verdict, atMs: monotonicMs });
@@ -89,7 +89,7 @@ export class JobProblems {
     return [...this.#verdicts.values()].flatMap(({ verdict }) => (typeof verdict === "object" ? verdict : []));
   }
 
-  #outdated(view: ReadView, monotonicMs: number): Set<string> {
+  *#outdated(view: ReadView, monotonicMs: number): Generator<void, Set<string>> {
     const [keys, nodes] = [this.#changedJobs, this.#changedNodes];
     [this.#changedJobs, this.#changedNodes] = [new Set(), new Set()];
     const isFull = !this.#isFollowing || monotonicMs >= this.#nextFullPassMs;
@@ -98,7 +98,10 @@ export class JobProblems {
       for (const { Namespace, JobID } of view.byIndex("allocations", "byNode", id)) keys.add(jobKey(Namespace, JobID));
     if (!isFull) return keys;
     this.#nextFullPassMs = monotonicMs + FULL_PASS_MS;
-    for (const { Namespace, ID, ParentID } of view.scan("jobs")) if (ParentID === "") keys.add(jobKey(Namespace, ID));
+    for (const { Namespace, ID, ParentID } of view.scan("jobs")) {
+      if (ParentID === "") keys.add(jobKey(Namespace, ID));
+      yield;
+    }
     return keys;
   }
 }
@@ -117,13 +120,15 @@ function examine(view: ReadView, job: Job, nowMs: number): Verdict {
   const problems = allocationProblems(facts);
   const cause = causeOf(view, { ...facts, health, current, problems });
   if (!cause) return "unsettled";
-  if (isBatch(job)) return jobFinding(job, cause, health.Description);
+  if (isBatch(job) || cause.isFading) return jobFinding(job, cause, health.Description);
   const unwell = new Set(problems.map(({ AllocID }) => AllocID));
   const working = current.filter((alloc) => isFullyRunning(alloc) && !unwell.has(alloc.ID)).length;
   const count = job.Type === JobType.service ? job.TaskGroups.reduce((sum, group) => sum + group.Count, 0) : 0;
   const Summary = `${cause.Summary} (${working} of ${Math.max(count || current.length, working)} healthy)`;
-  const isDown = working === 0 && !cause.isFading;
-  return { ...jobFinding(job, { ...cause, Summary }, health.Description), Severity: isDown ? "critical" : "warning" };
+  return {
+    ...jobFinding(job, { ...cause, Summary }, health.Description),
+    Severity: working === 0 ? "critical" : "warning",
+  };
 }
 
 /** Runs are reported under their parent. Dispatched runs that wait for room are a queue, and no problem. */

@@ -47,6 +47,8 @@ export interface Observations {
 export function* findProblems(context: ServerContext, view: ReadView, seen: Observations): Generator<void, Finding[]> {
   const { raft, operations, clock, managedTls } = context;
   const servers = serverProblems(context, view, raft.isLeader() ? operations.serverHealth() : []);
+  // The state of a server that was left out, or that is a copy, is not the cluster's.
+  if (context.isExcluded?.()) return seen.quorum ? [seen.quorum, ...servers] : servers;
   const deadServers = new Set(servers.filter(({ Severity }) => Severity === "critical").map(({ Subject }) => Subject));
   const nodes = [...view.scan("nodes")];
   const responding = nodes.filter((node) => !isUnresponsiveNode(node));

@@ -17,6 +17,7 @@ import {
   type ProblemRecord,
 } from "@steppe/structs";
 
+import { finding } from "./finding.js";
 import { JobProblems } from "./job-problems.js";
 import { machineName, type Received, type ServerReport } from "./machine-problems.js";
 import { findProblems, quorumProblem } from "./problem-list.js";
@@ -27,9 +28,9 @@ const ELECTION_POLL_MS = 100;
 /** Requests share a list for this long while the state stays the same, which bounds what they can cost. */
 const LIST_REUSE_MS = 1000;
 /** These kinds come from a machine's own report, so nothing is known of them while it sends none. */
-const REPORTED_KINDS: readonly ProblemKind[] = ["disk", "clock", "certificate", "snapshot"];
+const REPORTED_KINDS: readonly ProblemKind[] = ["clock", "certificate", "snapshot"];
 
-/** The requests between the servers. Each resolves with undefined if the server is older or does not respond. */
+/** The requests between the servers. Each resolves with undefined for an older server, and rejects for a silent one. */
 export interface ServerCalls {
   /** Also for this server itself. */
   report(serverID: string): Promise<ServerReport | undefined>;
@@ -52,6 +53,7 @@ export class ProblemMonitor implements Problems, ProblemFinder {
   #last: { readonly problems: Problem[]; readonly index: number; readonly atMs: number } | undefined;
   /** The names of the machines that exist, but have sent no report or do not respond. */
   #unreported: ReadonlySet<string> = new Set();
+  #respondingNodes: ReadonlySet<string> = new Set();
   #leaderless: { readonly sinceMs: number; readonly monotonicMs: number } | undefined;
 
   constructor(context: ServerContext, calls: ServerCalls) {
@@ -89,15 +91,24 @@ export class ProblemMonitor implements Problems, ProblemFinder {
     for (;;) {
       const leader = this.quorum() ? undefined : raft.leader();
       if (leader?.id === config.id) return await this.ownList();
-      const problems = leader && (await this.#calls.problemsOf(leader.id));
+      const problems = leader ? await this.#calls.problemsOf(leader.id).catch(() => null) : null;
       if (problems) return problems;
-      const isStillLeader = leader !== undefined && raft.leader()?.id === leader.id;
       const endMs = Math.min(untilMs, (this.#leaderless?.monotonicMs ?? Infinity) + ELECTION_MS);
-      if (isStillLeader || clock.monotonicMs() >= endMs) break;
+      if (problems === undefined || clock.monotonicMs() >= endMs)
+        return await this.#listWithoutLeader(problems === null);
       await sleep(clock, ELECTION_POLL_MS);
     }
+  }
+
+  /** If the leader has failed to respond, this list must not pass for the complete one. */
+  async #listWithoutLeader(hasFailed: boolean): Promise<Problem[]> {
+    const { raft, clock, config } = this.#context;
     await this.#pollServers();
-    return await this.ownList();
+    const [problems, leader] = [await this.ownList(), raft.leader()];
+    if (!hasFailed || leader === undefined || leader.id === config.id) return problems;
+    const Summary = `The leader ${machineName(leader.name, config.region)} does not respond, so this list may be incomplete`;
+    const silent = finding("quorum", "", { Severity: "critical", Summary, Command: "steppe server members" });
+    return [{ ...silent, SinceMs: Math.round(clock.nowMs()) }, ...problems];
   }
 
   /** The list from what this server knows. */
@@ -126,6 +137,8 @@ export class ProblemMonitor implements Problems, ProblemFinder {
 
   #isUnknown({ Kind, Subject }: ProblemRecord): boolean {
     if (REPORTED_KINDS.includes(Kind)) return this.#unreported.has(Subject);
+    // A node's disk is in the state, also for a node of an older release.
+    if (Kind === "disk") return this.#unreported.has(Subject) && !this.#respondingNodes.has(Subject);
     // A machine's dead server hides its dead node.
     return Kind === "node" && (this.#last?.problems ?? []).some(({ ID }) => ID === `server/${Subject}`);
   }
@@ -134,7 +147,7 @@ export class ProblemMonitor implements Problems, ProblemFinder {
     const { clock } = this.#context;
     const polls = this.#liveServers().map(async ({ id }) => {
       const sentMs = clock.monotonicMs();
-      const report = await this.#calls.report(id);
+      const report = await this.#calls.report(id).catch(() => undefined);
       const delayMs = (clock.monotonicMs() - sentMs) / 2;
       if (report) this.#reports.set(id, { ...report, offsetMs: report.TimeMs + delayMs - clock.nowMs() });
     });
@@ -166,6 +179,7 @@ export class ProblemMonitor implements Problems, ProblemFinder {
     const { raft, config } = this.#context;
     const nodes = [...view.scan("nodes")];
     const names = new Map(nodes.filter((node) => !isUnresponsiveNode(node)).map(({ ID, Name }) => [ID, Name]));
+    this.#respondingNodes = new Set(names.values());
     for (const { id, name } of this.#liveServers()) names.set(id, machineName(name, config.region));
     for (const id of this.#reports.keys()) if (!names.has(id)) this.#reports.delete(id);
     const byName = new Map<string, Received>();

@@ -1,0 +1,118 @@
+import { afterEach, expect, test } from "@jest/globals";
+import { jobKey } from "@steppe/state";
+import { decode, DISK_ATTRIBUTES, NETWORK_ATTRIBUTES, TaskEventSchema } from "@steppe/structs";
+
+import { secretOf, uuid } from "../handlers/fixture.js";
+import { NODE, parentJob } from "../handlers/jobs/history-cluster.js";
+import { addWorker } from "../handlers/scheduling.js";
+import { ProblemCluster, serviceJob } from "./problem-cluster.js";
+
+let site: ProblemCluster;
+const start = async (options = {}): Promise<ProblemCluster> => (site = await ProblemCluster.start(options));
+
+afterEach(() => site.stop());
+
+/** Reports the state of the task of the job's only allocation. */
+async function report(id: string, State: string, events: object[], Restarts = 0): Promise<void> {
+  const { server, clock } = site.cluster;
+  const [{ ID }] = server.state.byIndex("allocations", "byJob", jobKey("default", id));
+  const Events = events.map((event) => decode(TaskEventSchema, { Time: clock.nowMs() * 1e6, ...event }));
+  const Allocs = [{ ID, ClientStatus: State, TaskStates: { t: { State, Events, Restarts } } }];
+  await server.ask("PUT", `/v1/node/${NODE}/allocations`, { Allocs }, secretOf(NODE));
+}
+
+const WITHOUT_DEPLOYMENT = { Update: { MaxParallel: 0 } };
+
+test("a slow start is no problem for ten minutes, and a missing variable is one at once", async () => {
+  const { cluster } = await start();
+  for (const id of ["pulls", "lacks"]) await cluster.register(serviceJob(id, WITHOUT_DEPLOYMENT));
+  expect(await site.summaries()).toEqual([]);
+  await report("pulls", "pending", [{ Type: "Driver", DisplayMessage: "Downloading image" }]);
+  await report("lacks", "pending", [{ Type: "Template", DisplayMessage: "Missing: nomad.var.block(x)" }]);
+  await site.pass(560);
+  expect(await site.summaries()).toEqual(["critical: Job lacks has a task that cannot start (0 of 1 healthy)"]);
+  await report("lacks", "running", [{ Type: "Started" }]);
+  await site.pass(60);
+  expect(await site.problems()).toMatchObject([
+    { ID: "job/default/pulls", Command: "steppe job status pulls", Detail: expect.stringContaining("Downloading") },
+  ]);
+});
+
+test("a task that crashed only at its start is listed but not sent, and one that crashes again is sent", async () => {
+  const { cluster, receiver } = await start();
+  await site.setUpAlerts();
+  await cluster.register(serviceJob("web", WITHOUT_DEPLOYMENT));
+  const CRASH = [{ Type: "Terminated", ExitCode: 1 }, { Type: "Restarting" }, { Type: "Started" }];
+  await report("web", "running", CRASH, 2);
+  await site.pass(240);
+  expect(await site.summaries()).toEqual(["warning: Job web has crashed in the last ten minutes"]);
+  expect(receiver.alerts).toEqual([]);
+  await report("web", "running", CRASH, 3);
+  await site.pass(10);
+  expect(receiver.alerts).toEqual(["CRITICAL: Job web is crashing (0 of 1 healthy)"]);
+});
+
+test("a failed run is its parent's problem until a run succeeds", async () => {
+  const { cluster } = await start();
+  await cluster.register(parentJob("backup"));
+  await cluster.runAll("backup", [0, 3]);
+  expect(await site.summaries()).toEqual(["warning: Job backup has failed in its last run"]);
+  await cluster.runAll("backup", [0]);
+  expect(await site.summaries()).toEqual([]);
+});
+
+test("a node that is down is a problem, unless it was drained or has been set up anew", async () => {
+  const { server, clock } = (await start()).cluster;
+  for (const id of ["b", "c", "d"]) await addWorker(server, uuid(id));
+  await addWorker(server, uuid("e"), { Name: "node-d" });
+  await site.cluster.ok("PUT", `/v1/node/${uuid("c")}/drain`, { DrainSpec: { Deadline: -1 } });
+  await site.pass(5);
+  for (const id of ["b", "c", "d"])
+    server.apply("nodeStatusUpdate", { nodeID: uuid(id), status: "down", nowMs: clock.nowMs(), evaluations: [] });
+  expect(await site.problems()).toMatchObject([{ ID: "node/node-b", Command: "steppe node status bbbbbbbb" }]);
+});
+
+test("disks, clocks and the network are judged from what the nodes report", async () => {
+  const { server, clock } = (await start()).cluster;
+  const { address, unreachable } = NETWORK_ATTRIBUTES;
+  const member = (lost: string, more = {}) => ({ Attributes: { [address]: "10.0.0.1", [unreachable]: lost, ...more } });
+  // Node a runs an older release, and does not take part in the probes.
+  await addWorker(server, uuid("b"), member(`${NODE},${uuid("c")}`, { [DISK_ATTRIBUTES.low]: "/data" }));
+  await addWorker(server, uuid("c"), member(uuid("b"), { [DISK_ATTRIBUTES.full]: "true" }));
+  // The leader's own clock is an hour behind, like node a's.
+  for (const [id, offsetMs] of Object.entries({ a: 0, b: 3_600_000, c: 3_609_000 })) {
+    const body = { Status: "ready", Report: { TimeMs: clock.nowMs() + offsetMs } };
+    await server.ask("PUT", `/v1/node/${uuid(id)}/heartbeat`, body, secretOf(uuid(id)));
+  }
+  expect(await site.summaries()).toEqual([
+    "critical: The disk of node-c is full, so the node takes no new work",
+    "critical: The cluster network carries no packets between node-b and node-c: UDP port 4649 must be open",
+    "warning: The disk of node-b is nearly full, so the node takes no new work",
+    "warning: The clock of node-a is 60 minutes behind the other machines",
+  ]);
+});
+
+test("a team sees its own jobs, and only a management token sets up alerts", async () => {
+  const { cluster, receiver } = await start({ acl: true });
+  const { server } = cluster;
+  await cluster.ok("PUT", "/v1/namespace/shop", { Name: "shop" });
+  for (const Namespace of ["default", "shop"])
+    await cluster.register(serviceJob("it's-huge", { MemoryMB: 1e6, Namespace }));
+  site.loopErrors = { drainer: "no" };
+  await site.pass(5);
+  const seenWith = async (Rules: string) => {
+    await cluster.ok("PUT", "/v1/acl/policy/p", { Name: "p", Rules });
+    const { SecretID } = (await cluster.ok("PUT", "/v1/acl/token", { Type: "client", Policies: ["p"] })) as never;
+    const token = { "x-nomad-token": SecretID };
+    expect((await server.ask("PUT", "/v1/alerts", { Webhook: receiver.webhook }, token)).status).toBe(403);
+    expect((await server.ask("DELETE", "/v1/alerts", undefined, token)).status).toBe(403);
+    return (await server.get("/v1/problems", token)).json;
+  };
+  expect(await seenWith('namespace "shop" { policy = "write" }')).toMatchObject({
+    IsPartial: true,
+    Problems: [{ Namespace: "shop", Command: "steppe job status -namespace=shop 'it'\\''s-huge'" }],
+  });
+  expect(await seenWith('operator { policy = "write" }')).toMatchObject({ Problems: [{ ID: "loop/drainer" }] });
+  expect(await cluster.ok("GET", "/v1/problems")).toMatchObject({ IsPartial: false, Problems: { length: 3 } });
+  expect([(await server.get("/v1/problems")).status, receiver.messages]).toEqual([403, []]);
+});
