@@ -27,7 +27,7 @@ import { finding, shellWord } from "./finding.js";
 const START_MS_MAX = 10 * 60_000;
 /** A job counts as crashing for ten minutes after a crash. After this time it may already have recovered. */
 const CRASH_FADES_MS = 60_000;
-/** A job that is not plainly well is examined again after this time, because time alone can change the result. */
+/** A job whose verdict time alone can change is examined again after this time. */
 const UNSETTLED_MS = 20_000;
 /** In case a change was missed. */
 const FULL_PASS_MS = 10 * 60_000;
@@ -48,7 +48,7 @@ const CAUSES: Readonly<Record<AllocationProblem["Kind"], string>> = {
 
 /** The problems of all jobs. While it follows the state's changes, it examines only the jobs that they concern. */
 export class JobProblems {
-  readonly #verdicts = new Map<string, { readonly verdict: Verdict; readonly atMs: number }>();
+  readonly #verdicts = new Map<string, { readonly verdict: Verdict; readonly untilMs: number }>();
   #changedJobs = new Set<string>();
   #changedNodes = new Set<string>();
   #isFollowing = false;
@@ -81,8 +81,10 @@ export class JobProblems {
   *find(view: ReadView, nowMs: number, monotonicMs: number): Generator<void, Finding[]> {
     for (const key of yield* this.#outdated(view, monotonicMs)) {
       const job = view.get("jobs", key);
-      const verdict = job && job.ParentID === "" ? examine(view, job, nowMs) : undefined;
-      if (verdict) this.#verdicts.set(key, { verdict, atMs: monotonicMs });
+      const health = job?.ParentID === "" && !job.Stop ? healthIn(view, job, nowMs) : undefined;
+      const verdict = job && health && examine(view, job, health, nowMs);
+      const canAge = verdict === "unsettled" || health?.ValidUntil !== undefined || Boolean(job?.Periodic);
+      if (verdict) this.#verdicts.set(key, { verdict, untilMs: canAge ? monotonicMs + UNSETTLED_MS : Infinity });
       else this.#verdicts.delete(key);
       yield;
     }
@@ -93,7 +95,7 @@ export class JobProblems {
     const [keys, nodes] = [this.#changedJobs, this.#changedNodes];
     [this.#changedJobs, this.#changedNodes] = [new Set(), new Set()];
     const isFull = !this.#isFollowing || monotonicMs >= this.#nextFullPassMs;
-    for (const [key, { atMs }] of this.#verdicts) if (isFull || monotonicMs - atMs >= UNSETTLED_MS) keys.add(key);
+    for (const [key, { untilMs }] of this.#verdicts) if (isFull || monotonicMs >= untilMs) keys.add(key);
     for (const id of nodes)
       for (const { Namespace, JobID } of view.byIndex("allocations", "byNode", id)) keys.add(jobKey(Namespace, JobID));
     if (!isFull) return keys;
@@ -110,9 +112,7 @@ const JOB_TABLES = ["allocations", "deployments", "evaluations", "serviceRegistr
 const isAboutJob = (change: Change): change is Extract<Change, { table: (typeof JOB_TABLES)[number] }> =>
   (JOB_TABLES as readonly string[]).includes(change.table);
 
-function examine(view: ReadView, job: Job, nowMs: number): Verdict {
-  if (job.Stop) return undefined;
-  const health = healthIn(view, job, nowMs);
+function examine(view: ReadView, job: Job, health: JobHealth, nowMs: number): Verdict {
   if (!needsEvaluation(job)) return examineParent(view, job, health, nowMs);
   if (WELL.includes(health.State)) return undefined;
   const facts = problemFacts(view, job, nowMs);
@@ -138,7 +138,7 @@ function examineParent(view: ReadView, job: Job, health: JobHealth, nowMs: numbe
   if (job.Periodic === null) return undefined;
   const runs = view.byIndex("jobs", "byParent", jobKey(job.Namespace, job.ID));
   const oldest = runs.find(({ Status }) => Status !== JobStatus.dead);
-  const verdict = oldest && examine(view, oldest, nowMs);
+  const verdict = oldest && examine(view, oldest, healthIn(view, oldest, nowMs), nowMs);
   if (typeof verdict !== "object") return oldest && "unsettled";
   const cause = { Summary: "has a run that cannot start, or keeps failing", isFading: verdict.isFading === true };
   return { ...jobFinding(job, cause, verdict.Detail), Command: verdict.Command };
