@@ -108,7 +108,7 @@ beforeAll(async () => {
     mkdir old; mv ${CERTIFICATE_FILES.join(" ")} old`);
   await cluster.desk.type("steppe operator recovery-key create recovery.key");
   const urls = "-webhook http://127.0.0.1:9000/hook -heartbeat http://127.0.0.1:9000/beat -format ntfy";
-  await until(() => cluster.desk.type(`steppe setup alerts ${urls}`).catch(notYet), "the test message");
+  await cluster.desk.type(`steppe setup alerts ${urls}`);
 });
 
 afterAll(() => cluster?.destroy());
