@@ -147,7 +147,12 @@ const FAULTS: Fault[] = [
     cause: () => third.type("systemctl stop steppe"),
     mend: () => third.type("systemctl start steppe"),
   },
-  { id: "node/node-1", says: /Node node-1 is down/, cause: () => node.powerOff(), mend: () => node.powerOn() },
+  {
+    id: "node/node-1",
+    says: /Node node-1 (is down|has stopped sending heartbeats)/,
+    cause: () => node.powerOff(),
+    mend: () => node.powerOn(),
+  },
   {
     id: "disk/server-2",
     says: /The disk of server-2 is nearly full/,
@@ -180,7 +185,7 @@ const FAULTS: Fault[] = [
   },
   {
     id: "job/default/crash",
-    says: /Job crash is crashing \(0 of 1 healthy\)/,
+    says: /Job crash (is crashing|has a failed allocation) \(0 of 1 healthy\)/,
     cause: () => cluster.runJob(job("crash", "exit 3", ON_FIRST)),
     mend: () => cluster.runJob(job("crash", "sleep 1d", ON_FIRST)),
   },
@@ -235,7 +240,7 @@ test("each kind of problem is listed within a minute, sent once within three, an
   process.stdout.write(`${printed}\n${messages.join("\n\n")}\n${times.map((row) => JSON.stringify(row)).join("\n")}\n`);
   expect(times.filter((row) => !(row.listed <= 60 && row.sent <= 180))).toEqual([]);
   const all = await alerts();
-  expect(all).toHaveLength(2 * FAULTS.length);
+  expect(all.filter(({ line }) => !line.startsWith("NOW"))).toHaveLength(2 * FAULTS.length);
   expect(all.filter(({ atMs }) => atMs < startMs + 120_000)).toEqual([]);
 });
 

@@ -169,9 +169,11 @@ function causeOf(view: ReadView, evidence: Evidence): Cause | undefined {
   const byId = new Map(current.map((alloc) => [alloc.ID, alloc]));
   const lasting = problems.filter((problem) => !isOrdinaryStart(job, problem, byId.get(problem.AllocID), ageMs));
   const other = lasting.find(({ Kind }) => Kind !== "restarting");
-  const isCrashing = health.State === JobHealthState.crashing;
-  const crashAgeMs = ageMs(lastFailure(evidence.allocations)?.Time ?? 0);
-  const hasRecovered = crashAgeMs >= CRASH_FADES_MS && current.every((one) => isFullyRunning(one) || isDone(one));
+  const crashNs = lastFailure(evidence.allocations)?.Time ?? 0;
+  const allRun = current.every((alloc) => isFullyRunning(alloc) || isDone(alloc));
+  // The allocations of a corrected version inherit the count of failures.
+  const isCrashing = health.State === JobHealthState.crashing && !(allRun && crashNs < (job.SubmitTime ?? 0));
+  const hasRecovered = allRun && ageMs(crashNs) >= CRASH_FADES_MS;
   if (isCrashing && !hasRecovered) return { Summary: CAUSES.restarting };
   if (other) return { Summary: CAUSES[other.Kind] };
   const evaluations = view.byIndex("evaluations", "byJob", jobKey(job.Namespace, job.ID));

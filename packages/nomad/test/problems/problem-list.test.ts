@@ -50,6 +50,8 @@ test("a task that crashed only at its start is listed but not sent, and one that
   await report("web", "running", CRASH, 3);
   await site.pass(10);
   expect(receiver.alerts).toEqual(["CRITICAL: Job web is crashing (0 of 1 healthy)"]);
+  await cluster.register(serviceJob("web", { ...WITHOUT_DEPLOYMENT, Priority: 60 }));
+  expect(await site.summaries()).toEqual([]);
 });
 
 test("a failed run is its parent's problem until a run succeeds", async () => {
