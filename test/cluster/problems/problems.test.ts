@@ -72,16 +72,18 @@ test("a snapshot does not reveal the URLs", async () => {
 test("a new leader sends that the old one is dead, and the last server that it has no leader", async () => {
   const first = await cluster.leader();
   await first.stop();
-  await untilSent(`CRITICAL: Server ${first.name} does not respond`);
   const second = await cluster.leader();
+  // Gossip and Raft use the real clock.
+  await until(async () => (await listed(second)).includes(first.name), "the server to be found dead");
+  await untilSent(`CRITICAL: Server ${first.name} does not respond`);
   const [last] = cluster.servers.filter((server) => server !== first && server !== second);
   await second.stop();
   const dead = [first, second].map(({ name }) => `server/${name}`).sort();
-  await untilListed(last, `quorum ${dead.join(" ")} snapshot`);
+  await until(async () => (await listed(last)) === `quorum ${dead.join(" ")} snapshot`, "the list without a leader");
   expect(await metric(last, "quorum")).toBe(1);
   await untilSent(`CRITICAL: Server ${last.name} has no leader, and reaches 1 of 3 servers`);
   await Promise.all([first.start(), second.start()]);
-  await cluster.leader();
+  await until(async () => (await listed(last)) === "snapshot", "all servers to be back");
   await untilSent(`ENDED: Server ${last.name} has no leader`);
   await untilSent(`ENDED: Server ${first.name} does not respond`);
   expect(receiver.alerts.filter((line) => line.includes("recovery key"))).toHaveLength(1);

@@ -21,7 +21,9 @@ export function ClusterProblems() {
     return () => clearInterval(timer);
   }, []);
   // An old list must not say that all is well. The page reports the failure itself.
-  if (value === undefined || failure !== undefined) return null;
+  if (failure !== undefined) return null;
+  // The line keeps its place, so that the rows below do not move when the list arrives.
+  if (value === undefined) return <p class="muted">Looking for problems …</p>;
   const { Problems: problems, IsPartial } = value;
   const scope = IsPartial ? " in what your token may see" : "";
   if (problems.length === 0) return <p class="cluster-well">No problems{scope}</p>;
