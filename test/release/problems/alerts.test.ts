@@ -25,6 +25,9 @@ let [first, second, third, node]: Machine[] = [];
 const job = (name: string, script: string, group = ""): string => `job "${name}" {
   group "app" {
     ${group}
+    ephemeral_disk {
+      size = 110
+    }
     update {
       min_healthy_time = "1s"
     }

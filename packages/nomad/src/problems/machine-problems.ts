@@ -179,8 +179,8 @@ export function networkProblems(nodes: readonly Node[]): Finding[] {
   const links = [...new Set(pairs.map((pair) => pair.join(" and ")))].sort();
   const [first] = pairs.flat().sort();
   if (first === undefined) return found;
-  const more = links.length > LINKS_SHOWN_MAX ? `, and ${links.length - LINKS_SHOWN_MAX} more pairs` : "";
-  const between = links.slice(0, LINKS_SHOWN_MAX).join(", ") + more;
+  const more = links.length > LINKS_SHOWN_MAX ? `; and ${links.length - LINKS_SHOWN_MAX} more pairs` : "";
+  const between = links.slice(0, LINKS_SHOWN_MAX).join("; ") + more;
   const Summary = `The cluster network carries no packets between ${between}: UDP port 4649 must be open`;
   return [
     ...found,
