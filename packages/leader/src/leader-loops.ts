@@ -126,6 +126,11 @@ export class LeaderLoops {
     return this.#runner.status();
   }
 
+  /** The last error of each loop that is failing, by the name of the loop. */
+  errors(): Record<string, string> {
+    return Object.fromEntries(this.status().flatMap(({ name, lastError }) => (lastError ? [[name, lastError]] : [])));
+  }
+
   start(): void {
     if (this.running) return;
     const { state } = this.#context;

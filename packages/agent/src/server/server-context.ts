@@ -96,8 +96,7 @@ export function makeContext(options: ContextParts): {
       collectGarbage: () => loops.garbageCollector.collect(true),
       schedulerKinds: () => loops.broker.kinds,
       setSchedulerKinds: (kinds) => loops.broker.setKinds(kinds),
-      loopErrors: () =>
-        Object.fromEntries(loops.status().flatMap(({ name, lastError }) => (lastError ? [[name, lastError]] : []))),
+      loopErrors: () => loops.errors(),
     },
     operations,
     problems: {

@@ -10,7 +10,7 @@ import {
   LogVersions,
   type MachineProbe,
 } from "@steppe/leader";
-import type { NomadContext } from "@steppe/nomad";
+import { type NomadContext, ProblemMonitor } from "@steppe/nomad";
 import type { Members, Propose, RaftDriver, ServerAddress } from "@steppe/peers";
 import { type NodeAgents, SERVER_SETTINGS, withClusterID } from "@steppe/server-context";
 import type { Clock, Logger, Random } from "@steppe/shared";
@@ -82,13 +82,13 @@ export function makeContext(parts: ContextParts): { context: NomadContext; loops
       disruptionTurns: () => loops.turns,
       collectGarbage: () => loops.garbageCollector.collect(true),
       schedulerKinds: () => loops.broker.kinds,
-      loopErrors: absent,
+      loopErrors: () => loops.errors(),
       setSchedulerKinds: (kinds) => loops.broker.setKinds(kinds),
     },
     operations: {
       removePeer: (id) => raft.removePeer(id),
       transferLeadership: (id) => raft.transferLeadership(id),
-      serverHealth: absent,
+      serverHealth: () => [],
       forwardToLeader: absent,
       firstNeededEntry: () => raft.firstNeededEntry(),
       archiveDirectory: "",
@@ -100,6 +100,11 @@ export function makeContext(parts: ContextParts): { context: NomadContext; loops
       authoritativeRegion: "",
       takeBootstrapReset: absent,
     },
+    problems: {
+      list: () => monitor.list(),
+      ownList: () => monitor.ownList(),
+      noteReport: ignore,
+    },
     oidcRequests: new OidcRequests(clock),
     regions: { call: absent, names: () => [REGION] },
     keyring,
@@ -108,6 +113,7 @@ export function makeContext(parts: ContextParts): { context: NomadContext; loops
     events: undefined,
     agent: new Proxy({} as NomadContext["agent"], { get: absent }),
   };
+  const monitor = new ProblemMonitor(context, { report: absent, problemsOf: absent });
   const loops = new LeaderLoops(context, {
     pacesRounds: true,
     failoverHeartbeatTTLMs: FAILOVER_HEARTBEAT_TTL_MS,
@@ -122,6 +128,13 @@ export function makeContext(parts: ContextParts): { context: NomadContext; loops
       new AbandonedRestores(context),
       ...catalogLoops(context),
       new LogVersions(context, raft, members),
+      // The list follows the changes as on a real leader. Nothing is recorded or sent.
+      {
+        name: "problems",
+        start: () => monitor.setLeading(true),
+        stop: () => monitor.setLeading(false),
+        observe: (changes) => monitor.observe(changes),
+      },
     ],
   });
   return { context, loops };

@@ -8,6 +8,7 @@ import type { Machine } from "../nodes/machine.js";
 import { AMPLE_MEMORY_MB } from "../nodes/node-row.js";
 import { isLive } from "../promises/committed-state.js";
 import { unsettled } from "../promises/convergence.js";
+import { unlistedMachine, wrongProblemList } from "../promises/problem-list.js";
 import * as commands from "./commands.js";
 import { cutOff, failAllocation, install, setDiskLow } from "./fault-steps.js";
 import { DISK, type SimulatedJob } from "./jobs.js";
@@ -71,7 +72,10 @@ async function cutOffBusiestNode(scenario: Scenario): Promise<void> {
   const countJobs = ({ running }: Machine): number => new Set(running.map(({ jobID }) => jobID)).size;
   const machine = nodes.machines.reduce((a, b) => (countJobs(b) > countJobs(a) ? b : a));
   cutOff(scenario, machine, OUTAGE_MS / 1000);
-  await scenario.sleep(OUTAGE_MS);
+  await scenario.sleep(OUTAGE_MS - POLL_MS);
+  const problem = await unlistedMachine(scenario.parts, machine);
+  if (problem) scenario.parts.story.broken(problem.rule, problem.text);
+  await scenario.sleep(POLL_MS);
 }
 
 async function endFaults(scenario: Scenario): Promise<void> {
@@ -162,7 +166,7 @@ async function waitUntilSettled(
     for (const server of servers.all) server.start();
     if (servers.operator.pending) servers.operator.change();
     await scenario.sleep(POLL_MS);
-    const problem = firstProblem();
+    const problem = firstProblem() ?? (await wrongProblemList(scenario.parts));
     if (!problem) return;
     if (world.nowMs < untilMs) continue;
     story.broken(problem.rule, `after ${SETTLE_MS / 1000} s, ${problem.text}`, problem.job);

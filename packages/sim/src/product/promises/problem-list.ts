@@ -1,0 +1,76 @@
+// Compares the list of `steppe cluster health` with what the model wants and what the machines run.
+import type { SimulatedAuthority } from "../cluster/authority.js";
+import type { Servers } from "../cluster/servers.js";
+import type { Model } from "../model/model.js";
+import type { Problem } from "../model/observations.js";
+import { type Application, MAIN_TASK } from "../nodes/application.js";
+import type { Machine } from "../nodes/machine.js";
+import type { Nodes } from "../nodes/nodes.js";
+
+const RULE = "the list of problems is true";
+
+interface Cluster {
+  readonly servers: Servers;
+  readonly nodes: Nodes;
+  readonly model: Model;
+  readonly authority: SimulatedAuthority;
+}
+
+/** Undefined where the manual allows both. */
+type Verdict = "well" | "unwell" | undefined;
+
+async function listed({ servers }: Cluster) {
+  return (await servers.programOf(servers.leader)?.parts?.context.problems?.ownList()) ?? [];
+}
+
+/** For a cluster that has settled, with all its machines running: it lists the jobs that are unwell, and nothing else. */
+export async function wrongProblemList(cluster: Cluster): Promise<Problem | undefined> {
+  const problems = await listed(cluster);
+  for (const { Kind, Subject, Summary } of problems)
+    if (isWell(cluster, Kind, Subject)) return { rule: RULE, text: `the list says: ${Summary}`, job: Subject };
+  for (const job of cluster.model.rules.keys())
+    if (verdictOn(cluster, job) === "unwell" && !problems.some(({ Subject }) => Subject === job))
+      return { rule: RULE, text: `${job} lacks copies or a good release, but is not listed`, job };
+  return undefined;
+}
+
+/** For a machine that has been cut off for longer than the servers wait. */
+export async function unlistedMachine(cluster: Cluster, { name }: Machine): Promise<Problem | undefined> {
+  const isListed = (await listed(cluster)).some(({ ID }) => ID === `node/${name}`);
+  return isListed || !cluster.servers.leader ? undefined : { rule: RULE, text: `${name} is cut off, but not listed` };
+}
+
+function isWell(cluster: Cluster, kind: string, subject: string): boolean {
+  if (kind === "job") return verdictOn(cluster, subject) === "well";
+  if (kind !== "domain") return true;
+  // The proxies may lack room or a node for the same reason as a job.
+  const allAreWell = [...cluster.model.rules.keys()].every((job) => verdictOn(cluster, job) === "well");
+  return allAreWell && !cluster.authority.misdirected.has(subject);
+}
+
+function verdictOn({ model, nodes }: Cluster, job: string): Verdict {
+  const rules = model.rules.get(job);
+  if (!rules) return undefined;
+  if (model.group(job).now.every((wanted) => wanted?.isStopped !== false)) return "well";
+  const starts = nodes.machines.flatMap(({ applications }) => applications).filter(({ jobID }) => jobID === job);
+  if (rules.type.endsWith("batch")) return hasOnlySucceeded(starts) ? "well" : undefined;
+  const running = starts.filter(({ isRunning, task }) => isRunning && task === MAIN_TASK);
+  const verdicts = rules.groups.flatMap((name) => {
+    const copies = running.filter(({ group }) => group === name);
+    return model.group(job, name).now.map((wanted): Verdict => {
+      if (wanted?.isStopped !== false) return undefined;
+      if (wanted.rollout === "failed") return "unwell";
+      const count = rules.type === "system" ? undefined : wanted.version.count;
+      const serving = copies.filter(({ isServing }) => isServing).length;
+      if (wanted.rollout !== "successful") return undefined;
+      if (count !== undefined && serving < count) return "unwell";
+      // A job stays listed for ten minutes after a crash of its present release.
+      const hasCrashed = (one: Application): boolean => one.hasCrashed && one.release === wanted.version.release;
+      return serving === copies.length && !starts.some(hasCrashed) ? "well" : undefined;
+    });
+  });
+  return verdicts.every((verdict) => verdict === verdicts[0]) ? verdicts[0] : undefined;
+}
+
+const hasOnlySucceeded = (starts: readonly Application[]): boolean =>
+  starts.length > 0 && starts.every(({ isRunning, hasFinished }) => isRunning || hasFinished);
