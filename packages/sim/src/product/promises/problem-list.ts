@@ -5,6 +5,7 @@ import type { Model } from "../model/model.js";
 import type { Problem } from "../model/observations.js";
 import { type Application, MAIN_TASK } from "../nodes/application.js";
 import type { Machine } from "../nodes/machine.js";
+import { AMPLE_MEMORY_MB } from "../nodes/node-row.js";
 import type { Nodes } from "../nodes/nodes.js";
 
 const RULE = "the list of problems is true";
@@ -13,6 +14,7 @@ interface Cluster {
   readonly servers: Servers;
   readonly nodes: Nodes;
   readonly model: Model;
+  readonly hasFastCollector: boolean;
   readonly authority: SimulatedAuthority;
 }
 
@@ -48,25 +50,31 @@ function isWell(cluster: Cluster, kind: string, subject: string): boolean {
   return allAreWell && !cluster.authority.misdirected.has(subject);
 }
 
-function verdictOn({ model, nodes }: Cluster, job: string): Verdict {
+function verdictOn({ model, nodes, hasFastCollector }: Cluster, job: string): Verdict {
   const rules = model.rules.get(job);
   if (!rules) return undefined;
   if (model.group(job).now.every((wanted) => wanted?.isStopped !== false)) return "well";
   const starts = nodes.machines.flatMap(({ applications }) => applications).filter(({ jobID }) => jobID === job);
-  if (rules.type.endsWith("batch")) return hasOnlySucceeded(starts) ? "well" : undefined;
+  // Otherwise a run, or a copy that starts before the old one stops, may wait for a place.
+  const hasRoom = nodes.machines.every(
+    ({ settings }) => settings.memoryMB === AMPLE_MEMORY_MB && model.node(settings.id).now.join() === "eligible",
+  );
+  if (rules.type.endsWith("batch")) return hasRoom && hasOnlySucceeded(starts) ? "well" : undefined;
+  // For ten minutes, a new copy that waits or has yet to pass its check is no problem.
+  const mayWait =
+    Boolean(rules.volume ?? rules.dependency) || (rules.hasTemplate && model.variable(job).now.includes(false));
   const running = starts.filter(({ isRunning, task }) => isRunning && task === MAIN_TASK);
   const verdicts = rules.groups.flatMap((name) => {
     const copies = running.filter(({ group }) => group === name);
+    const serving = copies.filter(({ isServing }) => isServing).length;
     return model.group(job, name).now.map((wanted): Verdict => {
       if (wanted?.isStopped !== false) return undefined;
-      if (wanted.rollout === "failed") return "unwell";
-      const count = rules.type === "system" ? undefined : wanted.version.count;
-      const serving = copies.filter(({ isServing }) => isServing).length;
+      if (wanted.rollout === "failed" && !hasFastCollector) return "unwell";
       if (wanted.rollout !== "successful") return undefined;
-      if (count !== undefined && serving < count) return "unwell";
+      if (rules.type !== "system" && serving < wanted.version.count) return mayWait ? undefined : "unwell";
       // A job stays listed for ten minutes after a crash of its present release.
-      const hasCrashed = (one: Application): boolean => one.hasCrashed && one.release === wanted.version.release;
-      return serving === copies.length && !starts.some(hasCrashed) ? "well" : undefined;
+      const hasCrashed = starts.some((one) => one.hasCrashed && one.release === wanted.version.release);
+      return serving === copies.length && !hasCrashed && (hasRoom || !rules.startFirst) ? "well" : undefined;
     });
   });
   return verdicts.every((verdict) => verdict === verdicts[0]) ? verdicts[0] : undefined;
