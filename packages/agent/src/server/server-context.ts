@@ -59,12 +59,14 @@ export interface ContextParts {
   readonly forwardToRegion: (request: ApiRequest, region: string) => Promise<ApiResponse>;
 }
 
+interface MadeContext {
+  readonly context: NomadContext;
+  readonly loops: LeaderLoops;
+  readonly problems: ServerProblems;
+}
+
 /** Creates the context that all handlers and loops share, and the loops that only the leader runs. */
-export function makeContext(options: ContextParts): {
-  context: NomadContext;
-  loops: LeaderLoops;
-  problems: ServerProblems;
-} {
+export function makeContext(options: ContextParts): MadeContext {
   const { parts, settings, state, raft, membership, metrics, operations, nodeAgents } = options;
   const { configuration, logger, clock, random } = parts;
   const { server } = configuration.settings;

@@ -39,7 +39,7 @@ test("with 5,000 jobs the list takes less than 1% of a core", async () => {
   const batches: (readonly Change[])[] = [];
   server.state.subscribe((changes) => void batches.push(changes));
 
-  /** Besides the loop, a page of the web interface requests the list, and ten healthy allocations change each second. */
+  /** Besides the loop, the first page requests the list, and ten healthy allocations change each second. */
   async function measure(name: string, healthy: readonly Allocation[], problems: number): Promise<number> {
     monitor.setLeading(true);
     batches.length = 0;

@@ -57,8 +57,9 @@ export const httpAddressOf = ({ address }: ServerAddress): string => address.rep
 
 /** The context of the real handlers, and the real loops, of a server without ACLs in a region of its own. */
 export function makeContext(parts: ContextParts): { context: NomadContext; loops: LeaderLoops } {
-  const { address, state, raft, members, clock, random } = parts;
-  const [keyring, lifetimeMaxMs] = [new SimulatedKeyring(state, parts.keys), SETTINGS.root_key_rotation_threshold];
+  const { address, state, raft, clock, random } = parts;
+  const keyring = new SimulatedKeyring(state, parts.keys);
+  const lifetimeMaxMs = SETTINGS.root_key_rotation_threshold;
   const signing = { view: state, keyring, clock, random, region: REGION, issuer: "", lifetimeMaxMs };
   const context: NomadContext = {
     ...parts,
@@ -100,11 +101,7 @@ export function makeContext(parts: ContextParts): { context: NomadContext; loops
       authoritativeRegion: "",
       takeBootstrapReset: absent,
     },
-    problems: {
-      list: () => monitor.list(),
-      ownList: () => monitor.ownList(),
-      noteReport: ignore,
-    },
+    problems: { list: () => monitor.list(), ownList: () => monitor.ownList(), noteReport: ignore },
     oidcRequests: new OidcRequests(clock),
     regions: { call: absent, names: () => [REGION] },
     keyring,
@@ -114,7 +111,13 @@ export function makeContext(parts: ContextParts): { context: NomadContext; loops
     agent: new Proxy({} as NomadContext["agent"], { get: absent }),
   };
   const monitor = new ProblemMonitor(context, { report: absent, problemsOf: absent });
-  const loops = new LeaderLoops(context, {
+  const loops = makeLoops(parts, context, monitor);
+  return { context, loops };
+}
+
+function makeLoops(parts: ContextParts, context: NomadContext, monitor: ProblemMonitor): LeaderLoops {
+  const { raft, members } = parts;
+  return new LeaderLoops(context, {
     pacesRounds: true,
     failoverHeartbeatTTLMs: FAILOVER_HEARTBEAT_TTL_MS,
     machines: machineProbe(parts),
@@ -137,7 +140,6 @@ export function makeContext(parts: ContextParts): { context: NomadContext; loops
       },
     ],
   });
-  return { context, loops };
 }
 
 /** No simulated machine has both a server and a node. */

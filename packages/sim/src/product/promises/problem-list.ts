@@ -25,7 +25,7 @@ async function listed({ servers }: Cluster) {
   return (await servers.programOf(servers.leader)?.parts?.context.problems?.ownList()) ?? [];
 }
 
-/** For a cluster that has settled, with all its machines running: it lists the jobs that are unwell, and nothing else. */
+/** A settled cluster whose machines all run must list the jobs that are unwell, and nothing else. */
 export async function wrongProblemList(cluster: Cluster): Promise<Problem | undefined> {
   const problems = await listed(cluster);
   for (const { Kind, Subject, Summary } of problems)
