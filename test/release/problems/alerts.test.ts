@@ -217,8 +217,11 @@ test("each kind of problem is listed within a minute, sent once within three, an
     for (const id of await listed()) if (!listedMs.has(id)) listedMs.set(id, Date.now());
     return FAULTS.every(({ id }) => listedMs.has(id)) || notYet([...listedMs.keys()].join(", "));
   }, "all problems to be listed");
-  const printed = await health();
-  expect(printed).toMatch(/\n9 problems\.\nexit 2\n$/);
+  // The job is not listed in the moment in which its task runs after the first restart.
+  const printed = await untilSlowly(async () => {
+    const text = await health();
+    return text.endsWith(`\n${FAULTS.length} problems.\nexit 2\n`) ? text : notYet(text);
+  }, "the command to print them all");
 
   const allSent = (label: RegExp) => async () => {
     const lines = (await alerts()).filter(({ line }) => label.test(line));
@@ -248,6 +251,7 @@ test("each kind of problem is listed within a minute, sent once within three, an
 });
 
 test("a server without a leader lists and sends that, and the heartbeat stops", async () => {
+  expect(await listed()).toEqual([]);
   const before = (await alerts()).length;
   const startMs = Date.now();
   await Promise.all([second, third].map((server) => server.type("systemctl stop steppe")));
