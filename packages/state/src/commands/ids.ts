@@ -130,6 +130,6 @@ export const COMMAND_IDS = {
   190: "clusterNetworkUpdate",
   200: "httpsWrite",
   201: "nodeSilence",
-  210: "problemsUpdate",
-  211: "alertsSet",
+  202: "problemsUpdate",
+  203: "alertsSet",
 } as const;

@@ -246,7 +246,8 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
   },
   lifecycle: {
     parentBlocks: "`task`",
-    about: "For a task that runs before, beside or after the main tasks.",
+    about:
+      "For a task that runs before, beside or after the main tasks. In an allocation that was stopped, a poststop task waits a minute for what it lacks, such as a variable that its template reads. Then it fails, so that the next allocation gets the ports and the memory. Time in which the node reaches no server does not count.",
     fields: {
       hook: [
         "",

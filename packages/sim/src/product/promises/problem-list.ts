@@ -69,7 +69,8 @@ function verdictOn({ model, nodes, hasFastCollector }: Cluster, job: string): Ve
     const serving = copies.filter(({ isServing }) => isServing).length;
     return model.group(job, name).now.map((wanted): Verdict => {
       if (wanted?.isStopped !== false) return undefined;
-      if (wanted.rollout === "failed" && !hasFastCollector) return "unwell";
+      const servesRelease = copies.some(({ release, isServing }) => isServing && release === wanted.version.release);
+      if (wanted.rollout === "failed" && !servesRelease && !hasFastCollector) return "unwell";
       if (wanted.rollout !== "successful") return undefined;
       if (rules.type !== "system" && serving < wanted.version.count) return mayWait ? undefined : "unwell";
       // A job stays listed for ten minutes after a crash of its present release.
