@@ -170,7 +170,7 @@ unlessMissing(missingForTwoNodes).describe("two nodes in the cluster network", (
   });
 
   test("the VXLAN port takes packets only from the kernels of nodes", async () => {
-    const count = "iptables-save -c -t filter | grep 'dport 4649' | cut -d: -f1";
+    const count = "iptables-save -c -t filter | grep 'udp --dport 4649' | cut -d: -f1";
     cluster.shell("b", "iptables -A INPUT -p udp --dport 4649 -m length --length 1028");
     const senders = ["s", "a", "b", web, db, bridged] as const;
     for (const from of senders)
