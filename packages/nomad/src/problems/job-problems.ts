@@ -171,8 +171,11 @@ function causeOf(view: ReadView, evidence: Evidence): Cause | undefined {
   const other = lasting.find(({ Kind }) => Kind !== "restarting");
   const crashNs = lastFailure(evidence.allocations)?.Time ?? 0;
   const allRun = current.every((alloc) => isFullyRunning(alloc) || isDone(alloc));
-  // The allocations of a corrected version inherit the count of failures.
-  const isCrashing = health.State === JobHealthState.crashing && !(allRun && crashNs < (job.SubmitTime ?? 0));
+  // The allocations of a corrected version inherit the count of failures, or after an update in place the failures.
+  const versions = new Set(current.map(({ Job }) => Job.Version));
+  const isInherited = !lastFailure(evidence.allocations.filter(({ Job }) => versions.has(Job.Version)));
+  const isCorrected = isInherited || (allRun && crashNs < (job.SubmitTime ?? 0));
+  const isCrashing = health.State === JobHealthState.crashing && !isCorrected;
   const hasRecovered = allRun && ageMs(crashNs) >= CRASH_FADES_MS;
   if (isCrashing && !hasRecovered) return { Summary: CAUSES.restarting };
   if (other) return { Summary: CAUSES[other.Kind] };
