@@ -51,7 +51,10 @@ export function isFailureAt(events: readonly TaskEvent[], at: number): boolean {
   // The signal that ends an evicted task is not the cause.
   const eviction = events.findIndex(({ Type }) => Type === EVICTION_EVENT);
   if (eviction >= 0 && at >= eviction) return at === eviction;
-  if (event.Type !== "Terminated" || REQUESTED_STOP_EVENTS.has(events[at - 1]?.Type ?? "")) return false;
+  if (event.Type !== "Terminated") return false;
+  // A template can ask for a rolling restart while the task is already being stopped.
+  const before = events.slice(0, at).findLast(({ Type }) => Type !== "Restart Waiting");
+  if (REQUESTED_STOP_EVENTS.has(before?.Type ?? "")) return false;
   return event.ExitCode !== 0 || event.Signal !== 0 || isOutOfMemory(event);
 }
 
