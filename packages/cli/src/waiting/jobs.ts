@@ -36,8 +36,14 @@ export const refusedPort = (name: NamespacedId, refusal: string): Verdict =>
     `A node has refused a port. The job stays registered, and may be tried again: see ${commandFor("why", name)}`,
   );
 
-export const retryAdvice = (name: NamespacedId): string =>
-  `Run a corrected job file, or try the same version again with ${commandFor("eval -force-reschedule", name)}`;
+/** A failed deployment updates no more copies. So while older ones run, replacing the failed ones cannot finish it. */
+export function retryAdvice(name: NamespacedId, version: number, all: readonly AllocationRow[]): string {
+  const older = all.find((one) => one.JobVersion < version && !terminalStatus(one));
+  if (older === undefined)
+    return `Run a corrected job file, or try the same version again with ${commandFor("eval -force-reschedule", name)}`;
+  const revert = commandFor("revert", name, String(older.JobVersion));
+  return `Run a corrected job file. To try the same file again, first return to the version that still runs: ${revert}`;
+}
 
 /** Waits until all copies of the job's version serve. Batch work only has to get as far as its ports. */
 export function awaitCopies(invocation: Invocation, release: Release): Promise<Verdict> {
@@ -65,7 +71,10 @@ export function awaitCopies(invocation: Invocation, release: Release): Promise<V
       unready.find(clientTerminal) ??
       unready.find((one) => (hasFailed && one.CreateIndex < index) || (isOverdue && hasRunBadly(one)));
     const cause = hasFailed ? `Version ${job.Version} of job "${name.ID}" has failed` : `Job "${name.ID}" has failed`;
-    if (broken) return failed(`${cause}: ${broken.Name}: ${failureReason(broken)}`, retryAdvice(name), broken);
+    if (broken) {
+      const next = retryAdvice(name, job.Version, hasFailed ? all : []);
+      return failed(`${cause}: ${broken.Name}: ${failureReason(broken)}`, next, broken);
+    }
     if (hasFailed && unready.length === 0)
       return failed(
         `${cause}: ${deployment.StatusDescription}, and ${lacking} of its allocations were not placed`,

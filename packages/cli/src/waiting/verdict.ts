@@ -41,8 +41,8 @@ export const worseCode = (a: number, b: number): number =>
   a === EXIT.failed || b === EXIT.failed ? EXIT.failed : Math.max(a, b);
 
 /** A command about a job, for a message. */
-export const commandFor = (verb: string, { ID, Namespace }: NamespacedId): string =>
-  `\`steppe job ${verb}${namespaceFlag(Namespace)} ${ID}\``;
+export const commandFor = (verb: string, { ID, Namespace }: NamespacedId, ...rest: string[]): string =>
+  `\`steppe job ${verb}${namespaceFlag(Namespace)} ${[ID, ...rest].join(" ")}\``;
 
 /** Prints the verdict, and returns its exit code. */
 export async function report(invocation: Invocation, { code, text, allocation, next }: Verdict): Promise<number> {

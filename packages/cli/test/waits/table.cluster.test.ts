@@ -50,6 +50,70 @@ test("job restart of a job without a running copy says how to start it", async (
   expect([code, out]).toEqual([1, expect.stringContaining(`steppe job eval -force-reschedule ${site.id}`)]);
 });
 
+test("job restart of a job without copies does not advise to replace failed ones", async () => {
+  const site = newSite();
+  await site.register({ count: 0 });
+  const { code, out } = await run(site, `job restart ${site.id}`);
+  expect([code, out]).toEqual([1, expect.stringContaining(`steppe job why ${site.id}`)]);
+});
+
+test("job restart -task leaves out the groups without that task", async () => {
+  const site = newSite();
+  const [first] = site.spec().TaskGroups;
+  const [second] = site.spec({ release: "2" }).TaskGroups;
+  const other = { ...second, Name: "other", Tasks: [...second.Tasks, { ...second.Tasks[0], Name: "u" }] };
+  await site.register({ job: { TaskGroups: [first, other] } });
+  await until(() => site.runs("1", "2", "2"), "the tasks");
+  await until(async () => {
+    await site.cluster.clock.advance("20s");
+    return (await site.deployment()).Status === "successful";
+  });
+  site.markStart();
+  const typo = await run(site, `job restart -task typo ${site.id}`);
+  expect([typo.code, typo.err]).toEqual([1, expect.stringContaining('has no task "typo"')]);
+  const running = new Running(`job restart -task u ${site.id}`);
+  await until(() => running.hasEnded || site.processes().some(site.isNew), "the restart");
+  await until(async () => running.hasEnded || void (await site.cluster.clock.advance("20s")), "the command's end");
+  expect((await running.finish(site)).code).toBe(0);
+  expect(site.processes().filter(site.isNew)).toMatchObject([{ release: "2" }]);
+});
+
+test("a rolling restart of a task that is between two starts is met by its next start", async () => {
+  const site = newSite();
+  site.retries = true;
+  await site.deploy();
+  const state = async () => (await site.allocations())[0].TaskStates.t;
+  process.kill(site.processes()[0].pid, "SIGTERM");
+  await until(async () => (await state()).State === "pending", "the restart delay");
+  await site.cluster.api.put(`/v1/client/allocation/${(await site.allocations())[0].ID}/restart`, { Rolling: true });
+  await until(async () => {
+    const { State, RollingRestart } = await state();
+    if (State === "pending" && site.processes().length === 0) await site.cluster.clock.advance("10m");
+    else await site.cluster.clock.advance("20s");
+    return RollingRestart?.Status === "done";
+  }, "the end of the restart");
+  expect([site.started().length, site.processes().length]).toEqual([2, 1]);
+});
+
+test("the advice after a release that failed half-way leads to all copies of that release", async () => {
+  const site = newSite();
+  await site.deploy({ count: 2 });
+  const line = `job run ${site.file({ count: 2, release: "2" })}`;
+  site.set("crash");
+  const revert = `job revert ${site.id} 0`;
+  for (const _ of [1, 2])
+    expect(await run(site, line)).toMatchObject({ code: 1, out: expect.stringContaining(`\`steppe ${revert}\``) });
+  site.clear("crash");
+  for (const next of [revert, line]) expect((await run(site, next)).code).toBe(0);
+  expect(site.runs("2", "2")).toBe(true);
+});
+
+test("job run -retry says that it does nothing for a service", async () => {
+  const site = newSite();
+  const { code, err } = await run(site, `job run -retry -detach ${site.file({ count: 0 })}`);
+  expect([code, err]).toEqual([0, expect.stringContaining("-retry has no effect")]);
+});
+
 test("-yes does not take the name of a job that is gone for a prefix of another", async () => {
   const site = newSite();
   await site.deploy();

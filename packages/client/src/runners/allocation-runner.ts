@@ -291,7 +291,12 @@ export class AllocationRunner implements AllocationContext {
     const running = this.#tasks.all.filter((task) => task.state.State === TaskStateName.running);
     const chosen = running.filter((task) => name === undefined || task.name === name);
     const waits = rolling && !this.#allocation.Job.Type.endsWith("batch") && !this.signal.aborted;
-    const serving = waits ? chosen.filter((task) => isLongRunning(this.#tasks.definitionOf(task.name))) : [];
+    // A task between two starts, as during somebody else's restart, meets the request with its next start.
+    const isBetweenStarts = ({ state }: TaskRunner): boolean =>
+      !allTasks && state.State === TaskStateName.pending && state.StartedAt !== null;
+    const returning = this.#tasks.all.filter((task) => isBetweenStarts(task) && (name ?? task.name) === task.name);
+    const asked = waits ? [...chosen, ...returning] : [];
+    const serving = asked.filter((task) => isLongRunning(this.#tasks.definitionOf(task.name)));
     if (serving.length > 0) for (const task of serving) this.#rolling.request(task, USER_RESTART_REASON, allTasks);
     else if (allTasks) this.restartAll();
     else if (chosen.length === 0) throw errors.taskNotRunning();

@@ -186,11 +186,16 @@ export function monitorDeployment(invocation: Invocation, id: string, checksPort
     printDeployment(invocation, deployment);
     if (deployment.Status === "successful") return DONE;
     out.line();
-    return explainFailure(deployment, deployment.Status === "failed" ? await readAllocations() : []);
+    const all = await api.request("listJobAllocations", byId(jobOf(deployment))).catch(() => []);
+    return explainFailure(deployment, deployment.Status === "failed" ? await readAllocations() : [], all);
   });
 }
 
-function explainFailure(deployment: Deployment, allocations: readonly RowOf<"listDeploymentAllocations">[]): Verdict {
+function explainFailure(
+  deployment: Deployment,
+  allocations: readonly RowOf<"listDeploymentAllocations">[],
+  ofJob: readonly RowOf<"listJobAllocations">[],
+): Verdict {
   const { JobVersion, Status, StatusDescription } = deployment;
   const job = jobOf(deployment);
   const version = `Version ${JobVersion} of job "${job.ID}"`;
@@ -201,7 +206,7 @@ function explainFailure(deployment: Deployment, allocations: readonly RowOf<"lis
   const cause = culprit ? `${culprit.Name}: ${failureReason(culprit)}` : StatusDescription;
   const next = StatusDescription.includes("rolling back")
     ? `The version before it returns: ${commandFor("status", job)} shows how far that is`
-    : retryAdvice(job);
+    : retryAdvice(job, JobVersion, ofJob);
   return failed(`${version} has failed: ${cause}`, next, culprit);
 }
 

@@ -8,6 +8,7 @@ import {
   restartOrder,
   restartStage,
 } from "@steppe/structs/outcomes";
+import { serverTerminal } from "@steppe/structs/status";
 
 import { errors } from "../../errors.js";
 import { idText } from "../../formatting.js";
@@ -50,11 +51,10 @@ export async function restartJob(invocation: Invocation): Promise<number> {
   const job = await api.request("getJob", byId(name));
   if (flags.switch("reschedule") && job.Type === "sysbatch")
     throw errors.invalid({ reason: "a sysbatch allocation that stops is not replaced: leave out -reschedule" });
-  const groups = flags.list("group");
-  const unknown = groups.find((group) => !job.TaskGroups.some(({ Name }) => Name === group));
-  if (unknown !== undefined) throw errors.invalid({ reason: `the job "${job.ID}" has no group "${unknown}"` });
+  const isChosen = choiceOf(invocation, job);
   const all = await api.request("listJobAllocations", byId(name));
-  const running = restartOrder(all.filter(({ TaskGroup }) => groups.length === 0 || groups.includes(TaskGroup)));
+  const running = restartOrder(all.filter(isChosen));
+  if (running.length === 0) return report(invocation, nothingToRestart(job, all.filter(isChosen)));
   const size = batchSize(flags.text("batch-size") ?? "1", running.length);
   const refusal = refusalOf(job, all, running, size);
   if (refusal) return report(invocation, refusal);
@@ -82,25 +82,41 @@ export async function restartJob(invocation: Invocation): Promise<number> {
   return code || EXIT.failed;
 }
 
+/** Selects the allocations that `-group` and `-task` mean. */
+function choiceOf({ flags }: Invocation, job: Job): (alloc: AllocationRow) => boolean {
+  const [groups, task] = [flags.list("group"), flags.text("task")];
+  const unknown = groups.find((group) => !job.TaskGroups.some(({ Name }) => Name === group));
+  if (unknown !== undefined) throw errors.invalid({ reason: `the job "${job.ID}" has no group "${unknown}"` });
+  const isNamed = (group: string): boolean => groups.length === 0 || groups.includes(group);
+  if (!task) return ({ TaskGroup }) => isNamed(TaskGroup);
+  const having = job.TaskGroups.filter(({ Name, Tasks }) => isNamed(Name) && Tasks.some((one) => one.Name === task));
+  const where = groups.length > 0 ? " in these groups" : "";
+  if (having.length === 0) throw errors.invalid({ reason: `the job "${job.ID}" has no task "${task}"${where}` });
+  return ({ TaskGroup }) => having.some(({ Name }) => Name === TaskGroup);
+}
+
+function nothingToRestart(job: Job, chosen: readonly AllocationRow[]): Verdict {
+  const text = `Job "${job.ID}" has no running allocation to restart`;
+  if (job.Stop) return failed(text, `To start it, run ${commandFor("start", job)}`);
+  const current = chosen.filter((one) => !serverTerminal(one) && !one.NextAllocation);
+  if (current.some(({ ClientStatus }) => ClientStatus === "failed"))
+    return failed(text, `To start it, run ${commandFor("eval -force-reschedule", job)}`);
+  return failed(text, `See why with ${commandFor("why", job)}`);
+}
+
 function refusalOf(
   job: Job,
   all: readonly AllocationRow[],
   running: readonly AllocationRow[],
   size: number,
 ): Verdict | undefined {
-  const replace = commandFor("eval -force-reschedule", job);
-  if (running.length === 0)
-    return failed(
-      `Job "${job.ID}" has no running allocation to restart`,
-      `To start it, run ${job.Stop ? commandFor("start", job) : replace}`,
-    );
   const limited = job.TaskGroups.filter(
     ({ Name, Update }) => size <= (Update?.MaxParallel || 1) && running.some(({ TaskGroup }) => TaskGroup === Name),
   );
   const [broken] = job.Type === "service" ? limited.flatMap((group) => restartObstacle(group, all) ?? []) : [];
   if (!broken) return undefined;
   const text = `Nothing was restarted, because ${broken.Name} has failed: ${failureReason(broken)}`;
-  return failed(text, `First replace it with ${replace}`, broken);
+  return failed(text, `First replace it with ${commandFor("eval -force-reschedule", job)}`, broken);
 }
 
 /** Parses a count or a percentage such as `25%`. */

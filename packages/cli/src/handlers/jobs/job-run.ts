@@ -20,7 +20,10 @@ export async function runJob(invocation: Invocation): Promise<number> {
     return 0;
   }
   if (flags.switch("wait")) checkWaitable(invocation, job);
-  if (flags.switch("retry")) await stopIfFailed(invocation, job.ID);
+  if (flags.switch("retry")) {
+    if (job.Type?.endsWith("batch")) await stopIfFailed(invocation, job.ID);
+    else invocation.note("Warning: -retry has no effect on a job that is not a batch job");
+  }
   const checkIndex = flags.number("check-index");
   const response = await api.request("registerJob", {
     body: {
