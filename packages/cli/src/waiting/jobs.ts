@@ -60,6 +60,11 @@ export function awaitCopies(invocation: Invocation, release: Release): Promise<V
     const all = await api.request("listJobAllocations", byId(name));
     const { lacking, unready } = countCopies(job, all, release.group, hasFailed);
     if (lacking === 0) {
+      if (runsNowhere(job, all))
+        return unfinished(
+          `Job "${name.ID}" runs nowhere, because no eligible node suits it`,
+          "Compare its constraints, datacenters and node pool with `steppe node status`",
+        );
       const trial = `the tasks of job "${name.ID}" to keep running`;
       return !release.needsTrial || state.hasWaitedFor(trial, TRIAL_MS) ? DONE : waitingFor(trial);
     }
@@ -85,6 +90,10 @@ export function awaitCopies(invocation: Invocation, release: Release): Promise<V
     return waitingFor(`${what} to be healthy`, name);
   });
 }
+
+/** The scheduler reports no failure for a system job that suits no node, as with a mistyped constraint. */
+const runsNowhere = ({ Type, TaskGroups }: Job, all: readonly AllocationRow[]): boolean =>
+  Type === "system" && TaskGroups.some(({ Count }) => Count > 0) && all.every(terminalStatus);
 
 const hasRunBadly = (alloc: AllocationRow): boolean =>
   reportedHealth(alloc) === "unhealthy" && Object.values(alloc.TaskStates ?? {}).some(({ StartedAt }) => StartedAt);

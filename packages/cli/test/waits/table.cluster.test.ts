@@ -129,6 +129,14 @@ test("a release that depends_on holds back is no success", async () => {
   expect(site.started()).toEqual([]);
 });
 
+test("a system job that suits no node is no success, unless its count is 0", async () => {
+  const site = newSite();
+  const job = { Constraints: [{ LTarget: "${node.unique.name}", Operand: "=", RTarget: "typo" }] };
+  const { code, out } = await run(site, `job run ${site.file({ type: "system", job })}`);
+  expect([code, out]).toEqual([2, expect.stringContaining("runs nowhere")]);
+  expect((await run(site, `job scale ${site.id} 0`)).code).toBe(0);
+});
+
 test("a failed batch job fails again when it is repeated, and runs again with -retry", async () => {
   const site = newSite();
   const file = site.file({ type: "batch" });
