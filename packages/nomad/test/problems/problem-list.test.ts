@@ -54,6 +54,28 @@ test("a task that crashed only at its start is listed but not sent, and one that
   expect(await site.summaries()).toEqual([]);
 });
 
+test.each([
+  ["exits with 0 at once", [{ Type: "Terminated" }]],
+  [
+    "is restarted by its check",
+    [
+      { Type: "Restart Signaled", RestartReason: 'healthcheck: check "c" unhealthy' },
+      { Type: "Terminated", Signal: 2 },
+    ],
+  ],
+])("a service that %s, again and again, is listed and sent", async (_, exit) => {
+  const { cluster, receiver } = await start();
+  await site.setUpAlerts();
+  await cluster.register(serviceJob("web", WITHOUT_DEPLOYMENT));
+  const events = [{ Type: "Started" }, ...exit, { Type: "Restarting", RestartReason: "Restart within policy" }];
+  for (let restarts = 1; restarts <= 9; restarts++) {
+    await report("web", "pending", events, restarts);
+    await site.pass(15);
+    expect(await site.summaries()).toEqual(["critical: Job web is crashing (0 of 1 healthy)"]);
+  }
+  expect(receiver.alerts).toEqual(["CRITICAL: Job web is crashing (0 of 1 healthy)"]);
+});
+
 test("a failed run is its parent's problem until a run succeeds", async () => {
   const { cluster } = await start();
   await cluster.register(parentJob("backup"));

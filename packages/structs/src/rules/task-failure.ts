@@ -51,11 +51,22 @@ export function isFailureAt(events: readonly TaskEvent[], at: number): boolean {
   // The signal that ends an evicted task is not the cause.
   const eviction = events.findIndex(({ Type }) => Type === EVICTION_EVENT);
   if (eviction >= 0 && at >= eviction) return at === eviction;
+  if (event.Type === "Restart Signaled") return event.RestartReason?.startsWith("healthcheck:") === true;
   if (event.Type !== "Terminated") return false;
   // A template can ask for a rolling restart while the task is already being stopped.
   const before = events.slice(0, at).findLast(({ Type }) => Type !== "Restart Waiting");
   if (REQUESTED_STOP_EVENTS.has(before?.Type ?? "")) return false;
-  return event.ExitCode !== 0 || event.Signal !== 0 || isOutOfMemory(event);
+  if (event.ExitCode !== 0 || event.Signal !== 0 || isOutOfMemory(event)) return true;
+  return isEarlyExit(event.Time - (before?.Time ?? 0), events[at + 1]);
+}
+
+/** Some workers exit after a number of requests or an hour, in order to be restarted. */
+const BRIEF_RUN_NS = 60e9;
+
+/** Whether an exit with code 0 keeps a service down. Only a restart by the restart policy has a reason. */
+function isEarlyExit(ranNs: number, next: TaskEvent | undefined): boolean {
+  if (next?.Type !== "Restarting" || !next.RestartReason) return false;
+  return ranNs < BRIEF_RUN_NS || next.RestartReason.startsWith("Exceeded");
 }
 
 export function describeFailure(task: string, event: TaskEvent): string {
