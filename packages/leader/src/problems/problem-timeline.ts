@@ -61,6 +61,9 @@ export class ProblemTimeline {
   note(findings: readonly Finding[], times: Times, recordOf: RecordOf): Problem[] {
     const ids = new Set(findings.map(({ ID }) => ID));
     for (const [id, sighting] of this.#sightings) {
+      // A follower looks only when it has no leader, so what it saw the last time may have been another outage.
+      if (ids.has(id) && sighting.isPresent && times.monotonicMs - sighting.last.monotonicMs >= END_AFTER_MS)
+        this.#sightings.delete(id);
       if (ids.has(id)) continue;
       sighting.isPresent = false;
       // A recorded problem keeps its sighting, which has the time of its end.
