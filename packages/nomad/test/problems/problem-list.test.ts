@@ -22,6 +22,7 @@ async function report(id: string, State: string, events: object[], Restarts = 0)
 }
 
 const WITHOUT_DEPLOYMENT = { Update: { MaxParallel: 0 } };
+const BY_POLICY = { Type: "Restarting", RestartReason: "Restart within policy" };
 
 test("a slow start is no problem for ten minutes, and a missing variable is one at once", async () => {
   const { cluster } = await start();
@@ -42,7 +43,7 @@ test("a task that crashed only at its start is listed but not sent, and one that
   const { cluster, receiver } = await start();
   await site.setUpAlerts();
   await cluster.register(serviceJob("web", WITHOUT_DEPLOYMENT));
-  const CRASH = [{ Type: "Terminated", ExitCode: 1 }, { Type: "Restarting" }, { Type: "Started" }];
+  const CRASH = [{ Type: "Terminated", ExitCode: 1 }, BY_POLICY, { Type: "Started" }];
   await report("web", "running", CRASH, 2);
   await site.pass(240);
   expect(await site.summaries()).toEqual(["warning: Job web has crashed in the last ten minutes"]);
@@ -67,7 +68,7 @@ test.each([
   const { cluster, receiver } = await start();
   await site.setUpAlerts();
   await cluster.register(serviceJob("web", WITHOUT_DEPLOYMENT));
-  const events = [{ Type: "Started" }, ...exit, { Type: "Restarting", RestartReason: "Restart within policy" }];
+  const events = [{ Type: "Started" }, ...exit, BY_POLICY];
   for (let restarts = 1; restarts <= 9; restarts++) {
     await report("web", "pending", events, restarts);
     await site.pass(15);

@@ -56,14 +56,17 @@ export function isFailureAt(events: readonly TaskEvent[], at: number): boolean {
   // A template can ask for a rolling restart while the task is already being stopped.
   const before = events.slice(0, at).findLast(({ Type }) => Type !== "Restart Waiting");
   if (REQUESTED_STOP_EVENTS.has(before?.Type ?? "")) return false;
+  // Only the newest events are kept, so the request may be gone. Only a restart by the restart policy has a reason.
+  const next = events[at + 1];
+  if (before === undefined && next?.Type === "Restarting" && next.RestartReason === "") return false;
   if (event.ExitCode !== 0 || event.Signal !== 0 || isOutOfMemory(event)) return true;
-  return isEarlyExit(event.Time - (before?.Time ?? 0), events[at + 1]);
+  return isEarlyExit(event.Time - (before?.Time ?? 0), next);
 }
 
 /** Some workers exit after a number of requests or an hour, in order to be restarted. */
 const BRIEF_RUN_NS = 60e9;
 
-/** Whether an exit with code 0 keeps a service down. Only a restart by the restart policy has a reason. */
+/** Whether an exit with code 0 keeps a service down. */
 function isEarlyExit(ranNs: number, next: TaskEvent | undefined): boolean {
   if (next?.Type !== "Restarting" || !next.RestartReason) return false;
   return ranNs < BRIEF_RUN_NS || next.RestartReason.startsWith("Exceeded");

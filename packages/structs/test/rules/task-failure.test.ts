@@ -29,6 +29,11 @@ test("a crash is a failure while a restart waits, and after an earlier requested
   expect(failuresIn({ Type: "Restart Signaled" }, SIGNALED, restarting(""), STARTED, WAITING, SIGNALED)).toEqual(crash);
 });
 
+test("a requested restart does not become a crash when its request is no longer among the events", () => {
+  expect(failuresIn(SIGNALED, restarting(""), STARTED)).toEqual([]);
+  expect(failuresIn(SIGNALED, WITHIN_POLICY, STARTED)).toEqual(["t was ended by signal 2"]);
+});
+
 test("a clean exit is a failure if the task should have run on, and ran briefly or has used up its restarts", () => {
   const exceeded = restarting("Exceeded allowed attempts 2 in interval 30m0s, applying a delay");
   expect(failuresIn(STARTED, cleanExit(59), WITHIN_POLICY)).toEqual(["t exited with code 0"]);
