@@ -16,6 +16,7 @@ export const errors = defineErrors({
   cutOff: { message: "the connection was lost: the agent, or the region that it asked, has stopped answering" },
   logsFailed: { message: "cannot read the logs: {reason}" },
   logsNeedUpgrade: { message: "the server is too old to merge logs: upgrade it, or use `steppe alloc logs`" },
+  problemsNeedUpgrade: { message: "the server is too old for this command: upgrade all servers of the region" },
   noRunAllocation: {
     message: 'job "{id}" has not run yet, or its runs have been collected: see `steppe job status{flags} {id}`',
   },

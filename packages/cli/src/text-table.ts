@@ -62,7 +62,7 @@ function smallestWidth(cell: string): number {
 }
 
 /** Wraps a cell to `width`, between words if possible. */
-function wrapped(cell: string, width: number): string[] {
+export function wrapped(cell: string, width: number): string[] {
   if (cell.length <= width) return [cell];
   if (TIME.test(cell)) return [cell.slice(0, cell.indexOf("T") + 1), cell.slice(cell.indexOf("T") + 1)];
   const lines: string[] = [];

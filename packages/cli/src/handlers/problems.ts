@@ -5,21 +5,26 @@ import { errors } from "../errors.js";
 import { ageText, timeText } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
 import { confirmOverwrite } from "../objects/confirmation.js";
+import { wrapped } from "../text-table.js";
 
 /** 1 means that the command itself has failed. */
 const HAS_PROBLEMS = 2;
+const INDENT = 10;
 
 export async function showHealth(invocation: Invocation): Promise<number> {
   const { api, out } = invocation;
-  const list = (await api.request("listProblems")) as ProblemList;
+  const list = (await api.find("listProblems", {})) as ProblemList | undefined;
+  if (!list) throw errors.problemsNeedUpgrade();
   const { Problems: problems, IsPartial } = list;
   const code = problems.length === 0 ? 0 : HAS_PROBLEMS;
   if (await invocation.printed(list)) return code;
   for (const { Severity, Summary, Detail, SinceMs, Command } of problems) {
     const sinceNs = SinceMs * NS_PER_MS;
-    out.line(`${out.colour(Severity === "critical" ? "red" : "yellow", Severity.padEnd(8))}  ${oneLine(Summary)}`);
-    const lines = [Detail, `Since ${timeText(sinceNs)} (${ageText(sinceNs)})`, `Next: ${Command}`];
-    for (const line of lines.filter(Boolean)) out.line(`${" ".repeat(10)}${oneLine(line)}`);
+    const [first, ...more] = [Summary, Detail].flatMap((text) => wrapped(oneLine(text), out.width - INDENT));
+    out.line(`${out.colour(Severity === "critical" ? "red" : "yellow", Severity.padEnd(INDENT))}${first}`);
+    // The command does not wrap, so that it can be copied.
+    const lines = [...more, `Since ${timeText(sinceNs)} (${ageText(sinceNs)})`, `Next: ${oneLine(Command)}`];
+    for (const line of lines.filter(Boolean)) out.line(`${" ".repeat(INDENT)}${line}`);
     out.line();
   }
   const count = problems.length === 1 ? "1 problem" : `${problems.length || "No"} problems`;
@@ -42,7 +47,8 @@ export async function setUpAlerts(invocation: Invocation): Promise<number> {
   // An unset variable in a script must not pass for a new webhook that works.
   if (Webhook === "") throw errors.usage({ expected: "-webhook URL", command: "steppe setup alerts" });
   const body = { Webhook, Heartbeat, Format, RemoveHeartbeat: Heartbeat === "" };
-  const status = await api.request("setAlerts", { body });
+  const status = await api.find("setAlerts", { body });
+  if (!status) throw errors.problemsNeedUpgrade();
   out.line(`The webhook has accepted a test message in the format of ${status.Format}.`);
   out.line("It gets each problem of `steppe cluster health` that lasts two minutes, and its end.");
   out.line(
