@@ -130,6 +130,7 @@ async function restore(
     builtIns: restoredBuiltIns(view, firstIndex),
     machines: machineRowsOf(view),
     csi: { volumes: [...view.scan("csiVolumes")], claims: [...view.scan("csiClaims")] },
+    problems: [...view.scan("problems")],
   }));
   if (saved.index !== archive.metadata.Index)
     throw archiveErrors.archiveInvalid({ reason: `its state has index ${saved.index}, not ${archive.metadata.Index}` });
@@ -137,7 +138,8 @@ async function restore(
   // These are staged last, and take rows from the live state as it is then.
   const replaced = async (): Promise<ReplacedTables> => {
     const machineRows = await restoredMachineRows(context, saved.machines, rootKeys);
-    const { volumes, claims } = restoredCSIRows(state, saved.csi, isOwnSnapshot(context, summary));
+    const isOwn = isOwnSnapshot(context, summary);
+    const { volumes, claims } = restoredCSIRows(state, saved.csi, isOwn);
     const meta = restoredMeta(context, summary, saved.builtIns);
     const encrypted = [...volumes.map((volume) => volume.Encrypted), ...machineRows.machineAuthority];
     return {
@@ -147,6 +149,8 @@ async function restore(
       meta,
       csiVolumes: volumes,
       csiClaims: claims,
+      // These record which alerts have been sent, and so which ends are still to be sent.
+      problems: isOwn ? [...state.scan("problems")] : saved.problems,
     };
   };
   const staging = { context, restoreID, archive, progress };

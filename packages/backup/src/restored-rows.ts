@@ -106,6 +106,7 @@ const REPLACED_TABLES = [
   "machineAuthority",
   "joinTokens",
   "aclTokens",
+  "problems",
 ] as const;
 
 /** The tables that a restore does not take from the snapshot as they are. */

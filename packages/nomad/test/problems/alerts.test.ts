@@ -183,3 +183,16 @@ test("with an older server in the region the list works, and nothing is written 
   const { status } = await cluster.server.ask("PUT", "/v1/alerts", { Webhook: receiver.webhook });
   expect([status, receiver.messages]).toEqual([503, []]);
 });
+
+test("a restore neither repeats an alert that is newer than the snapshot, nor loses its end", async () => {
+  const { receiver, cluster } = await start();
+  const { raw: snapshot } = await cluster.server.get("/v1/operator/snapshot");
+  await cluster.register(serviceJob("huge", { MemoryMB: 1e6 }));
+  site.loopErrors = { drainer: "no" };
+  await site.pass(150);
+  expect(receiver.alerts).toHaveLength(2);
+  await cluster.ok("PUT", "/v1/operator/snapshot", snapshot);
+  site.elect();
+  await site.pass(200);
+  expect(receiver.alerts.slice(2)).toEqual(["ENDED: Job huge cannot be placed (0 of 1 healthy)"]);
+});
