@@ -191,6 +191,9 @@ function incomplete({ job, current, evaluations, problems }: Findings): Finding 
     if (running + done === 0) return [JobHealthState.pending, reason];
     return [JobHealthState.degraded, `${running} of ${wanted} run: ${reason}`];
   }
+  // The scheduler reports no failure for this, which is what a mistyped constraint gives.
+  if (job.Type === JobType.system && current.length === 0 && job.TaskGroups.some(({ Count }) => Count > 0))
+    return [JobHealthState.pending, "no eligible node suits it"];
   if (problems.length === 0) return undefined;
   const verb = problems.length === 1 ? "is" : "are";
   return [JobHealthState.degraded, `${problems.length} of ${wanted} ${verb} unhealthy: ${reasons.join("; ")}`];

@@ -55,6 +55,12 @@ describe("how a job is", () => {
     expect(state({ job: job({ TaskGroups }), allocations: both })[1]).toMatch(/^1 of 2 run/);
   });
 
+  test("a system job that runs on no node is not healthy, unless its count is 0", () => {
+    expect(state({ job: job({ Type: "system" }) })).toEqual(["pending", "no eligible node suits it"]);
+    const TaskGroups = [{ ...job().TaskGroups[0], Count: 0 }];
+    expect(state({ job: job({ Type: "system", TaskGroups }) })[0]).toBe("healthy");
+  });
+
   test("a batch job is judged by the run of its newest version", () => {
     const version = (JobModifyIndex: number) => job({ Type: "batch", Status: "dead", JobModifyIndex });
     const run = (status: string, index: number) => allocation(status, 0, [], { ID: `a${index}`, Job: version(index) });
