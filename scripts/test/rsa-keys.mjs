@@ -1,6 +1,6 @@
 // Every server that a test starts in its own process generates an RSA key, which takes a quarter of a second, and one
-// file may start sixty. So the keys of a process are made from the pairs of a few primes: twelve give 66 keys. They have
-// the full length and all differ, but they have common factors, so they are fit only for tests.
+// file may start sixty. So the keys of a process are made from the pairs of a few primes: twelve give 66 keys. They
+// have the full length and all differ, but they have common factors, so they are fit only for tests.
 import crypto from "node:crypto";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { promisify } from "node:util";

@@ -106,10 +106,10 @@ await file.close();
 syncBuiltinESMExports();
 
 // The request for a restart of all tasks must arrive, so its phase begins only when the agent has accepted it.
-const { restartAll } = AllocationRunner.prototype;
-AllocationRunner.prototype.restartAll = async function () {
-  await restartAll.call(this);
-  fs.writeFileSync(join(directory, "phase"), "restart of all tasks");
+const { restart } = AllocationRunner.prototype;
+AllocationRunner.prototype.restart = async function (name, options) {
+  await restart.call(this, name, options);
+  if (options?.allTasks) fs.writeFileSync(join(directory, "phase"), "restart of all tasks");
 };
 
 // The outage lasts from the agent's first connection on.
