@@ -76,8 +76,12 @@ test.each([
   const { ID } = await machine.allocation("stopped");
   await machine.cluster.kill("node", "SIGTERM");
   await lose();
+  const purged = await machine.allocation("purged");
   await machine.send("DELETE", "/v1/job/stopped");
   await machine.send("DELETE", "/v1/job/purged?purge=true");
+  // The server is stopped next, so its scheduler must have stopped both allocations by then.
+  for (const id of [ID, purged.ID])
+    await until(async () => (await machine.cluster.json("server", `/v1/allocation/${id}`)).DesiredStatus === "stop");
   // The second agent knows only what the first has stored.
   await machine.startAgentAlone();
   await awaitLocalEvent(ID, event);
