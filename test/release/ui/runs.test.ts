@@ -107,6 +107,13 @@ describeWithBrowser("what happened last night, for a team with one namespace", (
     await page.getByText("backup", { exact: true }).click();
     for (const text of ["The last failed run", ERROR, "dumping orders"]) await sees(text);
     await inspect("runs-failed");
+    // The node has the logs for longer than the servers have the run.
+    expect(steppe("job logs import")).toContain(ERROR);
+    const [node] = await ask("/v1/nodes", undefined, root);
+    await until(async () => {
+      await ask(`/v1/client/gc?node_id=${node.ID}`, {}, root);
+      return ["backup", "import"].every((id) => steppe(`job logs ${id}`).includes("The job has no logs"));
+    }, "the node's collection");
     await open("/jobs/backup@data/logs");
     for (const text of ["The job has no logs", ERROR]) await sees(text);
     await inspect("runs-collected-logs");
@@ -119,7 +126,7 @@ describeWithBrowser("what happened last night, for a team with one namespace", (
     expect(steppe("job status backup")).toContain(`steppe job runs -namespace=data backup ${ID}`);
     for (const line of [`job runs backup ${ID}`, `job status ${ChildID}`]) expect(steppe(line)).toContain(ERROR);
     expect(steppe("job status import")).toMatch(/garbage-collected[^]*failed \(2\)/);
-    expect(steppe("job logs import")).toContain("`steppe job status -namespace=data import` shows what is remembered");
+    expect(steppe("job logs import")).toContain("See `steppe job status -namespace=data import`");
     expect(steppe("job stop -purge import")).toContain("Deleted the remembered runs");
     expect(steppe("job status import")).toContain("no job with prefix");
     expect(cluster.log("s")).not.toContain("pg_dump");
