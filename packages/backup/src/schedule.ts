@@ -45,8 +45,8 @@ export class SnapshotSchedule {
   #failedMs = -Infinity;
   /** Why the last attempt has failed, or "". */
   #error = "";
-  /** No recovery key opens the last snapshot. The next one is then due as soon as there is a key. */
-  #lacksKey = false;
+  /** The fingerprint of the recovery key that opens the last snapshot, or "". Another key makes the next one due. */
+  #savedKey: string | undefined;
 
   constructor(context: ServerContext, settings: ScheduleSettings) {
     this.#context = context;
@@ -99,9 +99,11 @@ export class SnapshotSchedule {
     if (this.#newestMs === undefined) this.#newestMs = (await this.#list(prefix))[0]?.savedMs ?? null;
     // A snapshot from the future means that the clock was set back.
     const isOld = this.#newestMs === null || Math.abs(clock.nowMs() - this.#newestMs) >= intervalMs;
-    const hasGainedKey = this.#lacksKey && recoveryStatus(state).Complete;
+    const { Complete, Fingerprint } = recoveryStatus(state);
+    if (Complete) this.#savedKey ??= Fingerprint;
+    const hasNewKey = Complete && Fingerprint !== this.#savedKey;
     // A failure is retried even if no snapshot is due, because only a success shows that its cause is gone.
-    if (!(isOld || hasGainedKey || this.#error !== "") || raft.leader() === undefined) return;
+    if (!(isOld || hasNewKey || this.#error !== "") || raft.leader() === undefined) return;
     // A server that is cut off must not replace its snapshots by copies of an outdated state.
     await raft.readIndex();
     const saved = await this.#save(prefix);
@@ -132,9 +134,9 @@ export class SnapshotSchedule {
     }
     this.#newestMs = savedMs;
     logger.info("saved a snapshot", { file: join(directory, name) });
-    if (recoveryKey === undefined && !this.#lacksKey)
+    if (recoveryKey === undefined && this.#savedKey !== "")
       logger.warn("no recovery key opens the snapshots: run `steppe operator recovery-key create FILE`");
-    this.#lacksKey = recoveryKey === undefined;
+    this.#savedKey = recoveryKey ?? "";
     return name;
   }
 

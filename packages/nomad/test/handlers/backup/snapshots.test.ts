@@ -223,6 +223,28 @@ test("scheduled snapshots keep the newest, also across restarts and a wrong cloc
   }
 });
 
+test("a new recovery key makes a scheduled snapshot due at once", async () => {
+  const { server } = await clusterWithVariable();
+  const clock = server.context.clock as ManualClock;
+  const directory = mkdtempSync(join(tmpdir(), "steppe-scheduled-"));
+  const schedule = new SnapshotSchedule(server.context, { intervalMs: 1e12, retain: 5, directory });
+  const saved = (count: number) =>
+    until(() => {
+      clock.advance(1000);
+      return readdirSync(directory).filter((name) => name.endsWith(".snap")).length === count;
+    });
+  try {
+    schedule.start();
+    await saved(1);
+    const PublicKey = exportKey(generateKeyPairSync("x25519").publicKey);
+    await server.ask("PUT", RECOVERY, { PublicKey, Replace: true });
+    expect(await saved(2)).toBe(true);
+  } finally {
+    await schedule.stop();
+    rmSync(directory, { recursive: true });
+  }
+});
+
 test("a stopping server cancels a scheduled snapshot that takes too long, and leaves no file", async () => {
   const clock = new ManualClock();
   const directory = mkdtempSync(join(tmpdir(), "steppe-scheduled-"));
