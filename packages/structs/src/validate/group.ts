@@ -258,11 +258,15 @@ export function groupWarnings(job: Job, group: TaskGroup): string[] {
 /** The default of a node's `max_kill_timeout`. Servers do not know that setting. */
 const USUAL_KILL_LIMIT_NS = 30e9;
 
-function taskWarnings({ Networks }: TaskGroup, { Name, Driver, Config, PreStop }: Task): string[] {
+function taskWarnings({ Networks }: TaskGroup, { Name, Driver, Config, PreStop, KillTimeout }: Task): string[] {
   const warnings: string[] = [];
   if (PreStop && PreStop.Timeout > USUAL_KILL_LIMIT_NS)
     warnings.push(
       `pre_stop of task ${quote(Name)} is killed before its timeout, unless the node raises max_kill_timeout from 30s`,
+    );
+  if ((KillTimeout ?? 0) > USUAL_KILL_LIMIT_NS)
+    warnings.push(
+      `task ${quote(Name)} is killed before its kill_timeout, unless the node raises max_kill_timeout from 30s`,
     );
   const [groupMode, ownMode] = [Networks?.[0]?.Mode ?? "", Config?.["network_mode"]];
   const leaves = runsContainers(Driver) && typeof ownMode === "string" && !/^$|^(container|task):/.test(ownMode);
