@@ -133,8 +133,10 @@ function restarting({ allocations, nowMs }: ProblemFacts, alloc: Allocation): Fi
   const own = lastFailure([alloc]);
   const failure = own ?? lastFailure(allocations.filter(({ ID }) => ID === alloc.PreviousAllocation));
   const cause = detail(failure?.Message ?? "a task has failed");
+  const { State, StartedAt } = alloc.TaskStates?.[own?.Task ?? ""] ?? {};
+  const runs = State === TaskStateName.running && StartedAt;
   const Message = own
-    ? `${cause}; it is being restarted`
+    ? `${cause}; ${runs ? `it has run again since ${StartedAt.slice(0, 19)}Z` : "it is being restarted"}`
     : `${cause} in an earlier allocation; this one has not failed`;
   return { Kind: "restarting", Task: failure?.Task ?? "", Message };
 }

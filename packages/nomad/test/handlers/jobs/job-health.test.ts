@@ -283,3 +283,15 @@ describe("an allocation that is placed and does not work", () => {
 });
 
 const NOTHING = { deployment: undefined, evaluations: [], lastRun: undefined, nowMs: NOW_MS };
+
+test("a task that runs again after its crashes says since when", () => {
+  const Events = [ended(90), event("Started", 85), ended(80), event("Restarting", 80), event("Started", 76)];
+  const message = (State: string) => {
+    const TaskStates = { t: { State, Restarts: 2, Events, StartedAt: "2026-05-01T11:58:44.123Z" } };
+    const allocations = [allocation("running", 2, [], { TaskStates })];
+    return allocationProblems({ job: job(), allocations, deployment: undefined, nowMs: NOW_MS })[0]?.Message;
+  };
+  expect(message("running")).toBe("t exited with code 1; it has run again since 2026-05-01T11:58:44Z");
+  Events.pop();
+  expect(message("pending")).toBe("t exited with code 1; it is being restarted");
+});
