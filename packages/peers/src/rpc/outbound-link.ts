@@ -23,6 +23,7 @@ import { StreamReceiver, StreamSender } from "./streams.js";
 import type { RpcHandlers, RpcIdentity, RpcRequest, RpcResponse } from "./types.js";
 
 const CONNECT_TIMEOUT_MS = 2_000;
+const LOGGED_REASONS_MAX = 20;
 const RECONNECT_MS_MIN = 50;
 const RECONNECT_MS_MAX = 1_000;
 const PING_MS = 1_000;
@@ -80,6 +81,8 @@ export class OutboundLink {
   #unansweredPings = 0;
   #nextId = 1;
   #lastReason = "";
+  /** Two reasons can alternate, such as a timeout and an unreachable host. */
+  readonly #loggedReasons = new Set<string>();
 
   constructor(options: LinkOptions) {
     this.#options = options;
@@ -237,6 +240,7 @@ export class OutboundLink {
     this.#wasReady = true;
     this.#backoff.reset();
     this.#lastReason = "";
+    this.#loggedReasons.clear();
     this.#unansweredPings = 0;
     this.#pingTimer = this.#options.clock.every(PING_MS, () => this.#ping(), BACKGROUND);
     this.#options.logger.info(`rpc: connected to the server at ${this.#address}`);
@@ -354,8 +358,9 @@ export class OutboundLink {
 
   /** Logs why there is no connection, once for each reason. */
   #report(reason: string): void {
-    if (reason === this.#lastReason) return;
     this.#lastReason = reason;
+    if (this.#loggedReasons.has(reason) || this.#loggedReasons.size >= LOGGED_REASONS_MAX) return;
+    this.#loggedReasons.add(reason);
     this.#options.logger.warn(`rpc: no connection to the server at ${this.#address}: ${reason}`);
   }
 
