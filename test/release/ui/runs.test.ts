@@ -109,9 +109,9 @@ describeWithBrowser("what happened last night, for a team with one namespace", (
     await inspect("runs-failed");
     // The node has the logs for longer than the servers have the run.
     expect(steppe("job logs import")).toContain(ERROR);
-    const [node] = await ask("/v1/nodes", undefined, root);
     await until(async () => {
-      await ask(`/v1/client/gc?node_id=${node.ID}`, {}, root);
+      const request = { method: "PUT", headers: { "X-Nomad-Token": root } };
+      await (await fetch(`http://${cluster.agent("worker-1").http}/v1/client/gc`, request)).text();
       return ["backup", "import"].every((id) => steppe(`job logs ${id}`).includes("The job has no logs"));
     }, "the node's collection");
     await open("/jobs/backup@data/logs");
