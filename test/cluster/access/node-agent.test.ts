@@ -108,7 +108,12 @@ test("a template follows its variable, also after the key of its identity was re
   await write("second");
   const remove = (query: string) =>
     cluster.request("s", `/v1/operator/keyring/key/${old!.KeyID}${query}`, { method: "DELETE" });
-  expect(await remove("")).toMatchObject({ status: 400, text: expect.stringContaining(ID) });
+  const refusal = await remove("");
+  expect(refusal.status).toBe(400);
+  // The allocation of an earlier test runs too, and the refusal may name either.
+  const allocations = await cluster.json<{ ID: string; ClientStatus: string }[]>("s", "/v1/allocations");
+  const running = allocations.filter((one) => one.ID === ID || one.ClientStatus === "running");
+  expect(running.map((one) => one.ID)).toContain(/such as ([0-9a-f-]{36})/.exec(refusal.text)?.[1]);
   expect((await remove("?force=true")).status).toBe(200);
   await write("third");
   await rendered("third");
