@@ -27,6 +27,10 @@ export const archiveErrors = defineErrors({
     status: 507,
   },
   restoreRunning: { message: "failed to restore from snapshot: another restore is running", status: 409 },
+  recoveryUnrecorded: {
+    message: "failed to restore from snapshot: the leader has not yet recorded the cluster's recovery. Try again",
+    status: 503,
+  },
   keyInvalid: { message: "failed to restore from snapshot: a key is not an X25519 private key", status: 400 },
   keyDoesNotFit: {
     message:

@@ -1,7 +1,7 @@
 import type { KeyObject } from "node:crypto";
 import type { Readable } from "node:stream";
 
-import { ORIGIN_KEY, originOf } from "@steppe/peers";
+import { clusterOf, hasUnrecordedRecovery, ORIGIN_KEY, originOf, recordClusterIdentity } from "@steppe/peers";
 import type { ServerContext } from "@steppe/server-context";
 import { errorMessage, EventLoopSlices, SteppeError, yieldToEventLoop } from "@steppe/shared";
 import {
@@ -111,6 +111,7 @@ async function restore(
   { keys, force, progress = { text: "" } }: RestoreOptions,
 ): Promise<RestoreResult> {
   const { logger, state } = context;
+  await requireClusterIdentity(context);
   const summary = sealed.summary ?? (await summarize(sealed.state()));
   await sealed.checkDisk?.();
   await checkFits(context, summary.heapBytes + swapBytes(summary.allocations, state.count("allocations")));
@@ -168,6 +169,15 @@ async function restore(
   }
   logger.warn(`the state of index ${saved.index} was restored at index ${index}`);
   return { index, unreadable };
+}
+
+/**
+ * A restore keeps the servers' own cluster ID, which a new leader writes only after a moment. The restore's last entry
+ * would delete an ID that was written meanwhile.
+ */
+async function requireClusterIdentity(context: ServerContext): Promise<void> {
+  if (hasUnrecordedRecovery(context)) throw archiveErrors.recoveryUnrecorded();
+  if (clusterOf(context.state) === "") await recordClusterIdentity(context, context.members.self().cluster, undefined);
 }
 
 function unsealed({ keyring, random }: ServerContext, archive: SavedRows, rootKeys: readonly RootKey[]): SavedRows {

@@ -24,10 +24,12 @@ test("a node obeys only the cluster that has last accepted it, also after a rest
   expect(() => first.checkCaller(RECOVERED)).toThrow("belongs to another cluster");
 });
 
-test("a call that names no cluster is accepted", async () => {
+test("a server that is too old to name its cluster is accepted, and one whose cluster has no ID yet is not", async () => {
   const binding = await open();
+  expect(() => binding.checkCaller("")).not.toThrow();
   await binding.accepted({ ClusterID: ORIGIN, RaftClusterID: ORIGIN });
-  for (const id of [undefined, ""]) expect(() => binding.checkCaller(id)).not.toThrow();
+  expect(() => binding.checkCaller(undefined)).not.toThrow();
+  expect(() => binding.checkCaller("")).toThrow("belongs to another cluster");
 });
 
 test.each([[{ ClusterID: ORIGIN }], [{}]])("servers of an older release can take a node over: %j", async (response) => {

@@ -64,12 +64,13 @@ export class ClusterBinding {
   }
 
   /**
-   * Checks the Raft cluster that a server names in a call. Older servers name none.
+   * Checks the Raft cluster that a server names in a call. Older servers name none. An empty ID is that of a new
+   * cluster in its first second, which cannot have accepted this node.
    * @throws `serverLeftOut`, `foreignServer`
    */
-  checkCaller(raftId = ""): void {
-    if (!isUUID(raftId)) return;
-    if (this.#formerIds.includes(raftId)) throw errors.serverLeftOut();
+  checkCaller(raftId: string | undefined): void {
+    if (raftId === undefined) return;
+    if (isUUID(raftId) && this.#formerIds.includes(raftId)) throw errors.serverLeftOut();
     if (this.#raftId !== "" && raftId !== this.#raftId) throw errors.foreignServer();
   }
 

@@ -2,7 +2,7 @@ import { generateKeyPairSync } from "node:crypto";
 
 import { afterEach, beforeEach, describe, expect, test } from "@jest/globals";
 import { RECOVERY_KEY } from "@steppe/access";
-import { exportKey, LOG_VERSIONS_KEY } from "@steppe/peers";
+import { clusterOf, exportKey, LOG_VERSIONS_KEY, originOf } from "@steppe/peers";
 import { LOG_VERSION } from "@steppe/state";
 
 import { shareRootKeys } from "../../../../leader/src/keyring/keyring-manager.js";
@@ -31,6 +31,17 @@ async function restore(snapshot, headers = {}) {
   expect(await cluster.server.ask("PUT", SNAPSHOT, snapshot, headers)).toMatchObject({ status: 200 });
   await cluster.pass();
 }
+
+test("a restore in a cluster's first second leaves it with an ID of its own", async () => {
+  const snapshot = await save();
+  cluster.loops.stop();
+  cluster = new StorageCluster();
+  cluster.server.apply("metaSet", { key: LOG_VERSIONS_KEY, value: { self: LOG_VERSION } });
+  await restore(snapshot);
+  expect(clusterOf(cluster.server.state)).toMatch(/^[\da-f-]{36}$/);
+  expect(clusterOf(cluster.server.state)).not.toBe(uuid("1"));
+  expect(originOf(cluster.server.state)).toBe(uuid("1"));
+});
 
 describe("CSI attachments", () => {
   const MOUNTED = { Namespace: "default", PluginID: "disks", ExternalID: "ext-data" };
