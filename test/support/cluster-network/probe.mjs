@@ -42,6 +42,8 @@ async function open({ host, port = 9000, timeoutMs = 20_000 }) {
 const operations = {
   async who(target) {
     const socket = await open(target);
+    // A withdrawn permission also cuts a connection that has just been accepted, and the kernel retries for 15 minutes.
+    socket.setTimeout(20_000, () => socket.destroy(new Error("the connection was cut")));
     socket.write("who");
     return JSON.parse((await socket.toArray()).join(""));
   },
