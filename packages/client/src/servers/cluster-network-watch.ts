@@ -29,6 +29,8 @@ export class ClusterNetworkWatch {
   /** The namespaces whose groups the query asks for. */
   #followed = new Set<string>();
   #index = 0;
+  /** The entries have changed since `onEntries` last got them. */
+  #isUndelivered = false;
   #query = new AbortController();
   #loop: Promise<void> | undefined;
 
@@ -83,11 +85,13 @@ export class ClusterNetworkWatch {
     });
     this.#index = data.Index;
     if (data.IsComplete) this.#entries.clear();
-    else if (data.Entries.length + data.DeletedKeys.length === 0) return;
+    this.#isUndelivered ||= data.IsComplete || data.Entries.length + data.DeletedKeys.length > 0;
     for (const key of data.DeletedKeys) this.#entries.delete(key);
     for (const entry of data.Entries) this.#entries.set(networkKey(entry), entry);
     // Without the groups of a namespace that is still to be read, the node would take their names from running tasks.
-    if (!this.#newNamespaces()) await onEntries([...this.#entries.values()]);
+    if (!this.#isUndelivered || this.#newNamespaces()) return;
+    this.#isUndelivered = false;
+    await onEntries([...this.#entries.values()]);
   }
 
   /**
