@@ -109,6 +109,10 @@ export const errors = defineErrors({
     status: 400,
   },
   tokenUnknown: { message: "ACL not found", status: 403 },
+  tokenOverdue: {
+    message: "No server has confirmed this token for an hour, and it may have been deleted: reconnect the node first",
+    status: 503,
+  },
   aclDisabled: { message: "ACL support disabled", status: 401 },
   aclBootstrapped: {
     message: "Permission denied: ACL bootstrap no longer allowed (reset index: {index})",

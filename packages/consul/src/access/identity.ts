@@ -17,6 +17,8 @@ export interface ConsulIdentity extends Identity {
   readonly nodeID?: string;
   /** No server has responded about the token, so its permissions are those of an earlier response. */
   readonly isCached?: boolean;
+  /** That response is more than an hour old. */
+  readonly isOverdue?: boolean;
 }
 
 /** Adds permissions to an identity. `inner` may be a class instance, so its methods are wrapped rather than copied. */

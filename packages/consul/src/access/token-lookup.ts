@@ -39,6 +39,8 @@ const WAIT_MS = 1000;
 const REQUEST_TIMEOUT_MS = 10_000;
 /** Turning ACLs on takes a restart of the servers, so this response is reused for a while. */
 const DISABLED_TTL_MS = 30_000;
+/** This covers an upgrade or a reboot. A node that was without servers for longer may have missed any deletion. */
+export const CONFIRMATION_AGE_MAX_MS = 3_600_000;
 const TOKENS_MAX = 10_000;
 const RESPONSE_BYTES_MAX = 4 * 1024 * 1024;
 
@@ -68,11 +70,12 @@ export class TokenLookup {
   readonly #send: (request: ApiRequest) => ApiResponse | Promise<ApiResponse>;
   readonly #clock: Clock;
   readonly #onChange: () => void;
-  readonly #last = new Map<string, { standing: TokenStanding; token: string; region: string }>();
+  readonly #last = new Map<string, { standing: TokenStanding; token: string; region: string; atMs: number }>();
   /** When each region last said that it has no ACLs. That holds for all tokens. */
   readonly #disabledAtMs = new Map<string, number>();
   /** What an earlier agent knew. It counts only after a lookup has failed, and until one succeeds. */
   #restored: KnownTokens | undefined;
+  #restoredAtMs = -Infinity;
   #hasFailed = false;
   /** Concurrent requests with one token share a lookup. */
   readonly #pending = new Map<string, Lookup>();
@@ -136,8 +139,15 @@ export class TokenLookup {
     return { aclsDisabled: this.#disabledAtMs.has(""), tokens };
   }
 
-  restore(known: KnownTokens): void {
+  restore(known: KnownTokens, ageMs: number): void {
     this.#restored = known;
+    this.#restoredAtMs = this.#clock.monotonicMs() - ageMs;
+  }
+
+  /** Whether the own region's servers have last responded about the token more than an hour ago. */
+  isOverdue(token: string): boolean {
+    const confirmedAtMs = this.#last.get(keyOf(token, ""))?.atMs ?? this.#restoredAtMs;
+    return this.#clock.monotonicMs() - confirmedAtMs > CONFIRMATION_AGE_MAX_MS;
   }
 
   /**
@@ -185,7 +195,8 @@ export class TokenLookup {
     if (this.#last.size >= TOKENS_MAX) this.#last.clear();
     if (standing.kind === "aclsDisabled") this.#last.delete(key);
     // Guessed tokens must not push the valid ones out.
-    else if (standing.kind === "valid" || this.#last.has(key)) this.#last.set(key, { standing, token, region });
+    else if (standing.kind === "valid" || this.#last.has(key))
+      this.#last.set(key, { standing, token, region, atMs: this.#clock.monotonicMs() });
     if (region === "" && (endsRestored || standing.fingerprint !== before.fingerprint)) this.#onChange();
     return standing;
   }

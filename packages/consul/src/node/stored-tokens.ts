@@ -4,11 +4,9 @@ import type { ApiRequest, ApiResponse } from "@steppe/pipeline";
 import { BACKGROUND, type Clock, errorMessage, inBackground, type Logger, Mutex, type Timer } from "@steppe/shared";
 import { readIfExists, writeDurably } from "@steppe/shared/small-file";
 
-import { type KnownTokens, TokenLookup } from "../access/token-lookup.js";
+import { CONFIRMATION_AGE_MAX_MS, type KnownTokens, TokenLookup } from "../access/token-lookup.js";
 
 const REFRESH_INTERVAL_MS = 60_000;
-/** This covers an upgrade or a reboot. A machine that was off for longer may have missed the deletion of any token. */
-const TOKENS_MAX_AGE_MS = 3_600_000;
 /** An unchanged file is written this often, to renew its time. */
 const REWRITE_INTERVAL_MS = 10 * 60_000;
 
@@ -64,8 +62,9 @@ export class StoredTokens {
     const text = await readIfExists(file);
     if (text === undefined) return;
     const { aclsDisabled, tokens, savedAtMs } = JSON.parse(text) as Partial<KnownTokens> & { savedAtMs: number };
-    const isRecent = Math.abs(clock.nowMs() - savedAtMs) < TOKENS_MAX_AGE_MS;
-    this.lookup.restore({ aclsDisabled: aclsDisabled === true && !expectsAcls, tokens: (isRecent && tokens) || {} });
+    const ageMs = Math.abs(clock.nowMs() - savedAtMs);
+    const recent = (ageMs < CONFIRMATION_AGE_MAX_MS && tokens) || {};
+    this.lookup.restore({ aclsDisabled: aclsDisabled === true && !expectsAcls, tokens: recent }, ageMs);
   }
 
   async #refresh(): Promise<void> {

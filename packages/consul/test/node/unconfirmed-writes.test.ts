@@ -5,9 +5,10 @@ import { join } from "node:path";
 
 import { afterEach, beforeEach, expect, test } from "@jest/globals";
 import { type ApiRequest, type ApiResponse, makeRequest } from "@steppe/pipeline";
-import { type Logger, seededRandom, systemClock } from "@steppe/shared";
+import { type Clock, type Logger, seededRandom, systemClock } from "@steppe/shared";
 
 import { until } from "../../../../test/support/until.js";
+import { ManualClock } from "../../../shared/test/manual-clock.js";
 import { tokenOf } from "../../src/access/agent-tokens.js";
 import { NodeConsulApi } from "../../src/node/node-api.js";
 import { jsonOf } from "../../src/response-json.js";
@@ -42,7 +43,7 @@ function forward(request: ApiRequest): Promise<ApiResponse> {
   });
 }
 
-async function restart(): Promise<void> {
+async function restart(clock: Clock = systemClock): Promise<void> {
   await api?.stop();
   api = new NodeConsulApi({
     host: "127.0.0.1",
@@ -55,14 +56,14 @@ async function restart(): Promise<void> {
     forward,
     expectsAcls: true,
     context: {} as never,
-    clock: systemClock,
+    clock,
     random: seededRandom(1),
     logger,
   });
   await api.start();
 }
 
-async function send(token: string, path: string, body?: object, method = "PUT"): Promise<ApiResponse> {
+async function send(token: string, path: string, body?: object, method = "PUT", status = 200): Promise<ApiResponse> {
   const headers = { "x-consul-token": token };
   const request = makeRequest({
     method,
@@ -71,7 +72,7 @@ async function send(token: string, path: string, body?: object, method = "PUT"):
     body: Buffer.from(JSON.stringify(body ?? {})),
   });
   const response = await api.find(request.path)(request);
-  expect([path, response.status]).toEqual([path, 200]);
+  expect([path, response.status]).toEqual([path, status]);
   return response;
 }
 
@@ -140,3 +141,28 @@ test.each([
   tokens.delete("revoked");
   expect((await reconnect())[0]).toEqual({ db: port, web: 1 });
 });
+
+test.each([false, true])(
+  "after an hour without servers a token only keeps its services going (restart: %s)",
+  async (restarts) => {
+    const clock = new ManualClock();
+    tokens.set("old", WRITES_ALL);
+    isDown = false;
+    await restart(clock);
+    await send("old", "service/register", { Name: "kept", Check: { TTL: "10h" } });
+    isDown = true;
+    await clock.pass(50 * 60_000);
+    if (restarts) await restart(clock);
+    await send("old", "services", undefined, "GET");
+
+    await clock.pass(11 * 60_000);
+    await send("old", "services", undefined, "GET", 503);
+    await send("old", "service/register", { Name: "late" }, "PUT", 503);
+    await send("old", "service/deregister/kept", undefined, "PUT", 503);
+    await send("old", "check/pass/service:kept");
+    await send("old", "health/service/id/kept", undefined, "GET");
+
+    isDown = false;
+    await send("old", "services", undefined, "GET");
+  },
+);
