@@ -6,6 +6,8 @@ export interface GrpcProbe extends TlsProbe {
   readonly address: string;
   /** Empty for the server as a whole. */
   readonly service: string;
+  /** The `:authority` of the call, if `address` has been resolved from a name. */
+  readonly authority?: string;
   readonly tls: boolean;
 }
 
@@ -17,7 +19,10 @@ export async function probeGrpc(probe: GrpcProbe, timeoutMs: number): Promise<Pr
   const credentials = probe.tls
     ? grpc.credentials.createSsl(null, null, null, { rejectUnauthorized: probe.tlsSkipVerify !== true })
     : grpc.credentials.createInsecure();
-  const options = tlsServerName === "" ? {} : { "grpc.ssl_target_name_override": tlsServerName };
+  const options = {
+    ...(tlsServerName !== "" && { "grpc.ssl_target_name_override": tlsServerName }),
+    ...(probe.authority !== undefined && { "grpc.default_authority": probe.authority }),
+  };
   const client = new grpc.Client(probe.address, credentials, options);
   try {
     return await new Promise((resolve) => {

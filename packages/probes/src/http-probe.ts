@@ -1,8 +1,8 @@
 import * as http from "node:http";
 import * as https from "node:https";
-import type { Socket } from "node:net";
 
 import { systemClock } from "@steppe/shared";
+import { connectOptions, destinationOf, type DestinationRule } from "@steppe/shared/destinations";
 
 import { type ProbeFinding, unreachable } from "./finding.js";
 import { tlsOptions, type TlsProbe } from "./tls.js";
@@ -16,8 +16,8 @@ export interface HttpProbe extends TlsProbe {
   readonly outputBytesMax?: number;
   /** How many consecutive redirects are followed. None by default. */
   readonly redirectsMax?: number;
-  /** The only ports that may be reached on this machine's loopback, also by a name or a redirect. Default: all. */
-  readonly loopbackPorts?: readonly number[] | undefined;
+  /** Also applies to redirects. */
+  readonly destinationRule?: DestinationRule | undefined;
 }
 
 const OUTPUT_BYTES = 3072;
@@ -30,6 +30,7 @@ export function probeHttp(probe: HttpProbe, timeoutMs: number, signal: AbortSign
     const secure = url.startsWith("https:");
     let request: http.ClientRequest;
     try {
+      const destination = destinationOf(new URL(url));
       request = (secure ? https : http).request(url, {
         method,
         headers: {
@@ -42,11 +43,12 @@ export function probeHttp(probe: HttpProbe, timeoutMs: number, signal: AbortSign
         // Health pages are often sloppy, with bare newlines for example. The connection carries nothing else.
         insecureHTTPParser: true,
         signal,
+        ...connectOptions(destination, probe.destinationRule),
         // Always set the server name, because Node.js would otherwise take it from the Host header.
-        ...(secure && tlsOptions(probe, new URL(url).hostname.replace(/^\[|\]$/g, ""))),
+        ...(secure && tlsOptions(probe, destination.host)),
       });
     } catch (error) {
-      // The URL or a header is invalid.
+      // The URL or a header is invalid, or the address is not permitted.
       return resolve(unreachable((error as Error).message));
     }
     const timer = systemClock.after(timeoutMs, () => request.destroy(new Error(`no answer within ${timeoutMs} ms`)));
@@ -54,7 +56,6 @@ export function probeHttp(probe: HttpProbe, timeoutMs: number, signal: AbortSign
       timer.clear();
       resolve(result);
     };
-    request.once("socket", (socket) => socket.prependOnceListener("connect", () => checkPeer(probe, socket)));
     let received: http.IncomingMessage | undefined;
     request.on("error", (error) => {
       // Bytes after a complete response, such as the body of a 204, do not change the result.
@@ -70,14 +71,6 @@ export function probeHttp(probe: HttpProbe, timeoutMs: number, signal: AbortSign
     });
     request.end(body === "" ? undefined : body);
   });
-}
-
-/** Runs before a byte is sent. Only the connected socket shows where a name or `0.0.0.0` has led. */
-function checkPeer({ loopbackPorts }: HttpProbe, socket: Socket): void {
-  const { remoteAddress = "", remotePort = 0 } = socket;
-  if (!/^(::ffff:)?127\.|^::1$/.test(remoteAddress) || (loopbackPorts?.includes(remotePort) ?? true)) return;
-  const advice = 'Check a port of the group, or use address_mode = "alloc"';
-  socket.destroy(new Error(`port ${remotePort} of the node's loopback belongs to another program. ${advice}`));
 }
 
 /**

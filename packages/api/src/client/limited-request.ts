@@ -3,6 +3,7 @@ import * as https from "node:https";
 import { pipeline, type Readable, Transform } from "node:stream";
 
 import { BACKGROUND, formatDuration, NS_PER_MS, systemClock } from "@steppe/shared";
+import { connectOptions, destinationOf, type DestinationRule } from "@steppe/shared/destinations";
 
 import { proxyAgent } from "./proxy.js";
 
@@ -23,6 +24,8 @@ export interface LimitedRequest {
   readonly tls?: Pick<https.RequestOptions, "ca" | "cert" | "key" | "servername" | "rejectUnauthorized">;
   /** Ignores HTTP_PROXY and HTTPS_PROXY. */
   readonly direct?: boolean;
+  /** Also applies to redirects. A proxy resolves names by itself, and has its own rules for them. */
+  readonly destinationRule?: DestinationRule | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -66,10 +69,12 @@ export function limitBytes(bytesMax: number): Transform {
 }
 
 function open(url: URL, request: LimitedRequest, remainingMs: number): Promise<http.IncomingMessage> {
-  const { method = "GET", headers, body, timeoutMs, idleTimeoutMs, tls, direct, signal } = request;
+  const { method = "GET", headers, body, timeoutMs, idleTimeoutMs, tls, direct, destinationRule, signal } = request;
   return new Promise((resolve, reject) => {
-    const agent = direct === true ? undefined : proxyAgent(url);
-    const options = { method, headers: { "User-Agent": "steppe", ...headers }, signal, agent };
+    // An idle connection of the shared agent may lead to an address that the rule refuses.
+    const agent = (direct === true ? undefined : proxyAgent(url)) ?? (destinationRule && false);
+    const connection = { agent, ...connectOptions(destinationOf(url), destinationRule) };
+    const options = { method, headers: { "User-Agent": "steppe", ...headers }, signal, ...connection };
     const outgoing =
       url.protocol === "https:" ? https.request(url, { ...options, ...tls }) : http.request(url, options);
     let incoming: http.IncomingMessage | undefined;

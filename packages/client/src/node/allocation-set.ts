@@ -12,7 +12,6 @@ import {
   type Allocation,
   AllocClientStatus,
   AllocDesiredStatus,
-  type AssignedDisk,
   clientTerminal,
   predecessorsOf,
   serverTerminal,
@@ -20,7 +19,7 @@ import {
 } from "@steppe/structs";
 
 import { AllocationRunner, type RunnerContext } from "../runners/allocation-runner.js";
-import { type Assignment, isFull } from "../servers/assignment-batcher.js";
+import { type Assignment, type AssignmentAdditions, isFull } from "../servers/assignment-batcher.js";
 import type { UpdateQueue } from "../servers/update-queue.js";
 import type { StoredAllocation } from "../state/state-store.js";
 import type { DeletedLogs } from "./deleted-logs.js";
@@ -129,8 +128,9 @@ export class AllocationSet {
         else if (terminalStatus(assignment)) this.#ignored.set(assignment.ID, assignment.AllocModifyIndex);
         else created.push(assignment);
       }
-      if (runner && (runner.allocation as AssignedDisk).DiskReleased !== assignment.DiskReleased)
-        this.#amend(runner, { DiskReleased: assignment.DiskReleased });
+      for (const field of ["DiskReleased", "ConfinedFrom"] as const)
+        if (runner && (runner.allocation as AssignmentAdditions)[field] !== assignment[field])
+          this.#amend(runner, { [field]: assignment[field] });
       if (runner) this.#syncStatus(runner, assignment);
       else this.#confirmStop(assignment);
       if (!changed || isFull(assignment)) runner?.confirm();
@@ -297,7 +297,7 @@ export class AllocationSet {
   }
 
   /** Records what the servers have said without a new version of the allocation. */
-  #amend(runner: AllocationRunner, fields: Partial<Allocation> & AssignedDisk): void {
+  #amend(runner: AllocationRunner, fields: Partial<Allocation> & AssignmentAdditions): void {
     runner.update({ ...runner.allocation, ...fields });
     this.#saveSoon();
   }

@@ -13,6 +13,15 @@ type Caller = Pick<Node, "Attributes" | "HTTPAddr">;
 export const isLoopbackAddress = (address: string): boolean =>
   address === "localhost" || address === "::1" || rangeContains("127.0.0.0/8", address);
 
+/**
+ * What the servers add to a node's assignment of an allocation whose namespace forbids the network mode `host`. Older
+ * servers add nothing.
+ */
+export interface AssignedConfinement {
+  /** The range of the cluster network, which the node does not call on the allocation's behalf. Nor its loopback. */
+  readonly ConfinedFrom?: string | undefined;
+}
+
 /** Older node agents do not report them. */
 export const localSubnetsOf = ({ Attributes }: Pick<Node, "Attributes">): string[] =>
   Attributes?.[LOCAL_SUBNETS_ATTRIBUTE]?.split(",").filter(Boolean) ?? Object.values(DEFAULT_BRIDGE_SUBNETS);

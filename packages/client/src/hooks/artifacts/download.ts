@@ -4,6 +4,7 @@ import { text } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
 
 import { sendLimitedRequest } from "@steppe/api";
+import type { DestinationRule } from "@steppe/shared/destinations";
 
 const IDLE_TIMEOUT_MS = 30_000;
 const REDIRECTS_MAX = 10;
@@ -14,6 +15,7 @@ export interface Download {
   readonly insecure: boolean;
   readonly bytesMax: number;
   readonly timeoutMs: number;
+  readonly destinationRule?: DestinationRule | undefined;
 }
 
 /** The server responded with a status other than 200. */

@@ -99,12 +99,13 @@ async function fetchSource(
   workDirectory: string,
 ): Promise<Fetched> {
   const { getter, name, address } = source;
+  const { destinationRule } = settings;
   const file = path.join(workDirectory, "fetched");
   const directory = { path: file, isDirectory: true, name, isWholeDownload: true };
   if (getter === "git" || getter === "hg") {
     const isLocal = !/^(https?|ssh|git):\/\//i.test(address);
     if (isLocal) await assertAllowed(address, settings);
-    const clone = { directory: file, workDirectory, timeoutMs: settings.timeoutsMs[getter], isLocal };
+    const clone = { directory: file, workDirectory, timeoutMs: settings.timeoutsMs[getter], isLocal, destinationRule };
     await (getter === "git" ? cloneGit : cloneMercurial)(source, clone);
     return directory;
   }
@@ -113,6 +114,7 @@ async function fetchSource(
     insecure: artifact.GetterInsecure,
     bytesMax: settings.httpBytesMax,
     timeoutMs: settings.timeoutsMs[getter],
+    destinationRule,
   };
   if (getter === "file") {
     const local = await assertAllowed(address, settings);

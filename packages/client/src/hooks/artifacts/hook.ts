@@ -6,6 +6,7 @@ import type { Artifact } from "@steppe/structs";
 
 import { exists } from "../../directory/allocation-directory.js";
 import { resolveJobPath } from "../../directory/job-path.js";
+import { destinationRuleOf } from "../../network/confinement.js";
 import * as events from "../../tasks/task-events.js";
 import type { HookProvider, TaskContext } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
@@ -40,7 +41,8 @@ async function fetchAll(context: TaskContext, settings: ArtifactSettings): Promi
   );
   if (artifacts.length > 0) context.emit(events.downloadingArtifacts());
   const owner = await context.owner();
-  for (const artifact of artifacts) await fetchArtifact(artifact, context, settings, owner);
+  const limited = { ...settings, destinationRule: destinationRuleOf(context.allocation) };
+  for (const artifact of artifacts) await fetchArtifact(artifact, context, limited, owner);
   if (owner && isFirst) await chownTree(owner, directories.local);
   await mkdir(path.dirname(marker), { recursive: true, mode: 0o700 });
   await writeFile(marker, "");

@@ -2,7 +2,11 @@ import { execFile } from "node:child_process";
 import { writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
+import { destinationOf, type DestinationRule, permittedAddresses } from "@steppe/shared/destinations";
+
 import type { Source } from "./source.js";
+
+const CONFINED = "a namespace that forbids the node's network can use";
 
 interface Clone {
   /** The directory to clone into. It must not exist yet. */
@@ -12,6 +16,7 @@ interface Clone {
   readonly timeoutMs: number;
   /** The address is a local directory that the job is allowed to read. */
   readonly isLocal: boolean;
+  readonly destinationRule: DestinationRule | undefined;
 }
 
 /** Clones a Git repository with its submodules. Options: `ref`, `depth`, and `sshkey`, a private key in base64. */
@@ -20,12 +25,13 @@ export async function cloneGit({ address, options }: Source, clone: Clone): Prom
   const { ref, depth, sshkey } = options;
   if (ref?.startsWith("-")) throw new Error(`invalid ref ${ref}: it must not begin with "-"`);
   if (depth !== undefined && !/^\d+$/.test(depth)) throw new Error(`depth ${depth} is not a whole number`);
+  const protocols = await remoteProtocols(address, clone);
   const environment = {
     ...process.env,
     // Git must not prompt. Protocols are limited, because `ext::` would run commands and `file` would read the node's
     // files.
     GIT_TERMINAL_PROMPT: "0",
-    GIT_ALLOW_PROTOCOL: `http:https:ssh:git${isLocal ? ":file" : ""}`,
+    GIT_ALLOW_PROTOCOL: `${protocols}${isLocal ? ":file" : ""}`,
     ...(sshkey && { GIT_SSH_COMMAND: await keyCommand(sshkey, workDirectory) }),
   };
   const git = (...args: string[]): Promise<void> => run("git", args, environment, timeoutMs);
@@ -43,14 +49,30 @@ export async function cloneGit({ address, options }: Source, clone: Clone): Prom
   await run(
     "git",
     ["-C", directory, "submodule", "--quiet", "update", "--init", "--recursive", ...shallow],
-    { ...environment, GIT_ALLOW_PROTOCOL: "http:https:ssh:git" },
+    { ...environment, GIT_ALLOW_PROTOCOL: protocols },
     timeoutMs,
   );
+}
+
+/**
+ * Git follows redirects and submodules by itself, to addresses that no rule can check. Under a rule it therefore gets
+ * only the protocols in which a server must prove its name, or demands a key.
+ */
+async function remoteProtocols(address: string, { isLocal, destinationRule }: Clone): Promise<string> {
+  if (destinationRule === undefined) return "http:https:ssh:git";
+  if (!isLocal) {
+    const url = new URL(address);
+    if (!["https:", "ssh:"].includes(url.protocol)) throw new Error(`${CONFINED} Git only over https:// or ssh://`);
+    await permittedAddresses(destinationOf(url), destinationRule);
+  }
+  return "https:ssh";
 }
 
 /** Clones a Mercurial repository. Option: `rev`. */
 export async function cloneMercurial({ address, options: { rev } }: Source, clone: Clone): Promise<void> {
   if (rev?.startsWith("-")) throw new Error(`invalid revision ${rev}: it must not begin with "-"`);
+  // Mercurial cannot be kept to certain protocols.
+  if (clone.destinationRule) throw new Error(`${CONFINED} no Mercurial: download an archive over HTTP`);
   const revision = rev ? ["--updaterev", rev] : [];
   await run(
     "hg",

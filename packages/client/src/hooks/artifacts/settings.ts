@@ -1,9 +1,13 @@
+import type { DestinationRule } from "@steppe/shared/destinations";
+
 import type { ClientConfig } from "../../config/config.js";
 import { CLIENT } from "../../config/settings.js";
 import type { Getter } from "./source.js";
 
 /** The node's limits and timeouts for artifacts, from `client { artifact }`. */
 export interface ArtifactSettings {
+  /** Not a setting of the node: it follows from the allocation's namespace. */
+  readonly destinationRule?: DestinationRule | undefined;
   readonly timeoutsMs: Readonly<Record<Getter, number>>;
   readonly httpBytesMax: number;
   readonly unpackedBytesMax: number;

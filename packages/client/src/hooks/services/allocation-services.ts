@@ -1,7 +1,6 @@
 import { createHash } from "node:crypto";
 
 import type { TaskHandle } from "@steppe/drivers";
-import { probeGrpc, probeHttp, probeTcp } from "@steppe/probes";
 import type { Clock, Random } from "@steppe/shared";
 import {
   type Allocation,
@@ -20,16 +19,14 @@ import {
 } from "@steppe/structs";
 
 import { checkDefinition } from "../../consul/definitions.js";
+import { destinationRuleOf } from "../../network/confinement.js";
 import type { CheckResult } from "../../tasks/check-result.js";
 import type { TaskEnvironment } from "../../tasks/task-environment.js";
-import { httpProbeResult, probeContainer, type ProbeResult, probeResult, probeScript } from "./check-probes.js";
+import { probeContainer, type ProbeResult, probeScript } from "./check-probes.js";
 import { CheckRunner, type CheckRunnerOptions } from "./check-runner.js";
 import { ConsulCheck, type ConsulServices } from "./consul-services.js";
-import { loopbackPortsOf } from "./loopback-ports.js";
 import { meshFields, sidecarFields, sidecarServiceOf } from "./mesh.js";
-
-/** As in Nomad and Consul. A check of `/` often leads to a login page. */
-const CHECK_REDIRECTS_MAX = 10;
+import { probeNetwork } from "./network-probes.js";
 
 export interface AllocationServicesOptions {
   readonly allocation: Allocation;
@@ -385,52 +382,20 @@ export class AllocationServices {
     });
   }
 
-  async #probe(
+  #probe(
     check: ServiceCheck,
     task: string,
     target: { address: string; port: number },
     timeoutMs: number,
     signal: AbortSignal,
   ): Promise<ProbeResult> {
-    const host = target.address.includes(":") ? `[${target.address}]` : target.address;
-    const { TLSServerName: tlsServerName, TLSSkipVerify: tlsSkipVerify } = check;
-    switch (check.Type) {
-      case "http": {
-        const probe = {
-          url: `${check.Protocol || "http"}://${host}:${target.port}${check.Path.startsWith("/") ? "" : "/"}${check.Path}`,
-          method: check.Method || "GET",
-          headers: check.Header ?? {},
-          body: check.Body,
-          tlsServerName,
-          tlsSkipVerify,
-          redirectsMax: CHECK_REDIRECTS_MAX,
-          loopbackPorts: loopbackPortsOf(this.#options.allocation),
-        };
-        return httpProbeResult(probe, await probeHttp(probe, timeoutMs, signal));
-      }
-      case "tcp":
-        return probeResult("tcp", await probeTcp(target.address, target.port, timeoutMs, signal));
-      case "script": {
-        const probe = check.ContainerHealthcheck ? probeContainer : probeScript;
-        return probe(this.#options.handle(task), [check.Command, ...(check.Args ?? [])], timeoutMs);
-      }
-      case "grpc":
-        return probeResult(
-          "grpc",
-          await probeGrpc(
-            {
-              address: `${host}:${target.port}`,
-              service: check.GRPCService,
-              tls: check.GRPCUseTLS,
-              tlsSkipVerify,
-              tlsServerName,
-            },
-            timeoutMs,
-          ),
-        );
-      default:
-        return Promise.resolve({ status: "critical", output: `nomad: no check of type ${check.Type}`, code: 0 });
+    const { allocation, network, handle } = this.#options;
+    if (check.Type === "script") {
+      const probe = check.ContainerHealthcheck ? probeContainer : probeScript;
+      return probe(handle(task), [check.Command, ...(check.Args ?? [])], timeoutMs);
     }
+    const rule = destinationRuleOf(allocation, network().Address);
+    return probeNetwork(check, { host: target.address, port: target.port, rule }, timeoutMs, signal);
   }
 }
 

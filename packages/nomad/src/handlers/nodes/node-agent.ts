@@ -35,6 +35,7 @@ import { errors } from "../../errors.js";
 import { authenticatedNode, isSecretOf } from "../authorization.js";
 import { parseID } from "../ids.js";
 import { withMachine } from "../machines/machines.js";
+import { assignedConfinement } from "../namespaces/confinement.js";
 import { refusalOfReport } from "../report-order.js";
 import { writeResult } from "../response-meta.js";
 import { withoutVaultFallback } from "../vault.js";
@@ -100,7 +101,7 @@ export const nodeAgentHandlers = {
     return heartbeatResponse(context, node, index, wants);
   },
 
-  listNodeAssignments: (view, request) => {
+  listNodeAssignments: (view, request, { config }) => {
     const node = authenticatedNode(view, request);
     requireReturned(view, node);
     const all = view.byIndex("allocations", "byNode", node.ID).map(withPromotionIndex);
@@ -113,7 +114,8 @@ export const nodeAgentHandlers = {
       const row = alloc.AllocModifyIndex > seenIndex ? full(alloc) : assignmentStub(alloc);
       const disk = assignedDisk(view, alloc);
       if (disk?.DiskReleased) index = Math.max(index, releaseIndex(view, alloc));
-      return disk ? { ...row, ...disk } : row;
+      const confinement = assignedConfinement(view, alloc, config.settings.cluster_network_range);
+      return disk || confinement ? { ...row, ...disk, ...confinement } : row;
     });
     return { data, index };
   },

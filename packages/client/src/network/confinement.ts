@@ -1,0 +1,43 @@
+import { addressesIn, type DestinationRule } from "@steppe/shared/destinations";
+import { type Allocation, type AssignedConfinement, findGroup, runsContainers } from "@steppe/structs";
+
+/** The kernel also connects the unspecified addresses to the loopback. */
+const leadsToLoopback = addressesIn("127.0.0.0/8", "0.0.0.0/8", "::1/128", "::/128");
+
+/**
+ * Where the node may connect on behalf of an allocation, or undefined for everywhere. Its checks and downloads must not
+ * reach the programs that its tasks cannot. `ownAddress` is the allocation's in the cluster network.
+ */
+export function destinationRuleOf(
+  allocation: Allocation & AssignedConfinement,
+  ownAddress = "",
+): DestinationRule | undefined {
+  const { ConfinedFrom, Namespace } = allocation;
+  if (ConfinedFrom === undefined || isInHostNetwork(allocation)) return undefined;
+  const [isInClusterNetwork, ownPorts] = [addressesIn(ConfinedFrom), portsOf(allocation)];
+  const reason = `namespace "${Namespace}" forbids the node's network`;
+  return (address, port) => {
+    if (leadsToLoopback(address) && !ownPorts.includes(port))
+      return `port ${port} of the node's loopback is not one of this group's ports, and ${reason}`;
+    if (isInClusterNetwork(address) && address !== ownAddress)
+      return `${address} is not this allocation's address in the cluster network, and ${reason}`;
+    return undefined;
+  };
+}
+
+/** A job can be older than its namespace's limit. */
+function isInHostNetwork({ Job, TaskGroup }: Allocation): boolean {
+  const { Networks, Tasks = [] } = findGroup(Job, TaskGroup) ?? {};
+  const [network] = Networks ?? [];
+  const isGroupOnHost = network ? ["", "host"].includes(network.Mode ?? "") : undefined;
+  return Tasks.some(
+    ({ Driver, Config }) => Config?.["network_mode"] === "host" || (isGroupOnHost ?? !runsContainers(Driver)),
+  );
+}
+
+function portsOf({ AllocatedResources }: Allocation): number[] {
+  const ofTasks = Object.values(AllocatedResources.Tasks ?? {})
+    .flatMap((task) => task?.Networks ?? [])
+    .flatMap(({ ReservedPorts, DynamicPorts }) => [...(ReservedPorts ?? []), ...(DynamicPorts ?? [])]);
+  return [...(AllocatedResources.Shared.Ports ?? []), ...ofTasks].map(({ Value }) => Value ?? 0);
+}

@@ -1,0 +1,23 @@
+import type { ReadView } from "@steppe/state";
+import {
+  type Allocation,
+  type AssignedConfinement,
+  namespaceAllows,
+  NETWORK_KEYS,
+  type RangeEntry,
+} from "@steppe/structs";
+
+/**
+ * A node sends checks and downloads artifacts from its own network. A namespace that forbids that network to tasks
+ * must not give it to them in this way. In any other namespace a limit would protect nothing.
+ */
+export function assignedConfinement(
+  view: ReadView,
+  { Namespace }: Allocation,
+  configuredRange: string,
+): AssignedConfinement | undefined {
+  const { EnabledNetworkModes, DisabledNetworkModes } = view.get("namespaces", Namespace)?.Capabilities ?? {};
+  if (namespaceAllows("host", EnabledNetworkModes, DisabledNetworkModes)) return undefined;
+  const inForce = view.get("clusterNetwork", NETWORK_KEYS.range) as RangeEntry | undefined;
+  return { ConfinedFrom: inForce?.Range ?? configuredRange };
+}
