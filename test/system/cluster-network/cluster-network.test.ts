@@ -192,6 +192,44 @@ unlessMissing(missingForTwoNodes).describe("two nodes in the cluster network", (
     await until(async () => (await who(web, addressOf(otherDb), BRIEFLY)).error === "timeout");
   });
 
+  test("a namespace without the node's network reaches no other group through a check or an artifact", async () => {
+    const Capabilities = { EnabledNetworkModes: ["cluster"] };
+    await cluster.api("/v1/namespace/limited", "PUT", { Name: "limited", Capabilities });
+    const foreign = addressOf(apis[0]);
+    const service = (name: string, address: string) => `service {
+      name     = "${name}"
+      provider = "nomad"
+      port     = "8080"
+      ${address}
+      check {
+        type         = "http"
+        path         = "/"
+        address_mode = "alloc"
+        interval     = "1s"
+        timeout      = "5s"
+      }
+    }`;
+    const more = `${service("own", 'address_mode = "alloc"')}\n${service("foreign", `address = "${foreign}"`)}`;
+    const [checked] = await cluster.run(
+      `job "checks" {\nnamespace = "limited"\n${cluster.group("g", "a", { more })}\n}`,
+    );
+    const results = await until(async () => {
+      const path = `/v1/client/allocation/${checked.ID}/checks?namespace=limited`;
+      const all = Object.values(await cluster.api<object>(path)).filter(({ Status }) => Status !== "pending");
+      return all.length === 2 && all.some(({ Status }) => Status === "success") && all;
+    });
+    const refusal = `${foreign} is not this allocation's address`;
+    expect(results.find(({ Service }) => Service === "foreign").Output).toContain(refusal);
+
+    const artifact = `artifact { source = "http://${foreign}:8080/" }\ndriver =`;
+    await cluster.submit(
+      `job "get" {\nnamespace = "limited"\n${cluster.group("g", "a").replace("driver =", artifact)}\n}`,
+    );
+    const read = () => cluster.api<object[]>("/v1/job/get/allocations?namespace=limited");
+    await until(async () => JSON.stringify(await read()).includes(refusal), "the artifact to be refused");
+    for (const id of ["checks", "get"]) await cluster.api(`/v1/job/${id}?namespace=limited`, "DELETE");
+  });
+
   test("a new alias reaches running tasks, and replaces nothing", async () => {
     expect(idsOf(...(await cluster.run(shop('["postgres", "primary"]'))))).toBe(idsOf(...apis, db, web));
     await reaches(web, "primary", db);
