@@ -1,10 +1,5 @@
 // Tags: guard
-import { mkdtempSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
-import { createCluster } from "@steppe/testing";
 
 import { CONNECTION_FLAGS } from "../src/command.js";
 import { commands } from "../src/table.js";
@@ -23,6 +18,7 @@ import { nodeAreas } from "./flags/nodes.js";
 import { objectAreas } from "./flags/objects.js";
 import { operatorAreas } from "./flags/operator.js";
 import { problemAreas } from "./flags/problems.js";
+import { startStage, stopStage } from "./flags/stage.js";
 
 // Each function in flags/ calls commands against a real cluster, and asserts what their flags do. The last test fails
 // for a flag that none of these calls has passed, or that its command has not read. Later areas use the objects of
@@ -43,25 +39,14 @@ const AREAS = [
   csiAreas,
   migrationAreas,
 ].flat();
-const environment = { ...process.env };
-const started = process.cwd();
 const steppe = new Caller();
 let stage: Stage;
 
 beforeAll(async () => {
-  const client = { cpu_total_compute: 40_000, memory_total_mb: 81_920, disk_total_mb: 500_000 };
-  const server = { encrypt: Buffer.alloc(32, 1).toString("base64") };
-  const cluster = await createCluster({ servers: 1, nodes: 2, acl: true, configuration: { server, client } });
-  stage = { steppe, cluster };
-  process.chdir(mkdtempSync(join(tmpdir(), "steppe-flags-")));
-  Object.assign(process.env, { NOMAD_ADDR: cluster.address, NOMAD_TOKEN: cluster.token });
+  stage = await startStage(steppe, { server: { encrypt: Buffer.alloc(32, 1).toString("base64") } });
 });
 
-afterAll(async () => {
-  process.chdir(started);
-  process.env = environment;
-  await stage?.cluster.stop();
-});
+afterAll(() => stopStage(stage));
 
 test.each(AREAS.map((area) => [area.name, area] as const))("flags of %s", (_name, area) => area(stage));
 

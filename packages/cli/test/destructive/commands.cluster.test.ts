@@ -1,32 +1,25 @@
 // Tags: guard
 import { existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
+import { resolve } from "node:path";
 import { PassThrough } from "node:stream";
 import { gzipSync } from "node:zlib";
 
 import { afterAll, afterEach, beforeAll, describe, expect, jest, test } from "@jest/globals";
 import { isUUID } from "@steppe/shared";
-import { createCluster } from "@steppe/testing";
 
 import { FAKE_NODE, withFakeNode } from "../../../../test/support/csi/fake-node.js";
 import { commands } from "../../src/table.js";
 import { Caller, type Stage, withServer } from "../flags/caller.js";
+import { startStage, stopStage } from "../flags/stage.js";
 import type { Shown } from "../transcript.js";
 import { csiVolume, hostVolume, newName, registerJob } from "./objects.js";
 import { claimedCSIVolume, HARMLESS, TARGETS, WITHOUT_PREFIXES } from "./targets.js";
 
-const environment = { ...process.env };
-const started = process.cwd();
 const steppe = new Caller();
 let stage: Stage;
 
 beforeAll(async () => {
-  const client = { cpu_total_compute: 40_000, memory_total_mb: 81_920, disk_total_mb: 500_000 };
-  const cluster = await createCluster({ servers: 1, nodes: 2, acl: true, configuration: { client } });
-  stage = { steppe, cluster };
-  process.chdir(mkdtempSync(join(tmpdir(), "steppe-destructive-")));
-  Object.assign(process.env, { NOMAD_ADDR: cluster.address, NOMAD_TOKEN: cluster.token });
+  stage = await startStage(steppe);
   await steppe.ok("namespace apply team");
 });
 
@@ -35,11 +28,7 @@ afterEach(async () => {
   await steppe.ok("node drain -disable node-2");
 });
 
-afterAll(async () => {
-  process.chdir(started);
-  process.env = environment;
-  await stage?.cluster.stop();
-});
+afterAll(() => stopStage(stage));
 
 /** The requests of the last command that could change something. */
 const writes = (): string[] => steppe.requests.split("\n").filter((line) => /^(PUT|POST|DELETE) /.test(line));

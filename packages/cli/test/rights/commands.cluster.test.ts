@@ -1,39 +1,27 @@
 // Tags: guard, never-repeat
-import { mkdtempSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { writeFileSync } from "node:fs";
 
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
-import { createCluster } from "@steppe/testing";
 
 import { withFakeNode } from "../../../../test/support/csi/fake-node.js";
 import { capabilitiesOf, COMMAND_RIGHTS } from "../../src/command-rights.js";
 import { commands } from "../../src/table.js";
 import { newName } from "../destructive/objects.js";
 import { Caller, type Stage } from "../flags/caller.js";
+import { startStage, stopStage } from "../flags/stage.js";
 import { CALLS } from "./calls.js";
 
-const environment = { ...process.env };
-const started = process.cwd();
 const steppe = new Caller();
 let stage: Stage;
 
 beforeAll(async () => {
-  const client = { cpu_total_compute: 40_000, memory_total_mb: 81_920, disk_total_mb: 500_000 };
-  const cluster = await createCluster({ servers: 1, nodes: 2, acl: true, configuration: { client } });
-  stage = { steppe, cluster, namespace: "team" };
-  process.chdir(mkdtempSync(join(tmpdir(), "steppe-rights-")));
-  Object.assign(process.env, { NOMAD_ADDR: cluster.address, NOMAD_TOKEN: cluster.token });
+  stage = { ...(await startStage(steppe)), namespace: "team" };
   await steppe.ok("namespace apply team");
   await steppe.ok("operator recovery-key create recovery.key");
   process.env["NOMAD_NAMESPACE"] = "team";
 });
 
-afterAll(async () => {
-  process.chdir(started);
-  process.env = environment;
-  await stage?.cluster.stop();
-});
+afterAll(() => stopStage(stage));
 
 function ruleOf(capability: string, namespace: string): string {
   const [scope, name] = capability.split(":");
