@@ -76,6 +76,23 @@ test.each([
   await until(() => leader.live(makeJob())[0]?.NodeID === other, "replaced");
 });
 
+test.each([false, true])(
+  "a system job runs on a node whose registration has missed it (new leader: %s)",
+  async (isNew) => {
+    const job = { ...makeJob({ type: "system" }), SubmitTime: clock.nowMs() * 1e6 };
+    const evaluation = leader.register(job);
+    await until(() => leader.status(evaluation) === "complete", "evaluated without a node");
+    if (isNew) loops.stop();
+    // This registration has no evaluations, as one that was proposed before the job was applied.
+    const { ID } = leader.addNode();
+    loops.start();
+    await until(async () => (await clock.pass(1000), leader.live(job)[0]?.NodeID === ID), "placed");
+    await clock.pass(3000);
+    const triggers = [...leader.state.scan("evaluations")].map(({ TriggeredBy }) => TriggeredBy);
+    expect(triggers.sort()).toEqual(["job-register", "node-update"]);
+  },
+);
+
 describe("a drain", () => {
   test("is not complete while a plan for the node is in flight", async () => {
     const { ID } = leader.addNode();

@@ -5,6 +5,7 @@ import {
   isUnreachableNode,
   type Job,
   type Node,
+  nodeReady,
   terminalStatus,
 } from "@steppe/structs";
 import type { DryRuns } from "../evaluations/dry-runs.js";
@@ -12,12 +13,14 @@ import { hasDueEvaluation } from "../evaluations/due-evaluation.js";
 import { jobEvaluation } from "../evaluations/job-evaluation.js";
 import type { LeaderContext } from "../loops/leader-context.js";
 import type { FullPass, LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
+import { missedSystemJobs, opensNode, recentSystemJobs } from "../nodes/missed-system-jobs.js";
 
 /** Usually long enough for the evaluations created by the node's status change to finish. */
 const CHECK_AFTER_MS = 1000;
 
 /**
- * Evaluates jobs that still have allocations on a node that is down or purged. A key is the ID of a node.
+ * Evaluates jobs that still have allocations on a node that is down or purged, and system jobs that a node's command
+ * has missed. A key is the ID of a node.
  *
  * The command that marks a node down carries an evaluation for each job that was on the node when it was proposed. A
  * plan in flight at that moment adds allocations which none of them covers, and which would stay pending for ever.
@@ -25,7 +28,10 @@ const CHECK_AFTER_MS = 1000;
 export class StrandedAllocations implements Reconciler {
   readonly name = "stranded-allocations";
   readonly pace: Pace = { concurrency: 16 };
-  readonly fullPass: FullPass = { keys: unreachableNodesInUse, hasWork: (nodeID) => this.#isOverlooked(nodeID) };
+  readonly fullPass: FullPass = {
+    keys: (view) => this.#nodesToCheck(view),
+    hasWork: (nodeID) => this.#isOverlooked(nodeID),
+  };
   readonly #context: LeaderContext;
   readonly #dryRuns: DryRuns;
 
@@ -42,6 +48,8 @@ export class StrandedAllocations implements Reconciler {
   observe(changes: readonly Change[], queue: LoopQueue): void {
     for (const change of changes) {
       if (change.table === "nodes" && isUnreachable(change.after)) queue.enqueue(change.key, CHECK_AFTER_MS);
+      if (change.table === "nodes" && opensNode(change) && this.#lacksEvaluation(changes))
+        queue.enqueue(change.key, CHECK_AFTER_MS);
       if (change.table !== "allocations" || change.before || !change.after) continue;
       const { NodeID } = change.after;
       if (isUnreachable(this.#context.state.get("nodes", NodeID))) queue.enqueue(NodeID, CHECK_AFTER_MS);
@@ -59,10 +67,28 @@ export class StrandedAllocations implements Reconciler {
     if (evaluations.length > 0) await propose("evalUpsert", { evaluations });
   }
 
+  /** Whether these changes leave a new system job without an evaluation. */
+  #lacksEvaluation(changes: readonly Change[]): boolean {
+    const { state, clock } = this.#context;
+    return recentSystemJobs(state, clock.nowMs()).some(({ Namespace, ID }) =>
+      changes.every(
+        (one) => one.table !== "evaluations" || one.after?.JobID !== ID || one.after.Namespace !== Namespace,
+      ),
+    );
+  }
+
+  *#nodesToCheck(view: ReadView): Generator<string | undefined> {
+    yield* unreachableNodesInUse(view);
+    if (recentSystemJobs(view, this.#context.clock.nowMs()).length === 0) return;
+    for (const node of view.scan("nodes")) yield nodeReady(node) ? node.ID : undefined;
+  }
+
   #strandedJobs(nodeID: string): Map<string, Job> {
-    const { state } = this.#context;
+    const { state, clock } = this.#context;
+    const node = state.get("nodes", nodeID);
+    if (node && !isUnreachable(node))
+      return new Map(missedSystemJobs(state, node, clock.nowMs()).map((job) => [jobKey(job.Namespace, job.ID), job]));
     const jobs = new Map<string, Job>();
-    if (!isUnreachable(state.get("nodes", nodeID))) return jobs;
     for (const alloc of state.byIndex("allocations", "byNode", nodeID))
       if (!terminalStatus(alloc) && alloc.ClientStatus !== AllocClientStatus.unknown)
         jobs.set(jobKey(alloc.Namespace, alloc.JobID), alloc.Job);
@@ -72,7 +98,7 @@ export class StrandedAllocations implements Reconciler {
   *#isOverlooked(nodeID: string): Generator<void, boolean> {
     for (const job of this.#strandedJobs(nodeID).values()) {
       const plan = yield* this.#dryRuns.missedPlan(jobEvaluation(this.#context, job, EvalTrigger.nodeUpdate));
-      if (plan?.changed.has(nodeID)) return true;
+      if (plan?.changed.has(nodeID) || plan?.placed.has(nodeID)) return true;
     }
     return false;
   }
