@@ -151,6 +151,8 @@ test.each([false, true])(
     await restart(clock);
     await send("old", "service/register", { Name: "kept", Check: { TTL: "10h" } });
     isDown = true;
+    // This waits for the file of tokens, which must not get a later time.
+    if (restarts) await restart(clock);
     await clock.pass(50 * 60_000);
     if (restarts) await restart(clock);
     await send("old", "services", undefined, "GET");
