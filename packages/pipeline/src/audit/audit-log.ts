@@ -2,7 +2,7 @@ import { Readable } from "node:stream";
 
 import { type Clock, defineErrors, errorMessage, Glob, type Logger, type Random } from "@steppe/shared";
 
-import { type AccessControl, type Identity, NODE_SECRET_HEADER } from "../messages/access.js";
+import { type AccessControl, ANONYMOUS_ACCESSOR_ID, type Identity, NODE_SECRET_HEADER } from "../messages/access.js";
 import { type ApiRequest, type ApiResponse, AUDIT_HEADER, withChanges } from "../messages/api-message.js";
 import type { RequestServer, Responder } from "../messages/request-server.js";
 import { errorResponse } from "../messages/response.js";
@@ -199,7 +199,10 @@ function withoutAuditHeader(response: ApiResponse): ApiResponse {
 /** The caller, or undefined for an unknown token. The pipeline rejects such a request later. */
 async function identityOf(request: ApiRequest, access: AccessControl | undefined): Promise<Identity | undefined> {
   try {
-    return await access?.authenticate(request);
+    const identity = await access?.authenticate(request);
+    // A server that has authorized a call passes it on with the node's secret in place of the caller's token.
+    const isPassedOn = request.header(NODE_SECRET_HEADER) !== undefined;
+    return isPassedOn && identity?.token?.AccessorID === ANONYMOUS_ACCESSOR_ID ? undefined : identity;
   } catch {
     return undefined;
   }

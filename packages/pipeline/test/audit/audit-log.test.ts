@@ -92,6 +92,15 @@ function ask(log: AuditLog, served: RequestServer, url: string, method = "GET", 
 }
 
 describe("the audit log", () => {
+  test("a call that a server has passed on is not put down to the anonymous token", async () => {
+    const path = join(temporary(), "audit.log");
+    const token = { ...TOKEN, AccessorID: "anonymous" };
+    const audited = (await open(path)).wrap(new Served(), { ...access, authenticate: () => unrestricted("", token) });
+    for (const headers of [{ "x-steppe-node-secret": "secret" }, {}])
+      await audited.find("/v1/client/stats")(makeRequest({ url: "/v1/client/stats", headers }));
+    expect(linesOf(path).map(({ payload }) => payload.auth["accessor_id"])).toEqual(["", "", "anonymous", "anonymous"]);
+  });
+
   test("one event when a request comes, one when it is answered; who asked, and no secret", async () => {
     const path = join(temporary(), "audit.log");
     const log = await open(path);
