@@ -1,11 +1,13 @@
+import { execFileSync } from "node:child_process";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
-import { createServer } from "node:http";
+import { readFileSync, writeFileSync } from "node:fs";
+import { createServer, request } from "node:http";
 import { join } from "node:path";
 
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
 import { freePorts } from "../../../../test/support/ports.js";
+import { withCheckingProxy } from "../../src/hooks/artifacts/checking-proxy.js";
 import { fetchArtifact } from "../../src/hooks/artifacts/fetch-artifact.js";
 import { artifactSettings } from "../../src/hooks/artifacts/settings.js";
 import { probeNetwork } from "../../src/hooks/services/network-probes.js";
@@ -88,6 +90,35 @@ test("an artifact does not come from another program on the loopback, also not o
   expect(connections).toBe(before);
   expect(await download(`http://127.0.0.1:${portOf(own)}/file`)).toBe("own");
 });
+
+test("a submodule of a Git repository reaches the group's own port, and no other", async () => {
+  const repository = await temporaryDirectory();
+  const git = (...args: string[]) => execFileSync("git", ["-C", repository, ...args], { stdio: "ignore" });
+  git("init");
+  git("update-index", "--add", "--cacheinfo", `160000,${"1".repeat(40)},sub`);
+  const cloneWith = (url: string) => {
+    writeFileSync(join(repository, ".gitmodules"), `[submodule "sub"]\npath = sub\nurl = ${url}\n`);
+    git("add", ".gitmodules");
+    git("-c", "user.name=n", "-c", "user.email=n@example.com", "commit", "-m", url);
+    return download(`git::file://${repository}`, { destinationRule: ruleOf(), allowedDirectories: [repository] });
+  };
+  const before = connections;
+  await expect(cloneWith(`https://localhost:${portOf(foreign)}/r.git`)).rejects.toThrow(REFUSED);
+  await expect(cloneWith(`ssh://localhost:${portOf(foreign)}/r.git`)).rejects.toThrow("'ssh' not allowed");
+  expect(connections).toBe(before);
+  // The connection is made, and then fails because the port speaks no TLS.
+  const handshake = once(own, "connection");
+  await expect(cloneWith(`https://localhost:${portOf(own)}/r.git`)).rejects.not.toThrow(REFUSED);
+  await handshake;
+});
+
+test("the proxy for Git carries a permitted connection in both directions", () =>
+  withCheckingProxy(ruleOf(), async (proxy) => {
+    const path = `localhost:${portOf(own)}`;
+    const [, socket] = await once(request(proxy, { method: "CONNECT", path, agent: false }).end(), "connect");
+    socket.write("GET / HTTP/1.0\r\n\r\n");
+    expect((await socket.toArray()).join("")).toMatch(/^HTTP\/1.1 200[^]*own$/);
+  }));
 
 test("of the cluster network only the allocation's own address is permitted", () => {
   const permits = (address: string) => ruleOf()(address, 80) === undefined;

@@ -4,6 +4,7 @@ import * as path from "node:path";
 
 import { destinationOf, type DestinationRule, permittedAddresses } from "@steppe/shared/destinations";
 
+import { withCheckingProxy } from "./checking-proxy.js";
 import type { Source } from "./source.js";
 
 const CONFINED = "a namespace that forbids the node's network can use";
@@ -19,22 +20,53 @@ interface Clone {
   readonly destinationRule: DestinationRule | undefined;
 }
 
+/** How Git may reach other machines. */
+interface GitAccess {
+  /** Never `ext`, which would run commands, or `file`, which would read the node's files. */
+  readonly protocols: string;
+  readonly sshCommand: string | undefined;
+  readonly proxy?: string;
+}
+
 /** Clones a Git repository with its submodules. Options: `ref`, `depth`, and `sshkey`, a private key in base64. */
-export async function cloneGit({ address, options }: Source, clone: Clone): Promise<void> {
-  const { directory, timeoutMs, workDirectory, isLocal } = clone;
-  const { ref, depth, sshkey } = options;
+export async function cloneGit(source: Source, clone: Clone): Promise<void> {
+  const { workDirectory, isLocal, destinationRule: rule } = clone;
+  const { sshkey } = source.options;
+  const ssh = sshkey ? await keyCommand(sshkey, workDirectory) : process.env["GIT_SSH_COMMAND"];
+  if (rule === undefined) return await runClone(source, clone, { protocols: "http:https:ssh:git", sshCommand: ssh });
+  // Git follows redirects and submodules by itself. So HTTPS goes through a proxy, and SSH only to the source's server.
+  const url = isLocal ? undefined : new URL(source.address);
+  if (url && !["https:", "ssh:"].includes(url.protocol))
+    throw new Error(`${CONFINED} Git only over https:// or ssh://`);
+  const sshCommand = url?.protocol === "ssh:" ? `${ssh ?? "ssh"} ${await fixedSshTarget(url, rule)}` : undefined;
+  const protocols = sshCommand ? "https:ssh" : "https";
+  await withCheckingProxy(rule, (proxy) => runClone(source, clone, { protocols, sshCommand, proxy }));
+}
+
+/** The options that send every connection of `ssh` to the URL's server. The first value of an option counts. */
+async function fixedSshTarget(url: URL, rule: DestinationRule): Promise<string> {
+  const { host, port } = destinationOf(url);
+  // A shell reads these options.
+  if (!/^[\w.:-]+$/.test(host)) throw new Error("the host's name has an invalid character");
+  const [{ address }] = await permittedAddresses({ host, port }, rule);
+  return `-o HostName=${address} -o Port=${port} -o 'HostKeyAlias=${port === 22 ? host : `[${host}]:${port}`}'`;
+}
+
+async function runClone({ address, options }: Source, clone: Clone, access: GitAccess): Promise<void> {
+  const { directory, timeoutMs, isLocal } = clone;
+  const { protocols, sshCommand, proxy } = access;
+  const { ref, depth } = options;
   if (ref?.startsWith("-")) throw new Error(`invalid ref ${ref}: it must not begin with "-"`);
   if (depth !== undefined && !/^\d+$/.test(depth)) throw new Error(`depth ${depth} is not a whole number`);
-  const protocols = await remoteProtocols(address, clone);
   const environment = {
     ...process.env,
-    // Git must not prompt. Protocols are limited, because `ext::` would run commands and `file` would read the node's
-    // files.
     GIT_TERMINAL_PROMPT: "0",
     GIT_ALLOW_PROTOCOL: `${protocols}${isLocal ? ":file" : ""}`,
-    ...(sshkey && { GIT_SSH_COMMAND: await keyCommand(sshkey, workDirectory) }),
+    ...(sshCommand && { GIT_SSH_COMMAND: sshCommand }),
+    ...(proxy && { no_proxy: "", NO_PROXY: "" }),
   };
-  const git = (...args: string[]): Promise<void> => run("git", args, environment, timeoutMs);
+  const settings = proxy ? ["-c", `http.proxy=${proxy}`] : [];
+  const git = (...args: string[]): Promise<void> => run("git", [...settings, ...args], environment, timeoutMs);
   if (depth === undefined || depth === "0") {
     await git("clone", "--quiet", "--", address, directory);
     if (ref) await git("-C", directory, "checkout", "--quiet", ref);
@@ -48,24 +80,10 @@ export async function cloneGit({ address, options }: Source, clone: Clone): Prom
   const shallow = depth === undefined || depth === "0" ? [] : ["--depth", depth];
   await run(
     "git",
-    ["-C", directory, "submodule", "--quiet", "update", "--init", "--recursive", ...shallow],
+    [...settings, "-C", directory, "submodule", "--quiet", "update", "--init", "--recursive", ...shallow],
     { ...environment, GIT_ALLOW_PROTOCOL: protocols },
     timeoutMs,
   );
-}
-
-/**
- * Git follows redirects and submodules by itself, to addresses that no rule can check. Under a rule it therefore gets
- * only the protocols in which a server must prove its name, or demands a key.
- */
-async function remoteProtocols(address: string, { isLocal, destinationRule }: Clone): Promise<string> {
-  if (destinationRule === undefined) return "http:https:ssh:git";
-  if (!isLocal) {
-    const url = new URL(address);
-    if (!["https:", "ssh:"].includes(url.protocol)) throw new Error(`${CONFINED} Git only over https:// or ssh://`);
-    await permittedAddresses(destinationOf(url), destinationRule);
-  }
-  return "https:ssh";
 }
 
 /** Clones a Mercurial repository. Option: `rev`. */
