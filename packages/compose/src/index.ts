@@ -1,13 +1,33 @@
 export { type KeyPath, type LoadedProject, type LoadOptions, loadProject } from "./model/load-project.js";
 export type { Location, Problem } from "./model/problems.js";
 export type { Project } from "./model/project.js";
+export {
+  type Decision,
+  type DryRun,
+  type JobToRegister,
+  type Memory,
+  NO_NODE,
+  type Note,
+  type Observed,
+  type ObservedJob,
+  type ProjectState,
+  type ReleaseOptions,
+  type Response,
+  type Risk,
+  RISKS,
+  type Step,
+  type Wanted,
+} from "./release/model.js";
+export { nextStep, rehearse } from "./release/next-step.js";
+export { foreignJobReason } from "./release/refusals.js";
+export { missingVolumes } from "./release/storage.js";
 export type { Target } from "./translation/context.js";
 export { PULL_TIME_NS } from "./translation/group.js";
 export {
+  jobsOf,
   type NamedGroup,
   type OneShot,
   type ProjectJob,
-  REVISION_META,
   type Storage,
   translateProject,
   type Translation,

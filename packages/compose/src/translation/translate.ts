@@ -10,6 +10,7 @@ import { aliasesOf, checkNetworks } from "./network.js";
 import { prerequisites, type Unit, unitsOf } from "./roles.js";
 import { domainsOf } from "./services.js";
 import { type Member, translateTask } from "./task.js";
+import { type Traits, traitsOf } from "./traits.js";
 import type { Variable } from "./values.js";
 
 /** The key in a batch job's `meta` that changes exactly when the job has to run again. */
@@ -59,6 +60,8 @@ export interface Translation {
   /** Each after those that it waits for. */
   readonly oneShots: readonly OneShot[];
   readonly storage: Storage;
+  /** By the name of each group of the main job. */
+  readonly traits: ReadonlyMap<string, Traits>;
   /** With the loader's, by file and line. With problems, the jobs must not be used. */
   readonly problems: readonly Problem[];
   readonly warnings: readonly Problem[];
@@ -69,7 +72,7 @@ export function translateProject(loaded: LoadedProject, directory: string, targe
   const { project } = loaded;
   const context: Context = { loaded, project, directory, target, report: new Report(), anonymous: [] };
   const { problems, warnings } = context.report;
-  let jobs: Jobs = { main: undefined, oneShots: [], storage: storageOf(context, new Map()) };
+  let jobs: Jobs = { main: undefined, oneShots: [], storage: storageOf(context, new Map()), traits: new Map() };
   try {
     checkProject(context);
     jobs = translateUnits(context, unitsOf(context));
@@ -86,7 +89,14 @@ export function translateProject(loaded: LoadedProject, directory: string, targe
   };
 }
 
-type Jobs = Pick<Translation, "main" | "oneShots" | "storage">;
+/** All jobs, in the order in which a release runs them. */
+export const jobsOf = ({ main, oneShots }: Translation): ProjectJob[] => [
+  ...oneShots.filter(({ isBeforeRelease }) => isBeforeRelease),
+  ...(main ? [main] : []),
+  ...oneShots.filter(({ isBeforeRelease }) => !isBeforeRelease),
+];
+
+type Jobs = Pick<Translation, "main" | "oneShots" | "storage" | "traits">;
 
 function checkProject(context: Context): void {
   const { loaded, project, report } = context;
@@ -142,7 +152,8 @@ function translateUnits(context: Context, units: readonly Unit[]): Jobs {
       };
     });
   const main = services.length === 0 ? undefined : jobOf(name, "service", services);
-  return { main, oneShots, storage: storageOf(context, members) };
+  const traits = new Map(services.map((unit) => [unit.name, traitsOf(unit, members.get(unit) ?? [])]));
+  return { main, oneShots, storage: storageOf(context, members), traits };
 }
 
 function membersOf({ members, owner, runsOnce }: Unit, taken: Set<string>): Member[] {

@@ -19,7 +19,10 @@ const COMPOSE_FLAGS = {
   profile: flag.list("Compose: also the services of this profile"),
   "project-name": flag.text("Compose: the project's name, which is the job's ID"),
 };
-const STORAGE_FLAGS = { node: flag.text("Compose: the name or ID of the node for the project's storage") };
+const RELEASE_FLAGS = {
+  node: flag.text("Compose: the name or ID of the node for the project's storage"),
+  allow: flag.list("Compose: a risk that a refusal has named, such as other-node"),
+};
 const STATUS_FLAGS = {
   ...OUTPUT_FLAGS,
   ...VERBOSE,
@@ -52,7 +55,7 @@ export const jobCommands: readonly Command[] = [
       ...VERBOSE,
       ...FILE_FLAGS,
       ...COMPOSE_FLAGS,
-      ...STORAGE_FLAGS,
+      ...RELEASE_FLAGS,
       ...FOREIGN_FLAGS,
       wait: flag.switch("wait until a batch job has finished; exit code 1: it has failed"),
       retry: flag.switch("run an unchanged batch job again if it has failed"),
@@ -73,7 +76,7 @@ export const jobCommands: readonly Command[] = [
     flags: {
       ...FILE_FLAGS,
       ...COMPOSE_FLAGS,
-      ...STORAGE_FLAGS,
+      ...RELEASE_FLAGS,
       ...FOREIGN_FLAGS,
       ...VERBOSE,
       "json-output": flag.switch("print the plan as JSON"),

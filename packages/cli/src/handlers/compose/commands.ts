@@ -1,18 +1,26 @@
 // `job run`, `job plan` and `job validate` for a Compose file.
 import type { ResponseOf } from "@steppe/api";
-import type { ProjectJob, Translation } from "@steppe/compose";
-import { errorMessage } from "@steppe/shared";
+import {
+  foreignJobReason,
+  jobsOf,
+  missingVolumes,
+  NO_NODE,
+  type ProjectJob,
+  rehearse,
+  RISKS,
+  type Step,
+} from "@steppe/compose";
+import { errorMessage, StatusError } from "@steppe/shared";
 
 import { errorLine, errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
+import { jobsNear } from "../../objects/project-jobs.js";
 import { changes, printPlan, validate } from "../jobs/job-run.js";
-import { planOf, readRunning, successorOf } from "./main-job.js";
-import { lastRunOf, nextAttempt } from "./one-shots.js";
-import { checkOwnership } from "./ownership.js";
+import { Observer, planOf } from "./observer.js";
+import { splitWarnings } from "./progress.js";
 import { withProjectLock } from "./project-lock.js";
-import { jobsOf, NO_NODE, Project } from "./project.js";
-import { Release, splitWarnings } from "./release.js";
-import { checkDroppedVolumes, findNode, missingVolumes, nodeName, readableNodes } from "./storage.js";
+import { Project } from "./project.js";
+import { Release } from "./release.js";
 import { changedValues, missingValues } from "./values.js";
 
 type Plan = ResponseOf<"planJob">;
@@ -26,55 +34,82 @@ export async function runJob(invocation: Invocation): Promise<number> {
   if (flags.switch("output")) return printJobs(project, failure);
   if (failure) throw failure.error;
   // The lock is a variable below the job's path, which a foreign job must not get.
-  await checkOwnership(project, project.translate());
+  const reason = foreignJobReason(project.translate(), await jobsNear(invocation.api, project.name));
+  if (reason !== undefined) throw errors.invalid({ reason });
   return withProjectLock(invocation, project.name, (lock) => new Release(project, lock).run());
+}
+
+/** The job as the last of `steps` registers it. A batch job that none registers stays as it is. */
+function finalVersion(each: ProjectJob, steps: readonly Step[], observer: Observer): ProjectJob["job"] {
+  const registered = steps.flatMap((step) => (step.kind === "register" && step.job.ID === each.job.ID ? step.job : []));
+  return registered.at(-1) ?? { ...each.job, Meta: observer.currentVersion(each.job.ID)?.Meta ?? each.job.Meta };
 }
 
 /** Prints one JSON document for each job, and says what they still lack in the cluster. */
 async function printJobs(project: Project, failure: { error: unknown } | undefined): Promise<number> {
   const { invocation } = project;
-  if (!failure) await findNode(project, project.translate().storage, await readableNodes(invocation.api));
-  const translation = project.translate();
-  const lacking = failure ? [] : missingVolumes(project, translation.storage);
-  for (const each of jobsOf(translation)) {
-    invocation.out.json({ Job: failure ? each.job : await nextVersionOf(invocation, translation, each) });
-    if (!failure) lacking.push(...(await missingValues(invocation, each)).map(({ path }) => path));
-  }
-  if (failure)
+  if (failure) {
+    for (const { job } of jobsOf(project.translate())) invocation.out.json({ Job: job });
     invocation.note(`The names of the variables and the node are placeholders: ${errorMessage(failure.error)}`);
-  else if (lacking.length > 0)
+    return 0;
+  }
+  const observer = await Observer.begin(project);
+  const wanted = project.wanted();
+  const { translation } = wanted;
+  // Nothing is registered, so nothing is refused.
+  const options = { ...wanted.options, allows: RISKS, checkIndex: undefined, isNamedAfterDirectory: false };
+  const observed = { ...(await observer.observe(translation)), nearJobs: [] };
+  const { steps } = await rehearse({ ...wanted, options }, observed, (job) =>
+    planOf(invocation, job).catch((error: unknown) => {
+      if (!(error instanceof StatusError)) throw error;
+      return { Warnings: "", FailedTGAllocs: null, Annotations: null };
+    }),
+  );
+  let lacking = missingVolumes(project.volumes, translation.storage).length;
+  for (const each of jobsOf(translation)) {
+    invocation.out.json({ Job: finalVersion(each, steps, observer) });
+    lacking += (await missingValues(invocation, each)).length;
+  }
+  if (lacking > 0)
     invocation.note(
-      `Variables or volumes of these jobs do not exist yet (${lacking.length}). Run the file once, and print the jobs again`,
+      `Variables or volumes of these jobs do not exist yet (${lacking}). Run the file once, and print the jobs again`,
     );
   return 0;
 }
 
-/** Exit code 0: nothing would change; 1: something would; 255: the plan failed. */
+/** Exit code 0: nothing would change; 1: something would; 255: the plan failed, or a run would be refused. */
 export async function planJob(invocation: Invocation): Promise<number> {
   try {
     const { flags, out } = invocation;
     const project = new Project(invocation);
     const failure = await project.check();
     if (failure) throw failure.error;
-    const nodes = await readableNodes(invocation.api);
-    await findNode(project, project.translate().storage, nodes);
-    const translation = project.translate();
-    const removed = await checkOwnership(project, translation);
-    for (const warning of await checkDroppedVolumes(project, translation)) invocation.note(warning);
-    const volumes = missingVolumes(project, translation.storage);
+    const observer = await Observer.begin(project);
+    const wanted = project.wanted();
+    const { translation } = wanted;
+    const observed = await observer.observe(translation);
+    const { steps, notes } = await rehearse(wanted, observed, (job) => planOf(invocation, job));
+    for (const step of steps) if (step.kind === "refuse") throw errors.invalid({ reason: step.reason });
+    for (const note of notes) if (note.kind === "warning") invocation.note(`Warning: ${note.text}`);
+    const createsVolumes = steps.some(({ kind }) => kind === "createVolume");
     const plans = new Map<ProjectJob, Plan>();
-    for (const each of jobsOf(translation)) plans.set(each, await planProjectJob(project, translation, each));
+    for (const each of jobsOf(translation)) {
+      const plan = await planOf(invocation, finalVersion(each, steps, observer));
+      // The scheduler cannot know of the volumes that the run creates first.
+      if (plan.FailedTGAllocs && createsVolumes)
+        for (const name of translation.storage.services) delete plan.FailedTGAllocs[name];
+      plans.set(each, plan);
+    }
     const all = [...plans.values()];
-    const exitCode =
-      removed.length + volumes.length > 0 || all.some((plan) => changes(plan) || replacesLater(plan)) ? 1 : 0;
+    const removesJobs = steps.some(({ kind }) => kind === "purge");
+    const exitCode = createsVolumes || removesJobs || all.some((plan) => changes(plan) || replacesLater(plan)) ? 1 : 0;
     if (flags.optionalSwitch("diff") === false) for (const plan of all) plan.Diff = null;
     if (flags.switch("json-output")) for (const plan of all) out.json(plan);
     else if (flags.has("t")) for (const plan of all) await invocation.printed(plan);
     else {
-      const place =
-        project.nodeID === NO_NODE ? "a node that the first run chooses" : `node ${nodeName(nodes, project.nodeID)}`;
-      for (const name of volumes) out.line(`+ Volume: "${name}", empty, on ${place}`);
-      for (const { ID } of removed) out.line(`- Job: "${ID}"`);
+      out.heading("Steps:");
+      const summaries = steps.flatMap((step) => ("summary" in step ? step.summary : []));
+      for (const [at, summary] of summaries.entries()) out.line(`${at + 1}. ${summary}`);
       for (const [each, plan] of plans) await printProjectPlan(invocation, each, plan);
     }
     return exitCode;
@@ -86,28 +121,6 @@ export async function planJob(invocation: Invocation): Promise<number> {
 
 /** A group that waits is not in the scheduler's counts. */
 const replacesLater = ({ AwaitedJobs }: Plan): boolean => Boolean(AwaitedJobs?.length);
-
-/** The job as a run would register it now. */
-async function nextVersionOf(
-  invocation: Invocation,
-  { oneShots }: Translation,
-  each: ProjectJob,
-): Promise<ProjectJob["job"]> {
-  const oneShot = oneShots.find((other) => other === each);
-  if (oneShot) return nextAttempt(oneShot, await lastRunOf(invocation, oneShot));
-  const { current } = await readRunning(invocation, each.job.ID);
-  return (await successorOf(invocation, each.job, current)).job;
-}
-
-async function planProjectJob(project: Project, translation: Translation, each: ProjectJob): Promise<Plan> {
-  const { invocation } = project;
-  const { storage } = translation;
-  const plan = await planOf(invocation, await nextVersionOf(invocation, translation, each));
-  // The scheduler cannot know of the volumes that the run creates first.
-  if (plan.FailedTGAllocs && (project.nodeID === NO_NODE || missingVolumes(project, storage).length > 0))
-    for (const name of storage.services) delete plan.FailedTGAllocs[name];
-  return plan;
-}
 
 async function printProjectPlan(invocation: Invocation, each: ProjectJob, plan: Plan): Promise<void> {
   const { api, out } = invocation;
@@ -124,7 +137,7 @@ export async function validateJob(invocation: Invocation): Promise<number> {
   await project.check();
   const translation = project.translate();
   // Only a run chooses the node and creates the volumes.
-  const placeholders = [NO_NODE, ...missingVolumes(project, translation.storage).map((name) => `"${name}"`)];
+  const placeholders = [NO_NODE, ...missingVolumes(project.volumes, translation.storage).map((name) => `"${name}"`)];
   for (const { job } of jobsOf(translation)) {
     const response = await validate(invocation, job);
     for (const warning of splitWarnings(response.Warnings))

@@ -1,8 +1,9 @@
+import type { JobToRegister } from "@steppe/compose";
+
 import type { Invocation } from "../../invocation.js";
-import type { MainJob } from "./main-job.js";
 
 /** Prints where the published ports are, because a service without storage can be on any node. */
-export async function printPorts({ api, out }: Invocation, job: MainJob): Promise<void> {
+export async function printPorts({ api, out }: Invocation, job: JobToRegister): Promise<void> {
   const rows: string[][] = [];
   const publishing = job.TaskGroups.filter(
     ({ Networks }) => Networks?.[0]?.ReservedPorts ?? Networks?.[0]?.DynamicPorts,

@@ -1,44 +1,71 @@
-// What a person sees while a project's jobs run.
-import type { RowOf } from "@steppe/api";
-import type { AllocMetric } from "@steppe/structs";
+// What a person sees of a release.
+import type { Note } from "@steppe/compose";
+import type { AllocListStub, Evaluation } from "@steppe/structs";
 
 import { nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
+import { printLastOutput } from "../../waiting/verdict.js";
 import { failureLines, waitLines } from "../deployments/monitor.js";
 
-export type AllocationRow = RowOf<"listJobAllocations">;
-
-/** An old copy may hold a port or a volume until it has stopped. After this time, a lack of room will last. */
-export const PLACEMENT_PATIENCE_MS = 45_000;
 const SHOWN_EVENTS = /^(Driver|Driver Failure|Setup Failure|Template|Terminated|Alloc Unhealthy)$/;
+/** The progress shows what waits, and fields are dropped only because the file has dropped them. */
+const NEEDLESS_WARNINGS = /^(waits |this version removes )/;
 
-/** Prints each change once. */
+/** The items of the servers' list of warnings, without its heading. */
+export const splitWarnings = (text: string): string[] => text.split("\n* ").slice(1);
+
+/** Prints each change, and each warning, once. */
 export class Progress {
   readonly #shown = new Map<string, string>();
+  readonly #warnings = new Set<string>();
 
   constructor(private readonly invocation: Invocation) {}
 
-  show(key: string, text: string): void {
+  async print(note: Note): Promise<void> {
+    const { out } = this.invocation;
+    switch (note.kind) {
+      case "heading":
+        this.#shown.clear();
+        return out.line(`==> ${nowText()}: ${note.text}`);
+      case "line":
+        return out.line(note.text);
+      case "warning":
+        return this.#warn(note.text);
+      case "progress":
+        return this.#show(note.key, note.text);
+      case "events":
+        return this.#showEvents(note.allocation);
+      case "obstacles":
+        return this.#showObstacles(note.evaluation, note.groups);
+      case "output":
+        return printLastOutput(this.invocation, note.allocation);
+    }
+  }
+
+  printServerWarnings(text: string): void {
+    for (const warning of splitWarnings(text)) if (!NEEDLESS_WARNINGS.test(warning)) this.#warn(warning);
+  }
+
+  #warn(text: string): void {
+    if (!this.#warnings.has(text)) this.invocation.note(`Warning: ${text}`);
+    this.#warnings.add(text);
+  }
+
+  #show(key: string, text: string): void {
     if (this.#shown.get(key) !== text) this.invocation.out.line(`    ${nowText()}: ${text}`);
     this.#shown.set(key, text);
   }
 
-  showEvents({ TaskStates }: AllocationRow): void {
+  #showEvents({ TaskStates }: AllocListStub): void {
     for (const [task, { Events }] of Object.entries(TaskStates ?? {}))
       for (const { Type, DisplayMessage } of Events ?? [])
-        if (SHOWN_EVENTS.test(Type)) this.show(`${task} ${DisplayMessage}`, `${task}: ${DisplayMessage}`);
+        if (SHOWN_EVENTS.test(Type)) this.#show(`${task} ${DisplayMessage}`, `${task}: ${DisplayMessage}`);
   }
 
-  /** Prints what the job's newest evaluation waits for. Resolves with whether it found no room for something. */
-  async showObstacles(id: string): Promise<boolean> {
-    const { invocation } = this;
-    const all = await invocation.api.request("listJobEvaluations", { id });
-    const [newest] = all.filter(({ Status }) => Status === "complete").sort((a, b) => b.ModifyIndex - a.ModifyIndex);
-    if (!newest || all.every(({ Status }) => Status !== "blocked" && Status !== "pending")) return false;
-    for (const line of waitLines(newest.AwaitedJobs)) this.show(line.replace(/: .*/, ""), line.replace(/: .*/, ""));
-    const failures = Object.entries<AllocMetric>(newest.FailedTGAllocs ?? {});
-    for (const [group, metric] of failures)
-      this.show(`${group} room`, `${group}: no node yet. ${failureLines(metric).join(". ")}`);
-    return failures.length > 0;
+  #showObstacles({ AwaitedJobs, FailedTGAllocs }: Evaluation, groups: readonly string[]): void {
+    for (const line of waitLines(AwaitedJobs).map((text) => text.replace(/: .*/, ""))) this.#show(line, line);
+    for (const [group, metric] of Object.entries(FailedTGAllocs ?? {}))
+      if (groups.includes(group))
+        this.#show(`${group} room`, `${group}: no node yet. ${failureLines(metric).join(". ")}`);
   }
 }

@@ -1,23 +1,26 @@
 import { randomUUID } from "node:crypto";
 import { constants } from "node:os";
 
-import { StatusError } from "@steppe/shared";
+import type { ProjectState } from "@steppe/compose";
+import { sleep, StatusError, systemClock } from "@steppe/shared";
 
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
-import { type HeldLock, release, renewUntilLost } from "../../objects/held-lock.js";
+import { type HeldLock, release } from "../../objects/held-lock.js";
 import { statePath } from "../../objects/project-jobs.js";
 import { isOutage } from "../../outage.js";
 import { wait, waitingFor } from "../../waiting/wait.js";
-import { type ProjectState, withPolicyHint } from "./project.js";
+import { withPolicyHint } from "./project.js";
 
 /** After a run was killed, the next one waits this long. */
 const TTL = "15s";
+const RENEWAL_MS = 5000;
+const LOCK_DELAY_MS = 1000;
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
 
 export interface ProjectLock {
-  /** Call this before each write. @throws if another run may have begun */
-  assertHeld(): void;
+  /** Call this before each write. @throws if another run has begun */
+  confirm(): Promise<void>;
   save(state: ProjectState): Promise<void>;
 }
 
@@ -27,14 +30,19 @@ export async function withProjectLock<T>(
   project: string,
   work: (lock: ProjectLock) => Promise<T>,
 ): Promise<T> {
+  const { api } = invocation;
   const held = await acquire(invocation, project);
-  const stopped = new AbortController();
+  const { path, lock } = held;
   let lost: string | undefined;
-  void renewUntilLost(invocation, held, stopped.signal).then(({ reason }) => (lost = reason));
-  const assertHeld = (): void => {
-    if (lost !== undefined)
-      throw errors.invalid({ reason: `the project's lock is lost (${lost}): run the command again` });
+  const confirm = async (): Promise<void> => {
+    if (lost === undefined && !(await keep(invocation, held))) lost = `another run of "${project}" has taken over`;
+    if (lost !== undefined) throw errors.invalid({ reason: `${lost}: run the command again` });
   };
+  // A failed renewal decides nothing: after an election the new leader gives the lock its whole TTL again.
+  let renewal: Promise<unknown> | undefined;
+  const renewals = setInterval(() => {
+    renewal ??= Promise.allSettled([confirm()]).then(() => (renewal = undefined));
+  }, RENEWAL_MS);
   const interrupt = (signal: (typeof SIGNALS)[number]): void => {
     lost = "interrupted";
     invocation.note(
@@ -44,22 +52,41 @@ export async function withProjectLock<T>(
   };
   for (const signal of SIGNALS) process.once(signal, interrupt);
   const save = async (state: ProjectState): Promise<void> => {
-    await invocation.api.request("putVariable", { path: held.path, body: { Items: { ...state }, Lock: held.lock } });
+    await api.request("putVariable", { path, body: { Items: { ...state }, Lock: lock } });
   };
   try {
-    return await work({ assertHeld, save });
+    return await work({ confirm, save });
   } finally {
-    stopped.abort();
+    clearInterval(renewals);
+    await renewal;
     for (const signal of SIGNALS) process.off(signal, interrupt);
     if (lost === undefined) await release(invocation, held);
   }
+}
+
+const isConflict = (error: unknown): boolean => error instanceof StatusError && error.statusCode === 409;
+
+/** Renews the lock, or takes it again if it has expired. False if another run has it. */
+async function keep({ api }: Invocation, { path, lock }: HeldLock): Promise<boolean> {
+  const send = (mode: string): Promise<boolean> =>
+    api.request("putVariable", { path, query: { [mode]: "" }, body: { Path: path, Lock: lock } }).then(
+      () => true,
+      (error: unknown) => {
+        if (!isConflict(error)) throw error;
+        return false;
+      },
+    );
+  if ((await send("lock-renew")) || (await send("lock-acquire"))) return true;
+  // Nobody gets an expired lock during its delay.
+  await sleep(systemClock, 2 * LOCK_DELAY_MS);
+  return send("lock-acquire");
 }
 
 function acquire(invocation: Invocation, project: string): Promise<HeldLock> {
   const { api } = invocation;
   const path = statePath(project);
   // With an ID of its own, the request can be repeated.
-  const lock = { ID: randomUUID(), TTL, LockDelay: "1s" };
+  const lock = { ID: randomUUID(), TTL, LockDelay: `${LOCK_DELAY_MS}ms` };
   const request = { path, query: { "lock-acquire": "" }, body: { Lock: lock } };
   let isAnnounced = false;
   return wait(invocation, async () => {
@@ -68,7 +95,7 @@ function acquire(invocation: Invocation, project: string): Promise<HeldLock> {
       return { path, namespace: api.namespace, lock };
     } catch (error) {
       if (isOutage(error)) throw error;
-      if (!(error instanceof StatusError) || error.statusCode !== 409) throw withPolicyHint(error, project);
+      if (!isConflict(error)) throw withPolicyHint(error, project);
       if (!isAnnounced)
         invocation.note(`Waiting for another run of "${project}". One that was killed ends after ${TTL}`);
       isAnnounced = true;

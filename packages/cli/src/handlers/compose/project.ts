@@ -6,12 +6,17 @@ import type { RowOf } from "@steppe/api";
 import {
   type LoadedProject,
   loadProject,
+  NO_NODE,
   type Problem,
-  type ProjectJob,
+  type ProjectState,
+  type ReleaseOptions,
+  type Risk,
+  RISKS,
   type Storage,
   type Target,
   translateProject,
   type Translation,
+  type Wanted,
 } from "@steppe/compose";
 import { errorMessage, StatusError } from "@steppe/shared";
 import { UNLIMITED_MEMORY_REFUSAL } from "@steppe/structs";
@@ -21,17 +26,6 @@ import { readFile } from "../../file.js";
 import type { Invocation } from "../../invocation.js";
 import { statePath } from "../../objects/project-jobs.js";
 import { isUrl } from "../jobs/download.js";
-
-/** Stands for the project's node until one has been chosen. */
-export const NO_NODE = "NODE_ID";
-
-/** What the cluster remembers of a project, also after a purge. */
-export interface ProjectState {
-  readonly key?: string;
-  readonly node?: string;
-  /** `Storage.anonymous` of the last run, as JSON. */
-  readonly anonymous?: string;
-}
 
 /** A Compose file, with what its translation needs to know of the cluster. */
 export class Project {
@@ -43,9 +37,10 @@ export class Project {
   volumes: readonly RowOf<"listVolumes">[] = [];
   nodeID = NO_NODE;
   /** The key of a project that has none yet. */
-  readonly newKey = randomBytes(32).toString("base64");
+  readonly #newKey = randomBytes(32).toString("base64");
   #allowsUnlimitedMemory = true;
   readonly #loaded: LoadedProject;
+  readonly #options: ReleaseOptions;
 
   constructor(readonly invocation: Invocation) {
     const { flags, api } = invocation;
@@ -66,12 +61,19 @@ export class Project {
       invocation.note(
         `Warning: ${override} is not read. To use it, run \`docker compose config > merged.yaml\` first.`,
       );
+    this.#options = { ...optionsOf(invocation), isNamedAfterDirectory: this.#loaded.isNamedAfterDirectory };
     this.name = this.#loaded.project.name;
     this.namespace = api.namespace ??= "default";
   }
 
-  get isNamedAfterDirectory(): boolean {
-    return this.#loaded.isNamedAfterDirectory;
+  get #key(): string {
+    return this.state.key ?? this.#newKey;
+  }
+
+  /** @throws with all of the file's problems */
+  wanted(): Wanted {
+    const { namespace, nodeID } = this;
+    return { translation: this.translate(), namespace, nodeID, key: this.#key, options: this.#options };
   }
 
   /**
@@ -112,7 +114,7 @@ export class Project {
   #translate(): Translation {
     const target: Target = {
       namespace: this.namespace,
-      key: this.state.key ?? this.newKey,
+      key: this.#key,
       nodeID: this.nodeID,
       volumes: new Map(this.volumes.map(({ Name, ID }) => [Name, ID])),
       anonymous: JSON.parse(this.state.anonymous ?? "[]") as Storage["anonymous"],
@@ -136,6 +138,20 @@ export class Project {
   }
 }
 
+function optionsOf({ flags }: Invocation): ReleaseOptions {
+  const allows = flags.list("allow").flatMap((text) => text.split(",")) as Risk[];
+  const value = allows.find((risk) => !RISKS.includes(risk));
+  if (value !== undefined) throw errors.flagValue({ flag: "allow", expected: `one of ${RISKS.join(", ")}`, value });
+  return {
+    allows,
+    detaches: flags.switch("detach"),
+    waits: flags.switch("wait"),
+    checkIndex: flags.number("check-index"),
+    preservesCounts: flags.switch("preserve-counts"),
+    preservesResources: flags.switch("preserve-resources"),
+  };
+}
+
 const problemLine = ({ file, line, message }: Problem): string => `${file}:${line}: ${message}`;
 
 export function withPolicyHint(error: unknown, project: string): unknown {
@@ -146,10 +162,3 @@ export function withPolicyHint(error: unknown, project: string): unknown {
     error,
   );
 }
-
-/** All jobs, in the order in which a release runs them. */
-export const jobsOf = ({ main, oneShots }: Translation): ProjectJob[] => [
-  ...oneShots.filter(({ isBeforeRelease }) => isBeforeRelease),
-  ...(main ? [main] : []),
-  ...oneShots.filter(({ isBeforeRelease }) => !isBeforeRelease),
-];

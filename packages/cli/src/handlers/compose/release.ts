@@ -1,44 +1,41 @@
-// Brings the cluster to what a Compose file says. Each step first looks at what is, so a run can end anywhere, and the
-// next one goes on from there.
-import type { NamedGroup, OneShot, ProjectJob, Translation } from "@steppe/compose";
-import { must } from "@steppe/shared";
+// Takes the steps that `nextStep` decides on. A step that meets an outage is not repeated: the next decision sees in
+// the cluster whether it has happened.
+import { type Decision, jobsOf, nextStep, NO_NODE, type Response, type Step, type Wanted } from "@steppe/compose";
+import { errorMessage, StatusError } from "@steppe/shared";
 
 import { errors } from "../../errors.js";
-import { nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { purgeProjectJob } from "../../objects/project-removal.js";
+import { isOutage, readThroughOutage } from "../../outage.js";
+import { wait, waitingFor } from "../../waiting/wait.js";
 import { reportUrls } from "../https/domains.js";
-import { preserved } from "../jobs/job-run.js";
-import {
-  groupsDuring,
-  type MainJob,
-  planOf,
-  readRunning,
-  startsCopies,
-  successorOf,
-  withSharedVolumes,
-} from "./main-job.js";
-import { awaitEarlierRun, followRun, keepFromCollection, lastRunOf, nextAttempt } from "./one-shots.js";
-import { checkOwnership } from "./ownership.js";
+import { Observer, planOf } from "./observer.js";
 import { printPorts } from "./ports.js";
+import { Progress } from "./progress.js";
 import type { ProjectLock } from "./project-lock.js";
-import { jobsOf, type Project } from "./project.js";
-import { Rollout } from "./rollout.js";
-import { checkDroppedVolumes, createStorage, findNode, readableNodes } from "./storage.js";
+import type { Project } from "./project.js";
+import { createVolume, findNode } from "./storage.js";
 import { deleteUnusedValues, storeValues } from "./values.js";
 
-/** The items of the servers' list of warnings, without its heading. */
-export const splitWarnings = (text: string): string[] => text.split("\n* ").slice(1);
+/** The servers never collect a job with a tagged version, nor the allocations that show its outcome. */
+const TAG = "compose";
+
+type Write = Exclude<Step, { kind: "refuse" | "dryRun" | "wait" | "end" }>;
 
 export class Release {
   readonly #invocation: Invocation;
-  readonly #warnings = new Set<string>();
+  readonly #progress: Progress;
+  #last: Decision | undefined;
+  #response: Response = {};
+  /** Undefined while the project's volumes may have changed since the file was translated. */
+  #wanted: Wanted | undefined;
 
   constructor(
     private readonly project: Project,
     private readonly lock: ProjectLock,
   ) {
     this.#invocation = project.invocation;
+    this.#progress = new Progress(project.invocation);
   }
 
   /** Resolves with the exit code. */
@@ -46,138 +43,106 @@ export class Release {
     const { project, lock } = this;
     const invocation = this.#invocation;
     // The run before may have ended only now.
-    await project.read();
-    const draft = project.translate();
-    const removed = await checkOwnership(project, draft);
-    const nodes = await readableNodes(invocation.api);
-    await findNode(project, draft.storage, nodes);
-    for (const warning of await checkDroppedVolumes(project, draft)) invocation.note(warning);
-    await this.#checkJobs(draft);
-    if (project.state.key === undefined) {
-      project.state = { ...project.state, key: project.newKey };
-      await lock.save(project.state);
-    }
-    await createStorage(project, draft.storage, nodes, lock);
+    await readThroughOutage(invocation, () => project.read());
+    const observer = await readThroughOutage(invocation, () => Observer.begin(project));
+    this.#wanted = project.wanted();
+    let code: number | undefined;
+    // Each write begins a new wait, whose first pauses are short.
+    while (code === undefined) code = await wait(invocation, () => this.#advance(observer));
     const translation = project.translate();
-    const code = await this.#runJobs(translation);
-    for (const job of code === 0 ? removed : []) {
-      lock.assertHeld();
-      await purgeProjectJob(invocation, job);
-      invocation.out.line(`Removed the job "${job.ID}", which the file no longer has`);
-    }
-    for (const { job } of jobsOf(translation)) {
-      lock.assertHeld();
-      await deleteUnusedValues(invocation, job.ID, project.namespace);
-    }
-    if (code !== 0 || !translation.main || invocation.flags.switch("detach")) return code;
-    await printPorts(invocation, translation.main.job);
-    await reportUrls(invocation, translation.main.job);
+    for (const { job } of jobsOf(translation))
+      await readThroughOutage(invocation, () =>
+        lock.confirm().then(() => deleteUnusedValues(invocation, job.ID, project.namespace)),
+      );
+    const { main } = translation;
+    if (code !== 0 || !main || invocation.flags.switch("detach")) return code;
+    await readThroughOutage(invocation, () => printPorts(invocation, main.job));
+    await reportUrls(invocation, main.job);
     return 0;
   }
 
-  /** A migration must not run for a release that the servers will refuse. */
-  async #checkJobs(draft: Translation): Promise<void> {
-    const wanted = this.#invocation.flags.number("check-index");
-    for (const { job } of jobsOf(draft)) {
-      const { JobModifyIndex: index } = await planOf(this.#invocation, job);
-      if (wanted !== undefined && job === draft.main?.job && index !== wanted)
-        throw errors.invalid({
-          reason: `the job "${job.ID}" has the modify index ${index}, not ${wanted}: nothing was changed`,
-        });
-    }
+  /** Takes one step. Resolves with the exit code after the last. */
+  async #advance(observer: Observer): Promise<number | undefined | ReturnType<typeof waitingFor>> {
+    const wanted = (this.#wanted ??= await this.#translateAgain(observer));
+    const observed = await observer.observe(wanted.translation);
+    const { step, notes } = (this.#last = nextStep(wanted, observed, this.#last?.memory, this.#response));
+    this.#response = {};
+    for (const note of notes) await this.#progress.print(note);
+    if (step.kind === "refuse") throw errors.invalid({ reason: step.reason });
+    if (step.kind === "end") return step.code;
+    if (step.kind === "wait") return waitingFor();
+    if (step.kind === "dryRun") this.#response = { dryRun: await planOf(this.#invocation, step.job) };
+    else await this.lock.confirm().then(() => this.#write(step, wanted, observer));
+    return undefined;
   }
 
-  async #runJobs(translation: Translation): Promise<number> {
-    const { main, oneShots } = translation;
-    const detaches = this.#invocation.flags.switch("detach");
-    const later = oneShots.filter(({ isBeforeRelease }) => !isBeforeRelease);
-    for (const oneShot of oneShots) await awaitEarlierRun(this.#invocation, oneShot);
-    const steps = [
-      () => this.#shareVolumes(translation),
-      ...oneShots.filter((each) => !later.includes(each)).map((each) => () => this.#runOnce(each, main, true)),
-      () =>
-        main ? this.#deploy(main, main.job.TaskGroups, !detaches || later.some(({ needs }) => needs.length > 0)) : 0,
-      ...later.map((each) => () => this.#runOnce(each, undefined, !detaches || each !== later.at(-1))),
-    ];
-    for (const step of steps) {
-      const code = await step();
-      if (code !== 0) return code;
-    }
-    return 0;
+  async #translateAgain({ nodes }: Observer): Promise<Wanted> {
+    const { project } = this;
+    await project.readVolumes();
+    if (project.nodeID === NO_NODE) await findNode(project, project.translate().storage, nodes);
+    return project.wanted();
   }
 
-  async #shareVolumes(translation: Translation): Promise<number> {
-    const { main, name } = translation;
-    const groups = withSharedVolumes(jobsOf(translation), (await readRunning(this.#invocation, name)).stable);
-    if (!main || !groups) return 0;
-    this.#announce("A volume gets another writer, so the service that has it is restarted first");
-    return this.#deploy(main, groups, true);
-  }
-
-  /** `main` is given if the services that it needs have yet to be released. */
-  async #runOnce(oneShot: OneShot, main: ProjectJob | undefined, waits: boolean): Promise<number> {
+  async #write(step: Write, { translation }: Wanted, { nodes }: Observer): Promise<void> {
+    const { project } = this;
     const invocation = this.#invocation;
-    const last = await lastRunOf(invocation, oneShot);
-    if (last.status === "due") {
-      const code = main ? await this.#releaseNeeds(oneShot, main) : 0;
-      if (code !== 0) return code;
-      await this.#register(oneShot, nextAttempt(oneShot, last), last.job?.JobModifyIndex ?? 0);
+    switch (step.kind) {
+      case "saveState":
+        await this.lock.save(step.state);
+        project.state = step.state;
+        return;
+      case "createVolume":
+        this.#wanted = undefined;
+        project.nodeID = await createVolume(project, step.name, translation.storage, nodes);
+        return invocation.out.line(`Created the empty volume ${step.name}`);
+      case "register":
+        return this.#register(step);
+      case "keepRecord":
+        return keepFromCollection(invocation, step.jobID);
+      case "failDeployment":
+        return failDeployment(invocation, step.deploymentID);
+      case "purge":
+        await purgeProjectJob(invocation, { ID: step.jobID, Namespace: project.namespace });
+        return invocation.out.line(`Removed the job "${step.jobID}", which the file no longer has`);
     }
-    await keepFromCollection(invocation, oneShot.job.ID);
-    this.#announce(
-      last.status === "complete"
-        ? `${oneShot.service} is unchanged, and has run`
-        : `Running ${oneShot.service} as job "${oneShot.job.ID}"`,
-    );
-    return last.status === "complete" || !waits ? 0 : followRun(invocation, oneShot);
-  }
-
-  async #releaseNeeds({ needs, service }: OneShot, main: ProjectJob): Promise<number> {
-    if (needs.length === 0) return 0;
-    const { current, stable } = await readRunning(this.#invocation, main.job.ID);
-    const groups = groupsDuring(main.job, needs, stable);
-    if (current && current === stable) {
-      const plan = await planOf(this.#invocation, { ...main.job, TaskGroups: groups });
-      if (!needs.some((name) => startsCopies(plan, name))) return 0;
-    }
-    this.#announce(`Starting what ${service} needs: ${needs.join(", ")}`);
-    return this.#deploy(main, groups, true);
-  }
-
-  async #deploy(main: ProjectJob, TaskGroups: NamedGroup[], waits: boolean): Promise<number> {
-    const invocation = this.#invocation;
-    const { ID } = main.job;
-    const { current, stable } = await readRunning(invocation, ID);
-    const { job, notes } = await successorOf(invocation, { ...main.job, TaskGroups }, current);
-    for (const note of notes) invocation.note(`Warning: ${note}`);
-    await this.#register(main, job, current?.JobModifyIndex ?? 0);
-    const registered = must((await readRunning(invocation, ID)).current, "a job that was just registered exists");
-    this.#announce(
-      registered.Version === current?.Version
-        ? `Job "${ID}" is unchanged`
-        : `Releasing version ${registered.Version} of job "${ID}"`,
-    );
-    return waits ? new Rollout(invocation, registered, stable).follow() : 0;
   }
 
   /** The file is not submitted with the job, because it may hold passwords. */
-  async #register(source: ProjectJob, Job: MainJob, JobModifyIndex: number): Promise<void> {
+  async #register(step: Extract<Step, { kind: "register" }>): Promise<void> {
     const { api, flags } = this.#invocation;
-    this.lock.assertHeld();
-    await storeValues(this.#invocation, source);
-    this.lock.assertHeld();
+    await storeValues(this.#invocation, step);
     const EvalPriority = flags.number("eval-priority") ?? 0;
-    const body = { Job, EnforceIndex: true, JobModifyIndex, EvalPriority, ...preserved(flags) };
-    const { Warnings } = await api.request("registerJob", { body });
-    // The progress shows what waits.
-    for (const warning of splitWarnings(Warnings).filter((text) => !text.startsWith("waits ")))
-      if (!this.#warnings.has(warning)) {
-        this.#warnings.add(warning);
-        this.#invocation.note(`Warning: ${warning}`);
-      }
+    const body = { Job: step.job, EnforceIndex: true, JobModifyIndex: step.index, EvalPriority };
+    try {
+      const { Warnings, JobModifyIndex } = await api.request("registerJob", { body });
+      this.#response = { registeredIndex: JobModifyIndex };
+      this.#progress.printServerWarnings(Warnings);
+    } catch (error) {
+      // The job has changed since it was read, and the next decision sees how.
+      if (!errorMessage(error).includes("Enforcing job modify index")) throw error;
+    }
   }
+}
 
-  #announce(text: string): void {
-    this.#invocation.out.line(`==> ${nowText()}: ${text}`);
-  }
+/** If the servers refuse, the deployment has ended or the token lacks the right. A new version ends it too. */
+async function failDeployment({ api }: Invocation, id: string): Promise<void> {
+  await api.request("failDeployment", { id, body: { DeploymentID: id } }).catch((error: unknown) => {
+    if (!(error instanceof StatusError) || isOutage(error)) throw error;
+  });
+}
+
+/** Moves the tag to the job's current version. */
+async function keepFromCollection(invocation: Invocation, id: string): Promise<void> {
+  const { api } = invocation;
+  await readThroughOutage(invocation, async () => {
+    const [current, ...earlier] = (await api.request("listJobVersions", { id })).Versions ?? [];
+    if (!current || current.VersionTag) return;
+    if (earlier.some(({ VersionTag }) => VersionTag?.Name === TAG))
+      await api.request("untagJobVersion", { id, name: TAG });
+    const Description = "Keeps the record that this has run";
+    await api.request("tagJobVersion", { id, name: TAG, body: { Version: current.Version, Description } });
+  }).catch((error: unknown) => {
+    if (!(error instanceof StatusError) || error.statusCode !== 403) throw error;
+    invocation.note(`Warning: "${id}" will run again once it has been garbage-collected: ${errorMessage(error)}`);
+  });
 }

@@ -1,18 +1,15 @@
 // Keeps all of a project's storage on one node.
 import type { RowOf } from "@steppe/api";
-import type { ProjectJob, Storage, Translation } from "@steppe/compose";
+import { NO_NODE, type Storage } from "@steppe/compose";
 import { errorMessage, isUUID, StatusError } from "@steppe/shared";
-import type { Job } from "@steppe/structs";
 
 import type { Connection } from "../../connection.js";
 import { errors } from "../../errors.js";
 import { idText } from "../../formatting.js";
-import { jobCommand } from "../../objects/project-jobs.js";
 import { findMatch } from "../../objects/resolve.js";
-import type { ProjectLock } from "./project-lock.js";
-import { NO_NODE, type Project } from "./project.js";
+import type { Project } from "./project.js";
 
-type Node = RowOf<"listNodes">;
+export type Node = RowOf<"listNodes">;
 
 /** Empty for a token that may not read nodes. */
 export async function readableNodes(api: Connection): Promise<Node[]> {
@@ -22,11 +19,8 @@ export async function readableNodes(api: Connection): Promise<Node[]> {
   });
 }
 
-export const nodeName = (nodes: readonly Node[], id: string): string =>
+const nodeName = (nodes: readonly Node[], id: string): string =>
   nodes.find(({ ID }) => ID === id)?.Name ?? idText(id, false);
-
-export const missingVolumes = ({ volumes }: Project, storage: Storage): string[] =>
-  storage.volumes.filter((name) => !volumes.some(({ Name, State }) => Name === name && State !== "pending"));
 
 /**
  * Sets the project's node, if anything decides it: the volumes that exist, `-node`, or the last run. Writes nothing.
@@ -61,7 +55,8 @@ export async function findNode(project: Project, storage: Storage, nodes: readon
       reason: `all storage of a project is on one node, but the volumes are: ${places}. ${advice}`,
     });
   }
-  project.nodeID = found ?? preferred ?? NO_NODE;
+  const anchor = project.volumes.find(({ Name }) => Name === storage.anchor)?.NodeID;
+  project.nodeID = found ?? preferred ?? anchor ?? NO_NODE;
   for (const other of candidates.filter((id) => id !== found))
     project.invocation.note(
       `Warning: node ${nodeName(nodes, other)} has volumes of the same names, which are not used. -node chooses them`,
@@ -93,76 +88,13 @@ async function findExternalVolumes(project: Project, storage: Storage, nodes: re
   }
 }
 
-/**
- * Resolves with a warning for each volume that the running version mounts, and the file does not.
- * @throws if a new volume would take the place of one, as after a rename: the service would start without its data
- */
-export async function checkDroppedVolumes(project: Project, { main, storage }: Translation): Promise<string[]> {
-  const { api } = project.invocation;
-  const current = await api.find("getJob", { id: project.name });
-  const oldMounts = mountsOf(current).filter(({ volume }) => project.volumes.some(({ Name }) => Name === volume));
-  const keep = (volume: string): string =>
-    `To use its data, mount a volume with \`name: ${volume.replace(/@.*/, "")}\``;
-  const created = missingVolumes(project, storage);
-  for (const next of current?.Stop ? [] : mountsOf(main?.job).filter(({ volume }) => created.includes(volume))) {
-    const own = oldMounts.filter(({ task, image }) => task === next.task || image === next.image);
-    // A database whose directory has moved out of its volume gets an implied one, at a path that is new.
-    const old =
-      own.find(({ target }) => target === next.target) ??
-      own.find(({ task }) => task === next.task && storage.impliedVolumes.includes(next.volume));
-    if (old === undefined) continue;
-    const stop = jobCommand(api, "stop", project.name);
-    throw errors.invalid({
-      reason: `the empty volume ${next.volume} would replace ${old.volume} at ${next.target}. ${keep(old.volume)} there. To start without it, first run ${stop}`,
-    });
-  }
-  const wanted = [...storage.volumes, ...storage.externalVolumes];
-  const dropped = new Set(oldMounts.map(({ volume }) => volume).filter((volume) => !wanted.includes(volume)));
-  return [...dropped].map((name) => `Warning: no service mounts the volume ${name} any more. It stays. ${keep(name)}`);
-}
-
-function mountsOf(job: ProjectJob["job"] | Job | undefined): Record<"task" | "image" | "volume" | "target", string>[] {
-  const tasks = (job?.TaskGroups ?? []).flatMap(({ Tasks }) => Tasks ?? []);
-  return tasks.flatMap(({ Name, Config, VolumeMounts }) =>
-    (VolumeMounts ?? []).map(({ Volume, Destination }) => ({
-      task: Name ?? "",
-      image: String(Config?.["image"]),
-      volume: Volume ?? "",
-      target: Destination ?? "",
-    })),
-  );
-}
-
-/** Creates the volumes that are missing, and records the node. The first volume of a project decides it. */
-export async function createStorage(
+/** Resolves with the ID of the volume's node. */
+export async function createVolume(
   project: Project,
+  Name: string,
   storage: Storage,
   nodes: readonly Node[],
-  lock: ProjectLock,
-): Promise<void> {
-  if (storage.services.length === 0) return;
-  const { out } = project.invocation;
-  const names = missingVolumes(project, storage);
-  if (project.nodeID === NO_NODE && names.length === 0) {
-    const anchor = project.volumes.find(({ Name }) => Name === storage.anchor);
-    if (anchor) project.nodeID = anchor.NodeID;
-    else names.push(storage.anchor);
-  }
-  for (const name of names) {
-    lock.assertHeld();
-    project.nodeID = await createVolume(project, name, storage, nodes);
-    out.line(`Created the empty volume ${name}`);
-  }
-  project.state = { ...project.state, node: project.nodeID, anonymous: JSON.stringify(storage.anonymous) };
-  await lock.save(project.state);
-  await project.readVolumes();
-  out.line(
-    `Storage is on node ${nodeName(nodes, project.nodeID)}. While that is down or drained, these wait: ${storage.services.join(", ")}`,
-  );
-}
-
-/** Resolves with the ID of the volume's node. */
-async function createVolume(project: Project, Name: string, storage: Storage, nodes: readonly Node[]): Promise<string> {
+): Promise<string> {
   const { invocation, nodeID, volumes } = project;
   const { api, flags } = invocation;
   const isFirst = nodeID === NO_NODE;
@@ -184,13 +116,16 @@ async function createVolume(project: Project, Name: string, storage: Storage, no
     if (response.Warnings) invocation.note(`Volume ${Name}: ${response.Warnings}`);
     return response.Volume.NodeID;
   } catch (error) {
-    if (!(error instanceof StatusError) || [403, 412].includes(error.statusCode)) throw error;
+    if (!(error instanceof StatusError) || [403, 412].includes(error.statusCode) || isElection(error)) throw error;
     const need = isFirst
       ? `It needs a node with Docker${storage.usesNode ? " and `volumes { enabled = true }`" : ""}`
       : `The project's storage is on node ${nodeName(nodes, nodeID)}, which must be up`;
     throw errors.invalid({ reason: `cannot create the volume ${Name}: ${errorMessage(error)}. ${need}` }, error);
   }
 }
+
+/** A volume that its node cannot create has a status of 500 or more too. */
+const isElection = ({ message }: StatusError): boolean => /leader/i.test(message);
 
 /** The pool in which the project's jobs run. */
 async function defaultPool({ invocation: { api }, namespace: name }: Project): Promise<string> {

@@ -4,7 +4,6 @@ import { type Job, jobValuesPrefix } from "@steppe/structs";
 
 import type { Invocation } from "../../invocation.js";
 import { deleteValues } from "../../objects/project-removal.js";
-import { readThroughOutage } from "../../outage.js";
 
 export async function missingValues({ api }: Invocation, { job, variables }: ProjectJob): Promise<Variable[]> {
   const stored = await api.request("listVariables", { query: { prefix: jobValuesPrefix(job.ID) } });
@@ -14,7 +13,7 @@ export async function missingValues({ api }: Invocation, { job, variables }: Pro
 export async function storeValues(invocation: Invocation, job: ProjectJob): Promise<void> {
   // The path follows from the items, so the write can be repeated.
   for (const { path, items } of await missingValues(invocation, job))
-    await readThroughOutage(invocation, () => invocation.api.request("putVariable", { path, body: { Items: items } }));
+    await invocation.api.request("putVariable", { path, body: { Items: items } });
 }
 
 /** Deletes what neither a kept version names, nor an allocation, whose replacement can have the same version. */

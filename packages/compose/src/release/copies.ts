@@ -1,0 +1,52 @@
+// What the allocations and deployments of the main job say about a group.
+import { type AllocListStub, findGroup, isCanary, type Job, PresentHealth, type TaskState } from "@steppe/structs";
+
+import type { DeploymentRow, ObservedJob } from "./model.js";
+
+export const statesOf = ({ TaskStates }: AllocListStub): TaskState[] => Object.values(TaskStates ?? {});
+
+export const restartsOf = (allocation: AllocListStub): number =>
+  statesOf(allocation).reduce((most, { Restarts }) => Math.max(most, Restarts), 0);
+
+export const isHealthy = (allocation: AllocListStub): boolean =>
+  allocation.ClientStatus === "running" && statesOf(allocation).some(({ Health }) => Health === PresentHealth.healthy);
+
+/** Not the opposite of `isHealthy`: a copy that is updated in place has no health while its checks start again. */
+export const isDown = (allocation: AllocListStub): boolean =>
+  allocation.ClientStatus !== "running" ||
+  statesOf(allocation).some(({ Health }) => Health === PresentHealth.unhealthy);
+
+/** The allocations of a group that are to run, of any version. */
+export const copiesOf = ({ allocations }: ObservedJob, group: string): AllocListStub[] =>
+  allocations.filter((each) => each.TaskGroup === group && each.DesiredStatus === "run" && !each.NextAllocation);
+
+/** Whether fewer copies of the current version's group run than it should have. */
+export const lacksCopies = (main: ObservedJob, group: string): boolean =>
+  copiesOf(main, group).filter((each) => !isDown(each)).length < (findGroup(main.versions[0], group)?.Count ?? 0);
+
+export const deploymentOf = ({ deployments }: ObservedJob, version: Job): DeploymentRow | undefined =>
+  deployments.find((each) => each.JobVersion === version.Version && each.JobCreateIndex === version.CreateIndex);
+
+export const allocationsOf = ({ allocations }: ObservedJob, version: Job, group: string): AllocListStub[] =>
+  allocations.filter(({ TaskGroup, JobVersion }) => TaskGroup === group && JobVersion === version.Version);
+
+/**
+ * Whether all copies of the group have been healthy in this version. `Stable` alone does not tell: one other group
+ * keeps a version from it. Deployments are collected before the allocations that a later version has stopped.
+ */
+export function hasPassed(main: ObservedJob, version: Job, group: string): boolean {
+  const state = deploymentOf(main, version)?.TaskGroups[group];
+  if (version.Stable) return true;
+  if (state && state.DesiredCanaries > 0 && !state.Promoted) return false;
+  if (state && state.HealthyAllocs >= state.DesiredTotal) return true;
+  const proven = allocationsOf(main, version, group).filter(
+    (each) => !isCanary(each) && (each.DeploymentStatus?.Healthy === true || isHealthy(each)),
+  );
+  return new Set(proven.map(({ Name }) => Name)).size >= (findGroup(version, group)?.Count ?? 1);
+}
+
+/** False only if the node has reported that nothing has started. A copy that is pending may start at any moment. */
+export function mayHaveStarted(allocation: AllocListStub): boolean {
+  if (statesOf(allocation).some(({ StartedAt }) => StartedAt)) return true;
+  return restartsOf(allocation) === 0 && !["failed", "complete"].includes(allocation.ClientStatus);
+}

@@ -1,0 +1,139 @@
+// Compares groups of the main job, and combines those of different versions into one version.
+import {
+  AccessMode,
+  canonicalizeJob,
+  decodeJob,
+  deepEqual,
+  domainsOf,
+  findGroup,
+  type Job,
+  type TaskGroup,
+} from "@steppe/structs";
+
+import type { JobToRegister, Wanted } from "./model.js";
+
+export const namesOf = (groups: readonly TaskGroup[]): string[] => groups.map(({ Name }) => Name);
+
+export const named = (groups: readonly TaskGroup[], name: string): TaskGroup | undefined =>
+  groups.find(({ Name }) => Name === name);
+
+export const groupsOf = (job: JobToRegister): TaskGroup[] => canonicalizeJob(decodeJob(job)).TaskGroups;
+
+export function canonicalGroups({ translation, options }: Wanted, current: Job | undefined): TaskGroup[] {
+  const groups = translation.main ? groupsOf(translation.main.job) : [];
+  for (const group of groups) {
+    const old = findGroup(current, group.Name);
+    if (old && options.preservesCounts) group.Count = old.Count;
+    for (const task of options.preservesResources ? group.Tasks : [])
+      task.Resources = old?.Tasks.find(({ Name }) => Name === task.Name)?.Resources ?? task.Resources;
+  }
+  return groups;
+}
+
+/** Leaves out `Update`, which says how a version is rolled out, and which a release adapts. */
+export const isSameGroup = (a: TaskGroup | undefined, b: TaskGroup | undefined): boolean =>
+  a !== undefined && b !== undefined && deepEqual({ ...a, Update: null }, { ...b, Update: null });
+
+export const areSameGroups = (a: readonly TaskGroup[], b: readonly TaskGroup[]): boolean =>
+  a.length === b.length && a.every((group) => isSameGroup(group, named(b, group.Name)));
+
+export const domainsOfGroup = (group: TaskGroup): string[] => domainsOf({ TaskGroups: [group] });
+
+export const volumesOf = ({ Volumes }: TaskGroup) => Object.values(Volumes ?? {});
+
+export const imagesOf = ({ Tasks }: TaskGroup): string[] => Tasks.map(({ Config }) => String(Config?.["image"])).sort();
+
+/** The host volumes, the volumes of the engine and the paths of the node that the group writes to. */
+export function writtenPlaces(group: TaskGroup): string[] {
+  const places = volumesOf(group).flatMap(({ Source, ReadOnly }) => (ReadOnly ? [] : [Source]));
+  for (const { Config } of group.Tasks) {
+    for (const bind of (Config?.["volumes"] ?? []) as string[]) {
+      const [source = "", , options = ""] = bind.split(":");
+      if (!options.split(",").includes("ro") && !source.endsWith(".sock")) places.push(source);
+    }
+    const mounts = (Config?.["mount"] ?? []) as { type: string; source?: string; readonly?: boolean }[];
+    // The copies of files have a relative source.
+    for (const { type, source, readonly } of mounts)
+      if (source && !readonly && (type === "volume" || source.startsWith("/"))) places.push(source);
+  }
+  return places.sort();
+}
+
+export const nodeOf = ({ Constraints }: TaskGroup): string | undefined =>
+  Constraints?.find(({ LTarget }) => LTarget === "${node.unique.id}")?.RTarget;
+
+/** Whether both versions of a group write to the same copy of their data. */
+export const hasSameData = (a: TaskGroup, b: TaskGroup): boolean =>
+  deepEqual([writtenPlaces(a), nodeOf(a)], [writtenPlaces(b), nodeOf(b)]);
+
+/** The images' names, with every other setting that chooses an image. */
+const imageSettingsOf = ({ Tasks }: TaskGroup): string[] =>
+  Tasks.flatMap(({ Config }) => Object.entries(Config ?? {}).filter(([key]) => key.startsWith("image")))
+    .map((entry) => JSON.stringify(entry))
+    .sort();
+
+/**
+ * Whether a group that has run cannot safely go back to an earlier version: its image may have converted the data, or
+ * it has written to another copy.
+ */
+export const isOneWay = (group: TaskGroup, earlier: TaskGroup): boolean =>
+  writtenPlaces(group).length > 0 &&
+  !(hasSameData(group, earlier) && deepEqual(imageSettingsOf(group), imageSettingsOf(earlier)));
+
+/** Whether the two cannot run together, because they need the same volume, port or name. */
+export function excludes(a: TaskGroup, b: TaskGroup): boolean {
+  // Groups with canaries share their volumes in every release.
+  const sharesData = Boolean(a.Update?.Canary && b.Update?.Canary);
+  const claims = (group: TaskGroup): string[] => [
+    ...(sharesData ? [] : writtenPlaces(group)).map((place) => `data ${place}`),
+    ...(group.Networks?.[0]?.ReservedPorts ?? []).map(({ Value }) => `port ${Value}`),
+    ...[group.Name, ...(group.Networks?.[0]?.Aliases ?? [])].map((name) => `name ${name}`),
+  ];
+  return claims(a).some((claim) => claims(b).includes(claim));
+}
+
+/** Whether a group is the new name of one that was removed. */
+export const succeeds = (group: TaskGroup, removed: TaskGroup): boolean =>
+  excludes(group, removed) || domainsOfGroup(group).some((domain) => domainsOfGroup(removed).includes(domain));
+
+/**
+ * One version from the groups `chosen`, and those of `others` that have another name. Of the others, one that is not in
+ * `staying` is left out if a chosen group `replaces` it.
+ */
+export function combine(
+  chosen: readonly TaskGroup[],
+  others: readonly TaskGroup[],
+  staying: readonly string[],
+  replaces: (group: TaskGroup, removed: TaskGroup) => boolean,
+): TaskGroup[] {
+  const groups = structuredClone([...chosen]);
+  const held: TaskGroup[] = [];
+  for (const other of others.filter(({ Name }) => !named(chosen, Name))) {
+    const successor = staying.includes(other.Name) ? undefined : groups.find((group) => replaces(group, other));
+    const network = successor?.Networks?.[0];
+    if (successor === undefined) held.push(other);
+    // The other services still call a renamed database by its old name.
+    else if (network?.Mode === "cluster") network.Aliases = [...new Set([...(network.Aliases ?? []), other.Name])];
+  }
+  const all = [...groups, ...held].sort((a, b) => (a.Name < b.Name ? -1 : 1));
+  return all.map((group) => {
+    const present = group.DependsOn?.filter(({ Group }) => named(all, Group));
+    return present?.length === group.DependsOn?.length ? group : { ...group, DependsOn: present ?? null };
+  });
+}
+
+/**
+ * The groups that have a volume to themselves which one of `jobs` shares, with that volume shared. Such a copy would
+ * keep the next writer waiting, while it waits for that writer itself.
+ */
+export function withSharedVolumes(groups: readonly TaskGroup[], jobs: readonly JobToRegister[]): TaskGroup[] {
+  const requests = jobs.flatMap(({ TaskGroups }) => TaskGroups.flatMap(({ Volumes }) => Object.values(Volumes ?? {})));
+  const shared = requests.flatMap((each) => (each?.AccessMode === AccessMode.multiWriter ? [each.Source] : []));
+  return structuredClone([...groups]).filter((group) => {
+    const exclusive = volumesOf(group).filter(
+      (each) => each.AccessMode === AccessMode.singleWriter && shared.includes(each.Source),
+    );
+    for (const request of exclusive) request.AccessMode = AccessMode.multiWriter;
+    return exclusive.length > 0;
+  });
+}

@@ -1,0 +1,113 @@
+// The version of each service that a release keeps running, or returns to. It is decided for each group by itself,
+// because the last stable version of the whole job can lack services, or have an older image of a database.
+import { findGroup, type Job, type TaskGroup } from "@steppe/structs";
+
+import { allocationsOf, copiesOf, hasPassed, isDown, mayHaveStarted } from "./copies.js";
+import { areSameGroups, combine, hasSameData, isOneWay, isSameGroup, named, namesOf, succeeds } from "./groups.js";
+import type { ObservedJob } from "./model.js";
+import type { Situation } from "./situation.js";
+
+interface Entry {
+  readonly version: Job;
+  readonly group: TaskGroup;
+}
+
+/** The version and those before it, back to the last stop. */
+export function versionsUpTo({ versions }: ObservedJob, newest: Job): Job[] {
+  const earlier = versions.filter(({ Version }) => Version <= newest.Version);
+  const stop = earlier.findIndex(({ Stop }) => Stop);
+  return stop < 0 ? earlier : earlier.slice(0, stop);
+}
+
+/** The group's versions, from `newest` backwards. It has an earlier name only if it has never passed under its own. */
+function lineageOf(main: ObservedJob, newest: Job, group: TaskGroup): Entry[] {
+  const entries: Entry[] = [];
+  for (const version of versionsUpTo(main, newest)) {
+    const last = entries.at(-1)?.group ?? group;
+    const isProven = (): boolean => entries.some((entry) => hasEntryPassed(main, entry));
+    const found =
+      findGroup(version, last.Name) ??
+      version.TaskGroups.find((other) => !findGroup(newest, other.Name) && succeeds(last, other) && !isProven());
+    if (found === undefined) break;
+    entries.push({ version, group: found });
+  }
+  return entries;
+}
+
+const hasEntryPassed = (main: ObservedJob, { version, group }: Entry): boolean => hasPassed(main, version, group.Name);
+
+/** A version that updates a group in place takes its allocations, and with them the proof that it was healthy. */
+function isInherited(main: ObservedJob, { version, group }: Entry): boolean {
+  const inherited = allocationsOf(main, version, group.Name).filter(
+    (each) => each.CreateIndex < version.JobModifyIndex && !isDown(each) && !each.CrashingUntil,
+  );
+  return inherited.length >= group.Count;
+}
+
+/** The newest version of the group that has worked. With `isGivenUp`, `newest` itself does not count. */
+export function lastWorking(main: ObservedJob, newest: Job, group: TaskGroup, isGivenUp: boolean): Entry | undefined {
+  const lineage = lineageOf(main, newest, group);
+  const worked = (entry: Entry): boolean => hasEntryPassed(main, entry) || isInherited(main, entry);
+  if (isGivenUp && isSameGroup(group, lineage[1]?.group) && lineage[0] && worked(lineage[0])) return lineage[0];
+  return lineage.slice(isGivenUp ? 1 : 0).find(worked);
+}
+
+/** The version that the group can safely have instead of that of `newest`, which is that one if there is no other. */
+function fallbackOf(situation: Situation, newest: Job, group: TaskGroup, isGivenUp: boolean): TaskGroup {
+  const { main, wanted } = situation;
+  const working = lastWorking(main, newest, group, isGivenUp);
+  if (working === undefined) return group;
+  const stillRuns = copiesOf(main, working.group.Name).some(
+    ({ JobVersion, ClientStatus }) =>
+      JobVersion <= working.version.Version && ["running", "unknown"].includes(ClientStatus),
+  );
+  if (stillRuns) return working.group;
+  const isAsked = wanted.translation.traits.get(group.Name)?.asksForRollback && !hasPassed(main, newest, group.Name);
+  const barrier = lineageOf(main, newest, group).find((entry) => {
+    if (entry.version.Version <= working.version.Version || !isOneWay(entry.group, working.group)) return false;
+    if (isAsked && hasSameData(entry.group, working.group)) return false;
+    const allocations = allocationsOf(main, entry.version, entry.group.Name);
+    // Those of an earlier version may have been collected.
+    return allocations.length === 0 ? entry.version !== newest : allocations.some(mayHaveStarted);
+  });
+  return (barrier ?? working).group;
+}
+
+/** Each group of `newest` by its fallback. Two new groups can have the same predecessor. */
+function fallbacksOf(situation: Situation, newest: Job, isGivenUp: boolean): TaskGroup[] {
+  const groups = newest.TaskGroups.map((group) => fallbackOf(situation, newest, group, isGivenUp));
+  return groups.filter((group) => named(groups, group.Name) === group);
+}
+
+/** What runs: the groups that a version has to hold while it releases others. */
+export const runningGroups = (situation: Situation): TaskGroup[] =>
+  situation.running ? fallbacksOf(situation, situation.running, false) : [];
+
+/** The groups of the version that follows a failed one. New services stay, and removed ones return. */
+export function revertedGroups(situation: Situation, failed: Job): TaskGroup[] {
+  const [, before] = versionsUpTo(situation.main, failed);
+  const removed = before?.TaskGroups.filter(({ Name }) => !findGroup(failed, Name)) ?? [];
+  return combine(fallbacksOf(situation, failed, true), removed, [], succeeds);
+}
+
+/** Whether a return to the version would keep every one of `groups`, and take none back on its data. */
+export const isSafeReturn = (version: Job, groups: readonly TaskGroup[]): boolean =>
+  groups.every((group) => {
+    const earlier = findGroup(version, group.Name);
+    return earlier !== undefined && !isOneWay(group, earlier);
+  });
+
+/**
+ * Whether the servers may revert a version with these groups by themselves. They return the whole job to its last
+ * stable version, which the current one can still become.
+ */
+export function mayServersRevert(situation: Situation, groups: readonly TaskGroup[]): boolean {
+  const { main, running } = situation;
+  const stable = running && versionsUpTo(main, running).find(({ Stable }) => Stable);
+  return (
+    stable !== undefined &&
+    areSameGroups(stable.TaskGroups, runningGroups(situation)) &&
+    namesOf(situation.groups).every((name) => findGroup(stable, name)) &&
+    [stable, running].every((version) => version !== undefined && isSafeReturn(version, groups))
+  );
+}

@@ -1,0 +1,155 @@
+// What goes into a decision of a release, and what comes out. All of it is plain data.
+import type { AllocListStub, Deployment, DeploymentState, Evaluation, Job, JobListStub } from "@steppe/structs";
+
+import type { ProjectJob, Translation } from "../translation/translate.js";
+import type { Variable } from "../translation/values.js";
+
+/** What a release refuses, unless `-allow` names it. */
+export const RISKS = ["other-node", "public-port", "shared-data", "shared-domain", "unused-volume"] as const;
+export type Risk = (typeof RISKS)[number];
+
+export interface ReleaseOptions {
+  readonly allows?: readonly Risk[];
+  /** The last step is not awaited. */
+  readonly detaches?: boolean;
+  /** The end of a service that runs once is awaited, even if no other service needs it. */
+  readonly waits?: boolean;
+  /** The `JobModifyIndex` that the main job must have. */
+  readonly checkIndex?: number | undefined;
+  readonly preservesCounts?: boolean;
+  readonly preservesResources?: boolean;
+  readonly isNamedAfterDirectory?: boolean;
+}
+
+export interface Wanted {
+  readonly translation: Translation;
+  readonly namespace: string;
+  /** The `key` and the `nodeID` of the translation's target. */
+  readonly key: string;
+  readonly nodeID: string;
+  readonly options: ReleaseOptions;
+}
+
+/** Stands for the project's node until its first volume has chosen one. */
+export const NO_NODE = "NODE_ID";
+
+/** What the cluster remembers of a project, also after a purge. */
+export interface ProjectState {
+  readonly key?: string;
+  readonly node?: string;
+  /** `Storage.anonymous` of the last run, as JSON. */
+  readonly anonymous?: string;
+}
+
+export type DeploymentRow = Omit<Deployment, "TaskGroups"> & {
+  readonly TaskGroups: Readonly<Record<string, Omit<DeploymentState, "RequireProgressBy">>>;
+};
+
+export interface ObservedJob {
+  /** The current version comes first. They must be read before the other rows, which then explain them. */
+  readonly versions: readonly Job[];
+  readonly deployments: readonly DeploymentRow[];
+  readonly allocations: readonly AllocListStub[];
+  readonly evaluations: readonly Evaluation[];
+}
+
+export interface Observed {
+  /** On a monotonic clock. */
+  readonly nowMs: number;
+  readonly state: ProjectState;
+  /** The namespace's host volumes. */
+  readonly volumes: readonly { readonly Name: string; readonly NodeID: string; readonly State: string }[];
+  /** Empty for a token that may not read nodes. */
+  readonly nodes: readonly { readonly ID: string; readonly Name: string }[];
+  /** The jobs whose IDs could be those of the project. */
+  readonly nearJobs: readonly Pick<JobListStub, "ID" | "Meta">[];
+  /** By ID: the main job and the file's batch jobs, if they exist. */
+  readonly jobs: ReadonlyMap<string, ObservedJob>;
+}
+
+export type JobToRegister = ProjectJob["job"];
+
+/** `summary` is the step's line in a plan. */
+export type Step =
+  | { readonly kind: "refuse"; readonly reason: string }
+  | { readonly kind: "saveState"; readonly state: ProjectState }
+  /** The caller then translates the file again, with the volume and its node. */
+  | { readonly kind: "createVolume"; readonly name: string; readonly summary: string }
+  | { readonly kind: "dryRun"; readonly job: JobToRegister }
+  | {
+      readonly kind: "register";
+      readonly job: JobToRegister;
+      /** To be stored first. */
+      readonly variables: readonly Variable[];
+      /** The job must still have this `JobModifyIndex`. */
+      readonly index: number;
+      readonly summary: string;
+    }
+  /** Keeps the current version of a batch job from the garbage collector. */
+  | { readonly kind: "keepRecord"; readonly jobID: string }
+  | { readonly kind: "failDeployment"; readonly deploymentID: string }
+  | { readonly kind: "purge"; readonly jobID: string; readonly summary: string }
+  | { readonly kind: "wait" }
+  /** `code` is the exit code: 1 for a failure, and 2 if a service has found no node. */
+  | { readonly kind: "end"; readonly code: number };
+
+/** The response to the step before. It is empty if that was no `dryRun` or `register`, or if its outcome is unknown. */
+export interface Response {
+  readonly dryRun?: DryRun;
+  /** The `JobModifyIndex` after a registration. */
+  readonly registeredIndex?: number;
+}
+
+export interface DryRun {
+  readonly Warnings: string;
+  readonly FailedTGAllocs: Readonly<Record<string, unknown>> | null;
+  readonly Annotations: { readonly DesiredTGUpdates: Readonly<Record<string, { Canary: number }>> | null } | null;
+}
+
+/** What a person is to see. The caller prints `progress`, `events` and `obstacles` only when they change. */
+export type Note =
+  | { readonly kind: "heading" | "line" | "warning"; readonly text: string }
+  | { readonly kind: "progress"; readonly key: string; readonly text: string }
+  | { readonly kind: "events" | "output"; readonly allocation: AllocListStub }
+  | { readonly kind: "obstacles"; readonly evaluation: Evaluation; readonly groups: readonly string[] };
+
+/** What one run knows besides the cluster's state. A run that begins without it still arrives at the same end. */
+export interface Memory {
+  /** The index of the stage that is under way. */
+  stage: number;
+  /** How long the run has been watching the cluster. An outage of the servers does not count. */
+  watchedMs: number;
+  observedMs: number | undefined;
+  own: StageMemory;
+}
+
+/** Begins empty with each stage. Its times are values of `watchedMs`. */
+export interface StageMemory {
+  /** How many jobs the servers have checked. */
+  checked?: number;
+  /** The groups whose canary finds no node with its ports free. */
+  withoutCanary?: string[];
+  /** The registration that was sent last. */
+  sent?: { index: number; job: JobToRegister };
+  /** The `JobModifyIndex` of the version that the stage follows. */
+  followed?: number;
+  /** The groups that the stage has to bring to the file's version. */
+  released?: string[];
+  /** The groups that were down before the stage registered its version. */
+  downBefore?: string[];
+  hasKeptRecord?: boolean;
+  /** By name: since when a condition has held. */
+  sinceMs?: Record<string, number>;
+  /** By allocation: its restarts when it was first seen or last healthy, and when that was. */
+  seen?: Record<string, { restarts: number; sinceMs: number }>;
+  /** Set once the followed version has been given up. */
+  failure?: { code: number; hasFailedDeployment?: boolean };
+}
+
+export interface Decision {
+  readonly step: Step;
+  /** To be printed before the step is taken. */
+  readonly notes: readonly Note[];
+  /** For the next decision, also if the step's outcome is unknown. */
+  readonly memory: Memory;
+}

@@ -1,0 +1,96 @@
+// A release as a pure function. Each stage compares before it acts, so a run can end anywhere, and the next one goes on
+// from there. The caller observes the cluster, takes the step, prints the notes, and calls again.
+import { canonicalizeJob, decodeJob } from "@steppe/structs";
+
+import type { Decision, DryRun, JobToRegister, Memory, Note, Observed, Response, Step, Wanted } from "./model.js";
+import { awaitEarlierRuns, runOnce } from "./one-shots.js";
+import { announceRemovals, checkFile, checkWithServers, removedJobs } from "./refusals.js";
+import { Situation, type Stage } from "./situation.js";
+import { prepareStorage } from "./storage.js";
+import { handOverDomains, releaseAll, releaseNeeds, shareVolumes } from "./versions.js";
+
+/** A longer time between two observations was an outage of the servers. */
+const ROUND_MAX_MS = 5000;
+
+const purgeRemovedJobs: Stage = (situation) => {
+  const [jobID] = removedJobs(situation);
+  return jobID === undefined ? undefined : { kind: "purge", jobID, summary: `Remove the job "${jobID}"` };
+};
+
+function stagesOf({ translation: { main, oneShots }, options }: Wanted): Stage[] {
+  const earlier = oneShots.filter(({ isBeforeRelease }) => isBeforeRelease);
+  const later = oneShots.filter(({ isBeforeRelease }) => !isBeforeRelease);
+  return [
+    checkFile,
+    checkWithServers,
+    announceRemovals,
+    prepareStorage,
+    awaitEarlierRuns,
+    ...(main ? [shareVolumes] : []),
+    ...earlier.flatMap((oneShot) => [releaseNeeds(oneShot), runOnce(oneShot, true)]),
+    handOverDomains,
+    releaseAll,
+    ...later.map((oneShot) => runOnce(oneShot, !options.detaches || oneShot !== later.at(-1))),
+    purgeRemovedJobs,
+  ];
+}
+
+const START: Memory = { stage: 0, watchedMs: 0, observedMs: undefined, own: {} };
+
+const afterStage = (memory: Memory): Memory => ({ ...memory, stage: memory.stage + 1, own: {} });
+
+/** `before` is the memory of the last decision, and `response` that to its step. It changes none of its arguments. */
+export function nextStep(wanted: Wanted, observed: Observed, before = START, response: Response = {}): Decision {
+  const { nowMs } = observed;
+  const watchedMs = before.watchedMs + Math.min(nowMs - (before.observedMs ?? nowMs), ROUND_MAX_MS);
+  const memory = { ...structuredClone(before), watchedMs, observedMs: nowMs };
+  const situation = new Situation(wanted, observed, memory, response);
+  const { notes } = situation;
+  for (const stage of stagesOf(wanted).slice(memory.stage)) {
+    const step = stage(situation);
+    if (step) return { step, notes, memory };
+    Object.assign(memory, afterStage(memory));
+    situation.response = {};
+  }
+  return { step: { kind: "end", code: 0 }, notes, memory };
+}
+
+export interface Rehearsal {
+  /** Those that write, and a refusal. */
+  readonly steps: readonly Step[];
+  readonly notes: readonly Note[];
+}
+
+/** The steps that a release takes if each of them succeeds. Only `dryRun` reaches the cluster. */
+export async function rehearse(
+  wanted: Wanted,
+  first: Observed,
+  dryRun: (job: JobToRegister) => Promise<DryRun>,
+): Promise<Rehearsal> {
+  const [steps, notes]: [Step[], Note[]] = [[], []];
+  let [observed, memory, response]: [Observed, Memory, Response] = [first, START, {}];
+  for (;;) {
+    const decision = nextStep(wanted, observed, memory, response);
+    const { step } = decision;
+    for (const note of decision.notes) notes.push(note);
+    response = step.kind === "dryRun" ? { dryRun: await dryRun(step.job) } : {};
+    if (!["dryRun", "wait", "end"].includes(step.kind)) steps.push(step);
+    if (step.kind === "end" || step.kind === "refuse") return { steps, notes };
+    const endsStage = ["register", "keepRecord", "wait"].includes(step.kind);
+    memory = endsStage ? afterStage(decision.memory) : decision.memory;
+    observed = afterSuccess(wanted, observed, step);
+  }
+}
+
+function afterSuccess({ nodeID }: Wanted, observed: Observed, step: Step): Observed {
+  if (step.kind === "saveState") return { ...observed, state: step.state };
+  if (step.kind === "createVolume")
+    return { ...observed, volumes: [...observed.volumes, { Name: step.name, NodeID: nodeID, State: "ready" }] };
+  if (step.kind === "purge") return { ...observed, nearJobs: observed.nearJobs.filter(({ ID }) => ID !== step.jobID) };
+  if (step.kind !== "register") return observed;
+  const earlier = observed.jobs.get(step.job.ID)?.versions ?? [];
+  const Version = (earlier[0]?.Version ?? -1) + 1;
+  const version = { ...canonicalizeJob(decodeJob(step.job)), Version, JobModifyIndex: step.index + 1, Stable: true };
+  const job = { versions: [version, ...earlier], deployments: [], allocations: [], evaluations: [] };
+  return { ...observed, jobs: new Map(observed.jobs).set(step.job.ID, job) };
+}

@@ -1,0 +1,107 @@
+// The services that run once for each change, such as migrations. Their finished batch jobs are the record of that.
+import { type AllocListStub, hasSucceeded, type Job, runOutcome } from "@steppe/structs";
+
+import { type OneShot, REVISION_META } from "../translation/translate.js";
+import type { JobToRegister, Step } from "./model.js";
+import { obstacleOf, PLACEMENT_PATIENCE_MS, type Situation, type Stage, WAIT } from "./situation.js";
+
+/** The key in `meta` that makes a new version of a job that has failed. */
+const ATTEMPT_META = "compose_attempt";
+/** A service that nothing awaits may be meant to run for long. */
+const UNAWAITED_PATIENCE_MS = 30_000;
+const START_PATIENCE_MS = 600_000;
+
+interface LastRun {
+  /** `due`: it has to be registered, because it is new, has changed, has failed or was stopped. */
+  readonly status: "complete" | "running" | "due";
+  readonly job: Job | undefined;
+  readonly allocations: readonly AllocListStub[];
+}
+
+const isRunning = ({ ClientStatus }: AllocListStub): boolean => ClientStatus === "running";
+
+export function lastRunOf(situation: Situation, { job: wanted }: OneShot): LastRun {
+  const { versions, allocations: all } = situation.job(wanted.ID);
+  const [job] = versions;
+  if (job === undefined) return { status: "due", job, allocations: [] };
+  const allocations = all
+    .filter(({ JobVersion }) => JobVersion === job.Version)
+    .sort((a, b) => a.CreateIndex - b.CreateIndex);
+  if (job.Stop || job.Meta?.[REVISION_META] !== wanted.Meta[REVISION_META]) return { status: "due", job, allocations };
+  if (runOutcome(job, allocations).status === "complete") return { status: "complete", job, allocations };
+  return { status: job.Status === "dead" ? "due" : "running", job, allocations };
+}
+
+/** The job to register after `last`. An unchanged one would not run again. */
+function nextAttempt({ job }: OneShot, last: LastRun): JobToRegister {
+  if (last.job?.Meta?.[REVISION_META] !== job.Meta[REVISION_META]) return job;
+  const attempt = Number(last.job?.Meta?.[ATTEMPT_META] ?? 1) + 1;
+  return { ...job, Meta: { ...job.Meta, [ATTEMPT_META]: String(attempt) } };
+}
+
+/** A new version, or a new version of its database, would stop a migration in the middle. */
+export const awaitEarlierRuns: Stage = (situation) => {
+  for (const oneShot of situation.wanted.translation.oneShots.filter(({ mustComplete }) => mustComplete)) {
+    const { status, job, allocations } = lastRunOf(situation, oneShot);
+    if (status !== "due" || job?.Stop || !allocations.some(isRunning)) continue;
+    const { ID } = oneShot.job;
+    const text = `Waiting for the earlier run of ${oneShot.service}. ${situation.command("stop", ID)} ends it`;
+    situation.showProgress(ID, text);
+    return WAIT;
+  }
+  return undefined;
+};
+
+/** Without `isAwaited`, the stage ends when the job is registered. */
+export const runOnce =
+  (oneShot: OneShot, isAwaited: boolean): Stage =>
+  (situation) => {
+    const { own } = situation;
+    const { service, job, variables } = oneShot;
+    const last = lastRunOf(situation, oneShot);
+    const index = last.job?.JobModifyIndex ?? 0;
+    // A registration whose outcome is unknown is sent again only while the job shows that it has not happened.
+    if (own.followed === undefined && last.status === "due" && (own.sent?.index ?? index) === index) {
+      own.sent = { index, job: nextAttempt(oneShot, last) };
+      return { kind: "register", ...own.sent, variables, summary: `Run ${service} as job "${job.ID}"` };
+    }
+    const isOld = own.followed === undefined && own.sent === undefined && last.status === "complete";
+    if (own.followed === undefined)
+      situation.say(
+        "heading",
+        isOld ? `${service} is unchanged, and has run` : `Running ${service} as job "${job.ID}"`,
+      );
+    own.followed = index;
+    if (last.job && !last.job.VersionTag && !own.hasKeptRecord) {
+      own.hasKeptRecord = true;
+      return { kind: "keepRecord", jobID: job.ID };
+    }
+    return isOld || !isAwaited ? undefined : followRun(situation, oneShot, last);
+  };
+
+function followRun(situation: Situation, oneShot: OneShot, { status, allocations }: LastRun): Step | undefined {
+  const { service, mustComplete, isBeforeRelease } = oneShot;
+  const { ID } = oneShot.job;
+  if (status === "complete") return void situation.say("heading", `${service} is complete`);
+  if (allocations.some(isRunning)) situation.showProgress(ID, `${service}: running`);
+  for (const allocation of allocations) situation.show("events", allocation);
+  if (status === "due") {
+    const failed = allocations.find((each) => !hasSucceeded(each));
+    if (failed) situation.show("output", failed);
+    const outcome = isBeforeRelease ? ", so what waits for it was not released" : "";
+    const advice = "Correct the file or the cause, and run the same command again";
+    return situation.end(1, `${service} has failed or was stopped${outcome}. ${advice}`);
+  }
+  const mayLeave = !mustComplete && !situation.wanted.options.waits;
+  if (situation.lastedMs("running", allocations.some(isRunning)) > UNAWAITED_PATIENCE_MS && mayLeave)
+    return void situation.say("heading", `${service} still runs. ${situation.command("logs", ID)} shows its output`);
+  const evaluation = obstacleOf(situation.job(ID));
+  const groups = Object.keys(evaluation?.FailedTGAllocs ?? {});
+  if (evaluation) situation.notes.push({ kind: "obstacles", evaluation, groups });
+  const isStuck =
+    situation.lastedMs("blocked", groups.length > 0) > PLACEMENT_PATIENCE_MS ||
+    situation.lastedMs("unplaced", allocations.length === 0) > START_PATIENCE_MS;
+  if (!isStuck) return WAIT;
+  const advice = `See ${situation.command("why", ID)}, and run the same command again`;
+  return situation.end(2, `${service} cannot start yet. ${advice}`);
+}

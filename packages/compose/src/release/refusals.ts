@@ -1,0 +1,182 @@
+// The first stages, which write nothing. What the running version already does is never refused, so that a project
+// from before a rule can still be released.
+import { domainsOf, findGroup, PROJECT_META, type TaskGroup } from "@steppe/structs";
+
+import { jobsOf, type Translation } from "../translation/translate.js";
+import { imagesOf, named, namesOf, nodeOf, writtenPlaces } from "./groups.js";
+import type { Observed, Risk, Step } from "./model.js";
+import type { Situation, Stage } from "./situation.js";
+import { missingVolumes } from "./storage.js";
+
+const RENAME = "give the project another `name`, or use -project-name";
+/** The servers' warning for a domain of two jobs. */
+const SHARED_DOMAIN = /the job "([^"]+)" also has (\S+):/g;
+
+const refuse = (reason: string): Step => ({ kind: "refuse", reason });
+
+/** Why the file would overwrite somebody else's job. */
+export function foreignJobReason(translation: Translation, nearJobs: Observed["nearJobs"]): string | undefined {
+  const ids = jobsOf(translation).map(({ job }) => job.ID);
+  const foreign = nearJobs.find(({ ID, Meta }) => ids.includes(ID) && Meta?.[PROJECT_META] !== translation.name);
+  return foreign && `the job "${foreign.ID}" exists, and is no part of this project: ${RENAME}`;
+}
+
+/** The project's jobs that the file no longer has. */
+export function removedJobs({ wanted, observed, name }: Situation): string[] {
+  const ids = jobsOf(wanted.translation).map(({ job }) => job.ID);
+  return observed.nearJobs.flatMap(({ ID, Meta }) => (Meta?.[PROJECT_META] === name && !ids.includes(ID) ? ID : []));
+}
+
+const RULES: Readonly<Record<Exclude<Risk, "shared-domain">, (situation: Situation) => string | undefined>> = {
+  "other-node": otherNode,
+  "unused-volume": unusedVolume,
+  "shared-data": sharedData,
+  "public-port": publicPort,
+};
+
+const withFlag = (risk: string, reason: string): string => `${reason}. If it is intended, add -allow ${risk}`;
+
+export const checkFile: Stage = (situation) => {
+  const { wanted, observed, main, name } = situation;
+  const { allows = [], checkIndex } = wanted.options;
+  const index = main.versions[0]?.JobModifyIndex ?? 0;
+  const reason = foreignJobReason(wanted.translation, observed.nearJobs) ?? otherProject(situation);
+  if (reason !== undefined) return refuse(reason);
+  if (checkIndex !== undefined && wanted.translation.main && index !== checkIndex)
+    return refuse(`the job "${name}" has the modify index ${index}, not ${checkIndex}: nothing was changed`);
+  const risks = Object.entries(RULES).flatMap(([risk, rule]) => {
+    const found = allows.includes(risk as Risk) ? undefined : rule(situation);
+    return found === undefined ? [] : withFlag(risk, found);
+  });
+  return risks.length === 0 ? undefined : refuse(risks.join("\n"));
+};
+
+/** A migration must not run for a release that the servers will refuse, so they check each job first. */
+export const checkWithServers: Stage = (situation) => {
+  const { own, wanted, response, running } = situation;
+  const { dryRun } = response;
+  if (dryRun) own.checked = (own.checked ?? 0) + 1;
+  for (const [, other, domain = ""] of dryRun?.Warnings.matchAll(SHARED_DOMAIN) ?? []) {
+    if (wanted.options.allows?.includes("shared-domain") || (running && domainsOf(running).includes(domain))) continue;
+    const reason = `the job "${other}" has ${domain}, and this project would get a part of its requests. Choose another domain, or remove it there`;
+    return refuse(withFlag("shared-domain", reason));
+  }
+  const next = jobsOf(wanted.translation)[own.checked ?? 0];
+  return next && { kind: "dryRun", job: next.job };
+};
+
+/** Says what the release removes, before it changes anything. */
+export const announceRemovals: Stage = (situation) => {
+  const { running, groups, wanted } = situation;
+  const services = namesOf(running?.TaskGroups ?? []).filter((name) => !named(groups, name));
+  const removed = [...services, ...removedJobs(situation).map((id) => `the job "${id}"`)];
+  if (removed.length > 0)
+    situation.say("line", `The file no longer has these, so the release removes them: ${removed.join(", ")}`);
+  const { volumes, externalVolumes } = wanted.translation.storage;
+  for (const name of new Set(oldMounts(situation).map(({ volume }) => volume)))
+    if (!volumes.includes(name) && !externalVolumes.includes(name))
+      situation.say("warning", `no service mounts the volume ${name} any more. It stays. ${keepAdvice(name)}`);
+  return undefined;
+};
+
+const repositoriesOf = (group: TaskGroup): string[] =>
+  imagesOf(group).map((image) => image.replace(/(:[^:/@]*)?(@.*)?$/, ""));
+
+/** Many directories are called `app` or `deploy`, and many services `web`. */
+function otherProject({ wanted, running, groups, name }: Situation): string | undefined {
+  const old = running?.TaskGroups ?? [];
+  const removed = old.filter(({ Name }) => !named(groups, Name));
+  const isRelated = groups.some((group) => {
+    const same = named(old, group.Name);
+    return same && repositoriesOf(same).some((each) => repositoriesOf(group).includes(each));
+  });
+  if (!wanted.options.isNamedAfterDirectory || removed.length === 0 || isRelated) return undefined;
+  return `the project "${name}" runs only other services (${namesOf(old).join(", ")}). To replace them, add -project-name ${name}. Otherwise ${RENAME}`;
+}
+
+function otherNode(situation: Situation): string | undefined {
+  const { wanted, observed, main } = situation;
+  const { storage } = wanted.translation;
+  const recorded = main.versions[0]?.TaskGroups.map(nodeOf).find(Boolean) ?? observed.state.node;
+  const names = [...storage.volumes, ...storage.externalVolumes];
+  const hasData = storage.usesNode || observed.volumes.some(({ Name }) => names.includes(Name));
+  if (recorded === undefined || recorded === wanted.nodeID || !hasData) return undefined;
+  const [from, to] = [situation.nodeName(recorded), situation.nodeName(wanted.nodeID)];
+  return `the project has last used its storage on node ${from}, and would go on with the files on ${to}, which may be older`;
+}
+
+type Mount = Record<"task" | "image" | "volume" | "target", string>;
+
+const mountsOf = (groups: readonly TaskGroup[]): Mount[] =>
+  groups
+    .flatMap(({ Tasks }) => Tasks)
+    .flatMap(({ Name, Config, VolumeMounts }) =>
+      (VolumeMounts ?? []).map(({ Volume, Destination }) => ({
+        task: Name,
+        image: String(Config?.["image"]),
+        volume: Volume,
+        target: Destination,
+      })),
+    );
+
+const oldMounts = ({ main, observed }: Situation): Mount[] =>
+  mountsOf(main.versions[0]?.TaskGroups ?? []).filter(({ volume }) =>
+    observed.volumes.some(({ Name }) => Name === volume),
+  );
+
+const keepAdvice = (volume: string): string =>
+  `To use its data, mount a volume with \`name: ${volume.replace(/@.*/, "")}\``;
+
+/** A service would run without the data that it has now, as after a rename of its volume. */
+function unusedVolume(situation: Situation): string | undefined {
+  const { running, groups, wanted, observed } = situation;
+  const { storage } = wanted.translation;
+  if (running === undefined) return undefined;
+  const [before, after] = [oldMounts(situation), mountsOf(groups)];
+  const isMounted = ({ volume }: Mount): boolean => after.some((next) => next.volume === volume);
+  const created = missingVolumes(observed.volumes, storage);
+  for (const next of after.filter(({ volume }) => created.includes(volume))) {
+    // The same image stands for a renamed service only if no service keeps the volume.
+    const own = before.filter((old) => old.task === next.task || (old.image === next.image && !isMounted(old)));
+    // A database whose directory has moved out of its volume gets an implied one, at a path that is new.
+    const old =
+      own.find(({ target }) => target === next.target) ??
+      own.find(({ task }) => task === next.task && storage.impliedVolumes.includes(next.volume));
+    if (old)
+      return `the empty volume ${next.volume} would replace ${old.volume} at ${next.target}. ${keepAdvice(old.volume)} there`;
+  }
+  const written = running.TaskGroups.flatMap(writtenPlaces);
+  const stays = ({ task }: Mount): boolean => groups.some(({ Tasks }) => Tasks.some(({ Name }) => Name === task));
+  const left = before.find((old) => stays(old) && written.includes(old.volume) && !isMounted(old));
+  return left && `${left.task} would lose the volume ${left.volume} at ${left.target}. ${keepAdvice(left.volume)}`;
+}
+
+function sharedData({ groups, running, wanted }: Situation): string | undefined {
+  const writes = (group: TaskGroup | undefined, place: string): boolean =>
+    group !== undefined && group.Count > 0 && writtenPlaces(group).includes(place);
+  for (const [name, { databasePlaces }] of wanted.translation.traits)
+    for (const place of databasePlaces) {
+      const writers = groups.filter((group) => writes(group, place));
+      const other = writers.find(({ Name }) => Name !== name);
+      const isNew = writers.some(({ Name }) => !writes(findGroup(running, Name), place));
+      if (other && isNew && named(writers, name))
+        return `${other.Name} would write to ${place}, which has the data of ${name}, and two writers can destroy a database. Give it a volume of its own, or add \`:ro\``;
+    }
+  return undefined;
+}
+
+/** Files for development publish the ports of their databases, which on a server opens them to the internet. */
+function publicPort({ groups, running, wanted }: Situation): string | undefined {
+  const publicPorts = (group: TaskGroup | undefined): number[] =>
+    (group?.Networks ?? [])
+      .flatMap(({ ReservedPorts, DynamicPorts }) => [...(ReservedPorts ?? []), ...(DynamicPorts ?? [])])
+      .flatMap(({ To = 0, HostNetwork }) => (HostNetwork === "default" ? To : []));
+  for (const group of groups) {
+    const unasked = wanted.translation.traits.get(group.Name)?.databasePortsWithoutAddress ?? [];
+    const open = publicPorts(findGroup(running, group.Name));
+    const port = publicPorts(group).find((each) => unasked.includes(each) && !open.includes(each));
+    if (port !== undefined)
+      return `the port ${port} of the database ${group.Name} would be open on all addresses of its node, public ones too. The other services need no \`ports\` to reach it. Remove them, add \`x-ports: private\`, or begin the port with 127.0.0.1 or 0.0.0.0`;
+  }
+  return undefined;
+}

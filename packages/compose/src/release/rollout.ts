@@ -1,0 +1,229 @@
+// Judges a version of the main job by the services that the release changes.
+import { NS_PER_MS } from "@steppe/shared";
+import { type AllocListStub, deploymentActive, findGroup, isCanary, type Job, type TaskGroup } from "@steppe/structs";
+
+import { PULL_TIME_NS } from "../translation/group.js";
+import { copiesOf, deploymentOf, hasPassed, isDown, isHealthy, lacksCopies, restartsOf, statesOf } from "./copies.js";
+import { isSameGroup, named, namesOf } from "./groups.js";
+import { lastWorking, versionsUpTo } from "./history.js";
+import type { Step } from "./model.js";
+import { obstacleOf, PLACEMENT_PATIENCE_MS, type Situation, WAIT } from "./situation.js";
+
+const CRASHES_MAX = 3;
+/** How long after the others have started a service may still crash. At its first start, they may need time. */
+const CRASH_PATIENCE_MS = { release: 10_000, firstStart: 45_000 };
+/** Files often allow a check less time than a busy node needs. */
+const UNHEALTHY_PATIENCE_MIN_MS = 60_000;
+/** Bounds the wait where no deployment's deadline does. */
+const PATIENCE_MAX_MS = 600_000;
+
+/** `healthyInPart`: only services that the release does not answer for are down. `changed`: by somebody else. */
+type Verdict = "healthy" | "healthyInPart" | "failed" | "changed";
+
+interface Fault {
+  readonly allocation: AllocListStub;
+  readonly text: string;
+}
+
+const hasStarted = (allocation: AllocListStub): boolean =>
+  statesOf(allocation).some(({ StartedAt, Restarts }) => StartedAt ?? Restarts);
+
+export const judgeVersion = (situation: Situation, version: Job): Verdict | Step =>
+  new Rollout(situation, version).judge();
+
+class Rollout {
+  /** The groups that the stage releases, and that differ from the last stable version. */
+  readonly #changed: readonly TaskGroup[];
+  /** The groups that have to become healthy. */
+  readonly #judged: readonly TaskGroup[];
+  /** The groups that the scheduler has found no node for. */
+  readonly #unplaced: readonly string[];
+  readonly #isDeploying: boolean;
+
+  constructor(
+    private readonly situation: Situation,
+    private readonly version: Job,
+  ) {
+    const { main, own } = situation;
+    const deployment = deploymentOf(main, version);
+    this.#isDeploying = deployment !== undefined && deploymentActive(deployment);
+    this.#unplaced = Object.keys(obstacleOf(main)?.FailedTGAllocs ?? {});
+    const stable = versionsUpTo(main, version).find(({ Stable }) => Stable);
+    const released = version.TaskGroups.filter(({ Name }) => own.released?.includes(Name));
+    this.#changed = released.filter((group) => !isSameGroup(group, findGroup(stable, group.Name)));
+    const isUnchanged = ({ Name }: TaskGroup): boolean => !named(this.#changed, Name);
+    // While a service has lost its node, others may be down only because they miss it.
+    const isNodeAway = version.TaskGroups.some((group) => isUnchanged(group) && this.#lacksNode(group));
+    const changesNothing = this.#changed.length === 0 && (stable?.TaskGroups.length ?? 0) <= version.TaskGroups.length;
+    const isExcused = (group: TaskGroup): boolean =>
+      !changesNothing && isUnchanged(group) && (isNodeAway || own.downBefore?.includes(group.Name) === true);
+    this.#judged = released.filter((group) => !isExcused(group));
+  }
+
+  judge(): Verdict | Step {
+    const { situation, version } = this;
+    const { main } = situation;
+    const deployment = deploymentOf(main, version);
+    const isCurrent = main.versions[0] === version;
+    const isComplete = this.#judged.every((group) => this.#isComplete(group));
+    if (deployment?.Status === "failed" && !(isCurrent && isComplete)) {
+      situation.say("heading", `The deployment has failed: ${deployment.StatusDescription}`);
+      for (const { Name } of version.TaskGroups) {
+        const tried = main.allocations.filter((one) => one.TaskGroup === Name && one.JobVersion === version.Version);
+        const unhealthy = tried.find(({ DeploymentStatus }) => DeploymentStatus?.Healthy !== true);
+        if (unhealthy) situation.show("output", unhealthy);
+      }
+      return this.#fail(1);
+    }
+    if (!isCurrent) return "changed";
+    this.#showHealth();
+    return isComplete ? this.#conclude() : this.#watch();
+  }
+
+  #copies({ Name }: TaskGroup): AllocListStub[] {
+    return copiesOf(this.situation.main, Name).filter(({ JobVersion }) => JobVersion === this.version.Version);
+  }
+
+  #isComplete(group: TaskGroup): boolean {
+    const healthy = this.#copies(group).filter((each) => isHealthy(each) && !isCanary(each));
+    return healthy.length >= group.Count;
+  }
+
+  #lacksNode({ Name }: TaskGroup): boolean {
+    const isAway = copiesOf(this.situation.main, Name).some(({ ClientStatus }) => ClientStatus === "unknown");
+    return this.#unplaced.includes(Name) || (isAway && lacksCopies(this.situation.main, Name));
+  }
+
+  #showHealth(): void {
+    const { situation, version } = this;
+    for (const group of version.TaskGroups) {
+      const { Name, Count } = group;
+      const copies = this.#copies(group);
+      const created = copies.filter(({ CreateIndex }) => CreateIndex > version.JobModifyIndex);
+      if (!version.Stable) for (const allocation of created) situation.show("events", allocation);
+      const isUnchanged = created.length === 0 && copies.filter((each) => !isDown(each)).length >= Count;
+      const text = isUnchanged ? "unchanged" : `${copies.filter(isHealthy).length} of ${Count} healthy`;
+      if (copies.length > 0) situation.showProgress(Name, `${Name}: ${text}`);
+    }
+  }
+
+  /** The deployment is awaited, because its success makes the version stable. One that cannot succeed is not. */
+  #conclude(): Verdict | Step {
+    const { situation, version } = this;
+    const unfinished = version.TaskGroups.filter((group) => !this.#isComplete(group));
+    const down = unfinished.filter(({ Name }) => lacksCopies(situation.main, Name));
+    const isOverdue = situation.lastedMs("others", unfinished.length > 0) > UNHEALTHY_PATIENCE_MIN_MS;
+    if (this.#isDeploying && down.length === 0 && !isOverdue) return WAIT;
+    const troubled = isOverdue ? unfinished : down;
+    for (const group of troubled) {
+      const reason = this.#absenceOf(group) ?? `See ${situation.command("why")}`;
+      situation.say("warning", `${group.Name} is not healthy, and this step has not changed it. ${reason}`);
+    }
+    const rest = troubled.length === 0 ? "" : `, except for ${namesOf(troubled).join(", ")}`;
+    situation.say("heading", `Job "${version.ID}" version ${version.Version} is healthy${rest}`);
+    return troubled.length === 0 ? "healthy" : "healthyInPart";
+  }
+
+  #absenceOf({ Name }: TaskGroup): string | undefined {
+    const { allocations } = this.situation.main;
+    const away = allocations.find((each) => each.TaskGroup === Name && each.ClientStatus === "unknown");
+    return away?.DesiredStatus === "run" ? `Its node ${away.NodeName} is down` : undefined;
+  }
+
+  #watch(): Verdict | Step {
+    const { situation, version } = this;
+    const why = `See ${situation.command("why")}`;
+    const evaluation = obstacleOf(situation.main);
+    const withoutNode = version.TaskGroups.filter((group) => this.#lacksNode(group));
+    const explained = withoutNode.filter((group) => this.#absenceOf(group));
+    for (const group of explained)
+      situation.showProgress(`${group.Name} room`, `${group.Name}: ${this.#absenceOf(group)}`);
+    const groups = this.#unplaced.filter((name) => !named(explained, name));
+    if (evaluation) situation.notes.push({ kind: "obstacles", evaluation, groups });
+    const isAwaited = ({ Name }: TaskGroup): boolean =>
+      evaluation?.AwaitedJobs?.some(({ Group }) => Group === Name) === true;
+    const isBlocked = withoutNode.some((group) => named(this.#judged, group.Name) ?? isAwaited(group));
+    const fault = this.#findFault();
+    // While a service has no node, others may crash only because they miss it.
+    if (fault && !isBlocked) return this.#giveUp(fault);
+    if (situation.lastedMs("blocked", isBlocked) > PLACEMENT_PATIENCE_MS) {
+      if (!this.#isDeploying && version.Stable) return this.#waitsForNode();
+      if (!this.#changed.some((group) => this.#isUnfinishedUpdate(group))) return this.#waitsForNode();
+      situation.say("heading", `Version ${version.Version} has found no node`);
+      return this.#fail(2);
+    }
+    if (situation.lastedMs("no deadline", !this.#isDeploying) > PATIENCE_MAX_MS)
+      return situation.end(1, `Job "${version.ID}" is not healthy. ${why}`);
+    return WAIT;
+  }
+
+  #waitsForNode(): Step {
+    const { situation, version } = this;
+    const text = `waits for a node, and goes on when it finds one. See ${situation.command("why")}`;
+    return situation.end(2, `Job "${version.ID}" ${text}`);
+  }
+
+  #hasWorkedBefore(name: string): boolean {
+    const group = findGroup(this.version, name);
+    return group !== undefined && lastWorking(this.situation.main, this.version, group, true) !== undefined;
+  }
+
+  #isUnfinishedUpdate({ Name }: TaskGroup): boolean {
+    return this.#hasWorkedBefore(Name) && !hasPassed(this.situation.main, this.version, Name);
+  }
+
+  /** The servers' deadline has to allow for pulling an image. This sees sooner that a started service is broken. */
+  #findFault(): Fault | undefined {
+    const copies = this.#judged.flatMap((group) => this.#copies(group));
+    const startedForMs = this.situation.lastedMs("started", copies.every(hasStarted));
+    const faults = copies.flatMap((allocation) => {
+      const text = this.#faultOf(allocation, startedForMs);
+      return text === undefined ? [] : { allocation, text };
+    });
+    const isUpdate = ({ TaskGroup }: AllocListStub): boolean => this.#hasWorkedBefore(TaskGroup);
+    // The fault of a new service ends the command without a revert, so the verdict on the others comes first.
+    const isUndecided = copies.some((each) => isUpdate(each) && !isHealthy(each) && each.ClientStatus !== "unknown");
+    return faults.find(({ allocation }) => isUpdate(allocation)) ?? (isUndecided ? undefined : faults[0]);
+  }
+
+  #faultOf(allocation: AllocListStub, startedForMs: number): string | undefined {
+    const { own, memory } = this.situation;
+    const { ID, TaskGroup: name, ClientStatus } = allocation;
+    const now = { restarts: restartsOf(allocation), sinceMs: memory.watchedMs };
+    const all = (own.seen ??= {});
+    const seen = (all[ID] = isHealthy(allocation) || ClientStatus === "unknown" ? now : (all[ID] ?? now));
+    if (ClientStatus === "failed") return "cannot start";
+    const waitedMs = Math.min(now.sinceMs - seen.sinceMs, startedForMs);
+    const isRelease = this.#hasWorkedBefore(name);
+    const hasCrashed = now.restarts - seen.restarts >= CRASHES_MAX;
+    if (hasCrashed && waitedMs > CRASH_PATIENCE_MS[isRelease ? "release" : "firstStart"]) return crashText(allocation);
+    const deadlineNs = findGroup(this.version, name)?.Update?.HealthyDeadline ?? 0;
+    const allowedMs = Math.max(UNHEALTHY_PATIENCE_MIN_MS, (deadlineNs - PULL_TIME_NS) / NS_PER_MS);
+    return waitedMs > allowedMs && (isRelease || !this.#isDeploying)
+      ? "does not become healthy. If it needs longer, raise `start_period` of its `healthcheck`"
+      : undefined;
+  }
+
+  #giveUp({ allocation, text }: Fault): Verdict | Step {
+    const { situation, version } = this;
+    const { TaskGroup: name } = allocation;
+    situation.say("heading", `${name} ${text}`);
+    situation.show("output", allocation);
+    const asksForPause = named(situation.groups, name)?.Update?.AutoRevert === false;
+    if (!version.Stable && this.#hasWorkedBefore(name) && !asksForPause) return this.#fail(1);
+    return situation.end(1, `Job "${version.ID}" keeps trying. Correct the file, and run it again`);
+  }
+
+  #fail(code: number): Verdict {
+    this.situation.own.failure = { code };
+    return "failed";
+  }
+}
+
+function crashText(allocation: AllocListStub): string {
+  const exit = statesOf(allocation)
+    .flatMap(({ Events }) => Events ?? [])
+    .findLast(({ Type }) => Type === "Terminated");
+  if (exit === undefined) return "cannot start";
+  return exit.ExitCode === 0 ? 'exits without an error. If it is to run once, write `restart: "no"`' : "keeps crashing";
+}

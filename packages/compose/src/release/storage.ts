@@ -1,0 +1,28 @@
+// The stage that records a project's key and node, and creates its volumes.
+import type { Storage } from "../translation/translate.js";
+import { NO_NODE, type Observed } from "./model.js";
+import type { Stage } from "./situation.js";
+
+export const missingVolumes = (volumes: Observed["volumes"], storage: Storage): string[] =>
+  storage.volumes.filter((name) => !volumes.some(({ Name, State }) => Name === name && State !== "pending"));
+
+export const prepareStorage: Stage = (situation) => {
+  const { key, nodeID, translation } = situation.wanted;
+  const { state, volumes } = situation.observed;
+  const { storage } = translation;
+  if (state.key === undefined) return { kind: "saveState", state: { ...state, key } };
+  if (storage.services.length === 0) return undefined;
+  // The first volume of a project decides its node.
+  const [name = nodeID === NO_NODE ? storage.anchor : undefined] = missingVolumes(volumes, storage);
+  if (name !== undefined && !volumes.some((each) => each.Name === name && each.State !== "pending")) {
+    const place = nodeID === NO_NODE ? "a node that the first run chooses" : `node ${situation.nodeName(nodeID)}`;
+    return { kind: "createVolume", name, summary: `Create the volume "${name}", empty, on ${place}` };
+  }
+  const anonymous = JSON.stringify(storage.anonymous);
+  if (state.node !== nodeID || state.anonymous !== anonymous)
+    return { kind: "saveState", state: { ...state, node: nodeID, anonymous } };
+  const waiting = storage.services.join(", ");
+  const node = situation.nodeName(nodeID);
+  situation.say("line", `Storage is on node ${node}. While that is down or drained, these wait: ${waiting}`);
+  return undefined;
+};

@@ -1,0 +1,249 @@
+// The stages that register a version of the main job, and follow it.
+import { must } from "@steppe/shared";
+import { findGroup, type Job, type TaskGroup } from "@steppe/structs";
+
+import { jobsOf, type NamedGroup, type OneShot } from "../translation/translate.js";
+import { copiesOf, deploymentOf, isHealthy, lacksCopies } from "./copies.js";
+import {
+  areSameGroups,
+  combine,
+  domainsOfGroup,
+  excludes,
+  groupsOf,
+  isSameGroup,
+  named,
+  namesOf,
+  withSharedVolumes,
+} from "./groups.js";
+import { isSafeReturn, mayServersRevert, revertedGroups, runningGroups } from "./history.js";
+import type { JobToRegister, Step } from "./model.js";
+import { lastRunOf } from "./one-shots.js";
+import { followRevert } from "./revert.js";
+import { judgeVersion } from "./rollout.js";
+import type { Situation, Stage } from "./situation.js";
+
+interface Goal {
+  /** The groups that get another version. The others keep what runs, unless the goal is the last. */
+  readonly released: readonly TaskGroup[];
+  /** Why the version comes before the last. */
+  readonly reason?: string;
+}
+
+export const shareVolumes: Stage = (situation) =>
+  reach(situation, () => ({
+    released: withSharedVolumes(
+      runningGroups(situation),
+      jobsOf(situation.wanted.translation).map(({ job }) => job),
+    ),
+    reason: "A volume gets another writer, so the service that has it is restarted first",
+  }));
+
+export const releaseNeeds =
+  (oneShot: OneShot): Stage =>
+  (situation) =>
+    reach(situation, () => ({
+      released:
+        lastRunOf(situation, oneShot).status === "due"
+          ? situation.groups.filter(({ Name }) => oneShot.needs.includes(Name))
+          : [],
+      reason: `Starting what ${oneShot.service} needs: ${oneShot.needs.join(", ")}`,
+    }));
+
+/** A service whose domain goes to another one keeps serving it until that one is healthy. */
+export const handOverDomains: Stage = (situation) =>
+  reach(situation, () => {
+    const { groups } = situation;
+    const givers = runningGroups(situation).filter((old) =>
+      groups.some(
+        (group) =>
+          group.Name !== old.Name &&
+          domainsOfGroup(group).some((domain) => domainsOfGroup(old).includes(domain)) &&
+          !excludes(group, old),
+      ),
+    );
+    return {
+      released: givers.length === 0 ? [] : groups.filter(({ Name }) => !named(givers, Name)),
+      reason: `A domain moves, so ${namesOf(givers).join(", ")} serves until its successor is healthy`,
+    };
+  });
+
+export const releaseAll: Stage = (situation) => reach(situation, () => ({ released: situation.groups }));
+
+function reach(situation: Situation, goalOf: () => Goal): Step | undefined {
+  const { own, main } = situation;
+  const lostStep = own.sent && takeRegistration(situation);
+  if (lostStep) return lostStep;
+  if (own.followed === undefined) {
+    const goal = goalOf();
+    if (goal.released.length === 0 || (goal.reason !== undefined && isReached(situation, goal))) return undefined;
+    return begin(situation, goal);
+  }
+  const version = main.versions.find(({ JobModifyIndex }) => JobModifyIndex === own.followed);
+  if (version === undefined) return changedByOthers(situation);
+  const isLast = goalOf().reason === undefined;
+  if (isLast && mayDetach(situation)) return undefined;
+  const verdict = own.failure ? "failed" : judgeVersion(situation, version);
+  if (verdict === "changed") return changedByOthers(situation);
+  if (verdict === "failed") {
+    const groups = revertedGroups(situation, version);
+    return followRevert(situation, version, groups, () => registration(situation, groups, "Return to what ran"));
+  }
+  // The servers would revert a version in which a service stays down, although the release has not changed that one.
+  if (verdict === "healthyInPart" && isLast && hasAutoRevert(version))
+    return register(situation, registration(situation, version.TaskGroups, "Keep the servers from reverting"));
+  return typeof verdict === "string" ? undefined : verdict;
+}
+
+const changedByOthers = (situation: Situation): Step =>
+  situation.end(1, `Job "${situation.name}" was stopped or changed by somebody else`);
+
+function mayDetach({ wanted: { options, translation } }: Situation): boolean {
+  const isNeeded = translation.oneShots.some(({ isBeforeRelease, needs }) => !isBeforeRelease && needs.length > 0);
+  return options.detaches === true && !isNeeded;
+}
+
+const hasAutoRevert = ({ TaskGroups }: Job): boolean => TaskGroups.some(({ Update }) => Update?.AutoRevert);
+
+/** Whether the groups run in their new version, and are healthy. */
+function isReached({ main, running }: Situation, { released }: Goal): boolean {
+  const isNew = (group: TaskGroup, number: number): boolean =>
+    isSameGroup(
+      group,
+      findGroup(
+        main.versions.find(({ Version }) => Version === number),
+        group.Name,
+      ),
+    );
+  return released.every((group) => {
+    const copies = copiesOf(main, group.Name);
+    const isComplete = copies.filter(isHealthy).length >= group.Count;
+    return (
+      running && isNew(group, running.Version) && isComplete && copies.every((one) => isNew(group, one.JobVersion))
+    );
+  });
+}
+
+/** Finds the version that the last registration has made. If its outcome is unknown, the job shows it. */
+function takeRegistration(situation: Situation): Step | undefined {
+  const { own, main, response, name } = situation;
+  const { index, job } = must(own.sent, "a registration was sent");
+  delete own.sent;
+  const next = main.versions.findLast(({ JobModifyIndex }) => JobModifyIndex > index);
+  const isOwn = next !== undefined && !next.Stop && areSameGroups(next.TaskGroups, groupsOf(job));
+  const registered = response.registeredIndex ?? (isOwn ? next.JobModifyIndex : undefined);
+  if (registered === undefined) return next && changedByOthers(situation);
+  const number = main.versions.find(({ JobModifyIndex }) => JobModifyIndex === registered)?.Version;
+  if (own.followed === undefined)
+    situation.say(
+      "heading",
+      registered === index ? `Job "${name}" is unchanged` : `Releasing version ${number} of job "${name}"`,
+    );
+  own.followed = registered;
+  return undefined;
+}
+
+function begin(situation: Situation, { released, reason }: Goal): Step | undefined {
+  const { own, main, running } = situation;
+  own.released = namesOf(released);
+  const hasFailed = running !== undefined && deploymentOf(main, running)?.Status === "failed";
+  // An earlier run has registered them. A version that holds the others would undo what that run has released since.
+  if (reason && running && !hasFailed && released.every((one) => isSameGroup(one, findGroup(running, one.Name)))) {
+    own.followed = running.JobModifyIndex;
+    return { kind: "wait" };
+  }
+  const held = reason === undefined ? [] : runningGroups(situation);
+  const groups = combine(released, held, namesOf(situation.groups), excludes);
+  const question = findPortConflicts(situation, groups);
+  if (question) return question;
+  if (reason) situation.say("heading", reason);
+  const unchanged = groups.filter((group) => isSameGroup(group, findGroup(running, group.Name)));
+  own.downBefore = namesOf(unchanged).filter((name) => lacksCopies(main, name));
+  const mayRevert =
+    running && !hasFailed && areSameGroups(groups, running.TaskGroups)
+      ? keepsAutoRevert(situation, running)
+      : own.downBefore.length === 0 && mayServersRevert(situation, groups);
+  const adapted = groups.map((group) => withCanaries(situation, group));
+  const step = registration(situation, adapted, reason ?? "Release the services", mayRevert);
+  return register(situation, step);
+}
+
+/** A job that has not changed gets no new version, unless an older release has left the servers a harmful revert. */
+function keepsAutoRevert({ main }: Situation, running: Job): boolean {
+  const stable = main.versions.find(({ Stable }) => Stable);
+  return hasAutoRevert(running) && (stable === undefined || isSafeReturn(stable, running.TaskGroups));
+}
+
+const hasCanaryWithPort = ({ Update, Networks }: TaskGroup): boolean =>
+  Boolean(Update?.Canary && Networks?.[0]?.ReservedPorts?.length);
+
+/** A canary with a fixed port needs a node without a copy. Only the scheduler knows whether there is one. */
+function findPortConflicts(situation: Situation, groups: readonly TaskGroup[]): Step | undefined {
+  const { own, running, response } = situation;
+  const changed = groups.filter((one) => hasCanaryWithPort(one) && !isSameGroup(one, findGroup(running, one.Name)));
+  if (!running || changed.length === 0 || own.withoutCanary) return undefined;
+  const { dryRun } = response;
+  if (dryRun === undefined) {
+    const independent = groups.map((group) => ({ ...group, DependsOn: null }));
+    return { kind: "dryRun", job: registration(situation, independent, "").job };
+  }
+  own.withoutCanary = namesOf(changed).filter(
+    (name) => dryRun.FailedTGAllocs?.[name] && dryRun.Annotations?.DesiredTGUpdates?.[name]?.Canary,
+  );
+  for (const name of own.withoutCanary)
+    situation.say(
+      "warning",
+      `${name}: no other node has its \`ports\` free, so an old copy stops before a new one starts.`,
+    );
+  return undefined;
+}
+
+function withCanaries({ own, running }: Situation, group: TaskGroup): TaskGroup {
+  const old = findGroup(running, group.Name);
+  const staysWithout = hasCanaryWithPort(group) && isSameGroup(group, old) && !old?.Update?.Canary;
+  if (!group.Update || !(staysWithout || own.withoutCanary?.includes(group.Name))) return group;
+  return { ...group, Update: { ...group.Update, Canary: 0, AutoPromote: false } };
+}
+
+type Registration = Extract<Step, { kind: "register" }>;
+
+function register({ own }: Situation, step: Registration): Registration {
+  own.sent = { index: step.index, job: step.job };
+  return step;
+}
+
+function registration(
+  situation: Situation,
+  groups: readonly TaskGroup[],
+  purpose: string,
+  mayRevert = false,
+): Registration {
+  const { main, running, wanted } = situation;
+  const { job: file, variables } = must(wanted.translation.main, "a stage has released a group");
+  const asWritten = groupsOf(file);
+  const TaskGroups = groups.map((group): NamedGroup => {
+    const Update = group.Update && { ...group.Update, AutoRevert: group.Update.AutoRevert && mayRevert };
+    const written = file.TaskGroups.find(({ Name }) => Name === group.Name);
+    if (!written || !Update || !isSameGroup(group, named(asWritten, group.Name))) return { ...group, Update };
+    const { AutoRevert, Canary, AutoPromote } = Update;
+    return { ...written, Update: { ...written.Update, AutoRevert, Canary, AutoPromote } };
+  });
+  // After a failed deployment the servers place nothing until there is a new version. This field replaces no task.
+  const hasFailed = running !== undefined && deploymentOf(main, running)?.Status === "failed";
+  const UI = hasFailed ? { Description: `Run again after version ${running.Version} had failed.` } : running?.UI;
+  const job: JobToRegister = { ...file, TaskGroups, ...(UI && { UI }) };
+  const index = main.versions[0]?.JobModifyIndex ?? 0;
+  return { kind: "register", job, variables, index, summary: `${purpose} (${changesText(running, groups)})` };
+}
+
+function changesText(running: Job | undefined, groups: readonly TaskGroup[]): string {
+  const old = running?.TaskGroups ?? [];
+  const lists = {
+    starts: groups.filter(({ Name }) => !named(old, Name)),
+    updates: groups.filter((group) => named(old, group.Name) && !isSameGroup(group, named(old, group.Name))),
+    removes: old.filter(({ Name }) => !named(groups, Name)),
+  };
+  const parts = Object.entries(lists).flatMap(([verb, list]) =>
+    list.length === 0 ? [] : `${verb} ${namesOf(list).join(", ")}`,
+  );
+  return parts.join("; ") || "no service changes";
+}

@@ -1,0 +1,37 @@
+// What a release has to know of a group, and cannot read from its job.
+import { databaseDirectory } from "./databases.js";
+import type { Unit } from "./roles.js";
+import type { Member } from "./task.js";
+
+export interface Traits {
+  /** Whether the file writes `failure_action: rollback`, which is otherwise only the default. */
+  readonly asksForRollback: boolean;
+  /** The volumes and the paths of the node that hold the files of a database server. */
+  readonly databasePlaces: readonly string[];
+  /** The ports in a database's container that are published without an address. */
+  readonly databasePortsWithoutAddress: readonly number[];
+}
+
+export function traitsOf({ owner }: Unit, members: readonly Member[]): Traits {
+  const { deploy, ports = [] } = owner.service;
+  const isDatabase = databaseDirectory(owner.service) !== undefined;
+  return {
+    asksForRollback: deploy?.update_config?.failure_action === "rollback",
+    databasePlaces: members.flatMap(databasePlacesOf),
+    databasePortsWithoutAddress: ports.flatMap(({ host_ip, target }) => (isDatabase && !host_ip ? (target ?? []) : [])),
+  };
+}
+
+function databasePlacesOf({ subject, mounts }: Member): string[] {
+  const data = databaseDirectory(subject.service);
+  if (data === undefined) return [];
+  const all = [
+    ...mounts.volumes.map(({ name, target }) => [name, target]),
+    ...mounts.binds.map((bind) => bind.split(":")),
+    ...mounts.blocks.map(({ source, target }) => [source, target] as (string | undefined)[]),
+  ];
+  const contains = (outer: string, inner: string): boolean => `${inner}/`.startsWith(`${outer}/`);
+  return all.flatMap(([place, target = ""]) =>
+    place !== undefined && (contains(data, target) || contains(target, data)) ? place : [],
+  );
+}
