@@ -10,11 +10,12 @@ const HELP = `Usage: npm run sim -- [--seeds N] [--seed FIRST] [--seconds S] [--
        npm run sim -- --seed X --replay [--steps 1,2] [--jobs web,db] [--servers N] [--log-version N] [--trace]
        npm run sim -- --raft [--seeds N] [--seed FIRST] [--seconds S] [--options NAME=VALUE,...]
        npm run sim -- --raft --seed X --replay [--options NAME=VALUE,...] [--quiet]
-       npm run sim -- --mutants [--raft] [--only REGULAR-EXPRESSION] [--budget SECONDS]
-       npm run sim -- [--raft] --list`;
+       npm run sim -- --releases [--seeds N] [--seed FIRST] [--keep-going] [--replay] [--trace]
+       npm run sim -- --mutants [--raft | --releases] [--only REGULAR-EXPRESSION] [--budget SECONDS]
+       npm run sim -- [--raft | --releases] --list`;
 
 const texts = ["seeds", "seconds", "seed", "options", "steps", "jobs", "servers", "log-version", "only", "budget"];
-const switches = ["raft", "replay", "quiet", "trace", "keep-going", "mutants", "list", "help"];
+const switches = ["raft", "releases", "replay", "quiet", "trace", "keep-going", "mutants", "list", "help"];
 const values = readArguments();
 if (values.help) {
   console.log(HELP);
@@ -22,11 +23,11 @@ if (values.help) {
 }
 
 await prepare();
-const { JOB_KINDS, mutations, productMutations } = await import("../packages/sim/dist/index.js");
+const { JOB_KINDS, mutations, productMutations, releaseMutations } = await import("../packages/sim/dist/index.js");
 const { LOG_VERSION } = await import("../packages/state/dist/index.js");
 // Only the simulation of Raft has `--options`.
 const isRaft = values.raft || values.options !== undefined;
-const simulation = await import(isRaft ? "./sim/raft.mjs" : "./sim/product.mjs");
+const simulation = await import(`./sim/${isRaft ? "raft" : values.releases ? "releases" : "product"}.mjs`);
 const changes = withoutUndefined(isRaft ? raftChanges() : productChanges());
 const firstSeed = numberOf("seed", 0) ?? Math.floor(Math.random() * 1e9);
 
@@ -34,7 +35,8 @@ let good = true;
 if (values.list) simulation.list();
 else if (values.mutants) {
   const only = values.only === undefined ? undefined : new RegExp(values.only);
-  good = await runMutants(values.raft ? mutations : [...mutations, ...productMutations], {
+  const all = values.releases ? releaseMutations : [...mutations, ...productMutations, ...releaseMutations];
+  good = await runMutants(values.raft ? mutations : all, {
     only,
     budgetMs: (numberOf("budget", 1) ?? 300) * 1000,
   });

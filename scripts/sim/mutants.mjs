@@ -21,13 +21,13 @@ export async function runMutants(mutations, { only, budgetMs = BUDGET_MS }) {
   mkdirSync(directory, { recursive: true });
   const queue = [...chosen.entries()];
   const rows = [];
-  const soundSeeds = new Set();
+  const soundSeeds = { product: new Set(), releases: new Set() };
   const worker = async () => {
     for (let next = queue.shift(); next !== undefined; next = queue.shift()) {
       const [number, mutation] = next;
       const bundle = join(directory, `${number}.mjs`);
       const found = await (mutation.test ? runTest(mutation, bundle) : hunt(mutation, bundle, budgetMs));
-      if (mutation.suite === "product" && found.seed !== undefined) soundSeeds.add(found.seed);
+      if (mutation.suite && found.seed !== undefined) soundSeeds[mutation.suite].add(found.seed);
       rows[number] = row(mutation, found);
       console.log(rows[number]);
     }
@@ -41,7 +41,8 @@ export async function runMutants(mutations, { only, budgetMs = BUDGET_MS }) {
     }
     console.log("| mutation | in | transcript or test | simulator | seconds |\n| --- | --- | --- | --- | --- |");
     await Promise.all(Array.from({ length: Math.min(2, availableParallelism()) }, worker));
-    if (soundSeeds.size > 0) await requireSoundSeeds([...soundSeeds], join(directory, "sound.mjs"));
+    for (const [suite, seeds] of Object.entries(soundSeeds))
+      if (seeds.size > 0) await requireSoundSeeds(suite, [...seeds], join(directory, "sound.mjs"));
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
@@ -51,10 +52,11 @@ export async function runMutants(mutations, { only, budgetMs = BUDGET_MS }) {
 }
 
 /** A seed that also fails without the planted bug has not found that bug. */
-async function requireSoundSeeds(seeds, bundle) {
-  const { seed, simulation } = await hunt({ suite: "product", directed: { seeds } }, bundle, seeds.length * BUDGET_MS);
+async function requireSoundSeeds(suite, seeds, bundle) {
+  const { seed, simulation } = await hunt({ suite, directed: { seeds } }, bundle, seeds.length * BUDGET_MS);
+  const flag = suite === "releases" ? " --releases" : "";
   if (simulation !== undefined)
-    throw new Error(`Without a mutation: ${simulation}. To see why: npm run sim -- --seed ${seed} --replay`);
+    throw new Error(`Without a mutation: ${simulation}. To see why: npm run sim --${flag} --seed ${seed} --replay`);
 }
 
 /** Runs the mutation's test, which must pass without the bug. */
@@ -84,7 +86,7 @@ function row({ name, file }, { transcript, test, simulation, seconds }) {
 }
 
 async function hunt(mutation, bundle, budgetMs) {
-  const entry = mutation.suite === "product" ? "hunt-product.mjs" : "hunt.mjs";
+  const entry = mutation.suite ? `hunt-${mutation.suite}.mjs` : "hunt.mjs";
   await bundleWith(mutation, join(root, "scripts/sim", entry), bundle);
   const own = join(root, "packages/raft-ts/test/transcripts/own");
   const etcd = process.env.RAFT_TRANSCRIPTS ?? join(root, "../shared/raft-transcripts");

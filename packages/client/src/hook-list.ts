@@ -46,7 +46,7 @@ export const HOOK_ENDPOINTS = { ...CSI_ENDPOINTS };
 export const HOOK_STATE_DIRECTORIES: readonly string[] = ["csi"];
 
 // These need no operating system, so the simulator's node agents run them too.
-export { csiVolumeHook, previousAllocationHook, servicesHook, templatesHook };
+export { csiVolumeHook, previousAllocationHook, servicesHook, templatesHook, volumesHook };
 export { ClusterMembership } from "./hooks/network/cluster-membership.js";
 export type { TemplateStorage } from "./hooks/templates/template-files.js";
 export type { VolumeContext } from "./hooks/csi/context.js";

@@ -20,6 +20,7 @@ export {
   templatesHook,
   type TemplateStorage,
   type VolumeContext,
+  volumesHook,
 } from "./hook-list.js";
 export type { HookProvider } from "./hooks/hook.js";
 export { AllocationSet } from "./node/allocation-set.js";

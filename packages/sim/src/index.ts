@@ -9,3 +9,7 @@ export { replayCommand, scriptOf, shrinkScript } from "./product/shrink.js";
 export { productMutations } from "./product/mutations.js";
 export { JOB_KINDS } from "./product/steps/jobs.js";
 export { type Script, STEPS } from "./product/steps/script.js";
+export { releaseMutations } from "./releases/mutations.js";
+export { CHANGES } from "./releases/project-file.js";
+export { simulateReleases } from "./releases/run.js";
+export { INTERRUPTIONS, type ReleaseScript, releaseScriptOf, type ScriptedRelease } from "./releases/script.js";

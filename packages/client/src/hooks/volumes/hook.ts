@@ -6,7 +6,7 @@ import type { NodeContext } from "../node-context.js";
 import { hostMounts } from "./host-mounts.js";
 
 /** Waits until no older allocation writes to the group's single-writer host volumes, and mounts them into the tasks. */
-export function volumesHook(node: NodeContext): HookProvider {
+export function volumesHook(node: Pick<NodeContext, "node">): HookProvider {
   return {
     forAllocation: (context) => ({ name: "volumes", ensure: () => awaitWriters(node, context) }),
     forTask: (context) => ({
@@ -19,7 +19,7 @@ export function volumesHook(node: NodeContext): HookProvider {
   };
 }
 
-async function awaitWriters(node: NodeContext, context: AllocationContext): Promise<void> {
+async function awaitWriters(node: Pick<NodeContext, "node">, context: AllocationContext): Promise<void> {
   while (context.group.Volumes && !context.started) {
     const writer = earlierWriter(context.allocation, node.node(), context.localAllocations());
     if (!writer) return;

@@ -11,6 +11,7 @@ import {
   templatesHook,
   type TemplateStorage,
   type VolumeContext,
+  volumesHook,
 } from "@steppe/client";
 import { type Clock, inBackground, type Logger } from "@steppe/shared";
 import type { Node } from "@steppe/structs";
@@ -48,7 +49,7 @@ export class SimulatedNodeAgent {
   readonly #clusterNetwork: ReturnType<typeof simulatedClusterNetwork>;
   #row: Node;
 
-  constructor(machine: Machine, servers: Servers, storage: StorageSystem) {
+  constructor(machine: Machine, servers: Servers, storage: StorageSystem, mountsHostVolumes = false) {
     const { random, settings } = machine;
     const process = (this.process = machine.newProcess());
     const clock = (this.#clock = process.clock());
@@ -88,6 +89,7 @@ export class SimulatedNodeAgent {
         previousAllocationHook(hookContext),
         this.#clusterNetwork.hook,
         csiVolumeHook(hookContext),
+        ...(mountsHostVolumes ? [volumesHook(hookContext)] : []),
         templatesHook(hookContext, ({ allocation }) => this.#templateStorage(allocation.ID)),
         servicesHook(hookContext),
       ],

@@ -22,6 +22,8 @@ interface NodesOptions {
   readonly story: Story;
   readonly observer: ApplicationObserver;
   readonly servers: () => Servers;
+  /** Whether agents have the hook that mounts host volumes, and waits for their earlier writers. */
+  readonly mountsHostVolumes?: boolean;
 }
 
 /** The machines that run jobs, their agents, and the routes through which servers call those. */
@@ -55,7 +57,7 @@ export class Nodes implements NodeAgents {
   /** Does nothing if the machine is off, or has an agent. */
   startAgent(machine: Machine): void {
     if (!machine.isOn || this.#agents.has(machine)) return;
-    const agent = new SimulatedNodeAgent(machine, this.#options.servers(), this.storage);
+    const agent = new SimulatedNodeAgent(machine, this.#options.servers(), this.storage, this.#options.mountsHostVolumes);
     this.#agents.set(machine, agent);
     inBackground(agent.start());
   }

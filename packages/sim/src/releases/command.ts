@@ -1,0 +1,125 @@
+// `steppe job run compose.yaml`: the real decisions, with requests on the simulated network. It takes no lock, because
+// no two runs overlap, and it stores no variables, which simulated tasks do not read.
+import {
+  type Decision,
+  type DryRun,
+  nextStep,
+  NO_NODE,
+  type Observed,
+  type ObservedJob,
+  type ProjectState,
+  type Response,
+  type Step,
+  type Wanted,
+} from "@steppe/compose";
+import { errorMessage } from "@steppe/shared";
+import type { Job } from "@steppe/structs";
+
+import type { Site } from "./site.js";
+import { PROJECT, type ProjectFile, translateFile } from "./project-file.js";
+
+const POLL_MS = 1000;
+const OUTAGE_MAX_MS = 60_000;
+
+type Volume = Observed["volumes"][number] & { readonly ID: string };
+
+/** Called before and after each step. `Killed` ends the command there, and any other error is a lost response. */
+export type Interference = (step: Step, isAfter: boolean) => void;
+
+export class Killed extends Error {}
+
+export class ReleaseCommand {
+  /** Stands for the project's variable. */
+  #state: ProjectState = {};
+
+  constructor(
+    private readonly site: Site,
+    private readonly pullSeconds: number,
+  ) {}
+
+  /** Resolves with the exit code, or with "refused" or "killed". */
+  async run(file: ProjectFile, interfere: Interference): Promise<number | "refused" | "killed"> {
+    const { site } = this;
+    let [last, response]: [Decision | undefined, Response] = [undefined, {}];
+    let wanted: Wanted | undefined;
+    for (let answeredMs = site.world.nowMs; ;) {
+      try {
+        const volumes = await site.request<Volume[]>("GET", "/v1/volumes?type=host");
+        wanted ??= this.#wanted(file, volumes);
+        last = nextStep(wanted, await this.#observe(volumes), last?.memory, response);
+        response = {};
+        const { step, notes } = last;
+        for (const note of notes) if (note.kind === "heading") site.story.tell(`  ==> ${note.text}`);
+        if (step.kind === "refuse") return (site.story.tell(`  refused: ${step.reason}`), "refused");
+        if (step.kind === "end") return step.code;
+        if (step.kind === "createVolume") wanted = undefined;
+        if ("summary" in step) site.story.tell(`  ${step.summary}`);
+        interfere(step, false);
+        const received = await this.#take(step);
+        interfere(step, true);
+        [response, answeredMs] = [received, site.world.nowMs];
+      } catch (error) {
+        if (error instanceof Killed) return "killed";
+        if (site.world.nowMs - answeredMs > OUTAGE_MAX_MS || error instanceof TypeError) throw error;
+        site.story.tell(`  retrying: ${errorMessage(error).slice(0, 200)}`);
+        await site.sleep(POLL_MS);
+      }
+    }
+  }
+
+  #wanted(file: ProjectFile, volumes: readonly Volume[]): Wanted {
+    const own = this.#state.node ?? volumes[0]?.NodeID ?? NO_NODE;
+    const nodeID = file.hasOldNode ? (volumes.find(({ NodeID }) => NodeID !== own)?.NodeID ?? own) : own;
+    const ids = new Map(volumes.filter(({ NodeID }) => NodeID === nodeID).map(({ Name, ID }) => [Name, ID]));
+    const target = { namespace: "default", key: "key", nodeID, volumes: ids, allowsUnlimitedMemory: true };
+    return { ...target, translation: translateFile(file, target, this.pullSeconds), options: {} };
+  }
+
+  async #observe(volumes: readonly Volume[]): Promise<Observed> {
+    const { site } = this;
+    const nearJobs = await site.request<Observed["nearJobs"]>("GET", `/v1/jobs?prefix=${PROJECT}&meta=true`);
+    const jobs = new Map<string, ObservedJob>();
+    for (const { ID } of nearJobs) {
+      const read = <T>(rest: string): Promise<T> => site.request<T>("GET", `/v1/job/${ID}/${rest}`);
+      jobs.set(ID, {
+        versions: (await read<{ Versions: Job[] }>("versions")).Versions,
+        deployments: await read("deployments"),
+        allocations: await read("allocations"),
+        evaluations: await read("evaluations"),
+      });
+    }
+    const nodes = site.nodes.machines.map(({ name, settings }) => ({ ID: settings.id, Name: name }));
+    return { nowMs: site.world.nowMs, state: this.#state, volumes, nodes, nearJobs, jobs };
+  }
+
+  async #take(step: Exclude<Step, { kind: "refuse" | "end" }>): Promise<Response> {
+    const { site } = this;
+    switch (step.kind) {
+      case "dryRun":
+        return { dryRun: await site.request<DryRun>("PUT", `/v1/job/${step.job.ID}/plan`, { Job: step.job }) };
+      case "register": {
+        const body = { Job: step.job, EnforceIndex: true, JobModifyIndex: step.index };
+        const { JobModifyIndex } = await site.request<Job>("PUT", "/v1/jobs", body);
+        return { registeredIndex: JobModifyIndex };
+      }
+      case "saveState":
+        this.#state = step.state;
+        break;
+      case "createVolume":
+        await site.createVolume(step.name, site.storageMachine);
+        break;
+      case "failDeployment":
+        await site.request("PUT", `/v1/deployment/fail/${step.deploymentID}`, { DeploymentID: step.deploymentID });
+        break;
+      case "purge":
+        await site.request("DELETE", `/v1/job/${step.jobID}?purge=true`);
+        break;
+      case "wait":
+        await site.sleep(POLL_MS);
+        break;
+      // No run lasts until the garbage collector's first turn.
+      case "keepRecord":
+    }
+    return {};
+  }
+}

@@ -1,0 +1,51 @@
+import type { Mutation } from "../mutations.js";
+
+const RELEASE = "packages/compose/src/release";
+
+/** Bugs of Compose releases, most of which the product once had. The search must find them from seeds alone. */
+const bugs: readonly Omit<Mutation, "suite">[] = [
+  {
+    name: "the servers revert a project to the version that has only its database",
+    file: `${RELEASE}/versions.ts`,
+    before: "own.downBefore.length === 0 && mayServersRevert(situation, groups)",
+    after: "!groups.some((group) => findGroup(running, group.Name) && !isSafeReturn(running, [group]))",
+  },
+  {
+    name: "a migration holds the last stable version's services, and not those that run",
+    file: `${RELEASE}/versions.ts`,
+    before: "const held = reason === undefined ? [] : runningGroups(situation);",
+    after: "const held = reason === undefined ? [] : (main.versions.find(({ Stable }) => Stable)?.TaskGroups ?? []);",
+  },
+  {
+    name: "the command takes a database back with the service that has crashed",
+    file: `${RELEASE}/history.ts`,
+    before: "return (barrier ?? working).group;",
+    after: "return working.group;",
+  },
+  {
+    name: "the servers take a database back with the service that has crashed",
+    file: `${RELEASE}/history.ts`,
+    before: "return earlier !== undefined && !isOneWay(group, earlier);",
+    after: "return earlier !== undefined;",
+  },
+  {
+    name: "a renamed service stops before its successor serves the domain",
+    file: `${RELEASE}/next-step.ts`,
+    before: "    handOverDomains,\n",
+    after: "",
+  },
+  {
+    name: "a second database may write to the directory of the first",
+    file: `${RELEASE}/refusals.ts`,
+    before: '  "shared-data": sharedData,\n',
+    after: "",
+  },
+  {
+    name: "an old -node starts the database on old data",
+    file: `${RELEASE}/refusals.ts`,
+    before: '  "other-node": otherNode,\n',
+    after: "",
+  },
+];
+
+export const releaseMutations: readonly Mutation[] = bugs.map((bug) => ({ ...bug, suite: "releases" }));

@@ -1,0 +1,110 @@
+// What the manual promises of every release. It is checked on what the machines run, and on the file.
+import { instancesOf } from "@steppe/leader";
+import { jobKey } from "@steppe/state";
+
+import type { Application } from "../product/nodes/application.js";
+import { DOMAIN, PROJECT, type ProjectFile, type Service } from "./project-file.js";
+import type { Site } from "./site.js";
+
+const isLongRunning = ({ role }: Service): boolean => role !== "migrate";
+const isSound = (each: Application): boolean => each.isServing && !each.env["BUG"];
+
+export class ReleasePromises {
+  /** The last file that the command has accepted. */
+  #file: ProjectFile = { services: [] };
+  /** The services of that file that the job has had. */
+  #registered = new Set<string>();
+  /** The services that have served, under any file. */
+  readonly #haveServed = new Set<string>();
+  /** By volume: the highest version that has started on it, and on which node. */
+  readonly #volumes = new Map<string, { version: number; node: string }>();
+  #hasDomainBeenServed = false;
+  /** Set while the loss of a machine may have taken the domain's copies. */
+  isMachineAway = false;
+
+  constructor(private readonly siteOf: () => Site) {}
+
+  accept(file: ProjectFile): void {
+    this.#file = file;
+    this.#registered = new Set(file.services.map(({ name }) => name).filter((name) => this.#registered.has(name)));
+  }
+
+  onLaunch(application: Application): void {
+    const { story, processes } = this.siteOf();
+    const { group, nodeName, release, env } = application;
+    const { VOLUME: volume = "", BUG: bug = "" } = env;
+    if (bug === "no-image") throw Object.assign(new Error("Failed to pull"), { recoverable: true });
+    story.tell(`    ${group} starts on ${nodeName} (version ${release}${bug && `, ${bug}`})`);
+    if (volume === "") return;
+    const writer = processes.find((other) => other.env["VOLUME"] === volume);
+    if (writer) story.broken("a database's directory has one writer", `${group} and ${writer.group} have ${volume}`);
+    const last = this.#volumes.get(volume) ?? { version: 0, node: nodeName };
+    if (Number(release) < last.version)
+      story.broken(
+        "a service with storage never returns to an older image",
+        `${group} starts version ${release} on ${volume}, which version ${last.version} has had`,
+      );
+    if (nodeName !== last.node)
+      story.broken(
+        "a service with storage never returns to older data",
+        `${group} starts on ${nodeName}, but has last written ${volume} on ${last.node}`,
+      );
+    this.#volumes.set(volume, { version: Number(release), node: nodeName });
+  }
+
+  /** A renamed service that has never served may give way to its old name again. */
+  onCommit(): void {
+    const { view, story } = this.siteOf();
+    const groups = view.get("jobs", jobKey("default", PROJECT))?.TaskGroups ?? [];
+    const isNamed = (name: string): boolean => this.#file.services.some((each) => each.name === name);
+    for (const { name, role, hasDomain } of this.#file.services) {
+      if (groups.some(({ Name }) => Name === name)) this.#registered.add(name);
+      else if (this.#registered.delete(name)) {
+        const hasOldName = groups.some(
+          ({ Name, Tasks }) => !isNamed(Name) && (hasDomain === true || Tasks[0]?.Env?.["ROLE"] === role),
+        );
+        if (this.#haveServed.has(name) || !hasOldName)
+          story.broken("a service that the file names is never removed", `the job has lost ${name}`);
+      }
+    }
+  }
+
+  onTick(): void {
+    const { story, processes, world } = this.siteOf();
+    for (const each of processes)
+      if (isSound(each) && world.nowMs - each.startedMs > 5000) this.#haveServed.add(each.group);
+    const isServed = this.isDomainServed;
+    if (this.#hasDomainBeenServed && !isServed && !this.isMachineAway)
+      story.broken("a domain that could be served is served", `no copy serves ${DOMAIN} any more`);
+    this.#hasDomainBeenServed = isServed;
+  }
+
+  get isDomainServed(): boolean {
+    const { view, processes } = this.siteOf();
+    const routed = instancesOf(view, DOMAIN, "default").map(({ AllocID }) => AllocID);
+    return processes.some((each) => isSound(each) && routed.includes(each.allocationId));
+  }
+
+  /** The file's services that serve now. */
+  serving(): string[] {
+    const groups = this.siteOf().processes.flatMap((each) => (isSound(each) ? each.group : []));
+    return this.#file.services.flatMap((each) => (isLongRunning(each) && groups.includes(each.name) ? each.name : []));
+  }
+
+  /** How the machines differ from the file. */
+  differences(): string[] {
+    const { processes } = this.siteOf();
+    const wanted = this.#file.services.filter(isLongRunning);
+    const fits = (each: Application, { name, version }: Service): boolean =>
+      each.group === name && each.release === String(version) && isSound(each);
+    const lacking = wanted.filter(
+      (service) => processes.filter((each) => fits(each, service)).length !== (service.role === "web" ? 2 : 1),
+    );
+    const others = processes.filter((each) => !wanted.some((service) => fits(each, service)));
+    return [
+      ...lacking.map(({ name, version }) => `${name} lacks copies of version ${version}`),
+      ...others.map(({ group, release }) => `version ${release} of ${group} runs`),
+      ...(this.isDomainServed ? [] : [`${DOMAIN} is not served`]),
+    ];
+  }
+}

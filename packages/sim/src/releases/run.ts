@@ -1,0 +1,205 @@
+import type { Step } from "@steppe/compose";
+import { inBackground, must } from "@steppe/shared";
+import { jobKey } from "@steppe/state";
+import { deploymentActive } from "@steppe/structs";
+
+import { SimulatedProcess } from "../process.js";
+import { Violation } from "../violation.js";
+import { World } from "../world.js";
+import { type Interference, Killed, ReleaseCommand } from "./command.js";
+import { CHANGES, FIRST_FILE, PROJECT, type ProjectFile, REFUSED_CHANGES, withBug } from "./project-file.js";
+import { ReleasePromises } from "./promises.js";
+import type { ReleaseScript, ScriptedRelease } from "./script.js";
+import { Site } from "./site.js";
+
+const TICK_MS = 250;
+/** Long enough for old copies to stop, and for a node to be found down or up. */
+const SETTLE_MS = 30_000;
+/** Longer than any other wait of the servers. */
+const DEADLINE_MARGIN_MS = 25_000;
+const LEADER_DOWN_MS = 20_000;
+const RUN_MAX_MS = 3_600_000;
+
+type Outcome = Awaited<ReturnType<ReleaseCommand["run"]>>;
+
+export interface ReleaseResult {
+  /** Undefined if every promise was kept. */
+  readonly violation: Violation | undefined;
+  readonly story: readonly string[];
+  /** For each release: how the command has ended, and what served afterwards, as `NAME:VERSION`. */
+  readonly outcomes: readonly { readonly end: Outcome; readonly serving: readonly string[] }[];
+  /** In virtual time. */
+  readonly seconds: number;
+}
+
+/** Releases a project several times, and then once more without a bug. A broken promise is returned, not thrown. */
+export async function simulateReleases(
+  script: ReleaseScript,
+  onTrace?: (line: string) => void,
+): Promise<ReleaseResult> {
+  const world = new World(script.seed, onTrace);
+  const clock = new SimulatedProcess(world, { rate: 1, wallOffsetMs: 0 }, world.randomFor("thread")).clock();
+  return await world.withSystemClock(clock, async () => {
+    const team = new Team(world, script);
+    const { site, outcomes } = team;
+    let isOver = false;
+    let violation: Violation | undefined;
+    inBackground(team.play().then(() => (isOver = true)));
+    try {
+      await world.run(
+        RUN_MAX_MS,
+        () => site.servers.observe(),
+        () => isOver,
+      );
+      if (!isOver) throw new Violation("liveness", "the run does not end");
+    } catch (error) {
+      if (!(error instanceof Violation)) throw error;
+      violation = error;
+    }
+    return { violation, story: site.story.linesFor(violation), outcomes, seconds: world.nowMs / 1000 };
+  });
+}
+
+class Team {
+  readonly site: Site;
+  readonly outcomes: ReleaseResult["outcomes"][number][] = [];
+  readonly #promises: ReleasePromises = new ReleasePromises(() => this.site);
+  readonly #command: ReleaseCommand;
+  /** Without bugs. */
+  #file = FIRST_FILE;
+
+  constructor(
+    world: World,
+    private readonly script: ReleaseScript,
+  ) {
+    const hasElection = script.releases.some(({ interruption }) => interruption?.kind === "election");
+    this.site = new Site(world, hasElection ? 3 : 1, this.#promises);
+    this.#command = new ReleaseCommand(this.site, script.pullSeconds);
+  }
+
+  async play(): Promise<void> {
+    await this.site.start();
+    inBackground(this.#watch());
+    for (const [number, release] of this.script.releases.entries()) await this.#release(release, number);
+    if (this.#promises.differences().length === 0) return;
+    this.site.story.tell("$ job run, with the corrected file");
+    this.#promises.accept(this.#file);
+    await this.#requireSuccess(await this.#command.run(this.#file, () => undefined));
+  }
+
+  async #watch(): Promise<never> {
+    for (;;) {
+      await this.site.sleep(TICK_MS);
+      this.#promises.onTick();
+    }
+  }
+
+  async #release({ change, failure, interruption }: ScriptedRelease, number: number): Promise<void> {
+    const { site } = this;
+    const promises = this.#promises;
+    const changed: ProjectFile = CHANGES[change](this.#file, number);
+    const file = failure ? withBug(changed, failure.role, failure.bug) : changed;
+    const broken = file.services.find(({ bug }) => bug);
+    const isRefused = REFUSED_CHANGES.includes(change);
+    if (file.hasOldNode && !(await this.#copyVolumes())) return;
+    // A volume can be created only on a node that is up.
+    const volumesOf = ({ services }: ProjectFile): number => new Set(services.map(({ volume }) => volume)).size;
+    const losesNode = interruption?.kind === "node down" && this.#hasVolumes(volumesOf(file) - 1);
+    if (losesNode) await this.#setStorageNode("down");
+    site.story.tell(`$ job run, with the change "${change}"${broken ? `, and ${broken.bug} in ${broken.name}` : ""}`);
+    if (!isRefused) {
+      this.#file = changed;
+      promises.accept(file);
+    }
+    const before = promises.serving();
+    let end = await this.#command.run(file, this.#interference(interruption));
+    if (end === "killed" && interruption?.kind === "killed and repeated") {
+      site.story.tell("$ job run, with the same file");
+      end = await this.#command.run(file, () => undefined);
+    }
+    site.story.tell(`  the command ends: ${end}`);
+    if (losesNode) await this.#setStorageNode("up");
+    if (end !== "refused" || !isRefused) await this.#judge(end, file, { before, losesNode });
+    const serving = site.processes.filter((each) => each.isServing && !each.env["BUG"]);
+    this.outcomes.push({ end, serving: [...new Set(serving.map((each) => `${each.group}:${each.release}`))].sort() });
+  }
+
+  async #judge(end: Outcome, file: ProjectFile, { before, losesNode }: { before: string[]; losesNode: boolean }) {
+    const { site } = this;
+    const broken = file.services.find(({ bug }) => bug);
+    if (end === "killed") return this.#awaitServers();
+    if (!broken && (end === 0 || !losesNode)) return this.#requireSuccess(end);
+    if (broken && end === 0 && !losesNode)
+      site.story.broken("a failure is reported", `the exit code is 0, with ${broken.bug} in ${broken.name}`);
+    await this.#awaitServers();
+    // A service with storage that has started keeps its image, and so its bug.
+    const mayStayDown = broken?.volume !== undefined ? broken.name : undefined;
+    const lost = (): string[] =>
+      before.filter((name) => name !== mayStayDown && !this.#promises.serving().includes(name));
+    if (!(await site.until(() => lost().length === 0, SETTLE_MS)))
+      site.story.broken("a failed release leaves what ran", `these no longer serve: ${lost().join(", ")}`);
+  }
+
+  async #requireSuccess(end: Outcome): Promise<void> {
+    const { site } = this;
+    const promises = this.#promises;
+    if (end !== 0) site.story.broken("a sound file is released", `the command ends with ${end}`);
+    if (!(await site.until(() => promises.differences().length === 0, SETTLE_MS)))
+      site.story.broken("a sound file is released", promises.differences().join("; "));
+  }
+
+  /** Lets the servers finish or give up what the command has left to them. */
+  async #awaitServers(): Promise<void> {
+    const { site } = this;
+    const isIdle = (): boolean =>
+      !site.view.byIndex("deployments", "byJob", jobKey("default", PROJECT)).some(deploymentActive);
+    // A deployment, and then that of its revert. Each begins a moment after its version.
+    for (let round = 0; round < 2; round++) {
+      await site.sleep(2000);
+      await site.until(isIdle, this.script.pullSeconds * 1000 + DEADLINE_MARGIN_MS);
+    }
+  }
+
+  #interference(interruption: ScriptedRelease["interruption"]): Interference {
+    const { servers, story } = this.site;
+    let registrations = 0;
+    return ({ kind }: Step, isAfter) => {
+      if (kind !== "register" || !interruption) return;
+      if (!isAfter) registrations++;
+      if (registrations !== interruption.registration) return;
+      if (interruption.kind === "election" && !isAfter)
+        // The leader dies a moment after it has begun to write the job.
+        servers.atNextProposal.set("jobRegister", (leader) =>
+          this.site.world.after(this.script.seed % 8, () => {
+            story.tell(`the leader ${leader.name} is killed`);
+            leader.crash("killed");
+            this.site.world.after(LEADER_DOWN_MS, () => leader.start());
+          }),
+        );
+      if (isAfter && interruption.kind === "lost response") throw new Error("the response is lost");
+      if (isAfter && interruption.kind.startsWith("killed")) throw new Killed();
+    };
+  }
+
+  #hasVolumes(count: number): boolean {
+    return this.site.view.byIndex("hostVolumes", "byNode", this.site.storageMachine.settings.id).length >= count;
+  }
+
+  /** Gives the other node volumes of the same names, as an earlier move leaves them. False if there are none yet. */
+  async #copyVolumes(): Promise<boolean> {
+    const { site } = this;
+    const volumes = site.view.byIndex("hostVolumes", "byNode", site.storageMachine.settings.id);
+    for (const { Name } of volumes) await site.createVolume(Name, must(site.nodes.machines[1], "there are two nodes"));
+    return volumes.length > 0;
+  }
+
+  async #setStorageNode(status: "down" | "up"): Promise<void> {
+    const { nodes, story, storageMachine } = this.site;
+    story.tell(`${storageMachine.name}, which has the storage, is ${status}`);
+    this.#promises.isMachineAway = true;
+    if (status === "down") nodes.powerOff(storageMachine);
+    else nodes.boot(storageMachine);
+    await this.site.sleep(SETTLE_MS);
+    this.#promises.isMachineAway = false;
+  }
+}

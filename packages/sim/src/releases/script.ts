@@ -1,0 +1,40 @@
+import { World } from "../world.js";
+import { chance, oneOf, pick } from "../product/steps/choices.js";
+import { type Bug, BUGS, type ChangeName, CHANGES, type Role, ROLES } from "./project-file.js";
+
+export const INTERRUPTIONS = ["killed", "killed and repeated", "election", "lost response", "node down"] as const;
+
+export interface ScriptedRelease {
+  readonly change: ChangeName;
+  /** The next release corrects the bug. */
+  readonly failure?: { readonly role: Role; readonly bug: Bug } | undefined;
+  /**
+   * It comes with the registration of that number, from 1, if the command makes so many. The node with the
+   * storage goes down before the command instead, and returns after it.
+   */
+  readonly interruption?: { readonly kind: (typeof INTERRUPTIONS)[number]; readonly registration: number } | undefined;
+}
+
+export interface ReleaseScript {
+  readonly seed: number;
+  /** How long the servers wait for an image. With a short time they give a release up before the command does. */
+  readonly pullSeconds: number;
+  /** The first one changes the first file, which has not been released. */
+  readonly releases: readonly ScriptedRelease[];
+}
+
+export function releaseScriptOf(seed: number): ReleaseScript {
+  const random = new World(seed).randomFor("releases");
+  const draw = (number: number): ScriptedRelease => {
+    const change = number === 0 ? undefined : pick(random, Object.keys(CHANGES) as ChangeName[]);
+    const failure = { role: oneOf(random, ...ROLES), bug: oneOf(random, "crash", ...BUGS) };
+    const interruption = { kind: oneOf(random, ...INTERRUPTIONS), registration: oneOf(random, 1, 2, 3) };
+    return {
+      change: change ?? "nothing",
+      failure: chance(random, number === 0 ? 0.4 : 0.7) ? failure : undefined,
+      interruption: chance(random, 0.5) ? interruption : undefined,
+    };
+  };
+  const pullSeconds = oneOf(random, 15, 15, 70);
+  return { seed, pullSeconds, releases: Array.from({ length: oneOf(random, 2, 3, 4) }, (_, number) => draw(number)) };
+}
