@@ -65,6 +65,10 @@ export const runOnce =
       own.sent = { index, job: nextAttempt(oneShot, last) };
       return { kind: "register", ...own.sent, variables, summary: `Run ${service} as job "${job.ID}"` };
     }
+    if (last.job && !last.job.VersionTag && !own.hasKeptRecord) {
+      own.hasKeptRecord = true;
+      return { kind: "keepRecord", jobID: job.ID };
+    }
     const isOld = own.followed === undefined && own.sent === undefined && last.status === "complete";
     if (own.followed === undefined)
       situation.say(
@@ -72,10 +76,6 @@ export const runOnce =
         isOld ? `${service} is unchanged, and has run` : `Running ${service} as job "${job.ID}"`,
       );
     own.followed = index;
-    if (last.job && !last.job.VersionTag && !own.hasKeptRecord) {
-      own.hasKeptRecord = true;
-      return { kind: "keepRecord", jobID: job.ID };
-    }
     return isOld || !isAwaited ? undefined : followRun(situation, oneShot, last);
   };
 
