@@ -44,6 +44,8 @@ export class DockerMachine {
   readonly directory = mkdtempSync(join(tmpdir(), "steppe-compose-"));
   /** The management token. */
   token = "";
+  /** The command, which is also the agent from its next start. */
+  program = steppe;
   #holder: ChildProcess | undefined;
   #engine: ChildProcess | undefined;
   #agent: ChildProcess | undefined;
@@ -78,7 +80,7 @@ export class DockerMachine {
   }
 
   startAgent(): void {
-    this.#agent = this.#spawn([process.execPath, steppe, "agent", "-config", join(this.directory, "agent.json")]);
+    this.#agent = this.#spawn([process.execPath, this.program, "agent", "-config", join(this.directory, "agent.json")]);
   }
 
   killAgent(): Promise<void> {
@@ -94,7 +96,7 @@ export class DockerMachine {
       cwd: this.path(),
       env: { PATH: process.env["PATH"], HOME: this.directory, NOMAD_TOKEN: this.token, ...env },
     };
-    const child = spawn("nsenter", [...this.#enter, process.execPath, steppe, ...words.split(" ")], options);
+    const child = spawn("nsenter", [...this.#enter, process.execPath, this.program, ...words.split(" ")], options);
     let output = "";
     for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk) => (output += String(chunk)));
     const outcome = once(child, "close").then(([code]) => ({ code: code as number | null, output }));

@@ -158,6 +158,29 @@ unlessMissing(missingForDockerMachine).describe("a Compose file on Docker, with 
     expect(inside("web", "wget -qO- http://database:5432/")).toBe("a row\n");
   });
 
+  test("a port is printed with the addresses on which it is open, and a database's needs one", async () => {
+    const reaches = (port: number) =>
+      ["10.0.0.1", "192.0.2.1"].map((address) =>
+        machine.shell(`curl -sf --max-time 20 http://${address}:${port}/ 2>/dev/null || echo refused`).trim(),
+      );
+    machine.shell("ip address add 192.0.2.1/32 dev eth0");
+    const file = composeFile("database").replace("127.0.0.1:15432", "15432");
+    writeFileSync(machine.path("compose.yaml"), file);
+    expect(await run({ RELEASE: "3" }).outcome).toMatchObject({
+      code: 1,
+      output: expect.stringContaining("add -allow public-port"),
+    });
+    const ports = '["15432:5432", "0.0.0.0:15433:5432"]\n    x-ports: private';
+    writeFileSync(machine.path("compose.yaml"), file.replace('["15432:5432"]', ports));
+    expect(succeeded(await run({ RELEASE: "3" }).outcome)).toMatch(
+      /database +0.0.0.0:15433 [^]*database +10.0.0.1:15432 /,
+    );
+    expect([reaches(15432), reaches(15433)]).toEqual([
+      ["a row", "refused"],
+      ["a row", "a row"],
+    ]);
+  });
+
   test("a drain says what it leaves down, and a purge keeps the volumes", async () => {
     const drained = succeeded(await machine.steppe("node drain -self -enable -force -yes"));
     expect(drained).toContain('"database" of job "shop" is down');

@@ -49,7 +49,7 @@ async function composeStorage({ steppe }: Stage): Promise<void> {
   const [first, second] = await steppe.json("node status");
   const [plan, run] = ["job plan", "job run -detach"].map((command) => `${command} -env-file=store.env`);
   expect(await steppe.ok(`${plan} -node=${second.Name} ${FILE}`, 1)).toContain(
-    `"store_data", empty, on node ${second.Name}`,
+    `1. Create the volume "store_data", empty, on node ${second.Name}\n2. Release the services (starts db)\n`,
   );
   await steppe.shows(`${run} -node=${second.Name} ${FILE}`, `Storage is on node ${second.Name}`);
   expect(steppe.requests).toContain('"RefuseIfUnlisted":true');
@@ -83,7 +83,8 @@ async function composeStorage({ steppe }: Stage): Promise<void> {
   expect(await storedValues()).toBe(7);
 
   await steppe.ok(`${run} -profile=first ${FILE}`);
-  await steppe.shows(`${run} ${FILE}`, 'Removed the job "store-seed"');
+  expect(await steppe.ok(`${plan} ${FILE}`, 1)).toContain('2. Remove the job "store-seed"');
+  await steppe.shows(`${run} ${FILE}`, /removes them: the job "store-seed"[^]*Removed the job "store-seed"/);
   await steppe.ok("job stop -purge -detach store");
   expect(await storedValues()).toBe(0);
   await steppe.shows(`${run} ${FILE}`, new RegExp(`^Storage is on node ${second.Name}`));
@@ -92,4 +93,35 @@ async function composeStorage({ steppe }: Stage): Promise<void> {
   await steppe.ok("var purge nomad/jobs/store/~compose");
 }
 
-export const composeAreas = [composeFiles, composeStorage];
+async function composeRisks({ steppe }: Stage): Promise<void> {
+  const [first, second] = await steppe.json("node status");
+  const run = "job run -detach";
+  writeFileSync(FILE, 'services:\n  web: { image: "web:1", x-https: "store.example.com:80" }');
+  await steppe.ok(`${run} ${FILE}`);
+  for (const [line, code] of [
+    ["job plan", 1],
+    [run, 0],
+  ] as const) {
+    const staging = `${line} -project-name=staging`;
+    await steppe.fails(`${staging} ${FILE}`, /"store" has store.example.com.*add -allow shared-domain/);
+    await steppe.fails(`${staging} -allow=everything ${FILE}`, "-allow needs one of other-node, ");
+    await steppe.ok(`${staging} -allow=shared-domain ${FILE}`, code);
+  }
+  await steppe.shows(`${run} ${FILE}`, 'Job "store" is unchanged');
+  await steppe.ok("job stop -purge -detach staging");
+
+  write();
+  const onNode = ({ Name }) => `${run} -env-file=store.env -project-name=store -node=${Name}`;
+  await steppe.ok(`${onNode(first)} ${FILE}`);
+  writeFileSync("copy.hcl", `type = "host"\nname = "store_data"\nplugin_id = "mkdir"\nnode_id = "${second.ID}"`);
+  await steppe.ok("volume create copy.hcl");
+  await steppe.fails(`${onNode(second)} ${FILE}`, `last used its storage on node ${first.Name}`);
+  await steppe.shows(`${onNode(second)} -allow=other-node ${FILE}`, `Storage is on node ${second.Name}`);
+  await steppe.fails(`${onNode(first)} ${FILE}`, "add -allow other-node");
+  await steppe.ok("job stop -purge -detach store");
+  for (const { ID, Name } of await steppe.json("volume status -type host"))
+    if (Name === "store_data") await steppe.ok(`volume delete -type host ${ID}`);
+  await steppe.ok("var purge nomad/jobs/store/~compose");
+}
+
+export const composeAreas = [composeFiles, composeStorage, composeRisks];

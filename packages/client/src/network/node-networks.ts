@@ -6,7 +6,12 @@ import * as path from "node:path";
 import { engineSubnets, findPrograms, isExecutable, type Listener } from "@steppe/linux";
 import { errorMessage, type Logger } from "@steppe/shared";
 import { readJson } from "@steppe/shared/json";
-import { LOCAL_SUBNETS_ATTRIBUTE, LOOPBACK_NETWORK, NETWORK_ATTRIBUTES } from "@steppe/structs";
+import {
+  BINDS_ADDRESSES_ATTRIBUTE,
+  LOCAL_SUBNETS_ATTRIBUTE,
+  LOOPBACK_NETWORK,
+  NETWORK_ATTRIBUTES,
+} from "@steppe/structs";
 
 import type { ClientConfig } from "../config/config.js";
 import { CLIENT } from "../config/settings.js";
@@ -62,6 +67,7 @@ export async function findNodeNetworks(
     logger.warn("an allocation that reuses a bridge address can be unreachable for a minute: install iproute2");
   if (typeof programs !== "string")
     for (const list of await readLists(settings.cni_config_dir, logger)) lists.set(`cni/${list.name}`, list);
+  const bindsAddresses = Object.keys(settings.host_network).length > 0 || !settings.bind_wildcard_default_host_network;
   return {
     plugins: new NetworkPlugins(directories),
     ports: new HostPorts(agentListeners),
@@ -80,8 +86,9 @@ export async function findNodeNetworks(
         ? { "nomad.bridge.hairpin_mode": String(settings.bridge_network_hairpin_mode) }
         : { "steppe.bridge.missing": missing }),
       ...(missing === "" && !(LOOPBACK_NETWORK in settings.host_network) && { [NETWORK_ATTRIBUTES.loopback]: "true" }),
+      ...(bindsAddresses && { [BINDS_ADDRESSES_ATTRIBUTE]: "true" }),
     },
-    bindsAddresses: Object.keys(settings.host_network).length > 0 || !settings.bind_wildcard_default_host_network,
+    bindsAddresses,
   };
 }
 

@@ -1,9 +1,9 @@
 // The first stages, which write nothing. What the running version already does is never refused, so that a project
 // from before a rule can still be released.
-import { domainsOf, findGroup, PROJECT_META, type TaskGroup } from "@steppe/structs";
+import { AccessMode, domainsOf, findGroup, PROJECT_META, type TaskGroup } from "@steppe/structs";
 
 import { jobsOf, type Translation } from "../translation/translate.js";
-import { imagesOf, named, namesOf, nodeOf, writtenPlaces } from "./groups.js";
+import { imagesOf, named, namesOf, nodeOf, volumesOf, writtenPlaces } from "./groups.js";
 import type { Observed, Risk, Step } from "./model.js";
 import type { Situation, Stage } from "./situation.js";
 import { missingVolumes } from "./storage.js";
@@ -151,7 +151,8 @@ function unusedVolume(situation: Situation): string | undefined {
   return left && `${left.task} would lose the volume ${left.volume} at ${left.target}. ${keepAdvice(left.volume)}`;
 }
 
-function sharedData({ groups, running, wanted }: Situation): string | undefined {
+function sharedData(situation: Situation): string | undefined {
+  const { groups, running, wanted } = situation;
   const writes = (group: TaskGroup | undefined, place: string): boolean =>
     group !== undefined && group.Count > 0 && writtenPlaces(group).includes(place);
   for (const [name, { databasePlaces }] of wanted.translation.traits)
@@ -161,6 +162,12 @@ function sharedData({ groups, running, wanted }: Situation): string | undefined 
       const isNew = writers.some(({ Name }) => !writes(findGroup(running, Name), place));
       if (other && isNew && named(writers, name))
         return `${other.Name} would write to ${place}, which has the data of ${name}, and two writers can destroy a database. Give it a volume of its own, or add \`:ro\``;
+      // The node lets a writer wait for the one before only if both have the volume to themselves.
+      const isAlone = (group: TaskGroup): boolean =>
+        volumesOf(group).some((each) => each.Source === place && each.AccessMode === AccessMode.singleWriter);
+      const before = running?.TaskGroups.find((old) => writes(old, place) && !named(groups, old.Name));
+      if (before && !writes(findGroup(running, name), place) && ![before, ...writers].every(isAlone))
+        return `${name} would start on ${place} while ${before.Name} still writes to it. Run ${situation.command("stop")} first`;
     }
   return undefined;
 }

@@ -32,7 +32,7 @@ export const judgeVersion = (situation: Situation, version: Job): Verdict | Step
   new Rollout(situation, version).judge();
 
 class Rollout {
-  /** The groups that the stage releases, and that differ from the last stable version. */
+  /** The groups that the stage releases, and that differ from the last stable version or the one before. */
   readonly #changed: readonly TaskGroup[];
   /** The groups that have to become healthy. */
   readonly #judged: readonly TaskGroup[];
@@ -50,7 +50,10 @@ class Rollout {
     this.#unplaced = Object.keys(obstacleOf(main)?.FailedTGAllocs ?? {});
     const stable = versionsUpTo(main, version).find(({ Stable }) => Stable);
     const released = version.TaskGroups.filter(({ Name }) => own.released?.includes(Name));
-    this.#changed = released.filter((group) => !isSameGroup(group, findGroup(stable, group.Name)));
+    const earlier = version.Stable ? [version] : [stable, versionsUpTo(main, version)[1]];
+    this.#changed = released.filter((group) =>
+      earlier.some((each) => !isSameGroup(group, findGroup(each, group.Name))),
+    );
     const isUnchanged = ({ Name }: TaskGroup): boolean => !named(this.#changed, Name);
     // While a service has lost its node, others may be down only because they miss it.
     const isNodeAway = version.TaskGroups.some((group) => isUnchanged(group) && this.#lacksNode(group));

@@ -1,4 +1,4 @@
-import { CLUSTER_MODE, LOOPBACK_NETWORK } from "@steppe/structs";
+import { CLUSTER_MODE, LOOPBACK_NETWORK, PRIVATE_NETWORK } from "@steppe/structs";
 
 import type { KeyPath } from "../model/load-project.js";
 import { printable, quoted } from "../model/problems.js";
@@ -11,7 +11,8 @@ type Network = NonNullable<GroupInput["Networks"]>[number];
 interface PortRange {
   readonly published: number;
   readonly target: number;
-  readonly isLoopback: boolean;
+  /** The `host_network`. Without one the port is open on all addresses. */
+  readonly network: string | undefined;
   count: number;
 }
 
@@ -84,6 +85,8 @@ export function networkOf(unit: Unit, aliases: readonly string[], httpsPorts: re
   for (const joined of unit.members.slice(1))
     for (const key of ["ports", "hostname", "dns", "dns_search", "dns_opt"] as const)
       if (joined.service[key]) joined.warn([key], `\`${key}\` has no effect: give it to ${quoted(owner.name)}.`);
+  if (mode === "host" && owner.service["x-ports"] !== undefined)
+    owner.refuse(["x-ports"], "with `network_mode: host` the program chooses its addresses. Remove one of the two.");
   if (mode === "host" || mode === "none") {
     for (const key of ["ports", "hostname"] as const)
       if (owner.service[key]) owner.warn([key], `\`${key}\` has no effect with \`network_mode: ${mode}\`.`);
@@ -99,11 +102,11 @@ export function networkOf(unit: Unit, aliases: readonly string[], httpsPorts: re
     owner.refuse(["network_mode"], "`container:` cannot work on several machines. Name a service of this file.");
   else if (!/^(|bridge|default|service:.*)$/.test(mode))
     owner.warn(["network_mode"], "`network_mode` has no effect. All services share one network.");
-  const ports = portRanges(owner, httpsPorts.length > 0).map(({ published, target, isLoopback, count }) => ({
+  const ports = portRanges(owner, httpsPorts.length > 0).map(({ published, target, network, count }) => ({
     Label: `${published ? "p" : "to"}${published || target}`,
     To: target,
     ...(published > 0 && { Value: published }),
-    ...(isLoopback && { HostNetwork: LOOPBACK_NETWORK }),
+    ...(network && { HostNetwork: network }),
     ...(count > 1 && { Count: count }),
   }));
   return withoutEmpty<Network>({
@@ -117,28 +120,40 @@ export function networkOf(unit: Unit, aliases: readonly string[], httpsPorts: re
   });
 }
 
+/** The network of the ports that name no address. */
+function defaultNetworkOf(subject: Subject): string | undefined {
+  const written = subject.service["x-ports"];
+  if (written !== undefined && written !== "private") subject.refuse(["x-ports"], "`x-ports` can only be `private`.");
+  return written === undefined ? undefined : PRIVATE_NETWORK;
+}
+
 /** A job's port is open for both TCP and UDP, so the two entries that a file has for that become one. */
 function portRanges(subject: Subject, hasHttps: boolean): PortRange[] {
   const ports = new Map<string, PortRange>();
+  const usualNetwork = defaultNetworkOf(subject);
   for (const [index, { target, published: text = "", host_ip: address = "", protocol }] of (
     subject.service.ports ?? []
   ).entries()) {
     const path = ["ports", index];
     const isLoopback = address.startsWith("127.") || address === "::1";
+    const network = isLoopback ? LOOPBACK_NETWORK : address === "" ? usualNetwork : undefined;
     const published = /^\d+$/.test(text) ? Number(text) : 0;
     const key = published ? String(published) : `to ${target}`;
     const other = ports.get(key);
     if (!target || protocol === "sctp") subject.refuse(path, "a port must be one of TCP or UDP, from 1 to 65535.");
     else if (!isLoopback && !["", "0.0.0.0", "::"].includes(address))
-      subject.refuse(path, `${printable(address)} is the address of one machine. Leave it out, or use 127.0.0.1.`);
-    else if (other && (other.target !== target || other.isLoopback !== isLoopback))
+      subject.refuse(
+        path,
+        `${printable(address)} is the address of one machine. Use 127.0.0.1, or leave it out and add \`x-ports: private\`.`,
+      );
+    else if (other && (other.target !== target || other.network !== network))
       subject.refuse(
         path,
         `the port ${published || target} is published twice, in different ways. TCP and UDP share a port.`,
       );
     else if (hasHttps && INGRESS_PORTS.includes(published))
       subject.warn(path, `the port ${published} is not published, because the ingress has it for \`x-https\`.`);
-    else ports.set(key, { published, target, isLoopback, count: 1 });
+    else ports.set(key, { published, target, network, count: 1 });
     if (text.includes("-"))
       subject.warn(path, `the scheduler chooses the port, which may lie outside ${printable(text)}.`);
   }
@@ -149,8 +164,7 @@ function portRanges(subject: Subject, hasHttps: boolean): PortRange[] {
   const ranges: PortRange[] = [];
   for (const port of [...ports.values()].sort((a, b) => a.published - b.published || a.target - b.target)) {
     const last = ranges.at(-1);
-    const follows =
-      last?.published && last.isLoopback === port.isLoopback && last.published + last.count === port.published;
+    const follows = last?.published && last.network === port.network && last.published + last.count === port.published;
     if (follows && last.target + last.count === port.target) last.count++;
     else ranges.push(port);
   }

@@ -165,6 +165,18 @@ describe("storage", () => {
   });
 });
 
+test("`x-ports: private` limits the ports that name no address", () => {
+  const ports = '["5432:5432", "127.0.0.1:5433:5433", "0.0.0.0:5434:5434"]';
+  const [network] = translate([`db: { image: db, ports: ${ports}, x-ports: private }`]).group("db").Networks;
+  expect(network.ReservedPorts.map(({ HostNetwork }) => HostNetwork)).toEqual([
+    "private-address",
+    "loopback",
+    "default",
+  ]);
+  expect(translate(["db: { image: db, x-ports: privat }"]).problems).toContain("can only be `private`");
+  expect(translate(["db: { image: db, network_mode: host, x-ports: private }"]).problems).toContain("chooses");
+});
+
 test("ports keep their address, and ranges become one port", () => {
   const ports = '["127.0.0.1:5432:5432", "53:53", "53:53/udp", "7000-7099:8000-8099/udp", 9000]';
   const [network] = translate([`web: { image: web, ports: ${ports} }`]).group("web").Networks;

@@ -250,4 +250,24 @@ describe("jobs", () => {
     expect([allocationsOf("same").length, allocationsOf("host").length]).toEqual([0, 0]);
     expect((await server.get("/v1/job/host/why")).text).toContain("bridge or cluster");
   });
+
+  test("the built-in private network is the default address, on nodes where that is private", async () => {
+    const addressOf = (Address: string) => ({
+      NodeNetworks: [{ Mode: "host", Addresses: [{ Alias: "default", Address }] }],
+    });
+    const { NodeResources } = server.state.get("nodes", nodeId(1))!;
+    const port = { Mode: "host", ReservedPorts: [{ Label: "p", Value: 5432, HostNetwork: "private-address" }] };
+    for (const [at, address] of ["203.0.113.1", "192.168.7.2"].entries())
+      await addWorker(server, nodeId(at + 1), { NodeResources: { ...NodeResources, ...addressOf(address) } });
+    await run("db", [group("g", port, { Count: 2 })]);
+    expect(allocationsOf("db").map(({ AllocatedResources }) => AllocatedResources.Shared.Ports)).toMatchObject([
+      [{ HostIP: "192.168.7.2", HostNetwork: "private-address" }],
+    ]);
+    expect((await server.get("/v1/job/db/why")).text).toContain("must have a private address");
+  });
+
+  test("a job whose names would hide a public domain gets a warning", async () => {
+    expect((await register("example.com", [group("api")])).text).toContain("api.example.com leads to the group");
+    expect((await register("example-1.2", [group("api")])).text).not.toContain("looks like a domain");
+  });
 });

@@ -4,6 +4,7 @@ import {
   type Constraint,
   type Job,
   LOOPBACK_NETWORK,
+  PRIVATE_NETWORK,
   missingForClusterNetwork,
   NETWORK_ATTRIBUTES,
   type Node,
@@ -177,7 +178,8 @@ function networkFilters(group: TaskGroup): NodeFilter[] {
   const named = portRequests(group).filter(({ hostNetwork }) => hostNetwork !== "default");
   for (const { hostNetwork, label, task } of named) {
     const needsConfigured = hostNetwork === LOOPBACK_NETWORK && !(isGuarded && task === "");
-    const hint = needsConfigured ? ": the built-in one is for groups in bridge or cluster mode" : "";
+    const privateHint = hostNetwork === PRIVATE_NETWORK ? ": network_interface must have a private address" : "";
+    const hint = needsConfigured ? ": the built-in one is for groups in bridge or cluster mode" : privateHint;
     filters.push({
       reason: `missing host network "${hostNetwork}" for port "${label}"${hint}`,
       kind: "network",

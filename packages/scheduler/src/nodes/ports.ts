@@ -1,9 +1,11 @@
 import type { Random } from "@steppe/shared";
 import {
+  isPrivateRange,
   LOOPBACK_NETWORK,
   NETWORK_ATTRIBUTES,
   type NetworkResource,
   type Node,
+  PRIVATE_NETWORK,
   type Port,
   RESERVED_BY_NODE,
   type TaskGroup,
@@ -131,6 +133,7 @@ export function nodePorts(node: Node): NodePorts {
   const hasLoopback = hasBuiltInLoopback(node);
   if (hasLoopback) addressByNetwork.set(LOOPBACK_NETWORK, LOOPBACK_ADDRESS);
   const main = addressByNetwork.get("default") ?? "";
+  if (!addressByNetwork.has(PRIVATE_NETWORK) && isPrivateRange(main)) addressByNetwork.set(PRIVATE_NETWORK, main);
   return {
     addressByNetwork,
     overlapping: hasLoopback

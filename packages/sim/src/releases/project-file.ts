@@ -66,6 +66,7 @@ const application = upgrade("migrate", "web", "worker");
 export const CHANGES = {
   nothing: (file) => file,
   "web's setting": edit(["web"], (_, setting) => ({ setting })),
+  "added service's setting": edit(["added"], (_, setting) => ({ setting })),
   application,
   database: upgrade("db"),
   "database and web": upgrade("db", "web"),
@@ -99,7 +100,7 @@ export function withBug(file: ProjectFile, role: Role, bug: Bug): ProjectFile {
 
 const CHECK = { test: ["CMD", "check"], interval: "1s", timeout: "1s", retries: 1, start_period: "4s" };
 
-function composeService({ role, version, volume, hasDomain, bug }: Service, all: readonly Service[]): object {
+function composeService({ role, version, setting, volume, hasDomain, bug }: Service, all: readonly Service[]): object {
   const db = must(
     all.find((each) => each.role === "db"),
     "every file has a database",
@@ -110,14 +111,14 @@ function composeService({ role, version, volume, hasDomain, bug }: Service, all:
       : { migrate: { condition: "service_completed_successfully" } };
   return {
     image: role === "db" ? `postgres:15.${version}` : `app:${version}`,
-    ...(role !== "db" && { depends_on: awaited }),
-    ...(role !== "migrate" && role !== "worker" && { healthcheck: CHECK }),
+    ...(role !== "db" && role !== "added" && { depends_on: awaited }),
+    ...(role !== "migrate" && { healthcheck: { ...CHECK, disable: role === "worker" } }),
     ...(role !== "migrate" && { deploy: { replicas: role === "web" ? 2 : 1, update_config: { monitor: "1s" } } }),
     ...(volume && { volumes: [`${volume}:${role === "db" ? "/var/lib/postgresql/data" : "/uploads"}`] }),
     ...(hasDomain && { "x-https": `${DOMAIN}:8000` }),
     mem_limit: bug === "no-room" ? "100g" : "64m",
     // A changed label is a changed task, and a new revision of a migration.
-    labels: { state: JSON.stringify([bug ?? "", all.find((each) => each.role === role)?.setting ?? 0]) },
+    labels: { state: JSON.stringify([bug ?? "", setting ?? 0]) },
   };
 }
 
@@ -148,7 +149,7 @@ export function translateFile({ services }: ProjectFile, target: Target, pullSec
 }
 
 function simulate(group: ProjectJob["job"]["TaskGroups"][number], service: Service, pullSeconds: number): void {
-  const { role, version, volume = "", bug = "" } = service;
+  const { role, version, setting = 0, volume = "", bug = "" } = service;
   const savedNs = PULL_TIME_NS - pullSeconds * NS_PER_SECOND;
   if (group.Update?.HealthyDeadline && group.Update.ProgressDeadline) {
     group.Update.HealthyDeadline -= savedNs;
@@ -162,6 +163,6 @@ function simulate(group: ProjectJob["job"]["TaskGroups"][number], service: Servi
   for (const task of group.Tasks ?? []) {
     task.Driver = "raw_exec";
     task.Config = { command: "application", image: task.Config?.["image"], labels: task.Config?.["labels"] };
-    task.Env = { ROLE: role, RELEASE: String(version), VOLUME: volume, BUG, ...times };
+    task.Env = { ROLE: role, RELEASE: String(version), SETTING: String(setting), VOLUME: volume, BUG, ...times };
   }
 }

@@ -95,8 +95,11 @@ export class ReleasePromises {
   differences(): string[] {
     const { processes } = this.siteOf();
     const wanted = this.#file.services.filter(isLongRunning);
-    const fits = (each: Application, { name, version }: Service): boolean =>
-      each.group === name && each.release === String(version) && isSound(each);
+    const fits = (each: Application, { name, version, setting = 0 }: Service): boolean =>
+      each.group === name &&
+      each.release === String(version) &&
+      each.env["SETTING"] === String(setting) &&
+      isSound(each);
     const lacking = wanted.filter(
       (service) => processes.filter((each) => fits(each, service)).length !== (service.role === "web" ? 2 : 1),
     );

@@ -118,7 +118,7 @@ class Team {
       end = await this.#command.run(file, () => undefined);
     }
     site.story.tell(`  the command ends: ${end}`);
-    if (losesNode) await this.#setStorageNode("up");
+    if (losesNode) await this.#awaitServers().then(() => this.#setStorageNode("up"));
     if (end !== "refused" || !isRefused) await this.#judge(end, file, { before, losesNode });
     const serving = site.processes.filter((each) => each.isServing && !each.env["BUG"]);
     this.outcomes.push({ end, serving: [...new Set(serving.map((each) => `${each.group}:${each.release}`))].sort() });

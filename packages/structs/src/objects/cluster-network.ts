@@ -7,6 +7,10 @@ export const CLUSTER_NETWORK_LOG_VERSION = 7;
 export const CLUSTER_MODE = "cluster";
 /** The `host_network` that every node has without a setting. Its ports are open only on 127.0.0.1. */
 export const LOOPBACK_NETWORK = "loopback";
+/** The `host_network` of each node whose default address is private. Its ports are open only on that address. */
+export const PRIVATE_NETWORK = "private-address";
+/** "true" if the node opens every port on one address, and not on all. */
+export const BINDS_ADDRESSES_ATTRIBUTE = "steppe.ports_on_one_address";
 
 export const NETWORK_ATTRIBUTES = {
   /** The address at which other nodes reach this one. A node without it is no member of the cluster network. */

@@ -1,0 +1,173 @@
+// The decisions that need no passing of time. packages/sim/test/releases*.test.ts has whole releases, with failures.
+import { describe, expect, test } from "@jest/globals";
+import { canonicalizeJob, decodeJob } from "@steppe/structs";
+
+import { loadProject, nextStep, type Observed, rehearse, translateProject, type Wanted } from "../../src/index.js";
+
+const DATA = "/var/lib/postgresql/data";
+const AFTER = "depends_on: { migrate: { condition: service_completed_successfully } }";
+const database = (name: string, volume: string, more = "", tag = "15") =>
+  `${name}: { image: "postgres:${tag}", volumes: ["${volume}:${DATA}"], ${more} }`;
+const DB = database("db", "data");
+const web = (name = "web", tag = 1) => `${name}: { image: "app:${tag}", x-https: "shop.example.com:80" }`;
+const shop = (tag = 1, db = DB) => [
+  db,
+  `migrate: { image: "app:${tag}", depends_on: [db] }`,
+  `web: { image: "app:${tag}", ${AFTER} }`,
+];
+
+function wantedOf(services: string[], { nodeID = "n1", ...options } = {}): Wanted {
+  const volumes = "volumes: { data: {}, other: {}, same: { name: shop_data } }";
+  const content = `name: shop\nservices:\n${services.map((line) => `  ${line}\n`).join("")}${volumes}`;
+  const loaded = loadProject({ content, file: "compose.yaml", directory: "/", environment: {} });
+  const target = { namespace: "default", key: "key", nodeID, volumes: new Map(), allowsUnlimitedMemory: true };
+  const translation = translateProject(loaded, "/", target);
+  expect(translation.problems).toEqual([]);
+  return { ...target, translation, options };
+}
+
+const EMPTY: Observed = { nowMs: 0, state: {}, volumes: [], nodes: [], nearJobs: [], jobs: new Map() };
+
+/** The main job as 0.2.0 registered these files: as translated. The newest comes first, and all but it are stable. */
+function clusterWith(files: string[][], { isStable = true } = {}): Observed {
+  const translations = files.map((services) => wantedOf(services).translation);
+  const versions = translations.map(({ main }, at) => ({
+    ...canonicalizeJob(decodeJob(main!.job)),
+    Version: files.length - 1 - at,
+    JobModifyIndex: 100 - at,
+    Stable: isStable || at > 0,
+  }));
+  const allocations = versions[0].TaskGroups.map(({ Name }) => ({
+    TaskGroup: Name,
+    JobVersion: versions[0].Version,
+    DesiredStatus: "run",
+    ClientStatus: "running",
+    TaskStates: { [Name]: { Health: "healthy" } },
+  }));
+  return {
+    ...EMPTY,
+    state: { key: "key", node: "n1", anonymous: "[]" },
+    volumes: translations[0].storage.volumes.map((Name) => ({ Name, NodeID: "n1", State: "ready" })),
+    nearJobs: [versions[0]],
+    jobs: new Map([["shop", { versions, deployments: [], allocations, evaluations: [] }]]),
+  };
+}
+
+async function plan(services: string[], observed: Observed, options = {}, Warnings = "") {
+  const dryRun = () => Promise.resolve({ Warnings, FailedTGAllocs: null, Annotations: null });
+  const { steps, notes } = await rehearse(wantedOf(services, options), observed, dryRun);
+  const versions = steps.flatMap((step) => (step.kind === "register" && step.job.ID === "shop" ? [step.job] : []));
+  return {
+    steps: steps.flatMap((step) => ("summary" in step ? step.summary : [])),
+    refusal: steps.find((step) => step.kind === "refuse")?.reason,
+    said: notes.flatMap((note) => ("text" in note ? note.text : [])),
+    last: versions.at(-1)!,
+    serversRevert: versions.map(({ TaskGroups }) => TaskGroups.some(({ Update }) => Update?.AutoRevert)),
+  };
+}
+
+describe("the steps", () => {
+  test("of a first run leave the servers no version to revert to", async () => {
+    expect(await plan(shop(), EMPTY)).toMatchObject({
+      steps: [
+        'Create the volume "shop_data", empty, on node n1',
+        "Starting what migrate needs: db (starts db)",
+        'Run migrate as job "shop-migrate"',
+        "Release the services (starts web)",
+      ],
+      serversRevert: [false, false],
+    });
+  });
+
+  test.each([
+    ["a new application", [DB, web("web", 2)], true],
+    ["a new setting of the database", [database("db", "data", "environment: [A=1]"), web()], true],
+    ["a new image of the database", [database("db", "data", "", "15.1"), web("web", 2)], false],
+    ["a new service", [DB, web("web", 2), "worker: { image: worker }"], false],
+  ])("of %s say whether the servers may revert", async (_name, services, expected) => {
+    expect((await plan(services, clusterWith([[DB, web()]]))).serversRevert).toEqual([expected]);
+  });
+
+  test("of a rename remove the old service last, and say so first", async () => {
+    const { steps, said } = await plan([web("site")], clusterWith([[web()]]));
+    expect(steps).toEqual([
+      "A domain moves, so web serves until its successor is healthy (starts site)",
+      "Release the services (removes web)",
+    ]);
+    expect(said[0]).toBe("The file no longer has these, so the release removes them: web");
+  });
+
+  test("follow from the arguments alone, which stay as they are", () => {
+    const [wanted, observed] = [wantedOf(shop(2)), clusterWith([shop()])];
+    const { memory } = nextStep(wanted, observed);
+    const copies = structuredClone([wanted, observed, memory]);
+    expect(nextStep(wanted, observed, memory)).toEqual(nextStep(wanted, observed, memory));
+    expect([wanted, observed, memory]).toEqual(copies);
+  });
+});
+
+describe("a run", () => {
+  const open = database("db", "data", 'ports: ["5432:5432"]');
+  const onPath = (name: string) => database(name, "/srv/data");
+  const backup = (mode = "") => `backup: { image: backup, volumes: ["data:/data${mode}"] }`;
+
+  test.each([
+    ["shared-data", [DB], [DB, database("reports", "same")], {}, "two writers can destroy a database"],
+    ["shared-data", [DB], [DB, backup()], {}, "backup would write to shop_data"],
+    ["shared-data", [onPath("db")], [onPath("db"), onPath("reports")], {}, "would write to /srv/data"],
+    ["shared-data", [onPath("db")], [onPath("sql")], {}, "while db still writes to it"],
+    ["unused-volume", [DB], [database("db", "other")], {}, "shop_other would replace shop_data"],
+    ["unused-volume", [DB], [database("sql", "other")], {}, "shop_other would replace shop_data"],
+    ["unused-volume", [backup()], ["backup: { image: backup }"], {}, "backup would lose the volume shop_data"],
+    ["other-node", [DB], [DB], { nodeID: "n2" }, "last used its storage on node n1"],
+    ["public-port", [DB], [open], {}, "the port 5432 of the database db"],
+    ["public-port", [DB], [database("db", "data", "ports: [5432]")], {}, "the port 5432 of the database db"],
+  ])("needs -allow %s (%#)", async (risk, before, after, options, text) => {
+    const refused = await plan(after, clusterWith([before]), options);
+    expect(refused).toMatchObject({ steps: [], refusal: expect.stringContaining(text) });
+    expect(refused.refusal).toMatch(new RegExp(`add -allow ${risk}$`));
+    expect((await plan(after, clusterWith([before]), { ...options, allows: [risk] })).refusal).toBeUndefined();
+  });
+
+  test.each([
+    ["a second database with its own volume", [DB, database("reports", "other")]],
+    ["a reader of the database's volume", [DB, backup(":ro")]],
+    ["a renamed database", [database("sql", "data")]],
+    ["a private port", [database("db", "data", 'ports: ["5432:5432"], x-ports: private')]],
+    ["a port that names all addresses", [database("db", "data", 'ports: ["0.0.0.0:5432:5432"]')]],
+    ["the port of an application", [DB, 'web: { image: app, ports: ["80:80"] }']],
+  ])("accepts %s", async (_name, services) => {
+    expect((await plan(services, clusterWith([[DB]]))).refusal).toBeUndefined();
+  });
+
+  test("in a directory of the same name does not replace another project", async () => {
+    const running = clusterWith([["web: { image: shop }", "billing: { image: billing }"]]);
+    const options = { isNamedAfterDirectory: true };
+    expect((await plan(["web: { image: blog }"], running, options)).refusal).toContain("runs only other services");
+    expect((await plan(['web: { image: "shop:2" }'], running, options)).steps).toEqual([
+      "Release the services (updates web; removes billing)",
+    ]);
+  });
+
+  describe("of a project from 0.2.0", () => {
+    const shared = '1 warning:\n\n* the job "staging" also has shop.example.com: the instances of both share';
+
+    test.each([
+      ["a migration", shop()],
+      ["a public database", [open]],
+      ["two writers", [DB, backup()]],
+      ["a shared domain", [web()]],
+    ])("with %s registers the version that it has", async (_name, services) => {
+      const observed = clusterWith([services]);
+      const warnings = services[0] === web() ? shared : "";
+      const { last, refusal, serversRevert } = await plan(services, observed, {}, warnings);
+      expect({ refusal, serversRevert }).toEqual({ refusal: undefined, serversRevert: [true] });
+      expect(canonicalizeJob(decodeJob(last)).TaskGroups).toEqual(observed.jobs.get("shop")!.versions[0].TaskGroups);
+    });
+
+    test("takes from the servers a revert to the version with only the database", async () => {
+      const { steps, serversRevert } = await plan(shop(), clusterWith([shop(), [DB]], { isStable: false }));
+      expect([steps.at(-1), serversRevert]).toEqual(["Release the services (no service changes)", [false]]);
+    });
+  });
+});

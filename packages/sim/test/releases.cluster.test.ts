@@ -1,0 +1,76 @@
+import { describe, expect, test } from "@jest/globals";
+
+import { releaseScriptOf, type ScriptedRelease } from "../src/index.js";
+import { runReleases, runScript } from "./release-runs.js";
+
+const FIRST: ScriptedRelease = { change: "nothing" };
+const crash = (role) => ({ role, bug: "crash" }) as const;
+
+describe("a Compose project on a simulated cluster", () => {
+  test("keeps its site after a first run with a crashing worker, and through a failed migration", async () => {
+    const { outcomes, story } = await runReleases(
+      [
+        { change: "nothing", failure: crash("worker") },
+        { change: "database and application", failure: crash("migrate") },
+      ],
+      15,
+    );
+    expect(story).toContain("The deployment has failed");
+    expect(outcomes).toEqual([
+      { end: 1, serving: ["db:1", "web:1"] },
+      { end: 1, serving: ["db:2", "web:1"] },
+    ]);
+  });
+
+  test.each([undefined, { kind: "killed", registration: 1 } as const])(
+    "keeps a new database when the web service crashes, with the interruption %j",
+    async (interruption) => {
+      const release: ScriptedRelease = { change: "database and web", failure: crash("web"), interruption };
+      const { outcomes } = await runReleases([FIRST, release], 15);
+      expect(outcomes[1].serving).toEqual(["db:2", "web:1", "worker:1"]);
+    },
+  );
+
+  test.each([
+    ["no-image", ["db:1", "web:1", "worker:1"], "the version before it runs"],
+    ["crash", ["web:1", "worker:1"], "db keeps postgres:15.2, because it may have changed its data"],
+  ] as const)("takes a database back only if it has not started: %s", async (bug, serving, text) => {
+    const { outcomes, story } = await runReleases([FIRST, { change: "database", failure: { role: "db", bug } }]);
+    expect(outcomes[1]).toEqual({ end: 1, serving });
+    expect(story).toContain(text);
+  });
+
+  test("releases another service while the node with the storage is down", async () => {
+    const interruption = { kind: "node down", registration: 1 } as const;
+    const { outcomes, story } = await runReleases(
+      [FIRST, { change: "added service" }, { change: "added service's setting", interruption }],
+      15,
+    );
+    expect(outcomes[2].end).toBe(0);
+    expect(story).toContain("is healthy, except for db");
+  });
+
+  test("serves its domain through a rename that fails, and one that succeeds", async () => {
+    const { outcomes } = await runReleases([
+      FIRST,
+      { change: "renamed web", failure: crash("web") },
+      { change: "renamed web" },
+    ]);
+    expect(outcomes.slice(1)).toEqual([
+      { end: 1, serving: ["db:1", "web:1", "worker:1"] },
+      { end: 0, serving: ["db:1", "web2:1", "worker:1"] },
+    ]);
+  });
+
+  test.each(["election", "lost response"] as const)("migrates once, and succeeds, after: %s", async (kind) => {
+    const interruption = { kind, registration: 1 };
+    const { outcomes, story } = await runReleases([FIRST, { change: "application", interruption }]);
+    expect(story).toContain("retrying");
+    expect(story.match(/migrate starts on .* \(version 2\)/g)).toHaveLength(1);
+    expect(outcomes[1]).toEqual({ end: 0, serving: ["db:1", "web:2", "worker:2"] });
+  });
+
+  test.each([6, 10, 33])("keeps the promises with seed %i", async (seed) => {
+    expect((await runScript(releaseScriptOf(seed))).outcomes.length).toBeGreaterThan(1);
+  });
+});
