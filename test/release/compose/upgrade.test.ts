@@ -24,7 +24,7 @@ services:
   backup: { <<: *quick, image: "app:1", command: sleep inf, volumes: ["pgdata:/data"] }
   migrate:
     image: app:1
-    user: root
+    user: "0"
     command: [sh, -c, 'echo $$0 >>/data/migrations', "\${RELEASE}"]
     volumes: ["pgdata:/data"]
     depends_on: [db]
@@ -33,6 +33,7 @@ services:
     image: app:1
     command: [sh, -c, "\${COMMAND:-sleep inf}", "\${RELEASE}"]
     expose: [8000]
+    healthcheck: { test: "[ '\${COMMAND:-}' != false ]" }
     depends_on: { migrate: { condition: service_completed_successfully } }
 volumes: { pgdata: {} }
 `;
@@ -49,7 +50,7 @@ unlessMissing(missingForDockerMachine ?? withoutReleased).describe("a Compose pr
     machine.program = await buildReleased(VERSION_0_2_0, join(machine.directory, "released"));
     await machine.start();
     writeFileSync(machine.path("compose.yaml"), FILE);
-    expect(await run({ RELEASE: "1" })).toMatchObject({ code: 0, output: expect.any(String) });
+    expect((await run({ RELEASE: "1" })).output).toContain("version 1 is healthy");
     before = containers();
     await machine.killAgent();
     machine.program = steppe;

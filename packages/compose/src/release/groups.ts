@@ -68,17 +68,18 @@ export const hasSameData = (a: TaskGroup, b: TaskGroup): boolean =>
 
 /** The images' names, with every other setting that chooses an image. */
 const imageSettingsOf = ({ Tasks }: TaskGroup): string[] =>
-  Tasks.flatMap(({ Config }) => Object.entries(Config ?? {}).filter(([key]) => key.startsWith("image")))
-    .map((entry) => JSON.stringify(entry))
-    .sort();
+  Tasks.flatMap(({ Config }) => Object.entries(Config ?? {}))
+    .filter(([key]) => key.startsWith("image"))
+    .map((entry) => JSON.stringify(entry));
 
 /**
  * Whether a group that has run cannot safely go back to an earlier version: its image may have converted the data, or
  * it has written to another copy.
  */
-export const isOneWay = (group: TaskGroup, earlier: TaskGroup): boolean =>
-  writtenPlaces(group).length > 0 &&
-  !(hasSameData(group, earlier) && deepEqual(imageSettingsOf(group), imageSettingsOf(earlier)));
+export function isOneWay(group: TaskGroup, earlier: TaskGroup): boolean {
+  const keepsImages = imageSettingsOf(earlier).every((setting) => imageSettingsOf(group).includes(setting));
+  return writtenPlaces(group).length > 0 && !(keepsImages && hasSameData(group, earlier));
+}
 
 /** Whether the two cannot run together, because they need the same volume, port or name. */
 export function excludes(a: TaskGroup, b: TaskGroup): boolean {

@@ -85,7 +85,10 @@ function reach(situation: Situation, goalOf: () => Goal): Step | undefined {
   const verdict = own.failure ? "failed" : judgeVersion(situation, version);
   if (verdict === "changed") return changedByOthers(situation);
   if (verdict === "failed") {
-    const groups = revertedGroups(situation, version);
+    // The old copy needs the port of the failed one, as that did.
+    const groups = revertedGroups(situation, version).map((group) =>
+      hasCanaryWithPort(group) && !findGroup(version, group.Name)?.Update?.Canary ? withoutCanary(group) : group,
+    );
     return followRevert(situation, version, groups, () => registration(situation, groups, "Return to what ran"));
   }
   // The servers would revert a version in which a service stays down, although the release has not changed that one.
@@ -158,10 +161,12 @@ function begin(situation: Situation, { released, reason }: Goal): Step | undefin
   if (reason) situation.say("heading", reason);
   const unchanged = groups.filter((group) => isSameGroup(group, findGroup(running, group.Name)));
   own.downBefore = namesOf(unchanged).filter((name) => lacksCopies(main, name));
+  // The servers would return to a version whose canary waits for the port of the failed copy.
+  const losesCanary = own.withoutCanary?.some((name) => findGroup(running, name)?.Update?.Canary);
   const mayRevert =
     running && !hasFailed && areSameGroups(groups, running.TaskGroups)
       ? keepsAutoRevert(situation, running)
-      : own.downBefore.length === 0 && mayServersRevert(situation, groups);
+      : own.downBefore.length === 0 && !losesCanary && mayServersRevert(situation, groups);
   const adapted = groups.map((group) => withCanaries(situation, group));
   const step = registration(situation, adapted, reason ?? "Release the services", mayRevert);
   return register(situation, step);
@@ -200,9 +205,13 @@ function findPortConflicts(situation: Situation, groups: readonly TaskGroup[]): 
 function withCanaries({ own, running }: Situation, group: TaskGroup): TaskGroup {
   const old = findGroup(running, group.Name);
   const staysWithout = hasCanaryWithPort(group) && isSameGroup(group, old) && !old?.Update?.Canary;
-  if (!group.Update || !(staysWithout || own.withoutCanary?.includes(group.Name))) return group;
-  return { ...group, Update: { ...group.Update, Canary: 0, AutoPromote: false } };
+  return staysWithout || own.withoutCanary?.includes(group.Name) ? withoutCanary(group) : group;
 }
+
+const withoutCanary = (group: TaskGroup): TaskGroup => ({
+  ...group,
+  Update: group.Update && { ...group.Update, Canary: 0, AutoPromote: false },
+});
 
 type Registration = Extract<Step, { kind: "register" }>;
 

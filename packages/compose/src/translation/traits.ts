@@ -8,17 +8,19 @@ export interface Traits {
   readonly asksForRollback: boolean;
   /** The volumes and the paths of the node that hold the files of a database server. */
   readonly databasePlaces: readonly string[];
-  /** The ports in a database's container that are published without an address. */
+  /** The ports in a database's container that are published on all addresses only by default. */
   readonly databasePortsWithoutAddress: readonly number[];
 }
 
 export function traitsOf({ owner }: Unit, members: readonly Member[]): Traits {
   const { deploy, ports = [] } = owner.service;
-  const isDatabase = databaseDirectory(owner.service) !== undefined;
+  const isOpenDatabase = databaseDirectory(owner.service) !== undefined && owner.service["x-ports"] === undefined;
   return {
     asksForRollback: deploy?.update_config?.failure_action === "rollback",
     databasePlaces: members.flatMap(databasePlacesOf),
-    databasePortsWithoutAddress: ports.flatMap(({ host_ip, target }) => (isDatabase && !host_ip ? (target ?? []) : [])),
+    databasePortsWithoutAddress: ports.flatMap(({ host_ip, target }) =>
+      isOpenDatabase && !host_ip ? (target ?? []) : [],
+    ),
   };
 }
 

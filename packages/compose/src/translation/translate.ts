@@ -158,6 +158,8 @@ function translateUnits(context: Context, units: readonly Unit[]): Jobs {
 
 function membersOf({ members, owner, runsOnce }: Unit, taken: Set<string>): Member[] {
   return members.map((subject) => {
+    for (const key of ["x-http", "x-port"] as const)
+      if (subject.service[key] !== undefined) subject.warn([key], `\`${key}\` has no effect. Write \`${key}s\`.`);
     const domains = domainsOf(subject, taken);
     if (domains.size > 0 && (runsOnce || owner.service.network_mode === "none"))
       subject.refuse(["x-https"], "`x-https` is for a service that keeps running, and has a network.");

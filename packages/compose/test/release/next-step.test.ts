@@ -135,6 +135,7 @@ describe("a run", () => {
     ["a renamed database", [database("sql", "data")]],
     ["a private port", [database("db", "data", 'ports: ["5432:5432"], x-ports: private')]],
     ["a port that names all addresses", [database("db", "data", 'ports: ["0.0.0.0:5432:5432"]')]],
+    ["both", [database("db", "data", 'ports: ["5432:5432", "0.0.0.0:5433:5432"], x-ports: private')]],
     ["the port of an application", [DB, 'web: { image: app, ports: ["80:80"] }']],
   ])("accepts %s", async (_name, services) => {
     expect((await plan(services, clusterWith([[DB]]))).refusal).toBeUndefined();

@@ -177,6 +177,11 @@ test("`x-ports: private` limits the ports that name no address", () => {
   expect(translate(["db: { image: db, network_mode: host, x-ports: private }"]).problems).toContain("chooses");
 });
 
+test("a slip for one of Steppe's own keys gets a warning", () => {
+  const { warnings } = translate(["web: { image: web, x-http: shop.example.com, x-port: private }"]);
+  expect(warnings).toMatch(/Write `x-https`[^]*Write `x-ports`/);
+});
+
 test("ports keep their address, and ranges become one port", () => {
   const ports = '["127.0.0.1:5432:5432", "53:53", "53:53/udp", "7000-7099:8000-8099/udp", 9000]';
   const [network] = translate([`web: { image: web, ports: ${ports} }`]).group("web").Networks;

@@ -7,8 +7,8 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   {
     name: "the servers revert a project to the version that has only its database",
     file: `${RELEASE}/versions.ts`,
-    before: "own.downBefore.length === 0 && mayServersRevert(situation, groups)",
-    after: "!groups.some((group) => findGroup(running, group.Name) && !isSafeReturn(running, [group]))",
+    before: "mayServersRevert(situation, groups);",
+    after: "groups.every((group) => !findGroup(running, group.Name) || isSafeReturn(running, [group]));",
   },
   {
     name: "a migration holds the last stable version's services, and not those that run",
