@@ -81,6 +81,13 @@ export function isOneWay(group: TaskGroup, earlier: TaskGroup): boolean {
   return writtenPlaces(group).length > 0 && !(keepsImages && hasSameData(group, earlier));
 }
 
+const hostNamesOf = ({ Name, Networks }: TaskGroup): string[] => [Name, ...(Networks?.[0]?.Aliases ?? [])];
+
+function addAlias({ Networks }: TaskGroup, name: string): void {
+  const [network] = Networks ?? [];
+  if (network?.Mode === "cluster") network.Aliases = [...new Set([...(network.Aliases ?? []), name])];
+}
+
 /** Whether the two cannot run together, because they need the same volume, port or name. */
 export function excludes(a: TaskGroup, b: TaskGroup): boolean {
   // Groups with canaries share their volumes in every release.
@@ -88,7 +95,7 @@ export function excludes(a: TaskGroup, b: TaskGroup): boolean {
   const claims = (group: TaskGroup): string[] => [
     ...(sharesData ? [] : writtenPlaces(group)).map((place) => `data ${place}`),
     ...(group.Networks?.[0]?.ReservedPorts ?? []).map(({ Value }) => `port ${Value}`),
-    ...[group.Name, ...(group.Networks?.[0]?.Aliases ?? [])].map((name) => `name ${name}`),
+    ...hostNamesOf(group).map((name) => `name ${name}`),
   ];
   return claims(a).some((claim) => claims(b).includes(claim));
 }
@@ -99,7 +106,8 @@ export const succeeds = (group: TaskGroup, removed: TaskGroup): boolean =>
 
 /**
  * One version from the groups `chosen`, and those of `others` that have another name. Of the others, one that is not in
- * `staying` is left out if a chosen group `replaces` it.
+ * `staying` is left out if a chosen group `replaces` it. The chosen groups keep the names by which the others call them,
+ * such as the old name of a renamed database.
  */
 export function combine(
   chosen: readonly TaskGroup[],
@@ -111,12 +119,14 @@ export function combine(
   const held: TaskGroup[] = [];
   for (const other of others.filter(({ Name }) => !named(chosen, Name))) {
     const successor = staying.includes(other.Name) ? undefined : groups.find((group) => replaces(group, other));
-    const network = successor?.Networks?.[0];
     if (successor === undefined) held.push(other);
-    // The other services still call a renamed database by its old name.
-    else if (network?.Mode === "cluster") network.Aliases = [...new Set([...(network.Aliases ?? []), other.Name])];
+    else addAlias(successor, other.Name);
   }
   const all = [...groups, ...held].sort((a, b) => (a.Name < b.Name ? -1 : 1));
+  const taken = new Set(all.flatMap(hostNamesOf));
+  for (const group of groups)
+    for (const name of named(others, group.Name)?.Networks?.[0]?.Aliases ?? [])
+      if (!taken.has(name)) addAlias(group, name);
   return all.map((group) => {
     const present = group.DependsOn?.filter(({ Group }) => named(all, Group));
     return present?.length === group.DependsOn?.length ? group : { ...group, DependsOn: present ?? null };

@@ -85,7 +85,7 @@ function reach(situation: Situation, goalOf: () => Goal): Step | undefined {
   const verdict = own.failure ? "failed" : judgeVersion(situation, version);
   if (verdict === "changed") return changedByOthers(situation);
   if (verdict === "failed") {
-    // The old copy needs the port of the failed one, as that did.
+    // If the failed version has found no node for a canary with the port, the old one would find none either.
     const groups = revertedGroups(situation, version).map((group) =>
       hasCanaryWithPort(group) && !findGroup(version, group.Name)?.Update?.Canary ? withoutCanary(group) : group,
     );

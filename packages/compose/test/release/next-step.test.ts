@@ -61,6 +61,7 @@ async function plan(services: string[], observed: Observed, options = {}, Warnin
     steps: steps.flatMap((step) => ("summary" in step ? step.summary : [])),
     refusal: steps.find((step) => step.kind === "refuse")?.reason,
     said: notes.flatMap((note) => ("text" in note ? note.text : [])),
+    first: versions[0],
     last: versions.at(-1)!,
     serversRevert: versions.map(({ TaskGroups }) => TaskGroups.some(({ Update }) => Update?.AutoRevert)),
   };
@@ -95,6 +96,18 @@ describe("the steps", () => {
       "Release the services (removes web)",
     ]);
     expect(said[0]).toBe("The file no longer has these, so the release removes them: web");
+  });
+
+  test("keep a renamed database's old name until its callers are released, also in a second run", async () => {
+    const renamed = shop(2, database("sql", "data")).map((line) => line.replace("[db]", "[sql]"));
+    const aliases = ({ TaskGroups }) => TaskGroups.find(({ Name }) => Name === "sql").Networks[0].Aliases ?? [];
+    const afterFailedMigration = shop(1, database("sql", "data", "container_name: db")).map((line) =>
+      line.replace("[db]", "[sql]"),
+    );
+    for (const before of [shop(), afterFailedMigration]) {
+      const { first, last } = await plan(renamed, clusterWith([before]));
+      expect([aliases(first), aliases(last)]).toEqual([["db"], []]);
+    }
   });
 
   test("follow from the arguments alone, which stay as they are", () => {
