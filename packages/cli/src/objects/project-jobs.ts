@@ -1,6 +1,6 @@
 // How the jobs and the state of a Compose project are found in a cluster.
 import type { RowOf } from "@steppe/api";
-import { namespaceFlag, StatusError } from "@steppe/shared";
+import { StatusError } from "@steppe/shared";
 import type * as structs from "@steppe/structs";
 
 import type { Connection } from "../connection.js";
@@ -16,10 +16,6 @@ const PREFIX_LENGTH = 56;
 export const statePath = (project: string): string => `nomad/jobs/${project}/~compose`;
 
 export const projectOf = (job: ProjectJobRow): string | undefined => job.Meta?.[PROJECT_META];
-
-/** A command for a message, such as "`steppe job why shop`". */
-export const jobCommand = (api: Connection, verb: string, id: string): string =>
-  `\`steppe job ${verb}${namespaceFlag(api.namespace ?? "default")} ${id}\``;
 
 /** The jobs whose IDs could be those of the project. */
 export const jobsNear = (api: Connection, project: string): Promise<ProjectJobRow[]> =>

@@ -106,8 +106,8 @@ export const succeeds = (group: TaskGroup, removed: TaskGroup): boolean =>
 
 /**
  * One version from the groups `chosen`, and those of `others` that have another name. Of the others, one that is not in
- * `staying` is left out if a chosen group `replaces` it. The chosen groups keep the names by which the others call them,
- * such as the old name of a renamed database.
+ * `staying` is left out if a chosen group `replaces` it. The chosen groups keep the names by which the others call
+ * them, such as the old name of a renamed database.
  */
 export function combine(
   chosen: readonly TaskGroup[],

@@ -57,7 +57,12 @@ export class Nodes implements NodeAgents {
   /** Does nothing if the machine is off, or has an agent. */
   startAgent(machine: Machine): void {
     if (!machine.isOn || this.#agents.has(machine)) return;
-    const agent = new SimulatedNodeAgent(machine, this.#options.servers(), this.storage, this.#options.mountsHostVolumes);
+    const agent = new SimulatedNodeAgent(
+      machine,
+      this.#options.servers(),
+      this.storage,
+      this.#options.mountsHostVolumes,
+    );
     this.#agents.set(machine, agent);
     inBackground(agent.start());
   }
