@@ -12,6 +12,10 @@ export interface HeldLock {
   readonly lock: VariableLock;
 }
 
+const millisecondsOf = (duration: string): number => (parseDuration(duration) ?? 0) / NS_PER_MS;
+
+export const isConflict = (error: unknown): boolean => error instanceof StatusError && error.statusCode === 409;
+
 /**
  * Renews the lock until `stopped` aborts. Resolves if the lock is lost: a renewal was denied, or none succeeded within
  * the TTL.
@@ -21,7 +25,7 @@ export async function renewUntilLost(
   { path, namespace, lock }: HeldLock,
   stopped: AbortSignal,
 ): Promise<{ reason: string }> {
-  const ttlMs = (parseDuration(lock.TTL) ?? 0) / NS_PER_MS;
+  const ttlMs = millisecondsOf(lock.TTL);
   const never = new Promise<never>(() => undefined);
   let renewedMs = performance.now();
   for (;;) {
@@ -39,6 +43,32 @@ export async function renewUntilLost(
       if ((error instanceof StatusError && error.statusCode < 500) || expired) return { reason: errorMessage(error) };
     }
   }
+}
+
+/** Renews the lock, or takes it again if it has expired. False if somebody else has it. */
+export async function keep({ api }: Invocation, { path, namespace, lock }: HeldLock): Promise<boolean> {
+  const send = (mode: string): Promise<boolean> =>
+    api.request("putVariable", { path, query: { [mode]: "", namespace }, body: { Path: path, Lock: lock } }).then(
+      () => true,
+      (error: unknown) => {
+        if (!isConflict(error)) throw error;
+        return false;
+      },
+    );
+  if ((await send("lock-renew")) || (await send("lock-acquire"))) return true;
+  // Nobody gets an expired lock during its delay.
+  await delay(2 * millisecondsOf(lock.LockDelay));
+  return send("lock-acquire");
+}
+
+/**
+ * For a holder that acts only after a `keep` of its own. A failed renewal then decides nothing: after an election the
+ * new leader gives the lock its whole TTL again.
+ */
+export async function keepUntilStopped(invocation: Invocation, held: HeldLock, stopped: AbortSignal): Promise<void> {
+  const pause = (): Promise<boolean> =>
+    delay(millisecondsOf(held.lock.TTL) / 3, true, { signal: stopped }).catch(() => false);
+  while (await pause()) if (!(await keep(invocation, held).catch(() => true))) return;
 }
 
 /** A failed release is only a warning, because the lock expires after its TTL. */

@@ -2,11 +2,10 @@ import { randomUUID } from "node:crypto";
 import { constants } from "node:os";
 
 import type { ProjectState } from "@steppe/compose";
-import { sleep, StatusError, systemClock } from "@steppe/shared";
 
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
-import { type HeldLock, release } from "../../objects/held-lock.js";
+import { type HeldLock, isConflict, keep, keepUntilStopped, release } from "../../objects/held-lock.js";
 import { statePath } from "../../objects/project-jobs.js";
 import { isOutage } from "../../outage.js";
 import { wait, waitingFor } from "../../waiting/wait.js";
@@ -14,8 +13,6 @@ import { withPolicyHint } from "./project.js";
 
 /** After a run was killed, the next one waits this long. */
 const TTL = "15s";
-const RENEWAL_MS = 5000;
-const LOCK_DELAY_MS = 1000;
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
 
 export interface ProjectLock {
@@ -38,16 +35,14 @@ export async function withProjectLock<T>(
     if (lost === undefined && !(await keep(invocation, held))) lost = `another run of "${project}" has taken over`;
     if (lost !== undefined) throw errors.invalid({ reason: `${lost}: run the command again` });
   };
-  // A failed renewal decides nothing: after an election the new leader gives the lock its whole TTL again.
-  let renewal: Promise<unknown> | undefined;
-  const renewals = setInterval(() => {
-    renewal ??= Promise.allSettled([confirm()]).then(() => (renewal = undefined));
-  }, RENEWAL_MS);
+  const stopped = new AbortController();
+  const renewals = keepUntilStopped(invocation, held, stopped.signal);
   const interrupt = (signal: (typeof SIGNALS)[number]): void => {
     lost = "interrupted";
     invocation.note(
       "Interrupted. What has begun goes on in the cluster. Run the same command again to finish the release",
     );
+    stopped.abort();
     void release(invocation, held).then(() => process.exit(128 + constants.signals[signal]));
   };
   for (const signal of SIGNALS) process.once(signal, interrupt);
@@ -57,36 +52,18 @@ export async function withProjectLock<T>(
   try {
     return await work({ confirm, save });
   } finally {
-    clearInterval(renewals);
-    await renewal;
+    stopped.abort();
+    await renewals;
     for (const signal of SIGNALS) process.off(signal, interrupt);
     if (lost === undefined) await release(invocation, held);
   }
-}
-
-const isConflict = (error: unknown): boolean => error instanceof StatusError && error.statusCode === 409;
-
-/** Renews the lock, or takes it again if it has expired. False if another run has it. */
-async function keep({ api }: Invocation, { path, lock }: HeldLock): Promise<boolean> {
-  const send = (mode: string): Promise<boolean> =>
-    api.request("putVariable", { path, query: { [mode]: "" }, body: { Path: path, Lock: lock } }).then(
-      () => true,
-      (error: unknown) => {
-        if (!isConflict(error)) throw error;
-        return false;
-      },
-    );
-  if ((await send("lock-renew")) || (await send("lock-acquire"))) return true;
-  // Nobody gets an expired lock during its delay.
-  await sleep(systemClock, 2 * LOCK_DELAY_MS);
-  return send("lock-acquire");
 }
 
 function acquire(invocation: Invocation, project: string): Promise<HeldLock> {
   const { api } = invocation;
   const path = statePath(project);
   // With an ID of its own, the request can be repeated.
-  const lock = { ID: randomUUID(), TTL, LockDelay: `${LOCK_DELAY_MS}ms` };
+  const lock = { ID: randomUUID(), TTL, LockDelay: "1s" };
   const request = { path, query: { "lock-acquire": "" }, body: { Lock: lock } };
   let isAnnounced = false;
   return wait(invocation, async () => {
