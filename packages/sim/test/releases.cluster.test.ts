@@ -58,8 +58,16 @@ describe("a Compose project on a simulated cluster", () => {
     ]);
     expect(outcomes.slice(1)).toEqual([
       { end: 1, serving: ["db:1", "web:1", "worker:1"] },
-      { end: 0, serving: ["db:1", "web2:1", "worker:1"] },
+      { end: 0, serving: ["db:1", "web12:1", "worker:1"] },
     ]);
+  });
+
+  test("keeps the canary of a web service that has no working version to return to", async () => {
+    const { outcomes } = await runReleases([
+      { change: "added service", failure: { role: "web", bug: "no-image" } },
+      { change: "application", failure: crash("added") },
+    ]);
+    expect(outcomes[1]).toMatchObject({ end: 1, serving: expect.arrayContaining(["web:3"]) });
   });
 
   test.each(["election", "lost response"] as const)("migrates once, and succeeds, after: %s", async (kind) => {

@@ -87,6 +87,7 @@ export type Step =
     }
   /** Keeps the current version of a batch job from the garbage collector. */
   | { readonly kind: "keepRecord"; readonly jobID: string }
+  | { readonly kind: "promote"; readonly deploymentID: string; readonly groups: string[] }
   | { readonly kind: "failDeployment"; readonly deploymentID: string }
   | { readonly kind: "purge"; readonly jobID: string; readonly summary: string }
   | { readonly kind: "wait" }
@@ -143,7 +144,7 @@ export interface StageMemory {
   /** By allocation: its restarts when it was first seen or last healthy, and when that was. */
   seen?: Record<string, { restarts: number; sinceMs: number }>;
   /** Set once the followed version has been given up. */
-  failure?: { code: number; hasFailedDeployment?: boolean };
+  failure?: { code: number; hasPromoted?: boolean; hasFailedDeployment?: boolean };
 }
 
 export interface Decision {

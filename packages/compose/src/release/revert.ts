@@ -1,6 +1,6 @@
 // Ends a version of the main job that has failed, and follows the version that takes its place.
 import { must } from "@steppe/shared";
-import { deploymentActive, findGroup, type Job, type TaskGroup } from "@steppe/structs";
+import { deploymentActive, findGroup, isCanary, type Job, type TaskGroup } from "@steppe/structs";
 
 import { copiesOf, deploymentOf, hasPassed, isHealthy, lacksCopies } from "./copies.js";
 import { areSameGroups, imagesOf, isOneWay, isSameGroup, named, namesOf } from "./groups.js";
@@ -28,6 +28,13 @@ export function followRevert(
     return conclude(situation, failed, failed, `and was not reverted. ${AGAIN}`);
   const deployment = deploymentOf(main, failed);
   if (deployment && deploymentActive(deployment) && !failure.hasFailedDeployment) {
+    // The deployment's end would stop the canaries of a service that keeps its version, which may be all that serves.
+    const kept = groups.filter((group) => isSameGroup(group, findGroup(failed, group.Name)));
+    const proven = namesOf(kept).filter((name) => copiesOf(main, name).some((one) => isCanary(one) && isHealthy(one)));
+    if (proven.length > 0 && !failure.hasPromoted) {
+      failure.hasPromoted = true;
+      return { kind: "promote", deploymentID: deployment.ID, groups: proven };
+    }
     failure.hasFailedDeployment = true;
     return { kind: "failDeployment", deploymentID: deployment.ID };
   }

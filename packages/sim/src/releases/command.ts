@@ -108,6 +108,11 @@ export class ReleaseCommand {
       case "createVolume":
         await site.createVolume(step.name, site.storageMachine);
         break;
+      case "promote": {
+        const body = { DeploymentID: step.deploymentID, Groups: step.groups };
+        await site.request("PUT", `/v1/deployment/promote/${step.deploymentID}`, body);
+        break;
+      }
       case "failDeployment":
         await site.request("PUT", `/v1/deployment/fail/${step.deploymentID}`, { DeploymentID: step.deploymentID });
         break;

@@ -1,12 +1,5 @@
 // A team's Compose file, the changes that they make to it, and the bugs that they release.
-import {
-  loadProject,
-  PULL_TIME_NS,
-  type ProjectJob,
-  type Target,
-  translateProject,
-  type Translation,
-} from "@steppe/compose";
+import { loadProject, type ProjectJob, type Target, translateProject, type Translation } from "@steppe/compose";
 import { must, NS_PER_SECOND } from "@steppe/shared";
 
 export const PROJECT = "shop";
@@ -52,7 +45,7 @@ const edit =
     services: services.map((each) => (roles.includes(each.role) ? { ...each, ...change(each, number) } : each)),
   });
 const upgrade = (...roles: Role[]): Change => edit(roles, ({ version }) => ({ version: version + 1 }));
-const rename = (role: Role): Change => edit([role], (_, number) => ({ name: `${role}${number}` }));
+const rename = (role: Role): Change => edit([role], ({ name }, number) => ({ name: `${name}${number}` }));
 const both =
   (first: Change, second: Change): Change =>
   (file, number) =>
@@ -98,6 +91,8 @@ export function withBug(file: ProjectFile, role: Role, bug: Bug): ProjectFile {
   return { ...file, services: file.services.map((each) => (each === victim ? { ...each, bug } : each)) };
 }
 
+/** What `CHECK` and `monitor` allow. A service without a check would get 90 seconds. */
+const START_SECONDS = 6;
 const CHECK = { test: ["CMD", "check"], interval: "1s", timeout: "1s", retries: 1, start_period: "4s" };
 
 function composeService({ role, version, setting, volume, hasDomain, bug }: Service, all: readonly Service[]): object {
@@ -112,7 +107,7 @@ function composeService({ role, version, setting, volume, hasDomain, bug }: Serv
   return {
     image: role === "db" ? `postgres:15.${version}` : `app:${version}`,
     ...(role !== "db" && role !== "added" && { depends_on: awaited }),
-    ...(role !== "migrate" && { healthcheck: { ...CHECK, disable: role === "worker" } }),
+    ...(role !== "migrate" && role !== "worker" && { healthcheck: CHECK }),
     ...(role !== "migrate" && { deploy: { replicas: role === "web" ? 2 : 1, update_config: { monitor: "1s" } } }),
     ...(volume && { volumes: [`${volume}:${role === "db" ? "/var/lib/postgresql/data" : "/uploads"}`] }),
     ...(hasDomain && { "x-https": `${DOMAIN}:8000` }),
@@ -150,10 +145,9 @@ export function translateFile({ services }: ProjectFile, target: Target, pullSec
 
 function simulate(group: ProjectJob["job"]["TaskGroups"][number], service: Service, pullSeconds: number): void {
   const { role, version, setting = 0, volume = "", bug = "" } = service;
-  const savedNs = PULL_TIME_NS - pullSeconds * NS_PER_SECOND;
-  if (group.Update?.HealthyDeadline && group.Update.ProgressDeadline) {
-    group.Update.HealthyDeadline -= savedNs;
-    group.Update.ProgressDeadline -= savedNs;
+  if (group.Update) {
+    group.Update.HealthyDeadline = (pullSeconds + START_SECONDS) * NS_PER_SECOND;
+    group.Update.ProgressDeadline = group.Update.HealthyDeadline + 5 * NS_PER_SECOND;
   }
   // Simulated tasks have no sockets.
   for (const each of group.Services ?? []) each.Checks &&= each.Checks.filter(({ Type }) => Type === "script");

@@ -99,8 +99,9 @@ export class Release {
         return this.#register(step);
       case "keepRecord":
         return keepFromCollection(invocation, step.jobID);
+      case "promote":
       case "failDeployment":
-        return failDeployment(invocation, step.deploymentID);
+        return changeDeployment(invocation, step);
       case "purge":
         await purgeProjectJob(invocation, { ID: step.jobID, Namespace: project.namespace });
         return invocation.out.line(`Removed the job "${step.jobID}", which the file no longer has`);
@@ -125,10 +126,14 @@ export class Release {
 }
 
 /** If the servers refuse, the deployment has ended or the token lacks the right. A new version ends it too. */
-async function failDeployment({ api }: Invocation, id: string): Promise<void> {
-  await api.request("failDeployment", { id, body: { DeploymentID: id } }).catch((error: unknown) => {
+async function changeDeployment({ api }: Invocation, step: Extract<Step, { deploymentID: string }>): Promise<void> {
+  const { deploymentID: id } = step;
+  try {
+    if (step.kind === "failDeployment") await api.request("failDeployment", { id, body: { DeploymentID: id } });
+    else await api.request("promoteDeployment", { id, body: { DeploymentID: id, Groups: step.groups } });
+  } catch (error) {
     if (!(error instanceof StatusError) || isOutage(error)) throw error;
-  });
+  }
 }
 
 /** Moves the tag to the job's current version. */
