@@ -13,7 +13,7 @@ import { hasDueEvaluation } from "../evaluations/due-evaluation.js";
 import { jobEvaluation } from "../evaluations/job-evaluation.js";
 import type { LeaderContext } from "../loops/leader-context.js";
 import type { FullPass, LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
-import { missedSystemJobs, opensNode, recentSystemJobs } from "../nodes/missed-system-jobs.js";
+import { missedSystemJobs, opensNode, recentSystemJobs } from "./missed-system-jobs.js";
 
 /** Usually long enough for the evaluations created by the node's status change to finish. */
 const CHECK_AFTER_MS = 1000;
