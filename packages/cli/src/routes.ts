@@ -127,6 +127,7 @@ export const ROUTES: Readonly<Record<string, readonly [method: HttpMethod, path:
   saveSnapshot: ["GET", "/v1/operator/snapshot"],
   restoreSnapshot: ["PUT", "/v1/operator/snapshot"],
   planJob: ["PUT", "/v1/job/:id+/plan"],
+  pullImage: ["PUT", "/v1/images/pull"],
   planRebalance: ["GET", "/v1/jobs/rebalance"],
   rebalance: ["PUT", "/v1/jobs/rebalance"],
   cancelRebalance: ["DELETE", "/v1/jobs/rebalance"],

@@ -18,6 +18,7 @@ import { HOOK_STATE_DIRECTORIES, HOOKS } from "./hook-list.js";
 import type { HookProvider } from "./hooks/hook.js";
 import type { HookFactory, NodeContext } from "./hooks/node-context.js";
 import type { NodeRequest, NodeResponse, UPGRADED } from "./http/message.js";
+import { ImagePulls } from "./http/image-pulls.js";
 import { NodeApi, type NodeApiOptions } from "./http/node-api.js";
 import { findNodeNetworks, type NodeNetworks } from "./network/node-networks.js";
 import { agentNeeds } from "./node/agent-needs.js";
@@ -274,7 +275,7 @@ class NodeAgent implements Client {
       driversDirectory: path.join(clientDirectory, "drivers"),
       servicesSent: () => services.drain(DEREGISTRATION_WAIT_MS),
       outageMs: () => registration.outageMs,
-      maxKillTimeoutMs: settings.max_kill_timeout,
+      ...killLimitOf(config),
       hostVariables: inheritedVariables(config, process.env),
       ...logs,
     };
@@ -283,7 +284,7 @@ class NodeAgent implements Client {
     const allocations = new AllocationSet({ ...state, context, queue, keepTerminal, onDiskFull });
     const watch = followServers({ ...this.#options, ...contact, nodeId: identity.nodeId, allocations });
     const shared = { config, allocations, allocationsDirectory, clock, logger };
-    const http = makeNodeApi({ ...shared, ...contact, ...state, node, metadata, proof, volumes, hooks });
+    const http = makeNodeApi({ ...common, ...shared, ...contact, ...state, node, metadata, proof, volumes, hooks });
     const monitors = createMonitors({ ...nodeContext, ...shared, registration, hooks, node, dataDir });
     return { ...contact, ...state, ...logs, identity, node, consul, hooks, watch, allocations, ...http, ...monitors };
   }
@@ -372,7 +373,13 @@ async function openState(config: ClientConfig, clientDirectory: string, clock: C
   return { proof, memory, records, deletedLogs, store: await StateStore.open(directory, logger) };
 }
 
-interface NodeApiParts extends Omit<NodeApiOptions, "host" | "sampler" | "history" | "execDisabled"> {
+const killLimitOf = (config: ClientConfig): { maxKillTimeoutMs: number; isKillLimitSet: boolean } => ({
+  maxKillTimeoutMs: CLIENT.settle(config).max_kill_timeout,
+  isKillLimitSet: config.max_kill_timeout !== undefined,
+});
+
+interface NodeApiParts extends Omit<NodeApiOptions, "host" | "sampler" | "history" | "images" | "execDisabled"> {
+  drivers: NodeContext["drivers"];
   node: LiveNode;
   config: ClientConfig;
   allocationsDirectory: string;
@@ -397,6 +404,7 @@ function makeNodeApi(options: NodeApiParts): Pick<Parts, "api" | "history"> {
     host: new HostStatistics({ clock, coreMHz, allocationsDirectory }),
     sampler: new UsageSampler(clock, coreMHz),
     history,
+    images: new ImagePulls(options.drivers.get("docker"), clock),
     execDisabled: CLIENT.settle(config).disable_remote_exec,
   });
   return { api, history };

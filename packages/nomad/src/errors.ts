@@ -6,6 +6,7 @@ import { defineErrors } from "@steppe/shared";
  */
 export const errors = defineErrors({
   jobMissing: { message: "Job must be specified", status: 400 },
+  imagePull: { message: "a pull needs an Image, and the Policy missing, always or never", status: 400 },
   jobIDMissing: { message: "Job ID hasn't been provided", status: 400 },
   jobIDMismatch: { message: "Job ID does not match name", status: 400 },
   evalPriority: { message: "Eval priority must be between 1 and 100 inclusively", status: 400 },

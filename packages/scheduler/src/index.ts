@@ -39,4 +39,4 @@ export { type IdAndTime, newEvaluation, nextEvaluation } from "./new-evaluation.
 export { isFullyRunning, pendingTasks } from "./pending-tasks.js";
 export { keptByReturningNode, lostWithNode } from "./returning-node.js";
 export { displacedCopies } from "./reconciliation/displaced-copies.js";
-export { poolsClosedTo } from "./nodes/node-set.js";
+export { inPoolAndDatacenters, poolsClosedTo } from "./nodes/node-set.js";

@@ -44,6 +44,7 @@ export * from "./rules/jobs/outcomes.js";
 export * from "./objects/keys.js";
 export * from "./api/list-stubs.js";
 export type * from "./api/web-interface.js";
+export * from "./api/jobs/images.js";
 export * from "./api/jobs/rebalance.js";
 export * from "./metrics.js";
 export * from "./rules/devices.js";

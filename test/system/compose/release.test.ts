@@ -91,7 +91,6 @@ unlessMissing(missingForDockerMachine).describe("a Compose file on Docker, with 
     const outcomes = await Promise.all([run({ RELEASE: "1" }).outcome, run({ RELEASE: "1" }).outcome]);
     const output = outcomes.map(succeeded).join("");
     expect(output).toContain('Job "shop" is unchanged');
-    expect(output).toContain("the image's VOLUME /cache is emptied at every restart");
     // The volume has the image's file, and its owner, or the migration could not have written.
     expect(uploads("cat logo migrations")).toBe("of the image\n1\n");
   });

@@ -20,6 +20,7 @@ import { ConfinedFiles } from "./confined-files.js";
 import { serveExec } from "./exec-session.js";
 import { followFile, jsonFrames, type StreamItem, plainBytes } from "./file-stream.js";
 import type { DeletedLogs } from "../node/deleted-logs.js";
+import type { ImagePulls } from "./image-pulls.js";
 import { serveJobLogs } from "./job-logs.js";
 import { followLogs } from "./log-stream.js";
 import {
@@ -45,6 +46,7 @@ export interface NodeApiOptions {
   readonly cluster: Pick<ClusterBinding, "checkCaller">;
   readonly host: HostStatistics;
   readonly volumes: HostVolumes;
+  readonly images: ImagePulls;
   readonly hooks: readonly HookProvider[];
   readonly sampler: UsageSampler;
   readonly history: UsageHistory;
@@ -110,6 +112,7 @@ export class NodeApi {
       },
       getAgentInstance: () => jsonResponse(options.instance.id),
       streamNodeJobLogs: (request) => serveJobLogs(options, request),
+      pullNodeImage: (request) => options.images.serve(request),
       getNodeMetadata: () => jsonResponse(options.metadata.show()),
       setNodeMetadata: async (request) => {
         const { metadata } = options;

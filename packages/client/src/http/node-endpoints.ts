@@ -2,6 +2,7 @@ import { type EndpointName, endpoints, type Match, Router } from "@steppe/api";
 
 import { HOOK_ENDPOINTS } from "../hook-list.js";
 import { INSTANCE_ENDPOINT } from "../servers/agent-instance.js";
+import { IMAGE_PULL_ENDPOINT } from "./image-pulls.js";
 import { JOB_LOGS_ENDPOINT } from "./job-logs.js";
 import { VOLUME_ENDPOINTS } from "./volume-operations.js";
 
@@ -38,7 +39,11 @@ export const NODE_ENDPOINTS = [
 
 export type AllocationEndpoint = (typeof ALLOCATION_ENDPOINTS)[number];
 export type NodeEndpoint =
-  (typeof NODE_ENDPOINTS)[number] | keyof typeof VOLUME_ENDPOINTS | "getAgentInstance" | "streamNodeJobLogs";
+  | (typeof NODE_ENDPOINTS)[number]
+  | keyof typeof VOLUME_ENDPOINTS
+  | "getAgentInstance"
+  | "streamNodeJobLogs"
+  | "pullNodeImage";
 
 const router = new Router([
   ...[...ALLOCATION_ENDPOINTS, ...NODE_ENDPOINTS].map((name) => [name, endpoints[name]] as const),
@@ -46,6 +51,7 @@ const router = new Router([
   ...Object.entries(HOOK_ENDPOINTS),
   ["getAgentInstance", INSTANCE_ENDPOINT],
   ["streamNodeJobLogs", JOB_LOGS_ENDPOINT],
+  ["pullNodeImage", IMAGE_PULL_ENDPOINT],
 ]);
 
 /** Finds a path among the endpoints that `Client.serve` handles. */

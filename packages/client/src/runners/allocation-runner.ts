@@ -56,6 +56,7 @@ export interface RunnerContext {
   allocationsDirectory: string;
   driversDirectory: string;
   maxKillTimeoutMs: number;
+  isKillLimitSet?: boolean;
   hostVariables: Readonly<Record<string, string | undefined>>;
   /** Resolves when the servers have the node's current services, or after a few seconds. */
   servicesSent: () => Promise<void>;
@@ -257,6 +258,7 @@ export class AllocationRunner implements AllocationContext {
       this.#health.stop();
       this.#health.status = allocation.DeploymentStatus ?? null;
       this.#store();
+      for (const task of this.#tasks.all) task.runAgain();
       if (this.#begun) this.#watchHealth();
     }
     this.onHealthChange();
@@ -288,6 +290,7 @@ export class AllocationRunner implements AllocationContext {
    * recorded. With `rolling`, a service's restart waits for the leader's grant. @throws `taskNotRunning`
    */
   restart(name: string | undefined, { allTasks = false, rolling = false } = {}): Promise<void> {
+    const finished = this.#tasks.all.filter((task) => (name ?? task.name) === task.name && task.runAgain());
     const running = this.#tasks.all.filter((task) => task.state.State === TaskStateName.running);
     const chosen = running.filter((task) => name === undefined || task.name === name);
     const waits = rolling && !this.#allocation.Job.Type.endsWith("batch") && !this.signal.aborted;
@@ -299,7 +302,7 @@ export class AllocationRunner implements AllocationContext {
     const serving = asked.filter((task) => isLongRunning(this.#tasks.definitionOf(task.name)));
     if (serving.length > 0) for (const task of serving) this.#rolling.request(task, USER_RESTART_REASON, allTasks);
     else if (allTasks) this.restartAll();
-    else if (chosen.length === 0) throw errors.taskNotRunning();
+    else if (chosen.length + finished.length === 0) throw errors.taskNotRunning();
     else for (const task of chosen) task.restart();
     return this.#saved();
   }

@@ -18,7 +18,7 @@ const JITTER = 0.25;
 /** Counts a task's restarts against its restart policy. Restarts that users request do not count. */
 export class RestartTracker {
   #policy: RestartPolicy;
-  readonly #restartsOnSuccess: boolean;
+  readonly restartsOnSuccess: boolean;
   readonly #clock: Clock;
   readonly #random: Random;
   /** Stored with the task, so that a restart of the agent grants no new attempts. */
@@ -42,7 +42,7 @@ export class RestartTracker {
     this.#clock = options.clock;
     this.#random = options.random;
     const batch = options.jobType === JobType.batch || options.jobType === JobType.sysbatch;
-    this.#restartsOnSuccess = (!batch || options.sidecar) && !options.ephemeral;
+    this.restartsOnSuccess = (!batch || options.sidecar) && !options.ephemeral;
   }
 
   setPolicy(policy: RestartPolicy): void {
@@ -51,7 +51,7 @@ export class RestartTracker {
 
   next(outcome: TaskOutcome): RestartDecision {
     const { Attempts: attempts, Interval: intervalNs, Mode: mode } = this.#policy;
-    if ("success" in outcome && outcome.success && !this.#restartsOnSuccess) return { kind: "done" };
+    if ("success" in outcome && outcome.success && !this.restartsOnSuccess) return { kind: "done" };
     if ("startFailed" in outcome && !outcome.recoverable) return { kind: "fail", reason: "Error was unrecoverable" };
     if (attempts === 0 && mode !== "delay") return { kind: "fail", reason: "Policy allows no restarts" };
     const { count, until } =

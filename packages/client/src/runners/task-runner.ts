@@ -20,7 +20,7 @@ import { TaskSetup, type TaskSetupOptions } from "./task-setup.js";
 import { stopTask, type TaskStopOptions } from "./task-stop.js";
 
 export interface TaskRunnerOptions
-  extends TaskSetupOptions, Pick<TaskStopOptions, "maxKillTimeoutMs" | "servicesSent"> {
+  extends TaskSetupOptions, Pick<TaskStopOptions, "maxKillTimeoutMs" | "isKillLimitSet" | "servicesSent"> {
   rotator: Pick<LogRotator, "add" | "remove">;
   logTimes: Pick<LogTimeRecorder, "add" | "remove">;
   /** Resolves when the task may start: the servers want it, and its lifecycle phase has begun. */
@@ -187,6 +187,14 @@ export class TaskRunner {
     this.#requestStop("restart", reason);
   }
 
+  /** Starts a task again that has finished with `end_on_success`. Returns false for any other. */
+  runAgain(): boolean {
+    if (!this.#isFinished) return false;
+    this.#follow({ kind: "restart", delayMs: 0, reason: "" });
+    this.#interrupt.abort();
+    return true;
+  }
+
   /** Kills a running task and applies its restart policy, as if it had failed. */
   fail(reason: string): void {
     if (this.state.State === TaskStateName.running) this.#requestStop("fail", reason);
@@ -241,6 +249,7 @@ export class TaskRunner {
       const mayStart = this.#handle ? undefined : this.#options.mayStart;
       while (!this.dead && !this.#detached) {
         if (this.#handle) await this.#supervise(this.#handle);
+        else if (this.#isFinished) await this.#rest();
         else if (this.#stored.exit) this.#conclude(this.#stored.exit);
         else if (this.#killed) this.#die(this.#killed.outcome, this.#killed.reason);
         else await this.#start(mayStart);
@@ -408,9 +417,23 @@ export class TaskRunner {
     });
   }
 
+  get #isFinished(): boolean {
+    return (
+      this.#stored.exit?.isFinal === true && !this.#stored.stopping && !this.#killed && this.#restarts.restartsOnSuccess
+    );
+  }
+
+  /** The task stays pending, because the servers would replace an allocation that has ended. */
+  async #rest(): Promise<void> {
+    const signal = this.#nextWait();
+    if (this.state.State !== TaskStateName.pending)
+      this.#change({ state: { State: TaskStateName.pending } }, events.finished());
+    await aborted(signal);
+  }
+
   #conclude(exit: ExitResult): void {
     const { stopping } = this.#stored;
-    if (stopping === "kill") this.#die({}, events.killed());
+    if (stopping === "kill" || (exit.isFinal && this.#killed)) this.#die({}, events.killed());
     else if (stopping === "restart") this.#follow({ kind: "restart", delayMs: 0, reason: "" });
     else this.#follow(this.#restarts.next({ success: stopping !== "fail" && isSuccess(exit) }));
   }

@@ -1,6 +1,6 @@
 import type { TaskHandle } from "@steppe/drivers";
 import { BACKGROUND, type Clock, formatDuration, type Logger, NS_PER_MS, pause } from "@steppe/shared";
-import type { PreStop, Task } from "@steppe/structs";
+import { GRACE_PERIOD_MAX_MS, isLikeCompose, type PreStop, type Task } from "@steppe/structs";
 
 import { appendToLog } from "../directory/log-files.js";
 import { waitUnlessAborted } from "../tasks/abortable-wait.js";
@@ -30,6 +30,8 @@ export interface TaskStopOptions {
   readonly signal: AbortSignal;
   /** The node's limit, so that a job cannot hold up a drain. */
   readonly maxKillTimeoutMs: number;
+  /** That limit is the operator's choice, and not the default. */
+  readonly isKillLimitSet?: boolean;
   /** Resolves when the servers know that the task's services are gone, or after a few seconds. */
   readonly servicesSent: () => Promise<void>;
   readonly clock: Clock;
@@ -82,11 +84,14 @@ async function runPreStop({ Command, Args, Timeout }: PreStop, options: TaskStop
   if (code !== 0) emit(code === undefined ? `${Command} failed: ${output}` : `${Command} exited with ${code}`);
 }
 
-async function kill({ Name, KillTimeout, KillSignal }: Task, options: TaskStopOptions): Promise<void> {
-  const { handle, setup, isFinal, maxKillTimeoutMs, clock, logger } = options;
-  const timeoutMs = Math.min(KillTimeout / NS_PER_MS, maxKillTimeoutMs);
+async function kill({ Name, Config, KillTimeout, KillSignal }: Task, options: TaskStopOptions): Promise<void> {
+  const { handle, setup, isFinal, maxKillTimeoutMs, isKillLimitSet, clock, logger } = options;
+  const limitMs = isLikeCompose(Config) && !isKillLimitSet ? GRACE_PERIOD_MAX_MS : maxKillTimeoutMs;
+  const timeoutMs = Math.min(KillTimeout / NS_PER_MS, limitMs);
   if (isFinal) setup.emit(events.killing(timeoutMs * NS_PER_MS));
-  const signal = KillSignal || setup.driver?.defaultKillSignal || "SIGINT";
+  // If the engine cannot be reached, the kill below reports that.
+  const ofImage = KillSignal === "" && handle.imageStopSignal && (await handle.imageStopSignal().catch(() => ""));
+  const signal = KillSignal || ofImage || setup.driver?.defaultKillSignal || "SIGINT";
   const killAt = deadlineIn(clock, timeoutMs);
   const delivered = clock.after(DELIVERY_MS, () => options.signal.aborted || options.onSignalled(killAt), BACKGROUND);
   try {

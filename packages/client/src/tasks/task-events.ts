@@ -190,6 +190,12 @@ export function restarting(reason: string, delayNs: number): EventDraft {
   };
 }
 
+export const finished = (): EventDraft =>
+  driverMessage(
+    'Exited with 0, and is not restarted. In a Compose file, `restart: "no"` makes it a job that runs once, and ' +
+      "`restart: always` a service that runs again",
+  );
+
 export const notRestarting = (reason: string): EventDraft => ({
   Type: "Not Restarting",
   RestartReason: reason,

@@ -13,6 +13,7 @@ import { errors } from "../contract/errors.js";
 import { type Engine, engineStatus } from "../engine/engine.js";
 import { startContainerExec } from "./container-exec.js";
 import { type ContainerState, inspectContainer } from "./containers.js";
+import { healthcheckCommand, type ImageDetails, inspectImage } from "./image-details.js";
 import type { LogCopy } from "./log-copy.js";
 
 /** How long to wait for the remaining output after a container has exited. */
@@ -25,18 +26,13 @@ interface HandleOptions {
   readonly address: string;
   readonly user: string;
   readonly hadExited: boolean;
+  /** Asked after an exit with 0, whether that ends the task for good. */
+  readonly isFinished?: (() => Promise<boolean>) | undefined;
   readonly copy: LogCopy | undefined;
   readonly storage: () => Promise<TaskStorage>;
   readonly dispose: () => Promise<void>;
   readonly clock: Clock;
   readonly logger: Logger;
-}
-
-interface ImageDetails {
-  readonly Config?: {
-    readonly Healthcheck?: { readonly Test?: readonly string[] | null } | null;
-    readonly Shell?: readonly string[] | null;
-  };
 }
 
 /** A container that has been started. It may have exited since. */
@@ -98,15 +94,11 @@ export class ContainerHandle implements TaskHandle {
 
   /** The image is asked, because a container whose `healthchecks` are disabled no longer has the command. */
   async imageHealthcheck(): Promise<readonly string[] | undefined> {
-    const { engine, id } = this.#options;
-    if (this.#image === undefined) {
-      const { Image: image } = await engine.json<{ Image: string }>({ path: `/containers/${id}/json` });
-      this.#image = await engine.json<ImageDetails>({ path: `/images/${image}/json` });
-    }
-    const { Healthcheck: check, Shell: shell } = this.#image.Config ?? {};
-    const [form, ...words] = check?.Test ?? [];
-    if (form === "CMD-SHELL") return [...(shell ?? ["/bin/sh", "-c"]), words.join(" ")];
-    return form === "CMD" ? words : undefined;
+    return healthcheckCommand(await this.#inspectImage());
+  }
+
+  async imageStopSignal(): Promise<string | undefined> {
+    return (await this.#inspectImage())?.Config?.StopSignal || undefined;
   }
 
   async detach(): Promise<void> {
@@ -118,6 +110,13 @@ export class ContainerHandle implements TaskHandle {
     this.#stop.abort();
     await this.#options.copy?.stop();
     await this.#options.dispose();
+  }
+
+  async #inspectImage(): Promise<ImageDetails | undefined> {
+    const { engine, id } = this.#options;
+    if (this.#image) return this.#image;
+    const { Image: image } = await engine.json<ContainerState>({ path: `/containers/${id}/json` });
+    return (this.#image = await inspectImage(engine, image));
   }
 
   /**
@@ -142,18 +141,22 @@ export class ContainerHandle implements TaskHandle {
    * Waits for the container's exit, and retries while the engine is unreachable. Stays pending forever after `detach`.
    */
   async #watch(): Promise<ExitResult> {
-    const { engine, id, copy, clock, logger } = this.#options;
+    const { engine, id, isFinished, copy, clock, logger } = this.#options;
     const { signal } = this.#stop;
+    // An engine that shuts down stops its containers, and many programs then exit with 0.
+    let hasLostEngine = false;
     while (!signal.aborted) {
       try {
         await engine.json({ method: "POST", path: `/containers/${id}/wait`, endless: true, signal });
         const { State: state } = await engine.json<ContainerState>({ path: `/containers/${id}/json`, signal });
         if (state.Running) continue;
         await copy?.finish(OUTPUT_DRAIN_MS);
-        return exitOf(state);
+        const isFinal = state.ExitCode === 0 && !hasLostEngine && (await isFinished?.());
+        return { ...exitOf(state), ...(isFinal && { isFinal }) };
       } catch (error) {
         if (signal.aborted) break;
         if (engineStatus(error) === 404) return REMOVED;
+        hasLostEngine = true;
         logger.debug("the engine does not answer", { container: id, error: errorMessage(error) });
         await sleep(clock, RETRY_MS);
       }

@@ -64,12 +64,21 @@ export interface ContainerOptions {
   /** How often to try the creation. A leftover container of the same task is removed between attempts. */
   readonly createAttempts?: number;
   readonly advertiseIPv6?: boolean;
+  /** The image that the name in the container's specification must still mean. */
+  readonly imageId?: string | undefined;
+  /** An exit with 0 ends the task for good, also in a service. */
+  readonly endsOnSuccess?: boolean;
 }
 
 interface ListedContainer {
   readonly Id: string;
   readonly Labels?: Readonly<Record<string, string>>;
   readonly Created?: number;
+}
+
+interface ListedVolume {
+  readonly Name: string;
+  readonly Labels?: Readonly<Record<string, string>> | null;
 }
 
 /** An engine that hangs must not block the agent's start. It is fingerprinted again later. */
@@ -86,7 +95,9 @@ export class ContainerHost {
   readonly cleaner: ImageCleaner | undefined;
   readonly #options: ContainerHostOptions;
   #connection: Omit<EngineConnection, "version"> | undefined;
-  #lastSweep: { readonly isLive: (allocationId: string) => boolean; atMs: number } | undefined;
+  /** Set when the agent knows its allocations. */
+  #isLive: ((allocationId: string) => boolean) | undefined;
+  #sweptAtMs: number | undefined;
   /** Containers of exited tasks that can be removed only after the containers that joined their namespaces. */
   readonly #awaitingRemoval = new Set<string>();
   #sharesEngineMounts = false;
@@ -141,6 +152,8 @@ export class ContainerHost {
   async run(engine: Engine, spec: { Tty: boolean }, task: TaskConfig, options: ContainerOptions): Promise<TaskHandle> {
     const id = await this.#create(engine, spec, task, options.createAttempts || CREATE_ATTEMPTS);
     try {
+      if (options.imageId && (await inspectContainer(engine, id))?.Image !== options.imageId)
+        throw new Error("a pull has just given the image's name to another image");
       await handOverNewVolumes(task.mounts, () => containerUser(engine, id));
       await engine.json({ method: "POST", path: `/containers/${id}/start` });
     } catch (error) {
@@ -191,9 +204,10 @@ export class ContainerHost {
 
   /** Removes containers of unknown allocations, which remain if an agent dies between a task's exit and its cleanup. */
   async sweep(isLive: (allocationId: string) => boolean): Promise<void> {
+    this.#isLive = isLive;
     if (this.cleaner) this.cleaner.isLive = isLive;
     if (this.#options.sweep?.enabled === false) return;
-    this.#lastSweep = { isLive, atMs: this.#options.clock.monotonicMs() };
+    this.#sweptAtMs = this.#options.clock.monotonicMs();
     const found = await this.connect().catch(() => undefined);
     if (found !== undefined) await this.#removeDangling(found.engine, isLive, 0);
   }
@@ -215,9 +229,9 @@ export class ContainerHost {
   async sweepIfDue(engine: Engine): Promise<void> {
     const { sweep, clock } = this.#options;
     if (this.cleaner) inBackground(this.cleaner.removeExpired(engine));
-    if (!sweep || !this.#lastSweep || clock.monotonicMs() - this.#lastSweep.atMs < sweep.periodMs) return;
-    this.#lastSweep.atMs = clock.monotonicMs();
-    await this.#removeDangling(engine, this.#lastSweep.isLive, sweep.graceMs);
+    if (!sweep || !this.#isLive || clock.monotonicMs() - (this.#sweptAtMs ?? Infinity) < sweep.periodMs) return;
+    this.#sweptAtMs = clock.monotonicMs();
+    await this.#removeDangling(engine, this.#isLive, sweep.graceMs);
   }
 
   /** Sets the limits again, because a reload of systemd resets those of its slices. */
@@ -241,13 +255,32 @@ export class ContainerHost {
       if (sweep?.dryRun) logger.warn("a container belongs to no allocation", { container: id, allocation });
       else await this.#remove(engine, id);
     }
+    await this.removeEndedVolumes(engine);
+  }
+
+  /** Removes the volumes that were kept for allocations which have ended. After a failure the next sweep does. */
+  async removeEndedVolumes(engine: Engine): Promise<void> {
+    const { owner, sweep, keepContainers, logger } = this.#options;
+    const isLive = this.#isLive;
+    if (!isLive || sweep?.dryRun || keepContainers) return;
+    const filters = encodeURIComponent(JSON.stringify({ label: [`${OWNER_LABEL}=${owner}`] }));
+    try {
+      const { Volumes } = await engine.json<{ Volumes: ListedVolume[] | null }>({
+        path: `/volumes?filters=${filters}`,
+      });
+      for (const { Name, Labels } of Volumes ?? [])
+        if (Name.startsWith(`steppe-${Labels?.[ALLOCATION_LABEL]}-`) && !isLive(Labels?.[ALLOCATION_LABEL] ?? ""))
+          await engine.json({ method: "DELETE", path: `/volumes/${encodeURIComponent(Name)}` });
+    } catch (error) {
+      logger.debug("cannot remove the volumes of ended allocations", { error: errorMessage(error) });
+    }
   }
 
   #handle(
     engine: Engine,
     { id, terminal, found }: { id: string; terminal: boolean; found: ContainerState | undefined },
     task: TaskConfig,
-    { advertiseIPv6 }: ContainerOptions,
+    { advertiseIPv6, endsOnSuccess }: ContainerOptions,
   ): TaskHandle {
     const { clock, logger, disableLogs = false, keepContainers = false } = this.#options;
     const { stateDirectory, user } = task;
@@ -262,7 +295,9 @@ export class ContainerHost {
       containerStorage(engine, id, { isKept: keepContainers, dataRoot: () => this.#findDataRoot(engine) });
     this.#hasHadContainers = true;
     const hadExited = found?.State.Running === false;
-    return new ContainerHandle({ engine, id, address, user, hadExited, copy, storage, dispose, clock, logger });
+    const isFinished = endsOnSuccess ? () => hasNetwork(engine, task) : undefined;
+    const options = { engine, id, address, user, hadExited, isFinished, copy, storage, dispose };
+    return new ContainerHandle({ ...options, clock, logger });
   }
 
   /** Removes an exited container, or defers that while others use its namespaces. Retries the deferred removals. */
@@ -309,6 +344,11 @@ export class ContainerHost {
 export function listContainers(engine: Engine, label: string, withExited: boolean): Promise<ListedContainer[]> {
   const filters = encodeURIComponent(JSON.stringify({ label: [label] }));
   return engine.json<ListedContainer[]>({ path: `/containers/json?${withExited ? "all=1&" : ""}filters=${filters}` });
+}
+
+/** False after a restart of the engine, which ends the pause container too. */
+async function hasNetwork(engine: Engine, { network }: TaskConfig): Promise<boolean> {
+  return !network?.container || (await inspectContainer(engine, network.container))?.State.Running === true;
 }
 
 const startFailure = (error: unknown): Error =>

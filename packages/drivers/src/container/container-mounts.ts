@@ -1,6 +1,7 @@
 import * as path from "node:path";
 
 import { isWithin, resolveInside } from "@steppe/linux";
+import { TMPFS_OPTION } from "@steppe/structs";
 
 import { ConfigReader } from "../config/config-reader.js";
 import type { TaskConfig } from "../contract/driver.js";
@@ -14,18 +15,22 @@ const PROPAGATION = { "host-to-task": "rslave", bidirectional: "rshared" } as co
 /**
  * Builds the binds for the allocation's directories, the group's volumes, and `volumes = ["SOURCE:TARGET[:OPTIONS]"]`.
  * A source is a path below the task's directory or, if the node allows it, any path or volume name. `joined`: the
- * container uses the group's network, and so gets its resolv.conf and a hosts file, unless the job mounts its own.
+ * container uses the group's network, and so gets its resolv.conf and a hosts file. A mount of the job takes the place
+ * of any of these, and of the allocation's directories.
  */
 export function binds(reader: ConfigReader, task: TaskConfig, rules: ContainerRules, joined: boolean): string[] {
   const { shared, local, secrets } = task.directories;
   const bind = (source: string, target: string, ...options: (string | false | undefined)[]): string =>
     [source, target, options.filter(Boolean).join(",")].filter(Boolean).join(":");
   const label = rules.selinuxLabel;
-  const own = [bind(shared, "/alloc", label), bind(local, "/local", label), bind(secrets, "/secrets", label)];
-  const lacks = (target: string): boolean => joined && !mountTargets(reader, task).includes(target);
-  if (lacks("/etc/resolv.conf"))
+  const targets = mountTargets(reader, task);
+  const lacks = (target: string): boolean => !targets.includes(target);
+  const own = Object.entries({ "/alloc": shared, "/local": local, "/secrets": secrets })
+    .filter(([target]) => lacks(target))
+    .map(([target, source]) => bind(source, target, label));
+  if (joined && lacks("/etc/resolv.conf"))
     own.push(bind(task.network?.resolverFile ?? "", "/etc/resolv.conf", task.dns && "ro", label));
-  if (lacks("/etc/hosts")) own.push(bind(hostsFile(task), "/etc/hosts", label));
+  if (joined && lacks("/etc/hosts")) own.push(bind(hostsFile(task), "/etc/hosts", label));
   for (const { hostPath, taskPath, readOnly, propagation, selinuxLabel } of task.mounts.filter(
     (each) => !each.isDevice,
   ))
@@ -54,7 +59,23 @@ export function mountTargets(reader: ConfigReader, task: TaskConfig): string[] {
     ...task.mounts.map(({ taskPath }) => taskPath),
     ...reader.strings("volumes").map((volume) => volume.split(":")[1] ?? ""),
     ...mountBlocks(reader).map((mount) => mount.string("target")),
-  ].map((target) => path.normalize(target));
+    ...reader.strings("tmpfs").map((entry) => entry.split(":")[0] ?? ""),
+  ].map((target) => path.resolve("/", target));
+}
+
+/** Builds the engine's `Tmpfs` from `tmpfs = ["TARGET[:OPTIONS]"]`. @throws `badConfig` */
+export function temporaryMounts(reader: ConfigReader, isPodman: boolean): Record<string, string> {
+  const entries = reader.strings("tmpfs").map((entry) => {
+    const [, target = "", written = ""] = /^([^:]*):?(.*)$/s.exec(entry) ?? [];
+    const options = written.split(",").filter(Boolean);
+    const unknown = options.find((option) => !TMPFS_OPTION.test(option));
+    if (unknown !== undefined)
+      throw errors.badConfig({ field: "tmpfs", expected: `"TARGET:OPTIONS" texts, without the option ${unknown}` });
+    // Podman refuses an owner. With `U` it gives the directory to the container's user.
+    const usable = options.map((option) => (isPodman && /^[ug]id=/.test(option) ? "U" : option));
+    return [target, [...new Set(usable)].join()] as const;
+  });
+  return Object.fromEntries(entries);
 }
 
 /** The paths on this machine that a container's `config` mounts. Empty if it is invalid, which its start reports. */

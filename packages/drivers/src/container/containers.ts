@@ -19,6 +19,8 @@ interface Addresses {
 /** The fields of the engine's "Inspect a container" response that the driver uses. */
 export interface ContainerState {
   readonly Id: string;
+  /** The image's ID. */
+  readonly Image: string;
   readonly State: {
     readonly Status: string;
     readonly Running: boolean;

@@ -2,6 +2,8 @@
 // addresses, and refuses `extra_hosts` for it.
 import { isIP } from "node:net";
 
+import { isLikeCompose } from "@steppe/structs";
+
 import type { ConfigReader } from "../config/config-reader.js";
 import type { TaskConfig } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
@@ -17,7 +19,9 @@ export async function writeHostsFile(reader: ConfigReader, task: TaskConfig, hos
   if (task.network === undefined || reader.string("network_mode") !== "") return;
   // In a network without an address, programs that look up their own name should still start.
   const addresses = task.network.addresses.length > 0 ? task.network.addresses : ["127.0.1.1"];
-  const own = addresses.map((address) => `${address} ${hostname.replace(/\s/g, "")}`);
+  // The group's names otherwise mean its virtual address, on which no program can listen.
+  const names = [hostname.replace(/\s/g, ""), ...((isLikeCompose(task.config) && task.network.groupNames) || [])];
+  const own = addresses.flatMap((address) => [...new Set(names)].map((name) => `${address} ${name}`));
   await writeHostLines(hostsFile(task), [...own, ...reader.strings("extra_hosts").map(extraLine)]);
 }
 

@@ -8,9 +8,10 @@ import { readJson } from "@steppe/shared/json";
 
 import type { ConfigReader } from "../config/config-reader.js";
 import { errors } from "../contract/errors.js";
-import { type Engine, engineStatus } from "../engine/engine.js";
+import type { Engine } from "../engine/engine.js";
 import { progressFailure, progressLines, type PullProgress } from "../engine/progress.js";
 import type { ImageCleaner } from "./image-cleaner.js";
+import { inspectImage } from "./image-details.js";
 
 /** Credentials for an image registry. Never put them in logs or events. */
 export interface RegistryCredentials {
@@ -79,6 +80,25 @@ export class Images {
     return id;
   }
 
+  /** The ID of the first of `digests` that the engine has. Each is `NAME@DIGEST`, or an image's ID. */
+  async findOneOf(digests: readonly string[], allocationId: string): Promise<string | undefined> {
+    for (const digest of digests) {
+      const id = (await inspectImage(this.#engine, digest))?.Id;
+      if (id === undefined) continue;
+      await this.#cleaner?.use(id, allocationId);
+      return id;
+    }
+    return undefined;
+  }
+
+  /** Like `ensure`, for the one of `digests` that names a registry's image. */
+  async pullOneOf(digests: readonly string[], request: ImageRequest): Promise<string> {
+    const image = digests.find((digest) => digest.includes("@"));
+    if (image !== undefined) return await this.ensure({ ...request, image, forcePull: false });
+    const reason = "the node lacks the image that the release has chosen, which is from no registry";
+    throw recoverable(errors.imageFailed({ image: request.image, reason }));
+  }
+
   async #findOrPull(request: ImageRequest): Promise<string> {
     const { image } = request;
     const { name, tag } = parseReference(image);
@@ -89,8 +109,9 @@ export class Images {
       await this.#pullOnce(request, name, tag, known);
     } catch (error) {
       // A locally built image is in no registry, so use the local copy unless `force_pull` is set.
-      if (known !== undefined && !request.forcePull) return known;
-      throw error;
+      if (known === undefined || request.forcePull) throw error;
+      request.notify(`${errorMessage(error)}. The image that the node has is used`);
+      return known;
     }
     const id = await this.#idOf(request);
     if (id === undefined)
@@ -99,14 +120,7 @@ export class Images {
   }
 
   async #idOf({ image, libpod }: ImageRequest): Promise<string | undefined> {
-    const path = `${libpod ? "/libpod" : ""}/images/${encodeURIComponent(image)}/json`;
-    try {
-      const { Id } = await this.#engine.json<{ Id: string }>({ path });
-      return Id;
-    } catch (error) {
-      if (engineStatus(error) === 404) return undefined;
-      throw error;
-    }
+    return (await inspectImage(this.#engine, image, libpod && "/libpod"))?.Id;
   }
 
   async #pullOnce(request: ImageRequest, name: string, tag: string, known: string | undefined): Promise<void> {
@@ -195,7 +209,7 @@ export class Images {
 }
 
 /** Splits an image into name and tag. A registry's port has a colon too, so a tag can only follow the last slash. */
-function parseReference(image: string): { name: string; tag: string } {
+export function parseReference(image: string): { name: string; tag: string } {
   const at = image.indexOf("@");
   const named = at > 0 ? image.slice(0, at) : image;
   const colon = named.indexOf(":", named.lastIndexOf("/") + 1);

@@ -11,8 +11,9 @@ import { readIfExists, writeDurably } from "@steppe/shared/small-file";
 
 import type { TaskConfig } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
-import { type Engine, engineStatus } from "../engine/engine.js";
+import type { Engine } from "../engine/engine.js";
 import { progressFailure, progressLines } from "../engine/progress.js";
+import { inspectImage, shortName } from "./image-details.js";
 import { type ListedImage, withoutNames } from "./nameless-archive.js";
 
 const NAMES_MAX = 1_000;
@@ -44,13 +45,7 @@ export const loadedImageId = (task: TaskConfig, name: string): Promise<string | 
 /** The same, if this engine has the image. */
 export async function findLoadedImage(engine: Engine, task: TaskConfig, name: string): Promise<string | undefined> {
   const id = await loadedImageId(task, name);
-  try {
-    if (id !== undefined) await engine.json({ path: `/images/${id}/json` });
-    return id;
-  } catch (error) {
-    if (engineStatus(error) === 404) return undefined;
-    throw error;
-  }
+  return id !== undefined && (await inspectImage(engine, id)) ? id : undefined;
 }
 
 /** Returns the IDs of the loaded images, without `sha256:`. */
@@ -119,8 +114,7 @@ async function recordNames(
   }
 }
 
-/** Docker completes `app` to `docker.io/library/app:latest`, and Podman to `localhost/app:latest`. */
 function recordFile({ stateDirectory }: TaskConfig, name: string): string {
-  const short = name.replace(/^((index\.)?docker\.io\/|localhost\/)?(library\/)?/, "").replace(/:latest$/, "");
+  const short = shortName(name).replace(/:latest$/, "");
   return path.join(path.dirname(stateDirectory), `${createHash("sha256").update(short).digest("hex")}.image`);
 }

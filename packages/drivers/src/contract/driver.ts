@@ -1,6 +1,7 @@
 import type { Readable, Writable } from "node:stream";
 
 import type { ProcessUsage, TaskLimits } from "@steppe/linux";
+import type { ImagePull, ImageReport } from "@steppe/structs";
 
 import type { TaskLogs } from "./task-logs.js";
 
@@ -11,6 +12,8 @@ export interface ExitResult {
   oomKilled: boolean;
   /** Further detail from the driver, shown in the Terminated event. */
   message?: string;
+  /** The task has finished its work, and is not to be restarted. */
+  isFinal?: boolean;
 }
 
 /** The directories of one task. */
@@ -94,6 +97,8 @@ export interface TaskNetwork {
   readonly resolverFile: string;
   /** The agent keeps the names of the cluster network in the task's hosts file, so tasks of every driver get one. */
   readonly hasClusterNames?: boolean;
+  /** The short names of the group in the cluster network. */
+  readonly groupNames?: readonly string[];
 }
 
 /** A request for a pause container, which only holds a network namespace that is not connected yet. */
@@ -193,6 +198,8 @@ export interface TaskHandle {
   exec?(request: ExecRequest): Promise<ExecProcess>;
   /** The command of the HEALTHCHECK of a container's image, if it has one. */
   imageHealthcheck?(): Promise<readonly string[] | undefined>;
+  /** The STOPSIGNAL of a container's image, if it has one. */
+  imageStopSignal?(): Promise<string | undefined>;
   /** Called when the agent exits: stops watching the task and leaves it running. Resolves after the last write. */
   detach(): void | Promise<void>;
   /** Removes what remains of the task, such as its container. Called after its exit has been recorded. */
@@ -222,7 +229,7 @@ export interface Driver {
   readonly refreshes?: boolean;
   /** Whether a task would see a file system that the agent mounts in its directory. True if this is absent. */
   seesMounts?(task: Pick<TaskConfig, "config" | "taskDirectory">): Promise<boolean>;
-  /** The signal that stops a task that has no `kill_signal`. */
+  /** The signal that stops a task that has no `kill_signal`, unless its image names one. */
   readonly defaultKillSignal: string;
   /**
    * Starts a task and resolves once it runs, even if it exits at once. Rejects with a message for the user. The restart
@@ -241,6 +248,8 @@ export interface Driver {
   removeSandbox?(id: string): Promise<void>;
   /** Removes what an earlier agent of this node left behind for allocations that no longer exist. */
   sweep?(isLive: (allocationId: string) => boolean): Promise<void>;
+  /** Brings an image to the node before a task needs it. Rejects with a message for the user. */
+  pullImage?(request: ImagePull): Promise<ImageReport>;
   /** The stores in which this node has containers or images. */
   imageStores?(): Promise<ImageStore[]>;
 }

@@ -1,5 +1,6 @@
 import { containerProcessLimit, resolveInside } from "@steppe/linux";
 import { errorMessage } from "@steppe/shared";
+import { type ImagePull, type ImageReport, isLikeCompose } from "@steppe/structs";
 
 import { ConfigReader } from "../config/config-reader.js";
 import { assertFields } from "../config/fields.js";
@@ -11,11 +12,19 @@ import {
   listContainers,
   PING_TIMEOUT_MS,
 } from "../container/container-host.js";
+import { temporaryMounts } from "../container/container-mounts.js";
 import type { ContainerRules } from "../container/container-rules.js";
 import { type ContainerSpec, containerSpec } from "../container/container-spec.js";
-import { ALLOCATION_LABEL, inspectContainer, OWNER_LABEL, removeContainer } from "../container/containers.js";
+import {
+  ALLOCATION_LABEL,
+  containerName,
+  inspectContainer,
+  OWNER_LABEL,
+  removeContainer,
+} from "../container/containers.js";
 import { groupHostname, writeHostsFile } from "../container/hosts-file.js";
-import { type CredentialSources, findCredentials, type Images } from "../container/images.js";
+import { inspectImage } from "../container/image-details.js";
+import { type CredentialSources, findCredentials, type ImageRequest, type Images } from "../container/images.js";
 import { findLoadedImage, loadArchive, loadedImageId } from "../container/loaded-images.js";
 import type {
   Driver,
@@ -28,8 +37,10 @@ import type {
 } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import { type Engine, type EngineVersion, isPodman } from "../engine/engine.js";
-import { copyToVolumes, warnOfImageVolumes } from "./image-volumes.js";
+import { copyToVolumes } from "./image-volumes.js";
+import { findKeptImage, keepImage, withKeptVolumes } from "./kept-state.js";
 import { assertEngineSupports } from "./podman-service.js";
+import { pullForRelease } from "./release-images.js";
 import { createSandbox } from "./sandbox.js";
 import { DOCKER_TASK_FIELDS } from "./task-fields.js";
 import { createVolumes } from "./volumes.js";
@@ -121,17 +132,27 @@ export class DockerDriver implements Driver {
       version,
       rules,
     );
+    const Tmpfs = temporaryMounts(reader, isPodman(version));
     await writeHostsFile(reader, task, groupHostname(task));
     const loaded = await imageFromArchive(engine, reader, task);
     if (loaded !== undefined) await this.#host.cleaner?.add(loaded, "", task.allocationId);
-    const id = loaded ?? (await this.#ensureImage(images, image, reader, task));
-    const HostConfig = { ...(await this.#defaultProcessLimit(engine, version)), ...spec.HostConfig };
+    const likeCompose = isLikeCompose(task.config);
+    const kept = likeCompose ? await findKeptImage(engine, task) : undefined;
+    const digests = kept === undefined ? reader.strings("image_digests") : [kept];
+    const id = loaded ?? (await this.#ensureImage(images, digests, reader, task));
+    const HostConfig = { ...(await this.#defaultProcessLimit(engine, version)), ...spec.HostConfig, Tmpfs };
     // `docker ps` and monitoring show the image as it is named here. Podman could resolve a short name differently.
-    const withImage = { ...spec, HostConfig, Image: loaded === undefined && !isPodman(version) ? image : id };
+    const isNamed =
+      loaded === undefined &&
+      !isPodman(version) &&
+      (digests.length === 0 || (await inspectImage(engine, image))?.Id === id);
+    const withImage = { ...spec, HostConfig, Image: isNamed ? image : id };
     await createVolumes(engine, reader);
     await copyToVolumes(engine, withImage, task, reader.strings("copy_to_volumes"));
-    if (reader.boolean("warn_of_image_volumes")) await warnOfImageVolumes(engine, id, reader, task);
-    return await this.#host.run(engine, withImage, task, containerOptions(reader));
+    if (likeCompose) await keepImage(task, id);
+    const complete = likeCompose ? await withKeptVolumes(engine, withImage, { reader, task, owner }) : withImage;
+    const imageId = digests.length > 0 && isNamed ? id : undefined;
+    return await this.#host.run(engine, complete, task, { ...containerOptions(reader), imageId });
   }
 
   async recover(state: HandleState | undefined, task: TaskConfig): Promise<TaskHandle | undefined> {
@@ -140,13 +161,25 @@ export class DockerDriver implements Driver {
     // An earlier release has not recorded the images that it loaded.
     const loaded = await loadedImageId(task, imageOf(reader));
     if (loaded !== undefined) await this.#host.cleaner?.add(loaded, "", task.allocationId);
+    // Nor has it recorded the image with which the task runs.
+    const container = isLikeCompose(task.config) ? await inspectContainer(engine, containerName(task)) : undefined;
+    // A full disk must not hinder the recovery.
+    if (container) await keepImage(task, container.Image).catch(() => undefined);
     return await this.#host.recover(engine, state, task, containerOptions(reader));
+  }
+
+  async pullImage(pull: ImagePull): Promise<ImageReport> {
+    return await pullForRelease(await this.#host.connect(), pull, await this.#pullSettings(pull.Image));
   }
 
   async createSandbox(request: SandboxRequest): Promise<{ id: string; pid: number }> {
     const { infraImage: image, infraPullTimeoutMs: pullTimeoutMs, owner } = this.#options;
     const { engine, images } = await this.#host.connect();
-    return await createSandbox(engine, images, { image, pullTimeoutMs, owner }, request);
+    // The default image needs no login, so a broken one must not keep every group from its network.
+    const reader = new ConfigReader({ auth_soft_fail: true });
+    const isPresent = (await inspectImage(engine, image)) !== undefined;
+    const credentials = isPresent ? undefined : await findCredentials(image, reader, this.#options);
+    return await createSandbox(engine, images, { image, pullTimeoutMs, credentials, owner }, request);
   }
 
   async isSandboxRunning(id: string): Promise<boolean> {
@@ -154,7 +187,9 @@ export class DockerDriver implements Driver {
   }
 
   async removeSandbox(id: string): Promise<void> {
-    await removeContainer((await this.#host.connect()).engine, id);
+    const { engine } = await this.#host.connect();
+    await removeContainer(engine, id);
+    await this.#host.removeEndedVolumes(engine);
   }
 
   async sweep(isLive: (allocationId: string) => boolean): Promise<void> {
@@ -199,25 +234,46 @@ export class DockerDriver implements Driver {
     return address;
   }
 
-  async #ensureImage(images: Images, image: string, reader: ConfigReader, task: TaskConfig): Promise<string> {
-    const { pullTimeoutMs, pullActivityTimeoutMs: activityTimeoutMs } = this.#options;
-    return await images.ensure({
+  async #ensureImage(
+    images: Images,
+    digests: readonly string[],
+    reader: ConfigReader,
+    task: TaskConfig,
+  ): Promise<string> {
+    // A credential helper can need the network too, so it is not run for an image that the engine has.
+    const present = await images.findOneOf(digests, task.allocationId);
+    if (present !== undefined) return present;
+    const image = imageOf(reader);
+    const request = {
+      ...(await this.#pullSettings(image, reader)),
       image,
       allocationId: task.allocationId,
       forcePull: reader.boolean("force_pull"),
-      timeoutMs: reader.durationMs("image_pull_timeout") ?? pullTimeoutMs,
-      ...(activityTimeoutMs !== undefined && { activityTimeoutMs }),
-      credentials: await findCredentials(image, reader, this.#options),
       softFail: reader.boolean("auth_soft_fail"),
       notify: task.notify,
       signal: task.abort,
-    });
+    };
+    return await (digests.length > 0 ? images.pullOneOf(digests, request) : images.ensure(request));
+  }
+
+  /** `reader` has the task's own settings, which override the node's. */
+  async #pullSettings(
+    image: string,
+    reader = new ConfigReader({}),
+  ): Promise<Pick<ImageRequest, "timeoutMs" | "activityTimeoutMs" | "credentials">> {
+    const { pullTimeoutMs, pullActivityTimeoutMs: activityTimeoutMs } = this.#options;
+    return {
+      timeoutMs: reader.durationMs("image_pull_timeout") ?? pullTimeoutMs,
+      ...(activityTimeoutMs !== undefined && { activityTimeoutMs }),
+      credentials: await findCredentials(image, reader, this.#options),
+    };
   }
 }
 
 const containerOptions = (reader: ConfigReader): ContainerOptions => ({
   createAttempts: reader.number("container_exists_attempts"),
   advertiseIPv6: reader.boolean("advertise_ipv6_address"),
+  endsOnSuccess: reader.boolean("end_on_success"),
 });
 
 /** Adds what only one of the two engines takes. */

@@ -5,8 +5,6 @@ import * as path from "node:path";
 
 import { errorMessage, KeyedMutex } from "@steppe/shared";
 
-import type { ConfigReader } from "../config/config-reader.js";
-import { mountTargets } from "../container/container-mounts.js";
 import type { ContainerSpec } from "../container/container-spec.js";
 import { containerUser } from "../container/container-user.js";
 import { containerName, removeContainer } from "../container/containers.js";
@@ -117,20 +115,4 @@ async function openUp(volume: string): Promise<void> {
 async function isEmpty(volume: string): Promise<boolean> {
   const directory = await opendir(volume);
   return (await directory.read().finally(() => directory.close())) === null;
-}
-
-/** The engine removes such a volume with the container, and every start of a task has a new container. */
-export async function warnOfImageVolumes(
-  engine: Engine,
-  image: string,
-  reader: ConfigReader,
-  task: TaskConfig,
-): Promise<void> {
-  const details = await engine.json<{ Config?: { Volumes?: object | null } }>({ path: `/images/${image}/json` });
-  const mounted = mountTargets(reader, task).map((target) => path.posix.resolve(target));
-  for (const volume of Object.keys(details.Config?.Volumes ?? {}))
-    if (!mounted.includes(path.posix.resolve("/", volume)))
-      task.notify(
-        `Warning: the image's VOLUME ${volume} is emptied at every restart. To keep it, mount a volume there`,
-      );
 }

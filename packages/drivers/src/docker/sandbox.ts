@@ -6,12 +6,13 @@ import type { SandboxRequest } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import type { Engine } from "../engine/engine.js";
 import { ALLOCATION_LABEL, inspectContainer, OWNER_LABEL, removeContainer } from "../container/containers.js";
-import type { Images } from "../container/images.js";
+import type { Images, RegistryCredentials } from "../container/images.js";
 
 export interface SandboxRules {
   /** The image of the pause container. */
   readonly image: string;
   readonly pullTimeoutMs: number;
+  readonly credentials: RegistryCredentials | undefined;
   readonly owner: string;
 }
 
@@ -27,13 +28,13 @@ const MARK = "STEPPE_SANDBOX";
 export async function createSandbox(
   engine: Engine,
   images: Images,
-  { image, pullTimeoutMs, owner }: SandboxRules,
+  { image, pullTimeoutMs, credentials, owner }: SandboxRules,
   { allocationId, hostname, notify, signal }: SandboxRequest,
 ): Promise<{ id: string; pid: number }> {
   // The same name as in Nomad, because operators search for it. An existing container is left from an earlier attempt.
   const name = `nomad_init_${allocationId}`;
-  const pull = { image, timeoutMs: pullTimeoutMs, notify, signal, credentials: undefined };
-  const imageId = await images.ensure({ ...pull, forcePull: false, softFail: false });
+  const pull = { image, timeoutMs: pullTimeoutMs, notify, signal, credentials };
+  const imageId = await images.ensure({ ...pull, forcePull: false, softFail: true });
   await removeContainer(engine, name);
   try {
     const { Id: id } = await engine.json<{ Id: string }>({

@@ -46,6 +46,11 @@ export const DOCKER_TASK_FIELDS: TaskFields<"docker"> = {
     kind: "string",
     about: "The image. Without a tag, or with `latest`, it is always pulled.",
   },
+  image_digests: {
+    kind: "strings",
+    about:
+      "Each is `NAME@DIGEST` or an image's ID. The task runs the first that the node has, or else pulls the digest, whatever `image` means by then.",
+  },
   command: { kind: "string", about: "The command to run instead of the image's." },
   args: { kind: "strings", about: "Arguments for the command or the image's entrypoint." },
   entrypoint: { kind: "strings", about: "The entrypoint, instead of the image's." },
@@ -108,10 +113,10 @@ export const DOCKER_TASK_FIELDS: TaskFields<"docker"> = {
     about:
       "Destinations of `volume_mount`s. While such a created volume is empty, it gets the image's files and owner, if the agent is root.",
   },
-  warn_of_image_volumes: {
-    kind: "boolean",
-    byDefault: "false",
-    about: "Report in a task event each `VOLUME` of the image at which nothing is mounted.",
+  tmpfs: {
+    kind: "strings",
+    about:
+      "`TARGET[:OPTIONS]`: directories in memory, with options such as `size=64m,uid=1000,mode=700,exec`. With Podman, any `uid` or `gid` means the task's user.",
   },
   readonly_rootfs: { kind: "boolean", byDefault: "false", about: "Make the image's files read-only." },
   storage_opt: { kind: "map", about: "Options of the engine's storage driver." },
@@ -176,6 +181,18 @@ export const DOCKER_TASK_FIELDS: TaskFields<"docker"> = {
   },
   ulimit: { kind: "map", about: "Limits by name: `SOFT` or `SOFT:HARD`." },
 
+  like_compose: {
+    kind: "boolean",
+    byDefault: "false",
+    about:
+      "A restart keeps the task's image and its unnamed volumes, its group's names mean its own address, and `kill_timeout` can be an hour.",
+  },
+  warn_of_image_volumes: { kind: "boolean", about: "The old name of `like_compose`." },
+  end_on_success: {
+    kind: "boolean",
+    byDefault: "false",
+    about: "After an exit with 0, a service's task waits for the next deployment or for `alloc restart`.",
+  },
   tty: { kind: "boolean", byDefault: "false", about: "Give the task a terminal." },
   interactive: { kind: "boolean", byDefault: "false", about: "Keep stdin open." },
   init: { kind: "boolean", byDefault: "false", about: "Run the engine's init as the first process." },

@@ -28,6 +28,7 @@ const EFFECTS: readonly (readonly [config: object, command: string, shown: strin
   [{ ulimit: [{ nofile: "100:200", nproc: "900" }] }, "echo $(ulimit -Sn) $(ulimit -Hn)", "100 200"],
   [{ cpuset_cpus: "0" }, "grep -o 'Cpus_allowed_list.*' /proc/self/status | tail -c 2", "0"],
   [{ oom_score_adj: 500 }, "cat /proc/self/oom_score_adj", "500"],
+  [{ tmpfs: ["/secrets:uid=0,exec"] }, "cp /bin/busybox /secrets/echo; /secrets/echo runs", "runs"],
   [{ init: true }, "grep -c init /proc/1/comm", "1"],
   [{ interactive: true }, "readlink /proc/1/fd/0 | grep -c pipe", "1"],
 ];

@@ -25,6 +25,7 @@ import { domainHandlers } from "./https/domains.js";
 import { ingressHandlers } from "./https/ingress.js";
 import { proxyHandlers } from "./https/proxies.js";
 import { problemHandlers } from "./problems.js";
+import { imageHandlers } from "./jobs/images.js";
 import { jobActionHandlers } from "./jobs/job-actions.js";
 import { jobLaunchHandlers } from "./jobs/job-launches.js";
 import { jobLogHandlers } from "./jobs/job-logs.js";
@@ -101,6 +102,7 @@ export const handlers: Handlers = {
   ...operatorHandlers,
   ...backupHandlers,
   ...planHandlers,
+  ...imageHandlers,
   ...whyHandlers,
   ...rebalanceHandlers,
   ...referenceHandlers,

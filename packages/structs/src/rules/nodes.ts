@@ -346,7 +346,8 @@ export const CONFIG_FIELD_RULES = {
     ...own("mac_address", "ipv4_address", "ipv6_address", "advertise_ipv6_address", "extra_hosts", "dns_servers"),
     ...own("dns_search_domains", "dns_options", "cap_drop", "readonly_rootfs", "work_dir", "tty", "interactive"),
     ...own("init", "storage_opt", "ulimit", "shm_size", "pids_limit", "cpu_hard_limit", "cpu_cfs_period"),
-    ...own("cpus", "copy_to_volumes", "warn_of_image_volumes"),
+    ...own("cpus", "copy_to_volumes", "warn_of_image_volumes", "like_compose", "image_digests", "tmpfs"),
+    ...own("end_on_success"),
     ...own("cpuset_cpus", "memory_hard_limit", "oom_score_adj", "auth_soft_fail", "force_pull", "isolation"),
     ...own("image_pull_timeout", "container_exists_attempts", "group_add", "sysctl"),
     auth: own("username", "password", "email", "server_address"),
@@ -389,6 +390,17 @@ export const CONFIG_FIELD_RULES = {
     ...own("kill_after", "exit_code", "exit_signal", "exit_err_msg", "signal_error"),
   },
 };
+
+/** Whether a task's `config` asks for the behaviour of a Compose service. 0.2.0 marked those with the second field. */
+export const isLikeCompose = (config: Readonly<Record<string, unknown>> | null): boolean =>
+  ["like_compose", "warn_of_image_volumes"].some((field) => String(config?.[field]) === "true");
+
+/** The longest `kill_timeout` of such a task, unless the node sets `max_kill_timeout`. */
+export const GRACE_PERIOD_MAX_MS = 3_600_000;
+
+/** The options that the docker driver's `tmpfs` takes. Others, such as `bind`, would change what is mounted. */
+export const TMPFS_OPTION =
+  /^((size|nr_inodes|nr_blocks)=\d+([kmg]b?|%)?|(mode|uid|gid)=\d+|r[ow]|(no)?(exec|suid|atime|diratime)|nodev|relatime)$/i;
 
 /** Whether tasks of this driver are containers. */
 export const runsContainers = (driver: string): boolean => driver === "docker" || driver === "podman";

@@ -6,7 +6,7 @@ import type { Task } from "../objects/jobs/task.js";
 import { isReservedName } from "../objects/names.js";
 import type { NetworkResource, Port } from "../objects/network.js";
 import { JobType } from "../objects/status.js";
-import { runsContainers } from "../rules/nodes.js";
+import { isLikeCompose, runsContainers } from "../rules/nodes.js";
 import { validateConstraints } from "./constraint.js";
 import { validateCSI } from "./csi.js";
 import { clusterNetworkWarnings } from "./cluster-network.js";
@@ -264,7 +264,7 @@ function taskWarnings({ Networks }: TaskGroup, { Name, Driver, Config, PreStop, 
     warnings.push(
       `pre_stop of task ${quote(Name)} is killed before its timeout, unless the node raises max_kill_timeout from 30s`,
     );
-  if ((KillTimeout ?? 0) > USUAL_KILL_LIMIT_NS)
+  if ((KillTimeout ?? 0) > USUAL_KILL_LIMIT_NS && !isLikeCompose(Config))
     warnings.push(
       `task ${quote(Name)} is killed before its kill_timeout, unless the node raises max_kill_timeout from 30s`,
     );

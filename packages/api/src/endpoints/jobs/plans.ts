@@ -1,4 +1,6 @@
 import {
+  ImagePullRequestSchema,
+  ImagePullResponseSchema,
   JobPlanRequestSchema,
   JobPlanResponseSchema,
   RebalanceCancelResponseSchema,
@@ -20,6 +22,16 @@ export const planEndpoints = defineEndpoints({
     responseSchema: JobPlanResponseSchema,
     target: SUBMITTED_JOB,
     summary: "Shows what registering a job would do.",
+  },
+  pullImage: {
+    method: "PUT",
+    path: "/v1/images/pull",
+    kind: "local",
+    capability: "submit-job",
+    body: "required",
+    bodySchema: ImagePullRequestSchema,
+    responseSchema: ImagePullResponseSchema,
+    summary: "Has the nodes for a group pull and describe an `Image`. Repeat it while one of them is `pulling`.",
   },
   planRebalance: {
     method: "GET",

@@ -66,7 +66,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       user: ["the driver's", "The user on the node, or in the image."],
       env: ["", "Environment variables."],
       meta: ["", "As in `job`."],
-      kill_signal: ["`SIGINT`; with docker `SIGTERM`", "The signal that stops it."],
+      kill_signal: ["`SIGINT`", "The signal that stops it. A container gets its image's `STOPSIGNAL`, or `SIGTERM`."],
       kill_timeout: ["`5s`", "Time to stop before it is killed, at most the node's `max_kill_timeout`."],
       leader: ["`false`", "When this task stops, stop the others too."],
       shutdown_delay: ["`0s`", "Time between removing the services and stopping the task."],

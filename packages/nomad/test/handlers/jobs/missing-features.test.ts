@@ -41,8 +41,10 @@ test("a cluster without nodes gets no such warning", async () => {
 });
 
 test("job validate names the fields that a task's driver does not have", async () => {
-  const Tasks = [{ Name: "t", Driver: "docker", Config: { image: "x", tmpfs: ["/tmp"], working_dir: "/" } }];
-  expect(await warnings({ Tasks }, {}, [])).toContain("the docker driver has no field tmpfs, working_dir in config");
+  const Tasks = [{ Name: "t", Driver: "docker", Config: { image: "x", memory_swap: "1m", working_dir: "/" } }];
+  expect(await warnings({ Tasks }, {}, [])).toContain(
+    "the docker driver has no field memory_swap, working_dir in config",
+  );
   expect(await warnings({ Tasks: [{ ...Tasks[0], Driver: "podman" }] }, {}, [])).toBe("");
 });
 

@@ -13,6 +13,9 @@ import { connectKind } from "../mesh.js";
 export const JOB_FEATURES_LOG_VERSION = 4;
 const CONTAINER_HEALTHCHECK_LOG_VERSION = 7;
 const SERVICE_FILTER_LOG_VERSION = 8;
+export const LIKE_COMPOSE_LOG_VERSION = 8;
+/** The fields of the docker driver that came with `like_compose`. A node that has them also pulls for a release. */
+const LIKE_COMPOSE_FIELDS = ["like_compose", "image_digests", "tmpfs", "end_on_success"];
 /** An older node agent would take the filter for a part of the name, and render an empty list. */
 const SERVICE_FILTER = /\bnomadService\s[^{}]{0,200}\|(?:passing|any)["`]/;
 
@@ -46,6 +49,12 @@ const JOB_FEATURES: Readonly<Record<string, JobFeature>> = {
       Tasks.some(({ Templates }) => Templates?.some(({ EmbeddedTmpl }) => SERVICE_FILTER.test(EmbeddedTmpl))),
     needsNode: true,
     since: SERVICE_FILTER_LOG_VERSION,
+  },
+  like_compose: {
+    isUsedBy: ({ Tasks }) =>
+      Tasks.some(({ Driver, Config }) => Driver === "docker" && LIKE_COMPOSE_FIELDS.some((field) => Config?.[field])),
+    needsNode: true,
+    since: LIKE_COMPOSE_LOG_VERSION,
   },
   csi: {
     isUsedBy: ({ Tasks, Volumes }) =>

@@ -1,0 +1,26 @@
+import { expect, test } from "@jest/globals";
+
+import { until } from "../../../test/support/until.js";
+import { ManualClock } from "../../shared/test/manual-clock.js";
+import { ImagePulls } from "../src/http/image-pulls.js";
+
+test("a slow pull outlasts its request, and only a new attempt pulls again", async () => {
+  const clock = new ManualClock();
+  const pulls: { resolve: (image: object) => void; reject: (error: Error) => void }[] = [];
+  const pullImage = () => new Promise((resolve, reject) => void pulls.push({ resolve, reject }));
+  const node = new ImagePulls({ pullImage }, clock);
+  const ask = async (Attempt: string) => {
+    const readBody = () => Promise.resolve(Buffer.from(JSON.stringify({ Image: "app", Policy: "always", Attempt })));
+    return JSON.parse(String((await node.serve({ readBody })).body));
+  };
+  const first = ask("a");
+  await until(() => pulls.length === 1, "the pull");
+  await clock.advance(5000);
+  expect(await first).toEqual({ Status: "pulling" });
+  pulls[0].resolve({ ID: "sha256:1" });
+  expect(await ask("a")).toEqual({ Status: "present", Image: { ID: "sha256:1" } });
+  const second = ask("b");
+  await until(() => pulls.length === 2, "the second pull");
+  pulls[1].reject(new Error("denied"));
+  expect(await second).toEqual({ Status: "failed", Error: "denied" });
+});

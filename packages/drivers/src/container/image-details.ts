@@ -1,0 +1,62 @@
+import { posix } from "node:path";
+
+import type { ImageReport } from "@steppe/structs";
+
+import { type Engine, engineStatus } from "../engine/engine.js";
+
+/** The fields of the engine's "Inspect an image" response that the drivers use. Durations are in nanoseconds. */
+export interface ImageDetails {
+  readonly Id: string;
+  readonly Created?: string;
+  readonly RepoDigests?: readonly string[] | null;
+  readonly Config?: {
+    readonly Healthcheck?: {
+      readonly Test?: readonly string[] | null;
+      readonly Interval?: number;
+      readonly Timeout?: number;
+      readonly StartPeriod?: number;
+      readonly Retries?: number;
+    } | null;
+    readonly Shell?: readonly string[] | null;
+    readonly StopSignal?: string;
+    readonly Volumes?: object | null;
+  } | null;
+}
+
+/** Looks an image up by name, digest or ID. Returns undefined if the engine lacks it. */
+export async function inspectImage(engine: Engine, image: string, api = ""): Promise<ImageDetails | undefined> {
+  try {
+    return await engine.json<ImageDetails>({ path: `${api}/images/${encodeURIComponent(image)}/json` });
+  } catch (error) {
+    if (engineStatus(error) === 404) return undefined;
+    throw error;
+  }
+}
+
+export function healthcheckCommand(image: ImageDetails | undefined): readonly string[] | undefined {
+  const { Healthcheck: check, Shell: shell } = image?.Config ?? {};
+  const [form, ...words] = check?.Test ?? [];
+  if (form === "CMD-SHELL") return [...(shell ?? ["/bin/sh", "-c"]), words.join(" ")];
+  return form === "CMD" ? words : undefined;
+}
+
+/** The absolute paths of the image's VOLUMEs. */
+export const volumesOf = (image: ImageDetails | undefined): string[] =>
+  [...new Set(Object.keys(image?.Config?.Volumes ?? {}).map((volume) => posix.resolve("/", volume)))].sort();
+
+/** Docker completes `app` to `docker.io/library/app`, and Podman to that or to `localhost/app`. */
+export const shortName = (name: string): string =>
+  name.replace(/^((index\.)?docker\.io\/|localhost\/)?(library\/)?/, "");
+
+/** `repository` is the image's name without a tag. The same image can have another digest in another repository. */
+export function reportOf(image: ImageDetails, repository: string): Omit<ImageReport, "IsPulled" | "Warning"> {
+  const digest = image.RepoDigests?.find((each) => shortName(each).startsWith(`${shortName(repository)}@`));
+  const { Interval = 0, Timeout = 0, StartPeriod = 0, Retries = 0 } = image.Config?.Healthcheck ?? {};
+  return {
+    ID: image.Id.replace(/^(?!sha256:)/, "sha256:"),
+    Digest: digest?.replace(/^[^@]*/, () => repository) ?? "",
+    Created: image.Created ?? "",
+    Volumes: volumesOf(image),
+    Healthcheck: healthcheckCommand(image) ? { Interval, Timeout, StartPeriod, Retries } : null,
+  };
+}

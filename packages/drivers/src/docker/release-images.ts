@@ -1,0 +1,44 @@
+// Brings an image to the node for a release, before any task needs it.
+import { errorMessage } from "@steppe/shared";
+import type { ImagePull, ImageReport } from "@steppe/structs";
+
+import { inspectImage, reportOf } from "../container/image-details.js";
+import { type ImageRequest, type Images, parseReference } from "../container/images.js";
+import { errors } from "../contract/errors.js";
+import type { Engine } from "../engine/engine.js";
+
+/** No allocation has this ID, so the image counts as unused until one starts with it. */
+const RELEASE = "release";
+
+/** @throws `imageFailed` */
+export async function pullForRelease(
+  { engine, images }: { readonly engine: Engine; readonly images: Images },
+  { Image: image, Digests: digests, Policy: policy }: ImagePull,
+  settings: Pick<ImageRequest, "timeoutMs" | "activityTimeoutMs" | "credentials">,
+): Promise<ImageReport> {
+  const request: ImageRequest = {
+    ...settings,
+    image,
+    allocationId: RELEASE,
+    forcePull: true,
+    softFail: false,
+    notify: () => undefined,
+    signal: new AbortController().signal,
+  };
+  const report = async (reference: string, more: Partial<ImageReport> = {}): Promise<ImageReport> => {
+    const details = await inspectImage(engine, reference);
+    if (!details) throw errors.imageFailed({ image, reason: "the node lacks it, and the pull policy is `never`" });
+    return { ...reportOf(details, parseReference(image).name), IsPulled: false, Warning: "", ...more };
+  };
+  if (digests.length > 0)
+    return await report((await images.findOneOf(digests, RELEASE)) ?? (await images.pullOneOf(digests, request)));
+  const known = await inspectImage(engine, image);
+  if (policy === "never" || (known && policy === "missing")) return await report(image);
+  try {
+    return await report(await images.ensure(request), { IsPulled: true });
+  } catch (error) {
+    // An image that was built or loaded on the node has no newer version in a registry.
+    if (!known || known.RepoDigests?.length) throw error;
+    return await report(image, { Warning: errorMessage(error) });
+  }
+}

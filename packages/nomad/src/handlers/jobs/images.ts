@@ -1,0 +1,86 @@
+import { requiredLogVersion } from "@steppe/peers";
+import { bodyText, makeRequest } from "@steppe/pipeline";
+import { constraintHolds, inPoolAndDatacenters, poolsClosedTo } from "@steppe/scheduler";
+import type { ServerContext } from "@steppe/server-context";
+import { errorMessage } from "@steppe/shared";
+import { jobKey, type ReadView } from "@steppe/state";
+import {
+  decode,
+  type ImagePull,
+  ImagePullRequestSchema,
+  type Job,
+  LIKE_COMPOSE_LOG_VERSION,
+  type Node,
+  NodeEligibility,
+  type NodeImage,
+  NodeStatus,
+  PULL_POLICIES,
+  terminalStatus,
+} from "@steppe/structs";
+
+import { errors } from "../../errors.js";
+import type { Handlers } from "../nomad-context.js";
+import { admit, checkedInput, requireRegistrationEnabled } from "./registration.js";
+
+/** In a larger cluster, only this many nodes are asked besides those that run the group. */
+const SPARE_NODES_MAX = 10;
+const RUNNING_NODES_MAX = 100;
+/** A node responds after a few seconds, also while it pulls. */
+const NODE_TIMEOUT_MS = 20_000;
+const RESPONSE_BYTES_MAX = 64 * 1024;
+
+/** Brings an image to the nodes before a release needs it. The servers store nothing of that. */
+export const imageHandlers = {
+  pullImage: async (context, request) => {
+    requireRegistrationEnabled(context, request);
+    const { JobID, TaskGroup, Constraints, ...pull } = decode(ImagePullRequestSchema, request.body ?? {});
+    if (pull.Image === "" || !PULL_POLICIES.includes(pull.Policy)) throw errors.imagePull();
+    // The caller reaches only the nodes on which its namespace may run such a job.
+    const Tasks = [{ Name: "pull", Driver: "docker", Config: { image: pull.Image } }];
+    const input = checkedInput({ ID: JobID, TaskGroups: [{ Name: TaskGroup, Constraints, Tasks }] });
+    const nodes = nodesFor(context.state, admit(context, request, input).job);
+    return { data: { Nodes: await Promise.all(nodes.map((node) => pullOn(context, node, pull))) } };
+  },
+} satisfies Partial<Handlers>;
+
+/** The nodes that can take the job's only group. Those that run it come first. */
+function nodesFor(view: ReadView, job: Job): Node[] {
+  const [group] = job.TaskGroups;
+  const closed = poolsClosedTo(view, job.Namespace);
+  const running = new Set<string>();
+  for (const allocation of view.byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID)))
+    if (allocation.TaskGroup === group?.Name && !terminalStatus(allocation)) running.add(allocation.NodeID);
+  const fits = (node: Node | undefined): node is Node =>
+    node?.Status === NodeStatus.ready &&
+    node.Drivers?.["docker"]?.Healthy === true &&
+    inPoolAndDatacenters(node, job, closed) &&
+    (group?.Constraints ?? []).every((constraint) => constraintHolds(constraint, node, { region: job.Region }));
+  const spare: Node[] = [];
+  for (const node of view.scan("nodes")) {
+    if (spare.length === SPARE_NODES_MAX) break;
+    if (!running.has(node.ID) && node.SchedulingEligibility === NodeEligibility.eligible && fits(node))
+      spare.push(node);
+  }
+  const own = [...running].sort().map((id) => view.get("nodes", id));
+  return [...own.filter(fits).slice(0, RUNNING_NODES_MAX), ...spare];
+}
+
+async function pullOn({ state, nodeAgents }: ServerContext, node: Node, pull: ImagePull): Promise<NodeImage> {
+  const known = { NodeID: node.ID, NodeName: node.Name, Error: "", Image: null };
+  const features = node.Attributes?.["steppe.features"]?.split(",") ?? [];
+  if (requiredLogVersion(state) < LIKE_COMPOSE_LOG_VERSION || !features.includes("like_compose"))
+    return { ...known, Status: "outdated" };
+  const body = Buffer.from(JSON.stringify(pull));
+  const headers = { "content-type": "application/json", "content-length": String(body.length) };
+  const signal = AbortSignal.timeout(NODE_TIMEOUT_MS);
+  try {
+    const request = makeRequest({ method: "PUT", url: "/v1/client/image-pull", headers, body }, { signal });
+    const response = await nodeAgents.serve(node, request);
+    const text = await bodyText(response, RESPONSE_BYTES_MAX);
+    if (response.status !== 200) throw new Error(text.slice(0, 500));
+    const { Status, Error: failure = "", Image = null } = JSON.parse(text) as Partial<NodeImage> & { Status: string };
+    return { ...known, Status, Error: failure, Image };
+  } catch (error) {
+    return { ...known, Status: "unreachable", Error: errorMessage(error) };
+  }
+}

@@ -1,0 +1,49 @@
+import { expect, test } from "@jest/globals";
+import { LOG_VERSIONS_KEY } from "@steppe/peers";
+import { LOG_VERSION } from "@steppe/state";
+import { NODE_FEATURES } from "@steppe/structs";
+
+import { textResponse } from "../../../../pipeline/src/messages/response.js";
+import { TestServer, uuid } from "../fixture.js";
+import { addWorker } from "../scheduling.js";
+
+const DOCKER = { docker: { Detected: true, Healthy: true } };
+const PULL = { JobID: "shop", TaskGroup: "web", Image: "app:1" };
+const IMAGE = { ID: "sha256:1", Digest: "", Created: "", Volumes: [], Healthcheck: null, IsPulled: true, Warning: "" };
+
+async function cluster(logVersion = LOG_VERSION) {
+  const serve = ({ Name }) =>
+    Name === "away"
+      ? Promise.reject(new Error("no route"))
+      : Promise.resolve(textResponse(200, JSON.stringify({ Status: "present", Image: IMAGE })));
+  const server = new TestServer(undefined, { context: { nodeAgents: { serve } } });
+  server.apply("metaSet", { key: LOG_VERSIONS_KEY, value: { self: logVersion } });
+  const Attributes = { "steppe.features": NODE_FEATURES.join() };
+  const nodes = { new: {}, away: {}, old: { Attributes: {} }, plain: { Drivers: {} }, gpu: { NodePool: "gpu" } };
+  for (const [index, [Name, fields]] of Object.entries(nodes).entries())
+    await addWorker(server, uuid("abcde"[index]), { Name, Attributes, Drivers: DOCKER, ...fields });
+  return server;
+}
+
+const statusesOf = ({ json }) => Object.fromEntries(json.Nodes.map(({ NodeName, Status }) => [NodeName, Status]));
+
+test("an image is pulled on the nodes that can run the group", async () => {
+  const server = await cluster();
+  const all = await server.ask("PUT", "/v1/images/pull", PULL);
+  expect(statusesOf(all)).toEqual({ new: "present", away: "unreachable", old: "outdated" });
+  const Constraints = [{ LTarget: "${node.unique.name}", RTarget: "new", Operand: "=" }];
+  expect(statusesOf(await server.ask("PUT", "/v1/images/pull", { ...PULL, Constraints }))).toEqual({ new: "present" });
+});
+
+test("no node is asked while a server would refuse a job with a digest", async () => {
+  const response = await (await cluster(7)).ask("PUT", "/v1/images/pull", PULL);
+  expect(Object.values(statusesOf(response))).toEqual(["outdated", "outdated", "outdated"]);
+});
+
+test("a pull is refused without an image, and in a namespace that may run no containers", async () => {
+  const server = await cluster();
+  for (const fields of [{ Image: "" }, { Policy: "daily" }, { JobID: "" }])
+    expect((await server.ask("PUT", "/v1/images/pull", { ...PULL, ...fields })).status).toBe(400);
+  await server.ask("PUT", "/v1/namespace/team", { Name: "team", Capabilities: { DisabledTaskDrivers: ["docker"] } });
+  expect((await server.ask("PUT", "/v1/images/pull?namespace=team", PULL)).text).toMatch(/"docker".* not allowed/);
+});

@@ -1,0 +1,54 @@
+import type { Static } from "@sinclair/typebox";
+
+import { ConstraintSchema } from "../../objects/constraint.js";
+import { always, bool, duration, int, list, ptr, str, struct } from "../../schema/builders.js";
+
+export const PULL_POLICIES = ["missing", "always", "never"];
+
+/** What a node is to pull. With `Digests` it looks for one of those, and `Policy` has no effect. */
+const IMAGE_PULL = {
+  Image: str(),
+  Digests: always(list(str()), []),
+  Policy: str("missing"),
+  /** Any text. A repeated request with the same one gets the outcome of the first, and begins no other pull. */
+  Attempt: str(),
+};
+export const ImagePullSchema = struct("ImagePull", IMAGE_PULL);
+export interface ImagePull extends Static<typeof ImagePullSchema> {}
+
+/** The nodes are those that a group of this name, with these constraints, runs on or can run on. */
+export const ImagePullRequestSchema = struct("ImagePullRequest", {
+  ...IMAGE_PULL,
+  JobID: str(),
+  TaskGroup: str(),
+  Constraints: always(list(ConstraintSchema), []),
+});
+
+const ImageReportSchema = struct("ImageReport", {
+  ID: str(),
+  /** `NAME@DIGEST`. Empty for an image that is from no registry. */
+  Digest: str(),
+  Created: str(),
+  Volumes: always(list(str()), []),
+  /** Null without a HEALTHCHECK. A setting that it does not name is 0. */
+  Healthcheck: ptr(
+    struct("ImageHealthcheck", { Interval: duration(), Timeout: duration(), StartPeriod: duration(), Retries: int() }),
+  ),
+  /** The registry has just confirmed that the name means this image. */
+  IsPulled: bool(),
+  /** Why a pull has failed, if the node's own image takes its place. */
+  Warning: str(),
+});
+export interface ImageReport extends Static<typeof ImageReportSchema> {}
+
+/** `Status` is `present`, `pulling`, `failed`, `unreachable`, or `outdated` until the node and servers are upgraded. */
+const NodeImageSchema = struct("NodeImage", {
+  NodeID: str(),
+  NodeName: str(),
+  Status: str(),
+  Error: str(),
+  Image: ptr(ImageReportSchema),
+});
+export interface NodeImage extends Static<typeof NodeImageSchema> {}
+
+export const ImagePullResponseSchema = struct("ImagePullResponse", { Nodes: always(list(NodeImageSchema), []) });
