@@ -43,7 +43,7 @@ export const HOOKS: readonly HookFactory[] = [
 export const HOOK_ENDPOINTS = { ...CSI_ENDPOINTS };
 
 /** The subdirectories of the client's directory in which hooks keep state files. */
-export const HOOK_STATE_DIRECTORIES: readonly string[] = ["csi"];
+export const HOOK_STATE_DIRECTORIES: readonly string[] = ["csi", "host-names"];
 
 // These need no operating system, so the simulator's node agents run them too.
 export { csiVolumeHook, previousAllocationHook, servicesHook, templatesHook, volumesHook };

@@ -1,3 +1,4 @@
+export { forwardQuery, NO_ERROR, parseQuery, REFUSED, responseTo, SERVER_FAILURE } from "./dns-queries.js";
 export {
   type Address,
   AGENT_SOCKET,

@@ -53,7 +53,7 @@ export interface StoredAllocation {
 export interface StoredNetwork {
   readonly namespace: string;
   /** The pause container that owns the namespace, and its driver. Null if the group has no container tasks. */
-  readonly sandbox: { readonly driver: string; readonly id: string } | null;
+  readonly sandbox: { readonly driver: string; readonly id: string; readonly hostname?: string } | null;
   /** Null if the namespace is not connected to a network. */
   readonly attachment: Attachment | null;
   /** The result of the last CNI plugin that has finished. */

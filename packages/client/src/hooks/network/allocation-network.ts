@@ -6,6 +6,7 @@ import {
   CLUSTER_MODE,
   JobType,
   type NetworkResource,
+  shortNames,
   singlePorts,
   type TaskGroup,
 } from "@steppe/structs";
@@ -19,6 +20,8 @@ import { LOOPBACK, type NamespacePrograms, type NodeNetworks } from "../../netwo
 import { listenerText } from "../../network/port-conflicts.js";
 import type { StateStore, StoredNetwork } from "../../state/state-store.js";
 import type { TaskEnvironment } from "../../tasks/task-environment.js";
+import { engineHostname, type HostNames } from "./host-names.js";
+import { NAME_SERVER_ADDRESS } from "./name-server.js";
 import { writeResolver } from "./resolver.js";
 
 /** What all allocation networks of a node share. */
@@ -36,6 +39,7 @@ interface AllocationNetworkOptions extends NetworkContext {
   readonly network: NetworkResource;
   /** Where the network's resolv.conf is written. */
   readonly resolverFile: string;
+  readonly hostNames: HostNames;
   /** Called before the network is created. Running tasks are in an earlier one, which is lost or unrecorded. */
   readonly onLost?: () => void;
 }
@@ -65,6 +69,11 @@ export class AllocationNetwork {
     this.#stored = options.store.network(options.allocation.ID);
   }
 
+  /** Records the host name of a network that an earlier agent has set up, for the allocation's replacement. */
+  async keepHostname(): Promise<void> {
+    if (this.#stored?.sandbox) await this.#chooseHostname(this.#options.network);
+  }
+
   /** What a driver needs to join the namespace. Undefined until the setup is complete. */
   get namespace(): TaskNetwork | undefined {
     const { programs } = this.#options.networks;
@@ -73,8 +82,11 @@ export class AllocationNetwork {
     const enter = [programs.nsenter, `--net=${namespace}`];
     const { resolverFile } = this.#options;
     const addresses = [this.status.Address, this.status.AddressIPv6].filter(Boolean);
-    const files = { resolverFile, hasClusterNames: this.#options.network.Mode === CLUSTER_MODE };
-    return { enter, file: namespace, hostname: this.#hostname, addresses, container: sandbox?.id, ...files };
+    const { network, group } = this.#options;
+    const hasClusterNames = network.Mode === CLUSTER_MODE;
+    const groupNames = hasClusterNames ? shortNames({ TaskGroup: group.Name, Aliases: network.Aliases ?? [] }) : [];
+    const names = { hostname: sandbox?.hostname ?? this.#hostname, resolverFile, hasClusterNames, groupNames };
+    return { enter, file: namespace, addresses, container: sandbox?.id, ...names };
   }
 
   /** The addresses and DNS settings, for the tasks' environment and for the servers. */
@@ -138,6 +150,7 @@ export class AllocationNetwork {
     const earlier = store.network(allocation.ID);
     if (earlier?.status && this.fulfills(lease) && (await this.#isIntact(earlier))) return await this.holdPorts(notify);
     if (list) await networks.plugins.assertInstalled(list);
+    const hostname = await this.#chooseHostname(network);
     this.#options.onLost?.();
     // An interrupted setup or a reboot may have left address leases and firewall rules behind.
     if (earlier) await tearDownStored(allocation.ID, earlier, this.#options);
@@ -149,13 +162,13 @@ export class AllocationNetwork {
     try {
       const initial = { namespace, sandbox: null, attachment, result: null, status: null };
       await this.#save(initial);
-      const sandbox = await this.#makeNamespace(namespace, programs, network.Hostname ?? "", notify);
+      const sandbox = await this.#makeNamespace(namespace, programs, hostname, notify);
       await this.#save({ ...initial, sandbox });
       await networks.plugins.add({ ...target, list: LOOPBACK, interfaceName: "lo", args: "", portMappings: [] });
       const saveResult = (result: AttachmentResult): Promise<void> => this.#save({ ...initial, sandbox, result });
       const result = attachment && (await networks.plugins.add(attachment, saveResult));
       const status = networkStatus(result, network.DNS ?? null);
-      await writeResolver(resolverFile, status.DNS);
+      await writeResolver(resolverFile, status.DNS, lease && sandbox ? NAME_SERVER_ADDRESS : undefined);
       await this.#save({ ...initial, sandbox, result, status });
       await (this.#holding = this.#hold());
     } catch (error) {
@@ -165,6 +178,19 @@ export class AllocationNetwork {
       // A retry can succeed: an engine may be restarting, or an address may be released.
       throw Object.assign(error as Error, { recoverable: true });
     }
+  }
+
+  /** Empty for the engine's default. */
+  async #chooseHostname({ Hostname: given = "", Mode: mode }: NetworkResource): Promise<string> {
+    const { allocation, group, hostNames } = this.#options;
+    if (given !== "" || mode !== CLUSTER_MODE || !this.#sandboxDriver) return given;
+    const sandbox = this.#stored?.sandbox ?? undefined;
+    return await hostNames.choose(allocation, group, sandbox && (sandbox.hostname ?? engineHostname(sandbox.id)));
+  }
+
+  get #sandboxDriver(): Driver | undefined {
+    const { group, drivers } = this.#options;
+    return group.Tasks.map((task) => drivers.get(task.Driver)).find((found) => found?.createSandbox !== undefined);
   }
 
   /** A refusal fails the allocation, so that it is rescheduled. A system job has no other node, and so retries here. */
@@ -225,10 +251,8 @@ export class AllocationNetwork {
     hostname: string,
     notify: (message: string) => void,
   ): Promise<StoredNetwork["sandbox"]> {
-    const { group, drivers, allocation } = this.#options;
-    const driver = group.Tasks.map((task) => drivers.get(task.Driver)).find(
-      (found) => found?.createSandbox !== undefined,
-    );
+    const { allocation } = this.#options;
+    const driver = this.#sandboxDriver;
     if (!driver?.createSandbox) {
       await makeNamespace(file, programs);
       return null;
@@ -236,7 +260,7 @@ export class AllocationNetwork {
     const request = { allocationId: allocation.ID, hostname, notify, signal: this.#abort.signal };
     const { id, pid } = await driver.createSandbox(request);
     await bindNamespace(file, pid, programs);
-    return { driver: driver.name, id };
+    return { driver: driver.name, id, ...(hostname !== "" && { hostname }) };
   }
 
   /** Saves each step before the next one, so that the next agent can clean up after a crash. */

@@ -9,8 +9,10 @@ import { AllocDesiredStatus } from "@steppe/structs";
 
 import { ClusterNetwork, type ClusterNetworkState } from "../../cluster-network/cluster-network.js";
 import { CLUSTER_PLUGINS, type Lease } from "../../cluster-network/cni-list.js";
+import type { Layout } from "../../cluster-network/layout.js";
 import { type MemberRequest, memberRequest } from "../../cluster-network/members.js";
-import { LinuxSetup } from "../../cluster-network/node-setup.js";
+import { namesFor } from "../../cluster-network/names.js";
+import { LinuxSetup, type WantedSetup } from "../../cluster-network/node-setup.js";
 import { PeerProbes } from "../../cluster-network/peer-probes.js";
 import { chooseUnderlay, type Underlay } from "../../cluster-network/underlay.js";
 import { CLIENT } from "../../config/settings.js";
@@ -19,8 +21,29 @@ import * as events from "../../tasks/task-events.js";
 import { type AllocationContext, type HookChange, NotReady } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
 
+/** Also remembers the layout that the node was last set up for, from which the allocations' name servers answer. */
+export class NamedSetup extends LinuxSetup {
+  #layout: Layout | undefined;
+  /** By namespace, job and search job. */
+  readonly #names = new Map<string, Map<string, string>>();
+
+  override apply(wanted: WantedSetup): Promise<void> {
+    if (wanted.layout !== this.#layout) this.#names.clear();
+    this.#layout = wanted.layout;
+    return super.apply(wanted);
+  }
+
+  addressOf(name: string, caller: Parameters<typeof namesFor>[1]): string | undefined {
+    if (!this.#layout) return undefined;
+    const key = JSON.stringify([caller.namespace, caller.jobId, caller.searchJob]);
+    const names = this.#names.get(key) ?? namesFor(this.#layout, caller);
+    this.#names.set(key, names);
+    return names.get(name);
+  }
+}
+
 /** Undefined on a node without bridge networks, whose reason for that holds for the cluster network too. */
-export async function openClusterNetwork(node: NodeContext): Promise<ClusterNetwork | undefined> {
+export async function openClusterNetwork(node: NodeContext, setup: NamedSetup): Promise<ClusterNetwork | undefined> {
   const { networks, clientDirectory, pool, clock, random, logger } = node;
   if (!networks.lists.has("bridge")) return undefined;
   const stateFile = path.join(clientDirectory, "state", "cluster-network.json");
@@ -31,7 +54,7 @@ export async function openClusterNetwork(node: NodeContext): Promise<ClusterNetw
   );
   const own = {
     findUnderlay,
-    setup: new LinuxSetup(logger),
+    setup,
     probes: new PeerProbes(),
     stored,
     save: (state: object) => writeState(stateFile, state),

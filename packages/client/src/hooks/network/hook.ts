@@ -1,3 +1,6 @@
+import * as path from "node:path";
+
+import { errorMessage, inBackground } from "@steppe/shared";
 import { clusterNetworkOf } from "@steppe/structs";
 
 import type { ClusterNetwork } from "../../cluster-network/cluster-network.js";
@@ -6,9 +9,12 @@ import type { TaskChange } from "../../tasks/task-change.js";
 import * as events from "../../tasks/task-events.js";
 import type { AllocationContext, AllocationHook, HookProvider, TaskContext, TaskHook } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
+import { AllocationNames } from "./allocation-names.js";
 import { AllocationNetwork, ownNetwork, reclaimAgentPorts, reviewNetworks } from "./allocation-network.js";
-import { ClusterMembership, openClusterNetwork } from "./cluster-membership.js";
+import { ClusterMembership, NamedSetup, openClusterNetwork } from "./cluster-membership.js";
+import { HostNames } from "./host-names.js";
 import { hostNetworkHook } from "./host-network.js";
+import { NAME_SERVER_ADDRESS } from "./name-server.js";
 
 const NETWORK_LOST: TaskChange = {
   mode: "restart",
@@ -23,10 +29,12 @@ const NETWORK_LOST: TaskChange = {
  */
 export async function networkHook(node: NodeContext): Promise<HookProvider[]> {
   await reclaimAgentPorts(node);
-  const cluster = await openClusterNetwork(node);
+  const setup = new NamedSetup(node.logger);
+  const cluster = await openClusterNetwork(node, setup);
+  const hostNames = new HostNames(path.join(node.clientDirectory, "host-names"));
   node.onClusterNetwork(() => cluster?.follow());
   const provider: HookProvider = {
-    forAllocation: (context) => allocationHook(node, cluster, context),
+    forAllocation: (context) => allocationHook(node, { cluster, setup, hostNames }, context),
     sweep: async (isLive) => {
       await reviewNetworks(node, isLive);
       await cluster?.leave((id) => !isLive(id) && !node.store.network(id));
@@ -40,7 +48,7 @@ export async function networkHook(node: NodeContext): Promise<HookProvider[]> {
 
 function allocationHook(
   node: NodeContext,
-  cluster: ClusterNetwork | undefined,
+  { cluster, setup, hostNames }: { cluster: ClusterNetwork | undefined; setup: NamedSetup; hostNames: HostNames },
   allocationContext: AllocationContext,
 ): AllocationHook | undefined {
   const { allocation, group, directory } = allocationContext;
@@ -55,7 +63,15 @@ function allocationHook(
     for (const { context, hook } of tasks.values()) if (context.running) context.ensureAgain(hook);
   };
   const membership = cluster && clusterNetworkOf(group) && new ClusterMembership(cluster, allocationContext, onMoved);
-  const network = new AllocationNetwork({ ...node, allocation, group, network: resource, resolverFile, onLost });
+  const names = membership && new AllocationNames(setup, allocationContext);
+  const own = { allocation, group, network: resource, resolverFile, hostNames, onLost };
+  const network = new AllocationNetwork({ ...node, ...own });
+  // This does not wait for a task's step, which an allocation that is being replaced never takes.
+  inBackground(
+    network.keepHostname().catch((error: unknown) => {
+      node.logger.warn("cannot record a host name", { allocation: allocation.ID, reason: errorMessage(error) });
+    }),
+  );
   return {
     name: "network",
     get networkStatus() {
@@ -67,13 +83,14 @@ function allocationHook(
         get network() {
           return network.namespace;
         },
-        ensure: () => join(network, membership, context),
+        ensure: () => join(network, membership, names, context),
       };
       tasks.set(context.task.Name, { context, hook });
       return hook;
     },
     update: (change) => membership?.update(change),
     stop: async (reason) => {
+      await names?.stop();
       if (reason !== "finished") return await network.releasePorts();
       await network.tearDown();
       // An interface that could not be removed keeps its address until the next agent has removed it.
@@ -85,6 +102,7 @@ function allocationHook(
 async function join(
   network: AllocationNetwork,
   membership: ClusterMembership | undefined,
+  names: AllocationNames | undefined,
   context: TaskContext,
 ): Promise<void> {
   const notify = (message: string): void => context.emit(events.driverMessage(message));
@@ -95,5 +113,9 @@ async function join(
     const isKept = context.running && network.namespace && network.fulfills(lease);
     await (isKept ? network.holdPorts(notify) : network.setUp(context.environment, notify, lease));
     await membership?.provideNames(context.task.Name);
+    // The hosts file and the other servers of resolv.conf serve most programs, so the task starts without this one.
+    await names?.ensure(network.namespace).catch((error: unknown) => {
+      notify(`No name server answers at ${NAME_SERVER_ADDRESS}: ${errorMessage(error)}`);
+    });
   });
 }

@@ -1,19 +1,40 @@
 import { mkdir, readFile, writeFile } from "node:fs/promises";
+import { isIP } from "node:net";
 import * as path from "node:path";
 
+import type { Address } from "@steppe/sidecar";
 import type { AllocNetworkStatus } from "@steppe/structs";
 
 const HOST_RESOLV_CONF = "/etc/resolv.conf";
 /** The upstream servers of systemd-resolved, for hosts whose /etc/resolv.conf names only its loopback stub. */
 const UPSTREAM_RESOLV_CONF = "/run/systemd/resolve/resolv.conf";
 
-/** Writes the resolv.conf(5) of a group's own network. */
-export async function writeResolver(file: string, dns: AllocNetworkStatus["DNS"]): Promise<void> {
-  const [host, upstream] = await Promise.all(
-    [HOST_RESOLV_CONF, UPSTREAM_RESOLV_CONF].map((source) => readFile(source, "utf8").catch(() => "")),
-  );
+/**
+ * Writes the resolv.conf(5) of a group's own network. `first` is the agent's name server there. The others stay in the
+ * file, and answer while the agent is away.
+ */
+export async function writeResolver(file: string, dns: AllocNetworkStatus["DNS"], first?: string): Promise<void> {
+  const [host, upstream] = await readHostFiles();
   await mkdir(path.dirname(file), { recursive: true, mode: 0o711 });
-  await writeFile(file, resolverText(dns, host ?? "", upstream ?? ""), { mode: 0o644 });
+  const own = first === undefined || dns?.Servers?.length ? "" : `nameserver ${first}\n`;
+  await writeFile(file, own + resolverText(dns, host, upstream), { mode: 0o644 });
+}
+
+/**
+ * Where the agent's name server sends other names. The servers of a job's `dns` block are never asked from the node's
+ * own network, whose addresses and firewall are not the group's. Nor is the node's loopback for a confined namespace.
+ */
+export async function forwardersOf(dns: AllocNetworkStatus["DNS"], isConfined: boolean): Promise<Address[]> {
+  if (dns?.Servers?.length) return [];
+  const [host, upstream] = await readHostFiles();
+  const lines = linesOf(isConfined ? resolverText(null, host, upstream) : host);
+  const hosts = lines.map((line) => /^nameserver\s+(\S+)/.exec(line)?.[1] ?? "").filter(isIP);
+  return hosts.map((address) => ({ host: address, port: 53 }));
+}
+
+function readHostFiles(): Promise<[string, string]> {
+  const read = (file: string): Promise<string> => readFile(file, "utf8").catch(() => "");
+  return Promise.all([read(HOST_RESOLV_CONF), read(UPSTREAM_RESOLV_CONF)]);
 }
 
 /**
