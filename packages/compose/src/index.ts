@@ -23,11 +23,13 @@ export { foreignJobReason } from "./release/refusals.js";
 export { missingVolumes } from "./release/storage.js";
 export type { Target } from "./translation/context.js";
 export { PULL_TIME_NS } from "./translation/group.js";
+export { type KnownImage, knownImagesOf, type PullPolicy } from "./translation/images.js";
 export {
   jobsOf,
   type NamedGroup,
   type OneShot,
   type ProjectJob,
+  REVISION_META,
   type Storage,
   translateProject,
   type Translation,

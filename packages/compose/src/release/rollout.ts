@@ -28,6 +28,13 @@ interface Fault {
 const hasStarted = (allocation: AllocListStub): boolean =>
   statesOf(allocation).some(({ StartedAt, Restarts }) => StartedAt ?? Restarts);
 
+/** A task has exited with 0, and its node does not restart it. */
+const hasFinished = (allocation: AllocListStub): boolean =>
+  statesOf(allocation).some(({ State, Events }) => {
+    const last = Events?.findLast(({ Type }) => ["Started", "Terminated", "Restarting"].includes(Type));
+    return State === "pending" && last?.Type === "Terminated" && last.ExitCode === 0;
+  });
+
 export const judgeVersion = (situation: Situation, version: Job): Verdict | Step =>
   new Rollout(situation, version).judge();
 
@@ -198,6 +205,7 @@ class Rollout {
     if (ClientStatus === "failed") return "cannot start";
     const waitedMs = Math.min(now.sinceMs - seen.sinceMs, startedForMs);
     const isRelease = this.#hasWorkedBefore(name);
+    if (hasFinished(allocation) && waitedMs > CRASH_PATIENCE_MS.release) return crashText(allocation);
     const hasCrashed = now.restarts - seen.restarts >= CRASHES_MAX;
     if (hasCrashed && waitedMs > CRASH_PATIENCE_MS[isRelease ? "release" : "firstStart"]) return crashText(allocation);
     const deadlineNs = findGroup(this.version, name)?.Update?.HealthyDeadline ?? 0;

@@ -1,9 +1,10 @@
 // The arguments of the driver `docker`, and the task's resources.
-import { isRecord } from "@steppe/shared";
+import { isRecord, NS_PER_MS } from "@steppe/shared";
+import { GRACE_PERIOD_MAX_MS } from "@steppe/structs";
 
 import type { KeyPath } from "../model/load-project.js";
 import { printable, quoted } from "../model/problems.js";
-import { type ConstraintInput, durationNs, seconds, type Subject, type TaskInput, withoutEmpty } from "./context.js";
+import { type ConstraintInput, durationNs, type Subject, type TaskInput, withoutEmpty } from "./context.js";
 import { mayHoldPassword, type Values } from "./values.js";
 
 type Config = Record<string, unknown>;
@@ -16,7 +17,6 @@ const MEMORY_MIN_MB = 10;
 const DEFAULT_MHZ = 100;
 /** Nodes differ, and a reservation is only a share. */
 const MHZ_PER_CPU = 1000;
-const KILL_TIMEOUT_MAX_SECONDS = 30;
 /** The default of the nodes' `allow_caps`. */
 const ALLOWED_CAPABILITIES =
   /^(CAP_)?(AUDIT_WRITE|CHOWN|DAC_OVERRIDE|FOWNER|FSETID|KILL|MKNOD|NET_BIND_SERVICE|SET(FCAP|GID|PCAP|UID)|SYS_CHROOT)$/i;
@@ -76,7 +76,7 @@ export function containerTask(subject: Subject, values: Values): TaskInput & { C
   const { Resources, limits } = resourcesOf(subject);
   const Config = withoutEmpty<Config>({
     image: text("image"),
-    force_pull: alwaysPulls(subject),
+    force_pull: (service.pull_policy === "always" && !subject.image) || undefined,
     // One empty word is how an engine is told to drop the image's entrypoint.
     entrypoint: entrypoint?.length === 0 ? [""] : commandWords(subject, ["entrypoint"], entrypoint ?? [], values),
     args: commandWords(subject, ["command"], command ?? [], values),
@@ -106,12 +106,9 @@ export function containerTask(subject: Subject, values: Values): TaskInput & { C
     ...limits,
     ...rightsOf(subject),
   });
-  const KillTimeout = durationNs(service.stop_grace_period, 10);
-  if (KillTimeout > seconds(KILL_TIMEOUT_MAX_SECONDS))
-    subject.warn(
-      ["stop_grace_period"],
-      `more than ${KILL_TIMEOUT_MAX_SECONDS}s to stop needs \`max_kill_timeout\` on the node.`,
-    );
+  const KillTimeout = gracePeriodNs(subject);
+  if (KillTimeout > GRACE_PERIOD_MAX_MS * NS_PER_MS)
+    subject.warn(["stop_grace_period"], "more than an hour to stop needs `max_kill_timeout` on the node.");
   return {
     Name: subject.taskName,
     Driver: "docker",
@@ -128,15 +125,7 @@ export function containerTask(subject: Subject, values: Values): TaskInput & { C
   };
 }
 
-function alwaysPulls(subject: Subject): true | undefined {
-  const { pull_policy: policy = "missing" } = subject.service;
-  if (!["always", "missing"].includes(policy))
-    subject.warn(
-      ["pull_policy"],
-      `\`pull_policy: ${printable(policy)}\` has no effect. A node pulls what it lacks, and \`latest\`.`,
-    );
-  return policy === "always" || undefined;
-}
+export const gracePeriodNs = ({ service }: Subject): number => durationNs(service.stop_grace_period, 10);
 
 function preStopOf(subject: Subject, values: Values): TaskInput["PreStop"] {
   const [hook, ...others] = (subject.service.pre_stop ?? []) as unknown[];

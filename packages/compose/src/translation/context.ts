@@ -6,6 +6,7 @@ import { type Input, isReservedName, type Task, type TaskGroup } from "@steppe/s
 import type { KeyPath, LoadedProject } from "../model/load-project.js";
 import { printable, type Report } from "../model/problems.js";
 import type { Project, Service } from "../model/project.js";
+import type { KnownImage } from "./images.js";
 
 export type GroupInput = Input<TaskGroup>;
 export type TaskInput = Input<Task>;
@@ -31,6 +32,8 @@ export interface Target {
   readonly volumes: ReadonlyMap<string, string>;
   /** The anonymous volumes of the last run. */
   readonly anonymous?: readonly AnonymousVolume[];
+  /** By task. */
+  readonly images?: ReadonlyMap<string, KnownImage>;
   /** Whether the namespace may run containers without a memory limit. */
   readonly allowsUnlimitedMemory: boolean;
 }
@@ -70,6 +73,11 @@ export class Subject {
   get taskName(): string {
     const isUsable = /^[a-z0-9]/i.test(this.name) && this.name !== "alloc" && !isReservedName(this.name);
     return isUsable ? this.name : `service-${this.name}`;
+  }
+
+  /** Undefined until a node has described the image. */
+  get image(): KnownImage | undefined {
+    return this.context.target.images?.get(this.taskName);
   }
 
   get replicas(): number {

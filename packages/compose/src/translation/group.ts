@@ -1,7 +1,7 @@
 // How a group is placed, restarted, released and moved.
 import { AccessMode, type Input, type UpdateStrategy } from "@steppe/structs";
 
-import { constraintsOf, equals } from "./container.js";
+import { constraintsOf, equals, gracePeriodNs } from "./container.js";
 import { type ConstraintInput, durationNs, type GroupInput, seconds, type Subject, withoutEmpty } from "./context.js";
 import { databaseDirectory } from "./databases.js";
 import { networkOf } from "./network.js";
@@ -11,6 +11,8 @@ import type { Member, TranslatedTask } from "./task.js";
 
 /** The part of a deployment's `healthy_deadline` that is for pulling the image. */
 export const PULL_TIME_NS = seconds(300);
+/** That time also allows for the stop of the old copy, up to this long. */
+const USUAL_STOP_NS = seconds(30);
 const FAILED_RUN_RETRIES = 3;
 
 export interface GroupParts {
@@ -147,9 +149,13 @@ function servicePolicies(parts: GroupParts, hasFixedPort: boolean): GroupInput {
   const Delay = durationNs(restart?.delay, 3);
   const hasCheck = parts.tasks.some(({ services }) => services.some(({ Checks }) => Checks));
   const longestStartNs = unit.members.reduce((longest, member) => Math.max(longest, startTimeNs(member)), 0);
+  const slowStopNs = unit.members.reduce(
+    (longest, member) => Math.max(longest, gracePeriodNs(member) - USUAL_STOP_NS),
+    0,
+  );
   const health = {
     MinHealthyTime: durationNs(update?.monitor, hasCheck ? 5 : 10),
-    HealthyDeadline: PULL_TIME_NS + durationNs(update?.monitor, 0) + longestStartNs,
+    HealthyDeadline: PULL_TIME_NS + durationNs(update?.monitor, 0) + longestStartNs + slowStopNs,
   };
   return withoutEmpty<GroupInput>({
     // With the mode `fail`, a copy that crashes during its first deployment would never be replaced.

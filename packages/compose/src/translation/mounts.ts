@@ -1,6 +1,8 @@
 // Sorts a service's mounts into host volumes, copies of files, and mounts that the container engine makes.
 import { extname, posix, relative, sep } from "node:path";
 
+import { TMPFS_OPTION } from "@steppe/structs";
+
 import type { KeyPath } from "../model/load-project.js";
 import { printable, quoted } from "../model/problems.js";
 import type { Mount, Texts, Volume } from "../model/project.js";
@@ -27,6 +29,8 @@ export interface Mounts {
   readonly copies: FileCopy[];
   /** Paths of the node, as `SOURCE:TARGET:OPTIONS`. The engine creates a missing source, as it does for Compose. */
   readonly binds: string[];
+  /** Directories in memory with options that a `mount` block lacks, as `TARGET:OPTIONS`. */
+  readonly tmpfs: string[];
   /** `mount` blocks of the driver. */
   readonly blocks: { driver?: { name: string; options: Texts }; [field: string]: unknown }[];
   /** Whether it has paths of the node or volumes of the engine, which need a setting there. */
@@ -36,6 +40,8 @@ export interface Mounts {
 }
 
 const VOLUME_NAME_MAX = 90;
+/** Images declare these so that they stay writable. Keeping them would tie the service to one node for nothing. */
+const SCRATCH_DIRECTORY = /^\/(tmp|run|var\/(tmp|run|cache|log))(\/|$)/;
 const NEEDS_VOLUMES = "That needs `volumes { enabled = true }` on the node";
 
 export function mountsOf(subject: Subject, runsOnce: boolean): Mounts {
@@ -43,6 +49,7 @@ export function mountsOf(subject: Subject, runsOnce: boolean): Mounts {
     volumes: [],
     copies: declaredFiles(subject),
     binds: [],
+    tmpfs: [],
     blocks: [],
     usesNode: false,
     writesToNode: false,
@@ -63,7 +70,23 @@ export function mountsOf(subject: Subject, runsOnce: boolean): Mounts {
     addAnonymous(subject, { mount: { type: "volume", target: data }, owner: subject.name, path: ["image"] }, mounts);
     mounts.impliedVolume = mounts.volumes.find(({ target }) => target === data)?.name;
   }
+  if (!runsOnce) addImageVolumes(subject, [...all.keys()], mounts);
   return mounts;
+}
+
+/** Compose passes the content of an image's VOLUME on to the next container, as it does for an anonymous volume. */
+function addImageVolumes(subject: Subject, written: readonly string[], mounts: Mounts): void {
+  const { name, service, replicas, image } = subject;
+  const taken = [...written, ...[...mounts.volumes, ...mounts.copies].map(({ target }) => target)];
+  for (const target of image?.Volumes ?? []) {
+    if (taken.includes(target) || SCRATCH_DIRECTORY.test(target)) continue;
+    const hasCopies = replicas > 1 || service.deploy?.update_config?.order === "start-first";
+    const outcome = hasCopies
+      ? "a release or a move empties it. To keep it, mount a named volume there"
+      : "it gets a volume, and the service stays on one node. If it has no data, mount a `tmpfs` there";
+    subject.warn(["image"], `nothing is mounted at the image's VOLUME ${printable(target)}, so ${outcome}.`);
+    if (!hasCopies) addAnonymous(subject, { mount: { type: "volume", target }, owner: name, path: ["image"] }, mounts);
+  }
 }
 
 /** A mount above the image's VOLUME does not get its data, because the engine mounts a volume of its own below. */
@@ -77,6 +100,8 @@ interface Written {
   /** The service that declares it, which names an anonymous volume. */
   readonly owner: string;
   readonly path: KeyPath;
+  /** All options of a `tmpfs`, if `mount` cannot hold them. */
+  readonly options?: string;
 }
 
 /** With those of `volumes_from`. Of two with one target the later counts. */
@@ -100,20 +125,25 @@ function temporaryMounts(subject: Subject): Written[] {
   return (subject.service.tmpfs ?? []).map((text, index) => {
     const [target = "", written = ""] = text.split(":");
     const tmpfs: NonNullable<Mount["tmpfs"]> = {};
-    for (const option of written.split(",")) {
+    const options = written.split(",").filter(Boolean);
+    let needsOptions = false;
+    for (const option of options) {
       const [, amount, unit = ""] = /^size=(\d+)([kmg]?)b?$/i.exec(option) ?? [];
       if (amount) tmpfs.size = String(Number(amount) * 1024 ** " kmg".indexOf(unit.toLowerCase() || " "));
       else if (/^mode=[0-7]+$/.test(option)) tmpfs.mode = Number.parseInt(option.slice("mode=".length), 8);
-      else if (!["", "rw", "noexec", "nosuid", "nodev"].includes(option))
+      else if (!TMPFS_OPTION.test(option))
         subject.warn(["tmpfs", index], `the option ${quoted(option)} of \`tmpfs\` has no effect.`);
+      else needsOptions ||= !["rw", "noexec", "nosuid", "nodev"].includes(option);
     }
-    return { mount: { type: "tmpfs", target, tmpfs }, owner: subject.name, path: ["tmpfs", index] };
+    const all = needsOptions && subject.image && { options: options.filter((one) => TMPFS_OPTION.test(one)).join() };
+    return { mount: { type: "tmpfs", target, tmpfs }, owner: subject.name, path: ["tmpfs", index], ...all };
   });
 }
 
 function addMount(subject: Subject, written: Written, mounts: Mounts): void {
   const { type, source, target, tmpfs, writtenSource = source ?? "" } = written.mount;
-  if (type === "tmpfs") {
+  if (written.options !== undefined) mounts.tmpfs.push(`${target}:${written.options}`);
+  else if (type === "tmpfs") {
     const options = withoutEmpty<object>({ size: Number(tmpfs?.size) || undefined, mode: tmpfs?.mode });
     mounts.blocks.push(withoutEmpty({ type, target, tmpfs_options: options }));
   } else if (type !== "volume" && type !== "bind")
@@ -163,7 +193,7 @@ function addAnonymous(subject: Subject, written: Written, mounts: Mounts): void 
   if (replicas <= 1) return addVolume(written, anonymousName(context, written.owner, target), mounts);
   subject.warn(
     written.path,
-    `each copy has its own ${printable(target)}, which a restart empties. To keep it, name a volume.`,
+    `each copy has its own ${printable(target)}, which a release or a move empties. To keep it, name a volume.`,
   );
   mounts.blocks.push({ type: "volume", target });
 }

@@ -68,13 +68,18 @@ export function aliasesOf(units: readonly Unit[]): Map<Unit, string[]> {
   );
 }
 
-function* wantedNames({ name, service }: Subject, all: readonly Subject[]): Generator<[string, KeyPath]> {
+function* wantedNames(
+  { name, service, image, replicas, context }: Subject,
+  all: readonly Subject[],
+): Generator<[string, KeyPath]> {
   yield [name, []];
   for (const key of ["container_name", "hostname"] as const) if (service[key]) yield [service[key], [key]];
   for (const [network, settings] of Object.entries(service.networks ?? {}))
     for (const alias of settings?.aliases ?? []) yield [alias, ["networks", network, "aliases"]];
   for (const link of all.flatMap((other) => other.service.links ?? []))
     if (link.startsWith(`${name}:`)) yield [link.slice(name.length + 1), []];
+  // The name that Compose gives the container.
+  if (image && replicas === 1 && !service.container_name) yield [`${context.project.name}-${name}-1`, []];
 }
 
 /** `httpsPorts` are the ports behind the unit's `x-https`. */

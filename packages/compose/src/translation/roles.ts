@@ -93,17 +93,32 @@ function runsOnce(subject: Subject, all: readonly Subject[]): boolean {
   const conditions = all.map((other) => other.service.depends_on?.[name]?.condition);
   const { mode = "", restart_policy: policy } = service.deploy ?? {};
   if (conditions.includes("service_completed_successfully") || mode.endsWith("-job")) return true;
-  if (service.restart?.startsWith("on-failure") || policy?.condition === "on-failure")
-    subject.warn(["restart"], 'is restarted after every exit. If it is to run once, write `restart: "no"`.');
+  if ((service.restart?.startsWith("on-failure") || policy?.condition === "on-failure") && isServer(service))
+    subject.warn(["restart"], "is restarted after every exit, because others call it.");
   if (service.restart !== "no" && policy?.condition !== "none") return false;
   // Files for development often turn the restarts of servers off. The names of batch jobs do not resolve in others.
   const serves =
     conditions.includes("service_healthy") ||
-    [service.ports, service.expose, service["x-https"], databaseDirectory(service)].some(Boolean) ||
+    isServer(service) ||
     joinedService(service, all) !== undefined ||
     all.some((other) => other !== subject && (calls(other, name) || joinedService(other.service, all) === subject));
   if (serves) subject.warn(["restart"], '`restart: "no"` has no effect on a service that others call.');
   return !serves;
+}
+
+const isServer = (service: Service): boolean =>
+  [service.ports, service.expose, service["x-https"], databaseDirectory(service)].some(Boolean);
+
+/**
+ * Whether an exit with 0 ends a service that is not meant to run once. Only its own keys count, or a change of another
+ * service would replace it.
+ */
+export function endsOnSuccess({ service }: Subject, { members }: Unit): boolean {
+  const policy = service.deploy?.restart_policy;
+  const restarts = policy
+    ? (policy.condition ?? "any") === "any"
+    : /^(always|unless-stopped)$/.test(service.restart ?? "");
+  return !restarts && !isServer(service) && members.length === 1;
 }
 
 function calls({ service }: Subject, host: string): boolean {

@@ -47,19 +47,32 @@ export function domainsOf(subject: Subject, taken: Set<string>): Map<number, str
 }
 
 /** How long after its start the container may be unhealthy, by the rules of Compose. */
-export function startTimeNs({ service: { healthcheck = {} } }: Subject): number {
-  const { start_period: period, interval, retries = RETRIES } = healthcheck;
-  return durationNs(period, 0) + retries * durationNs(interval, INTERVAL_SECONDS);
+export function startTimeNs(subject: Subject): number {
+  const { periodNs, intervalNs, retries } = timesOf(subject);
+  return periodNs + retries * intervalNs;
+}
+
+/** Each setting is the file's, or else the image's, or else the default. */
+function timesOf({ service, image }: Subject): Record<"periodNs" | "intervalNs" | "timeoutNs" | "retries", number> {
+  const { start_period: period, interval, timeout, retries } = service.healthcheck ?? {};
+  const ofImage = image?.Healthcheck;
+  return {
+    periodNs: durationNs(period, 0) || (ofImage?.StartPeriod ?? 0),
+    intervalNs: durationNs(interval, 0) || ofImage?.Interval || seconds(INTERVAL_SECONDS),
+    timeoutNs: durationNs(timeout, 0) || ofImage?.Timeout || seconds(TIMEOUT_SECONDS),
+    retries: retries ?? (ofImage?.Retries || RETRIES),
+  };
 }
 
 function healthCheck(subject: Subject, values: Values): Check | undefined {
   const { name, service, context } = subject;
-  const { test = [], disable, interval, timeout, retries = RETRIES } = service.healthcheck ?? {};
+  const { test = [], disable } = service.healthcheck ?? {};
+  const { intervalNs, timeoutNs, retries } = timesOf(subject);
   const [form, ...words] = test;
   const isAwaited = Object.values(context.project.services).some(
     ({ depends_on: others }) => others?.[name]?.condition === "service_healthy",
   );
-  if (disable || form === "NONE" || !(service.healthcheck || isAwaited)) return undefined;
+  if (disable || form === "NONE" || !(service.healthcheck || isAwaited || subject.image?.Healthcheck)) return undefined;
   const isShell = form === "CMD-SHELL";
   const given = commandWords(subject, ["healthcheck", "test"], isShell ? [words.join(" ")] : words, values);
   const [Command, ...Args] = isShell ? ["/bin/sh", "-c", ...given] : given;
@@ -70,8 +83,8 @@ function healthCheck(subject: Subject, values: Values): Check | undefined {
     TaskName: subject.taskName,
     Command,
     Args,
-    Interval: Math.max(seconds(1), durationNs(interval, INTERVAL_SECONDS) || seconds(INTERVAL_SECONDS)),
-    Timeout: Math.max(seconds(1), durationNs(timeout, TIMEOUT_SECONDS) || seconds(TIMEOUT_SECONDS)),
+    Interval: Math.max(seconds(1), intervalNs),
+    Timeout: Math.max(seconds(1), timeoutNs),
     FailuresBeforeCritical: Math.max(0, retries - 1),
   });
 }

@@ -1,8 +1,9 @@
 import { containerTask, hiddenMap, labelsOf } from "./container.js";
 import { type GroupInput, type Subject, type TaskInput, withoutEmpty } from "./context.js";
 import { mountCopies } from "./file-copies.js";
+import { imageFields } from "./images.js";
 import type { Mounts } from "./mounts.js";
-import type { Unit } from "./roles.js";
+import { endsOnSuccess, type Unit } from "./roles.js";
 import { serviceBlocks } from "./services.js";
 import { Values, type Variable } from "./values.js";
 
@@ -31,6 +32,7 @@ export function translateTask({ subject, mounts, domains }: Member, unit: Unit, 
   const services = unit.runsOnce ? [] : serviceBlocks(subject, { domains, labels, isInHostNetwork }, values);
   const copies = mountCopies(mounts.copies, contents, values);
   const volumes = mounts.volumes.map((use) => ({ ...use, target: values.literal("path", use.target) }));
+  const ofImage = imageFields(subject, unit.runsOnce);
   const Config = withoutEmpty<Record<string, unknown>>({
     ...task.Config,
     network_mode: isInHostNetwork ? "host" : undefined,
@@ -38,9 +40,12 @@ export function translateTask({ subject, mounts, domains }: Member, unit: Unit, 
     volumes: mounts.binds.map((bind) => values.literal("path", bind)),
     mount: [...mounts.blocks.map((block) => withHiddenOptions(block, values)), ...copies.mounts],
     copy_to_volumes: volumes.filter((use) => use.copies && !use.readOnly).map(({ target }) => target),
-    warn_of_image_volumes: unit.runsOnce ? undefined : true,
+    tmpfs: mounts.tmpfs.map((entry) => values.literal("path", entry)),
+    end_on_success: (subject.image && !unit.runsOnce && endsOnSuccess(subject, unit)) || undefined,
+    ...ofImage.Config,
   });
   const added = withoutEmpty<TaskInput>({
+    Meta: ofImage.Meta,
     Templates: copies.templates,
     VolumeMounts: volumes.map(({ name, target, readOnly, selinux }) => ({
       Volume: name,

@@ -4,6 +4,7 @@ import type { LoadedProject } from "../model/load-project.js";
 import { FatalProblem, type Problem, Report } from "../model/problems.js";
 import { type AnonymousVolume, type Context, digest, type GroupInput, safeName, type Target } from "./context.js";
 import { hasStorage, startsFirst, translateGroup } from "./group.js";
+import { type PullPolicy, pullPolicyOf } from "./images.js";
 import { checkKeys } from "./keys.js";
 import { mountsOf, volumeName } from "./mounts.js";
 import { aliasesOf, checkNetworks } from "./network.js";
@@ -62,6 +63,8 @@ export interface Translation {
   readonly storage: Storage;
   /** By the name of each group of the main job. */
   readonly traits: ReadonlyMap<string, Traits>;
+  /** By task. */
+  readonly pullPolicies: ReadonlyMap<string, PullPolicy>;
   /** With the loader's, by file and line. With problems, the jobs must not be used. */
   readonly problems: readonly Problem[];
   readonly warnings: readonly Problem[];
@@ -72,7 +75,8 @@ export function translateProject(loaded: LoadedProject, directory: string, targe
   const { project } = loaded;
   const context: Context = { loaded, project, directory, target, report: new Report(), anonymous: [] };
   const { problems, warnings } = context.report;
-  let jobs: Jobs = { main: undefined, oneShots: [], storage: storageOf(context, new Map()), traits: new Map() };
+  const storage = storageOf(context, new Map());
+  let jobs: Jobs = { main: undefined, oneShots: [], storage, traits: new Map(), pullPolicies: new Map() };
   try {
     checkProject(context);
     jobs = translateUnits(context, unitsOf(context));
@@ -96,7 +100,7 @@ export const jobsOf = ({ main, oneShots }: Translation): ProjectJob[] => [
   ...oneShots.filter(({ isBeforeRelease }) => !isBeforeRelease),
 ];
 
-type Jobs = Pick<Translation, "main" | "oneShots" | "storage" | "traits">;
+type Jobs = Pick<Translation, "main" | "oneShots" | "storage" | "traits" | "pullPolicies">;
 
 function checkProject(context: Context): void {
   const { loaded, project, report } = context;
@@ -153,7 +157,9 @@ function translateUnits(context: Context, units: readonly Unit[]): Jobs {
     });
   const main = services.length === 0 ? undefined : jobOf(name, "service", services);
   const traits = new Map(services.map((unit) => [unit.name, traitsOf(unit, members.get(unit) ?? [])]));
-  return { main, oneShots, storage: storageOf(context, members), traits };
+  const subjects = units.flatMap((unit) => unit.members);
+  const pullPolicies = new Map(subjects.map((subject) => [subject.taskName, pullPolicyOf(subject)]));
+  return { main, oneShots, storage: storageOf(context, members), traits, pullPolicies };
 }
 
 function membersOf({ members, owner, runsOnce }: Unit, taken: Set<string>): Member[] {

@@ -8,7 +8,7 @@ import { describe, expect, test } from "@jest/globals";
 import { canonicalizeJob, decodeJob, validateJob } from "@steppe/structs";
 import fc from "fast-check";
 
-import { loadProject, type Target, translateProject } from "../../src/index.js";
+import { knownImagesOf, loadProject, type Target, translateProject } from "../../src/index.js";
 import { Values } from "../../src/translation/values.js";
 
 const TARGET: Target = {
@@ -34,6 +34,7 @@ function translate(services: string[], { rest = "", files = {}, environment = {}
   const lines = (all) => all.map(({ line, message }) => `${line}: ${message}`).join("\n");
   return {
     ...translation,
+    jobs,
     text: JSON.stringify(jobs),
     group: (name: string) => jobs.flatMap(({ TaskGroups }) => TaskGroups).find(({ Name }) => Name === name),
     problems: lines(translation.problems),
@@ -182,6 +183,58 @@ test("a slip for one of Steppe's own keys gets a warning", () => {
   expect(warnings).toMatch(/Write `x-https`[^]*Write `x-ports`/);
 });
 
+describe("what a node has found in the image", () => {
+  const IMAGE = { name: "app", digests: ["app@sha256:1", "sha256:2"], Volumes: [], Healthcheck: null };
+  const web = (keys: string, image = {}) =>
+    translate([`web: { image: app, ${keys} }`], { target: { images: new Map([["web", { ...IMAGE, ...image }]]) } });
+
+  test("is kept in the job, and a digest only while the name is the same", () => {
+    const image = { Volumes: ["/data"] };
+    const { jobs, group } = web("pull_policy: always", image);
+    expect(knownImagesOf(jobs)).toEqual(new Map([["web", { ...IMAGE, ...image }]]));
+    expect(group("web").Tasks[0].Config).not.toHaveProperty("force_pull");
+    expect(web("", { name: "other" }).group("web").Tasks[0].Config).not.toHaveProperty("image_digests");
+  });
+
+  test("gives the check each setting that the file lacks", () => {
+    const image = { Healthcheck: { Interval: 5e9, Timeout: 0, StartPeriod: 60e9, Retries: 2 } };
+    const { Services, Update } = web("healthcheck: { retries: 4 }", image).group("web");
+    expect(Services[0].Checks).toMatchObject([
+      { Command: "", Interval: 5e9, Timeout: 30e9, FailuresBeforeCritical: 3 },
+    ]);
+    expect(Update.HealthyDeadline).toBe((300 + 60 + 4 * 5) * 1e9);
+    expect(web("", image).group("web").Services).toHaveLength(1);
+    expect(web("healthcheck: { disable: true }", image).group("web").Services).toBeNull();
+  });
+
+  test.each([
+    ["", ["shop_web-data"]],
+    ['volumes: ["./own:/data"]', ["shop_.own"]],
+    ["tmpfs: [/data]", []],
+    ["scale: 2", []],
+  ])("keeps a VOLUME with {%s} in %j", (keys, volumes) => {
+    expect(web(keys, { Volumes: ["/data", "/tmp"] }).storage.volumes).toEqual(volumes);
+  });
+
+  test.each([
+    ["", true],
+    ["restart: on-failure", true],
+    ["restart: unless-stopped", undefined],
+    ["deploy: { restart_policy: { delay: 1s } }", undefined],
+    ["ports: [80]", undefined],
+  ])("with {%s}, an exit with 0 ends the service: %s", (keys, ends) => {
+    expect(web(keys).group("web").Tasks[0].Config.end_on_success).toBe(ends);
+  });
+
+  test("is needed for the fields that nodes of 0.2.0 lack", () => {
+    const keys = 'tmpfs: ["/own:uid=1000,exec,bind"]';
+    const features = ({ group }) => group("web").Constraints.map(({ RTarget }) => RTarget);
+    expect(web(keys).group("web").Tasks[0].Config.tmpfs).toEqual(["/own:uid=1000,exec"]);
+    expect(features(web(keys))).toContain("like_compose");
+    expect(features(translate([`web: { image: app, ${keys} }`]))).toEqual(["cluster_network"]);
+  });
+});
+
 test("ports keep their address, and ranges become one port", () => {
   const ports = '["127.0.0.1:5432:5432", "53:53", "53:53/udp", "7000-7099:8000-8099/udp", 9000]';
   const [network] = translate([`web: { image: web, ports: ${ports} }`]).group("web").Networks;
@@ -263,7 +316,7 @@ test.each([
   ],
   ["privileged: true", "`allow_privileged = true`"],
   ["cap_add: [CHOWN, NET_ADMIN]", "needs NET_ADMIN in `allow_caps`"],
-  ["stop_grace_period: 2m", "`max_kill_timeout`"],
+  ["stop_grace_period: 2h", "`max_kill_timeout`"],
   ["volumes: [./app.conf:/app.conf]", "looks like a file, but does not exist"],
   ["domainname: example.com", "`domainname` has no effect"],
   ["deploy: { update_config: { delay: 5s } }", "`delay` has no effect"],

@@ -4,6 +4,7 @@ import { dirname, resolve } from "node:path";
 
 import type { RowOf } from "@steppe/api";
 import {
+  type KnownImage,
   type LoadedProject,
   loadProject,
   NO_NODE,
@@ -36,6 +37,8 @@ export class Project {
   /** The namespace's host volumes. */
   volumes: readonly RowOf<"listVolumes">[] = [];
   nodeID = NO_NODE;
+  /** By task. `chooseImages` sets them. */
+  images: ReadonlyMap<string, KnownImage> = new Map();
   /** The key of a project that has none yet. */
   readonly #newKey = randomBytes(32).toString("base64");
   #allowsUnlimitedMemory = true;
@@ -118,6 +121,7 @@ export class Project {
       nodeID: this.nodeID,
       volumes: new Map(this.volumes.map(({ Name, ID }) => [Name, ID])),
       anonymous: JSON.parse(this.state.anonymous ?? "[]") as Storage["anonymous"],
+      images: this.images,
       allowsUnlimitedMemory: this.#allowsUnlimitedMemory,
     };
     return translateProject(this.#loaded, this.directory, target);
