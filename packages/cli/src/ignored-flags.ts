@@ -75,7 +75,7 @@ const VARIABLE_OUTPUT: readonly Combination[] = [
 /** For each command, the flags that it ignores in some calls. A handler may refuse further combinations itself. */
 export const COMBINATIONS: Readonly<Record<string, readonly Combination[]>> = {
   "job run": [
-    ["detach wait retry check-index preserve-counts preserve-resources eval-priority", "with -output"],
+    ["detach wait retry check-index preserve-counts preserve-resources eval-priority pull", "with -output"],
     ["retry", "with -check-index", "refuse"],
   ],
   "job plan": [["json-output", "with -t"]],

@@ -14,6 +14,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 
 import { unmountAllIn } from "../leaks.mjs";
 import { steppe } from "../processes/processes.js";
@@ -24,10 +25,14 @@ import { until } from "../until.js";
 
 export const missingForDockerMachine = missingForEngines || missingBridge;
 
+/** In the machine's own network. */
+export const REGISTRY = "127.0.0.1:5000";
+
 /** The images, each with its lines of a Dockerfile. All hold BusyBox. */
 const IMAGES = {
   "pause:1": ['ENTRYPOINT ["sleep", "inf"]'],
-  "app:1": ["USER 1000", "VOLUME /cache"],
+  "busybox:1": [],
+  "app:1": ["USER 1000", "VOLUME /tmp"],
   // It stands in for the database: a server on the usual port, for the files of the usual directory.
   "postgres:15": [
     "VOLUME /var/lib/postgresql/data",
@@ -49,6 +54,7 @@ export class DockerMachine {
   #holder: ChildProcess | undefined;
   #engine: ChildProcess | undefined;
   #agent: ChildProcess | undefined;
+  #registry: ChildProcess | undefined;
   #network: Network | undefined;
   readonly #endpoint = `unix://${this.directory}/docker.sock`;
 
@@ -58,9 +64,7 @@ export class DockerMachine {
     await once(this.#holder.stdout!, "data");
     this.#network = await Network.create({ ipv4: "10.0.0", hasRouter: true });
     this.#network.plugIn(1, this.#holder.pid!, "eth0");
-    const places = ["data-root", "exec-root", "pidfile"].map((name) => `--${name}=${join(this.directory, name)}`);
-    this.#engine = this.#spawn(["dockerd", `--host=${this.#endpoint}`, ...places, "--bridge=none", "--iptables=false"]);
-    await until(() => existsSync(`${this.directory}/docker.sock`), "Docker's socket");
+    await this.#startEngine();
     this.#importImages();
     const configuration = {
       name: "one",
@@ -85,6 +89,39 @@ export class DockerMachine {
 
   killAgent(): Promise<void> {
     return end(this.#agent, "SIGKILL");
+  }
+
+  /** This stops all containers. */
+  async restartEngine(): Promise<void> {
+    await end(this.#engine, "SIGTERM");
+    await this.#startEngine();
+  }
+
+  /** It has the images that were pushed before it was stopped. */
+  async startRegistry(): Promise<void> {
+    const program = fileURLToPath(new URL("registry.mjs", import.meta.url));
+    this.#registry = this.#spawn([process.execPath, program, join(this.directory, "registry"), REGISTRY]);
+    await until(() => this.shell(`curl -s http://${REGISTRY}/v2/ || true`) === "{}", "the registry");
+  }
+
+  stopRegistry(): Promise<void> {
+    return end(this.#registry, "SIGKILL");
+  }
+
+  /** Builds `NAME:TAG` from BusyBox and these lines of a Dockerfile. Afterwards only the registry has it. */
+  push(name: string, ...lines: string[]): void {
+    const image = `${REGISTRY}/${name}`;
+    const input = ["FROM busybox:1", ...lines].join("\n");
+    const before = this.docker("images", "--quiet", image).trim();
+    const env = { ...process.env, DOCKER_BUILDKIT: "0" };
+    execFileSync("docker", ["--host", this.#endpoint, "build", "--quiet", "--tag", image, "-"], {
+      input,
+      env,
+      stdio: "pipe",
+    });
+    this.docker("push", image);
+    this.docker("rmi", image);
+    if (before !== "") this.docker("tag", before, image);
   }
 
   /** Starts a command in the directory `shop`. `output` grows while it runs. */
@@ -128,6 +165,7 @@ export class DockerMachine {
 
   async stop(): Promise<void> {
     await this.killAgent();
+    await this.stopRegistry();
     if (this.#engine?.exitCode === null) {
       const all = this.docker("ps", "--all", "--quiet").split("\n").filter(Boolean);
       if (all.length > 0) this.docker("rm", "--force", ...all);
@@ -144,6 +182,12 @@ export class DockerMachine {
 
   get #enter(): string[] {
     return [`--target=${this.#holder?.pid}`, "--net"];
+  }
+
+  async #startEngine(): Promise<void> {
+    const places = ["data-root", "exec-root", "pidfile"].map((name) => `--${name}=${join(this.directory, name)}`);
+    this.#engine = this.#spawn(["dockerd", `--host=${this.#endpoint}`, ...places, "--bridge=none", "--iptables=false"]);
+    await until(() => existsSync(`${this.directory}/docker.sock`), "Docker's socket");
   }
 
   #spawn(command: readonly string[]): ChildProcess {

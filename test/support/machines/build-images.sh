@@ -72,11 +72,38 @@ END
   chmod +x "$root/bin/entrypoint"
 }
 
+# .ci/install has unpacked these packages.
+brokers=/var/cache/steppe-tests/brokers
+
+add_unpacked_libraries_of() {
+  export LD_LIBRARY_PATH="$(echo "$brokers"/usr/lib/*-linux-gnu)"
+  add_libraries_of "$@"
+  unset LD_LIBRARY_PATH
+  [ ! -d "$root$brokers" ] || cp -r "$root$brokers/." "$root"
+}
+
+add_redis() {
+  cp "$brokers/usr/bin/redis-cli" "$root/bin"
+  # One program does both, by its name.
+  cp "$brokers/usr/bin/redis-check-rdb" "$root/bin/redis-server"
+  add_unpacked_libraries_of "$root"/bin/redis-*
+}
+
+add_rabbitmq() {
+  mkdir -p "$root/usr/lib" "$root/usr/bin" "$root/var/lib/rabbitmq"
+  cp -r "$brokers/usr/lib/erlang" "$root/usr/lib"
+  cp -r "$brokers"/usr/lib/rabbitmq/lib/* "$root/usr/lib/rabbitmq"
+  ln -s /bin/env "$root/usr/bin"
+  add_unpacked_libraries_of "$root"/usr/lib/erlang/erts-*/bin/* "$root"/usr/lib/erlang/lib/*/priv/*/*
+}
+
 for name; do
   begin "$name"
   case $name in
   rsyslog) add_rsyslog ;;
   postgres) add_postgres ;;
+  redis) add_redis ;;
+  rabbitmq) add_rabbitmq ;;
   pebble)
     add_program pebble
     add_program pebble-challtestsrv

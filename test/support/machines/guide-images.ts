@@ -15,7 +15,11 @@ const SHOP_FAULTS = { 1: "none", 2: "none", 3: "web", 4: "migrate" };
 
 /** For each archive of build-images.sh, the command that installs it on a machine from standard input. */
 const INSTALL = {
-  postgres: `docker import -c 'ENTRYPOINT ["entrypoint"]' -c 'CMD ["postgres"]' - postgres:15`,
+  postgres: `id=$(docker import -c 'ENTRYPOINT ["entrypoint"]' -c 'CMD ["postgres"]' -)
+    printf '%s\\n' "FROM $id" 'VOLUME /var/lib/postgresql/data' 'STOPSIGNAL SIGINT' | docker build -q -t postgres:15 -`,
+  redis: `docker import -c 'VOLUME /data' -c 'WORKDIR /data' -c 'CMD ["redis-server"]' - redis:7`,
+  rabbitmq: `docker import -c 'VOLUME /var/lib/rabbitmq' -c 'CMD ["rabbitmq-server"]' \\
+    -c 'ENV HOME=/var/lib/rabbitmq LANG=C.UTF-8 RABBITMQ_LOGS=- PATH=/usr/lib/rabbitmq/sbin:/usr/lib/erlang/bin:/bin' - rabbitmq:3`,
   traefik: `docker import -c 'ENTRYPOINT ["traefik"]' - traefik:v3.7`,
   prometheus: `docker import -c 'ENTRYPOINT ["prometheus"]' -c 'USER nobody' - prom/prometheus:v3.5.0`,
   rsyslog: "docker import - rsyslog/rsyslog:2025-04",

@@ -91,6 +91,7 @@ unlessMissing(missingForDockerMachine).describe("a Compose file on Docker, with 
     const outcomes = await Promise.all([run({ RELEASE: "1" }).outcome, run({ RELEASE: "1" }).outcome]);
     const output = outcomes.map(succeeded).join("");
     expect(output).toContain('Job "shop" is unchanged');
+    expect(output).toMatch(/web: app:1 is sha256:\w{12}\n/);
     // The volume has the image's file, and its owner, or the migration could not have written.
     expect(uploads("cat logo migrations")).toBe("of the image\n1\n");
   });

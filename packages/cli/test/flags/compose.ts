@@ -54,6 +54,8 @@ async function composeStorage({ steppe }: Stage): Promise<void> {
   await steppe.shows(`${run} -node=${second.Name} ${FILE}`, `Storage is on node ${second.Name}`);
   expect(steppe.requests).toContain('"RefuseIfUnlisted":true');
   await steppe.shows(`${run} ${FILE}`, 'Job "store" is unchanged');
+  await steppe.ok(`${run} -pull ${FILE}`);
+  expect(steppe.requests).toContain('"Policy":"always"');
   await steppe.fails(`${run} -node=${first.Name} ${FILE}`, "-node does not move data");
   write("renamed");
   await steppe.fails(`${run} ${FILE}`, "the empty volume store_renamed would replace store_data at /data");

@@ -57,6 +57,7 @@ export const jobCommands: readonly Command[] = [
       ...COMPOSE_FLAGS,
       ...RELEASE_FLAGS,
       ...FOREIGN_FLAGS,
+      pull: flag.switch("Compose: look for a newer image under each service's tag"),
       wait: flag.switch("wait until a batch job has finished; exit code 1: it has failed"),
       retry: flag.switch("run an unchanged batch job again if it has failed"),
       "check-index": flag.number("only if the job has this modify index; 0: only if it is new"),

@@ -6,6 +6,7 @@ import type { Job } from "@steppe/structs";
 
 import type { Invocation } from "../../invocation.js";
 import { jobsNear } from "../../objects/project-jobs.js";
+import { chooseImages } from "./images.js";
 import type { Project } from "./project.js";
 import { findNode, type Node, readableNodes } from "./storage.js";
 
@@ -23,6 +24,7 @@ export class Observer {
   /** Also sets the project's node, if anything decides it. */
   static async begin(project: Project): Promise<Observer> {
     const nodes = await readableNodes(project.invocation.api);
+    await chooseImages(project, { pulls: false });
     await findNode(project, project.translate().storage, nodes);
     return new Observer(project, nodes);
   }

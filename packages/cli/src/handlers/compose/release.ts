@@ -9,6 +9,7 @@ import { purgeProjectJob } from "../../objects/project-removal.js";
 import { isOutage, readThroughOutage } from "../../outage.js";
 import { wait, waitingFor } from "../../waiting/wait.js";
 import { reportUrls } from "../https/domains.js";
+import { chooseImages } from "./images.js";
 import { Observer, planOf } from "./observer.js";
 import { printPorts } from "./ports.js";
 import { Progress } from "./progress.js";
@@ -45,7 +46,7 @@ export class Release {
     // The run before may have ended only now.
     await readThroughOutage(invocation, () => project.read());
     const observer = await readThroughOutage(invocation, () => Observer.begin(project));
-    this.#wanted = project.wanted();
+    await chooseImages(project, { pulls: true });
     let code: number | undefined;
     // Each write begins a new wait, whose first pauses are short.
     while (code === undefined) code = await wait(invocation, () => this.#advance(observer));
