@@ -40,7 +40,6 @@ const FIELDS_ELSEWHERE: Record<string, string> = {
   "Job.Migrate": DEFAULT_FOR_OTHERS,
   "Job.NomadTokenID": FOR_CLIENTS,
   "Job.Reschedule": DEFAULT_FOR_OTHERS,
-  "Job.UI": FOR_CLIENTS,
   "Job.Update": DEFAULT_FOR_OTHERS,
   "JobVersionTag.Description": FOR_CLIENTS,
   "JobVersionTag.TaggedTime": FOR_CLIENTS,
