@@ -126,4 +126,16 @@ async function composeRisks({ steppe }: Stage): Promise<void> {
   await steppe.ok("var purge nomad/jobs/store/~compose");
 }
 
-export const composeAreas = [composeFiles, composeStorage, composeRisks];
+async function composePlacement({ steppe }: Stage): Promise<void> {
+  for (const [at, { Name }] of (await steppe.json("node status")).toReversed().entries()) {
+    const deploy = `{ placement: { constraints: ["node.hostname == ${Name}"] } }`;
+    writeFileSync(FILE, `services:\n  db: { image: "db:1", volumes: ["/data"], deploy: ${deploy} }`);
+    await steppe.shows(`job run -detach -project-name=placed${at} ${FILE}`, `Storage is on node ${Name}`);
+    await steppe.ok(`job stop -purge -detach placed${at}`);
+    await steppe.ok(`var purge nomad/jobs/placed${at}/~compose`);
+  }
+  for (const { ID, Name } of await steppe.json("volume status -type host"))
+    if (Name.startsWith("placed")) await steppe.ok(`volume delete -type host ${ID}`);
+}
+
+export const composeAreas = [composeFiles, composeStorage, composeRisks, composePlacement];

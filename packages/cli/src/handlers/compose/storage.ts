@@ -1,6 +1,6 @@
 // Keeps all of a project's storage on one node.
 import type { RowOf } from "@steppe/api";
-import { NO_NODE, type Storage } from "@steppe/compose";
+import { jobsOf, type NamedGroup, NO_NODE, type Storage } from "@steppe/compose";
 import { errorMessage, isUUID, StatusError } from "@steppe/shared";
 
 import type { Connection } from "../../connection.js";
@@ -103,13 +103,16 @@ export async function createVolume(
     "attr.driver.docker.volumes.enabled": isFirst && storage.usesNode ? "true" : undefined,
     "node.unique.name": isFirst ? flags.text("node") : undefined,
   };
-  const Constraints = Object.entries(wanted).flatMap(([name, RTarget]) =>
+  const own = Object.entries(wanted).flatMap(([name, RTarget]) =>
     RTarget === undefined ? [] : [{ LTarget: `\${${name}}`, RTarget, Operand: RTarget === "" ? "is_set" : "=" }],
   );
+  const placement = isFirst ? placementOf(project, storage) : [];
+  const Constraints = [...own, ...placement];
   const pool = isFirst ? await defaultPool(project) : "";
   // A volume is pending if the leader failed while it was being created.
   const ID = volumes.find((volume) => volume.Name === Name && volume.NodeID === nodeID)?.ID ?? "";
-  const NodeID = isFirst ? (storage.usesNode || flags.has("node") ? "" : emptiestNode(project, nodes, pool)) : nodeID;
+  const isRestricted = storage.usesNode || flags.has("node") || placement.length > 0;
+  const NodeID = isFirst ? (isRestricted ? "" : emptiestNode(project, nodes, pool)) : nodeID;
   try {
     const Volume = { ID, Name, Namespace: project.namespace, PluginID: "mkdir", NodeID, NodePool: pool, Constraints };
     const response = await api.request("createHostVolume", { body: { Volume, RefuseIfUnlisted: true } });
@@ -118,11 +121,18 @@ export async function createVolume(
   } catch (error) {
     if (!(error instanceof StatusError) || [403, 412].includes(error.statusCode) || isElection(error)) throw error;
     const need = isFirst
-      ? `It needs a node with Docker${storage.usesNode ? " and `volumes { enabled = true }`" : ""}`
+      ? `It needs a node with Docker${storage.usesNode ? " and `volumes { enabled = true }`" : ""}${placement.length > 0 ? " that suits `deploy.placement`" : ""}`
       : `The project's storage is on node ${nodeName(nodes, nodeID)}, which must be up`;
     throw errors.invalid({ reason: `cannot create the volume ${Name}: ${errorMessage(error)}. ${need}` }, error);
   }
 }
+
+/** What the services with storage demand of their node, which they share. */
+const placementOf = (project: Project, { services }: Storage): NonNullable<NamedGroup["Constraints"]> =>
+  jobsOf(project.translate())
+    .flatMap(({ job }) => job.TaskGroups)
+    .flatMap(({ Name, Constraints }) => (services.includes(Name) && Constraints) || [])
+    .filter(({ LTarget, RTarget }) => LTarget && RTarget !== NO_NODE && !LTarget.includes("docker.volumes"));
 
 /** A volume that its node cannot create has a status of 500 or more too. */
 const isElection = ({ message }: StatusError): boolean => /leader/i.test(message);
