@@ -9,10 +9,13 @@ import {
   clientTerminal,
   type Deployment,
   deploymentActive,
+  DeploymentStatus,
   findGroup,
   type Job,
   JobStatus,
   JobType,
+  PresentHealth,
+  reportedHealth,
   serverTerminal,
   type ServiceRegistration,
   TaskStateName,
@@ -70,7 +73,7 @@ export function allocationProblems(facts: ProblemFacts): AllocationProblem[] {
         waiting(alloc) ??
         restarting(facts, alloc) ??
         checks.get(alloc.ID) ??
-        unhealthy(alloc));
+        unhealthy(facts, alloc));
     if (finding) problems.push({ AllocID: alloc.ID, AllocName: alloc.Name, Group: alloc.TaskGroup, ...finding });
   }
   return problems.sort((a, b) => a.AllocName.length - b.AllocName.length || (a.AllocName < b.AllocName ? -1 : 1));
@@ -141,8 +144,19 @@ function restarting({ allocations, nowMs }: ProblemFacts, alloc: Allocation): Fi
   return { Kind: "restarting", Task: failure?.Task ?? "", Message };
 }
 
-function unhealthy(alloc: Allocation): Finding | undefined {
-  if (alloc.DeploymentStatus?.Healthy !== false) return undefined;
+/**
+ * The verdict on an allocation is given once, also on one that replaces a lost or drained copy. It explains a deployment
+ * that is under way or has failed. Otherwise it counts only until the node reports that the allocation has recovered.
+ */
+export function hasUnhealthyVerdict({ deployment }: ProblemFacts, alloc: Allocation): boolean {
+  if (alloc.DeploymentStatus?.Healthy !== false) return false;
+  const own = deployment?.ID === alloc.DeploymentID ? deployment : undefined;
+  const isDecisive = own !== undefined && (deploymentActive(own) || own.Status === DeploymentStatus.failed);
+  return isDecisive || reportedHealth(alloc) !== PresentHealth.healthy;
+}
+
+function unhealthy(facts: ProblemFacts, alloc: Allocation): Finding | undefined {
+  if (!hasUnhealthyVerdict(facts, alloc)) return undefined;
   const events = Object.values(alloc.TaskStates ?? {}).flatMap((state) => state?.Events ?? []);
   const reason = events.findLast(({ Type }) => Type === "Alloc Unhealthy")?.DisplayMessage;
   const Message = `its deployment marked it unhealthy${reason ? `: ${detail(reason)}` : ""}`;

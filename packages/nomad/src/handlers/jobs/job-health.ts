@@ -28,6 +28,7 @@ import { isFullyRunning } from "@steppe/scheduler";
 import {
   allocationProblems,
   currentAllocations,
+  hasUnhealthyVerdict,
   type ProblemFacts,
   PROBLEMS_MAX,
   willBeRescheduled,
@@ -64,7 +65,7 @@ export function healthOf(facts: JobFacts): JobHealth {
     State,
     Description,
     Restarts: restarts,
-    Unhealthy: unhealthyIn(current, problems),
+    Unhealthy: unhealthyIn(facts, current, problems),
     LastFailure: failure ?? null,
     ...(problems.length > 0 && { Problems: problems.slice(0, PROBLEMS_MAX) }),
     ...(ValidUntil < UNTIL_CHANGED_NS && { ValidUntil }),
@@ -76,13 +77,17 @@ const isCrashLoop = (facts: JobFacts, alloc: Allocation): boolean =>
   ((alloc.RescheduleTracker?.Events?.length ?? 0) > 0 || !!alloc.FollowupEvalID) && willBeRescheduled(facts, alloc);
 
 /** Counts, by group, the non-terminal allocations that are unhealthy, crash or fail a check. */
-function unhealthyIn(current: readonly Allocation[], problems: readonly AllocationProblem[]): Record<string, number> {
+function unhealthyIn(
+  facts: JobFacts,
+  current: readonly Allocation[],
+  problems: readonly AllocationProblem[],
+): Record<string, number> {
   const failing = new Set(
     problems.filter(({ Kind }) => Kind === "check" || Kind === "restarting").map((p) => p.AllocID),
   );
   const counts: Record<string, number> = {};
   for (const alloc of current)
-    if (!clientTerminal(alloc) && (alloc.DeploymentStatus?.Healthy === false || failing.has(alloc.ID)))
+    if (!clientTerminal(alloc) && (hasUnhealthyVerdict(facts, alloc) || failing.has(alloc.ID)))
       counts[alloc.TaskGroup] = (counts[alloc.TaskGroup] ?? 0) + 1;
   return counts;
 }

@@ -55,6 +55,28 @@ describe("how a job is", () => {
     expect(state({ job: job({ TaskGroups }), allocations: both })[1]).toMatch(/^1 of 2 run/);
   });
 
+  test("a copy that has missed its healthy_deadline is well once it serves, unless its deployment depends on it", () => {
+    const late = (Health?: string) =>
+      allocation("running", 0, [], {
+        ...{ TaskGroup: "g", DeploymentID: "d1", DeploymentStatus: { Healthy: false } },
+        TaskStates: { t: { State: "running", Restarts: 0, Events: [], Health } },
+      });
+    const health = (Health: string | undefined, status: string) =>
+      healthOf({
+        ...{ job: job(), allocations: [late(Health)], evaluations: [], lastRun: undefined, nowMs: NOW_MS },
+        deployment: { ...deployment(status), ID: "d1" },
+      });
+    expect(health("healthy", "successful")).toMatchObject({ State: "healthy", Description: "" });
+    expect(health("healthy", "successful").Unhealthy).toEqual({});
+    for (const [reported, status] of [
+      ["unhealthy", "successful"],
+      [undefined, "successful"],
+      ["healthy", "running"],
+      ["healthy", "failed"],
+    ] as const)
+      expect(health(reported, status)).toMatchObject({ Unhealthy: { g: 1 }, Problems: [{ Kind: "unhealthy" }] });
+  });
+
   test("a system job that runs on no node is not healthy, unless its count is 0", () => {
     expect(state({ job: job({ Type: "system" }) })).toEqual(["pending", "no eligible node suits it"]);
     const TaskGroups = [{ ...job().TaskGroups[0], Count: 0 }];
