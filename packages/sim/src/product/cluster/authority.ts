@@ -26,6 +26,8 @@ export class SimulatedAuthority {
   readonly orders: Order[] = [];
   readonly #options: AuthorityOptions;
   #keys = 0;
+  /** The number of the first order since the last restore. */
+  #firstCounted = 0;
 
   constructor(options: AuthorityOptions) {
     this.#options = options;
@@ -35,6 +37,7 @@ export class SimulatedAuthority {
   forgetCounts(): void {
     this.failures.clear();
     this.issuances.clear();
+    this.#firstCounted = this.orders.length;
   }
 
   /** `travel` is the way of a request to the authority, and of its response. It rejects if one is lost. */
@@ -84,7 +87,8 @@ export class SimulatedAuthority {
     if (order.validation) return;
     const [nowMs, { domain }] = [this.#options.nowMs(), order];
     order.validation = { isValid: !this.misdirected.has(domain), endMs: nowMs + VALIDATION_MS };
-    if (order.validation.isValid) return;
+    // A request for an earlier order can have been on its way as the restore took its count back.
+    if (order.validation.isValid || this.orders.indexOf(order) < this.#firstCounted) return;
     const failures = [...(this.failures.get(domain) ?? []), nowMs];
     this.failures.set(domain, failures);
     if (failures.filter((ms) => ms > nowMs - HOUR_MS).length > FAILURES_PER_HOUR_MAX)

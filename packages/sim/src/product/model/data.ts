@@ -44,7 +44,9 @@ export class DataModel {
       : undefined;
     appendTo(this.#starts, copy.name, copy);
     if (isFirst) this.#decidedMs.set(copy.allocationId, start.decidedMs);
-    if (isFirst) this.#newest.set(copy.name, start);
+    // A node that was cut off can start an allocation long after a newer one.
+    const isNewest = start.decidedMs >= (this.#newest.get(copy.name)?.decidedMs ?? 0);
+    if (isFirst && isNewest) this.#newest.set(copy.name, start);
     return problem && { ...problem, job: rules.id };
   }
 

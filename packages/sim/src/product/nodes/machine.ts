@@ -50,6 +50,8 @@ export class Machine implements Kernel {
   readonly records = new Map<string, string>();
   readonly mounted = new Set<string>();
   isCutOff = false;
+  /** How often it was cut off. Only the last time decides when it is back. */
+  cutOffs = 0;
   /** The timers of the applications; undefined while the machine is off. */
   #boot: SimulatedProcess | undefined;
   /** How many of the applications are of earlier boots. */

@@ -73,6 +73,8 @@ function verdictOn({ model, nodes, hasFastCollector }: Cluster, job: string): Ve
       if (wanted.rollout === "failed" && !servesRelease && !hasFastCollector) return "unwell";
       if (wanted.rollout !== "successful") return undefined;
       if (rules.type !== "system" && serving < wanted.version.count) return mayWait ? undefined : "unwell";
+      // A system job's copy can have failed for its variable, without a start that the machines could show.
+      if (rules.type === "system" && rules.hasTemplate && serving < nodes.machines.length) return undefined;
       // A job stays listed for ten minutes after a crash of its present release.
       const hasCrashed = starts.some((one) => one.hasCrashed && one.release === wanted.version.release);
       return serving === copies.length && !hasCrashed && (hasRoom || !rules.startFirst) ? "well" : undefined;

@@ -115,7 +115,8 @@ export function cutOff(scenario: Scenario, machine: Machine, silentSeconds: numb
   scenario.parts.story.tell(`${machine.name} is cut off for ${silentSeconds} s`);
   scenario.parts.model.note("nodeAway", machine.settings.id);
   machine.isCutOff = true;
-  scenario.later(silentSeconds, () => (machine.isCutOff = false));
+  const number = ++machine.cutOffs;
+  scenario.later(silentSeconds, () => (machine.isCutOff &&= machine.cutOffs !== number));
 }
 
 /** The node reports that its disk is nearly full, or that it has room again. */
