@@ -138,14 +138,17 @@ const restartsOf = (alloc: Allocation): number =>
 
 /** The finding for a job of which nothing runs or will start by itself. */
 function ended(facts: Findings): Finding | undefined {
-  const { job, allocations, current, failure } = facts;
+  const { job, allocations, current, failure, deployment } = facts;
   if (current.some((alloc) => !clientTerminal(alloc) || willBeRescheduled(facts, alloc))) return undefined;
   const failed = current.filter((alloc) => alloc.ClientStatus !== "complete");
   if (failed.length > 0 && (job.Status === "dead" || job.Type === JobType.service || job.Type === JobType.system))
     return [JobHealthState.failed, failure?.Message ?? `${failed[0]?.Name} is ${failed[0]?.ClientStatus}`];
   if (job.Status !== "dead") return undefined;
   const isBatch = job.Type === JobType.batch || job.Type === JobType.sysbatch;
-  return isBatch && allocations.length > 0 ? outcomeOfLastRun(allocations) : [JobHealthState.stopped, ""];
+  if (isBatch && allocations.length > 0) return outcomeOfLastRun(allocations);
+  // A deployment that fails before its first placement leaves the job dead, although nobody has stopped it.
+  const isRejected = deployment?.JobVersion === job.Version && deployment.Status === DeploymentStatus.failed;
+  return isRejected ? undefined : [JobHealthState.stopped, ""];
 }
 
 function outcomeOfLastRun(allocations: readonly Allocation[]): Finding {

@@ -77,6 +77,13 @@ describe("how a job is", () => {
       expect(health(reported, status)).toMatchObject({ Unhealthy: { g: 1 }, Problems: [{ Kind: "unhealthy" }] });
   });
 
+  test("a service whose deployment has failed before its first placement does not pass for stopped", () => {
+    expect(state({ job: job({ Status: "dead" }), deployment: deployment("failed") })).toEqual([
+      "degraded",
+      "its deployment failed: why",
+    ]);
+  });
+
   test("a system job that runs on no node is not healthy, unless its count is 0", () => {
     expect(state({ job: job({ Type: "system" }) })).toEqual(["pending", "no eligible node suits it"]);
     const TaskGroups = [{ ...job().TaskGroups[0], Count: 0 }];
