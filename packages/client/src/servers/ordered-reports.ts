@@ -16,11 +16,11 @@ export class OrderedReports {
   }
 
   /** Send one at a time. Throws what the pool throws. */
-  async send(request: Omit<PoolRequest, "method" | "body">, report: object): Promise<void> {
+  async send<T extends object | null>(request: Omit<PoolRequest, "method" | "body">, report: object): Promise<T> {
     for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
       const body = { ...report, Order: { Term: this.#term, Number: ++this.#number } };
-      const { data } = await this.#pool.request<ReportResponse | null>({ ...request, method: "PUT", body });
-      if (data?.RepeatInTerm === undefined) return;
+      const { data } = await this.#pool.request<T & (ReportResponse | null)>({ ...request, method: "PUT", body });
+      if (data?.RepeatInTerm === undefined) return data;
       this.#term = data.RepeatInTerm;
     }
     throw new Error("the leader keeps changing");

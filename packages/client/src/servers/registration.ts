@@ -16,7 +16,15 @@ import type { AgentInstance } from "./agent-instance.js";
 import type { ClusterBinding } from "./cluster-binding.js";
 import { reconnectDelayMs } from "./fleet-pace.js";
 import type { NodeProof } from "./node-proof.js";
-import { hasStatus, isFromAnotherCluster, type NodeCallOptions, responseText, type ServerPool } from "./server-pool.js";
+import { OrderedReports } from "./ordered-reports.js";
+import {
+  hasStatus,
+  isFromAnotherCluster,
+  type NodeCallOptions,
+  type PoolRequest,
+  responseText,
+  type ServerPool,
+} from "./server-pool.js";
 
 const REQUEST_TIMEOUT_MS = 10_000;
 const DEFAULT_TTL_MS = 10_000;
@@ -67,6 +75,7 @@ export class Registration {
   /** Resolves when the node has been registered and is ready. */
   readonly ready: Promise<void>;
   readonly #pool: ServerPool;
+  readonly #registrations: OrderedReports;
   readonly #node: () => Node;
   readonly #report: (() => AgentReport) | undefined;
   readonly #proof: OwnRecords["proof"];
@@ -100,6 +109,7 @@ export class Registration {
     options: OwnRecords & Omit<NodeCallOptions, "nodeId"> & { node: () => Node; report?: () => AgentReport },
   ) {
     this.#pool = options.pool;
+    this.#registrations = new OrderedReports(options.pool);
     this.#node = options.node;
     this.#report = options.report;
     this.#proof = options.proof;
@@ -229,7 +239,8 @@ export class Registration {
     const silentMs = this.lastContactMs;
     const past = { WasRegistered: silentMs !== undefined, WasInContact: (silentMs ?? Infinity) <= this.#ttlMs };
     const proof = { ...this.#proof.credentials(), ...this.#proof.renewalRequest() };
-    await this.#accept(await this.#put("register", { Node: node, ...past, ...proof }));
+    const body = { Node: node, ...past, ...proof };
+    await this.#accept(await this.#registrations.send<NodeContactResponse>(this.#requestTo("register"), body));
     // The servers do not have a change that was made during the request.
     this.#registered = renewals === this.#renewals;
     this.#logger.info("node registered", { node: node.ID });
@@ -252,14 +263,16 @@ export class Registration {
   }
 
   async #put(action: "register" | "heartbeat", body: unknown): Promise<NodeContactResponse> {
-    const path = `/v1/node/${this.#node().ID}/${action}`;
-    const timeoutMs = Math.min(REQUEST_TIMEOUT_MS, this.#ttlMs / 2);
-    const limits = {
-      timeoutMs,
+    return (await this.#pool.request<NodeContactResponse>({ ...this.#requestTo(action), method: "PUT", body })).data;
+  }
+
+  #requestTo(action: "register" | "heartbeat"): Omit<PoolRequest, "method" | "body"> {
+    return {
+      path: `/v1/node/${this.#node().ID}/${action}`,
+      timeoutMs: Math.min(REQUEST_TIMEOUT_MS, this.#ttlMs / 2),
       heartbeat: { slowAfterMs: Math.max(SLOW_MIN_MS, this.#ttlMs * SLOW_PER_TTL) },
       signal: this.#stop.signal,
     };
-    return (await this.#pool.request<NodeContactResponse>({ method: "PUT", path, body, ...limits })).data;
   }
 
   async #accept(response: NodeContactResponse): Promise<void> {

@@ -8,6 +8,7 @@ interface Newest {
   readonly instance: string | undefined;
   allocations: number;
   services: number;
+  registrations: number;
 }
 
 const byState = new WeakMap<ServerContext["state"], Map<string, Newest>>();
@@ -20,7 +21,7 @@ const byState = new WeakMap<ServerContext["state"], Map<string, Newest>>();
 export function refusalOfReport(
   { state, raft }: ServerContext,
   request: ParsedRequest<"id">,
-  kind: "allocations" | "services",
+  kind: "allocations" | "services" | "registrations",
   order: ReportOrder | null | undefined,
 ): ReportResponse | undefined {
   if (!order) return undefined;
@@ -31,7 +32,8 @@ export function refusalOfReport(
     for (const id of byNode.keys()) if (!state.get("nodes", id)) byNode.delete(id);
   const instance = request.header(NODE_INSTANCE_HEADER);
   const known = byNode.get(request.params.id);
-  const newest = known && known.instance === instance ? known : { instance, allocations: 0, services: 0 };
+  const newest =
+    known && known.instance === instance ? known : { instance, allocations: 0, services: 0, registrations: 0 };
   byState.set(state, byNode.set(request.params.id, newest));
   if (order.Number < newest[kind]) return refusal;
   newest[kind] = order.Number;

@@ -88,6 +88,7 @@ export const NodeRegisterRequestSchema = struct("NodeRegisterRequest", {
   /** Whether the servers have accepted this process before, and whether they last did so within its heartbeat TTL. */
   WasRegistered: bool(),
   WasInContact: bool(),
+  Order: omit(ptr(ReportOrderSchema)),
   /** In place of `Node`, from an agent that has been refused as a clone: it only reports that it still runs. */
   RefusedAgent: ptr(struct("RefusedAgent", { Name: str(), HTTPAddr: str() })),
 });

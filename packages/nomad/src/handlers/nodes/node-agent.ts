@@ -59,6 +59,11 @@ export const nodeAgentHandlers = {
     }
     const { certifiedNames } = request.source;
     const node = withMachine(context, withoutVaultFallback(context, checkedNode(request, body.Node)), certifiedNames);
+    const stored = context.state.get("nodes", node.ID);
+    const isOwn = stored !== undefined && isSecretOf(context.state, stored, node.SecretID);
+    const refusal = isOwn ? refusalOfReport(context, request, "registrations", body.Order) : undefined;
+    if (refusal)
+      return writeResult(context.state.index, { HeartbeatTTL: 0, Servers: [], SchedulingEligibility: "", ...refusal });
     const before = await replacedNode(context, node, body);
     await checkIntroduction(context, { node, before }, body, certifiedNames);
     // A registration that changes nothing, as after a restart, needs no evaluations but still resets the heartbeat

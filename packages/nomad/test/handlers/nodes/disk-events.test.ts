@@ -20,6 +20,20 @@ test("a node gets one event when its disk is nearly full, and one when it has ro
   ]);
 });
 
+test("a registration that a newer one has overtaken does not bring a full disk back", async () => {
+  const server = new TestServer();
+  await server.addNode(NODE);
+  const row = server.state.get("nodes", NODE);
+  const register = (Attributes: object, Order: object) =>
+    server.ask("PUT", `/v1/node/${NODE}/register`, { Node: { ...row, Attributes }, Order }, secretOf(NODE));
+  const low = { "unique.storage.low": "/var/lib/steppe" };
+  await register({ "kernel.name": "linux" }, { Term: 2, Number: 5 });
+  await register(low, { Term: 2, Number: 4 });
+  await register(low, { Term: 1, Number: 9 });
+
+  expect(server.state.get("nodes", NODE)?.Attributes).toEqual({ "kernel.name": "linux" });
+});
+
 test("a node gets one event for a sticky disk that it keeps", async () => {
   const server = new TestServer();
   await server.addNode(NODE);

@@ -78,6 +78,8 @@ export const NodeContactResponseSchema = struct("NodeContactResponse", {
   RaftClusterID: omit(str()),
   /** The Raft cluster IDs that a recovery has ended. */
   FormerClusters: omit(list(str())),
+  /** Set if a registration was not applied. The other fields then mean nothing. */
+  RepeatInTerm: omit(int()),
   /** Set while another agent with this node's ID is running, and is refused. */
   Duplicate: omit(str()),
   /** Some job has used the cluster network, so the node joins it. */
