@@ -236,6 +236,19 @@ describe("wishes", () => {
     expect(scores.map(({ Scores }) => Scores?.["node-affinity"])).toEqual([0.5, 0, -0.5]);
   });
 
+  test("an affinity finds its node from every start of the search, also if other nodes are ruled out", () => {
+    for (let turn = 0; turn < 40; turn++) {
+      const state = new TestState();
+      for (let left = turn; left > 0; left--) state.random.next();
+      const names = racks(state, "a", "b", "c", "b", "a");
+      const Affinities = [{ LTarget: "${meta.rack}", RTarget: "c", Operand: "=", Weight: 100 }];
+      const Constraints = [{ LTarget: "${meta.rack}", RTarget: "b", Operand: "!=" }];
+      const { live } = place(state, { count: 1, job: { Affinities, Constraints } });
+      expect(countBy(live, names)).toEqual({ c: 1 });
+      expect(new Set(live[0]?.Metrics?.ScoreMetaData?.map(({ NodeID }) => NodeID)).size).toBe(3);
+    }
+  });
+
   test("spread goes by the targets' percentages, and evenly without them", () => {
     const state = new TestState();
     const names = racks(state, "a", "a", "b", "c");

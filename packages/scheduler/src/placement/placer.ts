@@ -147,7 +147,10 @@ export class GroupPlacer {
       const verdict = this.checkNode(node, index);
       if ("kind" in verdict) {
         countRejection(metric, node, verdict);
+        // The last node takes the place of the rejected one. After a wrap-around it has been visited already.
+        const hasVisitedLast = this.#cursor + visits < this.#activeCount;
         this.#reject(position, verdict);
+        if (hasVisitedLast) this.#cursor++;
         continue;
       }
       this.#cursor++;
