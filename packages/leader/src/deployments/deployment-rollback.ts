@@ -29,7 +29,7 @@ export function rollbackOf(
     if (!stable.Stable || stable.CreateIndex !== current.CreateIndex) continue;
     // Before log version 4, a stop marked the version that had been running.
     const running = { ...stable, Stop: false };
-    if (jobSpecEqual(running, current))
+    if (jobSpecEqual(withoutPolicyIndexes(running), withoutPolicyIndexes(current)))
       return none(
         `${reason} - not rolling back to stable job version ${stable.Version} as current job has same specification`,
       );
@@ -39,3 +39,12 @@ export function rollbackOf(
   }
   return none(`${reason} - no stable job version to auto revert to`);
 }
+
+/** Every version gives a `scaling` block new indexes, so a revert would never equal the version that it copies. */
+const withoutPolicyIndexes = (job: Job): Job => ({
+  ...job,
+  TaskGroups: job.TaskGroups.map((group) => ({
+    ...group,
+    Scaling: group.Scaling && { ...group.Scaling, CreateIndex: 0, ModifyIndex: 0 },
+  })),
+});

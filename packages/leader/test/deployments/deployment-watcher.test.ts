@@ -66,6 +66,27 @@ describe("a bad version", () => {
     await until(() => fresh(job, 2).length > 0, "old specification placed again");
   });
 
+  test("is reverted only once if the stable version fails too, also with a scaling block", async () => {
+    const scalable = (number: number) => {
+      const job = version(number, { ProgressDeadline: 0, AutoRevert: true });
+      const Scaling = { ID: "policy", Type: "horizontal", Min: 0, Max: 9, Enabled: true, Target: null, Policy: null };
+      return { ...job, TaskGroups: job.TaskGroups.map((group) => ({ ...group, Scaling })) } as typeof job;
+    };
+    const job = scalable(0);
+    leader.register(job);
+    await until(() => fresh(job, 0).length > 0, "placed");
+    leader.report(fresh(job, 0), "running", true);
+    await until(() => deployments()[0]?.Status === "successful", "stable");
+    leader.register(scalable(1));
+    for (const number of [1, 2]) {
+      await until(() => fresh(job, number).length > 0, `version ${number} placed`);
+      leader.report(fresh(job, number).slice(0, 1), "running", false);
+      await until(() => deployments()[number]?.Status === "failed", `version ${number} failed`);
+    }
+    expect(deployments()[2]?.StatusDescription).toContain("not rolling back to stable job version 0");
+    expect(leader.state.get("jobs", "default\0web")?.Version).toBe(2);
+  });
+
   test("ends at once where nothing takes the place of what has failed", async () => {
     const job = await stable();
     const never = { Attempts: 0, Unlimited: false, Interval: 0, Delay: 5e9, DelayFunction: "constant", MaxDelay: 0 };
