@@ -303,6 +303,12 @@ describe("a version whose deployment has failed", () => {
     expect(cluster.scale(4)).toMatchObject({ earlierVersion: 0 });
   });
 
+  test("is not what a count runs while the old copies wait to be rescheduled", () => {
+    const cluster = failedAtFirstCopy();
+    for (const old of cluster.live().filter(({ Job }) => Job.Version === 0)) cluster.report(old, "failed");
+    expect(cluster.scale(4)).toMatchObject({ earlierVersion: 0 });
+  });
+
   test("is not what a higher count adds", () => {
     const cluster = failedAtFirstCopy({ count: 2, group: { Update: { MaxParallel: 1, Canary: 1 } } });
     cluster.scale(4);

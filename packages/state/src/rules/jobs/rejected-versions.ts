@@ -1,5 +1,6 @@
 import {
   type Allocation,
+  AllocClientStatus,
   deepEqual,
   dependencyCycle,
   type Deployment,
@@ -11,6 +12,7 @@ import {
   type Job,
   type JobSubmission,
   lacksReplacement,
+  serverTerminal,
   terminalStatus,
   withoutRolloutCoordination,
 } from "@steppe/structs";
@@ -83,5 +85,9 @@ function isHeldBack(deployment: Deployment, group: DeploymentState | undefined):
   return deploymentActive(deployment) && group.DesiredCanaries > 0 && !group.Promoted;
 }
 
-/** Whether the allocation is a copy that runs, or one that only lacks a node. */
-const isCopy = (alloc: Allocation): boolean => !isCanary(alloc) && (!terminalStatus(alloc) || lacksReplacement(alloc));
+/** Whether the allocation is a copy that runs, or one that only lacks a node or waits to be rescheduled. */
+const isCopy = (alloc: Allocation): boolean =>
+  !isCanary(alloc) && (!terminalStatus(alloc) || lacksReplacement(alloc) || awaitsReschedule(alloc));
+
+const awaitsReschedule = (alloc: Allocation): boolean =>
+  alloc.ClientStatus === AllocClientStatus.failed && !serverTerminal(alloc) && !alloc.NextAllocation;
