@@ -8,7 +8,7 @@ import { Violation } from "../violation.js";
 import { World } from "../world.js";
 import { SimulatedAuthority } from "./cluster/authority.js";
 import { Servers } from "./cluster/servers.js";
-import type { JobFile } from "./model/job-file.js";
+import { type JobFile, MEMORY_MB } from "./model/job-file.js";
 import { Model } from "./model/model.js";
 import type { ApplicationObserver } from "./nodes/machine.js";
 import { AMPLE_MEMORY_MB } from "./nodes/node-row.js";
@@ -19,9 +19,16 @@ import { setUpIngress, withDomains } from "./steps/https.js";
 import { asProject } from "./steps/compose.js";
 import { oneOf } from "./steps/choices.js";
 import { configureScheduler } from "./steps/commands.js";
-import { withLifecycle, withPriority, withShortLostAfter, withSlowStop } from "./steps/job-features.js";
-import { inClusterNetwork, JOB_KINDS, MEMORY_MB, type SimulatedJob } from "./steps/jobs.js";
+import {
+  withLifecycle,
+  withPriority,
+  withScalingLimits,
+  withShortLostAfter,
+  withSlowStop,
+} from "./steps/job-features.js";
+import { inClusterNetwork, JOB_KINDS, type SimulatedJob } from "./steps/jobs.js";
 import { saveSnapshot } from "./steps/operator-steps.js";
+import { withoutOutsider, withPlacementRule } from "./steps/placement-features.js";
 import { submitFirstRelease } from "./steps/preparation.js";
 import { recover } from "./steps/recovery.js";
 import { Scenario } from "./steps/scenario.js";
@@ -93,6 +100,7 @@ function assemble(world: World, script: Script): Scenario {
     count: script.nodes,
     hasController: script.hasController,
     memoryMB: script.hasSmallNodes ? 3 * MEMORY_MB : AMPLE_MEMORY_MB,
+    outsider: script.outsider,
     world,
     story,
     observer,
@@ -110,7 +118,7 @@ function assemble(world: World, script: Script): Scenario {
     .map((job) => job.specification({ name: "" }));
   const model = new Model(files as JobFile[], () => world.nowMs);
   const { hasFastCollector, hasPreemption } = script;
-  const promises: Promises = new Promises(state, nodes, story, authority, model);
+  const promises: Promises = new Promises({ state, nodes, story, authority, model, hasFastCollector });
   const servers: Servers = new Servers({
     world,
     story,
@@ -158,6 +166,9 @@ function defineJobs(world: World, script: Script): SimulatedJob[] {
     .map((job) =>
       script.hasPreemption ? withPriority(job, oneOf(world.randomFor(`priority ${job.id}`), 30, 50, 70)) : job,
     )
+    .map((job) => (script.hasScalingLimits ? withScalingLimits(job, script.seed % 2) : job))
+    .map((job) => (script.hasPlacementRules ? withPlacementRule(job, world.randomFor(`rule ${job.id}`)) : job))
+    .map((job) => withoutOutsider(job, script.outsider, world.randomFor(`constraint ${job.id}`)))
     .map((job) => (script.hasClusterNetwork ? inClusterNetwork(job) : job))
     .map((job) => (script.hasIngress ? withDomains(job) : job));
 }
@@ -166,6 +177,7 @@ async function play(scenario: Scenario, script: Script): Promise<void> {
   const { world, story, servers, nodes, jobs } = scenario.parts;
   story.tell(`${script.servers} servers (log version ${script.logVersion}) and ${script.nodes} nodes start`);
   if (script.hasSmallNodes) story.tell("each node has memory for three tasks");
+  if (script.outsider) story.tell(`the ${script.outsider} of n${script.nodes} suits no job`);
   if (script.hasFastCollector) story.tell("the servers collect garbage within seconds");
   for (const server of servers.all) server.start();
   for (const machine of nodes.machines) nodes.boot(machine);

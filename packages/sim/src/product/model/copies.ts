@@ -1,5 +1,5 @@
 // Compares the copies of services and system jobs with the model, once the cluster has had time to settle.
-import type { JobRules } from "./job-file.js";
+import type { JobRules, Version } from "./job-file.js";
 import type { Model } from "./model.js";
 import { type Copy, describeCopy, isRunning, type ObservedNode, type Problem } from "./observations.js";
 import { hasRoom } from "./room.js";
@@ -91,7 +91,9 @@ function excess(group: Group): Problem | undefined {
   const count =
     others.length +
     new Set(waiting.map((copy) => copy.name).filter((one) => others.every((copy) => copy.name !== one))).size;
-  return count > allowed ? { rule: COUNT, text: `${count} copies of ${rules.id}.${name} run` } : undefined;
+  if (count > allowed) return { rule: COUNT, text: `${count} copies of ${rules.id}.${name} run` };
+  const twin = others.find((copy) => others.some((other) => other !== copy && other.name === copy.name));
+  return twin && wanted.rollout === "successful" ? { rule: COUNT, text: `${twin.name} runs twice` } : undefined;
 }
 
 /** Whether a copy that is placed now starts, and keeps running. */
@@ -101,16 +103,17 @@ function canRun({ model, rules }: Group): boolean {
 
 /** Whether nothing but a lack of room can keep the version from reaching every copy. */
 function mustComplete({ wanted, rules, model, nodes }: Group): boolean {
-  if (wanted.version.isBroken) return false;
+  if (wanted.version.isBroken || wanted.version.count > rules.copiesMax) return false;
   if (wanted.rollout === "successful") return true;
   if (wanted.rollout !== "open" || wanted.hasFailed || (rules.canary > 0 && !rules.autoPromote)) return false;
   if (rules.dependency === undefined) return true;
-  const hasEnded = (release: string | undefined): boolean =>
-    nodes.some(({ copies }) =>
-      copies.some((one) => one.jobID === rules.dependency && one.release === release && one.hasFinished),
-    );
+  const finished = nodes.flatMap(({ copies }) =>
+    copies.filter((one) => one.jobID === rules.dependency && one.hasFinished),
+  );
+  const hasEnded = ({ release, count }: Version): boolean =>
+    new Set(finished.flatMap((one) => (one.release === release ? one.name : []))).size >= count;
   return (
-    model.group(rules.dependency).now.every((other) => other?.isStopped === false && hasEnded(other.version.release)) &&
+    model.group(rules.dependency).now.every((other) => other?.isStopped === false && hasEnded(other.version)) &&
     !model.hasHappened("restore", "", 0)
   );
 }

@@ -3,14 +3,18 @@ export interface JobFile {
   readonly ID: string;
   readonly Type: string;
   readonly Priority?: number;
-  readonly Constraints?: readonly { readonly LTarget: string }[] | null | undefined;
+  readonly Namespace: string;
+  readonly Constraints?: Constraints;
   readonly DependsOn?: readonly { readonly Job: string }[] | null | undefined;
   readonly Periodic?: object | null | undefined;
   readonly ParameterizedJob?: object | null | undefined;
   readonly TaskGroups: readonly GroupFile[];
 }
 
+type Constraints = readonly { readonly LTarget: string; readonly Operand: string }[] | null | undefined;
+
 interface GroupFile {
+  readonly Constraints?: Constraints;
   readonly Name: string;
   readonly Count: number;
   readonly Update?:
@@ -24,9 +28,10 @@ interface GroupFile {
 
 interface TaskFile {
   readonly Env?: Readonly<Record<string, string>> | null | undefined;
-  readonly Resources: { readonly MemoryMB: number };
+  readonly Config?: Readonly<Record<string, unknown>> | null | undefined;
+  readonly Resources: { readonly CPU: number; readonly MemoryMB: number };
   readonly Services?: readonly { readonly Tags?: readonly string[] | null | undefined }[] | null | undefined;
-  readonly Templates?: readonly object[] | null | undefined;
+  readonly Templates?: readonly { readonly EmbeddedTmpl: string }[] | null | undefined;
 }
 
 /** What differs between two versions of a simulated group. */
@@ -55,17 +60,38 @@ export interface JobRules {
   readonly disk: "sticky" | "migrate" | undefined;
   /** A simulated job's host volume is sticky. */
   readonly volume: string | undefined;
-  readonly hasStaticPort: boolean;
+  /** For a static port, `distinct_hosts`, or a `distinct_property` that differs on every node. */
+  readonly isOnePerNode: boolean;
+  /** How many copies the quota of its namespace allows. */
+  readonly copiesMax: number;
   readonly needsLicence: boolean;
   readonly hasTemplate: boolean;
   readonly dependency: string | undefined;
+}
+
+/** The resources of a main task, unless a release changes them. */
+export const CPU_MHZ = 100;
+export const MEMORY_MB = 100;
+/** What follows it in a template, and so in its file, is a part of the release. */
+export const COMMENT = "#";
+export const QUOTA = { namespace: "finance", copies: 2 };
+
+/** Names the parts of a task that releases change: its `env`, `config`, `resources` and `template`. */
+export function releaseName({ Env, Config, Resources: { CPU, MemoryMB }, Templates }: TaskFile): string {
+  return [
+    Env?.["RELEASE"] ?? "",
+    ...((Config?.["args"] ?? []) as string[]),
+    ...(CPU === CPU_MHZ ? [] : [`${CPU}MHz`]),
+    ...(MemoryMB === MEMORY_MB ? [] : [`${MemoryMB}MB`]),
+    ...(Templates?.[0]?.EmbeddedTmpl.split(COMMENT).slice(1) ?? []),
+  ].join("+");
 }
 
 export function versionOf({ TaskGroups }: JobFile, groupName: string): Version {
   const group = TaskGroups.find(({ Name }) => Name === groupName);
   const task = group?.Tasks[0];
   return {
-    release: task?.Env?.["RELEASE"] ?? "",
+    release: task ? releaseName(task) : "",
     tag: task?.Services?.[0]?.Tags?.[0] ?? "",
     isBroken: ["crash", "unhealthy"].includes(task?.Env?.["BUG"] ?? ""),
     count: group?.Count ?? 0,
@@ -89,10 +115,15 @@ export function rulesOf(job: JobFile): JobRules {
     ...rolloutRulesOf(group),
     disk: Migrate ? "migrate" : Sticky ? "sticky" : undefined,
     ...needsOf(group),
-    needsLicence: Boolean(job.Constraints?.length),
+    isOnePerNode: hasDistinctHosts(job, group) || Boolean(group?.Networks?.[0]?.ReservedPorts?.length),
+    copiesMax: job.Namespace === QUOTA.namespace ? QUOTA.copies : Infinity,
+    needsLicence: job.Constraints?.some(({ LTarget }) => LTarget.includes("licence")) === true,
     dependency: job.DependsOn?.[0]?.Job,
   };
 }
+
+export const hasDistinctHosts = (job: JobFile, group: GroupFile | undefined): boolean =>
+  [...(job.Constraints ?? []), ...(group?.Constraints ?? [])].some(({ Operand }) => Operand.startsWith("distinct_"));
 
 function rolloutRulesOf(
   group: GroupFile | undefined,
@@ -102,8 +133,7 @@ function rolloutRulesOf(
   return { canary: Canary, autoPromote: AutoPromote, autoRevert: AutoRevert, startFirst };
 }
 
-const needsOf = (group: GroupFile | undefined): Pick<JobRules, "volume" | "hasStaticPort" | "hasTemplate"> => ({
+const needsOf = (group: GroupFile | undefined): Pick<JobRules, "volume" | "hasTemplate"> => ({
   volume: group?.Volumes?.["data"]?.Type,
-  hasStaticPort: Boolean(group?.Networks?.[0]?.ReservedPorts?.length),
   hasTemplate: Boolean(group?.Tasks[0]?.Templates?.length),
 });

@@ -1,7 +1,7 @@
 // The batch work that is due, by docs/running-jobs/batch-jobs.md.
 import type { JobRules } from "./job-file.js";
 import type { Model } from "./model.js";
-import type { ObservedNode, Problem } from "./observations.js";
+import type { Copy, ObservedNode, Problem } from "./observations.js";
 import { hasRoom } from "./room.js";
 
 const RULE = "work that is due starts";
@@ -59,24 +59,25 @@ export class LaunchModel {
     return nodes.some(({ id }) => model.node(id).between(sinceMs).includes("emptied"));
   }
 
-  /** A batch job's version runs somewhere, and that of a sysbatch job on every node that was there for it. */
+  /** A batch job's version starts all its copies, and that of a sysbatch job runs on every node that was there for it. */
   *#unstartedRelease(rules: JobRules, nodes: readonly ObservedNode[]): Generator<Problem> {
     const model = this.#model;
     const [job, ...others] = model.group(rules.id).now;
     if (!job || job.isStopped || others.length > 0 || this.#mayBeDropped(nodes, 0)) return;
-    const { release } = job.version;
-    const hasStarted = ({ copies }: ObservedNode): boolean =>
-      copies.some((copy) => copy.jobID === rules.id && copy.release === release);
+    const { release, count } = job.version;
+    const startsOn = ({ copies }: ObservedNode): Copy[] =>
+      copies.filter((copy) => copy.jobID === rules.id && copy.release === release);
     const wasThere = ({ id }: ObservedNode): boolean =>
       !model.hasHappened("nodeAway", id, 0) &&
       model
         .node(id)
         .between(0)
         .every((wanted) => wanted === "eligible");
+    const startedNames = new Set(nodes.flatMap(startsOn).map(({ name }) => name));
     const candidates =
       rules.type === "sysbatch"
-        ? nodes.filter((node) => wasThere(node) && !hasStarted(node))
-        : nodes.some(hasStarted)
+        ? nodes.filter((node) => wasThere(node) && startsOn(node).length === 0)
+        : startedNames.size >= count
           ? []
           : nodes;
     const free = candidates.find((node) => hasRoom(model, rules, node));

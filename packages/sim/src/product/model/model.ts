@@ -21,6 +21,8 @@ export type Intent =
   | { readonly kind: "purge" | "cancelQueue" | "deleteClaim"; readonly job: string }
   | { readonly kind: "putVariable"; readonly job: string; readonly isGood: boolean }
   | { readonly kind: "setNode"; readonly nodeID: string; readonly to: WantedNode }
+  /** A command that changes nothing that users want, but allows the servers to do more while it lasts. */
+  | { readonly kind: "note"; readonly incident: Incident; readonly subject: string }
   /** The servers return to their state of some moment in this period. */
   | { readonly kind: "restore"; readonly fromMs: number; readonly toMs: number };
 
@@ -29,7 +31,17 @@ export type WantedNode = "eligible" | "ineligible" | "drained" | "emptied";
 
 /** Events after which the manual promises less. The subject of each is a job, a node, or with "" the cluster. */
 export type Incident =
-  "restore" | "purge" | "cancelQueue" | "deleteClaim" | "nodeAway" | "journalLost" | "eviction" | "rebalance";
+  | "restore"
+  | "purge"
+  | "cancelQueue"
+  | "deleteClaim"
+  | "nodeAway"
+  | "journalLost"
+  | "eviction"
+  | "rebalance"
+  | "verdictByHand"
+  | "collection"
+  | "purgeNode";
 
 const AS_ASKED = "a job is what its team asked for";
 
@@ -150,6 +162,7 @@ export class Model {
         ...[...this.#nodes.values()].map((node) => goBack(node)),
       ];
     }
+    if (intent.kind === "note") return [this.#beginIncident(intent.incident, intent.subject)];
     if (intent.kind === "markStable") this.#marked.push(intent.file);
     if (intent.kind === "setNode") return [this.node(intent.nodeID).begin(setNode(intent.to))];
     if (intent.kind === "putVariable") return [this.variable(intent.job).begin(() => [intent.isGood])];
@@ -161,6 +174,7 @@ export class Model {
         const transition = rules && this.#transitionOf(rules, name, intent);
         return transition ? this.group(job, name).begin(transition) : [];
       }),
+      ...(kind === "purge" && rules?.launches ? [this.#beginStopOfPurge(rules)] : []),
       ...(isIncident ? [this.#beginIncident(kind, job)] : []),
     ];
   }
@@ -195,6 +209,12 @@ export class Model {
       case "markStable":
         return undefined;
     }
+  }
+
+  /** A purge stops a parent before it deletes it, and can be interrupted in between. */
+  #beginStopOfPurge(rules: JobRules): Finish {
+    const finish = this.group(rules.id).begin(wanted.stop({ versions: [], serving: [] }));
+    return (outcome) => finish(outcome === "unknown" ? outcome : "refused");
   }
 
   /** One of several groups keeps a failed version if it has passed its part of the deployment. */

@@ -32,6 +32,8 @@ export interface ObservedNode {
   readonly id: string;
   /** Every start on the node, in order. */
   readonly copies: readonly Copy[];
+  /** Its pool, datacenter, metadata or drivers suit no job. */
+  readonly isOutsider: boolean;
   readonly hasLicence: boolean;
   readonly hasHostVolume: boolean;
   readonly memoryMB: number;

@@ -1,5 +1,6 @@
 import type { ExitResult, TaskConfig } from "@steppe/drivers";
 
+import { COMMENT, releaseName } from "../model/job-file.js";
 import type { Copy } from "../model/observations.js";
 
 /** A value with which the application runs, but fails its check. */
@@ -38,7 +39,7 @@ export class Application implements Copy {
   readonly #nowMs: () => number;
   #resolve: (exit: ExitResult) => void = () => undefined;
 
-  constructor(task: TaskConfig, value: string | undefined, nodeID: string, nowMs: () => number) {
+  constructor(task: TaskConfig, file: string | undefined, nodeID: string, nowMs: () => number) {
     this.#nowMs = nowMs;
     this.startedMs = nowMs();
     this.nodeID = nodeID;
@@ -50,10 +51,15 @@ export class Application implements Copy {
     this.namespace = task.namespace;
     this.jobID = task.jobID;
     this.nodeName = task.nodeName;
-    this.release = this.env["RELEASE"] ?? "";
+    this.release = releaseName({
+      Env: task.env,
+      Config: task.config,
+      Resources: { CPU: task.resources.cpuShares, MemoryMB: task.resources.memoryMB },
+      Templates: [{ EmbeddedTmpl: file ?? "" }],
+    });
     this.ports = task.ports.map(({ hostPort }) => hostPort);
     this.volumes = task.mounts.map(({ hostPath }) => hostPath);
-    this.value = value;
+    this.value = file?.split(COMMENT)[0];
     this.exited = new Promise((resolve) => (this.#resolve = resolve));
   }
 

@@ -120,7 +120,8 @@ export class Machine implements Kernel {
   eraseDisk(): void {
     for (const stored of [this.journal, this.files, this.disks, this.volumeUses, this.addresses]) stored.clear();
     this.storedClusterNetwork = undefined;
-    this.settings = { ...this.#newSettings(), memoryMB: this.settings.memoryMB };
+    const { memoryMB, outsider } = this.settings;
+    this.settings = { ...this.#newSettings(), memoryMB, outsider };
   }
 
   launch(task: TaskConfig): Application {

@@ -17,12 +17,19 @@ const SLOTS = Array.from({ length: 24 }, (_, at) => `s${at}`);
 /** No run fills a node of this size. */
 export const AMPLE_MEMORY_MB = 8192;
 
+/** What sets a node apart so that no job may run on it. */
+export type Outsider = "pool" | "datacenter" | "metadata" | "driver";
+
+const USUAL_META = { tier: "gold", level: "10", firmware: "1.4.2", disks: "ssd,hdd" };
+const OUTSIDER_META = { tier: "lead", level: "9", firmware: "1.10.0", disks: "hdd,tape", lab: "1" };
+
 /** What a machine's data directory says about its node. */
 export interface NodeSettings {
   readonly id: string;
   readonly secret: string;
   meta: Readonly<Record<string, string>>;
   memoryMB: number;
+  outsider?: Outsider | undefined;
   isDiskLow: boolean;
   /** The names of its dynamic host volumes, by ID. */
   readonly hostVolumes: Map<string, string>;
@@ -32,7 +39,7 @@ export interface NodeSettings {
 export function describeNode(
   name: string,
   address: string,
-  { id, secret, meta, memoryMB, isDiskLow, hostVolumes }: NodeSettings,
+  { id, secret, meta, memoryMB, outsider, isDiskLow, hostVolumes }: NodeSettings,
   hasController: boolean,
 ): Node {
   const plugin = { PluginID: CSI_PLUGIN, Healthy: true, RequiresControllerPlugin: true };
@@ -42,10 +49,10 @@ export function describeNode(
     ID: id,
     SecretID: secret,
     Name: name,
-    Datacenter: "dc1",
-    NodePool: "default",
+    Datacenter: outsider === "datacenter" ? "lab" : "dc1",
+    NodePool: outsider === "pool" ? "lab" : "default",
     HTTPAddr: `${address}:4646`,
-    Meta: meta,
+    Meta: { ...(outsider === "metadata" ? OUTSIDER_META : USUAL_META), rack: name < "n3" ? "a" : "b", ...meta },
     Attributes: {
       "kernel.name": "linux",
       "nomad.version": "1.10.5",
@@ -58,7 +65,7 @@ export function describeNode(
       "steppe.features": NODE_FEATURES.join(","),
       ...(isDiskLow && { [DISK_ATTRIBUTES.low]: "/var/lib/steppe" }),
     },
-    Drivers: { raw_exec: { Detected: true, Healthy: true } },
+    Drivers: { raw_exec: { Detected: true, Healthy: outsider !== "driver" } },
     NodeResources: {
       Cpu: { CpuShares: 8000, TotalCpuCores: 2, ReservableCpuCores: [0, 1] },
       Memory: { MemoryMB: memoryMB },

@@ -1,15 +1,16 @@
 import { NODE_INSTANCE_PATH } from "@steppe/api";
 import type { ApiRequest, ApiResponse } from "@steppe/pipeline";
 import type { NodeAgents } from "@steppe/server-context";
-import { inBackground, SteppeError } from "@steppe/shared";
+import { inBackground, must, SteppeError } from "@steppe/shared";
 import { CSI_NODE_PATHS, type CSIControllerCall, type CSIVolumeUse, type Node } from "@steppe/structs";
 
 import type { World } from "../../world.js";
 import type { Servers } from "../cluster/servers.js";
 import type { Story } from "../story/story.js";
-import type { Application } from "./application.js";
+import { type Application, MAIN_TASK } from "./application.js";
 import { type ApplicationObserver, Machine } from "./machine.js";
 import { SimulatedNodeAgent } from "./node-agent.js";
+import type { Outsider } from "./node-row.js";
 import { StorageSystem } from "./storage-system.js";
 
 const CALL_MS = 200;
@@ -18,6 +19,8 @@ interface NodesOptions {
   readonly count: number;
   readonly hasController: boolean;
   readonly memoryMB: number;
+  /** Applies to the last machine. */
+  readonly outsider: Outsider | undefined;
   readonly world: World;
   readonly story: Story;
   readonly observer: ApplicationObserver;
@@ -38,11 +41,24 @@ export class Nodes implements NodeAgents {
     this.#options = options;
     this.machines = Array.from({ length: count }, (_, index) => new Machine(index + 1, world, story, observer));
     for (const { settings } of this.machines) settings.memoryMB = options.memoryMB;
+    must(this.machines.at(-1), "there are machines").settings.outsider = options.outsider;
     this.storage = new StorageSystem(story, () => this.running, options.hasController);
   }
 
   get running(): Application[] {
     return this.machines.flatMap((machine) => machine.running);
+  }
+
+  /** The machines on which jobs may run. */
+  get insiders(): Machine[] {
+    return this.machines.filter(({ settings }) => !settings.outsider);
+  }
+
+  /** Every start of the allocation's main task, in order. */
+  startsOf(allocationId: string): Application[] {
+    return this.machines.flatMap(({ applications }) =>
+      applications.filter((one) => one.allocationId === allocationId && one.task === MAIN_TASK),
+    );
   }
 
   agentOn(machine: Machine): SimulatedNodeAgent | undefined {

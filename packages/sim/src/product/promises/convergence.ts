@@ -1,19 +1,21 @@
 import { jobEvaluation } from "@steppe/leader";
 import { schedule } from "@steppe/scheduler";
-import { NS_PER_MS, seededRandom } from "@steppe/shared";
+import { seededRandom } from "@steppe/shared";
 import { jobKey, type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import { type Allocation, deploymentActive, type Job, needsEvaluation, nodeReady } from "@steppe/structs";
 
 import { EPOCH_MS } from "../../process.js";
 import type { SimulatedAuthority } from "../cluster/authority.js";
-import { FAST_COLLECTOR } from "../cluster/server-context.js";
 import { isAllUpgraded } from "../cluster/servers.js";
+import { versionOf } from "../model/job-file.js";
 import type { Problem } from "../model/observations.js";
 import type { Application } from "../nodes/application.js";
 import type { Nodes } from "../nodes/nodes.js";
 import { wrongNames } from "./cluster-network.js";
+import { garbage } from "./collection.js";
 import { type CommittedState, describe, isLive } from "./committed-state.js";
 import { wrongDomains } from "./https.js";
+import { unrepeatedWork } from "./retries.js";
 import { unrememberedRuns } from "./runs.js";
 
 export interface Cluster {
@@ -28,14 +30,16 @@ export interface Cluster {
 /** What must end by itself once the faults have ended, whatever the operators have left behind. */
 export function* unsettled(cluster: Cluster): Generator<Problem> {
   yield* wrongAllocations(cluster);
+  yield* wrongSummaries(cluster);
   yield* wrongServices(cluster);
   yield* wrongNames(cluster.state.view, cluster.nodes);
   yield* wrongDomains(cluster.state.view, cluster.nodes, cluster.authority, EPOCH_MS + cluster.state.nowMs);
   yield* wrongVolumes(cluster);
   yield* unfinishedWork(cluster);
+  yield* unrepeatedWork(cluster.state.view);
   yield* unrememberedRuns(cluster.state.view);
   yield* wrongNodes(cluster);
-  if (cluster.hasFastCollector) yield* garbage(cluster);
+  if (cluster.hasFastCollector) yield* garbage(cluster.state);
 }
 
 function* wrongNodes({ state: { view }, nodes }: Cluster): Generator<Problem> {
@@ -49,13 +53,20 @@ function* wrongNodes({ state: { view }, nodes }: Cluster): Generator<Problem> {
   if (!isAllUpgraded(view)) yield { rule: "an upgrade ends", text: "the servers' versions are not recorded" };
 }
 
-/** Evaluations stand for all garbage, because the manual gives only one reason to keep a finished one. */
-function* garbage({ state: { view, nowMs } }: Cluster): Generator<Problem> {
-  const used = new Set([...view.scan("allocations")].flatMap(({ EvalID, FollowupEvalID }) => [EvalID, FollowupEvalID]));
-  const oldNs = (EPOCH_MS + nowMs - FAST_COLLECTOR.batchEvaluationMs - 2 * FAST_COLLECTOR.intervalMs) * NS_PER_MS;
-  for (const { ID, Status, ModifyTime, JobID: job } of view.scan("evaluations"))
-    if (Status === "complete" && ModifyTime < oldNs && !used.has(ID))
-      yield { rule: "garbage is collected", text: `an old evaluation of ${job} is still stored`, job };
+function* wrongSummaries({ state: { view } }: Cluster): Generator<Problem> {
+  const rule = "the servers know what runs";
+  for (const { Namespace, ID: job, TaskGroups, Status, CreateIndex } of view.scan("jobs")) {
+    const key = jobKey(Namespace, job);
+    const running = view
+      .byIndex("allocations", "byJob", key)
+      .filter(({ ClientStatus, Job }) => ClientStatus === "running" && Job.CreateIndex === CreateIndex);
+    if (running.length > 0 && Status !== "running") yield { rule, text: `${job} runs, but is ${Status}`, job };
+    for (const { Name } of TaskGroups) {
+      const shown = view.get("jobSummaries", key)?.Summary?.[Name]?.Running ?? 0;
+      if (shown !== running.filter(({ TaskGroup }) => TaskGroup === Name).length)
+        yield { rule, text: `the summary of ${job}.${Name} counts ${shown} as running`, job };
+    }
+  }
 }
 
 function* wrongAllocations({ state: { view }, nodes }: Cluster): Generator<Problem> {
@@ -101,6 +112,11 @@ function* wrongServices({ state: { view }, nodes, deregistered }: Cluster): Gene
       yield { rule, text: `${name} runs on ${nodeName}, but is not in the catalog`, job };
     else if (checks[0]?.Status !== (isServing ? "passing" : "critical"))
       yield { rule, text: `${name} ${isServing ? "serves" : "is broken"}, but its check is ${checks[0]?.Status}`, job };
+  }
+  for (const { AllocID, Tags } of registrations) {
+    const alloc = view.get("allocations", AllocID);
+    if (alloc && Tags?.[0] !== versionOf(alloc.Job, alloc.TaskGroup).tag)
+      yield { rule, text: `${describe(alloc)} is registered with an outdated tag`, job: alloc.JobID };
   }
   const isRunning = (id: string): boolean => services.some(({ allocationId }) => id.includes(allocationId));
   for (const id of [...registrations.map(({ ID }) => ID), ...catalog.map(({ ServiceID }) => ServiceID)])

@@ -3,11 +3,13 @@ import { type Change, jobKey } from "@steppe/state";
 import { type Allocation, type Job, nodeReady } from "@steppe/structs";
 
 import { EPOCH_MS } from "../../process.js";
+import { versionOf } from "../model/job-file.js";
 import type { Application } from "../nodes/application.js";
 import type { Machine } from "../nodes/machine.js";
 import type { Nodes } from "../nodes/nodes.js";
 import type { Story } from "../story/story.js";
 import { type CommittedState, describe, isLive } from "./committed-state.js";
+import { durationMs, groupOf } from "./entry.js";
 
 type Cause = "a deployment" | "a drain or a rebalance" | "a rolling restart";
 
@@ -30,8 +32,8 @@ export class DisruptionPromises {
   readonly #nodes: Nodes;
   readonly #story: Story;
   readonly #health = new Map<string, Health>();
-  /** Allocations that the servers have told to stop, or have forgotten. */
-  readonly #dismissed = new Set<string>();
+  /** When the servers have told each allocation to stop, or have forgotten it. */
+  readonly #dismissedMs = new Map<string, number>();
   /** When each node's drain was last past its deadline, and each job's count last raised. */
   readonly #overdueMs = new Map<string, number>();
   readonly #grownMs = new Map<string, number>();
@@ -76,7 +78,7 @@ export class DisruptionPromises {
     this.#health.clear();
     for (const { allocationId } of this.#nodes.running) {
       const alloc = this.#state.view.get("allocations", allocationId);
-      if (!alloc || !isLive(alloc)) this.#dismissed.add(allocationId);
+      if (!alloc || !isLive(alloc)) this.#dismissedMs.set(allocationId, -Infinity);
     }
   }
 
@@ -90,7 +92,7 @@ export class DisruptionPromises {
         this.#grownMs.set(change.key, this.#state.nowMs);
       if (change.table !== "allocations") continue;
       const { key, before, after } = change;
-      if (!after || !isLive(after)) this.#dismissed.add(key);
+      if ((!after || !isLive(after)) && !this.#dismissedMs.has(key)) this.#dismissedMs.set(key, this.#state.nowMs);
       const cause = before && after && isLive(before) ? this.#causeOf(before, after) : undefined;
       if (!after || !cause) continue;
       const health = this.#healthOf(after);
@@ -112,18 +114,26 @@ export class DisruptionPromises {
   /** A node agent stops an application that serves only if the servers have told it to. */
   onTerminate(application: Application, machine: Machine): void {
     const { allocationId, name, jobID } = application;
-    if (!application.isServing || this.#dismissed.has(allocationId)) return;
+    if (!application.isServing) return;
     const runner = this.#nodes.agentOn(machine)?.allocations.get(allocationId);
     if (runner?.tasks.get("app")?.state.RollingRestart?.Status === "restarting") return;
-    if (runner?.evicted || !this.#state.view.get("allocations", allocationId)) return;
-    this.#story.broken("a copy stops only when it may", `${machine.name} has stopped ${name} by itself`, jobID);
+    const alloc = this.#state.view.get("allocations", allocationId);
+    if (runner?.evicted || !alloc) return;
+    const waitedMs = this.#state.nowMs - (this.#dismissedMs.get(allocationId) ?? Infinity);
+    if (waitedMs >= durationMs(groupOf(alloc)?.ShutdownDelay)) return;
+    const how = waitedMs < 0 ? "by itself" : "before its shutdown_delay";
+    this.#story.broken("a copy stops only when it may", `${machine.name} has stopped ${name} ${how}`, jobID);
+  }
+
+  isDrainOverdue(nodeID: string): boolean {
+    return this.#state.isRecent(this.#overdueMs.get(nodeID));
   }
 
   #causeOf(before: Allocation, after: Allocation): Cause | undefined {
     if (after.DesiredDescription?.includes("is being updated")) return "a deployment";
     if ((after.DesiredTransition?.RestartGranted ?? 0) > (before.DesiredTransition?.RestartGranted ?? 0))
       return "a rolling restart";
-    const isForced = this.stoppedByHand.has(after.ID) || this.#state.isRecent(this.#overdueMs.get(after.NodeID));
+    const isForced = this.stoppedByHand.has(after.ID) || this.isDrainOverdue(after.NodeID);
     const isMoved = isLeaving(after) && !isLeaving(before) && after.Job.Type === "service";
     return isMoved && !isForced ? "a drain or a rebalance" : undefined;
   }
@@ -136,12 +146,20 @@ export class DisruptionPromises {
     const count = countOf(job, stopped.TaskGroup);
     if (job?.Type !== "service" || job.Stop || job.CreateIndex !== stopped.Job.CreateIndex) return;
     if (count >= countOf(stopped.Job, stopped.TaskGroup) || state.isRecent(this.#healthOf(stopped).downMs)) return;
+    const kept = state.view
+      .byIndex("allocations", "byJob", key)
+      .filter((one) => one.TaskGroup === stopped.TaskGroup && (isLive(one) || stoppedOtherwise.has(one.ID)));
+    const isAlike = (one: Allocation): boolean =>
+      one.Name !== stopped.Name &&
+      versionOf(one.Job, one.TaskGroup).release === versionOf(stopped.Job, one.TaskGroup).release;
+    const higher = kept.find((one) => isLive(one) && indexOf(one) > indexOf(stopped));
+    if (higher && kept.every(isAlike) && !stopped.DesiredTransition?.Migrate && !state.hasRecentServerFault) {
+      const text = `${describe(stopped)} is stopped, and ${describe(higher)} is kept`;
+      this.#story.broken("scaling down stops the highest indexes", text, job.ID);
+    }
     // A group with a sticky disk keeps its lowest indexes.
     if (job.TaskGroups.some(({ EphemeralDisk }) => EphemeralDisk.Sticky)) return;
-    const up = state.view
-      .byIndex("allocations", "byJob", key)
-      .filter((one) => one.TaskGroup === stopped.TaskGroup && (isLive(one) || stoppedOtherwise.has(one.ID)))
-      .filter((one) => state.isRecent(this.#healthOf(one).upMs));
+    const up = kept.filter((one) => state.isRecent(this.#healthOf(one).upMs));
     if (up.length >= count) return;
     const text = `${describe(stopped)} is stopped, which leaves ${up.length} of ${count} serving`;
     this.#story.broken("scaling down keeps the copies that serve", text, job.ID);
@@ -214,6 +232,8 @@ function countCopies(up: readonly Allocation[], live: readonly Allocation[], cou
   const freePlaces = Math.max(count - countNames(live), 0);
   return countNames(up) + Math.min(besideCanary.length, freePlaces);
 }
+
+const indexOf = ({ Name }: Allocation): number => Number(/\[(\d+)\]$/.exec(Name)?.[1]);
 
 const isSurplus = ({ DesiredDescription }: Allocation): boolean =>
   DesiredDescription?.includes("not needed due to job update") === true;

@@ -1,14 +1,12 @@
 import { type Change, jobKey } from "@steppe/state";
 import type { Allocation, Job } from "@steppe/structs";
 
+import { versionOf } from "../model/job-file.js";
 import type { Story } from "../story/story.js";
 import { type CommittedState, describe, isLive } from "./committed-state.js";
 
-/** Checks what the servers start: queues, overlaps, dependencies, repeated work, and where a move leads. */
+/** Checks what the servers start: dependencies, repeated work, and where a move leads. */
 export class PlacementPromises {
-  /** Whether an operator has asked for a periodic launch, which may overlap. A paused server can serve that late. */
-  hasForcedLaunch = false;
-  #forcedLaunchMs: number | undefined;
   readonly #state: CommittedState;
   readonly #story: Story;
   /** When the servers learned that a batch allocation had completed. */
@@ -29,14 +27,12 @@ export class PlacementPromises {
   onCommit(changes: readonly Change[]): void {
     this.#clearReleases();
     for (const change of changes) {
-      if (change.table === "jobs" && change.after && !change.before) this.#checkOverlap(change.after, changes);
       if (change.table !== "allocations" || !change.after) continue;
       const { before, after } = change;
       if (after.ClientStatus === "complete" && before?.ClientStatus !== "complete")
         this.#completedMs.set(after.ID, this.#state.nowMs);
       if (before?.ClientStatus === "lost" && after.ClientStatus === "unknown") this.#checkReturn(after);
       if (before) continue;
-      this.#checkQueue(after);
       this.#checkDependencies(after);
       this.#checkRepetition(after);
       this.#checkMove(after);
@@ -45,32 +41,6 @@ export class PlacementPromises {
 
   #allocationsOf({ Namespace, ID }: Job): Allocation[] {
     return this.#state.view.byIndex("allocations", "byJob", jobKey(Namespace, ID));
-  }
-
-  #childrenOf({ Namespace, ParentID }: Job): Job[] {
-    return ParentID === "" ? [] : this.#state.view.byIndex("jobs", "byParent", jobKey(Namespace, ParentID));
-  }
-
-  /** A child's metadata has the limit, so that it is known after its parent was purged. */
-  #checkQueue({ Job: job }: Allocation): void {
-    const limit = Number(job.Meta?.["limit"] ?? Infinity);
-    const running = this.#childrenOf(job).filter(
-      (child) => !child.Stop && this.#allocationsOf(child).some((alloc) => isLive(alloc)),
-    );
-    if (running.length <= limit) return;
-    const text = `${running.length} children of ${job.ParentID} run, with max_running = ${limit}`;
-    this.#story.broken("a queue keeps its limit", text, job.ID);
-  }
-
-  #checkOverlap(child: Job, changes: readonly Change[]): void {
-    const parent = this.#state.view.get("jobs", jobKey(child.Namespace, child.ParentID));
-    if (!parent?.Periodic?.ProhibitOverlap) return;
-    const isScheduled = changes.some(({ table }) => table === "periodicLaunches");
-    if (this.hasForcedLaunch && !isScheduled) this.#forcedLaunchMs = this.#state.nowMs;
-    // The leader may have decided on a scheduled launch just before the forced one.
-    if (this.#state.isRecent(this.#forcedLaunchMs)) return;
-    const other = this.#childrenOf(child).find((one) => !one.Stop && this.#allocationsOf(one).some(isLive));
-    if (other) this.#story.broken("launches do not overlap", `${child.ID} begins while ${other.ID} runs`, child.ID);
   }
 
   #clearReleases(): void {
@@ -82,7 +52,8 @@ export class PlacementPromises {
       // A stopped job keeps what it has completed.
       const isDone = ({ ClientStatus, DesiredStatus, Job }: Allocation): boolean =>
         ClientStatus === "complete" && DesiredStatus === "run" && releaseOf(Job) === releaseOf(awaited);
-      if (this.#allocationsOf(awaited).some(isDone)) this.#cleared.add(releaseOf(job));
+      const done = new Set(this.#allocationsOf(awaited).flatMap((alloc) => (isDone(alloc) ? alloc.Name : [])));
+      if (done.size >= (awaited.TaskGroups[0]?.Count ?? 0)) this.#cleared.add(releaseOf(job));
     }
   }
 
@@ -107,10 +78,10 @@ export class PlacementPromises {
   }
 
   #checkRepetition(alloc: Allocation): void {
-    if (alloc.Job.Type !== "batch") return;
+    if (!alloc.Job.Type.endsWith("batch")) return;
     const done = this.#allocationsOf(alloc.Job).find(
       (other) =>
-        other.Name === alloc.Name &&
+        (alloc.Job.Type === "batch" ? other.Name === alloc.Name : other.NodeID === alloc.NodeID) &&
         other.Job.JobModifyIndex === alloc.Job.JobModifyIndex &&
         other.ClientStatus === "complete" &&
         other.DesiredStatus === "run" &&
@@ -139,5 +110,4 @@ export class PlacementPromises {
   }
 }
 
-const releaseOf = ({ ID, TaskGroups }: Job): string =>
-  `release ${TaskGroups[0]?.Tasks[0]?.Env?.["RELEASE"] ?? ""} of ${ID}`;
+const releaseOf = (job: Job): string => `release ${versionOf(job, job.TaskGroups[0]?.Name ?? "").release} of ${job.ID}`;

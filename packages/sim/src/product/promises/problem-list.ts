@@ -37,9 +37,11 @@ export async function wrongProblemList(cluster: Cluster): Promise<Problem | unde
 }
 
 /** For a machine that has been cut off for longer than the servers wait. */
-export async function unlistedMachine(cluster: Cluster, { name }: Machine): Promise<Problem | undefined> {
+export async function unlistedMachine(cluster: Cluster, { name, settings }: Machine): Promise<Problem | undefined> {
   const isListed = (await listed(cluster)).some(({ ID }) => ID === `node/${name}`);
-  return isListed || !cluster.servers.leader ? undefined : { rule: RULE, text: `${name} is cut off, but not listed` };
+  // Without a leader there is no list, and the collector deletes a node that has been down for long.
+  const isKnown = cluster.servers.leader?.state?.get("nodes", settings.id) !== undefined;
+  return isListed || !isKnown ? undefined : { rule: RULE, text: `${name} is cut off, but not listed` };
 }
 
 function isWell(cluster: Cluster, kind: string, subject: string): boolean {
@@ -74,7 +76,7 @@ function verdictOn({ model, nodes, hasFastCollector }: Cluster, job: string): Ve
       if (wanted.rollout !== "successful") return undefined;
       if (rules.type !== "system" && serving < wanted.version.count) return mayWait ? undefined : "unwell";
       // A system job's copy can have failed for its variable, without a start that the machines could show.
-      if (rules.type === "system" && rules.hasTemplate && serving < nodes.machines.length) return undefined;
+      if (rules.type === "system" && rules.hasTemplate && serving < nodes.insiders.length) return undefined;
       // A job stays listed for ten minutes after a crash of its present release.
       const hasCrashed = starts.some((one) => one.hasCrashed && one.release === wanted.version.release);
       return serving === copies.length && !hasCrashed && (hasRoom || !rules.startFirst) ? "well" : undefined;

@@ -1,8 +1,6 @@
-import { NS_PER_MS } from "@steppe/shared";
 import { type Change, jobKey, type ReadView, versionKey } from "@steppe/state";
 import { type Allocation, type Deployment, DISK_ATTRIBUTES, type Job, type Node } from "@steppe/structs";
 
-import { EPOCH_MS } from "../../process.js";
 import { type Comparison, undrainedNodes, wrongCopies } from "../model/copies.js";
 import { DataModel } from "../model/data.js";
 import { type JobRules, versionOf } from "../model/job-file.js";
@@ -15,6 +13,7 @@ import type { Machine } from "../nodes/machine.js";
 import type { Nodes } from "../nodes/nodes.js";
 import { HOST_VOLUME } from "../nodes/node-row.js";
 import { type CommittedState, describe, isLive } from "./committed-state.js";
+import { memoryOf, runTimeMs } from "./entry.js";
 
 /** How much older than a new allocation the state can be on which a sound leader has placed it. */
 const PLANNING_MS = 200;
@@ -55,7 +54,7 @@ export class RequestPromises {
   onLaunch(copy: Application, machine: Machine): Problem | undefined {
     const runner = this.#nodes.agentOn(machine)?.allocations.get(copy.allocationId);
     if (copy.task !== MAIN_TASK) return undefined;
-    const createdMs = (runner?.allocation.CreateTime ?? 0) / NS_PER_MS - EPOCH_MS;
+    const createdMs = runTimeMs(runner?.allocation.CreateTime ?? 0);
     return this.#data.onStart({
       copy,
       // The servers take the time before they decide.
@@ -125,16 +124,14 @@ export class RequestPromises {
       name: machine.name,
       id,
       copies: machine.applications.filter(({ task }) => task === MAIN_TASK),
+      isOutsider: machine.settings.outsider !== undefined,
       hasLicence: meta["unique.licence"] !== undefined,
       hasHostVolume: [...hostVolumes.values()].includes(HOST_VOLUME),
       memoryMB,
-      reservations: runners.map(({ allocation: { JobID, Job, TaskGroup } }) => ({
-        jobID: JobID,
-        priority: Job.Priority,
-        memoryMB: (Job.TaskGroups.find(({ Name }) => Name === TaskGroup)?.Tasks ?? []).reduce(
-          (sum, { Resources }) => sum + Resources.MemoryMB,
-          0,
-        ),
+      reservations: runners.map(({ allocation }) => ({
+        jobID: allocation.JobID,
+        priority: allocation.Job.Priority,
+        memoryMB: memoryOf(allocation),
       })),
     };
   }
@@ -168,7 +165,7 @@ export class RequestPromises {
     const { model } = this;
     const { NodeID, JobID: job, TaskGroup } = alloc;
     const { earliestDecisionMs, hasRecentServerFault } = this.#state;
-    const sinceMs = hasRecentServerFault ? earliestDecisionMs : alloc.CreateTime / NS_PER_MS - EPOCH_MS - PLANNING_MS;
+    const sinceMs = hasRecentServerFault ? earliestDecisionMs : runTimeMs(alloc.CreateTime) - PLANNING_MS;
     if (!model.rules.has(alloc.Job.ParentID || job)) return undefined;
     if (!model.node(NodeID).between(sinceMs).includes("eligible"))
       return { rule: CORDON, text: `${describe(alloc)} is placed`, job };

@@ -3,12 +3,12 @@ import { NS_PER_SECOND } from "@steppe/shared";
 import { jobKey, versionKey } from "@steppe/state";
 import { DEFAULT_SCHEDULER_CONFIG, type Deployment } from "@steppe/structs";
 
-import type { JobFile } from "../model/job-file.js";
+import { type JobFile, MEMORY_MB, QUOTA, versionOf } from "../model/job-file.js";
 import type { Intent } from "../model/model.js";
 import { BAD_VALUE } from "../nodes/application.js";
 import type { Machine } from "../nodes/machine.js";
 import { CSI_PLUGIN, type StorageSystem } from "../nodes/storage-system.js";
-import { MEMORY_MB, type Release, type SimulatedJob } from "./jobs.js";
+import { MAIN_GROUP, type Release, type SimulatedJob } from "./jobs.js";
 import type { Command, Scenario } from "./scenario.js";
 
 const CAPABILITIES = [{ AccessMode: "single-node-writer", AttachmentMode: "file-system" }];
@@ -19,16 +19,16 @@ export const jobPath = ({ id, namespace }: Pick<SimulatedJob, "id" | "namespace"
 export function runJob(scenario: Scenario, job: SimulatedJob, release: Release): Command {
   const isFirst = !scenario.releases.has(job.id);
   scenario.releases.set(job.id, release);
-  const { name, bug, tag, count = job.count } = release;
+  const { bug, tag, count = job.count } = release;
+  const file = job.specification(release) as JobFile;
   const notes = [
-    `release ${name}`,
+    `release ${versionOf(file, MAIN_GROUP).release}`,
     bug === "crash" ? "which crashes" : bug && "which fails its check",
     tag && `service tag ${tag}`,
     job.type === "service" && `count = ${count}`,
     isFirst && job.summary,
   ];
   const text = `job run ${job.id} (${notes.filter(Boolean).join(", ")})`;
-  const file = job.specification(release) as JobFile;
   return { text, path: jobPath(job), body: { Job: file }, job: job.id, intent: submission(scenario, file) };
 }
 
@@ -91,6 +91,18 @@ export function drain({ name, settings }: Machine, deadlineSeconds: number): Com
   return { text: `node drain -enable ${flag} ${name}`, path: `/v1/node/${settings.id}/drain`, body, intent };
 }
 
+/** It has no deadline either. */
+export function drainExceptSystemJobs(machine: Machine): Command {
+  const command = drain(machine, 0);
+  return { ...command, text: `${command.text} -ignore-system`, body: { DrainSpec: { IgnoreSystemJobs: true } } };
+}
+
+export const purgeNode = (name: string, id: string): Command => ({
+  text: `node purge ${name}`,
+  path: `/v1/node/${id}/purge`,
+  intent: { kind: "note", incident: "purgeNode", subject: id },
+});
+
 export function cancelDrain({ name, settings }: Machine): Command {
   const body = { DrainSpec: null, MarkEligible: true };
   const intent: Intent = { kind: "setNode", nodeID: settings.id, to: "eligible" };
@@ -132,9 +144,9 @@ export function deleteVolumeClaim(id: string): Command {
   };
 }
 
-/** A namespace with a quota for two copies. */
+/** A namespace with a quota. */
 export function createNamespace(Name: string): Command[] {
-  const Limits = [{ Region: "global", RegionLimit: { MemoryMB: 2 * MEMORY_MB } }];
+  const Limits = [{ Region: "global", RegionLimit: { MemoryMB: QUOTA.copies * MEMORY_MB } }];
   return [
     { text: `quota apply ${Name}`, path: "/v1/quota", body: { Name, Limits }, job: "billing" },
     {

@@ -8,6 +8,7 @@ import { FORMAT_3_LOG_VERSION, isAllUpgraded } from "../cluster/servers.js";
 import type { Application } from "../nodes/application.js";
 import type { Machine } from "../nodes/machine.js";
 import { chance, pick, seconds } from "./choices.js";
+import { purgeNode } from "./commands.js";
 import { onMachine, restoreSnapshot } from "./operator-steps.js";
 import type { Scenario, Step } from "./scenario.js";
 
@@ -33,11 +34,12 @@ const onServer =
 
 /** Replaces a server's release, and starts it again. */
 export function install(scenario: Scenario, server: SimulatedServer, logVersion: number): void {
-  const { servers, story } = scenario.parts;
+  const { servers, state, story } = scenario.parts;
   const installation = servers.installationOf(server);
   if (installation.logVersion === logVersion) return;
   const verb = logVersion > installation.logVersion ? "is upgraded" : "is started with an older release";
   story.tell(`${server.name} ${verb} (log version ${logVersion})`);
+  state.noteServerFault();
   server.crash("killed");
   installation.logVersion = logVersion;
   scenario.later(0.3, () => server.start());
@@ -149,15 +151,15 @@ function purgeNodeAtPlan(scenario: Scenario, random: Random): void {
     const machine = nodes.machineOf(placed.find(isOverlooked)?.NodeID ?? "");
     if (!machine) return void servers.atNextProposal.set("planApply", purgeTarget);
     for (const { disk } of servers.all) disk.stall(SLOW_WRITE_MS);
-    const path = `/v1/node/${machine.settings.id}/purge`;
+    const purge = purgeNode(machine.name, machine.settings.id);
     takeAway(scenario, machine, downSeconds);
-    inBackground(scenario.send({ text: `node purge ${machine.name}`, path }));
+    inBackground(scenario.send(purge));
   };
   servers.atNextProposal.set("planApply", purgeTarget);
 }
 
-/** What happens to machines and processes. Every fault ends by itself. */
-export const FAULT_STEPS: Readonly<Record<string, Step>> = {
+/** What happens to nodes and their tasks. */
+const NODE_FAULTS: Readonly<Record<string, Step>> = {
   crashTask: onMachine((_scenario, machine, random) => {
     const application = pick(random, machine.running);
     if (application) machine.crash(application);
@@ -221,7 +223,10 @@ export const FAULT_STEPS: Readonly<Record<string, Step>> = {
     nodes.storage.isAvailable = false;
     scenario.later(downSeconds, () => (nodes.storage.isAvailable = true));
   },
+  purgeNodeAtPlan,
+};
 
+export const SERVER_FAULTS: Readonly<Record<string, Step>> = {
   killServer: ofNemesis((nemesis, random) => nemesis.crash(random, chance(random, 0.5) ? "killed" : "powerLoss")),
   restartServer: ofNemesis((nemesis, random) => nemesis.restart(random)),
   blackout: ofNemesis((nemesis, random) => nemesis.blackout(random)),
@@ -240,7 +245,6 @@ export const FAULT_STEPS: Readonly<Record<string, Step>> = {
     );
     return restoreSnapshot(scenario, random, false);
   },
-  purgeNodeAtPlan,
   isolateServer: ofNemesis((nemesis, random) => nemesis.isolate(random)),
   transferLeadership: ofNemesis(({ operator }) => operator.transfer()),
   changeServers: ofNemesis(({ operator }) => operator.change()),
@@ -280,3 +284,6 @@ export const FAULT_STEPS: Readonly<Record<string, Step>> = {
     inBackground(bringBack());
   }),
 };
+
+/** Every fault ends by itself. */
+export const FAULT_STEPS: Readonly<Record<string, Step>> = { ...NODE_FAULTS, ...SERVER_FAULTS };

@@ -13,7 +13,7 @@ interface Group {
   readonly Migrate?: object;
 }
 
-function withGroups(job: SimulatedJob, summary: string, change: (group: Group) => object): SimulatedJob {
+export function withGroups(job: SimulatedJob, summary: string, change: (group: Group) => object): SimulatedJob {
   if (job.type.endsWith("batch")) return job;
   const specification = (release: Release): object => {
     const own = job.specification(release) as { TaskGroups: Group[] };
@@ -26,6 +26,7 @@ function withGroups(job: SimulatedJob, summary: string, change: (group: Group) =
 export const withSlowStop = (job: SimulatedJob): SimulatedJob =>
   withGroups(job, `${SLOW_STOP_MS / 1000} s to stop`, ({ Tasks, Update, Migrate }) => ({
     Tasks: Tasks.map((task) => ({ ...task, KillTimeout: 10e9, Env: { ...task.Env, STOP_MS: String(SLOW_STOP_MS) } })),
+    ShutdownDelay: 0.5e9,
     Update: { ...Update, HealthyDeadline: 16e9, ProgressDeadline: 22e9 },
     Migrate: Migrate && { ...Migrate, HealthyDeadline: 16e9 },
   }));
@@ -59,8 +60,18 @@ export const withPriority = (job: SimulatedJob, Priority: number): SimulatedJob 
   specification: (release) => ({ ...(!job.type.endsWith("batch") && { Priority }), ...job.specification(release) }),
 });
 
+export function withScalingLimits(job: SimulatedJob, countMin: number): SimulatedJob {
+  if (job.type !== "service") return job;
+  const Scaling = { Min: countMin, Max: job.countMax };
+  return withGroups({ ...job, countMin }, `scaling from ${countMin} to ${job.countMax}`, () => ({ Scaling }));
+}
+
 /** Shorter than the outage at the end of a run. */
 export const withShortLostAfter = (job: SimulatedJob): SimulatedJob =>
-  withGroups({ ...job, summary: job.summary.replace(", lost_after = 15s", "") }, "lost_after = 4s", () => ({
-    Disconnect: { LostAfter: 4e9 },
-  }));
+  withGroups(
+    { ...job, summary: job.summary.replace(/, lost_after = 15s(, replace = false)?/, "") },
+    "lost_after = 4s",
+    () => ({
+      Disconnect: { LostAfter: 4e9 },
+    }),
+  );

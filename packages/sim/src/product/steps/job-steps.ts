@@ -2,6 +2,7 @@ import type { Random } from "@steppe/shared";
 import { jobKey, versionKey } from "@steppe/state";
 import { type Allocation, type Deployment, deploymentActive, type Job, type RebalancePlan } from "@steppe/structs";
 
+import { CPU_MHZ, MEMORY_MB } from "../model/job-file.js";
 import type { Intent } from "../model/model.js";
 import { type Application, BAD_VALUE } from "../nodes/application.js";
 import { describe, isLive } from "../promises/committed-state.js";
@@ -16,7 +17,7 @@ import {
   submission,
   valueOf,
 } from "./commands.js";
-import type { SimulatedJob } from "./jobs.js";
+import type { Release, SimulatedJob } from "./jobs.js";
 import type { Command, Scenario, Step } from "./scenario.js";
 
 interface JobStepContext {
@@ -74,7 +75,10 @@ const deploymentCommand =
   (context) => {
     const { scenario, deployment, job, send } = context;
     if (!deployment) return undefined;
-    const intent = verb === "pause" || verb === "resume" ? onDeployment(scenario, verb, deployment) : undefined;
+    const intent =
+      verb === "pause" || verb === "resume"
+        ? onDeployment(scenario, verb, deployment)
+        : ({ kind: "note", incident: "verdictByHand", subject: job.id } as const);
     const body = { DeploymentID: deployment.ID, ...more(context) };
     return send(`deployment ${verb} (${job.id})`, `/v1/deployment/${route}/${deployment.ID}`, body, { intent });
   };
@@ -100,7 +104,7 @@ const stop = ({ scenario, job, send }: JobStepContext): Promise<unknown> =>
   });
 
 async function deploy({ scenario, job, random, number }: JobStepContext): Promise<void> {
-  const bug = isLongRunning(job) ? pick(random, BUGS) : undefined;
+  const bug = isLongRunning(job) ? pick(random, BUGS) : job.mayCrash && chance(random, 0.4) ? "crash" : undefined;
   const name = `r${number}`;
   const migration = { name, bug: chance(random, 0.3) ? ("crash" as const) : undefined };
   if (job.needs && !(await scenario.send(runJob(scenario, job.needs, migration)))) return;
@@ -129,22 +133,23 @@ async function awaitDeployment({ scenario, job, random, number }: JobStepContext
   return !scenario.haveFaultsEnded;
 }
 
-function scale({ scenario, job, random, send }: JobStepContext): Promise<unknown> {
+async function scale({ scenario, job, random, send }: JobStepContext): Promise<void> {
   const upTo = (most: number): number => 1 + Math.floor(random.next() * most);
   const count = oneOf(
     random,
     0,
     job.countMax,
-    job.countMax,
+    job.countMin === undefined ? job.countMax : job.countMax + 1,
     upTo(job.countMax),
     upTo(job.count - 1),
     upTo(job.count - 1),
   );
   const group = pick(random, scenario.parts.model.rules.get(job.id)?.groups ?? []) ?? "";
   const body = { Count: count, Target: { Group: group } };
-  return send(`job scale ${job.id} ${group} ${count}`, jobPath(job, "/scale"), body, {
-    intent: { kind: "scale", job: job.id, group, count, serving: servingReleases(scenario, job) },
-  });
+  // A count outside the limits must change nothing.
+  const isAllowed = count >= (job.countMin ?? 0) && count <= job.countMax;
+  const intent: Intent = { kind: "scale", job: job.id, group, count, serving: servingReleases(scenario, job) };
+  await send(`job scale ${job.id} ${group} ${count}`, jobPath(job, "/scale"), body, isAllowed ? { intent } : {});
 }
 
 /** What teams do with their jobs. */
@@ -153,6 +158,17 @@ export const JOB_STEPS: Readonly<Record<string, Step>> = {
   updateInPlace: onJob(isLongRunning, ({ scenario, job, number }) =>
     scenario.send(runJob(scenario, job, { name: "r0", ...scenario.releases.get(job.id), tag: `t${number}` })),
   ),
+  reconfigure: onJob(isLongRunning, ({ scenario, job, random, number }) => {
+    const change = oneOf<Partial<Release>>(
+      random,
+      { argument: `a${number}` },
+      { cpuMHz: CPU_MHZ + number },
+      // Too little less for a node or a quota to have room for a further copy.
+      { memoryMB: MEMORY_MB - 1 - (number % 9) },
+      job.hasTemplate ? { comment: `c${number}` } : { argument: `a${number}` },
+    );
+    return scenario.send(runJob(scenario, job, { name: "r0", ...scenario.releases.get(job.id), ...change }));
+  }),
   /** A release that a second one follows before the first has reached its copies. */
   deployTwice: onJob(isLongRunning, async ({ scenario, job, random, number }) => {
     await scenario.send(runJob(scenario, job, { name: `r${number}`, bug: pick(random, BUGS) }));
@@ -267,7 +283,9 @@ export const JOB_STEPS: Readonly<Record<string, Step>> = {
     async ({ job, random, send }) => {
       for (let left = seconds(random, 6); left > 0; left--) {
         const bug = chance(random, 0.2) ? "crash" : "none";
-        await send(`job dispatch -meta bug=${bug} ${job.id}`, jobPath(job, "/dispatch"), { Meta: { bug } });
+        const token = oneOf(random, "", "", "", "", "once");
+        const text = `job dispatch -meta bug=${bug}${token && ` -idempotency-token ${token}`} ${job.id}`;
+        await send(text, jobPath(job, "/dispatch", token && `&idempotency_token=${token}`), { Meta: { bug } });
       }
     },
   ),
@@ -281,7 +299,7 @@ export const JOB_STEPS: Readonly<Record<string, Step>> = {
   forceLaunch: onJob(
     ({ launches }) => launches === "periodic",
     async ({ scenario, job, send }) => {
-      scenario.parts.promises.placements.hasForcedLaunch = true;
+      scenario.parts.promises.children.hasForcedLaunch = true;
       await send(`job periodic force ${job.id}`, jobPath(job, "/periodic/force"));
     },
   ),

@@ -1,14 +1,14 @@
 import type { Random } from "@steppe/shared";
 import { INGRESS_JOB } from "@steppe/structs";
 
+import { COMMENT, CPU_MHZ, MEMORY_MB, QUOTA } from "../model/job-file.js";
 import { CONFIG_FILE, MAIN_TASK } from "../nodes/application.js";
 import { HOST_VOLUME } from "../nodes/node-row.js";
 import { chance, oneOf } from "./choices.js";
 
 const SECOND = 1e9;
-export const MEMORY_MB = 100;
-export const QUOTA_NAMESPACE = "finance";
 export const DISK = "data";
+export const MAIN_GROUP = "app";
 
 /** What differs between two versions of a job. */
 export interface Release {
@@ -17,6 +17,11 @@ export interface Release {
   /** Another tag of its service is an update in place. */
   readonly tag?: string;
   readonly count?: number;
+  /** Each of these replaces the tasks as another name does. The comment is for the template. */
+  readonly comment?: string;
+  readonly memoryMB?: number;
+  readonly argument?: string;
+  readonly cpuMHz?: number;
 }
 
 /** A job of this run. Its settings stay the same in all versions. */
@@ -25,8 +30,12 @@ export interface SimulatedJob {
   readonly namespace: string;
   readonly type: "service" | "system" | "batch" | "sysbatch";
   readonly count: number;
-  /** The most copies that the nodes, the quota and the volumes have room for, with one node drained. */
+  /** The highest count that its team asks for. */
   readonly countMax: number;
+  /** The `min` of its `scaling` block, if it has one. The `max` is `countMax`. */
+  readonly countMin?: number;
+  /** Whether a release of this batch job can crash. */
+  readonly mayCrash?: boolean;
   readonly hasTemplate?: boolean;
   readonly launches?: "dispatch" | "periodic";
   /** The job that must be complete first. */
@@ -40,36 +49,40 @@ interface Parts {
   readonly job?: object;
   readonly group?: object;
   readonly task?: object;
+  readonly resources?: object;
   readonly env?: Readonly<Record<string, string>>;
 }
 
 const HEALTH = { MinHealthyTime: SECOND, HealthyDeadline: 8 * SECOND };
 const RESTART = { Attempts: 1, Delay: SECOND, Interval: 30 * SECOND, Mode: "fail" };
 const RESCHEDULE = { Unlimited: true, Delay: 5 * SECOND, DelayFunction: "constant" };
+/** No run is as long as the interval. */
+const LIMITED_RESCHEDULE = { ...RESCHEDULE, Unlimited: false, Attempts: 1, Interval: 3600 * SECOND };
 
 function specificationOf(job: Omit<SimulatedJob, "specification">, release: Release, parts: Parts): object {
   const { id, type } = job;
   const isBatch = type.endsWith("batch");
   const check = { Name: "ready", Type: "script", Command: "check", Interval: SECOND, Timeout: SECOND };
+  const comment = release.comment === undefined ? "" : COMMENT + release.comment;
   const template = {
-    EmbeddedTmpl: `{{ with nomadVar "nomad/jobs/${id}" }}{{ (.config.Value | parseJSON).value }}{{ end }}`,
+    EmbeddedTmpl: `{{ with nomadVar "nomad/jobs/${id}" }}{{ (.config.Value | parseJSON).value }}{{ end }}${comment}`,
     DestPath: CONFIG_FILE,
     ChangeMode: "rolling",
   };
   const task = {
     Name: MAIN_TASK,
     Driver: "raw_exec",
-    Config: { command: "application" },
+    Config: { command: "application", ...(release.argument !== undefined && { args: [release.argument] }) },
     Env: { RELEASE: release.name, BUG: release.bug ?? "", ...(!isBatch && { SERVICE: id }), ...parts.env },
     // A template needs a directory, and then the agent would look for log files in it.
     LogConfig: { Disabled: job.hasTemplate === true },
-    Resources: { CPU: 100, MemoryMB: MEMORY_MB },
+    Resources: { CPU: release.cpuMHz ?? CPU_MHZ, MemoryMB: release.memoryMB ?? MEMORY_MB, ...parts.resources },
     Services: isBatch ? null : [{ Name: id, Tags: [release.tag ?? "a"], Checks: [check] }],
     Templates: job.hasTemplate ? [template] : null,
     ...parts.task,
   };
   const group = {
-    Name: "app",
+    Name: MAIN_GROUP,
     Count: release.count ?? job.count,
     RestartPolicy: RESTART,
     ...(!type.startsWith("sys") && { ReschedulePolicy: RESCHEDULE }),
@@ -119,19 +132,21 @@ interface ServiceShape extends Partial<SimulatedJob> {
 /** A service with random settings for updates, drains and disconnects. */
 function service(random: Random, shape: ServiceShape, parts: Parts = {}): SimulatedJob {
   const [update, migrate] = [oneOf(random, 1, 1, 2), oneOf(random, 1, 1, 2)];
-  const canary = chance(random, shape.canaryShare ?? 0) ? 1 : 0;
+  const canary = chance(random, shape.canaryShare ?? 0) ? (shape.count === 4 ? 2 : 1) : 0;
   const [autoPromote, autoRevert] = [chance(random, 0.3) && canary > 0, chance(random, 0.4)];
   const startFirst = chance(random, 0.4) ? shape.startFirst !== false : shape.startFirst === true;
   const survivesDisconnect = chance(random, 0.25);
   const env = { WARM_UP_MS: oneOf(random, "100", "1500"), STOP_MS: oneOf(random, "10", "10", "2000") };
+  const Replace = chance(random, 0.6);
   const settings = [
     `update.max_parallel = ${update}`,
     `migrate.max_parallel = ${migrate}`,
-    canary > 0 && "canary = 1",
+    canary > 0 && `canary = ${canary}`,
     autoPromote && "auto_promote",
     autoRevert && "auto_revert",
     startFirst && "start_first",
     survivesDisconnect && "lost_after = 15s",
+    survivesDisconnect && !Replace && "replace = false",
     shape.hasTemplate && 'change_mode = "rolling"',
     shape.summary,
   ];
@@ -145,18 +160,18 @@ function service(random: Random, shape: ServiceShape, parts: Parts = {}): Simula
       AutoRevert: autoRevert,
     },
     Migrate: { ...HEALTH, MaxParallel: migrate, ...(startFirst && { StartFirst: true }) },
-    ...(survivesDisconnect && { Disconnect: { LostAfter: 15 * SECOND } }),
+    ...(survivesDisconnect && { Disconnect: { LostAfter: 15 * SECOND, Replace } }),
     ...parts.group,
   };
   return define({ ...shape, summary: settings.filter(Boolean).join(", ") }, { ...parts, group, env });
 }
 
-const batch = (given: Partial<SimulatedJob> & { id: string; summary: string }, runMs: number, job = {}) =>
+const batch = (given: Partial<SimulatedJob> & { id: string; summary: string }, runMs: number | string, job = {}) =>
   define({ ...given, type: "batch" }, { job, env: { RUN_MS: String(runMs), STOP_MS: "10" } });
 
 const STATIC_PORT = { Networks: [{ ReservedPorts: [{ Label: "http", Value: 80 }] }] };
 const NEEDS_LICENCE = { Constraints: [{ LTarget: "${meta.unique.licence}", Operand: "is_set" }] };
-const WITH_SLOT = { Resources: { CPU: 100, MemoryMB: MEMORY_MB, Custom: [{ Name: "slot", Count: 1 }] } };
+const WITH_SLOT = { Custom: [{ Name: "slot", Count: 1 }] };
 const mounting = (request: object): Parts => ({
   group: { Volumes: { data: { Name: "data", ...request } } },
   task: { VolumeMounts: "Sticky" in request ? null : [{ Volume: "data", Destination: "/data" }] },
@@ -166,7 +181,12 @@ const SINGLE_WRITER = { AccessMode: "single-node-writer", AttachmentMode: "file-
 /** Stands in for Caddy. The servers know the job by its name, and the authority does not call it. */
 export const INGRESS = define(
   { id: INGRESS_JOB.ID, namespace: INGRESS_JOB.Namespace, type: "system", summary: "the proxies" },
-  { group: { Update: { ...HEALTH, MaxParallel: 1, ProgressDeadline: 15 * SECOND } } },
+  {
+    group: {
+      Update: { ...HEALTH, MaxParallel: 1, ProgressDeadline: 15 * SECOND },
+      RestartPolicy: { ...RESTART, Mode: "delay" },
+    },
+  },
 );
 
 /** The kinds of jobs. Each run has a few of them. */
@@ -175,7 +195,7 @@ export const JOB_KINDS: Readonly<Record<string, (random: Random) => SimulatedJob
     service(
       random,
       { id: "web", count: oneOf(random, 3, 4), countMax: 5, hasTemplate: true, canaryShare: 0.4 },
-      { task: WITH_SLOT },
+      { resources: WITH_SLOT },
     ),
   edge: (random) =>
     service(random, { id: "edge", countMax: 2, startFirst: true, summary: "a static port" }, { group: STATIC_PORT }),
@@ -194,9 +214,9 @@ export const JOB_KINDS: Readonly<Record<string, (random: Random) => SimulatedJob
   billing: (random) =>
     service(random, {
       id: "billing",
-      namespace: QUOTA_NAMESPACE,
-      count: 2,
-      countMax: 2,
+      namespace: QUOTA.namespace,
+      count: QUOTA.copies,
+      countMax: QUOTA.copies + 1,
       startFirst: true,
       summary: "a quota that is used up",
     }),
@@ -207,11 +227,12 @@ export const JOB_KINDS: Readonly<Record<string, (random: Random) => SimulatedJob
       { job: NEEDS_LICENCE },
     ),
   api: (random) => {
-    const needs = batch({ id: "api-migration", summary: "batch" }, 2000);
+    // Its two copies finish a second apart.
+    const needs = batch({ id: "api-migration", count: 2, summary: "batch" }, "${NOMAD_ALLOC_INDEX}900");
     return service(
       random,
       { id: "api", count: 2, countMax: 3, needs, canaryShare: 0.3, summary: "depends_on api-migration" },
-      { job: { DependsOn: [{ Job: needs.id, Condition: "complete" }] }, task: WITH_SLOT },
+      { job: { DependsOn: [{ Job: needs.id, Condition: "complete" }] }, resources: WITH_SLOT },
     );
   },
   store: (random) => {
@@ -238,25 +259,30 @@ export const JOB_KINDS: Readonly<Record<string, (random: Random) => SimulatedJob
       { id: "rush", type: "batch", count: 3, summary: "batch, priority = 90, twice the memory" },
       {
         job: { Priority: 90 },
-        task: { Resources: { CPU: 100, MemoryMB: 2 * MEMORY_MB } },
+        resources: { MemoryMB: 2 * MEMORY_MB },
         env: { RUN_MS: "2000", STOP_MS: "10" },
       },
     ),
+  import: (random) => {
+    const [restarts, Attempts] = [oneOf(random, 0, 1, 2), oneOf(random, 0, 1, 2, 3, 4, 4)];
+    const DelayFunction = oneOf(random, "constant", "exponential", "fibonacci");
+    const summary = `batch, ${restarts} restarts, ${Attempts} reschedules, ${DelayFunction}`;
+    const ReschedulePolicy = { ...LIMITED_RESCHEDULE, Attempts, DelayFunction, MaxDelay: 12 * SECOND };
+    return define(
+      { id: "import", type: "batch", count: 2, mayCrash: true, summary },
+      {
+        group: { RestartPolicy: { ...RESTART, Attempts: restarts }, ReschedulePolicy },
+        env: { RUN_MS: "9000", STOP_MS: "10" },
+      },
+    );
+  },
   worker: () =>
     define(
       { id: "worker", type: "batch", launches: "dispatch", summary: "parameterized, max_running = 2" },
       {
         job: { ParameterizedJob: { MaxRunning: 2, MetaOptional: ["bug"] }, Meta: { limit: "2", bug: "none" } },
         // A run that crashes must end, or it would hold its place in the queue for ever.
-        group: {
-          ReschedulePolicy: {
-            Attempts: 1,
-            Interval: 3600 * SECOND,
-            Unlimited: false,
-            Delay: 5 * SECOND,
-            DelayFunction: "constant",
-          },
-        },
+        group: { ReschedulePolicy: LIMITED_RESCHEDULE },
         env: { RUN_MS: "2500", STOP_MS: "10", BUG: "${NOMAD_META_bug}" },
       },
     ),

@@ -76,7 +76,11 @@ export async function restoreSnapshot(scenario: Scenario, random: Random, isInte
 /** What operators do with nodes, volumes and the cluster. */
 export const OPERATOR_STEPS: Readonly<Record<string, Step>> = {
   drain: onMachine((scenario, machine, random) =>
-    scenario.send(commands.drain(machine, oneOf(random, 0, 0, 20, 4, -1))),
+    scenario.send(
+      chance(random, 0.15)
+        ? commands.drainExceptSystemJobs(machine)
+        : commands.drain(machine, oneOf(random, 0, 0, 20, 4, -1)),
+    ),
   ),
   drainAndCancel: onMachine(async (scenario, machine, random) => {
     await scenario.send(commands.drain(machine, 60));
@@ -103,13 +107,21 @@ export const OPERATOR_STEPS: Readonly<Record<string, Step>> = {
     await scenario.sleep(seconds(random, 20) * 1000);
     if (!scenario.haveFaultsEnded) await scenario.send(setEligibility(machine, "eligible"));
   },
+  /** New work waits meanwhile, as in a cluster that is full. */
+  cordonAll: async (scenario, random) => {
+    const setAll = (to: "eligible" | "ineligible"): Promise<unknown> =>
+      Promise.all(scenario.parts.nodes.machines.map((machine) => scenario.send(setEligibility(machine, to))));
+    await setAll("ineligible");
+    await scenario.sleep(seconds(random, 25) * 1000);
+    if (!scenario.haveFaultsEnded) await setAll("eligible");
+  },
   applyLicence: onMachine((scenario, machine) => commands.setLicence(scenario, machine)),
   purgeNode: (scenario, random) => {
     const node = pick(
       random,
       [...scenario.view.scan("nodes")].filter(({ Status }) => Status !== "ready"),
     );
-    return node && scenario.send({ text: `node purge ${node.Name}`, path: `/v1/node/${node.ID}/purge` });
+    return node && scenario.send(commands.purgeNode(node.Name, node.ID));
   },
   detachVolume: (scenario) => {
     const { nodes } = scenario.parts;
@@ -143,7 +155,7 @@ export const OPERATOR_STEPS: Readonly<Record<string, Step>> = {
     scenario.send(commands.configureScheduler(scenario, oneOf(random, "spread", "binpack"))),
   collectGarbage: (scenario) =>
     sendAll(scenario, [
-      { text: "system gc", path: "/v1/system/gc" },
+      { text: "system gc", path: "/v1/system/gc", intent: { kind: "note", incident: "collection", subject: "" } },
       { text: "system reconcile summaries", path: "/v1/system/reconcile/summaries" },
     ]),
   saveSnapshot,

@@ -1,15 +1,16 @@
 import { must } from "@steppe/shared";
 
+import { QUOTA } from "../model/job-file.js";
 import { chance } from "./choices.js";
 import * as commands from "./commands.js";
 import { HOST_VOLUME } from "../nodes/node-row.js";
-import { DISK, QUOTA_NAMESPACE, type SimulatedJob } from "./jobs.js";
+import { DISK, type SimulatedJob } from "./jobs.js";
 import type { Command, Scenario } from "./scenario.js";
 
 /** The commands that create what is missing of a job's namespace and volumes. */
 export function missingPrerequisites({ view, parts }: Scenario, job: SimulatedJob): Command[] {
-  if (job.namespace === QUOTA_NAMESPACE && !view.get("namespaces", QUOTA_NAMESPACE))
-    return commands.createNamespace(QUOTA_NAMESPACE);
+  if (job.namespace === QUOTA.namespace && !view.get("namespaces", QUOTA.namespace))
+    return commands.createNamespace(QUOTA.namespace);
   if (job.id === "db" && ![...view.scan("csiVolumes")].some(({ ID }) => ID === DISK))
     return [commands.addDisk(DISK, parts.nodes.storage)];
   if (job.id !== "cache") return [];
@@ -26,8 +27,9 @@ export async function submitFirstRelease(scenario: Scenario, job: SimulatedJob):
   if (scenario.parts.model.rules.get(job.id)?.needsLicence && chance(random, 0.8))
     commands.setLicence(scenario, must(scenario.parts.nodes.machines[0], "there are nodes"));
   if (job.hasTemplate) await scenario.send(commands.putVariable(job, commands.valueOf("v0")));
+  const bug = job.mayCrash && chance(random, 0.5) ? "crash" : undefined;
   for (const one of job.needs ? [job.needs, job] : [job])
-    await scenario.send(commands.runJob(scenario, one, { name: "r0" }));
+    await scenario.send(commands.runJob(scenario, one, { name: "r0", bug }));
   // A database that is late, for example: the copies miss their deadline, and serve afterwards.
   if (job.id !== "web" || !chance(random, 1 / 6)) return;
   await scenario.sleep(500);

@@ -186,9 +186,9 @@ function imperfectionOf(
   }
   const copies = nodes.running.filter(({ jobID }) => jobID === id);
   const right = copies.filter((application) => application.isServing && isRight(application));
-  const eligible = [...view.scan("nodes")].filter(
-    (node) => node.Status === "ready" && node.SchedulingEligibility === "eligible",
-  );
+  const eligible = nodes.insiders
+    .map(({ settings }) => view.get("nodes", settings.id))
+    .filter((node) => node?.Status === "ready" && node.SchedulingEligibility === "eligible");
   const wanted = type === "system" ? eligible.length : count * (model.rules.get(id)?.groups.length ?? 1);
   if (right.length !== wanted || copies.length !== wanted)
     return `${copies.length} copies of ${id} run, and ${right.length} of ${wanted} are as they should be`;

@@ -2,8 +2,9 @@ import { type Random, seededRandom } from "@steppe/shared";
 import { LOG_VERSION } from "@steppe/state";
 
 import { exponential } from "../../faults.js";
+import type { Outsider } from "../nodes/node-row.js";
 import { chance, oneOf, pick } from "./choices.js";
-import { FAULT_STEPS } from "./fault-steps.js";
+import { FAULT_STEPS, SERVER_FAULTS } from "./fault-steps.js";
 import { JOB_STEPS } from "./job-steps.js";
 import { JOB_KINDS } from "./jobs.js";
 import { OPERATOR_STEPS } from "./operator-steps.js";
@@ -22,6 +23,8 @@ const WEIGHTS: Readonly<Record<string, number>> = {
   scale: 3,
   actWhileDown: 3,
   updateInPlace: 2,
+  reconfigure: 2,
+  cordonAll: 0.5,
   promote: 2,
   rebalance: 3,
   dispatch: 3,
@@ -46,7 +49,8 @@ const WEIGHTS: Readonly<Record<string, number>> = {
 /** The steps that a run always has beside a job, because little happens to that job without them. */
 const STEPS_OF_JOBS: Readonly<Record<string, readonly string[]>> = {
   worker: ["dispatch", "purge", "collectGarbage", "purgeNodeAtPlan"],
-  report: ["purgeNodeAtPlan"],
+  report: ["purgeNodeAtPlan", "cordonAll"],
+  import: ["deploy", "drain"],
   licensed: ["applyLicence", "drainAndCancel"],
   db: ["deploy", "interruptWrite"],
   cache: ["maintain"],
@@ -66,6 +70,7 @@ const NARROW_STEPS = [
   "drain",
   "collectGarbage",
   "updateInPlace",
+  "reconfigure",
   "failAllocation",
   "failCheck",
   "fillDisk",
@@ -105,6 +110,12 @@ export interface Script {
   readonly hasPreemption: boolean;
   /** Whether the servers collect garbage after seconds, instead of hours. */
   readonly hasFastCollector: boolean;
+  /** Whether services have `distinct_hosts`, `distinct_property`, `spread` or `affinity`. */
+  readonly hasPlacementRules: boolean;
+  /** Whether services have a `scaling` block. */
+  readonly hasScalingLimits: boolean;
+  /** Why no job may run on the fourth node, if that is so. */
+  readonly outsider: Outsider | undefined;
   /** Faults for the repaired cluster, whose effects no other step can hide. */
   readonly hasLastFailure: boolean;
   readonly hasLastOutage: boolean;
@@ -131,7 +142,7 @@ export function drawScript(seed: number, seconds = 30): Script {
     (name) =>
       chance(random, isFault(name) ? faultShare : 0.45) || jobs.some((job) => STEPS_OF_JOBS[job]?.includes(name)),
   );
-  const narrow = drawNarrowRun(seed);
+  const narrow = drawNarrowRun(seed) ?? drawBatchRun(seed);
   const enabled = narrow?.steps ?? broad;
   const meanMs = Math.max(oneOf(random, 500, 1000, 2000), narrow ? 1000 : 0);
   const isCalm = narrow?.isCalm === true;
@@ -144,9 +155,15 @@ export function drawScript(seed: number, seconds = 30): Script {
   const hasIngress = chance(random, 0.3) && logVersion === LOG_VERSION;
   const hasProject = seededRandom(seed + 1).next() < 0.5 && logVersion === LOG_VERSION;
   const features = { hasController, hasProject, hasClusterNetwork, hasIngress, ...drawFeatures(seed) };
+  // Three servers make a run more than twice as slow, and add little to one in which no server fails.
+  const hasServerFault = steps.some(({ name }) => Object.hasOwn(SERVER_FAULTS, name));
+  const servers = hasServerFault || chance(random, 0.2) ? shape.servers : 1;
+  const outsider = shape.nodes === 4 ? drawOutsider(seed) : undefined;
   return {
     seed,
     ...shape,
+    servers,
+    outsider,
     logVersion,
     jobs: narrow?.jobs ?? jobs,
     isNarrow: narrow !== undefined,
@@ -157,8 +174,14 @@ export function drawScript(seed: number, seconds = 30): Script {
   };
 }
 
+interface NarrowRun {
+  readonly jobs: string[];
+  readonly steps: string[];
+  readonly isCalm: boolean;
+}
+
 /** One job, one way to release it, and two other steps. Among many steps, a given sequence of three is too rare. */
-function drawNarrowRun(seed: number): { jobs: string[]; steps: string[]; isCalm: boolean } | undefined {
+function drawNarrowRun(seed: number): NarrowRun | undefined {
   const random = seededRandom(seed + 3_000_017);
   if (!chance(random, 0.4)) return undefined;
   const job = oneOf(random, "web", "web", "shop", "licensed", "store", "store", "shipper");
@@ -168,6 +191,33 @@ function drawNarrowRun(seed: number): { jobs: string[]; steps: string[]; isCalm:
   const isCalm = chance(random, 0.4);
   return { jobs: [job], steps: isCalm ? [...steps, "actWhileDown"] : steps, isCalm };
 }
+
+/** The same for batch work, with steps that leave it time to finish. */
+function drawBatchRun(seed: number): NarrowRun | undefined {
+  const random = seededRandom(seed + 5_000_011);
+  if (!chance(random, 0.2)) return undefined;
+  const job = oneOf(random, "import", "import", "report", "report", "worker", "sweep");
+  const steps = [
+    job === "worker" ? "dispatch" : oneOf(random, "deploy", "stopAndStart"),
+    oneOf(random, "drain", "maintain", "cordonAll"),
+    oneOf(random, "cordonAll", "collectGarbage", "failAllocation", "reboot", "silenceNode", "killServer"),
+  ];
+  return { jobs: chance(random, 0.3) ? [job, "shipper"] : [job], steps, isCalm: true };
+}
+
+const drawOutsider = (seed: number): Outsider | undefined =>
+  oneOf(
+    seededRandom(seed + 7_000_003),
+    undefined,
+    undefined,
+    undefined,
+    "pool",
+    "datacenter",
+    "driver",
+    "metadata",
+    "metadata",
+    "metadata",
+  );
 
 function drawFeatures(
   seed: number,
@@ -180,6 +230,8 @@ function drawFeatures(
   | "hasFastCollector"
   | "hasLastFailure"
   | "hasLastOutage"
+  | "hasPlacementRules"
+  | "hasScalingLimits"
 > {
   const random = seededRandom(seed + 2);
   const hasSmallNodes = chance(random, 0.3);
@@ -191,6 +243,8 @@ function drawFeatures(
     hasFastCollector: chance(random, 0.35),
     hasLastFailure: chance(random, 0.15),
     hasLastOutage: chance(random, 0.3),
+    hasPlacementRules: chance(random, 0.5),
+    hasScalingLimits: chance(random, 0.3),
   };
 }
 
