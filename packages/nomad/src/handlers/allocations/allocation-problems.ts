@@ -145,7 +145,7 @@ function restarting({ allocations, nowMs }: ProblemFacts, alloc: Allocation): Fi
 }
 
 /**
- * The verdict on an allocation is given once, also on one that replaces a lost or drained copy. It explains a deployment
+ * An allocation gets its verdict once, also if it replaces a lost or drained copy. The verdict explains a deployment
  * that is under way or has failed. Otherwise it counts only until the node reports that the allocation has recovered.
  */
 export function hasUnhealthyVerdict({ deployment }: ProblemFacts, alloc: Allocation): boolean {

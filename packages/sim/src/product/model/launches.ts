@@ -59,7 +59,7 @@ export class LaunchModel {
     return nodes.some(({ id }) => model.node(id).between(sinceMs).includes("emptied"));
   }
 
-  /** A batch job's version starts all its copies, and that of a sysbatch job runs on every node that was there for it. */
+  /** A batch job's version starts all its copies, and a sysbatch job's runs on every node that was there for it. */
   *#unstartedRelease(rules: JobRules, nodes: readonly ObservedNode[]): Generator<Problem> {
     const model = this.#model;
     const [job, ...others] = model.group(rules.id).now;

@@ -34,22 +34,18 @@ export function wrongDeletion(entry: Entry, change: Change, hasFastCollector: bo
     reason === undefined
       ? undefined
       : { rule: RULE, text: `${what} is deleted, although ${reason}`, ...(job && { job }) };
-  switch (change.table) {
-    case "jobs":
-      return broken(change.before.ID, keepsJob(entry, change.before, isYoung), change.before.ID);
-    case "jobVersions":
-      return broken(`version ${change.before.Version}`, keepsVersion(entry, change.before), change.before.ID);
-    case "allocations":
-      return broken(describe(change.before), keepsAllocation(entry, change.before, isYoung), change.before.JobID);
-    case "evaluations":
-      return broken("an evaluation", keepsEvaluation(entry, change.before), change.before.JobID);
-    case "deployments":
-      return broken("a deployment", keepsDeployment(entry, change.before), change.before.JobID);
-    case "nodes":
-      return broken(change.before.Name, keepsNode(entry, change.before, isYoung));
-    default:
-      return undefined;
-  }
+  if (change.table === "jobs")
+    return broken(change.before.ID, keepsJob(entry, change.before, isYoung), change.before.ID);
+  if (change.table === "jobVersions")
+    return broken(`version ${change.before.Version}`, keepsVersion(entry, change.before), change.before.ID);
+  if (change.table === "allocations")
+    return broken(describe(change.before), keepsAllocation(entry, change.before, isYoung), change.before.JobID);
+  if (change.table === "evaluations")
+    return broken("an evaluation", keepsEvaluation(entry, change.before), change.before.JobID);
+  if (change.table === "deployments")
+    return broken("a deployment", keepsDeployment(entry, change.before), change.before.JobID);
+  if (change.table === "nodes") return broken(change.before.Name, keepsNode(entry, change.before, isYoung));
+  return undefined;
 }
 
 const isOpen = ({ Status }: Evaluation): boolean => Status === "pending" || Status === "blocked";
