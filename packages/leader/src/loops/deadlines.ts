@@ -45,6 +45,8 @@ export class Deadlines {
   readonly #due = new Set<string>();
   /** The keys of each call in progress. */
   readonly #calls = new Set<ReadonlyMap<string, Entry | undefined>>();
+  /** The keys whose last expiry has failed. The loop shows the error until each has expired, or need not any more. */
+  readonly #failedKeys = new Set<string>();
   #running = false;
   #failing = false;
   #loop: Pick<LoopQueue, "report"> | undefined;
@@ -85,11 +87,13 @@ export class Deadlines {
     this.#buckets.clear();
     this.#entries.clear();
     this.#due.clear();
+    this.#failedKeys.clear();
   }
 
   /** Lets the key expire after `delayMs`, in place of any earlier deadline. */
   set(key: string, delayMs: number): void {
     if (!this.#running) return;
+    this.#forgetFailure(key);
     const atMs = this.#context.clock.monotonicMs() + delayMs;
     const entry = this.#entries.get(key);
     if (entry?.bucket && entry.bucket.atMs <= atMs + this.#options.resolutionMs) {
@@ -101,12 +105,17 @@ export class Deadlines {
   }
 
   delete(key: string): void {
+    this.#forgetFailure(key);
     const bucket = this.#entries.get(key)?.bucket;
     this.#entries.delete(key);
     this.#due.delete(key);
     if (!bucket?.keys.delete(key) || bucket.keys.size > 0) return;
     bucket.timer.clear();
     this.#buckets.delete(bucket.atMs);
+  }
+
+  #forgetFailure(key: string): void {
+    if (this.#failedKeys.delete(key) && this.#failedKeys.size === 0) this.#loop?.report();
   }
 
   #enter(key: string, deadlineMs: number): Bucket {
@@ -147,18 +156,16 @@ export class Deadlines {
 
   async #expire(batch: ReadonlyMap<string, Entry | undefined>): Promise<void> {
     const { action, expire } = this.#options;
-    let failed = false;
+    let failure: string | undefined;
     this.#calls.add(batch);
     try {
       await expire([...batch.keys()]);
-      this.#loop?.report();
     } catch (error) {
-      failed = true;
-      if (this.#running) this.#loop?.report(errorMessage(error));
+      failure = errorMessage(error);
       const level = this.#running && !this.#failing ? "warn" : "debug";
-      this.#context.logger[level](`cannot ${action} yet, will retry: ${errorMessage(error)}`);
+      this.#context.logger[level](`cannot ${action} yet, will retry: ${failure}`);
     }
-    this.#failing = failed;
+    const failed = (this.#failing = failure !== undefined);
     this.#calls.delete(batch);
     for (const [key, entry] of batch) {
       // Set or deleted meanwhile.
@@ -166,6 +173,11 @@ export class Deadlines {
       if (failed) this.set(key, RETRY_MS);
       else this.#entries.delete(key);
     }
+    for (const key of batch.keys())
+      if (failed && this.#entries.has(key)) this.#failedKeys.add(key);
+      else this.#failedKeys.delete(key);
+    if (failed && this.#running) this.#loop?.report(failure);
+    if (this.#failedKeys.size === 0) this.#loop?.report();
     this.#expireDue();
   }
 }

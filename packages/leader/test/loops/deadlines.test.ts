@@ -40,6 +40,20 @@ test("a key expires once, never early and at most one resolution late, however i
   );
 });
 
+test.each([
+  ["renewed", (deadlines: Deadlines) => deadlines.set("a", 60_000)],
+  ["deleted", (deadlines: Deadlines) => deadlines.delete("a")],
+])("a loop no longer fails when the key that it could not expire is %s", async (_, change) => {
+  const { clock, deadlines } = setUp(() => Promise.reject(new Error("refused")));
+  const reports: (string | undefined)[] = [];
+  deadlines.start({ report: (error) => void reports.push(error) });
+  deadlines.set("a", 100);
+  await clock.pass(300);
+  expect(reports).toEqual(["refused"]);
+  change(deadlines);
+  expect(reports).toEqual(["refused", undefined]);
+});
+
 test("a refused expiry is retried every second, with one warning, until it succeeds", async () => {
   let calls = 0;
   const { clock, leader, deadlines } = setUp(() =>
