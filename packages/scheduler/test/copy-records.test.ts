@@ -82,6 +82,26 @@ describe("a replacement", () => {
     expect(cluster.live()).toMatchObject([{ PreviousAllocation: ID }]);
   });
 
+  test("follows a copy that has outlived the replacement of a cancelled move", () => {
+    const cluster = new Cluster({ count: 3, group: { Update: { MaxParallel: 0 } } }, 3);
+    const { ID, Name, NodeID } = cluster.live()[1];
+    const copies = () => cluster.live().filter((alloc) => alloc.Name === Name);
+    const mark = (Migrate: boolean) => {
+      const drainStrategy = Migrate ? { Deadline: 0, IgnoreSystemJobs: false } : null;
+      cluster.apply("nodeDrain", { nodeID: NodeID, drainStrategy, markEligible: !Migrate, nowMs: 1, evaluations: [] });
+      cluster.apply("allocDesiredTransition", { allocs: { [ID]: { Migrate, StartFirst: Migrate } }, evaluations: [] });
+      cluster.evaluateJob();
+    };
+    mark(true);
+    const [replacement] = copies().filter((alloc) => alloc.ID !== ID);
+    cluster.report(replacement, "failed");
+    mark(false);
+    expect(copies()).toMatchObject([{ ID }]);
+    cluster.setNodes("down");
+    cluster.setNodes("ready");
+    expect(copies()).toMatchObject([{ PreviousAllocation: ID }]);
+  });
+
   test("follows a copy that was preempted, and keeps its reschedule attempts", () => {
     const cluster = new Cluster({ group: STICKY }, 1);
     const [{ ID }] = cluster.live();

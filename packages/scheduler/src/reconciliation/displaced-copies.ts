@@ -33,7 +33,9 @@ export function displacedCopies(
   const newest = new Map(candidates.map((alloc) => [copyOf(alloc), alloc]));
   for (const alloc of allocs) {
     const known = newest.get(copyOf(alloc));
-    if (known && alloc.CreateIndex > known.CreateIndex && !isServiceCanary(alloc)) newest.set(copyOf(alloc), alloc);
+    if (!known || alloc.CreateIndex <= known.CreateIndex || isServiceCanary(alloc)) continue;
+    const wasOutlived = alloc.PreviousAllocation === known.ID && !known.NextAllocation;
+    if (!wasOutlived) newest.set(copyOf(alloc), alloc);
   }
   const stoppedSince = wasStoppedSince(view, job);
   return candidates.filter((alloc) => newest.get(copyOf(alloc)) === alloc && !stoppedSince(alloc.Job));

@@ -5,6 +5,9 @@ import {
   type DeploymentGoal,
   type DeploymentStatusUpdate,
   type Evaluation,
+  lacksReplacement,
+  serverTerminal,
+  terminalStatus,
 } from "@steppe/structs";
 import { jobOfVersion } from "../../persistence/row-codec.js";
 import { reserveCSIVolumes } from "../../rules/csi/claims.js";
@@ -106,6 +109,7 @@ function applyPlan(txn: Txn, plan: PlanPayload, skippedAllocIDs: string[], nowNs
   }
   for (const { ID, ...own } of plan.allocsPlaced)
     if (!place(txn, { ID, ...plan.common, ...own }, plan.snapshotIndex)) skippedAllocIDs.push(ID);
+  if (txn.uses("keepApproved")) for (const { ID } of plan.allocsUpdated) unlinkIfDropped(txn, ID);
   putEvaluations(txn, plan.evaluations);
 }
 
@@ -157,4 +161,17 @@ function keepClientFields(row: Allocation, existing: Allocation): void {
 function linkPrevious(txn: Txn, previousID: string, nextID: string): void {
   const previous = txn.get("allocations", previousID);
   if (previous && previous.NextAllocation !== nextID) txn.put("allocations", { ...previous, NextAllocation: nextID });
+}
+
+/**
+ * An allocation can outlive its replacement: after a cancelled move with `start_first`, or when its node returns. It is
+ * then the record of its copy again, and needs another replacement when it ends.
+ */
+function unlinkIfDropped(txn: Txn, id: string): void {
+  const dropped = txn.get("allocations", id);
+  if (!dropped?.PreviousAllocation || !serverTerminal(dropped)) return;
+  if (dropped.NextAllocation || lacksReplacement(dropped)) return;
+  const previous = txn.get("allocations", dropped.PreviousAllocation);
+  if (previous?.NextAllocation === id && !terminalStatus(previous))
+    txn.put("allocations", { ...previous, NextAllocation: undefined });
 }
