@@ -14,6 +14,19 @@ test.each([
   expect(runOutcome(JOB, allocations).status).toBe(status);
 });
 
+const ended = (...types: string[]) => ({ StartedAt: "1", Events: types.map((Type) => ({ Type })) });
+
+test.each([
+  ["failed", "was killed", { t: ended("Started", "Killing", "Terminated", "Killed") }],
+  ["failed", "waited for its restart", { t: ended("Started", "Terminated", "Restarting") }],
+  ["failed", "had not started", { t: { ...ended("Received"), StartedAt: null } }],
+  ["complete", "has finished", { t: ended("Started", "Terminated", "Restarting", "Started", "Terminated") }],
+  ["complete", "has outlived its sidecar's use", { t: ended("Terminated"), s: ended("Main Tasks Dead", "Killed") }],
+  ["complete", "has led the others", { t: ended("Terminated"), s: ended("Leader Task Dead", "Killed") }],
+])("work that a restore makes the servers want again is %s if its task %s", (status, _, TaskStates) => {
+  expect(runOutcome(JOB, [work("dump"), work("upload", { TaskStates })]).status).toBe(status);
+});
+
 const copy = (task: object) => ({
   DesiredStatus: "run",
   ClientStatus: "running",

@@ -211,11 +211,24 @@ export const RUN_LIMIT_DESCRIPTION = "Allocation exceeded max_run_duration";
 
 /** Whether the tasks have done their work. An allocation that was stopped or ran out of time reports `complete` too. */
 export const hasSucceeded = (
-  alloc: Pick<Allocation, "DesiredStatus" | "ClientStatus" | "ClientDescription">,
+  alloc: Pick<Allocation, "DesiredStatus" | "ClientStatus" | "ClientDescription" | "TaskStates">,
 ): boolean =>
   alloc.ClientStatus === AllocClientStatus.complete &&
   alloc.DesiredStatus === AllocDesiredStatus.run &&
-  alloc.ClientDescription !== RUN_LIMIT_DESCRIPTION;
+  alloc.ClientDescription !== RUN_LIMIT_DESCRIPTION &&
+  !wasCutShort(alloc);
+
+/**
+ * Whether a task was ended by a stop, and not by the end of the tasks that it serves. A restore can make the servers
+ * want an allocation that they have stopped since the snapshot, so `DesiredStatus` alone does not tell.
+ */
+const wasCutShort = ({ TaskStates }: Pick<Allocation, "TaskStates">): boolean =>
+  Object.values(TaskStates ?? {}).some((state) => {
+    const types = state?.Events?.map(({ Type }) => Type) ?? [];
+    if (types.length === 0 || types.includes("Main Tasks Dead") || types.includes("Leader Task Dead")) return false;
+    const hasRun = Boolean(state.StartedAt) || types.includes("Terminated");
+    return !hasRun || types.at(-1) === "Killed" || types.at(-1) === "Restarting";
+  });
 
 /** Like `hasSucceeded`, but also true if a stop has reached the servers or the node after the tasks had finished. */
 export function hasDoneItsWork(

@@ -2,19 +2,22 @@ import { type Change, jobKey } from "@steppe/state";
 import type { Allocation, Job } from "@steppe/structs";
 
 import { versionOf } from "../model/job-file.js";
+import type { Nodes } from "../nodes/nodes.js";
 import type { Story } from "../story/story.js";
 import { type CommittedState, describe, isLive } from "./committed-state.js";
 
 /** Checks what the servers start: dependencies, repeated work, and where a move leads. */
 export class PlacementPromises {
   readonly #state: CommittedState;
+  readonly #nodes: Nodes;
   readonly #story: Story;
   /** When the servers learned that a batch allocation had completed. */
   readonly #completedMs = new Map<string, number>();
   /** The releases that may start, because their dependencies were complete at some time since their registration. */
   readonly #cleared = new Set<string>();
 
-  constructor(state: CommittedState, story: Story) {
+  constructor(state: CommittedState, nodes: Nodes, story: Story) {
+    this.#nodes = nodes;
     this.#state = state;
     this.#story = story;
   }
@@ -50,8 +53,11 @@ export class PlacementPromises {
       const awaited = dependency && view.get("jobs", jobKey(job.Namespace, dependency.Job));
       if (!awaited) continue;
       // A stopped job keeps what it has completed.
-      const isDone = ({ ClientStatus, DesiredStatus, Job }: Allocation): boolean =>
-        ClientStatus === "complete" && DesiredStatus === "run" && releaseOf(Job) === releaseOf(awaited);
+      const isDone = ({ ID, ClientStatus, DesiredStatus, Job }: Allocation): boolean =>
+        this.#nodes.startsOf(ID).some(({ hasFinished }) => hasFinished) &&
+        ClientStatus === "complete" &&
+        DesiredStatus === "run" &&
+        releaseOf(Job) === releaseOf(awaited);
       const done = new Set(this.#allocationsOf(awaited).flatMap((alloc) => (isDone(alloc) ? alloc.Name : [])));
       if (done.size >= (awaited.TaskGroups[0]?.Count ?? 0)) this.#cleared.add(releaseOf(job));
     }

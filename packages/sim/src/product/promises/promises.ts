@@ -63,7 +63,7 @@ export class Promises implements ApplicationObserver {
     this.#story = story;
     this.disruptions = new DisruptionPromises(state, nodes, story);
     this.#departures = new DeparturePromises(this.disruptions);
-    this.#placements = new PlacementPromises(state, story);
+    this.#placements = new PlacementPromises(state, nodes, story);
     this.requests = new RequestPromises(model, state, nodes);
     this.#promptWork = new PromptWork(state);
     this.#runs = new RunPromises(state, story);

@@ -103,7 +103,9 @@ function isAbandoned({ view, known }: Entry, alloc: Allocation): boolean {
   );
 }
 
-function falseSuccess({ nodes }: Entry, alloc: Allocation): Problem | undefined {
+/** An allocation that was stopped is `complete` too, and a restore can take back its stop. */
+function falseSuccess({ nodes, model }: Entry, alloc: Allocation): Problem | undefined {
+  if (model.hasHappened("restore", "", 0)) return undefined;
   const isFalse = alloc.DesiredStatus === "run" && nodes.startsOf(alloc.ID).at(-1)?.hasCrashed === true;
   return isFalse
     ? { rule: RESTART, text: `${describe(alloc)} is complete after a crash`, job: alloc.JobID }

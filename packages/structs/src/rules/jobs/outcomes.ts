@@ -101,8 +101,10 @@ export function runOutcome<Alloc extends AllocationFacts>(
 export const stopReason = (missing: number): string =>
   missing > 0 ? `${missing} of its allocations did not run in this version` : "its allocation was stopped or replaced";
 
+/** For an allocation that has not done its work. */
 const hasFailed = (alloc: AllocationFacts): boolean =>
   alloc.ClientStatus !== AllocClientStatus.complete ||
+  !serverTerminal(alloc) ||
   alloc.ClientDescription === RUN_LIMIT_DESCRIPTION ||
   wasInterrupted(alloc);
 
