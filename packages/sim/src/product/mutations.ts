@@ -13,18 +13,21 @@ const REPORTED_HEALTH = "if (reported !== undefined) return reported;";
 const bugs: readonly Omit<Mutation, "suite">[] = [
   {
     name: "copies that await a new verdict restart at once",
+    needs: ["web", "changeVariable"],
     file: AVAILABILITY,
     before: REPORTED_HEALTH,
     after: `if (alloc.DeploymentID && !alloc.DeploymentStatus) return "unhealthy"; ${REPORTED_HEALTH}`,
   },
   {
     name: "a missed healthy_deadline counts for ever",
+    needs: ["web", "hasIngress"],
     file: AVAILABILITY,
     before: REPORTED_HEALTH,
     after: `if (alloc.DeploymentStatus?.Healthy === false) return "unhealthy"; ${REPORTED_HEALTH}`,
   },
   {
     name: "a value that does not render stops the task",
+    needs: ["web", "putBadValue"],
     file: `${CLIENT}/hooks/templates/hook.ts`,
     before: "if (!failure) return waiting;",
     after: `if (!failure) return waiting;
@@ -73,6 +76,7 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   },
   {
     name: "a quota counts the copy that start_first replaces",
+    needs: ["billing"],
     file: `${RECONCILIATION}/start-first.ts`,
     before: "placedNames.has(leaving.Name) ||",
     after: "",
@@ -87,6 +91,7 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   },
   {
     name: "a new version skips its dependencies",
+    needs: ["api"],
     file: `${RECONCILIATION}/dependencies.ts`,
     before: "own).some((version) => !needsReplacement(version, job, group.Name))",
     after: "own).length > 0",
@@ -100,30 +105,35 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   },
   {
     name: "a service that a client deregisters stays away",
+    needs: ["deleteRegistration"],
     file: "packages/consul/src/leader/services/job-services.ts",
     before: "if (key !== undefined && this.#rowOf(key)) queue.enqueue(key);",
     after: "",
   },
   {
     name: "an older release opens newer data",
+    needs: ["rollBackServer"],
     file: `${PEERS}/membership/data-format.ts`,
     before: "await directory.raiseFormat(version >= FORMAT_4_LOG_VERSION ? 4 : 3);",
     after: "await directory.raiseFormat(2);",
   },
   {
     name: "servers that peers.json left out come back",
+    needs: ["loseSite"],
     file: `${PEERS}/raft/peers-file.ts`,
     before: "if (recovery.wasLeftOut === true || ![...voters, ...learners].every(isListed))",
     after: "if (recovery.wasLeftOut === true)",
   },
   {
     name: "nodes report nothing again after a restore",
+    needs: ["restoreSnapshot"],
     file: `${CLIENT}/node/follow-servers.ts`,
     before: "services.resendAll();\n      allocations.reportAll();",
     after: "",
   },
   {
     name: "a write's index omits the offset of a restore",
+    needs: ["restoreSnapshot"],
     file: `${PEERS}/raft/propose.ts`,
     before: "index: index + state.index - state.appliedIndex,",
     after: "index,",
@@ -150,6 +160,7 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   },
   {
     name: "rolling restarts ignore copies that are down",
+    needs: ["web", "changeVariable"],
     file: "packages/leader/src/allocations/rolling-restart.ts",
     before: "!budget.take(alloc, group.Update?.MaxParallel || 1)",
     after: "granted.length + busy.length >= (group.Update?.MaxParallel || 1)",
@@ -162,6 +173,7 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   },
   {
     name: "a retry ignores the limit on failed validations",
+    needs: ["hasIngress"],
     file: "packages/leader/src/https/order-schedule.ts",
     before: "roomFromMs(order.ValidationTimesMs, VALIDATIONS),",
     after: "roomFromMs([], VALIDATIONS),",
