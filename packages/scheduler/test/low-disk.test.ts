@@ -71,6 +71,20 @@ test("it takes a job that writes to its volume, unless that version has filled t
   expect(state.liveAllocs(job)).toHaveLength(1);
 });
 
+test("a copy that takes the place of one that has ended makes no room for a further one", () => {
+  const second = addSecondNode();
+  const apart = { Constraints: [{ LTarget: "", Operand: "distinct_hosts", RTarget: "true" }] };
+  const first = state.liveAllocs(run({ count: 2, group: apart })).find(({ Name }) => Name.endsWith("[0]"));
+  if (first?.NodeID === node.ID) node = second;
+  run({ count: 1, group: apart });
+  setLow(true);
+  state.apply("nodeStatusUpdate", { nodeID: first?.NodeID, status: "down", nowMs: state.nowMs, evaluations: [] });
+  state.settle(state.evaluation(run({ count: 1 })));
+  const job = run({ count: 3 });
+  for (let again = 0; again < 3; again++) state.settle(state.evaluation(job));
+  expect(state.liveAllocs(job).map(({ NodeID }) => NodeID)).toEqual([node.ID]);
+});
+
 const addSecondNode = (): Node => state.addNode({ HostVolumes: node.HostVolumes });
 
 test.each([

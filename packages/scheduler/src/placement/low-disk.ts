@@ -3,6 +3,7 @@ import { jobKey, type ReadView } from "@steppe/state";
 import {
   AllocClientStatus,
   type Allocation,
+  clientTerminal,
   DISK_ATTRIBUTES,
   groupVolumeUses,
   isUnreachableNode,
@@ -56,7 +57,7 @@ export class LowDiskRule {
     if (!isLow(node)) return this.heldCopies.has(index) ? FILLED_ELSEWHERE_REASON : undefined;
     const { byNode, hasFilledDisk } = this.#last;
     if (hasFilledDisk) return LOW_DISK_REASON;
-    const copies = new Set(byNode.get(node.ID)?.map(({ Name }) => Name)).size;
+    const copies = countPlaces(byNode.get(node.ID) ?? []);
     return this.#writesVolume || this.#placements.onNode(node.ID, this.#group.Name) < copies
       ? undefined
       : LOW_DISK_REASON;
@@ -95,6 +96,25 @@ function lastAllocations(view: ReadView, job: Job, group: TaskGroup): LastAlloca
     hasFilledDisk: evicted.length > 0,
     onFullNodes: new Set(evicted.filter(isOnFullNode).map((alloc) => Math.max(nameIndex(alloc), 0))),
   };
+}
+
+/**
+ * How many copies a node has run side by side. One that has come after another had ended has taken that place. If it
+ * counted as a further copy, a full node would take one more with every evaluation.
+ */
+function countPlaces(allocs: readonly Allocation[]): number {
+  const holders: Allocation[] = [];
+  for (const alloc of allocs.toSorted((a, b) => a.CreateIndex - b.CreateIndex)) {
+    const own = holders.findIndex(({ Name }) => Name === alloc.Name);
+    const place = own >= 0 ? own : holders.findIndex((holder) => endIndex(holder) <= alloc.CreateIndex);
+    holders[place >= 0 ? place : holders.length] = alloc;
+  }
+  return holders.length;
+}
+
+function endIndex(alloc: Allocation): number {
+  if (serverTerminal(alloc)) return alloc.AllocModifyIndex;
+  return clientTerminal(alloc) ? alloc.ModifyIndex : Infinity;
 }
 
 const isLow = (node: Node): boolean => node.Attributes?.[DISK_ATTRIBUTES.low] !== undefined;
