@@ -127,7 +127,14 @@ function isHealthy(view: Pick<ReadView, "get">, alloc: Allocation | undefined): 
  * Whether a change of an allocation may let the deployment of its job replace a further copy. The deployment's own new
  * allocations are left out until their verdict, which changes its row.
  */
-export function changesBudget(deployment: Deployment, job: Job, before: Allocation, after: Allocation): boolean {
+export function changesBudget(
+  deployment: Deployment,
+  job: Job,
+  before: Allocation | undefined,
+  after: Allocation,
+): boolean {
+  // An older version has replaced a copy of a system job. It does not serve yet, so it can be updated at once.
+  if (!before) return job.Type === JobType.system && after.DeploymentID !== deployment.ID;
   const isOnTrial = after.DeploymentID === deployment.ID && typeof before.DeploymentStatus?.Healthy !== "boolean";
   if (serverTerminal(after) || (isOnTrial && after.CreateIndex >= deployment.CreateIndex)) return false;
   // A copy that was down already frees its node when it fails, and nothing else evaluates a system job then.

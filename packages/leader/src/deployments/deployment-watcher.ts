@@ -100,7 +100,7 @@ export class DeploymentWatcher implements Reconciler {
   }
 
   #allocationChanged({ before, after }: Change<"allocations">, queue: LoopQueue): void {
-    if (!before || !after) return;
+    if (!after) return;
     const { state } = this.#context;
     const key = jobKey(after.Namespace, after.JobID);
     const deployment = state.byIndex("deployments", "byJob", key).find(({ ID }) => this.#active.has(ID));
