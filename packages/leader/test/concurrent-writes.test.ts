@@ -76,6 +76,24 @@ test.each([
   await until(() => leader.live(makeJob())[0]?.NodeID === other, "replaced");
 });
 
+test("an allocation that is placed on a purged node, and stopped at once, does not stay pending", async () => {
+  const { ID: nodeID } = leader.addNode();
+  leader.overtaking.set("planApply", () => {
+    leader.applyNow("nodeDelete", { nodeIDs: [nodeID], nowMs: clock.nowMs(), evaluations: [] });
+  });
+  const evaluation = leader.register(makeJob());
+  await until(() => leader.status(evaluation) === "complete", "placed");
+  const [{ ID }] = leader.live(makeJob());
+  const plan = { evalID: "", snapshotIndex: 0, allocsPlaced: [], deployment: null, deploymentUpdates: [] };
+  leader.applyNow("planApply", {
+    plans: [{ ...plan, allocsUpdated: [{ ID, DesiredStatus: "stop" }], evaluations: [] }],
+  });
+  await until(
+    async () => (await clock.pass(1000), leader.state.get("allocations", ID)?.ClientStatus === "lost"),
+    "lost",
+  );
+});
+
 test.each([false, true])(
   "a system job runs on a node whose registration has missed it (new leader: %s)",
   async (isNew) => {

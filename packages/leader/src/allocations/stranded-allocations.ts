@@ -1,12 +1,12 @@
 import { type Change, jobKey, type ReadView } from "@steppe/state";
 import {
   AllocClientStatus,
+  clientTerminal,
   EvalTrigger,
   isUnreachableNode,
   type Job,
   type Node,
   nodeReady,
-  terminalStatus,
 } from "@steppe/structs";
 import type { DryRuns } from "../evaluations/dry-runs.js";
 import { hasDueEvaluation } from "../evaluations/due-evaluation.js";
@@ -89,8 +89,9 @@ export class StrandedAllocations implements Reconciler {
     if (node && !isUnreachable(node))
       return new Map(missedSystemJobs(state, node, clock.nowMs()).map((job) => [jobKey(job.Namespace, job.ID), job]));
     const jobs = new Map<string, Job>();
+    // One that the servers have stopped counts too: its node will never report its end.
     for (const alloc of state.byIndex("allocations", "byNode", nodeID))
-      if (!terminalStatus(alloc) && alloc.ClientStatus !== AllocClientStatus.unknown)
+      if (!clientTerminal(alloc) && alloc.ClientStatus !== AllocClientStatus.unknown)
         jobs.set(jobKey(alloc.Namespace, alloc.JobID), alloc.Job);
     return jobs;
   }

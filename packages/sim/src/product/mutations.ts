@@ -140,7 +140,7 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   },
   {
     name: "the CSI loop acts without readIndex",
-    needs: ["db"],
+    needs: ["db", "interruptWrite", "hasController"],
     file: "packages/leader/src/csi/claim-driver.ts",
     before: "await raft.readIndex();",
     after: "",
