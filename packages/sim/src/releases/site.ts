@@ -53,6 +53,7 @@ export class Site {
       story,
       observer: { onLaunch: (each) => observer.onLaunch(each), onTerminate: ignore, beforeChange: ignore },
       servers: () => this.servers,
+      outsider: undefined,
       mountsHostVolumes: true,
     });
     const none = Object.fromEntries(faultNames.map((name) => [name, 0]));
