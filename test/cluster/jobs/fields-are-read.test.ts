@@ -43,6 +43,8 @@ const FIELDS_ELSEWHERE: Record<string, string> = {
   "Job.Update": DEFAULT_FOR_OTHERS,
   "JobVersionTag.Description": FOR_CLIENTS,
   "JobVersionTag.TaggedTime": FOR_CLIENTS,
+  "JobUIConfig.Description": FOR_CLIENTS,
+  "JobUIConfig.Links": FOR_CLIENTS,
   "LogConfig.Enabled": DEFAULT_FOR_OTHERS,
   "NetworkResource.MBits": "has Nomad's deprecation warning",
   "PeriodicConfig.SpecType": "validation accepts cron only",
