@@ -127,8 +127,8 @@ async function composeRisks({ steppe }: Stage): Promise<void> {
 }
 
 async function composePlacement({ steppe }: Stage): Promise<void> {
-  for (const [at, { Name }] of (await steppe.json("node status")).toReversed().entries()) {
-    const deploy = `{ placement: { constraints: ["node.hostname == ${Name}"] } }`;
+  for (const [at, { ID, Name }] of (await steppe.json("node status")).toReversed().entries()) {
+    const deploy = `{ placement: { constraints: ["node.id == ${ID}"] } }`;
     writeFileSync(FILE, `services:\n  db: { image: "db:1", volumes: ["/data"], deploy: ${deploy} }`);
     await steppe.shows(`job run -detach -project-name=placed${at} ${FILE}`, `Storage is on node ${Name}`);
     await steppe.ok(`job stop -purge -detach placed${at}`);

@@ -132,7 +132,7 @@ const placementOf = (project: Project, { services }: Storage): NonNullable<Named
   jobsOf(project.translate())
     .flatMap(({ job }) => job.TaskGroups)
     .flatMap(({ Name, Constraints }) => (services.includes(Name) && Constraints) || [])
-    .filter(({ LTarget, RTarget }) => LTarget && RTarget !== NO_NODE && !LTarget.includes("docker.volumes"));
+    .filter(({ Operand, RTarget }) => !Operand?.startsWith("distinct") && RTarget !== NO_NODE);
 
 /** A volume that its node cannot create has a status of 500 or more too. */
 const isElection = ({ message }: StatusError): boolean => /leader/i.test(message);
