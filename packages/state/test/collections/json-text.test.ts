@@ -19,7 +19,8 @@ test("values that are nested more deeply than the stack allows are written too",
     ["[", "]"],
     ['{"a":', "}"],
   ] as const) {
-    const text = `${open.repeat(20_000)}1${close.repeat(20_000)}`;
+    // A key that is an index keeps newer versions of V8 from their faster algorithm, which needs no stack.
+    const text = `${open.repeat(20_000)}{"0":1}${close.repeat(20_000)}`;
     const value = JSON.parse(text) as unknown;
     expect(() => JSON.stringify(value)).toThrow(RangeError);
     expect(jsonText(value) === text).toBe(true);
