@@ -7,6 +7,7 @@ import {
   type Job,
   type Node,
   nodeReady,
+  terminalStatus,
 } from "@steppe/structs";
 import type { DryRuns } from "../evaluations/dry-runs.js";
 import { hasDueEvaluation } from "../evaluations/due-evaluation.js";
@@ -89,9 +90,10 @@ export class StrandedAllocations implements Reconciler {
     if (node && !isUnreachable(node))
       return new Map(missedSystemJobs(state, node, clock.nowMs()).map((job) => [jobKey(job.Namespace, job.ID), job]));
     const jobs = new Map<string, Job>();
-    // One that the servers have stopped counts too: its node will never report its end.
+    // A purged node will never report the end of an allocation that the servers have stopped.
+    const hasEnded = node ? terminalStatus : clientTerminal;
     for (const alloc of state.byIndex("allocations", "byNode", nodeID))
-      if (!clientTerminal(alloc) && alloc.ClientStatus !== AllocClientStatus.unknown)
+      if (!hasEnded(alloc) && alloc.ClientStatus !== AllocClientStatus.unknown)
         jobs.set(jobKey(alloc.Namespace, alloc.JobID), alloc.Job);
     return jobs;
   }
