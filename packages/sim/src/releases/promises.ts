@@ -31,8 +31,8 @@ export class ReleasePromises {
 
   onLaunch(application: Application): void {
     const { story, processes } = this.siteOf();
-    const { group, nodeName, release, env } = application;
-    const { VOLUME: volume = "", BUG: bug = "" } = env;
+    const { group, nodeName, env } = application;
+    const { RELEASE: release = "", VOLUME: volume = "", BUG: bug = "" } = env;
     if (bug === "no-image") throw Object.assign(new Error("Failed to pull"), { recoverable: true });
     story.tell(`    ${group} starts on ${nodeName} (version ${release}${bug && `, ${bug}`})`);
     if (volume === "") return;
@@ -97,7 +97,7 @@ export class ReleasePromises {
     const wanted = this.#file.services.filter(isLongRunning);
     const fits = (each: Application, { name, version, setting = 0 }: Service): boolean =>
       each.group === name &&
-      each.release === String(version) &&
+      each.env["RELEASE"] === String(version) &&
       each.env["SETTING"] === String(setting) &&
       isSound(each);
     const lacking = wanted.filter(
@@ -106,7 +106,7 @@ export class ReleasePromises {
     const others = processes.filter((each) => !wanted.some((service) => fits(each, service)));
     return [
       ...lacking.map(({ name, version }) => `${name} lacks copies of version ${version}`),
-      ...others.map(({ group, release }) => `version ${release} of ${group} runs`),
+      ...others.map(({ group, env }) => `version ${env["RELEASE"]} of ${group} runs`),
       ...(this.isDomainServed ? [] : [`${DOMAIN} is not served`]),
     ];
   }

@@ -121,7 +121,10 @@ class Team {
     if (losesNode) await this.#awaitServers().then(() => this.#setStorageNode("up"));
     if (end !== "refused" || !isRefused) await this.#judge(end, file, { before, losesNode });
     const serving = site.processes.filter((each) => each.isServing && !each.env["BUG"]);
-    this.outcomes.push({ end, serving: [...new Set(serving.map((each) => `${each.group}:${each.release}`))].sort() });
+    this.outcomes.push({
+      end,
+      serving: [...new Set(serving.map((each) => `${each.group}:${each.env["RELEASE"]}`))].sort(),
+    });
   }
 
   async #judge(end: Outcome, file: ProjectFile, { before, losesNode }: { before: string[]; losesNode: boolean }) {
