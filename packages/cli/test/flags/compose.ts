@@ -127,15 +127,13 @@ async function composeRisks({ steppe }: Stage): Promise<void> {
 }
 
 async function composePlacement({ steppe }: Stage): Promise<void> {
-  for (const [at, { ID, Name }] of (await steppe.json("node status")).toReversed().entries()) {
-    const deploy = `{ placement: { constraints: ["node.id == ${ID}"] } }`;
-    writeFileSync(FILE, `services:\n  db: { image: "db:1", volumes: ["/data"], deploy: ${deploy} }`);
-    await steppe.shows(`job run -detach -project-name=placed${at} ${FILE}`, `Storage is on node ${Name}`);
-    await steppe.ok(`job stop -purge -detach placed${at}`);
-    await steppe.ok(`var purge nomad/jobs/placed${at}/~compose`);
-  }
-  for (const { ID, Name } of await steppe.json("volume status -type host"))
-    if (Name.startsWith("placed")) await steppe.ok(`volume delete -type host ${ID}`);
+  const deploy = '{ placement: { constraints: ["node.labels.disk == ssd"], max_replicas_per_node: 1 } }';
+  writeFileSync(FILE, `services:\n  db: { image: "db:1", volumes: ["/data"], deploy: ${deploy} }`);
+  await steppe.fails(`job run -detach -project-name=placed ${FILE}`, "that suits `deploy.placement`");
+  const creation = steppe.requests.slice(steppe.requests.lastIndexOf("/v1/volume/host/create"));
+  expect(creation).toContain('"LTarget":"${meta.disk}"');
+  expect(creation).not.toContain("distinct_property");
+  await steppe.ok("var purge nomad/jobs/placed/~compose");
 }
 
 export const composeAreas = [composeFiles, composeStorage, composeRisks, composePlacement];
