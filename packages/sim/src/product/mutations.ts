@@ -355,8 +355,8 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     name: "a batch task that crashes counts as done",
     needs: ["import"],
     file: `${CLIENT}/runners/restart-tracker.ts`,
-    before: "outcome.success && !this.#restartsOnSuccess",
-    after: "!this.#restartsOnSuccess",
+    before: "outcome.success && !this.restartsOnSuccess",
+    after: "!this.restartsOnSuccess",
   },
 ];
 
