@@ -45,7 +45,7 @@ export const NODE_RULES = rules({
   },
   source: {
     what: "Sources of artifacts",
-    byDefault: "only other machines",
+    byDefault: "only servers, and no files of the node",
     setting: 'client { artifact { allowed_directories = ["/srv/artifacts"] } }',
     refusedBy: "node",
   },
