@@ -140,7 +140,8 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   },
   {
     name: "the CSI loop acts without readIndex",
-    needs: ["db", "interruptWrite", "hasController"],
+    // The search needs a leader that is replaced between a claim and its call, which hundreds of seeds can lack.
+    test: { file: "packages/nomad/test/handlers/csi/replaced-leader.test.ts", name: "detaches no volume" },
     file: "packages/leader/src/csi/claim-driver.ts",
     before: "await raft.readIndex();",
     after: "",

@@ -71,7 +71,9 @@ function betterNode(entry: Entry, alloc: Allocation, rules: JobRules): { node: N
   const because = (reason: string, node: Node | undefined) => node && { node, reason };
   if (!group || rules.volume === "host" || previous?.DesiredTransition?.MoveTo) return undefined;
   if (rules.disk) {
-    const hasDisk = previous && entry.nodes.startsOf(previous.ID).length > 0 && !previous.DesiredTransition?.Migrate;
+    // The servers know of a start only from the node's report.
+    const hasStarted = Object.values(previous?.TaskStates ?? {}).some(({ StartedAt }) => StartedAt);
+    const hasDisk = previous && hasStarted && !previous.DesiredTransition?.Migrate;
     return because("its sticky disk", hasDisk ? others.find(({ ID }) => ID === previous.NodeID) : undefined);
   }
   const failedOn = (alloc.RescheduleTracker?.Events ?? []).map(({ PrevNodeID }) => PrevNodeID);
