@@ -21,9 +21,9 @@ export {
 export { nextStep, rehearse } from "./release/next-step.js";
 export { foreignJobReason } from "./release/refusals.js";
 export { missingVolumes } from "./release/storage.js";
-export type { Target } from "./translation/context.js";
+export type { KnownImage, Target } from "./translation/context.js";
 export { PULL_TIME_NS } from "./translation/group.js";
-export { type KnownImage, knownImagesOf, type PullPolicy } from "./translation/images.js";
+export { knownImagesOf, type PullPolicy } from "./translation/images.js";
 export {
   jobsOf,
   type NamedGroup,

@@ -1,12 +1,11 @@
 import { createHash } from "node:crypto";
 
 import { NS_PER_SECOND, parseDuration } from "@steppe/shared";
-import { type Input, isReservedName, type Task, type TaskGroup } from "@steppe/structs";
+import { type ImageReport, type Input, isReservedName, type Task, type TaskGroup } from "@steppe/structs";
 
 import type { KeyPath, LoadedProject } from "../model/load-project.js";
 import { printable, type Report } from "../model/problems.js";
 import type { Project, Service } from "../model/project.js";
-import type { KnownImage } from "./images.js";
 
 export type GroupInput = Input<TaskGroup>;
 export type TaskInput = Input<Task>;
@@ -19,6 +18,13 @@ export interface AnonymousVolume {
   readonly image: string;
   readonly target: string;
   readonly volume: string;
+}
+
+export interface KnownImage extends Pick<ImageReport, "Volumes" | "Healthcheck"> {
+  /** As the file wrote it. */
+  readonly name: string;
+  /** The driver's `image_digests`. */
+  readonly digests: readonly string[];
 }
 
 /** What the jobs depend on besides the file. */

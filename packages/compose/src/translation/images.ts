@@ -1,18 +1,11 @@
 // What a release has found out about each image is kept in the task, so that a revert brings it back too.
-import type { ImageReport, Job } from "@steppe/structs";
+import type { Job } from "@steppe/structs";
 
 import { printable } from "../model/problems.js";
-import type { Subject, TaskInput } from "./context.js";
+import type { KnownImage, Subject, TaskInput } from "./context.js";
 
 /** The key in a task's `meta` with the image's volumes and check. */
 const IMAGE_META = "compose_image";
-
-export interface KnownImage extends Pick<ImageReport, "Volumes" | "Healthcheck"> {
-  /** As the file wrote it. */
-  readonly name: string;
-  /** The driver's `image_digests`. */
-  readonly digests: readonly string[];
-}
 
 export type PullPolicy = "missing" | "always" | "never";
 
