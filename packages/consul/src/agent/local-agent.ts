@@ -139,6 +139,7 @@ export class LocalAgent {
   reportTtl(id: string, status: string, output: string): void {
     const check = this.check(id);
     if (check.definition.ttlMs === undefined) throw errors.notTtlCheck({ id });
+    this.#note("status", id);
     check.running?.report(status, output);
   }
 
@@ -177,7 +178,7 @@ export class LocalAgent {
     for (const { row, definition, criticalSinceMs } of [...this.checks.values()]) {
       const limitMs = definition.deregisterCriticalAfterMs;
       if (limitMs === undefined || criticalSinceMs === undefined || now - criticalSinceMs < limitMs) continue;
-      if (!this.services.has(row.ServiceID)) continue;
+      if (!this.services.has(row.ServiceID) || this.unconfirmed.hasStatusOf(row.CheckID)) continue;
       this.deregisterService(row.ServiceID);
       reaped.push(row.ServiceID);
     }
@@ -206,6 +207,7 @@ export class LocalAgent {
       if (kind === "service" && this.services.has(id)) this.deregisterService(id);
       if (kind === "check" && this.checks.has(id)) this.deregisterCheck(id);
     } else if ("service" in before) this.services.set(id, before.service);
+    else if (kind === "status") this.checks.get(id)?.running?.report(before.row.Status, before.row.Output);
     else if (before.row.ServiceID === "" || this.services.has(before.row.ServiceID))
       this.#install(before.row, before.definition);
   }
@@ -303,6 +305,7 @@ export class LocalAgent {
 
   #remove(check: LocalCheck): void {
     this.#note("check", check.row.CheckID);
+    if (check.definition.type === "ttl") this.#note("status", check.row.CheckID);
     stopCheck(check);
     this.checks.delete(check.row.CheckID);
   }

@@ -12,7 +12,8 @@ export type Registration = { readonly service: CatalogService } | StoredCheck;
 
 /** A change of a service or a check, with a token about which no leader could be asked. */
 export interface UnconfirmedWrite {
-  readonly kind: "service" | "check";
+  /** A TTL check's status is a kind of its own, so that a permitted update confirms no change of the definition. */
+  readonly kind: "service" | "check" | "status";
   readonly id: string;
   readonly token: string;
   /** Absent if the write has created the service or the check. */
@@ -35,6 +36,10 @@ export class UnconfirmedWrites {
   /** Those of one service or check are in their order. */
   get all(): UnconfirmedWrite[] {
     return [...this.#writes.values()].flat();
+  }
+
+  hasStatusOf(checkID: string): boolean {
+    return this.#writes.has(`status ${checkID}`);
   }
 
   /** Records the changes that the synchronous function `write` makes. */
@@ -63,10 +68,10 @@ export class UnconfirmedWrites {
     this.#writes.set(key, [...writes, earlier && !next ? earlier : write]);
   }
 
-  /** Forgets all writes, and returns those of each service and then of each check. */
+  /** Forgets all writes, and returns those of each service, then of each check, and then of each status. */
   takeAll(): UnconfirmedWrite[][] {
     const lists = [...this.#writes.values()];
     this.#writes.clear();
-    return ["service", "check"].flatMap((kind) => lists.filter(([first]) => first?.kind === kind));
+    return ["service", "check", "status"].flatMap((kind) => lists.filter(([first]) => first?.kind === kind));
   }
 }

@@ -123,6 +123,52 @@ test.each([false, true])("what a deleted token has changed in an outage is undon
   expect(await readFile(join(directory, "registrations.json"), "utf8")).not.toMatch(/good|revoked/);
 });
 
+const checkOfDb = async () => (await jsonOf(await send("good", "checks", undefined, "GET")))["service:db"];
+
+test.each([
+  ["fail", () => send("revoked", "check/fail/service:db?note=6666")],
+  ["update", () => send("revoked", "check/update/service:db", { Status: "warning", Output: "6666" })],
+  ["fail and a restart", () => send("revoked", "check/fail/service:db?note=6666").then(() => restart())],
+  [
+    "a new registration",
+    async () => {
+      await send("revoked", "service/deregister/db");
+      await register("revoked", "db", 6666);
+      await send("revoked", "check/warn/service:db?note=6666");
+    },
+  ],
+])("a deleted token's TTL status does not reach the catalog: %s", async (_, change) => {
+  await send("good", "check/pass/service:db?note=fine");
+  await change();
+  tokens.delete("revoked");
+  await reconnect();
+  expect(await checkOfDb()).toMatchObject({ Status: "passing", Output: "fine" });
+  expect(synced.join()).not.toContain("6666");
+});
+
+test("a permitted TTL update does not confirm a deleted token's definition of the check", async () => {
+  await send("revoked", "check/register", { ID: "service:db", Name: "6666", ServiceID: "db", TTL: "1h" });
+  await send("good", "check/pass/service:db");
+  tokens.delete("revoked");
+  await reconnect();
+  expect(await checkOfDb()).toMatchObject({ Name: "Service 'db' check" });
+});
+
+test("a status that may be undone deregisters no service", async () => {
+  const clock = new ManualClock();
+  isDown = false;
+  await restart(clock);
+  for (const token of tokens.keys()) await send(token, "services", undefined, "GET");
+  isDown = true;
+  const Check = { TTL: "1h", Status: "passing", DeregisterCriticalServiceAfter: "1m" };
+  for (const Name of ["kept", "reaped"])
+    await send("good", "service/register", { Name, Check: { ...Check, ...(Name === "reaped" && { TTL: "1s" }) } });
+  await send("revoked", "check/fail/service:kept");
+  await clock.pass(5 * 60_000);
+  await send("good", "service/kept", undefined, "GET");
+  await send("good", "service/reaped", undefined, "GET", 404);
+});
+
 test("a token that has lost a permission keeps its other changes", async () => {
   await register("revoked", "web", 2);
   await register("revoked", "db", 6666);

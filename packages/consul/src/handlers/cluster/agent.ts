@@ -154,7 +154,9 @@ function checkHandlers(deps: AgentDependencies): Part<CheckNames> {
   const { agent } = deps;
   const ttl = (status: string) => (_: AgentContext, request: ParsedRequest<"id">) => {
     requireCheck(agent, request, request.params.id);
-    agent.reportTtl(request.params.id, status, request.query.get("note") ?? "");
+    changeRegistrations(request, deps, () =>
+      agent.reportTtl(request.params.id, status, request.query.get("note") ?? ""),
+    );
     return done;
   };
   return {
@@ -183,7 +185,8 @@ function checkHandlers(deps: AgentDependencies): Part<CheckNames> {
     updateAgentCheck: (_, request) => {
       const fields = new Fields(request.body);
       requireCheck(agent, request, request.params.id);
-      agent.reportTtl(request.params.id, statusOf(fields.text("Status"), ""), fields.text("Output"));
+      const status = statusOf(fields.text("Status"), "");
+      changeRegistrations(request, deps, () => agent.reportTtl(request.params.id, status, fields.text("Output")));
       return done;
     },
   };
