@@ -44,6 +44,6 @@ export {
 } from "./client/node-proof.js";
 export { type OutboundTls, type PeerName, type PeerTls, ResumingAgent, withoutDelay } from "./client/peer-tls.js";
 export { limitBytes, type LimitedRequest, sendLimitedRequest } from "./client/limited-request.js";
-export { proxyAgent, proxyOf } from "./client/proxy.js";
+export { addressForProxy, proxyAgent, proxyOf } from "./client/proxy.js";
 export type { ResponseMeta, QueryValues } from "./client/query.js";
 export { aborted, timedOut, unreachable } from "./client/errors.js";

@@ -1,6 +1,8 @@
 import { readFileSync } from "node:fs";
-import { BlockList, isIPv4 } from "node:net";
+import { isIPv4 } from "node:net";
 import { networkInterfaces } from "node:os";
+
+import { addressesIn } from "@steppe/shared/destinations";
 
 import { defaultRouteInterface, isContainerBridge } from "@steppe/linux";
 
@@ -109,13 +111,9 @@ function readText(path: string): string {
 
 /** Whether an address is in one of these networks (`ADDRESS/BITS`). @throws if a network is malformed */
 export function isWithin(address: string, networks: readonly string[]): boolean {
-  const list = new BlockList();
-  for (const network of networks) {
-    const [base = "", bits = ""] = network.split("/");
-    if (!/^\d+$/.test(bits)) throw new Error(`"${network}" is not a network such as 10.0.0.0/8`);
-    list.addSubnet(base, Number(bits), isIPv4(base) ? "ipv4" : "ipv6");
-  }
-  return list.check(address, isIPv4(address) ? "ipv4" : "ipv6");
+  const malformed = networks.find((network) => !/^[^/]*\/\d+(\/|$)/.test(network));
+  if (malformed !== undefined) throw new Error(`"${malformed}" is not a network such as 10.0.0.0/8`);
+  return addressesIn(...networks)(address);
 }
 
 /** Whether an RFC reserves the address. @throws if the RFC is not in the table */

@@ -1,11 +1,13 @@
 import * as http from "node:http";
 import * as https from "node:https";
+import type { Socket } from "node:net";
 import { pipeline, type Readable, Transform } from "node:stream";
 
 import { BACKGROUND, formatDuration, NS_PER_MS, systemClock } from "@steppe/shared";
 import { connectOptions, destinationOf, type DestinationRule } from "@steppe/shared/destinations";
+import { HttpsProxyAgent } from "https-proxy-agent";
 
-import { proxyAgent } from "./proxy.js";
+import { addressForProxy, proxyAgent, proxyOf } from "./proxy.js";
 
 const MIB = 1024 * 1024;
 
@@ -24,7 +26,7 @@ export interface LimitedRequest {
   readonly tls?: Pick<https.RequestOptions, "ca" | "cert" | "key" | "servername" | "rejectUnauthorized">;
   /** Ignores HTTP_PROXY and HTTPS_PROXY. */
   readonly direct?: boolean;
-  /** Also applies to redirects. A proxy resolves names by itself, and has its own rules for them. */
+  /** Also applies to redirects, and behind a proxy on this machine. */
   readonly destinationRule?: DestinationRule | undefined;
   readonly signal?: AbortSignal | undefined;
 }
@@ -41,7 +43,7 @@ export async function sendLimitedRequest(url: URL, request: LimitedRequest): Pro
   const deadlineMs = performance.now() + request.timeoutMs;
   let { headers = {} } = request;
   for (let redirects = 0; ; redirects++) {
-    const response = await open(url, { ...request, headers }, deadlineMs - performance.now());
+    const response = await open(url, { ...request, headers }, deadlineMs);
     const { statusCode: status = 502, headers: received } = response;
     if (request.redirectsMax === undefined || status < 300 || status >= 400 || received.location === undefined)
       // The pipeline passes any error on to the returned stream.
@@ -68,19 +70,42 @@ export function limitBytes(bytesMax: number): Transform {
   });
 }
 
-function open(url: URL, request: LimitedRequest, remainingMs: number): Promise<http.IncomingMessage> {
-  const { method = "GET", headers, body, timeoutMs, idleTimeoutMs, tls, direct, destinationRule, signal } = request;
-  return new Promise((resolve, reject) => {
-    // An idle connection of the shared agent may lead to an address that the rule refuses.
-    const agent = (direct === true ? undefined : proxyAgent(url)) ?? (destinationRule && false);
-    const connection = { agent, ...connectOptions(destinationOf(url), destinationRule) };
-    const options = { method, headers: { "User-Agent": "steppe", ...headers }, signal, ...connection };
+/** The options that lead a request to its server, through the proxy and within the destination rule. */
+async function routeTo(url: URL, { direct, destinationRule: rule }: LimitedRequest): Promise<http.RequestOptions> {
+  const checked = connectOptions(destinationOf(url), rule);
+  const proxy = direct === true ? undefined : proxyOf(url);
+  // An idle connection of the shared agent may lead to an address that the rule refuses.
+  if (proxy === undefined) return { agent: rule && false, ...checked };
+  const address = rule && (await addressForProxy(url, proxy, rule));
+  if (address === undefined) return { agent: proxyAgent(url) };
+  // Plain HTTP needs a tunnel too, because a proxy would replace the Host header with the address.
+  return { agent: new TunnelAgent(proxy, address) };
+}
+
+/** Sends CONNECT with a fixed address. The Host header and the check of the certificate still use the URL's name. */
+class TunnelAgent extends HttpsProxyAgent<string> {
+  readonly #address: string;
+
+  constructor(proxy: URL, address: string) {
+    super(proxy);
+    this.#address = address;
+  }
+
+  override connect(...[request, options]: Parameters<HttpsProxyAgent<string>["connect"]>): Promise<Socket> {
+    return super.connect(request, { ...options, host: this.#address });
+  }
+}
+
+async function open(url: URL, request: LimitedRequest, deadlineMs: number): Promise<http.IncomingMessage> {
+  const { method = "GET", headers, body, timeoutMs, idleTimeoutMs, tls, signal } = request;
+  const options = { method, headers: { "User-Agent": "steppe", ...headers }, signal, ...(await routeTo(url, request)) };
+  return await new Promise((resolve, reject) => {
     const outgoing =
       url.protocol === "https:" ? https.request(url, { ...options, ...tls }) : http.request(url, options);
     let incoming: http.IncomingMessage | undefined;
     const timeOut = (afterMs: number): void =>
       void (incoming ?? outgoing).destroy(new Error(`no answer within ${formatDuration(afterMs * NS_PER_MS)}`));
-    const timer = systemClock.after(remainingMs, () => timeOut(timeoutMs), BACKGROUND);
+    const timer = systemClock.after(deadlineMs - performance.now(), () => timeOut(timeoutMs), BACKGROUND);
     if (idleTimeoutMs !== undefined) outgoing.setTimeout(idleTimeoutMs, () => timeOut(idleTimeoutMs));
     outgoing.on("response", (response) => resolve((incoming = response)));
     outgoing.on("error", reject);

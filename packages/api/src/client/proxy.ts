@@ -1,5 +1,8 @@
-import { BlockList, isIP } from "node:net";
+import { lookup } from "node:dns/promises";
+import { isIP } from "node:net";
+import { networkInterfaces } from "node:os";
 
+import { addressesIn, destinationOf, type DestinationRule, permittedAddresses } from "@steppe/shared/destinations";
 import { HttpProxyAgent } from "http-proxy-agent";
 import { HttpsProxyAgent } from "https-proxy-agent";
 
@@ -36,6 +39,21 @@ export function proxyAgent(
   return url.protocol === "https:" || url.protocol === "wss:" ? new HttpsProxyAgent(proxy) : new HttpProxyAgent(proxy);
 }
 
+/**
+ * The checked address that the proxy must get in place of the URL's name, or undefined if it may resolve the name. A
+ * proxy on another machine reaches nothing that the rule protects, and often is the only one that can resolve names.
+ * @throws the rule's reason
+ */
+export async function addressForProxy(url: URL, proxy: URL, rule: DestinationRule): Promise<string | undefined> {
+  const { host, port } = destinationOf(proxy);
+  const own = Object.values(networkInterfaces()).flatMap((addresses = []) => addresses.map(({ address }) => address));
+  const ofProxy = await lookup(host, { all: true });
+  if (ofProxy.every(({ address }) => !own.includes(address) && rule(address, port) === undefined)) return undefined;
+  const permitted = await permittedAddresses(destinationOf(url), rule);
+  // The proxy gets only one address, and more machines lack IPv6 than IPv4.
+  return (permitted.find(({ family }) => family === 4) ?? permitted[0]).address;
+}
+
 function isLoopback(host: string): boolean {
   return host === "localhost" || host === "::1" || (isIP(host) === 4 && host.startsWith("127."));
 }
@@ -53,11 +71,6 @@ function isExcepted(entry: string, host: string, port: string): boolean {
 }
 
 function isWithin(network: string, host: string): boolean {
-  const [address = "", bits] = network.split("/");
-  const family = isIP(address);
-  if (family === 0 || isIP(host) !== family) return false;
-  const list = new BlockList();
-  const type = family === 6 ? "ipv6" : "ipv4";
-  list.addSubnet(address, Number(bits), type);
-  return list.check(host, type);
+  const family = isIP(network.replace(/\/.*/, ""));
+  return family !== 0 && isIP(host) === family && addressesIn(network)(host);
 }

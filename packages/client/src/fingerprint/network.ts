@@ -1,8 +1,8 @@
 import { readFile } from "node:fs/promises";
-import { BlockList } from "node:net";
 import * as os from "node:os";
 
 import { defaultRouteInterface, isContainerBridge } from "@steppe/linux";
+import { addressesIn } from "@steppe/shared/destinations";
 import type { NetworkResource, NodeNetwork } from "@steppe/structs";
 
 import type { ClientSettings } from "../config/settings.js";
@@ -75,14 +75,10 @@ export function namedNetworks(
   { cidr = "", interface: device = "", reserved_ports: reserved = "" }: HostNetwork,
   interfaces: NodeJS.Dict<os.NetworkInterfaceInfo[]>,
 ): NodeNetwork[] {
-  const [base = "", bits = ""] = cidr.split("/");
-  const range = new BlockList();
-  if (cidr !== "") range.addSubnet(base, Number(bits), base.includes(":") ? "ipv6" : "ipv4");
-  const within = ({ address, family }: os.NetworkInterfaceInfo): boolean =>
-    cidr === "" || range.check(address, family === "IPv6" ? "ipv6" : "ipv4");
+  const isInRange = cidr === "" ? (): boolean => true : addressesIn(cidr);
   return Object.entries(interfaces)
     .filter(([found]) => device === "" || found === device)
-    .map(([found, addresses = []]) => ({ found, matching: addresses.filter(within) }))
+    .map(([found, addresses = []]) => ({ found, matching: addresses.filter(({ address }) => isInRange(address)) }))
     .filter(({ matching }) => matching.length > 0)
     .map(({ found, matching }) => ({
       Mode: "host",

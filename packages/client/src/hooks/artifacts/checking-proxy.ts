@@ -4,7 +4,7 @@ import * as net from "node:net";
 import { type Duplex, pipeline } from "node:stream";
 import * as tls from "node:tls";
 
-import { proxyOf } from "@steppe/api";
+import { addressForProxy, proxyOf } from "@steppe/api";
 import { errorMessage, inBackground } from "@steppe/shared";
 import { connectOptions, destinationOf, type DestinationRule } from "@steppe/shared/destinations";
 
@@ -45,6 +45,8 @@ async function connect(authority: string, client: Duplex, rule: DestinationRule)
   const target = destinationOf(url);
   const options = { ...target, ...connectOptions(target, rule) };
   const proxy = proxyOf(url);
+  const address = proxy && (await addressForProxy(url, proxy, rule));
+  if (address !== undefined) url.hostname = net.isIPv6(address) ? `[${address}]` : address;
   const next = proxy ? destinationOf(proxy) : options;
   const upstream: net.Socket = proxy?.protocol === "https:" ? tls.connect(next) : net.connect(next);
   client.once("close", () => upstream.destroy());
