@@ -1,5 +1,6 @@
 export { AclReplication } from "./access/acl-replication.js";
 export { awaitsPromotion, deploymentEvaluation, healthyCanaries } from "./deployments/deployment-progress.js";
+export { rangeInForce } from "./cluster-network/assignments.js";
 export { rollbackOf } from "./deployments/deployment-rollback.js";
 export { CSIClaimDriver } from "./csi/claim-driver.js";
 export {

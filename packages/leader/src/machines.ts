@@ -8,7 +8,7 @@ import {
 } from "@steppe/access";
 import type { ServerContext } from "@steppe/server-context";
 import { groupBy } from "@steppe/shared";
-import { ACL_BOOTSTRAP_KEY, type Change, type ReadView } from "@steppe/state";
+import { ACL_BOOTSTRAP_KEY, type Change, copiedBootstrapIndex, type ReadView } from "@steppe/state";
 import { type Machine, MACHINE_ATTRIBUTE, MachineRole, type Node, TokenType } from "@steppe/structs";
 
 import { type LoopQueue, type Pace, type Reconciler, TICK } from "./loops/leader-loop.js";
@@ -90,7 +90,8 @@ export class MachineManager implements Reconciler {
     const rights = { Type: TokenType.management, Policies: null, Roles: null, Global: false };
     const token = newToken(random, { AccessorID: ID, Name: `root on ${Name}`, ...rights }, clock.nowMs());
     // Otherwise any caller could bootstrap a cluster without `tls.managed` into which this state is restored.
-    if (state.get("meta", ACL_BOOTSTRAP_KEY) === undefined) await propose("aclBootstrap", { token, resetIndex: 0 });
+    if (state.get("meta", ACL_BOOTSTRAP_KEY) === undefined)
+      await propose("aclBootstrap", { token, resetIndex: copiedBootstrapIndex(state.scan("aclTokens")) });
     else await propose("aclTokenUpsert", { tokens: [token], checkIndex: 0 });
   }
 

@@ -48,6 +48,8 @@ const CORRECTIONS = {
       "planApply",
     ],
   },
+  /** A region that has copied tokens from another counts as bootstrapped. */
+  keepBootstrapped: { since: 8, commands: ["aclBootstrap"] },
   /** A machine's row follows the pool of its node. */
   recordMachinePool: { since: 8, commands: ["nodeRegister"] },
   /** A node replaces the hash that a restore has left of its secret. The leader has compared them. */

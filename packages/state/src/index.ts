@@ -88,6 +88,7 @@ export {
   pluginStateOn,
 } from "./rules/csi/plugins.js";
 export { claimSlot, volumeClaimsOf } from "./rules/volumes/volume-claims.js";
+export { defaultPool, governanceErrors, unlimitedMemoryErrors } from "./rules/namespaces/governance.js";
 export { SEED_INDEX } from "./rules/seed.js";
 export type { TableChecksums } from "./persistence/content-hash.js";
 export { RetainedBytes } from "./store/retained-bytes.js";
@@ -113,7 +114,7 @@ export {
 } from "./rules/services/service-owners.js";
 export type { JobWriteResult } from "./commands/jobs/jobs.js";
 export { certifiedMachine, MACHINE_DOMAIN, usableJoinToken } from "./rules/machines.js";
-export { ACL_BOOTSTRAP_KEY } from "./commands/access/acl.js";
+export { ACL_BOOTSTRAP_KEY, copiedBootstrapIndex } from "./commands/access/acl.js";
 export { httpsRowKey, type HttpsWrite } from "./commands/https.js";
 export { domainConflict, HTTPS_TABLES, jobsWithDomain } from "./rules/https.js";
 export { encryptsSecretRows, SECRET_TABLES } from "./rules/keyring.js";

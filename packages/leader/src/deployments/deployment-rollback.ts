@@ -1,6 +1,6 @@
 import { timestampNs } from "@steppe/shared";
-import { jobKey, type ReadView } from "@steppe/state";
-import { type Deployment, type Job, jobSpecEqual, withoutRolloutCoordination } from "@steppe/structs";
+import { approvedVersion, governanceErrors, jobKey, type ReadView } from "@steppe/state";
+import { type Deployment, type Job, jobSpecEqual, terminalStatus, withoutRolloutCoordination } from "@steppe/structs";
 
 /** The job version that a failed deployment reverts to, and the deployment's status description. */
 export interface Rollback {
@@ -33,12 +33,22 @@ export function rollbackOf(
       return none(
         `${reason} - not rolling back to stable job version ${stable.Version} as current job has same specification`,
       );
+    const [violation] = governanceErrors(view, stable);
+    if (violation !== undefined && !wasInService(view, stable, current))
+      return none(`${reason} - not rolling back to stable job version ${stable.Version}: ${violation}`);
     // The revert is local: it does not wait for the other regions, which may not revert.
     const job = { ...withoutRolloutCoordination(running), SubmitTime: timestampNs(nowMs), VersionTag: null };
     return { job, version: stable.Version, description: `${reason} - rolling back to job version ${stable.Version}` };
   }
   return none(`${reason} - no stable job version to auto revert to`);
 }
+
+/** A new rule of a namespace stops nothing that runs. So a failed release may return to the version that it replaces. */
+const wasInService = (view: ReadView, stable: Job, current: Job): boolean =>
+  stable.TaskGroups.some(({ Name }) => approvedVersion(view, current, Name)?.Version === stable.Version) ||
+  view
+    .byIndex("allocations", "byJob", jobKey(stable.Namespace, stable.ID))
+    .some((alloc) => !terminalStatus(alloc) && alloc.Job.Version === stable.Version);
 
 /** Every version gives a `scaling` block new indexes, so a revert would never equal the version that it copies. */
 const withoutPolicyIndexes = (job: Job): Job => ({

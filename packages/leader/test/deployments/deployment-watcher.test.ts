@@ -66,6 +66,28 @@ describe("a bad version", () => {
     await until(() => fresh(job, 2).length > 0, "old specification placed again");
   });
 
+  test.each([
+    ["is reverted to the version that it replaces", false, / - rolling back to job version 0$/],
+    ["does not bring back a stopped version", true, / - not rolling back .* network mode "host" is not allowed/],
+  ])("%s, which the namespace has forbidden since", async (_, isStopped, description) => {
+    const strategy = { ProgressDeadline: 0, AutoRevert: true };
+    const job = await stable(strategy);
+    if (isStopped) {
+      const old = leader.live(job);
+      leader.register({ ...job, Stop: true });
+      await until(() => leader.live(job).length === 0, "stopped");
+      leader.report(old, "complete");
+    }
+    const Capabilities = { DisabledNetworkModes: ["host"] };
+    leader.applyNow("namespaceUpsert", { namespaces: [{ Name: "default", Quota: "", Capabilities }] } as never);
+    leader.register(version(1, strategy));
+    const bad = () => fresh(job, isStopped ? 2 : 1);
+    await until(() => bad().length === 2, "placed");
+    leader.report(bad(), "running", false);
+    await until(() => deployments()[1]?.Status === "failed", "failed");
+    expect(deployments()[1]?.StatusDescription).toMatch(description);
+  });
+
   test("is reverted only once if the stable version fails too, also with a scaling block", async () => {
     const scalable = (number: number) => {
       const job = version(number, { ProgressDeadline: 0, AutoRevert: true });

@@ -1,5 +1,5 @@
 import { nowNs } from "@steppe/shared";
-import { jobKey, type PayloadOf, SCHEDULER_CONFIG_KEY } from "@steppe/state";
+import { defaultPool, governanceErrors, jobKey, type PayloadOf, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import {
   canonicalizeJob,
   decodeInput,
@@ -25,7 +25,6 @@ import type { ServerContext } from "@steppe/server-context";
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
 import { errors } from "../../errors.js";
 import { requireVolumes } from "../authorization.js";
-import { defaultPool, governanceErrors, unlimitedMemoryErrors } from "../namespaces/governance.js";
 import { writeMeta } from "../response-meta.js";
 import { addressScopeProblems } from "../services/address-scope.js";
 import { consulWarnings } from "../services/consul-checks.js";
@@ -164,11 +163,7 @@ export function admit(
 
 /** Applies the present rules of the job's namespace, to a new version or an old one. Returns warnings. @throws 4xx */
 export function admitInNamespace(context: ServerContext, request: ParsedRequest, job: Job): string[] {
-  const namespace = context.state.get("namespaces", job.Namespace);
-  const forbidden = namespace
-    ? governanceErrors(job, namespace, context.state.get("nodePools", job.NodePool))
-    : [`job "${job.ID}" is in nonexistent namespace "${job.Namespace}"`];
-  for (const error of unlimitedMemoryErrors(context.state, job)) forbidden.push(error);
+  const forbidden = governanceErrors(context.state, job);
   if (forbidden.length > 0) throw errors.invalidJob({ text: formatErrors(forbidden) });
   requireVolumes(request, job);
   const refusal = domainRefusal(context.state, job);

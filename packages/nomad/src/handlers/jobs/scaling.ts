@@ -1,5 +1,5 @@
 import { nowNs } from "@steppe/shared";
-import { jobKey } from "@steppe/state";
+import { jobKey, unlimitedMemoryErrors } from "@steppe/state";
 import {
   type Allocation,
   COUNT_MAX,
@@ -20,7 +20,6 @@ import {
 import { errors } from "../../errors.js";
 import { submitterField } from "./submitter.js";
 import { requireNamespace } from "../authorization.js";
-import { unlimitedMemoryErrors } from "../namespaces/governance.js";
 import type { Handlers } from "../nomad-context.js";
 import { readMeta } from "../response-meta.js";
 import { requireRegistrationEnabled } from "./registration.js";

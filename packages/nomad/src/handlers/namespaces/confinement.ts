@@ -1,11 +1,6 @@
+import { rangeInForce } from "@steppe/leader";
 import type { ReadView } from "@steppe/state";
-import {
-  type Allocation,
-  type AssignedConfinement,
-  namespaceAllows,
-  NETWORK_KEYS,
-  type RangeEntry,
-} from "@steppe/structs";
+import { type Allocation, type AssignedConfinement, namespaceAllows } from "@steppe/structs";
 
 /**
  * A node sends checks and downloads artifacts from its own network. A namespace that forbids that network to tasks
@@ -18,6 +13,5 @@ export function assignedConfinement(
 ): AssignedConfinement | undefined {
   const { EnabledNetworkModes, DisabledNetworkModes } = view.get("namespaces", Namespace)?.Capabilities ?? {};
   if (namespaceAllows("host", EnabledNetworkModes, DisabledNetworkModes)) return undefined;
-  const inForce = view.get("clusterNetwork", NETWORK_KEYS.range) as RangeEntry | undefined;
-  return { ConfinedFrom: inForce?.Range ?? configuredRange };
+  return { ConfinedFrom: rangeInForce(view) ?? configuredRange };
 }

@@ -175,3 +175,14 @@ test("node pools come and go with the authoritative region's, but for those that
   await until(() => pools().join() === "all,default,gpu,held", "the pool to be gone");
   await until(() => near.state.get("nodePools", "gpu")?.Description === "second", "the change");
 });
+
+test("a region that has copied tokens gives nobody a management token once it is on its own", async () => {
+  replication.start();
+  const [copied] = await until(() => near.state.count("aclTokens") > 0 && [...near.state.scan("aclTokens")]);
+  replication.stop();
+  const { status, text } = await near.ask("PUT", "/v1/acl/bootstrap");
+  expect([status, text]).toEqual([400, expect.stringContaining(`reset index: ${copied.CreateIndex}`)]);
+  const token = { ...copied, AccessorID: "new", SecretID: "new" };
+  await near.context.propose("aclBootstrap", { token, resetIndex: copied.CreateIndex });
+  expect(near.state.get("aclTokens", "new")).toBeDefined();
+});

@@ -34,13 +34,20 @@ export interface AclBootstrapPayload {
 /** Creates the first management token. Rejected after a bootstrap, unless `resetIndex` is that bootstrap's index. */
 export const aclBootstrap = command<AclBootstrapPayload, WrittenRows<AclToken>>({
   apply: (txn, { token, resetIndex }) => {
-    const done = txn.get("meta", ACL_BOOTSTRAP_KEY)?.ModifyIndex ?? 0;
+    const copied = txn.uses("keepBootstrapped") ? copiedBootstrapIndex(txn.list("aclTokens")) : 0;
+    const done = txn.get("meta", ACL_BOOTSTRAP_KEY)?.ModifyIndex ?? copied;
     if (done !== 0 && done !== resetIndex) throw errors.aclBootstrapped({ index: done });
     if (txn.byIndex("aclTokens", "bySecret", token.SecretID).length > 0) throw errors.aclSecretTaken();
     txn.put("meta", { Key: ACL_BOOTSTRAP_KEY, Value: token.AccessorID, CreateIndex: 0, ModifyIndex: 0 });
     return putAll(txn, "aclTokens", [token]);
   },
 });
+
+/** A region that has followed another has its tokens, but no record of the bootstrap. Returns 0 for a new cluster. */
+export function copiedBootstrapIndex(tokens: Iterable<AclToken>): number {
+  const copied = [...tokens].filter(({ Global }) => Global);
+  return copied.reduce((oldest, { CreateIndex }) => Math.min(oldest || Infinity, CreateIndex), 0);
+}
 
 export const aclTokenUpsert = command<{ tokens: AclToken[]; checkIndex?: number }, WrittenRows<AclToken>>({
   apply: (txn, { tokens, checkIndex }) => {

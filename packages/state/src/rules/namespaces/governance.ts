@@ -1,4 +1,3 @@
-import type { ReadView } from "@steppe/state";
 import {
   hardMemoryLimitMB,
   type Job,
@@ -12,6 +11,9 @@ import {
   type TaskGroup,
   UNLIMITED_MEMORY_REFUSAL,
 } from "@steppe/structs";
+import type { Txn } from "../../txn.js";
+
+type Reader = Pick<Txn, "get">;
 
 interface PoolConfiguration {
   Default?: string;
@@ -27,8 +29,17 @@ export function defaultPool(namespace: Namespace | undefined): string | undefine
   return poolsOf(namespace).Default || undefined;
 }
 
-/** The job's violations of the rules of its namespace and node pool: task drivers, network modes and node pools. */
-export function governanceErrors(job: Job, namespace: Namespace, pool: NodePool | undefined): string[] {
+/** The job's violations of the present rules of its namespace, quota and node pool. */
+export function governanceErrors(view: Reader, job: Job): string[] {
+  const namespace = view.get("namespaces", job.Namespace);
+  const errors = namespace
+    ? capabilityErrors(job, namespace, view.get("nodePools", job.NodePool))
+    : [`job "${job.ID}" is in nonexistent namespace "${job.Namespace}"`];
+  return [...errors, ...unlimitedMemoryErrors(view, job)];
+}
+
+/** Checks task drivers, network modes and node pools. */
+function capabilityErrors(job: Job, namespace: Namespace, pool: NodePool | undefined): string[] {
   const { Capabilities: capabilities } = namespace;
   const found: string[] = [];
   if (pool === undefined) found.push(`job "${job.ID}" is in nonexistent node pool "${job.NodePool}"`);
@@ -60,7 +71,7 @@ export function governanceErrors(job: Job, namespace: Namespace, pool: NodePool 
  * A container without a memory limit would defeat a quota on memory, or a pool's ban on oversubscription. So would a
  * limit that the node fills in, or one that the quota does not count because it has no `memory_max`.
  */
-export function unlimitedMemoryErrors(view: ReadView, job: Job): string[] {
+export function unlimitedMemoryErrors(view: Reader, job: Job): string[] {
   const tasks = job.TaskGroups.flatMap(({ Tasks }) => Tasks).filter((task) => hardMemoryLimitMB(task) !== 0);
   if (tasks.length === 0) return [];
   const quota = view.get("quotas", view.get("namespaces", job.Namespace)?.Quota ?? "");
