@@ -19,7 +19,7 @@ const MAY_IMPORT = {
   access: "shared structs state api hcl peers pipeline",
   "server-context": "structs api peers pipeline access shared state",
   backup: "access peers pipeline server-context shared state structs",
-  leader: "shared structs state scheduler api peers pipeline access server-context backup",
+  leader: "shared structs state scheduler api peers pipeline access server-context backup compose",
   // Three APIs on one state stand side by side: none knows of another.
   nomad: "shared structs state scheduler api hcl template peers pipeline access server-context leader backup job-logs",
   linux: "shared",

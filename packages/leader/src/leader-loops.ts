@@ -8,6 +8,7 @@ import { StrandedAllocations } from "./allocations/stranded-allocations.js";
 import { GarbageCollector } from "./cluster/garbage-collector.js";
 import type { GarbageThresholds } from "./cluster/garbage.js";
 import { ClusterNetworkLoop } from "./cluster-network/network-loop.js";
+import { ReleaseWatcher } from "./compose/release-watcher.js";
 import { DeploymentWatcher } from "./deployments/deployment-watcher.js";
 import { BlockedEvaluations } from "./evaluations/blocked-evaluations.js";
 import { DisruptionTurns } from "./evaluations/disruption-turns.js";
@@ -100,6 +101,7 @@ export class LeaderLoops {
       new LostServices(context),
       new ClusterNetworkLoop(context),
       this.deploymentWatcher,
+      new ReleaseWatcher(context, this.heartbeats),
       this.drainer,
       new RestartCoordinator(context, turns),
       this.periodic,

@@ -40,6 +40,26 @@ describe("a Compose project on a simulated cluster", () => {
     expect(story).toContain(text);
   });
 
+  // The worker stops first. With the real five minutes for a pull, no deadline ends these deployments.
+  test.each([
+    [
+      "added service",
+      "worker",
+      "crash",
+      "detached",
+      ["added1:1", "db:1", "web:1", "worker:1"],
+      "worker keeps crashing",
+    ],
+    ["database and application", "worker", "crash", "detached", ["db:2", "web:1", "worker:1"], "worker keeps crashing"],
+    ["renamed worker", "worker", "crash", "killed before an election", ["db:1", "web:1", "worker:1"], "worker1 keeps"],
+    ["database", "db", "no-room", "killed", ["db:1", "web:1", "worker:1"], "db has found no node"],
+  ] as const)("is reverted by the servers: %s, %s has %s, %s", async (change, role, bug, kind, serving, reason) => {
+    const release = { change, failure: { role, bug }, interruption: { kind, registration: 1 } };
+    const { outcomes, story } = await runReleases([FIRST, release], 300);
+    expect(outcomes[1]).toEqual({ end: kind.split(" ")[0], serving });
+    expect(story).toContain(`Failed because ${reason}`);
+  });
+
   test("releases another service while the node with the storage is down", async () => {
     const interruption = { kind: "node down", registration: 1 } as const;
     const { outcomes, story } = await runReleases(

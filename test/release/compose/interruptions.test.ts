@@ -39,6 +39,16 @@ unlessMissing(missingForDockerMachine).describe(
       expect(served()).toBe("of the image\n");
     });
 
+    test("is reverted by the server after the command was killed", async () => {
+      const { child, output, outcome } = run("bad");
+      await until(() => output().includes("Releasing version"), "the registration");
+      child.kill("SIGKILL");
+      await outcome;
+      const reverted = /successful.*\n.*Failed because web keeps crashing - rolling back/;
+      await until(async () => reverted.test((await machine.steppe("job deployments shop")).output), "the revert");
+      expect(served()).toBe("of the image\n");
+    });
+
     test("outlasts the expiry of its lock, and a time without a server", async () => {
       const { child, output, outcome } = run("2");
       await until(() => output().includes("Releasing version"), "the registration");

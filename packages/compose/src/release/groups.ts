@@ -37,24 +37,36 @@ export const isSameGroup = (a: TaskGroup | undefined, b: TaskGroup | undefined):
 export const areSameGroups = (a: readonly TaskGroup[], b: readonly TaskGroup[]): boolean =>
   a.length === b.length && a.every((group) => isSameGroup(group, named(b, group.Name)));
 
+export const hasCanaryWithPort = ({ Update, Networks }: TaskGroup): boolean =>
+  Boolean(Update?.Canary && Networks?.[0]?.ReservedPorts?.length);
+
+export const withoutCanary = (group: TaskGroup): TaskGroup => ({
+  ...group,
+  Update: group.Update && { ...group.Update, Canary: 0, AutoPromote: false },
+});
+
 export const domainsOfGroup = (group: TaskGroup): string[] => domainsOf({ TaskGroups: [group] });
 
 export const volumesOf = ({ Volumes }: TaskGroup) => Object.values(Volumes ?? {});
 
 export const imagesOf = ({ Tasks }: TaskGroup): string[] => Tasks.map(({ Config }) => String(Config?.["image"])).sort();
 
+/** The servers also read jobs that no translation has written, whose `Config` can hold anything. */
+const listOf = (value: unknown): unknown[] => (Array.isArray(value) ? value : []);
+
 /** The host volumes, the volumes of the engine and the paths of the node that the group writes to. */
 export function writtenPlaces(group: TaskGroup): string[] {
   const places = volumesOf(group).flatMap(({ Source, ReadOnly }) => (ReadOnly ? [] : [Source]));
   for (const { Config } of group.Tasks) {
-    for (const bind of (Config?.["volumes"] ?? []) as string[]) {
+    for (const bind of listOf(Config?.["volumes"]).filter((each) => typeof each === "string")) {
       const [source = "", , options = ""] = bind.split(":");
       if (!options.split(",").includes("ro") && !source.endsWith(".sock")) places.push(source);
     }
-    const mounts = (Config?.["mount"] ?? []) as { type: string; source?: string; readonly?: boolean }[];
+    const mounts = listOf(Config?.["mount"]).filter(Boolean) as Record<string, unknown>[];
     // The copies of files have a relative source.
     for (const { type, source, readonly } of mounts)
-      if (source && !readonly && (type === "volume" || source.startsWith("/"))) places.push(source);
+      if (typeof source === "string" && source && !readonly && (type === "volume" || source.startsWith("/")))
+        places.push(source);
   }
   return places.sort();
 }

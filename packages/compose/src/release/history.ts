@@ -1,11 +1,20 @@
 // The version of each service that a release keeps running, or returns to. It is decided for each group by itself,
 // because the last stable version of the whole job can lack services, or have an older image of a database.
-import { findGroup, type Job, type TaskGroup } from "@steppe/structs";
+import { dependencyCycle, findGroup, type Job, type TaskGroup } from "@steppe/structs";
 
 import { allocationsOf, copiesOf, hasPassed, isDown, mayHaveStarted } from "./copies.js";
-import { areSameGroups, combine, hasSameData, isOneWay, isSameGroup, named, namesOf, succeeds } from "./groups.js";
+import {
+  combine,
+  hasCanaryWithPort,
+  hasSameData,
+  isOneWay,
+  isSameGroup,
+  named,
+  succeeds,
+  withoutCanary,
+} from "./groups.js";
 import type { ObservedJob } from "./model.js";
-import type { Situation } from "./situation.js";
+import type { Watch } from "./watch.js";
 
 interface Entry {
   readonly version: Job;
@@ -53,8 +62,8 @@ export function lastWorking(main: ObservedJob, newest: Job, group: TaskGroup, is
 }
 
 /** The version that the group can safely have instead of that of `newest`, which is that one if there is no other. */
-function fallbackOf(situation: Situation, newest: Job, group: TaskGroup, isGivenUp: boolean): TaskGroup {
-  const { main, wanted } = situation;
+function fallbackOf(watch: Watch, newest: Job, group: TaskGroup, isGivenUp: boolean): TaskGroup {
+  const { main } = watch;
   const working = lastWorking(main, newest, group, isGivenUp);
   if (working === undefined) return group;
   const stillRuns = copiesOf(main, working.group.Name).some(
@@ -62,7 +71,7 @@ function fallbackOf(situation: Situation, newest: Job, group: TaskGroup, isGiven
       JobVersion <= working.version.Version && ["running", "unknown"].includes(ClientStatus),
   );
   if (stillRuns) return working.group;
-  const isAsked = wanted.translation.traits.get(group.Name)?.asksForRollback && !hasPassed(main, newest, group.Name);
+  const isAsked = watch.release.RollBackOnFailure?.includes(group.Name) && !hasPassed(main, newest, group.Name);
   const barrier = lineageOf(main, newest, group).find((entry) => {
     if (entry.version.Version <= working.version.Version || !isOneWay(entry.group, working.group)) return false;
     if (isAsked && hasSameData(entry.group, working.group)) return false;
@@ -74,20 +83,33 @@ function fallbackOf(situation: Situation, newest: Job, group: TaskGroup, isGiven
 }
 
 /** Each group of `newest` by its fallback. Two new groups can have the same predecessor. */
-function fallbacksOf(situation: Situation, newest: Job, isGivenUp: boolean): TaskGroup[] {
-  const groups = newest.TaskGroups.map((group) => fallbackOf(situation, newest, group, isGivenUp));
+function fallbacksOf(watch: Watch, newest: Job, isGivenUp: boolean): TaskGroup[] {
+  const groups = newest.TaskGroups.map((group) => fallbackOf(watch, newest, group, isGivenUp));
   return groups.filter((group) => named(groups, group.Name) === group);
 }
 
 /** What runs: the groups that a version has to hold while it releases others. */
-export const runningGroups = (situation: Situation): TaskGroup[] =>
-  situation.running ? fallbacksOf(situation, situation.running, false) : [];
+export function runningGroups(watch: Watch): TaskGroup[] {
+  const [current] = watch.main.versions;
+  return current && !current.Stop ? fallbacksOf(watch, current, false) : [];
+}
+
+/** The groups of the version before that this one lacks. */
+export const removedGroups = (main: ObservedJob, version: Job): TaskGroup[] =>
+  versionsUpTo(main, version)[1]?.TaskGroups.filter(({ Name }) => !findGroup(version, Name)) ?? [];
 
 /** The groups of the version that follows a failed one. New services stay, and removed ones return. */
-export function revertedGroups(situation: Situation, failed: Job): TaskGroup[] {
-  const [, before] = versionsUpTo(situation.main, failed);
-  const removed = before?.TaskGroups.filter(({ Name }) => !findGroup(failed, Name)) ?? [];
-  return combine(fallbacksOf(situation, failed, true), removed, [], succeeds);
+export function revertedGroups(watch: Watch, failed: Job): TaskGroup[] {
+  // If the failed version has found no node for a canary with the port, the old one would find none either.
+  const groups = combine(fallbacksOf(watch, failed, true), removedGroups(watch.main, failed), [], succeeds).map(
+    (group) =>
+      hasCanaryWithPort(group) && !findGroup(failed, group.Name)?.Update?.Canary ? withoutCanary(group) : group,
+  );
+  if (dependencyCycle({ ...failed, TaskGroups: groups }, () => undefined) === undefined) return groups;
+  // The release has reversed a dependency between a service that returns and one that stays.
+  return groups.map((group) =>
+    isSameGroup(group, findGroup(failed, group.Name)) ? group : { ...group, DependsOn: null },
+  );
 }
 
 /** Whether a return to the version would keep every one of `groups`, and take none back on its data. */
@@ -96,18 +118,3 @@ export const isSafeReturn = (version: Job, groups: readonly TaskGroup[]): boolea
     const earlier = findGroup(version, group.Name);
     return earlier !== undefined && !isOneWay(group, earlier);
   });
-
-/**
- * Whether the servers may revert a version with these groups by themselves. They return the whole job to its last
- * stable version, which the current one can still become.
- */
-export function mayServersRevert(situation: Situation, groups: readonly TaskGroup[]): boolean {
-  const { main, running } = situation;
-  const stable = running && versionsUpTo(main, running).find(({ Stable }) => Stable);
-  return (
-    stable !== undefined &&
-    areSameGroups(stable.TaskGroups, runningGroups(situation)) &&
-    namesOf(situation.groups).every((name) => findGroup(stable, name)) &&
-    [stable, running].every((version) => version !== undefined && isSafeReturn(version, groups))
-  );
-}

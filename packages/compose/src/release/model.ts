@@ -138,13 +138,15 @@ export interface StageMemory {
   released?: string[];
   /** The groups that were down before the stage registered its version. */
   downBefore?: string[];
+  /** Older servers have ignored the request to revert the followed version. */
+  needsCommand?: boolean;
   hasKeptRecord?: boolean;
   /** By name: since when a condition has held. */
   sinceMs?: Record<string, number>;
   /** By allocation: its restarts when it was first seen or last healthy, and when that was. */
   seen?: Record<string, { restarts: number; sinceMs: number }>;
   /** Set once the followed version has been given up. */
-  failure?: { code: number; hasPromoted?: boolean; hasFailedDeployment?: boolean };
+  failure?: { code: number; reason: string; hasPromoted?: boolean; hasFailedDeployment?: boolean };
 }
 
 export interface Decision {

@@ -3,7 +3,8 @@ import { type AllocListStub, hasSucceeded, type Job, runOutcome } from "@steppe/
 
 import { type OneShot, REVISION_META } from "../translation/translate.js";
 import type { JobToRegister, Step } from "./model.js";
-import { obstacleOf, PLACEMENT_PATIENCE_MS, type Situation, type Stage, WAIT } from "./situation.js";
+import type { Situation, Stage } from "./situation.js";
+import { obstacleOf, PLACEMENT_PATIENCE_MS, WAIT } from "./watch.js";
 
 /** The key in `meta` that makes a new version of a job that has failed. */
 const ATTEMPT_META = "compose_attempt";

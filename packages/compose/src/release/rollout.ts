@@ -2,12 +2,12 @@
 import { NS_PER_MS } from "@steppe/shared";
 import { type AllocListStub, deploymentActive, findGroup, isCanary, type Job, type TaskGroup } from "@steppe/structs";
 
-import { PULL_TIME_NS } from "../translation/group.js";
+import { PULL_TIME_NS } from "../translation/pull-time.js";
 import { copiesOf, deploymentOf, hasPassed, isDown, isHealthy, lacksCopies, restartsOf, statesOf } from "./copies.js";
 import { isSameGroup, named, namesOf } from "./groups.js";
-import { lastWorking, versionsUpTo } from "./history.js";
+import { lastWorking, removedGroups, versionsUpTo } from "./history.js";
 import type { Step } from "./model.js";
-import { obstacleOf, PLACEMENT_PATIENCE_MS, type Situation, WAIT } from "./situation.js";
+import { obstacleOf, PLACEMENT_PATIENCE_MS, type Watch, WAIT } from "./watch.js";
 
 const CRASHES_MAX = 3;
 /** How long after the others have started a service may still crash. At its first start, they may need time. */
@@ -35,8 +35,13 @@ const hasFinished = (allocation: AllocListStub): boolean =>
     return State === "pending" && last?.Type === "Terminated" && last.ExitCode === 0;
   });
 
-export const judgeVersion = (situation: Situation, version: Job): Verdict | Step =>
-  new Rollout(situation, version).judge();
+export const judgeVersion = (watch: Watch, version: Job): Verdict | Step => new Rollout(watch, version).judge();
+
+/** Whether the failure of one of these groups reverts the version. */
+export function isRevertedFor(watch: Watch, version: Job, groups: readonly string[]): boolean {
+  const rollout = new Rollout(watch, version);
+  return groups.some((name) => rollout.isRevertedFor(name));
+}
 
 class Rollout {
   /** The groups that the stage releases, and that differ from the last stable version or the one before. */
@@ -46,17 +51,18 @@ class Rollout {
   /** The groups that the scheduler has found no node for. */
   readonly #unplaced: readonly string[];
   readonly #isDeploying: boolean;
+  readonly #workedBefore = new Map<string, boolean>();
 
   constructor(
-    private readonly situation: Situation,
+    private readonly watch: Watch,
     private readonly version: Job,
   ) {
-    const { main, own } = situation;
+    const { main, release } = watch;
     const deployment = deploymentOf(main, version);
     this.#isDeploying = deployment !== undefined && deploymentActive(deployment);
     this.#unplaced = Object.keys(obstacleOf(main)?.FailedTGAllocs ?? {});
     const stable = versionsUpTo(main, version).find(({ Stable }) => Stable);
-    const released = version.TaskGroups.filter(({ Name }) => own.released?.includes(Name));
+    const released = version.TaskGroups.filter(({ Name }) => release.Released?.includes(Name));
     const earlier = version.Stable ? [version] : [stable, versionsUpTo(main, version)[1]];
     this.#changed = released.filter((group) =>
       earlier.some((each) => !isSameGroup(group, findGroup(each, group.Name))),
@@ -66,32 +72,43 @@ class Rollout {
     const isNodeAway = version.TaskGroups.some((group) => isUnchanged(group) && this.#lacksNode(group));
     const changesNothing = this.#changed.length === 0 && (stable?.TaskGroups.length ?? 0) <= version.TaskGroups.length;
     const isExcused = (group: TaskGroup): boolean =>
-      !changesNothing && isUnchanged(group) && (isNodeAway || own.downBefore?.includes(group.Name) === true);
+      !changesNothing && isUnchanged(group) && (isNodeAway || release.DownBefore?.includes(group.Name) === true);
     this.#judged = released.filter((group) => !isExcused(group));
   }
 
   judge(): Verdict | Step {
-    const { situation, version } = this;
-    const { main } = situation;
+    const { watch, version } = this;
+    const { main } = watch;
     const deployment = deploymentOf(main, version);
     const isCurrent = main.versions[0] === version;
     const isComplete = this.#judged.every((group) => this.#isComplete(group));
     if (deployment?.Status === "failed" && !(isCurrent && isComplete)) {
-      situation.say("heading", `The deployment has failed: ${deployment.StatusDescription}`);
+      watch.say("heading", `The deployment has failed: ${deployment.StatusDescription}`);
       for (const { Name } of version.TaskGroups) {
         const tried = main.allocations.filter((one) => one.TaskGroup === Name && one.JobVersion === version.Version);
         const unhealthy = tried.find(({ DeploymentStatus }) => DeploymentStatus?.Healthy !== true);
-        if (unhealthy) situation.show("output", unhealthy);
+        if (unhealthy) watch.show("output", unhealthy);
       }
-      return this.#fail(1);
+      return this.#fail(1, deployment.StatusDescription);
     }
     if (!isCurrent) return "changed";
     this.#showHealth();
-    return isComplete ? this.#conclude() : this.#watch();
+    return isComplete ? this.#conclude() : this.#follow();
+  }
+
+  isRevertedFor(name: string): boolean {
+    const { watch, version } = this;
+    if (version.Stable || !named(this.#judged, name) || watch.release.PauseOnFailure?.includes(name)) return false;
+    return this.#isReplacement(name);
+  }
+
+  /** A new service has no version to return to, but it may be the successor of one that the version has removed. */
+  #isReplacement(name: string): boolean {
+    return this.#hasWorkedBefore(name) || removedGroups(this.watch.main, this.version).length > 0;
   }
 
   #copies({ Name }: TaskGroup): AllocListStub[] {
-    return copiesOf(this.situation.main, Name).filter(({ JobVersion }) => JobVersion === this.version.Version);
+    return copiesOf(this.watch.main, Name).filter(({ JobVersion }) => JobVersion === this.version.Version);
   }
 
   #isComplete(group: TaskGroup): boolean {
@@ -100,92 +117,93 @@ class Rollout {
   }
 
   #lacksNode({ Name }: TaskGroup): boolean {
-    const isAway = copiesOf(this.situation.main, Name).some(({ ClientStatus }) => ClientStatus === "unknown");
-    return this.#unplaced.includes(Name) || (isAway && lacksCopies(this.situation.main, Name));
+    const isAway = copiesOf(this.watch.main, Name).some(({ ClientStatus }) => ClientStatus === "unknown");
+    return this.#unplaced.includes(Name) || (isAway && lacksCopies(this.watch.main, Name));
   }
 
   #showHealth(): void {
-    const { situation, version } = this;
+    const { watch, version } = this;
     for (const group of version.TaskGroups) {
       const { Name, Count } = group;
       const copies = this.#copies(group);
       const created = copies.filter(({ CreateIndex }) => CreateIndex > version.JobModifyIndex);
-      if (!version.Stable) for (const allocation of created) situation.show("events", allocation);
+      if (!version.Stable) for (const allocation of created) watch.show("events", allocation);
       const isUnchanged = created.length === 0 && copies.filter((each) => !isDown(each)).length >= Count;
       const text = isUnchanged ? "unchanged" : `${copies.filter(isHealthy).length} of ${Count} healthy`;
-      if (copies.length > 0) situation.showProgress(Name, `${Name}: ${text}`);
+      if (copies.length > 0) watch.showProgress(Name, `${Name}: ${text}`);
     }
   }
 
   /** The deployment is awaited, because its success makes the version stable. One that cannot succeed is not. */
   #conclude(): Verdict | Step {
-    const { situation, version } = this;
+    const { watch, version } = this;
     const unfinished = version.TaskGroups.filter((group) => !this.#isComplete(group));
-    const down = unfinished.filter(({ Name }) => lacksCopies(situation.main, Name));
-    const isOverdue = situation.lastedMs("others", unfinished.length > 0) > UNHEALTHY_PATIENCE_MIN_MS;
+    const down = unfinished.filter(({ Name }) => lacksCopies(watch.main, Name));
+    const isOverdue = watch.lastedMs("others", unfinished.length > 0) > UNHEALTHY_PATIENCE_MIN_MS;
     if (this.#isDeploying && down.length === 0 && !isOverdue) return WAIT;
     const troubled = isOverdue ? unfinished : down;
     for (const group of troubled) {
-      const reason = this.#absenceOf(group) ?? `See ${situation.command("why")}`;
-      situation.say("warning", `${group.Name} is not healthy, and this step has not changed it. ${reason}`);
+      const reason = this.#absenceOf(group) ?? `See ${watch.command("why")}`;
+      watch.say("warning", `${group.Name} is not healthy, and this step has not changed it. ${reason}`);
     }
     const rest = troubled.length === 0 ? "" : `, except for ${namesOf(troubled).join(", ")}`;
-    situation.say("heading", `Job "${version.ID}" version ${version.Version} is healthy${rest}`);
+    watch.say("heading", `Job "${version.ID}" version ${version.Version} is healthy${rest}`);
     return troubled.length === 0 ? "healthy" : "healthyInPart";
   }
 
   #absenceOf({ Name }: TaskGroup): string | undefined {
-    const { allocations } = this.situation.main;
+    const { allocations } = this.watch.main;
     const away = allocations.find((each) => each.TaskGroup === Name && each.ClientStatus === "unknown");
     return away?.DesiredStatus === "run" ? `Its node ${away.NodeName} is down` : undefined;
   }
 
-  #watch(): Verdict | Step {
-    const { situation, version } = this;
-    const why = `See ${situation.command("why")}`;
-    const evaluation = obstacleOf(situation.main);
+  #follow(): Verdict | Step {
+    const { watch, version } = this;
+    const why = `See ${watch.command("why")}`;
+    const evaluation = obstacleOf(watch.main);
     const withoutNode = version.TaskGroups.filter((group) => this.#lacksNode(group));
     const explained = withoutNode.filter((group) => this.#absenceOf(group));
-    for (const group of explained)
-      situation.showProgress(`${group.Name} room`, `${group.Name}: ${this.#absenceOf(group)}`);
+    for (const group of explained) watch.showProgress(`${group.Name} room`, `${group.Name}: ${this.#absenceOf(group)}`);
     const groups = this.#unplaced.filter((name) => !named(explained, name));
-    if (evaluation) situation.notes.push({ kind: "obstacles", evaluation, groups });
+    if (evaluation) watch.notes.push({ kind: "obstacles", evaluation, groups });
     const isAwaited = ({ Name }: TaskGroup): boolean =>
       evaluation?.AwaitedJobs?.some(({ Group }) => Group === Name) === true;
     const isBlocked = withoutNode.some((group) => named(this.#judged, group.Name) ?? isAwaited(group));
     const fault = this.#findFault();
     // While a service has no node, others may crash only because they miss it.
     if (fault && !isBlocked) return this.#giveUp(fault);
-    if (situation.lastedMs("blocked", isBlocked) > PLACEMENT_PATIENCE_MS) {
+    if (watch.lastedMs("blocked", isBlocked) > PLACEMENT_PATIENCE_MS) {
       if (!this.#isDeploying && version.Stable) return this.#waitsForNode();
       if (!this.#changed.some((group) => this.#isUnfinishedUpdate(group))) return this.#waitsForNode();
-      situation.say("heading", `Version ${version.Version} has found no node`);
-      return this.#fail(2);
+      watch.say("heading", `Version ${version.Version} has found no node`);
+      return this.#fail(2, `${namesOf(withoutNode).join(", ")} has found no node`);
     }
-    if (situation.lastedMs("no deadline", !this.#isDeploying) > PATIENCE_MAX_MS)
-      return situation.end(1, `Job "${version.ID}" is not healthy. ${why}`);
+    if (watch.lastedMs("no deadline", !this.#isDeploying) > PATIENCE_MAX_MS)
+      return watch.end(1, `Job "${version.ID}" is not healthy. ${why}`);
     return WAIT;
   }
 
   #waitsForNode(): Step {
-    const { situation, version } = this;
-    const text = `waits for a node, and goes on when it finds one. See ${situation.command("why")}`;
-    return situation.end(2, `Job "${version.ID}" ${text}`);
+    const { watch, version } = this;
+    const text = `waits for a node, and goes on when it finds one. See ${watch.command("why")}`;
+    return watch.end(2, `Job "${version.ID}" ${text}`);
   }
 
   #hasWorkedBefore(name: string): boolean {
     const group = findGroup(this.version, name);
-    return group !== undefined && lastWorking(this.situation.main, this.version, group, true) !== undefined;
+    if (group && !this.#workedBefore.has(name))
+      this.#workedBefore.set(name, lastWorking(this.watch.main, this.version, group, true) !== undefined);
+    return this.#workedBefore.get(name) === true;
   }
 
   #isUnfinishedUpdate({ Name }: TaskGroup): boolean {
-    return this.#hasWorkedBefore(Name) && !hasPassed(this.situation.main, this.version, Name);
+    return this.#isReplacement(Name) && !hasPassed(this.watch.main, this.version, Name);
   }
 
-  /** The servers' deadline has to allow for pulling an image. This sees sooner that a started service is broken. */
+  /** The deployment's deadline has to allow for pulling an image. This sees sooner that a started service is broken. */
   #findFault(): Fault | undefined {
     const copies = this.#judged.flatMap((group) => this.#copies(group));
-    const startedForMs = this.situation.lastedMs("started", copies.every(hasStarted));
+    const startedForMs = this.watch.lastedMs("started", copies.every(hasStarted));
     const faults = copies.flatMap((allocation) => {
       const text = this.#faultOf(allocation, startedForMs);
       return text === undefined ? [] : { allocation, text };
@@ -197,7 +215,7 @@ class Rollout {
   }
 
   #faultOf(allocation: AllocListStub, startedForMs: number): string | undefined {
-    const { own, memory } = this.situation;
+    const { own, memory } = this.watch;
     const { ID, TaskGroup: name, ClientStatus } = allocation;
     const now = { restarts: restartsOf(allocation), sinceMs: memory.watchedMs };
     const all = (own.seen ??= {});
@@ -216,17 +234,16 @@ class Rollout {
   }
 
   #giveUp({ allocation, text }: Fault): Verdict | Step {
-    const { situation, version } = this;
+    const { watch, version } = this;
     const { TaskGroup: name } = allocation;
-    situation.say("heading", `${name} ${text}`);
-    situation.show("output", allocation);
-    const asksForPause = named(situation.groups, name)?.Update?.AutoRevert === false;
-    if (!version.Stable && this.#hasWorkedBefore(name) && !asksForPause) return this.#fail(1);
-    return situation.end(1, `Job "${version.ID}" keeps trying. Correct the file, and run it again`);
+    watch.say("heading", `${name} ${text}`);
+    watch.show("output", allocation);
+    if (this.isRevertedFor(name)) return this.#fail(1, `${name} ${text}`);
+    return watch.end(1, `Job "${version.ID}" keeps trying. Correct the file, and run it again`);
   }
 
-  #fail(code: number): Verdict {
-    this.situation.own.failure = { code };
+  #fail(code: number, reason: string): Verdict {
+    this.watch.own.failure = { code, reason };
     return "failed";
   }
 }

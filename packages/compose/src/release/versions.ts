@@ -10,12 +10,14 @@ import {
   domainsOfGroup,
   excludes,
   groupsOf,
+  hasCanaryWithPort,
   isSameGroup,
   named,
   namesOf,
+  withoutCanary,
   withSharedVolumes,
 } from "./groups.js";
-import { isSafeReturn, mayServersRevert, revertedGroups, runningGroups } from "./history.js";
+import { isSafeReturn, runningGroups } from "./history.js";
 import type { JobToRegister, Step } from "./model.js";
 import { lastRunOf } from "./one-shots.js";
 import { followRevert } from "./revert.js";
@@ -81,18 +83,19 @@ function reach(situation: Situation, goalOf: () => Goal): Step | undefined {
   const version = main.versions.find(({ JobModifyIndex }) => JobModifyIndex === own.followed);
   if (version === undefined) return changedByOthers(situation);
   const isLast = goalOf().reason === undefined;
-  if (isLast && mayDetach(situation)) return undefined;
+  if (isLast && mayDetach(situation)) {
+    if (!own.needsCommand) return undefined;
+    situation.showProgress(
+      "detach",
+      "Waiting in spite of -detach: the servers cannot revert this until all are upgraded",
+    );
+  }
   const verdict = own.failure ? "failed" : judgeVersion(situation, version);
   if (verdict === "changed") return changedByOthers(situation);
-  if (verdict === "failed") {
-    // If the failed version has found no node for a canary with the port, the old one would find none either.
-    const groups = revertedGroups(situation, version).map((group) =>
-      hasCanaryWithPort(group) && !findGroup(version, group.Name)?.Update?.Canary ? withoutCanary(group) : group,
-    );
-    return followRevert(situation, version, groups, () => registration(situation, groups, "Return to what ran"));
-  }
+  if (verdict === "failed")
+    return followRevert(situation, version, (groups) => registration(situation, groups, "Return to what ran"));
   // The servers would revert a version in which a service stays down, although the release has not changed that one.
-  if (verdict === "healthyInPart" && isLast && hasAutoRevert(version))
+  if (verdict === "healthyInPart" && isLast && (version.ComposeRelease || hasAutoRevert(version)))
     return register(situation, registration(situation, version.TaskGroups, "Keep the servers from reverting"));
   return typeof verdict === "string" ? undefined : verdict;
 }
@@ -135,11 +138,12 @@ function takeRegistration(situation: Situation): Step | undefined {
   const isOwn = next !== undefined && !next.Stop && areSameGroups(next.TaskGroups, groupsOf(job));
   const registered = response.registeredIndex ?? (isOwn ? next.JobModifyIndex : undefined);
   if (registered === undefined) return next && changedByOthers(situation);
-  const number = main.versions.find(({ JobModifyIndex }) => JobModifyIndex === registered)?.Version;
+  const version = main.versions.find(({ JobModifyIndex }) => JobModifyIndex === registered);
+  own.needsCommand = Boolean(job.ComposeRelease) && !version?.ComposeRelease && index > 0;
   if (own.followed === undefined)
     situation.say(
       "heading",
-      registered === index ? `Job "${name}" is unchanged` : `Releasing version ${number} of job "${name}"`,
+      registered === index ? `Job "${name}" is unchanged` : `Releasing version ${version?.Version} of job "${name}"`,
     );
   own.followed = registered;
   return undefined;
@@ -161,25 +165,24 @@ function begin(situation: Situation, { released, reason }: Goal): Step | undefin
   if (reason) situation.say("heading", reason);
   const unchanged = groups.filter((group) => isSameGroup(group, findGroup(running, group.Name)));
   own.downBefore = namesOf(unchanged).filter((name) => lacksCopies(main, name));
-  // The servers would return to a version whose canary waits for the port of the failed copy.
-  const losesCanary = own.withoutCanary?.some((name) => findGroup(running, name)?.Update?.Canary);
-  const mayRevert =
-    running && !hasFailed && areSameGroups(groups, running.TaskGroups)
-      ? keepsAutoRevert(situation, running)
-      : own.downBefore.length === 0 && !losesCanary && mayServersRevert(situation, groups);
+  const isUnchanged = running && !hasFailed && areSameGroups(groups, running.TaskGroups);
+  const revert = isUnchanged ? keptRevert(situation, running) : { release: situation.release };
   const adapted = groups.map((group) => withCanaries(situation, group));
-  const step = registration(situation, adapted, reason ?? "Release the services", mayRevert);
-  return register(situation, step);
+  return register(situation, registration(situation, adapted, reason ?? "Release the services", revert));
 }
 
-/** A job that has not changed gets no new version, unless an older release has left the servers a harmful revert. */
-function keepsAutoRevert({ main }: Situation, running: Job): boolean {
+/** How the servers revert a version. Only 0.2.0 has asked them to revert the whole job, with `auto_revert`. */
+interface RevertRequest {
+  readonly release?: Job["ComposeRelease"];
+  readonly isWhole?: boolean;
+}
+
+/** A job that has not changed gets no new version, unless 0.2.0 has left the servers a harmful revert. */
+function keptRevert({ main, release }: Situation, running: Job): RevertRequest {
+  if (!hasAutoRevert(running)) return { release: running.ComposeRelease };
   const stable = main.versions.find(({ Stable }) => Stable);
-  return hasAutoRevert(running) && (stable === undefined || isSafeReturn(stable, running.TaskGroups));
+  return stable === undefined || isSafeReturn(stable, running.TaskGroups) ? { isWhole: true } : { release };
 }
-
-const hasCanaryWithPort = ({ Update, Networks }: TaskGroup): boolean =>
-  Boolean(Update?.Canary && Networks?.[0]?.ReservedPorts?.length);
 
 /** A canary with a fixed port needs a node without a copy. Only the scheduler knows whether there is one. */
 function findPortConflicts(situation: Situation, groups: readonly TaskGroup[]): Step | undefined {
@@ -208,11 +211,6 @@ function withCanaries({ own, running }: Situation, group: TaskGroup): TaskGroup 
   return staysWithout || own.withoutCanary?.includes(group.Name) ? withoutCanary(group) : group;
 }
 
-const withoutCanary = (group: TaskGroup): TaskGroup => ({
-  ...group,
-  Update: group.Update && { ...group.Update, Canary: 0, AutoPromote: false },
-});
-
 type Registration = Extract<Step, { kind: "register" }>;
 
 function register({ own }: Situation, step: Registration): Registration {
@@ -224,13 +222,13 @@ function registration(
   situation: Situation,
   groups: readonly TaskGroup[],
   purpose: string,
-  mayRevert = false,
+  { release, isWhole = false }: RevertRequest = {},
 ): Registration {
   const { main, running, wanted } = situation;
   const { job: file, variables } = must(wanted.translation.main, "a stage has released a group");
   const asWritten = groupsOf(file);
   const TaskGroups = groups.map((group): NamedGroup => {
-    const Update = group.Update && { ...group.Update, AutoRevert: group.Update.AutoRevert && mayRevert };
+    const Update = group.Update && { ...group.Update, AutoRevert: group.Update.AutoRevert && isWhole };
     const written = file.TaskGroups.find(({ Name }) => Name === group.Name);
     if (!written || !Update || !isSameGroup(group, named(asWritten, group.Name))) return { ...group, Update };
     const { AutoRevert, Canary, AutoPromote } = Update;
@@ -239,7 +237,7 @@ function registration(
   // After a failed deployment the servers place nothing until there is a new version. This field replaces no task.
   const hasFailed = running !== undefined && deploymentOf(main, running)?.Status === "failed";
   const UI = hasFailed ? { Description: `Run again after version ${running.Version} had failed.` } : running?.UI;
-  const job: JobToRegister = { ...file, TaskGroups, ...(UI && { UI }) };
+  const job: JobToRegister = { ...file, TaskGroups, ...(UI && { UI }), ...(release && { ComposeRelease: release }) };
   const index = main.versions[0]?.JobModifyIndex ?? 0;
   return { kind: "register", job, variables, index, summary: `${purpose} (${changesText(running, groups)})` };
 }

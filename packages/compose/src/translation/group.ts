@@ -5,13 +5,12 @@ import { constraintsOf, equals, gracePeriodNs } from "./container.js";
 import { type ConstraintInput, durationNs, type GroupInput, seconds, type Subject, withoutEmpty } from "./context.js";
 import { databaseDirectory } from "./databases.js";
 import { networkOf } from "./network.js";
+import { PULL_TIME_NS } from "./pull-time.js";
 import type { Unit } from "./roles.js";
 import { startTimeNs } from "./services.js";
 import type { Member, TranslatedTask } from "./task.js";
 
-/** The part of a deployment's `healthy_deadline` that is for pulling the image. */
-export const PULL_TIME_NS = seconds(300);
-/** That time also allows for the stop of the old copy, up to this long. */
+/** The time for a pull also allows for the stop of the old copy, up to this long. */
 const USUAL_STOP_NS = seconds(30);
 const FAILED_RUN_RETRIES = 3;
 

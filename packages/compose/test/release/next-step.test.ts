@@ -3,11 +3,13 @@ import { describe, expect, test } from "@jest/globals";
 import { canonicalizeJob, decodeJob } from "@steppe/structs";
 
 import { loadProject, nextStep, type Observed, rehearse, translateProject, type Wanted } from "../../src/index.js";
+import { revertedRelease } from "../../src/release/servers.js";
 
 const DATA = "/var/lib/postgresql/data";
 const AFTER = "depends_on: { migrate: { condition: service_completed_successfully } }";
 const database = (name: string, volume: string, more = "", tag = "15") =>
   `${name}: { image: "postgres:${tag}", volumes: ["${volume}:${DATA}"], ${more} }`;
+const onFailure = (action: string) => `deploy: { update_config: { failure_action: ${action} } }`;
 const DB = database("db", "data");
 const web = (name = "web", tag = 1) => `${name}: { image: "app:${tag}", x-https: "shop.example.com:80" }`;
 const shop = (tag = 1, db = DB) => [
@@ -81,12 +83,28 @@ describe("the steps", () => {
   });
 
   test.each([
-    ["a new application", [DB, web("web", 2)], true],
-    ["a new setting of the database", [database("db", "data", "environment: [A=1]"), web()], true],
-    ["a new image of the database", [database("db", "data", "", "15.1"), web("web", 2)], false],
-    ["a new service", [DB, web("web", 2), "worker: { image: worker }"], false],
-  ])("of %s say whether the servers may revert", async (_name, services, expected) => {
-    expect((await plan(services, clusterWith([[DB, web()]]))).serversRevert).toEqual([expected]);
+    ["a new application", [DB, web("web", 2)], {}],
+    ["a new image of the database", [database("db", "data", "", "15.1"), web("web", 2)], {}],
+    ["a new service", [DB, web("web", 2), "worker: { image: worker }"], { Released: ["db", "web", "worker"] }],
+    ["a pause", [database("db", "data", onFailure("pause"), "16"), web()], { PauseOnFailure: ["db"] }],
+    ["a rollback", [database("db", "data", onFailure("rollback"), "16"), web()], { RollBackOnFailure: ["db"] }],
+  ])("of %s have the servers revert services, and never the whole job", async (_name, services, expected) => {
+    const { last, serversRevert } = await plan(services, clusterWith([[DB, web()]]));
+    const usual = { Released: ["db", "web"], DownBefore: [], PauseOnFailure: [], RollBackOnFailure: [] };
+    expect([last.ComposeRelease, serversRevert]).toEqual([{ ...usual, ...expected }, [false]]);
+  });
+
+  test.each([
+    [true, "end"],
+    [false, "wait"],
+  ])("with -detach, and servers that store the request to revert (%s), %s", (isStored, kind) => {
+    const wanted = wantedOf([web("web", 2)], { detaches: true });
+    const observed = clusterWith([[web()]]);
+    const dryRun = { Warnings: "", FailedTGAllocs: null, Annotations: null };
+    const { step, memory } = nextStep(wanted, observed, nextStep(wanted, observed).memory, { dryRun });
+    const stored = canonicalizeJob(decodeJob({ ...step.job, ...(!isStored && { ComposeRelease: null }) }));
+    observed.jobs.get("shop")!.versions.unshift({ ...stored, Version: 1, JobModifyIndex: 101 });
+    expect(nextStep(wanted, observed, memory, { registeredIndex: 101 }).step.kind).toBe(kind);
   });
 
   test("of a rename remove the old service last, and say so first", async () => {
@@ -116,6 +134,41 @@ describe("the steps", () => {
     const copies = structuredClone([wanted, observed, memory]);
     expect(nextStep(wanted, observed, memory)).toEqual(nextStep(wanted, observed, memory));
     expect([wanted, observed, memory]).toEqual(copies);
+  });
+});
+
+describe("the servers' revert", () => {
+  /** The new version has started, and none of its services has become healthy. */
+  async function failed(before: string[], after: string[]) {
+    const main = clusterWith([after, before], { isStable: false }).jobs.get("shop")!;
+    main.versions[0].ComposeRelease = (await plan(after, clusterWith([before]))).last.ComposeRelease;
+    for (const each of main.allocations) each.TaskStates = { task: { StartedAt: "2026-01-01T00:00:00Z" } };
+    return main;
+  }
+  const newDatabase = (more = "") => database("db", "data", more, "16");
+
+  test.each([
+    ["keeps a new database", [newDatabase(), web("web", 2)], "db", ["postgres:16", "app:1"]],
+    ["takes it back on request", [newDatabase(onFailure("rollback")), web()], "db", ["postgres:15", "app:1"]],
+    ["respects a pause", [newDatabase(onFailure("pause")), web("web", 2)], "db", undefined],
+    ["ignores a new service", [DB, web("web", 2), "x: { image: x }"], "x", undefined],
+    ["returns what a new service has replaced", [DB, "x: { image: x }"], "x", ["postgres:15", "app:1", "x"]],
+  ])("%s", async (_name, after, group, images) => {
+    const job = revertedRelease(await failed([DB, web()], after), [group])?.job;
+    expect(job?.TaskGroups.map(({ Tasks }) => Tasks[0].Config.image)).toEqual(images);
+    expect(job?.ComposeRelease).toBeUndefined();
+  });
+
+  test("makes no cycle of a reversed dependency", async () => {
+    const main = await failed([DB, "web: { image: app, depends_on: [db] }"], [newDatabase("depends_on: [web]"), web()]);
+    const { job } = revertedRelease(main, undefined)!;
+    expect(job.TaskGroups.map(({ DependsOn }) => DependsOn?.length ?? 0)).toEqual([1, 0]);
+  });
+
+  test("accepts a driver's configuration of any shape", async () => {
+    const main = await failed([web()], [web("web", 2)]);
+    Object.assign(main.versions[0].TaskGroups[0].Tasks[0].Config, { volumes: 1, mount: [null, { source: 1 }] });
+    expect(revertedRelease(main, undefined)?.job.TaskGroups[0].Tasks[0].Config.image).toBe("app:1");
   });
 });
 

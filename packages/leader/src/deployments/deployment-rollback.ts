@@ -1,6 +1,15 @@
-import { timestampNs } from "@steppe/shared";
+import { type ObservedJob, revertedRelease } from "@steppe/compose/servers";
+import { must, timestampNs } from "@steppe/shared";
 import { approvedVersion, governanceErrors, jobKey, type ReadView } from "@steppe/state";
-import { type Deployment, type Job, jobSpecEqual, terminalStatus, withoutRolloutCoordination } from "@steppe/structs";
+import {
+  allocListStub,
+  type Deployment,
+  findGroup,
+  type Job,
+  jobSpecEqual,
+  terminalStatus,
+  withoutRolloutCoordination,
+} from "@steppe/structs";
 
 /** The job version that a failed deployment reverts to, and the deployment's status description. */
 export interface Rollback {
@@ -9,18 +18,33 @@ export interface Rollback {
   /** The stable version that it is a copy of. */
   readonly version: number | null;
   readonly description: string;
+  /** The groups that keep their version, and whose healthy canaries the failure would stop. */
+  readonly proven?: string[];
 }
 
-/** Finds the latest stable version to revert to, if a failed group has `auto_revert`. By default all have failed. */
+/**
+ * Finds the latest stable version to revert to, if a failed group has `auto_revert`. By default all have failed. The
+ * release of a Compose project is reverted service by service instead.
+ */
 export function rollbackOf(
   view: ReadView,
   deployment: Deployment,
   reason: string,
   nowMs: number,
-  failedGroups: readonly string[] = Object.keys(deployment.TaskGroups),
+  failedGroups?: readonly string[],
 ): Rollback {
   const none = (description: string): Rollback => ({ job: null, version: null, description });
-  if (!failedGroups.some((name) => deployment.TaskGroups[name]?.AutoRevert)) return none(reason);
+  const release = composeReleaseOf(view, deployment);
+  if (release) {
+    const revert = revertedRelease(release, failedGroups);
+    if (!revert) return none(reason);
+    const violation = violationOf(view, revert.job, must(release.versions[0], "the job exists"));
+    if (violation !== undefined) return none(`${reason} - not rolling back: ${violation}`);
+    const job = { ...revert.job, SubmitTime: timestampNs(nowMs) };
+    return { ...revert, job, version: null, description: `${reason} - rolling back to the services that ran before` };
+  }
+  const failed = failedGroups ?? Object.keys(deployment.TaskGroups);
+  if (!failed.some((name) => deployment.TaskGroups[name]?.AutoRevert)) return none(reason);
   const key = jobKey(deployment.Namespace, deployment.JobID);
   const current = view.get("jobs", key);
   // A deployment that a newer version has superseded has nothing to revert.
@@ -49,6 +73,35 @@ const wasInService = (view: ReadView, stable: Job, current: Job): boolean =>
   view
     .byIndex("allocations", "byJob", jobKey(stable.Namespace, stable.ID))
     .some((alloc) => !terminalStatus(alloc) && alloc.Job.Version === stable.Version);
+
+/** The same rule for a revert of single services: it may break only the rules that their last versions broke. */
+function violationOf(view: ReadView, revert: Job, current: Job): string | undefined {
+  const violations = governanceErrors(view, revert);
+  if (violations.length === 0) return undefined;
+  const replaced = revert.TaskGroups.flatMap(({ Name }) => findGroup(approvedVersion(view, current, Name), Name) ?? []);
+  const known = [current, { ...current, TaskGroups: replaced }].flatMap((job) => governanceErrors(view, job));
+  return violations.find((violation) => !known.includes(violation));
+}
+
+/** The rows of the deployment's job, if it rolls out the current version, and that is a Compose release. */
+export function composeReleaseOf(
+  view: ReadView,
+  { Namespace, JobID, JobVersion, JobCreateIndex }: Deployment,
+): ObservedJob | undefined {
+  const key = jobKey(Namespace, JobID);
+  const job = view.get("jobs", key);
+  if (!job?.ComposeRelease || job.Stop || job.Version !== JobVersion || job.CreateIndex !== JobCreateIndex)
+    return undefined;
+  return {
+    versions: [job, ...view.scan("jobVersions", { prefix: `${key}\0`, reverse: true })],
+    deployments: view.byIndex("deployments", "byJob", key).toSorted((a, b) => b.CreateIndex - a.CreateIndex),
+    allocations: view
+      .byIndex("allocations", "byJob", key)
+      .filter((alloc) => alloc.Job.CreateIndex === job.CreateIndex)
+      .map((alloc) => allocListStub(alloc)),
+    evaluations: view.byIndex("evaluations", "byJob", key),
+  };
+}
 
 /** Every version gives a `scaling` block new indexes, so a revert would never equal the version that it copies. */
 const withoutPolicyIndexes = (job: Job): Job => ({

@@ -13,6 +13,7 @@ import type { DryRuns } from "../evaluations/dry-runs.js";
 import type { LeaderContext } from "../loops/leader-context.js";
 import { type FullPass, type LoopQueue, type LoopRun, type Pace, type Reconciler, TICK } from "../loops/leader-loop.js";
 import type { Heartbeats } from "../nodes/heartbeats.js";
+import { failDeployment } from "./deployment-failure.js";
 import {
   changesBudget,
   deploymentEvaluation,
@@ -22,7 +23,6 @@ import {
   progressDeadlineMs,
   readyToAutoPromote,
 } from "./deployment-progress.js";
-import { rollbackOf } from "./deployment-rollback.js";
 
 /** Health reports within this window share one evaluation per deployment. */
 const COALESCE_MS = 100;
@@ -173,9 +173,11 @@ export class DeploymentWatcher implements Reconciler {
   #failOrPromote(deployment: Deployment): Promise<unknown> | undefined {
     const { state, clock } = this.#context;
     const failed = failedGroups(state, deployment, clock.nowMs());
-    if (failed.length > 0) return this.#fail(deployment, DeploymentStatusDescription.failedAllocations, failed);
+    if (failed.length > 0)
+      return failDeployment(this.#context, deployment, DeploymentStatusDescription.failedAllocations, failed);
     const overdue = this.#overdueGroups(deployment);
-    if (overdue.length > 0) return this.#fail(deployment, DeploymentStatusDescription.progressDeadline, overdue);
+    if (overdue.length > 0)
+      return failDeployment(this.#context, deployment, DeploymentStatusDescription.progressDeadline, overdue);
     return readyToAutoPromote(state, deployment) ? this.#promote(deployment) : undefined;
   }
 
@@ -194,23 +196,6 @@ export class DeploymentWatcher implements Reconciler {
       else overdue ||= progress.deadline.hasPassed && nowMs - progress.onTrackMs >= allowedMs;
     }
     return overdue ? behind : [];
-  }
-
-  #fail(deployment: Deployment, reason: string, groups: readonly string[]): Promise<unknown> {
-    const { state, clock, propose } = this.#context;
-    const nowMs = clock.nowMs();
-    const { job, description } = rollbackOf(state, deployment, reason, nowMs, groups);
-    return propose("deploymentStatusUpdate", {
-      update: {
-        DeploymentID: deployment.ID,
-        Status: DeploymentStatus.failed,
-        StatusDescription: description,
-      },
-      job,
-      decidedAt: state.index,
-      evaluation: deploymentEvaluation(this.#context, deployment),
-      nowNs: timestampNs(nowMs),
-    });
   }
 
   #promote(deployment: Deployment): Promise<unknown> {

@@ -37,21 +37,25 @@ export class ReleaseCommand {
     private readonly pullSeconds: number,
   ) {}
 
-  /** Resolves with the exit code, or with "refused" or "killed". */
-  async run(file: ProjectFile, interfere: Interference): Promise<number | "refused" | "killed"> {
+  /** Resolves with the exit code, or with "refused", "killed" or "detached". */
+  async run(
+    file: ProjectFile,
+    interfere: Interference,
+    detaches = false,
+  ): Promise<number | "refused" | "killed" | "detached"> {
     const { site } = this;
     let [last, response]: [Decision | undefined, Response] = [undefined, {}];
     let wanted: Wanted | undefined;
     for (let answeredMs = site.world.nowMs; ;) {
       try {
         const volumes = await site.request<Volume[]>("GET", "/v1/volumes?type=host");
-        wanted ??= this.#wanted(file, volumes);
+        wanted ??= { ...this.#wanted(file, volumes), options: { detaches } };
         last = nextStep(wanted, await this.#observe(volumes), last?.memory, response);
         response = {};
         const { step, notes } = last;
         for (const note of notes) if (note.kind === "heading") site.story.tell(`  ==> ${note.text}`);
         if (step.kind === "refuse") return (site.story.tell(`  refused: ${step.reason}`), "refused");
-        if (step.kind === "end") return step.code;
+        if (step.kind === "end") return detaches && step.code === 0 ? "detached" : step.code;
         if (step.kind === "createVolume") wanted = undefined;
         if ("summary" in step) site.story.tell(`  ${step.summary}`);
         interfere(step, false);
@@ -67,12 +71,12 @@ export class ReleaseCommand {
     }
   }
 
-  #wanted(file: ProjectFile, volumes: readonly Volume[]): Wanted {
+  #wanted(file: ProjectFile, volumes: readonly Volume[]): Omit<Wanted, "options"> {
     const own = this.#state.node ?? volumes[0]?.NodeID ?? NO_NODE;
     const nodeID = file.hasOldNode ? (volumes.find(({ NodeID }) => NodeID !== own)?.NodeID ?? own) : own;
     const ids = new Map(volumes.filter(({ NodeID }) => NodeID === nodeID).map(({ Name, ID }) => [Name, ID]));
     const target = { namespace: "default", key: "key", nodeID, volumes: ids, allowsUnlimitedMemory: true };
-    return { ...target, translation: translateFile(file, target, this.pullSeconds), options: {} };
+    return { ...target, translation: translateFile(file, target, this.pullSeconds) };
   }
 
   async #observe(volumes: readonly Volume[]): Promise<Observed> {

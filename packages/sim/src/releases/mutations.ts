@@ -7,8 +7,9 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   {
     name: "the servers revert a project to the version that has only its database",
     file: `${RELEASE}/versions.ts`,
-    before: "mayServersRevert(situation, groups);",
-    after: "groups.every((group) => !findGroup(running, group.Name) || isSafeReturn(running, [group]));",
+    before: "{ release: situation.release };",
+    after:
+      "running && groups.every((one) => !findGroup(running, one.Name) || isSafeReturn(running, [one])) ? { isWhole: true } : { release: situation.release };",
   },
   {
     name: "a migration holds the last stable version's services, and not those that run",
@@ -17,16 +18,23 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     after: "const held = reason === undefined ? [] : (main.versions.find(({ Stable }) => Stable)?.TaskGroups ?? []);",
   },
   {
-    name: "the command takes a database back with the service that has crashed",
+    name: "a revert takes a database back with the service that has crashed",
     file: `${RELEASE}/history.ts`,
     before: "return (barrier ?? working).group;",
     after: "return working.group;",
   },
   {
-    name: "the servers take a database back with the service that has crashed",
-    file: `${RELEASE}/history.ts`,
-    before: "return earlier !== undefined && !isOneWay(group, earlier);",
-    after: "return earlier !== undefined;",
+    name: "the servers revert the whole job, and take a database back with the service that has crashed",
+    file: `${RELEASE}/versions.ts`,
+    before: "{ release: situation.release };",
+    after:
+      "running?.Stable && groups.every(({ Name }) => findGroup(running, Name)) ? { isWhole: true } : { release: situation.release };",
+  },
+  {
+    name: "only the command reverts a release",
+    file: `${RELEASE}/versions.ts`,
+    before: "{ release: situation.release };",
+    after: "{};",
   },
   {
     name: "a renamed service stops before its successor serves the domain",

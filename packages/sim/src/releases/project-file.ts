@@ -67,6 +67,7 @@ export const CHANGES = {
   "added service": both(add({ role: "added" }), application),
   "removed service": ({ services }) => ({ services: services.filter(({ role }) => role !== "worker") }),
   "renamed web": rename("web"),
+  "renamed worker": rename("worker"),
   "renamed database": both(rename("db"), application),
   "moved domain": both(
     edit(ROLES, () => ({ hasDomain: false })),

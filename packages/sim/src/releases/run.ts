@@ -1,7 +1,7 @@
 import type { Step } from "@steppe/compose";
 import { inBackground, must } from "@steppe/shared";
 import { jobKey } from "@steppe/state";
-import { deploymentActive } from "@steppe/structs";
+import { type Deployment, deploymentActive } from "@steppe/structs";
 
 import { SimulatedProcess } from "../process.js";
 import { Violation } from "../violation.js";
@@ -19,6 +19,7 @@ const SETTLE_MS = 30_000;
 const DEADLINE_MARGIN_MS = 25_000;
 const LEADER_DOWN_MS = 20_000;
 const RUN_MAX_MS = 3_600_000;
+const KILLS = ["killed", "killed and repeated", "killed before an election"];
 
 type Outcome = Awaited<ReturnType<ReleaseCommand["run"]>>;
 
@@ -72,7 +73,7 @@ class Team {
     world: World,
     private readonly script: ReleaseScript,
   ) {
-    const hasElection = script.releases.some(({ interruption }) => interruption?.kind === "election");
+    const hasElection = script.releases.some(({ interruption }) => interruption?.kind.endsWith("election"));
     this.site = new Site(world, hasElection ? 3 : 1, this.#promises);
     this.#command = new ReleaseCommand(this.site, script.pullSeconds);
   }
@@ -112,7 +113,7 @@ class Team {
       promises.accept(file);
     }
     const before = promises.serving();
-    let end = await this.#command.run(file, this.#interference(interruption));
+    let end = await this.#command.run(file, this.#interference(interruption), interruption?.kind === "detached");
     if (end === "killed" && interruption?.kind === "killed and repeated") {
       site.story.tell("$ job run, with the same file");
       end = await this.#command.run(file, () => undefined);
@@ -130,13 +131,15 @@ class Team {
   async #judge(end: Outcome, file: ProjectFile, { before, losesNode }: { before: string[]; losesNode: boolean }) {
     const { site } = this;
     const broken = file.services.find(({ bug }) => bug);
-    if (end === "killed") return this.#awaitServers();
-    if (!broken && (end === 0 || !losesNode)) return this.#requireSuccess(end);
+    const isLeft = end === "killed" || end === "detached";
+    if (!broken && !isLeft && (end === 0 || !losesNode)) return this.#requireSuccess(end);
     if (broken && end === 0 && !losesNode)
       site.story.broken("a failure is reported", `the exit code is 0, with ${broken.bug} in ${broken.name}`);
     await this.#awaitServers();
+    if (!broken && end === "detached") return this.#requireSuccess(0);
     // A service with storage that has started keeps its image, and so its bug.
-    const mayStayDown = broken?.volume !== undefined ? broken.name : undefined;
+    const mayStayDown =
+      broken?.volume !== undefined && ["crash", "unhealthy"].includes(broken.bug ?? "") ? broken.name : undefined;
     const lost = (): string[] =>
       before.filter((name) => name !== mayStayDown && !this.#promises.serving().includes(name));
     if (!(await site.until(() => lost().length === 0, SETTLE_MS)))
@@ -154,34 +157,45 @@ class Team {
   /** Lets the servers finish or give up what the command has left to them. */
   async #awaitServers(): Promise<void> {
     const { site } = this;
-    const isIdle = (): boolean =>
-      !site.view.byIndex("deployments", "byJob", jobKey("default", PROJECT)).some(deploymentActive);
+    const deployments = (): readonly Deployment[] =>
+      site.view.byIndex("deployments", "byJob", jobKey("default", PROJECT));
+    const isIdle = (): boolean => !deployments().some(deploymentActive);
+    const { index } = site.view;
     // A deployment, and then that of its revert. Each begins a moment after its version.
     for (let round = 0; round < 2; round++) {
       await site.sleep(2000);
       await site.until(isIdle, this.script.pullSeconds * 1000 + DEADLINE_MARGIN_MS);
     }
+    for (const { JobVersion, StatusDescription, ModifyIndex } of deployments())
+      if (ModifyIndex > index) site.story.tell(`  the servers, of version ${JobVersion}: ${StatusDescription}`);
   }
 
   #interference(interruption: ScriptedRelease["interruption"]): Interference {
-    const { servers, story } = this.site;
+    const { servers } = this.site;
     let registrations = 0;
     return ({ kind }: Step, isAfter) => {
+      if (interruption?.kind === "killed in the revert" && isAfter && ["promote", "failDeployment"].includes(kind))
+        throw new Killed();
       if (kind !== "register" || !interruption) return;
       if (!isAfter) registrations++;
       if (registrations !== interruption.registration) return;
       if (interruption.kind === "election" && !isAfter)
         // The leader dies a moment after it has begun to write the job.
         servers.atNextProposal.set("jobRegister", (leader) =>
-          this.site.world.after(this.script.seed % 8, () => {
-            story.tell(`the leader ${leader.name} is killed`);
-            leader.crash("killed");
-            this.site.world.after(LEADER_DOWN_MS, () => leader.start());
-          }),
+          this.site.world.after(this.script.seed % 8, () => this.#killLeader(leader)),
         );
+      if (isAfter && interruption.kind === "killed before an election")
+        this.site.world.after(1000 * (this.script.seed % 30), () => this.#killLeader(servers.leader));
       if (isAfter && interruption.kind === "lost response") throw new Error("the response is lost");
-      if (isAfter && interruption.kind.startsWith("killed")) throw new Killed();
+      if (isAfter && KILLS.includes(interruption.kind)) throw new Killed();
     };
+  }
+
+  #killLeader(leader: Site["servers"]["all"][number] | undefined): void {
+    if (!leader) return;
+    this.site.story.tell(`the leader ${leader.name} is killed`);
+    leader.crash("killed");
+    this.site.world.after(LEADER_DOWN_MS, () => leader.start());
   }
 
   #hasVolumes(count: number): boolean {

@@ -2,7 +2,16 @@ import { World } from "../world.js";
 import { chance, oneOf, pick } from "../product/steps/choices.js";
 import { type Bug, BUGS, type ChangeName, CHANGES, type Role, ROLES } from "./project-file.js";
 
-export const INTERRUPTIONS = ["killed", "killed and repeated", "election", "lost response", "node down"] as const;
+export const INTERRUPTIONS = [
+  "killed",
+  "killed and repeated",
+  "election",
+  "lost response",
+  "node down",
+  "detached",
+  "killed in the revert",
+  "killed before an election",
+] as const;
 
 export interface ScriptedRelease {
   readonly change: ChangeName;
@@ -10,7 +19,7 @@ export interface ScriptedRelease {
   readonly failure?: { readonly role: Role; readonly bug: Bug } | undefined;
   /**
    * It comes with the registration of that number, from 1, if the command makes so many. The node with the
-   * storage goes down before the command instead, and returns after it.
+   * storage goes down before the command instead, and returns after it. A revert is interrupted at its first step.
    */
   readonly interruption?: { readonly kind: (typeof INTERRUPTIONS)[number]; readonly registration: number } | undefined;
 }

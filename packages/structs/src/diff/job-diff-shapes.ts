@@ -46,6 +46,7 @@ const HIDDEN: Readonly<Record<string, readonly string[]>> = {
     "Update",
     "Reschedule",
     "Migrate",
+    "ComposeRelease",
   ],
   TaskGroup: ["Name", "Tasks"],
   Task: ["Name", "ScalingPolicies"],

@@ -295,6 +295,7 @@ export const JOB_FIELD_RULES: FieldRules<Job> = {
   Periodic: own("Enabled", "Spec", "Specs", "SpecType", "ProhibitOverlap", "TimeZone", "MaxRunning"),
   ParameterizedJob: own("Payload", "MetaRequired", "MetaOptional", "MaxRunning"),
   UI: { ...own("Description"), Links: own("Label", "URL") },
+  ComposeRelease: own("Released", "DownBefore", "PauseOnFailure", "RollBackOnFailure"),
   VersionTag: own("Name", "Description", "TaggedTime"),
   TaskGroups: {
     ...own("Name", "Count", "Meta", "ShutdownDelay", "MaxRunDuration", "StopAfterClientDisconnect"),

@@ -1,7 +1,9 @@
+import { requiredLogVersion } from "@steppe/peers";
 import { nowNs } from "@steppe/shared";
 import { defaultPool, governanceErrors, jobKey, type PayloadOf, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import {
   canonicalizeJob,
+  COMPOSE_RELEASE_LOG_VERSION,
   decodeInput,
   EvalTrigger,
   findGroup,
@@ -17,6 +19,7 @@ import {
   JobRegisterRequestSchema,
   JobType,
   needsEvaluation,
+  PROJECT_META,
   validateJob,
 } from "@steppe/structs";
 import { templateProblems } from "@steppe/template";
@@ -135,6 +138,9 @@ export function admit(
     uuid: () => random.uuid(),
   });
   resetServerFields(job, existing, config.region);
+  // An older leader ignores the field too. The command sees that it is missing, and reverts the release itself.
+  if (job.ComposeRelease && (!job.Meta?.[PROJECT_META] || requiredLogVersion(state) < COMPOSE_RELEASE_LOG_VERSION))
+    delete job.ComposeRelease;
   const verdict = validateJob(job);
   const vault = checkVaultUse(context, job);
   const addresses = addressScopeProblems(state, job);

@@ -33,9 +33,12 @@ export function serviceOwners(view: ReadView, name: string, provider = "consul")
   return { namespaces: isUsedThroughApi(view, name, provider) ? ["default"] : [], by: "api" };
 }
 
-/** `auto_revert` brings a stable version back without an admission. */
+/** `auto_revert`, or the revert of a Compose release, brings a stable version back without an admission. */
 export const canRollBack = (job: Job | undefined): boolean =>
-  job !== undefined && !job.Stable && !job.Stop && job.TaskGroups.some(({ Update }) => Update?.AutoRevert);
+  job !== undefined &&
+  !job.Stable &&
+  !job.Stop &&
+  (Boolean(job.ComposeRelease) || job.TaskGroups.some(({ Update }) => Update?.AutoRevert));
 
 /** A name of this namespace that another would join, because the change drops the reservation that keeps it out. */
 export function findReopenedName(view: ReadView, changed: Namespace): { name: string; other: string } | undefined {

@@ -62,6 +62,20 @@ export const JobUISchema = struct("JobUIConfig", {
 export const JobVersionTagSchema = struct("JobVersionTag", { Name: str(), Description: str(), TaggedTime: nanos() });
 export interface JobVersionTag extends Static<typeof JobVersionTagSchema> {}
 
+export const COMPOSE_RELEASE_LOG_VERSION = 8;
+
+/** Asks the servers to judge a version of a Compose project, and to revert it service by service. It lists groups. */
+const ComposeReleaseSchema = struct("ComposeRelease", {
+  /** Those that the version releases. It only holds the others. */
+  Released: list(str()),
+  DownBefore: list(str()),
+  /** Those whose failure reverts nothing. */
+  PauseOnFailure: list(str()),
+  /** Those that return to their old image after their own failure, although they have storage. */
+  RollBackOnFailure: list(str()),
+});
+export interface ComposeRelease extends Static<typeof ComposeReleaseSchema> {}
+
 /**
  * A job as it is stored and returned. `SubmitTime` is in nanoseconds, and `Payload` is base64. `Reschedule` and
  * `Migrate` are defaults for the groups and are not stored.
@@ -108,6 +122,7 @@ export const JobSchema = struct("Job", {
   Migrate: omit(ptr(MigrateStrategySchema)),
   /** Set by the servers: services of Nomad's provider whose names another namespace owns in Consul's catalog. */
   UnlistedServices: extension(list(str())),
+  ComposeRelease: extension(ptr(ComposeReleaseSchema)),
 });
 export interface Job extends Static<typeof JobSchema> {}
 

@@ -1,0 +1,59 @@
+import { reasonToRevert, type WatchMemory } from "@steppe/compose/servers";
+import { type Change, jobKey } from "@steppe/state";
+import { type Deployment, DeploymentStatus } from "@steppe/structs";
+
+import { failDeployment } from "../deployments/deployment-failure.js";
+import { composeReleaseOf } from "../deployments/deployment-rollback.js";
+import type { LeaderContext } from "../loops/leader-context.js";
+import type { LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
+import type { Heartbeats } from "../nodes/heartbeats.js";
+
+const POLL_MS = 1000;
+
+/**
+ * Judges the releases of Compose projects by the rules of `job run`, which may have been killed or detached. It fails
+ * the deployment of a broken one, minutes before its deadline would. A key is the ID of a running deployment.
+ */
+export class ReleaseWatcher implements Reconciler {
+  readonly name = "compose-releases";
+  readonly pace: Pace = {};
+  /** A new leader, and a deployment that is resumed, begin to count crashes and time again. */
+  readonly #memories = new Map<string, WatchMemory["own"]>();
+
+  constructor(
+    private readonly context: LeaderContext,
+    private readonly heartbeats: Pick<Heartbeats, "suspectsPartition">,
+  ) {}
+
+  start(queue: LoopQueue): void {
+    for (const deployment of this.context.state.scan("deployments")) this.#track(deployment, queue);
+  }
+
+  stop(): void {
+    this.#memories.clear();
+  }
+
+  observe(changes: readonly Change[], queue: LoopQueue): void {
+    for (const change of changes) if (change.table === "deployments" && change.after) this.#track(change.after, queue);
+  }
+
+  #track({ ID, Namespace, JobID, Status }: Deployment, queue: LoopQueue): void {
+    if (Status === DeploymentStatus.running && this.context.state.get("jobs", jobKey(Namespace, JobID))?.ComposeRelease)
+      queue.enqueue(ID, POLL_MS);
+  }
+
+  async reconcile([id = ""]: readonly string[], run: LoopRun): Promise<void> {
+    const { state, clock } = this.context;
+    const own = this.#memories.get(id) ?? {};
+    this.#memories.delete(id);
+    const deployment = state.get("deployments", id);
+    const release = deployment?.Status === DeploymentStatus.running && composeReleaseOf(state, deployment);
+    if (!release) return;
+    run.enqueue(id, POLL_MS);
+    // Nodes that cannot reach the servers cannot report their progress.
+    if (this.heartbeats.suspectsPartition()) return;
+    this.#memories.set(id, own);
+    const reason = reasonToRevert(release, { watchedMs: clock.monotonicMs(), own });
+    if (reason !== undefined) await failDeployment(this.context, deployment, `Failed because ${reason}`);
+  }
+}
