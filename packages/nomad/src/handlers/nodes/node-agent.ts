@@ -111,7 +111,8 @@ export const nodeAgentHandlers = {
     requireReturned(view, node);
     const all = view.byIndex("allocations", "byNode", node.ID).map(withPromotionIndex);
     // Use AllocModifyIndex. The agent's own updates change only ModifyIndex, and must not wake its blocking query.
-    let index = all.reduce((highest, alloc) => Math.max(highest, alloc.AllocModifyIndex), 1);
+    // The node's own index rises when it returns, also if the collector has deleted its lost allocations meanwhile.
+    let index = all.reduce((highest, alloc) => Math.max(highest, alloc.AllocModifyIndex), node.ModifyIndex);
     // Send only stubs of allocations that the agent already has, so that a placement on a full node stays cheap.
     const seenIndex = request.query.integer("index") ?? 0;
     const full = request.query.get("jobs") === "once" ? withJobsOnce() : (alloc: Allocation) => alloc;

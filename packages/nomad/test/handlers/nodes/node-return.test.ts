@@ -51,6 +51,18 @@ test("the node can neither read nor report its lost allocations before it has re
   );
 });
 
+test("a returning node's blocking query ends at once if its lost allocation was collected", async () => {
+  const alloc = await lose(jobOf("j"));
+  await cluster.server.ask("DELETE", "/v1/job/j");
+  await cluster.pass(2);
+  await Promise.all([cluster.loops.garbageCollector.collect(true), cluster.pass(2)]);
+  expect(rowOf(alloc)).toBeUndefined();
+  await cluster.addNode(A);
+  const { json, headers } = await cluster.asNode(A, "GET", "assignments");
+  expect(json).toEqual([]);
+  expect(Number(headers["X-Nomad-Index"])).toBeGreaterThan(alloc.AllocModifyIndex);
+});
+
 test("work that has finished meanwhile does not run again", async () => {
   const alloc = await lose(jobOf("j", {}, { Type: "batch" }));
   await bringBack();
