@@ -3,8 +3,10 @@ import { UsageCache } from "@steppe/scheduler";
 import type { Change } from "@steppe/state";
 import { EvalStatus } from "@steppe/structs";
 import { TokenExpiry } from "./access/token-expiry.js";
+import { MissedEvaluations } from "./allocations/missed-evaluations.js";
+import { missedSystemJobs } from "./allocations/missed-system-jobs.js";
 import { RestartCoordinator } from "./allocations/restart-coordinator.js";
-import { StrandedAllocations } from "./allocations/stranded-allocations.js";
+import { strandedAllocations } from "./allocations/stranded-allocations.js";
 import { GarbageCollector } from "./cluster/garbage-collector.js";
 import type { GarbageThresholds } from "./cluster/garbage.js";
 import { ClusterNetworkLoop } from "./cluster-network/network-loop.js";
@@ -62,7 +64,7 @@ export class LeaderLoops {
   readonly variableLocks: VariableLocks;
   readonly turns = new DisruptionTurns();
   readonly #pending: PendingEvaluations;
-  readonly #stranded: StrandedAllocations;
+  readonly #stranded: MissedEvaluations;
   readonly #runner: LoopRunner;
   readonly #dryRuns: DryRuns;
   readonly #context: LeaderContext;
@@ -83,7 +85,7 @@ export class LeaderLoops {
     this.#worker = new EvaluationWorker(context, this.broker, this.#pending, this.applier, this.#usages, turns, pacer);
     this.#dryRuns = new DryRuns(context, this.#usages, (key) => this.#willBeEvaluated(key));
     this.blocked = new BlockedEvaluations(context, this.broker, this.#pending, this.#dryRuns, this.#usages);
-    this.#stranded = new StrandedAllocations(context, this.#dryRuns);
+    this.#stranded = new MissedEvaluations(context, this.#dryRuns, strandedAllocations);
     const { failoverHeartbeatTTLMs: failoverTTLMs, machines } = options;
     this.heartbeats = new Heartbeats(context, { failoverTTLMs, machines });
     this.deploymentWatcher = new DeploymentWatcher(context, this.#dryRuns, this.heartbeats);
@@ -97,6 +99,7 @@ export class LeaderLoops {
       this.blocked,
       this.heartbeats,
       this.#stranded,
+      new MissedEvaluations(context, this.#dryRuns, missedSystemJobs),
       new DisconnectedNodes(context),
       new LostServices(context),
       new ClusterNetworkLoop(context),

@@ -7,6 +7,7 @@ const LOOPS: Readonly<Record<string, readonly string[]>> = {
   heartbeats: [],
   "disconnected-nodes": ["lost_after = 4s"],
   "stranded-allocations": ["purgeNodeAtPlan"],
+  "missed-system-jobs": ["hasIngress", "hasLateNode"],
   "lost-services": ["lost_after = 4s"],
   "cluster-network": ["hasClusterNetwork"],
   deployments: [],

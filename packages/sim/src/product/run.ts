@@ -186,7 +186,7 @@ async function play(scenario: Scenario, script: Script): Promise<void> {
   while (scenario.view.count("nodes") < script.nodes || scenario.view.count("rootKeys") === 0)
     await scenario.sleep(POLL_MS);
   if (script.hasPreemption) await scenario.insist(configureScheduler(scenario, "binpack"));
-  if (script.hasIngress) await setUpIngress(scenario);
+  if (script.hasIngress) await setUpIngress(scenario, script);
   await Promise.all(jobs.map((job) => submitFirstRelease(scenario, job)));
   await scenario.sleep(world.randomFor("first snapshot").next() * WARM_UP_MS);
   if (script.steps.some(({ name }) => /restore/i.test(name))) await saveSnapshot(scenario);

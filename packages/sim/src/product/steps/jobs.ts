@@ -189,6 +189,9 @@ export const INGRESS = define(
   },
 );
 
+/** It has no deployment, whose evaluations would hide one that is missing. */
+export const INGRESS_WITHOUT_UPDATE = define(INGRESS, { group: { RestartPolicy: { ...RESTART, Mode: "delay" } } });
+
 /** The kinds of jobs. Each run has a few of them. */
 export const JOB_KINDS: Readonly<Record<string, (random: Random) => SimulatedJob>> = {
   web: (random) =>

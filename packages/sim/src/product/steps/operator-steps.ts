@@ -20,7 +20,7 @@ export const onMachine =
     return machine && act(scenario, machine, random);
   };
 
-const setEligibility = ({ name, settings }: Machine, Eligibility: "eligible" | "ineligible"): Command => ({
+export const setEligibility = ({ name, settings }: Machine, Eligibility: "eligible" | "ineligible"): Command => ({
   text: `node eligibility ${Eligibility === "eligible" ? "-enable" : "-disable"} ${name}`,
   path: `/v1/node/${settings.id}/eligibility`,
   body: { Eligibility },

@@ -119,6 +119,8 @@ export interface Script {
   /** Faults for the repaired cluster, whose effects no other step can hide. */
   readonly hasLastFailure: boolean;
   readonly hasLastOutage: boolean;
+  /** Whether a node becomes eligible just as the job of the ingress is submitted. */
+  readonly hasLateNode: boolean;
   /** Whether it has one job and three kinds of steps. */
   readonly isNarrow: boolean;
   /** Whether a step leaves the one before it time to take effect. Such steps last half as long again. */
@@ -230,6 +232,7 @@ function drawFeatures(
   | "hasFastCollector"
   | "hasLastFailure"
   | "hasLastOutage"
+  | "hasLateNode"
   | "hasPlacementRules"
   | "hasScalingLimits"
 > {
@@ -245,6 +248,7 @@ function drawFeatures(
     hasLastOutage: chance(random, 0.3),
     hasPlacementRules: chance(random, 0.5),
     hasScalingLimits: chance(random, 0.3),
+    hasLateNode: chance(random, 0.5),
   };
 }
 
