@@ -36,7 +36,7 @@ export { JobHistory } from "./jobs/job-history.js";
 export { activeRun, runsToCompletion, unrecordedRuns } from "./jobs/runs.js";
 export { launchPeriodic } from "./jobs/periodic-launch.js";
 export { describeMoves, withoutDelay } from "./allocations/move-allocations.js";
-export { awaitsReplacement, canBeSpared, describeRollingRestarts } from "./allocations/rolling-restart.js";
+export { canBeSpared, describeRollingRestarts } from "./allocations/rolling-restart.js";
 export { SCHEDULER_KINDS } from "./evaluations/evaluation-broker.js";
 export { AbandonedRestores } from "./backup/abandoned-restores.js";
 export { dispatchedChild } from "./jobs/job-children.js";

@@ -2,6 +2,7 @@ import { isAbandonedBy, ownReschedulePolicy, rescheduleDecision, withoutSilentCo
 import { approvedCount, type Change, jobKey, type ReadView } from "@steppe/state";
 import {
   type Allocation,
+  awaitsReschedule,
   changesNodeStatus,
   type DesiredTransition,
   EvalStatus,
@@ -19,14 +20,7 @@ import { jobEvaluation } from "../evaluations/job-evaluation.js";
 import { scanAllocations } from "../loops/allocation-scan.js";
 import type { LeaderContext } from "../loops/leader-context.js";
 import type { FullPass, LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
-import {
-  awaitsReplacement,
-  hasOpenRequest,
-  newestRequest,
-  nextRestarts,
-  nodesLackingCopy,
-  openRequestNumber,
-} from "./rolling-restart.js";
+import { hasOpenRequest, newestRequest, nextRestarts, nodesLackingCopy, openRequestNumber } from "./rolling-restart.js";
 
 const COALESCE_MS = 50;
 
@@ -132,7 +126,7 @@ export class RestartCoordinator implements Reconciler {
     const { state, clock } = this.#context;
     const version = state.get("jobs", key)?.Version;
     return state.byIndex("allocations", "byJob", key).filter((alloc) => {
-      if (!awaitsReplacement(alloc) || alloc.Job.Version !== version) return false;
+      if (!awaitsReschedule(alloc) || alloc.Job.Version !== version) return false;
       if (!isAbandonedBy(state.get("deployments", alloc.DeploymentID ?? ""), alloc)) return false;
       return rescheduleDecision(alloc, ownReschedulePolicy(alloc), clock.nowMs(), "").kind !== "never";
     });

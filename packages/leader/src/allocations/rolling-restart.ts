@@ -2,6 +2,7 @@ import { DisruptionBudget, isRestarting, withoutSilentCopies } from "@steppe/sch
 import { approvedCount, jobKey, mayHaveTaskField, type ReadView } from "@steppe/state";
 import {
   type Allocation,
+  awaitsReschedule,
   findGroup,
   type Job,
   JobType,
@@ -57,9 +58,6 @@ interface Knowledge {
   readonly isNodeReady: (nodeID: string) => boolean;
 }
 
-export const awaitsReplacement = (alloc: Allocation): boolean =>
-  alloc.ClientStatus === "failed" && alloc.DesiredStatus === "run" && !alloc.NextAllocation;
-
 /** How many nodes have only a failed allocation of a system job, which the job's next evaluation replaces. */
 export function nodesLackingCopy(
   job: Job,
@@ -68,7 +66,7 @@ export function nodesLackingCopy(
 ): number {
   if (job.Type !== JobType.system) return 0;
   const failedOn = allocs.filter(
-    (alloc) => awaitsReplacement(alloc) && (isBeingScheduled || alloc.Job.Version === job.Version),
+    (alloc) => awaitsReschedule(alloc) && (isBeingScheduled || alloc.Job.Version === job.Version),
   );
   const supplied = new Set(allocs.filter((alloc) => !terminalStatus(alloc)).map(({ NodeID }) => NodeID));
   return new Set(failedOn.map(({ NodeID }) => NodeID).filter((id) => !supplied.has(id) && isNodeReady(id))).size;

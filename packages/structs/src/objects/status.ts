@@ -180,6 +180,10 @@ export const wasInterrupted = (alloc: Pick<Allocation, "DesiredStatus" | "Desire
 /** Begins the `DesiredDescription` of a lost allocation. It stays when a node returns and reports another status. */
 export const LOST_SINCE = "alloc is lost since";
 
+/** Whether the allocation has failed, and the servers have neither stopped nor replaced it. */
+export const awaitsReschedule = (alloc: Allocation): boolean =>
+  alloc.ClientStatus === AllocClientStatus.failed && !serverTerminal(alloc) && !alloc.NextAllocation;
+
 /** Whether the allocation was drained, lost or preempted, and has no replacement yet. */
 export const lacksReplacement = (
   alloc: Pick<

@@ -2,6 +2,7 @@ import { missingFeatures } from "@steppe/scheduler";
 import { nowNs } from "@steppe/shared";
 import { jobKey, rememberedRuns } from "@steppe/state";
 import {
+  awaitsReschedule,
   canonicalizeJob,
   clientTerminal,
   decodeInput,
@@ -33,7 +34,7 @@ import { checkVaultUse } from "../vault.js";
 import { clusterWarnings } from "./cluster-warnings.js";
 import { closeQueue } from "./job-queues.js";
 import { deregisterInOtherRegions } from "./multiregion.js";
-import { awaitsReplacement, jobEvaluation, jobKeptMs, jobThresholds } from "@steppe/leader";
+import { jobEvaluation, jobKeptMs, jobThresholds } from "@steppe/leader";
 import { checkServiceNames } from "../services/service-ownership.js";
 import { checkedInput, register } from "./registration.js";
 import { submitterField } from "./submitter.js";
@@ -166,7 +167,7 @@ function evaluableJob({ state }: ServerContext, { params, namespace }: ParsedReq
 
 /** Forces the rescheduling of the job's failed allocations that have no replacement, whatever their policy. */
 function failedAllocations({ state }: ServerContext, job: Job): Record<string, { ForceReschedule: boolean }> {
-  const failed = state.byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID)).filter(awaitsReplacement);
+  const failed = state.byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID)).filter(awaitsReschedule);
   return Object.fromEntries(failed.map((alloc) => [alloc.ID, { ForceReschedule: true }]));
 }
 

@@ -4,15 +4,14 @@ import { jobKey, type ReadView } from "@steppe/state";
 import {
   ACCESS_MODES,
   admitsRequest,
-  AllocClientStatus,
   type Allocation,
+  awaitsReschedule,
   clientTerminal,
   type DynamicHostVolume,
   isReservedName,
   JobStatus,
   type Node,
   nodeVolume,
-  serverTerminal,
   volumeUses,
 } from "@steppe/structs";
 
@@ -56,7 +55,7 @@ function reasonToKeep(view: ReadView, volume: DynamicHostVolume): string | undef
 }
 
 function awaitsReplacement(view: ReadView, alloc: Allocation): boolean {
-  if (alloc.ClientStatus !== AllocClientStatus.failed || serverTerminal(alloc) || alloc.NextAllocation) return false;
+  if (!awaitsReschedule(alloc)) return false;
   const job = view.get("jobs", jobKey(alloc.Namespace, alloc.JobID));
   return job !== undefined && !job.Stop && job.Status !== JobStatus.dead;
 }

@@ -1,6 +1,6 @@
 import {
   type Allocation,
-  AllocClientStatus,
+  awaitsReschedule,
   deepEqual,
   dependencyCycle,
   type Deployment,
@@ -12,7 +12,6 @@ import {
   type Job,
   type JobSubmission,
   lacksReplacement,
-  serverTerminal,
   terminalStatus,
   withoutRolloutCoordination,
 } from "@steppe/structs";
@@ -88,6 +87,3 @@ function isHeldBack(deployment: Deployment, group: DeploymentState | undefined):
 /** Whether the allocation is a copy that runs, or one that only lacks a node or waits to be rescheduled. */
 const isCopy = (alloc: Allocation): boolean =>
   !isCanary(alloc) && (!terminalStatus(alloc) || lacksReplacement(alloc) || awaitsReschedule(alloc));
-
-const awaitsReschedule = (alloc: Allocation): boolean =>
-  alloc.ClientStatus === AllocClientStatus.failed && !serverTerminal(alloc) && !alloc.NextAllocation;
