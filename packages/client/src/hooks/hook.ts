@@ -98,6 +98,8 @@ export interface AllocationHook extends Hook {
   readonly networkStatus?: AllocNetworkStatus;
   /** False keeps a deployment from counting the allocation as healthy. Call `onHealthChange` after a change. */
   readonly healthy?: boolean;
+  /** How long it has waited for other allocations to end. That does not count towards `healthy_deadline`. */
+  readonly waitedMs?: number;
   /** The latest results of health checks, by check ID. */
   readonly checkResults?: Readonly<Record<string, CheckResult>> | null;
 }

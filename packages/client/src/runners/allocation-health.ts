@@ -96,7 +96,7 @@ export class AllocationHealth {
     /** Whether all relevant service checks pass. */
     checksHealthy: () => boolean;
     onVerdict: (verdict: HealthVerdict) => void;
-    /** `Registration.outageMs`. A task may wait for the servers, so their outages do not count towards the deadline. */
+    /** The time that does not count towards the deadline: the servers' outages, and the wait for predecessors. */
     outageMs?: () => number;
   }) {
     this.#rules = options.rules;

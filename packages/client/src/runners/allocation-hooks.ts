@@ -33,6 +33,10 @@ export class AllocationHooks extends HookSequence<AllocationHook> {
     return this.all.find((hook) => hook.networkStatus)?.networkStatus ?? NO_ADDRESS;
   }
 
+  get waitedMs(): number {
+    return this.all.reduce((sum, hook) => sum + (hook.waitedMs ?? 0), 0);
+  }
+
   get healthy(): boolean {
     return this.all.every((hook) => hook.healthy !== false);
   }

@@ -127,7 +127,7 @@ export class AllocationRunner implements AllocationContext {
     this.#health = new DeploymentHealth(stored?.deploymentStatus ?? allocation.DeploymentStatus ?? null, {
       ...watched,
       onVerdict: () => this.#onVerdict(),
-      outageMs: context.outageMs,
+      outageMs: () => context.outageMs() + this.#hooks.waitedMs,
     });
     this.#monitor = new HealthMonitor({
       ...watched,

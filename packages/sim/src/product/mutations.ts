@@ -235,6 +235,13 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
       const returning = isHalted ? displacedWithSlot(job, lists, [...kept, ...replaced], group) : [];`,
   },
   {
+    name: "a replacement does not wait for another node",
+    needs: ["hasSlowStops"],
+    file: `${CLIENT}/hooks/previous-allocation/hook.ts`,
+    before: "await waitForOtherNodes(node, context);",
+    after: "",
+  },
+  {
     name: "an empty disk has no event",
     needs: ["store"],
     file: `${CLIENT}/hooks/previous-allocation/hook.ts`,

@@ -210,6 +210,12 @@ export const hasStarted = (alloc: Pick<Allocation, "ClientStatus" | "TaskStates"
 export const predecessorsOf = (alloc: Pick<Allocation, "PreviousAllocation" | "EarlierAllocations">): string[] =>
   alloc.PreviousAllocation ? [alloc.PreviousAllocation, ...(alloc.EarlierAllocations ?? [])] : [];
 
+/** What the servers add to a node's assignment of a replacement. Older servers add nothing. */
+export interface AssignedWait {
+  /** The ID of a predecessor that is still stopping on another node. */
+  readonly AwaitedAllocation?: string | undefined;
+}
+
 /** The `ClientDescription` of an allocation that `max_run_duration` has ended. Its status is `complete`. */
 export const RUN_LIMIT_DESCRIPTION = "Allocation exceeded max_run_duration";
 

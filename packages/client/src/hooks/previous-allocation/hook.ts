@@ -1,7 +1,10 @@
-import { errorMessage } from "@steppe/shared";
+import { errorMessage, pause } from "@steppe/shared";
 import {
+  type Allocation,
   type AssignedDisk,
+  type AssignedWait,
   diskReceivedMessage,
+  findGroup,
   KEPT_DISK_DAYS,
   keepsDisk,
   keepsFiles,
@@ -10,29 +13,47 @@ import {
 
 import { waitUnlessAborted } from "../../tasks/abortable-wait.js";
 import * as events from "../../tasks/task-events.js";
-import type { AllocationContext, HookProvider } from "../hook.js";
+import type { AllocationContext, AllocationHook, HookProvider } from "../hook.js";
 import type { PortableContext } from "../node-context.js";
 import { migrateDisk } from "./disk-migration.js";
 import { findHolder } from "./held-resources.js";
+
+/** How often a waiting allocation looks at its assignment. That sends no request. */
+const ASSIGNMENT_POLL_MS = 100;
 
 /**
  * Waits for the allocations that this one preempts or replaces, and for those that still hold its name or what it
  * needs. Then takes over the ephemeral disk of the replaced one, if the group's disk is sticky or migrates.
  */
 export function previousAllocationHook(node: PortableContext): HookProvider {
-  return { forAllocation: (context) => ({ name: "previous-allocation", ensure: () => ensure(node, context) }) };
+  return { forAllocation: (context) => createHook(node, context) };
 }
 
-async function ensure(node: PortableContext, context: AllocationContext): Promise<void> {
-  if (context.started) return;
+function createHook(node: PortableContext, context: AllocationContext): AllocationHook {
+  let wait: { readonly fromMs: number; untilMs?: number } | undefined;
+  return {
+    name: "previous-allocation",
+    get waitedMs() {
+      return wait ? (wait.untilMs ?? node.clock.monotonicMs()) - wait.fromMs : 0;
+    },
+    async ensure() {
+      if (context.started) return;
+      const own = (wait ??= { fromMs: node.clock.monotonicMs() });
+      await waitForOthers(node, context).finally(() => (own.untilMs ??= node.clock.monotonicMs()));
+      await ensureDisk(node, context);
+    },
+  };
+}
+
+async function waitForOthers(node: PortableContext, context: AllocationContext): Promise<void> {
   const predecessors = predecessorsOf(context.allocation);
   for (const id of [...(context.allocation.PreemptedAllocations ?? []), ...predecessors])
     await waitUnlessAborted(context.signal, async () => await context.localAllocation(id)?.done);
+  await waitForOtherNodes(node, context);
   // The servers name no predecessor after a stop of the job, or if they have collected it while this node was away.
-  const { Namespace, Name } = context.allocation;
   for (const other of [...context.localAllocations()]) {
-    if (!other.stopping || other.allocation.Namespace !== Namespace || other.allocation.Name !== Name) continue;
-    context.emit(events.waitingForResource(`the name ${Name}`, other.allocation.ID));
+    if (!other.stopping || !mayReplace(context.allocation, other.allocation)) continue;
+    context.emit(events.waitingForResource(`the name ${other.allocation.Name}`, other.allocation.ID));
     await waitUnlessAborted(context.signal, () => other.done);
   }
   for (;;) {
@@ -41,9 +62,13 @@ async function ensure(node: PortableContext, context: AllocationContext): Promis
     context.emit(events.waitingForResource(held.resource, held.holder.allocation.ID));
     await waitUnlessAborted(context.signal, () => held.holder.done);
   }
+}
+
+async function ensureDisk(node: PortableContext, context: AllocationContext): Promise<void> {
   if (!keepsDisk(context.group)) return;
   // The tasks' directories are built after this step. Another copy of the disk would replace their files.
   if (await context.directory.isBuilt()) return;
+  const predecessors = predecessorsOf(context.allocation);
   const reason = await inheritDisk(node, context, predecessors);
   // The first copies of a new job have no disk to miss.
   const isFirst = predecessors.length === 0 && context.allocation.Job.Version === 0;
@@ -51,6 +76,20 @@ async function ensure(node: PortableContext, context: AllocationContext): Promis
   if (!keepsFiles(context.allocation.Job, context.group)) return;
   node.logger.warn("cannot take over a disk", { allocation: context.allocation.ID, reason });
   context.emit(events.diskMigration(`Starting with an empty disk: ${reason}`));
+}
+
+/** A group that the job no longer has may have been renamed. */
+const mayReplace = ({ Namespace, JobID, Job, Name }: Allocation, other: Allocation): boolean =>
+  other.Namespace === Namespace && other.JobID === JobID && (other.Name === Name || !findGroup(Job, other.TaskGroup));
+
+async function waitForOtherNodes({ clock }: PortableContext, context: AllocationContext): Promise<void> {
+  const awaited = (): string | undefined => (context.allocation as AssignedWait).AwaitedAllocation;
+  const first = awaited();
+  if (first !== undefined) context.emit(events.waitingForResource(`the name ${context.allocation.Name}`, first));
+  while (awaited() !== undefined) {
+    await pause(clock, ASSIGNMENT_POLL_MS, context.signal);
+    context.signal.throwIfAborted();
+  }
 }
 
 /** Takes the disk of the newest predecessor that has it. Resolves with the reason if the allocation gets none. */

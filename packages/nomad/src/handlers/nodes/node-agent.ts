@@ -39,6 +39,7 @@ import { assignedConfinement } from "../namespaces/confinement.js";
 import { refusalOfReport } from "../report-order.js";
 import { writeResult } from "../response-meta.js";
 import { withoutVaultFallback } from "../vault.js";
+import { predecessorWait } from "./awaited-predecessors.js";
 import { assignedDisk, hasStickyDisk, recordDiskState, releaseIndex } from "./node-disks.js";
 import { checkHolder, noteHolder, refuseDuplicate } from "./node-holders.js";
 import { checkIntroduction, newIdentity } from "./node-introductions.js";
@@ -121,7 +122,10 @@ export const nodeAgentHandlers = {
       const disk = assignedDisk(view, alloc);
       if (disk?.DiskReleased) index = Math.max(index, releaseIndex(view, alloc));
       const confinement = assignedConfinement(view, alloc, config.settings.cluster_network_range);
-      return disk || confinement ? { ...row, ...disk, ...confinement } : row;
+      const wait = predecessorWait(view, alloc);
+      index = Math.max(index, wait?.index ?? 0);
+      const awaited = wait?.awaitedID === undefined ? undefined : { AwaitedAllocation: wait.awaitedID };
+      return disk || confinement || awaited ? { ...row, ...disk, ...confinement, ...awaited } : row;
     });
     return { data, index };
   },

@@ -1,7 +1,11 @@
+import type { Allocation } from "@steppe/structs";
+
+import type { Model } from "../model/model.js";
 import type { Problem } from "../model/observations.js";
 import { type Application, MAIN_TASK } from "../nodes/application.js";
 import type { Machine } from "../nodes/machine.js";
 import type { Nodes } from "../nodes/nodes.js";
+import { type CommittedState, describe } from "./committed-state.js";
 
 /** The promise that the start of this application would break, and how. */
 export function launchProblem(application: Application, machine: Machine, nodes: Nodes): Problem | undefined {
@@ -31,6 +35,24 @@ export function launchProblem(application: Application, machine: Machine, nodes:
   if (missing !== undefined)
     return { rule: "a volume stays with its writer", text: `${name} starts without ${missing}, which is not attached` };
   return undefined;
+}
+
+/** A release stops an old allocation before its replacement starts, unless the servers have lost track of it. */
+export function earlyReplacement(
+  alloc: Allocation,
+  nodes: Nodes,
+  model: Model,
+  { view }: CommittedState,
+): Problem | undefined {
+  const old = view.get("allocations", alloc.PreviousAllocation ?? "");
+  if (!old?.DesiredDescription?.includes("is being updated") || !nodes.startsOf(old.ID).at(-1)?.isRunning)
+    return undefined;
+  const wasAway =
+    model.hasHappened("nodeAway", old.NodeID, 0) || view.get("nodes", old.NodeID)?.LastMissedHeartbeatIndex !== 0;
+  if (wasAway || model.hasHappened("restore", "", 0) || model.hasHappened("journalLost", old.NodeID, 0))
+    return undefined;
+  const text = `${describe(alloc)} starts beside ${describe(old)}`;
+  return { rule: "a replacement waits for its predecessor", text, job: alloc.JobID };
 }
 
 /** `others` are the earlier starts of the same allocation. */

@@ -17,7 +17,7 @@ import { DeploymentPromises, wrongScaling, wrongUpdate } from "./deployments.js"
 import { DisruptionPromises } from "./disruptions.js";
 import { type Entry, KnownRows } from "./entry.js";
 import { wastedCertificate } from "./https.js";
-import { launchProblem } from "./launches.js";
+import { earlyReplacement, launchProblem } from "./launches.js";
 import { wrongNode } from "./node-choice.js";
 import { PlacementPromises } from "./placements.js";
 import { PromptWork } from "./prompt-work.js";
@@ -94,6 +94,7 @@ export class Promises implements ApplicationObserver {
     if (problem) this.#story.broken(problem.rule, problem.text, application.jobID);
     const alloc = this.#nodes.agentOn(machine)?.allocations.get(application.allocationId)?.allocation;
     if (alloc) this.#report(wrongRestart(application, machine, alloc));
+    if (alloc) this.#report(earlyReplacement(alloc, this.#nodes, this.#model, this.#state));
     this.#report(this.requests.onLaunch(application, machine));
   }
 

@@ -1,0 +1,31 @@
+// A replacement starts when its predecessors have exited. Its node sees only those that it runs itself.
+import type { ReadView } from "@steppe/state";
+import {
+  type Allocation,
+  AllocClientStatus,
+  clientTerminal,
+  isUnreachableNode,
+  predecessorsOf,
+  serverTerminal,
+} from "@steppe/structs";
+
+interface PredecessorWait {
+  /** The predecessor that is still stopping on another node. */
+  readonly awaitedID?: string;
+  /** The index of the change that has ended the wait, or a later one. It wakes the node's blocking query. */
+  readonly index: number;
+}
+
+export function predecessorWait(view: ReadView, alloc: Allocation): PredecessorWait | undefined {
+  if (alloc.ClientStatus !== AllocClientStatus.pending || serverTerminal(alloc)) return undefined;
+  let index = 0;
+  for (const id of predecessorsOf(alloc)) {
+    const previous = view.get("allocations", id);
+    // With `start_first` or a `disconnect` block, the predecessor is meant to run beside its replacement.
+    if (!previous || previous.NodeID === alloc.NodeID || !serverTerminal(previous)) continue;
+    const node = clientTerminal(previous) ? undefined : view.get("nodes", previous.NodeID);
+    if (node && !isUnreachableNode(node)) return { awaitedID: id, index };
+    index = Math.max(index, previous.ModifyIndex, node?.ModifyIndex ?? 0);
+  }
+  return { index };
+}
