@@ -46,11 +46,19 @@ export async function unlistedMachine(cluster: Cluster, { name, settings }: Mach
 
 function isWell(cluster: Cluster, kind: string, subject: string): boolean {
   if (kind === "job") return verdictOn(cluster, subject) === "well";
+  if (kind === "loop" && subject === "csi-claims") return !awaitsForcedDetach(cluster);
   if (kind !== "domain") return true;
   // The proxies may lack room or a node for the same reason as a job.
   const allAreWell = [...cluster.model.rules.keys()].every((job) => verdictOn(cluster, job) === "well");
   return allAreWell && !cluster.authority.misdirected.has(subject);
 }
+
+/** After a restore, only an operator can confirm that a machine which is gone does not use its volume. */
+const awaitsForcedDetach = ({ model, servers, nodes }: Cluster): boolean =>
+  model.hasHappened("restore", "", 0) &&
+  [...(servers.leader?.state?.scan("csiClaims") ?? [])].some(
+    ({ NodeID, Step }) => Step === "detaching" && !nodes.machineOf(NodeID),
+  );
 
 function verdictOn({ model, nodes, hasFastCollector }: Cluster, job: string): Verdict {
   const rules = model.rules.get(job);

@@ -139,7 +139,7 @@ function assist(scenario: Scenario): void {
       inBackground(scenario.send(commands.promote(scenario, deployment)));
   }
   for (const { NodeID, ExternalNodeID, Step } of view.scan("csiClaims"))
-    if (!parts.nodes.machineOf(NodeID) && Step === "attached")
+    if (!parts.nodes.machineOf(NodeID) && ["attached", "detaching"].includes(Step))
       inBackground(scenario.send(commands.detachDisk(DISK, NodeID, ExternalNodeID || NodeID)));
   for (const { ID, NodeID, Released } of view.scan("volumeClaims"))
     if (!parts.nodes.machineOf(NodeID) && !Released) inBackground(scenario.send(commands.deleteVolumeClaim(ID)));
