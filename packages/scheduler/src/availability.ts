@@ -69,14 +69,25 @@ function healthOf(alloc: Allocation): string {
   return getsVerdict ? PresentHealth.starting : PresentHealth.healthy;
 }
 
+/** Whether the group is a service whose copies have neither a disk nor a volume of their own. */
+export const areInterchangeable = (job: Job, group: TaskGroup): boolean =>
+  job.Type === JobType.service &&
+  !keepsFiles(job, group) &&
+  !Object.values(group.Volumes ?? {}).some(({ Sticky, PerAlloc }) => Sticky || PerAlloc);
+
 /**
- * Returns a function that says which copies a lower count stops first: those of a service that are down. A copy with a
- * disk or a volume of its own is not interchangeable, so such a group keeps its lowest indexes.
+ * Returns a function that says which copies a lower count stops first: those of a service that are down, or whose node
+ * does not respond. A group whose copies are not interchangeable keeps its lowest indexes.
  */
-export function stopsFirst(job: Job, group: TaskGroup | undefined): (alloc: Allocation) => boolean {
-  if (job.Type !== JobType.service || !group || keepsFiles(job, group)) return () => false;
-  const hasOwnVolumes = Object.values(group.Volumes ?? {}).some(({ Sticky, PerAlloc }) => Sticky || PerAlloc);
-  return (alloc) => !hasOwnVolumes && availability(alloc) === "down";
+export function stopsFirst(
+  job: Job,
+  group: TaskGroup | undefined,
+  silent?: ReadonlySet<Allocation>,
+): (alloc: Allocation) => boolean {
+  if (!group || !areInterchangeable(job, group)) return () => false;
+  const isAway = (alloc: Allocation): boolean =>
+    alloc.ClientStatus === AllocClientStatus.unknown || silent?.has(alloc) === true;
+  return (alloc) => availability(alloc) === "down" || isAway(alloc);
 }
 
 /** What decides how many copies a group should have, besides its allocations. */

@@ -18,6 +18,7 @@ import {
   serverTerminal,
 } from "@steppe/structs";
 
+import { areInterchangeable } from "./availability.js";
 import { GroupFeasibility } from "./nodes/feasibility.js";
 import { QuotaBudget, quotaOf } from "./nodes/quotas.js";
 import { isOfVersion } from "./reconciliation/classification.js";
@@ -59,12 +60,26 @@ export function keptByReturningNode(view: ReadView, node: Node, described: Node)
   return [...byJob].flatMap(([key, lost]) => {
     const job = view.get("jobs", key);
     if (!job || job.Stop) return [];
-    const successors = groupBy(view.byIndex("allocations", "byJob", key).filter(hasTakenOver), ({ Name }) => Name);
+    const others = view.byIndex("allocations", "byJob", key).filter(hasTakenOver);
+    const successors = groupBy(others, ({ Name }) => Name);
+    const complete = completeGroups(job, others);
     return lost
       .filter((alloc) => canContinue(alloc) && isWanted(view, job, alloc, described))
       .filter((alloc) => !successors.get(alloc.Name)?.some((other) => replaces(other, alloc)))
+      .filter((alloc) => isCanary(alloc) || !complete.has(alloc.TaskGroup))
       .filter(fitsQuota);
   });
+}
+
+/** The groups of a service that run all their copies. After a lower count, those need not have the lowest indexes. */
+function completeGroups(job: Job, allocs: readonly Allocation[]): Set<string> {
+  const runs = (alloc: Allocation): boolean =>
+    alloc.ClientStatus === AllocClientStatus.running && !serverTerminal(alloc) && !isCanary(alloc);
+  const running = groupBy(allocs.filter(runs), ({ TaskGroup }) => TaskGroup);
+  const complete = job.TaskGroups.filter(
+    (group) => areInterchangeable(job, group) && new Set(running.get(group.Name)?.map(nameIndex)).size >= group.Count,
+  );
+  return new Set(complete.map(({ Name }) => Name));
 }
 
 /** A drain of a node that is down ends at once, because the node looks empty. */

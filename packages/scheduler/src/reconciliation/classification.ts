@@ -4,6 +4,7 @@ import {
   type Allocation,
   type Deployment,
   isUnreachableNode,
+  isUnresponsiveNode,
   type Job,
   JobType,
   NodeStatus,
@@ -23,7 +24,7 @@ import {
   rescheduleDecision,
 } from "./reschedule.js";
 
-/** A group's classified allocations. Only `displaced`, `later` and `awaited` overlap other lists. */
+/** A group's classified allocations. Only `displaced`, `later`, `awaited` and `silent` overlap other lists. */
 export interface ClassifiedAllocations {
   /** Running or pending. */
   live: Allocation[];
@@ -53,6 +54,8 @@ export interface ClassifiedAllocations {
   later: { alloc: Allocation; atMs: number }[];
   /** Allocations from `disconnecting` and `unknown` that are not replaced, or not yet. */
   awaited: Set<Allocation>;
+  /** Allocations whose node does not respond, whatever their rows say. */
+  silent: Set<Allocation>;
 }
 
 /** The names of the lists of allocations, in the order in which changes to them are made. */
@@ -97,6 +100,7 @@ function noAllocations(): ClassifiedAllocations {
     displaced: [],
     later: [],
     awaited: new Set(),
+    silent: new Set(),
   };
 }
 
@@ -183,6 +187,7 @@ function classifyLive(lists: ClassifiedAllocations, alloc: Allocation, view: Rea
   const node = view.get("nodes", alloc.NodeID);
   const disconnected = node !== undefined && isUnreachableNode(node);
   const unknown = alloc.ClientStatus === AllocClientStatus.unknown;
+  if (node && isUnresponsiveNode(node)) lists.silent.add(alloc);
   if (!node || (unknown && Math.floor(lostAtMs(alloc, nowMs)) <= nowMs)) lists.lost.push(alloc);
   else if (disconnected && awaitsReport(alloc)) lists.lost.push(alloc);
   else if (unknown) lists.unknown.push(alloc);

@@ -272,7 +272,7 @@ function* keepAndReplace(
   const isReplaced = (alloc: Allocation): boolean =>
     Boolean(alloc.NextAllocation) && (newest.get(alloc.Name) ?? 0) >= alloc.CreateIndex;
   const awaited = disconnected.filter((alloc) => lists.awaited.has(alloc) && !isReplaced(alloc));
-  const isDown = stopsFirst(job, group);
+  const isDown = stopsFirst(job, group, lists.silent);
   // A copy that moves with `start_first` serves as long as its old allocation does.
   const isCopyDown = (alloc: Allocation): boolean =>
     isDown(alloc) && succeeded.every((old) => !succeeds(alloc, old) || isDown(old));

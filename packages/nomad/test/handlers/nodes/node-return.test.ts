@@ -207,3 +207,22 @@ test("if both copies were lost, only the first node that returns keeps its own",
   await cluster.pass(2);
   expect(liveIDs()).toEqual([original.ID]);
 });
+
+test.each([
+  ["silent", {}],
+  ["disconnected", { Disconnect: { LostAfter: 3600e9, Replace: false } }],
+  ["down", {}],
+])("a lower count keeps the copy that serves, and not the one whose node is %s", async (status, fields) => {
+  const group = { ...fields, Update: { MaxParallel: 0 }, Constraints: [{ Operand: "distinct_hosts" }] };
+  cluster = await BeatingCluster.start({ nodes: [A, B] });
+  const copies = await cluster.run(jobOf("j", { ...group, Count: 2 }));
+  const [away, serving] = copies.toSorted((a, b) => a.Name.localeCompare(b.Name));
+  cluster.cutOff(away.NodeID);
+  await cluster.secondsUntil(away.NodeID, status);
+  await cluster.pass(1);
+  await cluster.register(jobOf("j", { ...group, Count: 1 }));
+  await cluster.pass(2);
+  cluster.reconnect(away.NodeID);
+  await cluster.pass(2);
+  expect(liveIDs()).toEqual([serving.ID]);
+});

@@ -1,6 +1,6 @@
 import { NS_PER_MS } from "@steppe/shared";
 import { type Change, jobKey } from "@steppe/state";
-import { type Allocation, type Job, nodeReady } from "@steppe/structs";
+import { type Allocation, isUnresponsiveNode, type Job, nodeReady } from "@steppe/structs";
 
 import { EPOCH_MS } from "../../process.js";
 import { versionOf } from "../model/job-file.js";
@@ -37,6 +37,8 @@ export class DisruptionPromises {
   /** When each node's drain was last past its deadline, and each job's count last raised. */
   readonly #overdueMs = new Map<string, number>();
   readonly #grownMs = new Map<string, number>();
+  /** When each node was last known not to respond. No traffic reaches its copies then. */
+  readonly #silentMs = new Map<string, number>();
 
   constructor(state: CommittedState, nodes: Nodes, story: Story) {
     this.#state = state;
@@ -66,6 +68,7 @@ export class DisruptionPromises {
       if (!isServing || !seemsUp || restart?.Status === "restarting" || restart?.Status === "failed")
         health.downMs = nowMs;
     }
+    for (const node of view.scan("nodes")) if (isUnresponsiveNode(node)) this.#silentMs.set(node.ID, nowMs);
     for (const { ID, DrainStrategy: drain } of view.scan("nodes"))
       if (
         drain &&
@@ -145,6 +148,7 @@ export class DisruptionPromises {
     const job = state.view.get("jobs", key);
     const count = countOf(job, stopped.TaskGroup);
     if (job?.Type !== "service" || job.Stop || job.CreateIndex !== stopped.Job.CreateIndex) return;
+    if (state.isRecent(this.#silentMs.get(stopped.NodeID))) return;
     if (count >= countOf(stopped.Job, stopped.TaskGroup) || state.isRecent(this.#healthOf(stopped).downMs)) return;
     const kept = state.view
       .byIndex("allocations", "byJob", key)
