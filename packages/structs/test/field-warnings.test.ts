@@ -131,6 +131,7 @@ test.each([
   [volume({ AccessMode: "single-node-reader-only" }), "needs read_only = true"],
   [volume({ PerAlloc: true }, { Update: { Canary: 1 } }), "shared between a canary"],
   [volume({ Sticky: true, AccessMode: "single-node-single-writer" }, { Update: { Canary: 1 } }), "waits forever"],
+  [{ group: { EphemeralDisk: { Sticky: true }, Update: { Canary: 1 } } }, "a canary starts with an empty"],
   [system(volume({ PerAlloc: true })), "data[0]"],
   [mount({ PropagationMode: "shared" }), "the mount is private"],
   [mount({ PropagationMode: "bidirectional" }), "the mount is host-to-task"],

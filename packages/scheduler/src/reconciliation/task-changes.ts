@@ -1,9 +1,9 @@
-import { findGroup, type Job, type Task, type TaskGroup } from "@steppe/structs";
+import { findGroup, type Job, keepsDisk, type Service, type Task, type TaskGroup } from "@steppe/structs";
 
 /**
  * Whether a new version needs a destructive update rather than an in-place one. Changes to tasks, their configuration,
  * resources, networks, volumes and disk are destructive. Services, counts, priorities, policies and constraints can
- * change in place.
+ * change in place, except for a check that needs a canary.
  */
 export function needsReplacement(oldJob: Job, newJob: Job, groupName: string): boolean {
   if (oldJob === newJob) return false;
@@ -11,6 +11,7 @@ export function needsReplacement(oldJob: Job, newJob: Job, groupName: string): b
   const after = findGroup(newJob, groupName);
   if (!before || !after || before.Tasks.length !== after.Tasks.length) return true;
   if (!jsonEqual(destructiveGroupFields(before), destructiveGroupFields(after))) return true;
+  if (checksNeedCanary(after, servicesOf(before), servicesOf(after))) return true;
   return after.Tasks.some((task) => {
     const old = before.Tasks.find(({ Name }) => Name === task.Name);
     return !old || !jsonEqual(destructiveTaskFields(oldJob, before, old), destructiveTaskFields(newJob, after, task));
@@ -22,10 +23,28 @@ export function taskNeedsReplacement(oldJob: Job, newJob: Job, groupName: string
   const [before, after] = [oldJob, newJob].map((job) => {
     const group = findGroup(job, groupName);
     const task = group?.Tasks.find(({ Name }) => Name === taskName);
-    return group && task && destructiveTaskFields(job, group, task);
+    return group && task && { group, services: task.Services ?? [], fields: destructiveTaskFields(job, group, task) };
   });
-  return !before || !after || !jsonEqual(before, after);
+  if (!before || !after || !jsonEqual(before.fields, after.fields)) return true;
+  return checksNeedCanary(after.group, before.services, after.services);
 }
+
+const servicesOf = (group: TaskGroup): Service[] => [group, ...group.Tasks].flatMap(({ Services }) => Services ?? []);
+
+/**
+ * In place, a wrong check takes all copies out of the catalog at once, so a group with canaries tries it on those. A
+ * canary would cost a sticky disk its files.
+ */
+function checksNeedCanary(group: TaskGroup, before: readonly Service[], after: readonly Service[]): boolean {
+  if (!group.Update?.Canary || group.Update.MaxParallel === 0 || keepsDisk(group)) return false;
+  const known = new Set(before.flatMap(checkTargets));
+  return after.flatMap(checkTargets).some((target) => !known.has(target));
+}
+
+const checkTargets = (service: Service): string[] =>
+  (service.Checks ?? []).map(({ Type, Protocol, PortLabel, Method, Path, Command, Args, GRPCService }) =>
+    JSON.stringify([Type, Protocol, PortLabel || service.PortLabel, Method, Path, Command, Args ?? [], GRPCService]),
+  );
 
 function destructiveGroupFields(group: TaskGroup): unknown {
   return [

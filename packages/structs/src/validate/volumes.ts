@@ -1,5 +1,5 @@
 import type { Job } from "../objects/jobs/job.js";
-import type { TaskGroup, VolumeRequest } from "../objects/jobs/task-group.js";
+import { keepsFiles, type TaskGroup, type VolumeRequest } from "../objects/jobs/task-group.js";
 import { JobType } from "../objects/status.js";
 import { runsContainers } from "../rules/nodes.js";
 import { ACCESS_MODES, AccessMode, writesAlone } from "../rules/volumes.js";
@@ -12,6 +12,10 @@ export function volumeWarnings(job: Job, group: TaskGroup): string[] {
   const warnings = Object.values(group.Volumes ?? {}).flatMap((request) =>
     requestProblems(job, group, request).map((problem) => `volume "${request.Name}" ${problem}`),
   );
+  if (hasCanaries(job, group) && keepsFiles(job, group))
+    warnings.push(
+      "a canary starts with an empty ephemeral_disk, also if that is sticky: set canary = 0, or use a volume",
+    );
   for (const { Name, Driver, VolumeMounts } of group.Tasks) {
     for (const { PropagationMode: mode, SELinuxLabel: label } of VolumeMounts ?? []) {
       if (!["", "z", "Z"].includes(label))
@@ -27,6 +31,9 @@ export function volumeWarnings(job: Job, group: TaskGroup): string[] {
   return warnings;
 }
 
+const hasCanaries = (job: Job, group: TaskGroup): boolean =>
+  (group.Update?.Canary ?? 0) > 0 && job.Type === JobType.service;
+
 function requestProblems(job: Job, group: TaskGroup, request: VolumeRequest): string[] {
   const { Type, Source, AccessMode: mode, ReadOnly, PerAlloc, Sticky } = request;
   if (Type === "csi") return [...csiVolumeWarnings(job, group, request)];
@@ -36,8 +43,7 @@ function requestProblems(job: Job, group: TaskGroup, request: VolumeRequest): st
   if (mode !== "" && !ACCESS_MODES.includes(mode))
     problems.push(`has the unknown access mode "${mode}": use one of ${ACCESS_MODES.join(", ")}`);
   if (mode === AccessMode.readerOnly && !ReadOnly) problems.push(`is ${mode}, and needs read_only = true`);
-  const hasCanaries = (group.Update?.Canary ?? 0) > 0 && job.Type === JobType.service;
-  if (hasCanaries && (PerAlloc || Sticky)) {
+  if (hasCanaries(job, group) && (PerAlloc || Sticky)) {
     problems.push(
       writesAlone(request)
         ? "allows one writer, so a canary waits forever for the volume of the allocation that it is to replace"

@@ -31,7 +31,7 @@ export interface RunningSpecification {
 
 /**
  * A stop or a new count makes a version of the job, which is rolled out like any other. If it copied a version whose
- * deployment has failed, is paused or awaits a promotion, it would roll that out although nobody has asked for it. So
+ * deployment has failed, is paused or is not proven yet, it would roll that out although nobody has asked for it. So
  * a group whose old copies still run is taken from their version. A group that has only the new version keeps it,
  * because its data may no longer suit the old program.
  */
@@ -45,12 +45,28 @@ export function runningSpecification(txn: Txn, current: Job): RunningSpecificati
   const TaskGroups = current.TaskGroups.map((group) => findGroup(earlier.get(group.Name), group.Name) ?? group);
   // The settings of the job as a whole stay those of the current version if one of its groups runs with them.
   const base = earlier.size === TaskGroups.length ? newest : current;
-  const job = withoutRolloutCoordination({ ...base, TaskGroups, Stop: false });
+  const job = withoutRolloutCoordination(
+    withOwnMeta({ ...base, TaskGroups, Stop: false }, (name) => earlier.get(name) ?? current),
+  );
   if (domainConflict(txn, job) || dependencyCycle(job, (namespace, id) => txn.get("jobs", jobKey(namespace, id))))
     return unchanged;
   const isOneVersion =
     TaskGroups.length === newest.TaskGroups.length && TaskGroups.every((group) => newest.TaskGroups.includes(group));
   return { job, submission: isOneVersion ? submissionOf(newest) : undefined, earlierVersion: newest.Version };
+}
+
+/** The job's `meta` reaches the tasks of every group, so a group takes along what differs in its own version. */
+function withOwnMeta(job: Job, versionOf: (group: string) => Job): Job {
+  const all = job.TaskGroups.map(({ Name }) => versionOf(Name).Meta ?? {});
+  if (all.every((meta) => deepEqual(meta, job.Meta ?? {}))) return job;
+  const Meta = Object.fromEntries(
+    Object.entries(job.Meta ?? {}).filter(([key]) => all.every((meta) => Object.hasOwn(meta, key))),
+  );
+  const TaskGroups = job.TaskGroups.map((group, at) => {
+    const own = Object.entries(all[at] ?? {}).filter(([key, value]) => Meta[key] !== value);
+    return own.length === 0 ? group : { ...group, Meta: { ...Object.fromEntries(own), ...group.Meta } };
+  });
+  return { ...job, Meta, TaskGroups };
 }
 
 /** By group name: the earlier version of each group that the current version has not been allowed to take over. */
@@ -81,6 +97,8 @@ const standsFor = (version: Job, approved: Job, group: string): boolean =>
 function isHeldBack(deployment: Deployment, group: DeploymentState | undefined): boolean {
   if (!group || hasPassed(deployment, group)) return false;
   if (deployment.Status === DeploymentStatus.failed || deployment.Status === DeploymentStatus.paused) return true;
+  const isUnproven = group.HealthyAllocs === 0 || group.UnhealthyAllocs > 0;
+  if (deployment.Status === DeploymentStatus.running && isUnproven) return true;
   return deploymentActive(deployment) && group.DesiredCanaries > 0 && !group.Promoted;
 }
 
