@@ -25,7 +25,7 @@ const READ = {
   "@steppe/agent": ["package.json"],
   "@steppe/ui": ["package.json", "dist/static", "dist/reference"],
 };
-const STARTED = ["@steppe/hcl/parse-worker", "@steppe/job", "@steppe/sidecar/process"];
+const STARTED = ["@steppe/client/name-server", "@steppe/hcl/parse-worker", "@steppe/job", "@steppe/sidecar/process"];
 const packageFiles = {
   name: "package-files",
   setup: ({ onLoad }) => {

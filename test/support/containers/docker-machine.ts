@@ -55,15 +55,18 @@ export class DockerMachine {
   #engine: ChildProcess | undefined;
   #agent: ChildProcess | undefined;
   #registry: ChildProcess | undefined;
+  #nameServer: ChildProcess | undefined;
   #network: Network | undefined;
   readonly #endpoint = `unix://${this.directory}/docker.sock`;
 
-  async start(): Promise<void> {
+  /** With `outsideName`, the machine has a name server of its own, at which that name means 127.0.0.1. */
+  async start({ outsideName = "" } = {}): Promise<void> {
     chmodSync(this.directory, 0o755);
     this.#holder = spawn("unshare", ["--net", "sh", "-c", "ip link set lo up; echo ready; exec cat"]);
     await once(this.#holder.stdout!, "data");
     this.#network = await Network.create({ ipv4: "10.0.0", hasRouter: true });
     this.#network.plugIn(1, this.#holder.pid!, "eth0");
+    if (outsideName !== "") this.#startNameServer(outsideName);
     await this.#startEngine();
     this.#importImages();
     const configuration = {
@@ -166,6 +169,8 @@ export class DockerMachine {
   async stop(): Promise<void> {
     await this.killAgent();
     await this.stopRegistry();
+    await end(this.#nameServer, "SIGKILL");
+    if (this.#nameServer) execFileSync("umount", ["/etc/resolv.conf"]);
     if (this.#engine?.exitCode === null) {
       const all = this.docker("ps", "--all", "--quiet").split("\n").filter(Boolean);
       if (all.length > 0) this.docker("rm", "--force", ...all);
@@ -188,6 +193,14 @@ export class DockerMachine {
     const places = ["data-root", "exec-root", "pidfile"].map((name) => `--${name}=${join(this.directory, name)}`);
     this.#engine = this.#spawn(["dockerd", `--host=${this.#endpoint}`, ...places, "--bridge=none", "--iptables=false"]);
     await until(() => existsSync(`${this.directory}/docker.sock`), "Docker's socket");
+  }
+
+  /** The test file has its own mounts. */
+  #startNameServer(name: string): void {
+    const flags = `--no-daemon --conf-file=/dev/null --no-resolv --no-hosts --local=/#/ --host-record=${name},127.0.0.1`;
+    this.#nameServer = this.#spawn(["dnsmasq", ...flags.split(" ")]);
+    writeFileSync(join(this.directory, "resolv.conf"), "nameserver 10.0.0.1\n");
+    execFileSync("mount", ["--bind", join(this.directory, "resolv.conf"), "/etc/resolv.conf"]);
   }
 
   #spawn(command: readonly string[]): ChildProcess {

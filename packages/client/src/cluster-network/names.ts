@@ -3,6 +3,13 @@ import { allowsConnections, type GroupEntry, qualifiedNames, shortNames } from "
 import type { Layout } from "./layout.js";
 import type { MemberRequest } from "./members.js";
 
+/** Changes when any name does. */
+export function namesVersion(layout: Layout): string {
+  const namespaces = [...layout.namespaces.values()].map(({ Namespace, AllowedFrom }) => [Namespace, AllowedFrom]);
+  const groups = [...layout.groups.values()].flat().map((one) => [one.Assigned, one.JobID, one.TaskGroup, one.Aliases]);
+  return JSON.stringify([namespaces, groups]);
+}
+
 /**
  * The names that an allocation resolves, each with its address. Where a name has several meanings, the nearest wins:
  * the own job, the search job, the namespace, and then the namespaces that allow connections from it.

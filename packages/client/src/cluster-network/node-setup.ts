@@ -10,7 +10,7 @@ import { CHAIN_PREFIX, firewallRules, nameChains } from "./firewall.js";
 import type { Layout } from "./layout.js";
 import { findOverlap, removeLinks, syncLinks } from "./links.js";
 import type { Member } from "./members.js";
-import { namesFor } from "./names.js";
+import { namesFor, namesVersion } from "./names.js";
 import { deleteStaleFlows } from "./udp-flows.js";
 import { isPublic, type Underlay } from "./underlay.js";
 
@@ -133,11 +133,7 @@ export class LinuxSetup implements NetworkSetup {
 
   /** One file that cannot be written keeps neither the others from their names nor the node from its network. */
   async #writeNames(layout: Layout, members: readonly Member[]): Promise<void> {
-    const namespaces = [...layout.namespaces.values()].map(({ Namespace, AllowedFrom }) => [Namespace, AllowedFrom]);
-    const groups = [...layout.groups.values()]
-      .flat()
-      .map((one) => [one.Assigned, one.JobID, one.TaskGroup, one.Aliases]);
-    const version = JSON.stringify([namespaces, groups]);
+    const version = namesVersion(layout);
     for (const member of members) {
       if (this.#named.get(member) === version) continue;
       try {

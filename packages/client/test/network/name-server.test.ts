@@ -8,7 +8,7 @@ import { afterEach, expect, test } from "@jest/globals";
 import dns from "dns-packet";
 
 import { freePorts } from "../../../../test/support/ports.js";
-import { type NameSources, serveNames } from "../../src/hooks/network/name-server.js";
+import { type NameSources, serveNames } from "../../src/name-server/queries.js";
 
 const host = "127.0.0.1";
 const closers: (() => void)[] = [];
@@ -18,7 +18,7 @@ async function start(names: Record<string, string>, forwarders: NameSources["for
   const port = await freePorts(1);
   const [udp, tcp] = [createSocket("udp4").bind(port, host), createServer().listen(port, host)];
   await Promise.all([once(udp, "listening"), once(tcp, "listening")]);
-  closers.push(serveNames({ udp, tcp }, { addressOf: (name) => new Map(Object.entries(names)).get(name), forwarders }));
+  closers.push(serveNames({ udp, tcp }, { names: new Map(Object.entries(names)), forwarders }));
   const resolver = new Resolver({ tries: 1, timeout: 30_000 });
   resolver.setServers([`${host}:${port}`]);
   return { resolver, address: { host, port: (tcp.address() as AddressInfo).port } };

@@ -13,6 +13,7 @@ import {
 
 import { clusterList, type Lease } from "../../cluster-network/cni-list.js";
 import { errors } from "../../errors/index.js";
+import { NAME_SERVER_ADDRESS } from "../../name-server/messages.js";
 import { addressesOf, type AttachmentResult, type NetworkList, type PortMapping } from "../../network/attachment.js";
 import { removeNamespace, isNamespace, bindNamespace, makeNamespace, namespaceFile } from "../../network/namespace.js";
 import { NO_ADDRESS } from "../../network/no-address.js";
@@ -21,7 +22,6 @@ import { listenerText } from "../../network/port-conflicts.js";
 import type { StateStore, StoredNetwork } from "../../state/state-store.js";
 import type { TaskEnvironment } from "../../tasks/task-environment.js";
 import { engineHostname, type HostNames } from "./host-names.js";
-import { NAME_SERVER_ADDRESS } from "./name-server.js";
 import { writeResolver } from "./resolver.js";
 
 /** What all allocation networks of a node share. */

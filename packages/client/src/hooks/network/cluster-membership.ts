@@ -11,7 +11,7 @@ import { ClusterNetwork, type ClusterNetworkState } from "../../cluster-network/
 import { CLUSTER_PLUGINS, type Lease } from "../../cluster-network/cni-list.js";
 import type { Layout } from "../../cluster-network/layout.js";
 import { type MemberRequest, memberRequest } from "../../cluster-network/members.js";
-import { namesFor } from "../../cluster-network/names.js";
+import { namesFor, namesVersion } from "../../cluster-network/names.js";
 import { LinuxSetup, type WantedSetup } from "../../cluster-network/node-setup.js";
 import { PeerProbes } from "../../cluster-network/peer-probes.js";
 import { chooseUnderlay, type Underlay } from "../../cluster-network/underlay.js";
@@ -21,24 +21,22 @@ import * as events from "../../tasks/task-events.js";
 import { type AllocationContext, type HookChange, NotReady } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
 
-/** Also remembers the layout that the node was last set up for, from which the allocations' name servers answer. */
+/** Also remembers the layout that the node was last set up for, from which the name server gets its names. */
 export class NamedSetup extends LinuxSetup {
+  onNewNames: (() => void) | undefined;
   #layout: Layout | undefined;
-  /** By namespace, job and search job. */
-  readonly #names = new Map<string, Map<string, string>>();
+  #version = "";
 
   override apply(wanted: WantedSetup): Promise<void> {
-    if (wanted.layout !== this.#layout) this.#names.clear();
+    const before = this.#version;
+    if (wanted.layout !== this.#layout) this.#version = namesVersion(wanted.layout);
     this.#layout = wanted.layout;
+    if (this.#version !== before) this.onNewNames?.();
     return super.apply(wanted);
   }
 
-  addressOf(name: string, caller: Parameters<typeof namesFor>[1]): string | undefined {
-    if (!this.#layout) return undefined;
-    const key = JSON.stringify([caller.namespace, caller.jobId, caller.searchJob]);
-    const names = this.#names.get(key) ?? namesFor(this.#layout, caller);
-    this.#names.set(key, names);
-    return names.get(name);
+  namesFor(caller: Parameters<typeof namesFor>[1]): Map<string, string> | undefined {
+    return this.#layout && namesFor(this.#layout, caller);
   }
 }
 

@@ -4,17 +4,17 @@ import { errorMessage, inBackground } from "@steppe/shared";
 import { clusterNetworkOf } from "@steppe/structs";
 
 import type { ClusterNetwork } from "../../cluster-network/cluster-network.js";
+import { NAME_SERVER_ADDRESS } from "../../name-server/messages.js";
 import { waitUnlessAborted } from "../../tasks/abortable-wait.js";
 import type { TaskChange } from "../../tasks/task-change.js";
 import * as events from "../../tasks/task-events.js";
 import type { AllocationContext, AllocationHook, HookProvider, TaskContext, TaskHook } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
-import { AllocationNames } from "./allocation-names.js";
 import { AllocationNetwork, ownNetwork, reclaimAgentPorts, reviewNetworks } from "./allocation-network.js";
 import { ClusterMembership, NamedSetup, openClusterNetwork } from "./cluster-membership.js";
 import { HostNames } from "./host-names.js";
 import { hostNetworkHook } from "./host-network.js";
-import { NAME_SERVER_ADDRESS } from "./name-server.js";
+import { NameServer } from "./name-server.js";
 
 const NETWORK_LOST: TaskChange = {
   mode: "restart",
@@ -30,11 +30,12 @@ const NETWORK_LOST: TaskChange = {
 export async function networkHook(node: NodeContext): Promise<HookProvider[]> {
   await reclaimAgentPorts(node);
   const setup = new NamedSetup(node.logger);
+  const names = new NameServer(node, setup);
   const cluster = await openClusterNetwork(node, setup);
   const hostNames = new HostNames(path.join(node.clientDirectory, "host-names"));
   node.onClusterNetwork(() => cluster?.follow());
   const provider: HookProvider = {
-    forAllocation: (context) => allocationHook(node, { cluster, setup, hostNames }, context),
+    forAllocation: (context) => allocationHook(node, { cluster, names, hostNames }, context),
     sweep: async (isLive) => {
       await reviewNetworks(node, isLive);
       await cluster?.leave((id) => !isLive(id) && !node.store.network(id));
@@ -48,7 +49,7 @@ export async function networkHook(node: NodeContext): Promise<HookProvider[]> {
 
 function allocationHook(
   node: NodeContext,
-  { cluster, setup, hostNames }: { cluster: ClusterNetwork | undefined; setup: NamedSetup; hostNames: HostNames },
+  { cluster, names, hostNames }: { cluster: ClusterNetwork | undefined; names: NameServer; hostNames: HostNames },
   allocationContext: AllocationContext,
 ): AllocationHook | undefined {
   const { allocation, group, directory } = allocationContext;
@@ -63,9 +64,12 @@ function allocationHook(
     for (const { context, hook } of tasks.values()) if (context.running) context.ensureAgain(hook);
   };
   const membership = cluster && clusterNetworkOf(group) && new ClusterMembership(cluster, allocationContext, onMoved);
-  const names = membership && new AllocationNames(setup, allocationContext);
   const own = { allocation, group, network: resource, resolverFile, hostNames, onLost };
   const network = new AllocationNetwork({ ...node, ...own });
+  let isStopped = false;
+  const serveNames = async (): Promise<void> => {
+    if (membership && !isStopped) await names.ensure(allocationContext, network.namespace);
+  };
   // This does not wait for a task's step, which an allocation that is being replaced never takes.
   inBackground(
     network.keepHostname().catch((error: unknown) => {
@@ -83,14 +87,18 @@ function allocationHook(
         get network() {
           return network.namespace;
         },
-        ensure: () => join(network, membership, names, context),
+        ensure: () => join(network, membership, serveNames, context),
       };
       tasks.set(context.task.Name, { context, hook });
       return hook;
     },
-    update: (change) => membership?.update(change),
+    update: (change) => {
+      membership?.update(change);
+      if (change.kind === "job") inBackground(names.refresh(allocation.ID));
+    },
     stop: async (reason) => {
-      await names?.stop();
+      isStopped = true;
+      await names.forget(allocation.ID);
       if (reason !== "finished") return await network.releasePorts();
       await network.tearDown();
       // An interface that could not be removed keeps its address until the next agent has removed it.
@@ -102,7 +110,7 @@ function allocationHook(
 async function join(
   network: AllocationNetwork,
   membership: ClusterMembership | undefined,
-  names: AllocationNames | undefined,
+  serveNames: () => Promise<void>,
   context: TaskContext,
 ): Promise<void> {
   const notify = (message: string): void => context.emit(events.driverMessage(message));
@@ -114,7 +122,7 @@ async function join(
     await (isKept ? network.holdPorts(notify) : network.setUp(context.environment, notify, lease));
     await membership?.provideNames(context.task.Name);
     // The hosts file and the other servers of resolv.conf serve most programs, so the task starts without this one.
-    await names?.ensure(network.namespace).catch((error: unknown) => {
+    await serveNames().catch((error: unknown) => {
       notify(`No name server answers at ${NAME_SERVER_ADDRESS}: ${errorMessage(error)}`);
     });
   });

@@ -10,8 +10,8 @@ const HOST_RESOLV_CONF = "/etc/resolv.conf";
 const UPSTREAM_RESOLV_CONF = "/run/systemd/resolve/resolv.conf";
 
 /**
- * Writes the resolv.conf(5) of a group's own network. `first` is the agent's name server there. The others stay in the
- * file, and answer while the agent is away.
+ * Writes the resolv.conf(5) of a group's own network. `first` is the node's name server there. The others stay in the
+ * file, and answer if that one fails.
  */
 export async function writeResolver(file: string, dns: AllocNetworkStatus["DNS"], first?: string): Promise<void> {
   const [host, upstream] = await readHostFiles();
@@ -21,7 +21,7 @@ export async function writeResolver(file: string, dns: AllocNetworkStatus["DNS"]
 }
 
 /**
- * Where the agent's name server sends other names. The servers of a job's `dns` block are never asked from the node's
+ * Where the node's name server sends other names. The servers of a job's `dns` block are never asked from the node's
  * own network, whose addresses and firewall are not the group's. Nor is the node's loopback for a confined namespace.
  */
 export async function forwardersOf(dns: AllocNetworkStatus["DNS"], isConfined: boolean): Promise<Address[]> {
