@@ -8,6 +8,7 @@ import {
   placementProblems,
   type PlannedPlacements,
   type TaskState,
+  restartsOf,
 } from "@steppe/structs";
 
 import { type ClusterApi, ignoring, jobPath, mapConcurrently, type NamespacedId } from "./clusters.js";
@@ -167,9 +168,6 @@ export async function isServing(api: ClusterApi, job: Job): Promise<boolean> {
 
 export const hasRunningAllocation = async (api: ClusterApi, job: Job): Promise<boolean> =>
   placesNothing(job) || (await listAllocations(api, job)).some((one) => isLive(one) && one.ClientStatus === "running");
-
-const restartsOf = ({ TaskStates }: AllocationStub): number =>
-  Object.values(TaskStates ?? {}).reduce((sum, { Restarts }) => sum + Restarts, 0);
 
 /**
  * Returns a function that throws if the job has been stopped, or an allocation that runs now has failed or restarted.

@@ -1,6 +1,6 @@
 // The one loop in which commands wait for the cluster.
 import type { EndpointsWith, ListResponse, ResponseOf, RowOf } from "@steppe/api";
-import { sleep, systemClock } from "@steppe/shared";
+import { sleep, systemClock, watchedPartMs } from "@steppe/shared";
 
 import type { ApiResponse } from "../connection.js";
 import type { Invocation } from "../invocation.js";
@@ -11,8 +11,6 @@ import type { ApiRequest, NamespacedId } from "../request.js";
 const PAUSE_MS = { least: 50, most: 500 };
 /** A shorter wait is not announced, and announcements are at least this far apart. */
 const ANNOUNCE_MS = 5000;
-/** A longer round was an outage of the servers, which does not count towards a command's time limits. */
-const ROUND_MAX_MS = 5000;
 
 class Pending {
   constructor(
@@ -83,7 +81,7 @@ export class Wait {
       await this.#announce(result);
       const leftMs = startMs + this.#pauseMs - systemClock.monotonicMs();
       if (index === this.#index && leftMs > 0) await sleep(systemClock, leftMs);
-      this.#waitedMs += Math.min(systemClock.monotonicMs() - startMs, ROUND_MAX_MS);
+      this.#waitedMs += watchedPartMs(systemClock.monotonicMs() - startMs);
     }
   }
 

@@ -1,12 +1,17 @@
 // What the allocations and deployments of the main job say about a group.
-import { type AllocListStub, findGroup, isCanary, type Job, PresentHealth, type TaskState } from "@steppe/structs";
+import {
+  type AllocListStub,
+  findGroup,
+  isCanary,
+  type Job,
+  PresentHealth,
+  restartsOf,
+  type TaskState,
+} from "@steppe/structs";
 
 import type { DeploymentRow, ObservedJob } from "./model.js";
 
 export const statesOf = ({ TaskStates }: AllocListStub): TaskState[] => Object.values(TaskStates ?? {});
-
-export const restartsOf = (allocation: AllocListStub): number =>
-  statesOf(allocation).reduce((most, { Restarts }) => Math.max(most, Restarts), 0);
 
 export const isHealthy = (allocation: AllocListStub): boolean =>
   allocation.ClientStatus === "running" && statesOf(allocation).some(({ Health }) => Health === PresentHealth.healthy);

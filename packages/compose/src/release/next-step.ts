@@ -1,5 +1,6 @@
 // A release as a pure function. Each stage compares before it acts, so a run can end anywhere, and the next one goes on
 // from there. The caller observes the cluster, takes the step, prints the notes, and calls again.
+import { watchedPartMs } from "@steppe/shared";
 import { canonicalizeJob, decodeJob } from "@steppe/structs";
 
 import type { Decision, DryRun, JobToRegister, Memory, Note, Observed, Response, Step, Wanted } from "./model.js";
@@ -8,9 +9,6 @@ import { announceRemovals, checkFile, checkWithServers, removedJobs } from "./re
 import { Situation, type Stage } from "./situation.js";
 import { prepareStorage } from "./storage.js";
 import { handOverDomains, releaseAll, releaseNeeds, shareVolumes } from "./versions.js";
-
-/** A longer time between two observations was an outage of the servers. */
-const ROUND_MAX_MS = 5000;
 
 const purgeRemovedJobs: Stage = (situation) => {
   const [jobID] = removedJobs(situation);
@@ -42,7 +40,7 @@ const afterStage = (memory: Memory): Memory => ({ ...memory, stage: memory.stage
 /** `before` is the memory of the last decision, and `response` that to its step. It changes none of its arguments. */
 export function nextStep(wanted: Wanted, observed: Observed, before = START, response: Response = {}): Decision {
   const { nowMs } = observed;
-  const watchedMs = before.watchedMs + Math.min(nowMs - (before.observedMs ?? nowMs), ROUND_MAX_MS);
+  const watchedMs = before.watchedMs + watchedPartMs(nowMs - (before.observedMs ?? nowMs));
   const memory = { ...structuredClone(before), watchedMs, observedMs: nowMs };
   const situation = new Situation(wanted, observed, memory, response);
   const { notes } = situation;

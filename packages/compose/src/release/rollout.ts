@@ -1,9 +1,17 @@
 // Judges a version of the main job by the services that the release changes.
 import { NS_PER_MS } from "@steppe/shared";
-import { type AllocListStub, deploymentActive, findGroup, isCanary, type Job, type TaskGroup } from "@steppe/structs";
+import {
+  type AllocListStub,
+  deploymentActive,
+  findGroup,
+  isCanary,
+  type Job,
+  restartsOf,
+  type TaskGroup,
+} from "@steppe/structs";
 
 import { PULL_TIME_NS } from "../translation/pull-time.js";
-import { copiesOf, deploymentOf, hasPassed, isDown, isHealthy, lacksCopies, restartsOf, statesOf } from "./copies.js";
+import { copiesOf, deploymentOf, hasPassed, isDown, isHealthy, lacksCopies, statesOf } from "./copies.js";
 import { isSameGroup, named, namesOf } from "./groups.js";
 import { lastWorking, removedGroups, versionsUpTo } from "./history.js";
 import type { Step } from "./model.js";
@@ -224,7 +232,8 @@ class Rollout {
     const waitedMs = Math.min(now.sinceMs - seen.sinceMs, startedForMs);
     const isRelease = this.#hasWorkedBefore(name);
     if (hasFinished(allocation) && waitedMs > CRASH_PATIENCE_MS.release) return crashText(allocation);
-    const hasCrashed = now.restarts - seen.restarts >= CRASHES_MAX;
+    // A lost network restarts all tasks of a group, which is one crash.
+    const hasCrashed = now.restarts - seen.restarts >= CRASHES_MAX + Math.max(0, statesOf(allocation).length - 1);
     if (hasCrashed && waitedMs > CRASH_PATIENCE_MS[isRelease ? "release" : "firstStart"]) return crashText(allocation);
     const deadlineNs = findGroup(this.version, name)?.Update?.HealthyDeadline ?? 0;
     const allowedMs = Math.max(UNHEALTHY_PATIENCE_MIN_MS, (deadlineNs - PULL_TIME_NS) / NS_PER_MS);

@@ -22,6 +22,7 @@ import {
   runOutcome,
   stopReason,
   type TaskFailure,
+  restartsOf,
 } from "@steppe/structs";
 import { isFullyRunning } from "@steppe/scheduler";
 
@@ -53,7 +54,7 @@ export function healthOf(facts: JobFacts): JobHealth {
   const { allocations, nowMs } = facts;
   const current = currentAllocations(allocations);
   const failure = lastFailure(current.length > 0 ? current : allocations);
-  const restarts = current.reduce((sum, alloc) => sum + restartsOf(alloc), 0);
+  const restarts = current.reduce((sum, alloc) => sum + retriesOf(alloc), 0);
   const nowNs = nowMs * NS_PER_MS;
   const crashes = current.map((alloc) => [alloc, crashingUntil(alloc)] as const).filter(([, until]) => until > nowNs);
   const crashing = new Set(crashes.map(([alloc]) => alloc));
@@ -127,14 +128,12 @@ function crashed({ crashing, failure }: Findings): Finding | undefined {
   const others = crashing.size === 1 ? "" : ` and ${crashing.size - 1} more`;
   const cause = lastFailure([first]) ?? failure;
   const because = cause === undefined ? "" : `: ${cause.Message}`;
-  const restarts = restartsOf(first);
+  const restarts = retriesOf(first);
   const history = restarts === 0 ? "will be rescheduled" : `restarted ${times(restarts)}`;
   return [JobHealthState.crashing, `${first.Name}${others} ${history}${because}`];
 }
 
-const restartsOf = (alloc: Allocation): number =>
-  Object.values(alloc.TaskStates ?? {}).reduce((sum, state) => sum + (state?.Restarts ?? 0), 0) +
-  (alloc.RescheduleTracker?.Events?.length ?? 0);
+const retriesOf = (alloc: Allocation): number => restartsOf(alloc) + (alloc.RescheduleTracker?.Events?.length ?? 0);
 
 /** The finding for a job of which nothing runs or will start by itself. */
 function ended(facts: Findings): Finding | undefined {

@@ -76,3 +76,8 @@ export interface TaskState extends Static<typeof TaskStateSchema> {}
 
 /** The type of the event with which a task's `shutdown_delay` begins. */
 export const SHUTDOWN_DELAY_EVENT = "Waiting for shutdown delay";
+
+/** The restarts of all tasks of an allocation. */
+export const restartsOf = (allocation: {
+  readonly TaskStates?: Readonly<Record<string, Pick<TaskState, "Restarts"> | null>> | null | undefined;
+}): number => Object.values(allocation.TaskStates ?? {}).reduce((sum, state) => sum + (state?.Restarts ?? 0), 0);
