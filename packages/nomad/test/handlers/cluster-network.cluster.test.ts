@@ -266,8 +266,17 @@ describe("jobs", () => {
     expect((await server.get("/v1/job/db/why")).text).toContain("must have a private address");
   });
 
-  test("a job whose names would hide a public domain gets a warning", async () => {
-    expect((await register("example.com", [group("api")])).text).toContain("api.example.com leads to the group");
+  test("a job whose names would hide a public domain is refused, unless it has them already", async () => {
+    const answer = (ID: string, status: number) => ({
+      status,
+      text: expect.stringContaining(`api.${ID} leads to the`),
+    });
+    for (const ID of ["example.com", "Example.co.UK", "example.io"])
+      expect(await register(ID, [group("api")])).toMatchObject(answer(ID, 400));
+    expect(await register("shop.db", [group("api")])).toMatchObject(answer("shop.db", 200));
+    const job = { ...JSON.parse((await server.get("/v1/job/shop.db")).text), ID: "example.org" };
+    await server.context.propose("jobRegister", { job, evaluation: null });
+    expect(await register(job.ID, [group("api")])).toMatchObject(answer(job.ID, 200));
     expect((await register("example-1.2", [group("api")])).text).not.toContain("looks like a domain");
   });
 });

@@ -2,7 +2,6 @@ import { isMalformedConstraint } from "@steppe/scheduler";
 import { csiVolumeKey, type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import {
   admitsRequest,
-  clusterNetworkOf,
   groupCSIUses,
   groupVolumeUses,
   hasCapability,
@@ -33,19 +32,8 @@ export function clusterWarnings(state: ReadView, job: Job): string[] {
     ...oversubscriptionWarnings(state, job),
     ...deviceWarnings(job),
     ...routingWarnings(state, job),
-    ...hiddenDomainWarnings(job),
     ...uses.flatMap((use) => accessWarnings(state, job, use)),
     ...csiUses.flatMap((use) => csiWarnings(state, job, use)),
-  ];
-}
-
-/** `GROUP.JOB` is in the hosts files of the whole namespace, which win over DNS. */
-function hiddenDomainWarnings({ ID, TaskGroups }: Job): string[] {
-  const group = /\.[a-z]{2,}$/i.test(ID) ? TaskGroups.find(clusterNetworkOf) : undefined;
-  if (group === undefined) return [];
-  return [
-    `the job's ID looks like a domain: in this namespace's cluster network, ${group.Name}.${ID} leads to the group ` +
-      `"${group.Name}", and no longer to a public host of that name. Choose an ID without a dot`,
   ];
 }
 

@@ -33,6 +33,7 @@ import { addressScopeProblems } from "../services/address-scope.js";
 import { consulWarnings } from "../services/consul-checks.js";
 import { checkVaultUse } from "../vault.js";
 import { clusterWarnings } from "./cluster-warnings.js";
+import { hiddenDomainProblems } from "./hidden-domains.js";
 import { checkDependencies } from "./job-dependencies.js";
 import { localRegionCopy, registerInOtherRegions, spansRegions } from "./multiregion.js";
 import { submitterField } from "./submitter.js";
@@ -144,7 +145,14 @@ export function admit(
   const verdict = validateJob(job);
   const vault = checkVaultUse(context, job);
   const addresses = addressScopeProblems(state, job);
-  const problems = [...verdict.errors, ...addresses.errors, ...templateProblems(job), ...vault.errors];
+  const domains = hiddenDomainProblems(job, existing);
+  const problems = [
+    ...verdict.errors,
+    ...domains.errors,
+    ...addresses.errors,
+    ...templateProblems(job),
+    ...vault.errors,
+  ];
   if (problems.length > 0) throw errors.invalidJob({ text: formatErrors(problems) });
   const namespaceWarnings = admitInNamespace(context, request, job);
   const dependencyWarnings = checkDependencies(state, request, job);
@@ -158,6 +166,7 @@ export function admit(
       ...consulWarnings(context, job),
       ...vault.warnings,
       ...addresses.warnings,
+      ...domains.warnings,
       ...namespaceWarnings,
       ...dependencyWarnings,
       ...(existing ? droppedFieldWarnings(existing, job) : []),
