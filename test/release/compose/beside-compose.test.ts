@@ -68,6 +68,7 @@ const CELLS = {
   "a query for a service": ["probe", "nslookup -type=a peer 127.0.0.11 | grep -c ^Name:", "1"],
   "a listener on its own name": ["cache", "redis-cli -h cache ping", "PONG"],
   "a mount at /secrets": ["probe", "wget -qO- http://peer:8000/a.conf", "own"],
+  "an empty directory of a mount": ["peer", "find /secrets/empty", "/secrets/empty\n/secrets/empty/inner"],
   "the container's name": ["probe", "wget -qO- http://beside-peer-1:8000/a.conf", "own"],
   "the options of a tmpfs": ["probe", "cp /bin/busybox /own/echo && /own/echo runs", "runs"],
 };
@@ -110,7 +111,7 @@ unlessMissing(missing).describe("one file under Compose and under Steppe", () =>
   const release = (number: number) =>
     Promise.all([
       machine.type(`RELEASE=${number} compose up --detach`),
-      cluster.desk.type(`RELEASE=${number} steppe job run -node server-3 compose.yaml`),
+      cluster.desk.type(`RELEASE=${number} steppe job run compose.yaml`),
     ]);
 
   beforeAll(async () => {
@@ -122,7 +123,7 @@ unlessMissing(missing).describe("one file under Compose and under Steppe", () =>
     await machine.type("docker tag postgres:15 registry.example.com/team/store:15");
     for (const each of [machine, cluster.desk]) {
       await each.write("compose.yaml", FILE);
-      await each.type("mkdir conf; printf own >conf/a.conf");
+      await each.type("mkdir -p conf/empty/inner; printf own >conf/a.conf");
     }
     await cluster.waitUntilHealthy();
   });
@@ -138,6 +139,17 @@ unlessMissing(missing).describe("one file under Compose and under Steppe", () =>
     }
     hostnames = await hostnamesNow();
     await expectAllKept();
+  });
+
+  test("`deploy.placement` has chosen the node of the storage", async () => {
+    const { NodeID } = (await cluster.request("/v1/volumes?type=host"))[0];
+    expect((await cluster.request(`/v1/node/${NodeID}`)).Name).toBe("server-3");
+  });
+
+  // This differs on purpose. With a raw socket, a container could forge the packets of another namespace.
+  test("only Compose gives root a raw socket", async () => {
+    const ping = (side: string) => ask(side, "peer", "ping -c 1 127.0.0.1 2>&1 | grep -oE '1 packets received|denied'");
+    expect(await Promise.all(SIDES.map(ping))).toEqual(["1 packets received", "denied"]);
   });
 
   test("a crash", async () => {

@@ -203,4 +203,20 @@ unlessMissing(missingForDockerMachine).describe("the images of a Compose file", 
     await only("worker");
     await purge("seed");
   });
+
+  test("the node's login also pulls `infra_image`", async () => {
+    machine.push("pause:2", 'ENTRYPOINT ["sleep", "inf"]');
+    await machine.stopRegistry();
+    await machine.startRegistry("team:example");
+    const config = machine.path("login.json");
+    const logIn = (login: string) =>
+      writeFileSync(config, JSON.stringify({ auths: { [REGISTRY]: { auth: btoa(login) } } }));
+    logIn("team:wrong");
+    await machine.configureDocker({ infra_image: `${REGISTRY}/pause:2`, auth: { config } });
+    await run("private", ['idle: { image: "busybox:1", init: true, command: sleep inf }'], { flags: "-detach" });
+    await until(async () => /Failed to pull.*pause:2/.test(await eventsOf("private", "idle")), "the refusal");
+    logIn("team:example");
+    await only("idle");
+    await purge("private");
+  });
 });

@@ -25,7 +25,7 @@ const LOOKUPS = {
     while kill -0 $! && ! ss -ltn | grep -q :8080; do sleep 0.05; done; curl -sf --noproxy '*' 127.0.0.1:8080?name=$0`,
 };
 
-const missing = missingForDockerMachine || missingPrograms("gcc", "musl-gcc", "go", "nginx", "dnsmasq");
+const missing = missingForDockerMachine || missingPrograms("gcc", "musl-gcc", "go", "nginx", "dnsmasq", "ping");
 
 unlessMissing(missing).describe("the name server at 127.0.0.11", () => {
   const machine = new DockerMachine();
@@ -74,6 +74,12 @@ unlessMissing(missing).describe("the name server at 127.0.0.11", () => {
     }, "the agent");
     await run("peer", "probe", "added");
     expect([failedLookups(["added"]), serverPid()]).toEqual([[], pid]);
+  });
+
+  test("has addresses that answer a ping without a raw socket", () => {
+    // The copy has no file capability.
+    const ping = 'cp "$(command -v ping)" .; setpriv --bounding-set=-net_raw ./ping -c 1 -w 30 $0';
+    expect(inProbe(ping, "peer")).toMatchObject({ status: 0, stderr: "" });
   });
 
   test("is started again after its own crash", async () => {

@@ -9,6 +9,7 @@ import {
   mkdirSync,
   mkdtempSync,
   readdirSync,
+  readFileSync,
   rmSync,
   writeFileSync,
 } from "node:fs";
@@ -94,16 +95,27 @@ export class DockerMachine {
     return end(this.#agent, "SIGKILL");
   }
 
+  /** Restarts the agent with further settings of the plugin `docker`. */
+  async configureDocker(settings: object): Promise<void> {
+    const file = join(this.directory, "agent.json");
+    const configuration = JSON.parse(readFileSync(file, "utf8"));
+    Object.assign(configuration.plugin.docker.config, settings);
+    writeFileSync(file, JSON.stringify(configuration));
+    await this.killAgent();
+    this.startAgent();
+    await until(async () => (await this.steppe("node status")).output.includes("ready"), "the node");
+  }
+
   /** This stops all containers. */
   async restartEngine(): Promise<void> {
     await end(this.#engine, "SIGTERM");
     await this.#startEngine();
   }
 
-  /** It has the images that were pushed before it was stopped. */
-  async startRegistry(): Promise<void> {
+  /** It has the images that were pushed before it was stopped. `login` is the `USER:PASSWORD` that it demands. */
+  async startRegistry(login = ""): Promise<void> {
     const program = fileURLToPath(new URL("registry.mjs", import.meta.url));
-    this.#registry = this.#spawn([process.execPath, program, join(this.directory, "registry"), REGISTRY]);
+    this.#registry = this.#spawn([process.execPath, program, join(this.directory, "registry"), REGISTRY, login]);
     await until(() => this.shell(`curl -s http://${REGISTRY}/v2/ || true`) === "{}", "the registry");
   }
 

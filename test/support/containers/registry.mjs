@@ -1,16 +1,19 @@
-// registry.mjs DIRECTORY HOST:PORT: as much of opencontainers/distribution-spec 1.1 as a push and a pull need.
+// registry.mjs DIRECTORY HOST:PORT [USER:PASSWORD]
+// As much of opencontainers/distribution-spec 1.1 as a push and a pull need.
 import { createHash, randomUUID } from "node:crypto";
 import { appendFileSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 
-const [directory, address] = process.argv.slice(2);
+const [directory, address, login] = process.argv.slice(2);
 const MANIFEST = "application/vnd.docker.distribution.manifest.v2+json";
 const fileOf = (name) => join(directory, encodeURIComponent(name));
 const digestOf = (content) => `sha256:${createHash("sha256").update(content).digest("hex")}`;
 
-function respond({ method, url }, body, response) {
+function respond({ method, url, headers: { authorization } }, body, response) {
+  if (login && authorization !== `Basic ${btoa(login)}`)
+    return response.writeHead(401, { "WWW-Authenticate": 'Basic realm="test"' }).end("{}");
   const { pathname, searchParams } = new URL(url, `http://${address}`);
   const [, name, kind, reference] = /^\/v2\/(.+)\/(manifests|blobs\/uploads|blobs)\/([^/]*)$/.exec(pathname) ?? [];
   if (name === undefined) return response.end("{}");

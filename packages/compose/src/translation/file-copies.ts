@@ -10,6 +10,7 @@ import type { Values } from "./values.js";
 export interface FileCopy {
   readonly target: string;
   readonly files: readonly LocalFile[];
+  readonly emptyDirectories?: readonly string[] | undefined;
   readonly readOnly: boolean;
   readonly mode?: string | undefined;
   readonly uid?: string | undefined;
@@ -82,6 +83,12 @@ export function mountCopies(
   }));
   return { templates, mounts };
 }
+
+/** The paths in the task's directory that no template creates. */
+export const emptyDirectoriesOf = (copies: readonly FileCopy[], values: Values): string[] =>
+  copies.flatMap((copy, index) =>
+    (copy.emptyDirectories ?? []).map((path) => values.literal("path", posix.join(sourceOf(copy, index), path))),
+  );
 
 /** The directory `secrets` is in memory and is never served, but programs cannot be run from it. */
 function sourceOf({ files: [first], mode = "0" }: FileCopy, index: number): string {

@@ -13,7 +13,11 @@ export interface LocalFile {
 
 export type LocalPath =
   | { readonly kind: "absent" }
-  | { readonly kind: "file" | "directory"; readonly files: readonly LocalFile[] }
+  | {
+      readonly kind: "file" | "directory";
+      readonly files: readonly LocalFile[];
+      readonly emptyDirectories?: readonly string[];
+    }
   | { readonly kind: "unusable"; readonly reason: string };
 
 /** A copy is a template for each file, and is part of the servers' state for every kept version. */
@@ -30,11 +34,12 @@ export function readLocalPath(source: string): LocalPath {
     const status = statSync(source, { throwIfNoEntry: false });
     if (status === undefined) return { kind: "absent" };
     const files: LocalFile[] = [];
-    collect(source, "", status, { files, bytes: 0, entries: 0 });
+    const emptyDirectories: string[] = [];
+    collect(source, "", status, { files, emptyDirectories, bytes: 0, entries: 0 });
     if (!status.isDirectory()) return { kind: "file", files };
     return files.every(({ path }) => PLACEHOLDER.test(basename(path)))
       ? { kind: "absent" }
-      : { kind: "directory", files };
+      : { kind: "directory", files, emptyDirectories };
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "ENOTDIR") return { kind: "absent" };
     return { kind: "unusable", reason: errorMessage(error).replace(/^E[A-Z]+: /, "") };
@@ -45,15 +50,17 @@ function collect(
   root: string,
   path: string,
   status: Stats,
-  sum: { files: LocalFile[]; bytes: number; entries: number },
+  sum: { files: LocalFile[]; emptyDirectories: string[]; bytes: number; entries: number },
 ): void {
   const file = join(root, path);
   if (++sum.entries > ENTRIES_MAX) throw new Error(`it has more than ${ENTRIES_MAX} files`);
   if (status.isDirectory()) {
+    const { entries } = sum;
     for (const name of readdirSync(file).sort()) {
       const child = statSync(join(file, name), { throwIfNoEntry: false });
       if (child && name !== ".git") collect(root, path === "" ? name : `${path}/${name}`, child, sum);
     }
+    if (sum.entries === entries) sum.emptyDirectories.push(path);
     return;
   }
   if (!status.isFile()) throw new Error(`${path || "it"} is neither a file nor a directory`);

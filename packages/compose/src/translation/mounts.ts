@@ -283,7 +283,7 @@ function addLocalPath(subject: Subject, written: Written, source: string, mounts
       path,
       `${shown} is a copy: what the service writes there is lost. Add \`:ro\`, or use a named volume.`,
     );
-  mounts.copies.push({ target, files: found.files, readOnly });
+  mounts.copies.push({ target, files: found.files, emptyDirectories: found.emptyDirectories, readOnly });
 }
 
 /** Another relative path of the project that contains this one. */

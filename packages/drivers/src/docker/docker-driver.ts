@@ -1,4 +1,4 @@
-import { containerProcessLimit, resolveInside } from "@steppe/linux";
+import { containerProcessLimit, joinInside, makeDirectoryInside, resolveInside } from "@steppe/linux";
 import { errorMessage } from "@steppe/shared";
 import { type ImagePull, type ImageReport, isLikeCompose } from "@steppe/structs";
 
@@ -147,6 +147,8 @@ export class DockerDriver implements Driver {
       !isPodman(version) &&
       (digests.length === 0 || (await inspectImage(engine, image))?.Id === id);
     const withImage = { ...spec, HostConfig, Image: isNamed ? image : id };
+    for (const name of reader.strings("create_directories"))
+      await (await makeDirectoryInside(task.directories.task, joinInside(task.directories.task, name))).close();
     await createVolumes(engine, reader);
     await copyToVolumes(engine, withImage, task, reader.strings("copy_to_volumes"));
     if (likeCompose) await keepImage(task, id);

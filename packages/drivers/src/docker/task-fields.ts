@@ -44,7 +44,8 @@ const MOUNT: TaskFields<"docker">["mount"]["fields"] = {
 export const DOCKER_TASK_FIELDS: TaskFields<"docker"> = {
   image: {
     kind: "string",
-    about: "The image. Without a tag, or with `latest`, it is always pulled.",
+    about:
+      "The image. Without a tag, or with `latest`, it is pulled at each start, unless the task has `image_digests`.",
   },
   image_digests: {
     kind: "strings",
@@ -108,6 +109,10 @@ export const DOCKER_TASK_FIELDS: TaskFields<"docker"> = {
   },
   mount: { kind: "blocks", about: "A mount. The block can be repeated.", fields: MOUNT },
   mounts: { kind: "blocks", about: "The old name of `mount`.", fields: MOUNT },
+  create_directories: {
+    kind: "strings",
+    about: "Directories to create below the task's, before the container starts.",
+  },
   copy_to_volumes: {
     kind: "strings",
     about:

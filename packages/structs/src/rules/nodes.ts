@@ -348,7 +348,7 @@ export const CONFIG_FIELD_RULES = {
     ...own("dns_search_domains", "dns_options", "cap_drop", "readonly_rootfs", "work_dir", "tty", "interactive"),
     ...own("init", "storage_opt", "ulimit", "shm_size", "pids_limit", "cpu_hard_limit", "cpu_cfs_period"),
     ...own("cpus", "copy_to_volumes", "warn_of_image_volumes", "like_compose", "image_digests", "tmpfs"),
-    ...own("end_on_success"),
+    ...own("end_on_success", "create_directories"),
     ...own("cpuset_cpus", "memory_hard_limit", "oom_score_adj", "auth_soft_fail", "force_pull", "isolation"),
     ...own("image_pull_timeout", "container_exists_attempts", "group_add", "sysctl"),
     auth: own("username", "password", "email", "server_address"),
