@@ -88,6 +88,21 @@ describe("a bad version", () => {
     expect(deployments()[1]?.StatusDescription).toMatch(description);
   });
 
+  test("of a Compose project is reverted once, also to services that the namespace has forbidden since", async () => {
+    const job = await stable({ ProgressDeadline: 0 });
+    const Capabilities = { DisabledNetworkModes: ["host"] };
+    leader.applyNow("namespaceUpsert", { namespaces: [{ Name: "default", Quota: "", Capabilities }] } as never);
+    const Released = job.TaskGroups.map(({ Name }) => Name);
+    leader.register({ ...version(1, { ProgressDeadline: 0 }), ComposeRelease: { Released } });
+    for (const number of [1, 2]) {
+      await until(() => fresh(job, number).length >= 2, "placed");
+      leader.report(fresh(job, number), "running", false);
+      await until(() => deployments()[number]?.Status === "failed", "failed");
+    }
+    const reverts = deployments().map(({ StatusDescription }) => StatusDescription.includes(" - rolling back"));
+    expect(reverts).toEqual([false, true, false]);
+  });
+
   test("is reverted only once if the stable version fails too, also with a scaling block", async () => {
     const scalable = (number: number) => {
       const job = version(number, { ProgressDeadline: 0, AutoRevert: true });

@@ -32,6 +32,7 @@ import { writeMeta } from "../response-meta.js";
 import { consulWarnings } from "../services/consul-checks.js";
 import { checkVaultUse } from "../vault.js";
 import { clusterWarnings } from "./cluster-warnings.js";
+import { hiddenDomainProblems } from "./hidden-domains.js";
 import { closeQueue } from "./job-queues.js";
 import { deregisterInOtherRegions } from "./multiregion.js";
 import { jobEvaluation, jobKeptMs, jobThresholds } from "@steppe/leader";
@@ -70,7 +71,8 @@ export const jobHandlers = {
     const job = canonicalizeJob(input, { namespace: request.namespace, region: context.config.region });
     const { warnings, errors: found } = validateJob(job);
     const vault = checkVaultUse(context, job);
-    const problems = [...found, ...templateProblems(job), ...vault.errors];
+    const domains = hiddenDomainProblems(job, context.state.get("jobs", jobKey(job.Namespace, job.ID)));
+    const problems = [...found, ...domains.errors, ...templateProblems(job), ...vault.errors];
     // The file is valid in itself, and may be meant for another namespace, so a refusal is a warning here.
     const names = checkServiceNames(context, job);
     const data: JobValidateResponse = {
@@ -84,6 +86,7 @@ export const jobHandlers = {
         ...consulWarnings(context, job),
         ...names.refusals,
         ...names.warnings,
+        ...domains.warnings,
         ...[domainRefusal(context.state, job)?.message ?? []].flat(),
         ...domainWarnings(context.state, job),
         ...vault.warnings,
