@@ -194,6 +194,9 @@ unlessMissing(missing).describe("the manual", () => {
       expect(await at("server-1").type("ls -d /etc/steppe.d /var/lib/steppe /usr/lib/steppe 2>/dev/null || true")).toBe(
         "",
       );
+      const volume = "/var/lib/steppe/host_volumes/db";
+      await at("server-2").type(`mkdir -p ${volume}; echo rows >${volume}/table; dpkg --purge steppe`);
+      expect(await at("server-2").type(`ls -A /var/lib/steppe; cat ${volume}/table`)).toBe("host_volumes\nrows\n");
       await destroy("server-1", "server-2", "server-3");
     });
   });

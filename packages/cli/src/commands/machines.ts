@@ -85,7 +85,7 @@ export const machineCommands: readonly Command[] = [
     name: "cluster remove",
     arguments: "MACHINE",
     summary: "removes a server or a node for good",
-    flags: { force: flag.switch("even if it runs allocations"), yes: flag.switch("do not ask") },
+    flags: { force: flag.switch("even if it runs allocations or has volumes"), yes: flag.switch("do not ask") },
     run: async (invocation) => (await machines()).removeMachine(invocation),
   },
   {

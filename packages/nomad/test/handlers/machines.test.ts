@@ -5,6 +5,7 @@ import { AclSystem, generateMachineKey, publicKeyText, signCertificateRequest } 
 import { MachineManager } from "@steppe/leader";
 import { makeRequest, Pipeline } from "@steppe/pipeline";
 import { systemClock } from "@steppe/shared";
+import { decode, MACHINE_ATTRIBUTE, NodeSchema } from "@steppe/structs";
 
 import { handlers } from "../../src/handlers/index.js";
 import { withMachine } from "../../src/handlers/machines/machines.js";
@@ -178,4 +179,16 @@ test("the replayed request of a running server does not get the gossip key", asy
   const Request = signCertificateRequest(ownKey, server.context.config.id, []);
   const body = { ...applicant({ Secret: "", Role: "server" }), PublicKey: publicKeyText(ownKey), Request };
   expect((await put("join", body)).json.GossipKey).toBe("");
+});
+
+test.each(["ready", "down"])("a machine that is %s and has a volume is removed only by force", async (Status) => {
+  const id = uuid("7");
+  await put("join", applicant(await newToken(), { id }));
+  const node = decode(NodeSchema, { ID: uuid("8"), Status, Attributes: { [MACHINE_ATTRIBUTE]: id } });
+  server.apply("nodeRegister", { node, nowMs, evaluations: [] });
+  const volume = { ID: uuid("9"), Namespace: "default", Name: "db", NodeID: node.ID, HostPath: "/volumes/9" };
+  server.apply("hostVolumeUpsert", { volume });
+  const refusal = await server.ask("DELETE", `/v1/cluster/machine/${id}`);
+  expect(refusal).toMatchObject({ status: 409, text: expect.stringContaining("default/db  /volumes/9") });
+  expect((await server.ask("DELETE", `/v1/cluster/machine/${id}?force=true`)).status).toBe(200);
 });

@@ -48,7 +48,9 @@ export async function removeMachine(invocation: Invocation): Promise<number> {
   );
   out.line(`The ${Role} ${Name} was removed. Its agent stops, with its tasks, when it next reaches a server.`);
   if (Role === "server")
-    out.line(`The data directory with the node-id ${ID} holds the cluster's keys and tokens: erase it.`);
+    out.line(
+      `The data directory with the node-id ${ID} holds the cluster's keys and tokens: erase it, except for what you need of host_volumes.`,
+    );
   return 0;
 }
 

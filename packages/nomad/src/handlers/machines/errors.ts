@@ -14,6 +14,11 @@ export const errors = defineErrors({
     message: "{name} still runs allocations: run `steppe node drain -enable {nodeID}` first, or add -force",
     status: 409,
   },
+  hasVolumes: {
+    message:
+      "{name} has the only copy of these volumes:\n{list}\nCopy what you need to another machine. Then delete them with `steppe volume delete -type host`, or add -force",
+    status: 409,
+  },
   quorumAtRisk: {
     message:
       "without {name}, {healthy} of {voters} servers would be healthy, which is no majority: add or repair a server first",

@@ -20,6 +20,7 @@ import { errors } from "./errors.js";
 
 const SETTLE_MS_MAX = 5000;
 const POLL_MS = 100;
+const VOLUMES_SHOWN = 20;
 
 export const machineHandlers = {
   listMachines: (view, _request, context) => {
@@ -42,7 +43,10 @@ export const machineHandlers = {
     const machine = context.state.get("machines", params.id);
     if (machine === undefined) throw errors.machineNotFound();
     requireManagedTls(context);
-    if (query.bool("force") !== true) checkDrained(context, machine);
+    if (query.bool("force") !== true) {
+      checkDrained(context, machine);
+      checkNoVolumes(context, machine);
+    }
     if (machine.Role === MachineRole.server) await removeFromRaft(context, machine);
     const { index } = await context.propose("machineSet", { machine: { ...machine, Removed: true } });
     context.logger.warn(`the machine ${machine.Name} was removed by an operator`, { id: machine.ID });
@@ -57,6 +61,17 @@ function checkDrained({ state }: ServerContext, { ID, Name }: Machine): void {
     if (node.Status === NodeStatus.down || allocs.every(clientTerminal)) continue;
     throw errors.notDrained({ name: Name, nodeID: node.ID.slice(0, 8) });
   }
+}
+
+/** A removal cannot be undone, so no job could use these volumes again, even if the machine is only down. */
+function checkNoVolumes({ state }: ServerContext, { ID, Name }: Machine): void {
+  const volumes = (nodesByMachine(state).get(ID) ?? []).flatMap((node) =>
+    state.byIndex("hostVolumes", "byNode", node.ID),
+  );
+  if (volumes.length === 0) return;
+  const lines = volumes.slice(0, VOLUMES_SHOWN).map((one) => `  ${one.Namespace}/${one.Name}  ${one.HostPath}`);
+  if (volumes.length > VOLUMES_SHOWN) lines.push(`  and ${volumes.length - VOLUMES_SHOWN} more`);
+  throw errors.hasVolumes({ name: Name, list: lines.join("\n") });
 }
 
 /** This comes first: a server that is marked as removed stops, and the configuration change may need its vote. */
