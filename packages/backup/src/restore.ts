@@ -41,7 +41,7 @@ const PARTS_PER_DISK_CHECK = 16;
 export interface RestoreOptions {
   /** Recovery keys, or keys of the servers that saved the snapshot. */
   readonly keys: readonly KeyObject[];
-  /** Restore even if `keys` leave variables unreadable. Without any key that is not refused either. */
+  /** Restore even if `keys` leave variables unreadable (without any key that is not refused), or the region differs. */
   readonly force: boolean;
   readonly progress?: Progress;
 }
@@ -132,9 +132,14 @@ async function restore(
     machines: machineRowsOf(view),
     csi: { volumes: [...view.scan("csiVolumes")], claims: [...view.scan("csiClaims")] },
     problems: [...view.scan("problems")],
+    region: regionOfJobs(view),
   }));
   if (saved.index !== archive.metadata.Index)
     throw archiveErrors.archiveInvalid({ reason: `its state has index ${saved.index}, not ${archive.metadata.Index}` });
+  const { region } = context.config;
+  const isForeign = saved.region !== undefined && saved.region !== region && !isOwnSnapshot(context, summary);
+  if (isForeign && state.count("jobs") > 0 && !force)
+    throw archiveErrors.otherRegion({ saved: String(saved.region), region });
   logger.warn(`restoring the snapshot of index ${saved.index}`);
   // These are staged last, and take rows from the live state as it is then.
   const replaced = async (): Promise<ReplacedTables> => {
@@ -169,6 +174,12 @@ async function restore(
   }
   logger.warn(`the state of index ${saved.index} was restored at index ${index}`);
   return { index, unreadable };
+}
+
+/** An archive does not name its region, but each of its jobs does. */
+function regionOfJobs(view: ReadView): string | undefined {
+  const [job] = view.scan("jobs");
+  return job?.Region;
 }
 
 /**

@@ -15,7 +15,7 @@ export const backupCommands: readonly Command[] = [
     summary: "replaces the state with a saved one",
     flags: {
       key: flag.list("the file of the recovery key, or an old server's keystore/server.key"),
-      force: flag.switch("restore even if -key leaves variables unreadable"),
+      force: flag.switch("restore even if -key leaves variables unreadable, or the region differs"),
     },
     run: async (invocation) => (await snapshots()).restoreSnapshot(invocation),
   },

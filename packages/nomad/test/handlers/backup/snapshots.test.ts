@@ -47,6 +47,19 @@ async function clusterWithJob(): Promise<TestServer> {
   return server;
 }
 
+test("another region's snapshot replaces a region's jobs only by force", async () => {
+  const [server, other] = [await clusterWithJob(), emptyCluster("b")];
+  const job = { ...server.state.get("jobs", "default\0web"), ID: "other", Region: "eu" };
+  other.apply("jobRegister", { job, evaluation: null } as never);
+  const { raw } = await other.get(SNAPSHOT);
+  const jobs = () => [...server.state.scan("jobs")].map(({ ID }) => ID);
+  expect((await server.ask("PUT", SNAPSHOT, raw)).text).toContain('it is of the region "eu"');
+  expect(jobs()).toEqual(["web"]);
+  expect((await emptyCluster("c").ask("PUT", SNAPSHOT, raw)).status).toBe(200);
+  await server.ask("PUT", `${SNAPSHOT}?force=true`, raw);
+  expect(jobs()).toEqual(["other"]);
+});
+
 describe("the recovery key", () => {
   test("opens a snapshot in another cluster, and a wrong key changes nothing", async () => {
     const { server, privateKey } = await clusterWithVariable();
