@@ -57,6 +57,6 @@ export {
 export { machineErrors } from "./machines/errors.js";
 export { generateMachineKey, isSignedBy, publicKeyText, signCertificateRequest } from "./machines/machine-key.js";
 export { ACME } from "./https/acme-client.js";
-export { type Acme, type AcmeAccount, AcmeProblem, type OrderProgress } from "./https/acme.js";
+export { type Acme, type AcmeAccount, AcmeProblem, type OrderProgress, type RenewalWindow } from "./https/acme.js";
 export { hasRootKey, httpsSecretOf, ingressKeysOf, withHttpsSecret } from "./https/https-cipher.js";
 export { isHashOf, sealSecret, unsealSecret } from "./keyring/snapshot-secrets.js";

@@ -51,6 +51,8 @@ export function defineErrors<K extends string>(
 
 /** Returns the message of any thrown value. */
 export function errorMessage(error: unknown): string {
+  // A connection that has failed on each of a name's addresses has no message of its own.
+  if (error instanceof AggregateError && error.message === "") return error.errors.map(errorMessage).join("; ");
   return error instanceof Error ? error.message : String(error);
 }
 

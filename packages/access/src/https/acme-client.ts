@@ -6,14 +6,15 @@ import { sendLimitedRequest } from "@steppe/api";
 import { errorMessage, Mutex } from "@steppe/shared";
 import type { IngressSettings } from "@steppe/structs";
 
-import { certificateRequest, generateIngressKeys, generateKey, readChain } from "./acme-keys.js";
-import { type Acme, type AcmeAccount, AcmeProblem, type OrderProgress } from "./acme.js";
+import { certificateId, certificateRequest, generateIngressKeys, generateKey, readChain } from "./acme-keys.js";
+import { type Acme, type AcmeAccount, AcmeProblem, type OrderProgress, type RenewalWindow } from "./acme.js";
 
 const REQUEST_LIMITS = { timeoutMs: 20_000, bytesMax: 64 * 1024 };
 /** An authority may reject any nonce, and sends a new one when it does. */
 const NONCE_ATTEMPTS = 10;
 const NONCES_MAX = 8;
-const DETAIL_CHARACTERS_MAX = 500;
+/** Let's Encrypt's message about a paused domain ends in a long link that the user must open. */
+const DETAIL_CHARACTERS_MAX = 1500;
 const URL_CHARACTERS_MAX = 2048;
 const RETRY_AFTER_MAX_MS = 7 * 86_400_000;
 
@@ -33,6 +34,8 @@ interface AcmeObject extends Problem {
   readonly newNonce?: string;
   readonly newAccount?: string;
   readonly newOrder?: string;
+  readonly renewalInfo?: string;
+  readonly suggestedWindow?: { readonly start?: string; readonly end?: string };
   readonly meta?: { readonly termsOfService?: unknown };
   readonly contact?: unknown;
   readonly status?: string;
@@ -70,16 +73,24 @@ class AcmeClient implements AcmeAccount {
 
   async register(): Promise<string> {
     const { session, contact } = await this.#open();
-    if (JSON.stringify(contact) !== JSON.stringify(this.#contact))
+    if (JSON.stringify(contact ?? []) !== JSON.stringify(this.#contact))
       await this.#post(session, session.accountUrl, { contact: this.#contact });
     const terms = session.directory.meta?.termsOfService;
     return typeof terms === "string" ? printable(terms) : "";
   }
 
-  async createOrder(domain: string): Promise<string> {
-    const payload = { identifiers: [{ type: "dns", value: domain }] };
-    const { headers } = await this.#call(({ directory }) => directory.newOrder, payload);
-    return httpsUrl(headers.location).href;
+  async createOrder(domain: string, replacedChain?: string): Promise<string> {
+    const { renewalInfo } = (await this.#openedSession()).directory;
+    const replaces = renewalInfo && replacedChain ? await certificateId(replacedChain) : undefined;
+    const payload = { identifiers: [{ type: "dns", value: domain }], replaces };
+    try {
+      return httpsUrl((await this.#call(({ directory }) => directory.newOrder, payload)).headers.location).href;
+    } catch (error) {
+      // The authority refuses `replaces` for another account's certificate, and for one that another order names.
+      const isRefusal = error instanceof AcmeProblem && !error.isTransient && error.type !== "rateLimited";
+      if (replaces === undefined || !isRefusal) throw error;
+      return await this.createOrder(domain);
+    }
   }
 
   async readOrder(url: string): Promise<OrderProgress> {
@@ -100,7 +111,9 @@ class AcmeClient implements AcmeAccount {
   }
 
   async requestValidation(challengeUrl: string): Promise<void> {
-    await this.#call(() => challengeUrl, {});
+    await this.#call(() => challengeUrl, {}).catch((error: unknown) => {
+      if (!(error instanceof AcmeProblem) || error.type !== "conflict") throw error;
+    });
   }
 
   async requestCertificate(finalizeUrl: string, domain: string, key: string): Promise<void> {
@@ -111,8 +124,23 @@ class AcmeClient implements AcmeAccount {
     return readChain((await this.#call(() => url)).text, domain, key);
   }
 
+  async readRenewalWindow(chain: string): Promise<RenewalWindow | undefined> {
+    const { renewalInfo } = (await this.#openedSession()).directory;
+    const id = renewalInfo && (await certificateId(chain));
+    if (!id) return undefined;
+    const { body, headers } = await this.#send("GET", `${httpsUrl(renewalInfo).href.replace(/\/$/, "")}/${id}`);
+    const { start = "", end = "" } = body.suggestedWindow ?? {};
+    const [startMs, endMs] = [Date.parse(start), Date.parse(end)];
+    if (!(startMs < endMs)) throw new Error("the authority's renewal information has no valid window");
+    return { startMs, endMs, retryAfterMs: retryAfterOf(headers) };
+  }
+
   get #contact(): string[] {
-    return [`mailto:${this.#settings.Email}`];
+    return this.#settings.Email === "" ? [] : [`mailto:${this.#settings.Email}`];
+  }
+
+  #openedSession(): Promise<Session> {
+    return this.#opening.run(async () => this.#session ?? (await this.#open()).session);
   }
 
   /** For a key that the authority knows, this finds the account instead of creating one. */
@@ -128,7 +156,7 @@ class AcmeClient implements AcmeAccount {
   /** A request of the account. Without a payload it only reads. */
   async #call(urlOf: (session: Session) => string | undefined, payload?: object): Promise<Response> {
     for (let isFirst = true; ; isFirst = false) {
-      const session = await this.#opening.run(async () => this.#session ?? (await this.#open()).session);
+      const session = await this.#openedSession();
       try {
         return await this.#post(session, urlOf(session), payload);
       } catch (error) {

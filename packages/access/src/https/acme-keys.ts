@@ -69,3 +69,13 @@ export function readChain(text: string, domain: string, key: string): { chain: s
   if (!leaf.checkPrivateKey(createPrivateKey(key))) throw unusable("is for another key");
   return { chain: certificates.join(""), expiryTimeMs: Date.parse(leaf.validTo) };
 }
+
+/** The leaf's identifier in RFC 9773: the ID of its issuer's key, and its serial number. Undefined without that ID. */
+export async function certificateId(chain: string): Promise<string | undefined> {
+  const x509 = await import("@steppe/peers/x509");
+  const leaf = new X509Certificate(chain);
+  const keyId = new x509.X509Certificate(leaf.toString()).getExtension(x509.AuthorityKeyIdentifierExtension)?.keyId;
+  // The serial number is in DER, where a leading zero keeps it positive.
+  const serial = leaf.serialNumber.replace(/^(?=[89a-f])/i, "00");
+  return keyId && [keyId, serial].map((hex) => Buffer.from(hex, "hex").toString("base64url")).join(".");
+}

@@ -13,13 +13,24 @@ export interface Acme {
 export interface AcmeAccount {
   /** Finds or creates the account, accepts the terms and sets the address. Returns the URL of the terms, or "". */
   register(): Promise<string>;
-  /** Returns the order's URL. */
-  createOrder(domain: string): Promise<string>;
+  /** Returns the order's URL. `replacedChain` is this authority's certificate that the order renews. */
+  createOrder(domain: string, replacedChain?: string): Promise<string>;
   readOrder(url: string): Promise<OrderProgress>;
+  /** Also succeeds if the validation has begun already. */
   requestValidation(challengeUrl: string): Promise<void>;
   requestCertificate(finalizeUrl: string, domain: string, key: string): Promise<void>;
   /** Rejects with `AcmeProblem` unless the certificate is for this domain and key. */
   download(certificateUrl: string, domain: string, key: string): Promise<{ chain: string; expiryTimeMs: number }>;
+  /** Undefined if the authority has no renewal information (RFC 9773). */
+  readRenewalWindow(chain: string): Promise<RenewalWindow | undefined>;
+}
+
+/** When the authority wants a certificate to be renewed. That of a revoked certificate is in the past. */
+export interface RenewalWindow {
+  readonly startMs: number;
+  readonly endMs: number;
+  /** When to read it again, or 0. */
+  readonly retryAfterMs: number;
 }
 
 /** What an order needs next, with the URL for that step. */

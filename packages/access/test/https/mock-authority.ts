@@ -16,10 +16,12 @@ export async function startMockAuthority() {
   let nonces = 0;
   const respond = (path: string, body: string): Response => {
     const urls = { newNonce: `${base}/nonce`, newAccount: `${base}/account`, newOrder: `${base}/order` };
-    if (path === "/") return [200, { ...urls, meta: { termsOfService: "https://example.com/terms" } }];
+    if (path === "/")
+      return [200, { ...urls, renewalInfo: `${base}/renewal`, meta: { termsOfService: "https://example.com/terms" } }];
     if (path === "/nonce") return [200, ""];
     const decode = (part: string) => JSON.parse(Buffer.from(JSON.parse(body)[part], "base64url").toString() || "null");
     if (body !== "") requests.push({ path, nonce: decode("protected").nonce, payload: decode("payload") });
+    else requests.push({ path, nonce: "", payload: undefined });
     if (path.startsWith("/account"))
       return [200, { contact: ["mailto:ops@example.com"] }, { Location: `${base}/account/1` }];
     return next.shift() ?? [404, "<html>"];

@@ -6,7 +6,8 @@ import { domainsOf, type Ingress, INGRESS_KEY, isIngressAllocation } from "@step
 import type { LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
 import { isDomainWanted, orderObstacle } from "./domain-status.js";
 import { type CertificateContext, OrderAttempt, POLL_MS } from "./order-attempt.js";
-import { domainRows, dueTimeMs, forgetTimeMs } from "./order-schedule.js";
+import { type DomainRows, domainRows, dueTimeMs, forgetTimeMs, renewalTimeMs } from "./order-schedule.js";
+import { followRenewalWindow } from "./renewal-information.js";
 import { namedDomains } from "./routes.js";
 
 /** Stored times are times of day, so a long wait looks at the clock again this often. */
@@ -26,6 +27,8 @@ export class CertificateManager implements Reconciler {
   readonly #context: CertificateContext;
   /** The domains that wait for the proxies. */
   readonly #waiting = new Set<string>();
+  /** When to read each certificate's renewal information again, in monotonic time. A new leader reads all at once. */
+  readonly #nextReadsMs = new Map<string, number>();
   #account: { readonly ingress: Ingress; readonly client: AcmeAccount } | undefined;
 
   constructor(context: CertificateContext) {
@@ -38,6 +41,7 @@ export class CertificateManager implements Reconciler {
 
   stop(): void {
     this.#waiting.clear();
+    this.#nextReadsMs.clear();
     this.#account = undefined;
   }
 
@@ -86,13 +90,25 @@ export class CertificateManager implements Reconciler {
     if (!ingress || !hasRootKey(state, ingress)) return undefined;
     const rows = domainRows(state, domain, ingress.Directory);
     const remainingMs = dueTimeMs(state, rows) - clock.nowMs();
-    if (remainingMs > 0) return remainingMs;
+    if (remainingMs > 0) return Math.min(remainingMs, await this.#followRenewalWindow(ingress, rows));
+    this.#nextReadsMs.delete(domain);
     // A validation that no proxy responds to would count as a failure.
     if (rows.order.Step !== "issuance" && orderObstacle(state, clock.nowMs()) !== undefined) {
       this.#waiting.add(domain);
       return PROXY_WAIT_MS;
     }
     return await new OrderAttempt(this.#context, this.#accountOf(ingress), rows, signal).run();
+  }
+
+  /** Returns how long to wait. */
+  async #followRenewalWindow(ingress: Ingress, rows: DomainRows): Promise<number> {
+    const { clock } = this.#context;
+    if (renewalTimeMs(rows) <= clock.nowMs()) return Infinity;
+    const remainingMs = (this.#nextReadsMs.get(rows.order.Domain) ?? -Infinity) - clock.monotonicMs();
+    if (remainingMs > 0) return remainingMs;
+    const intervalMs = await followRenewalWindow(this.#context, this.#accountOf(ingress), rows);
+    this.#nextReadsMs.set(rows.order.Domain, clock.monotonicMs() + intervalMs);
+    return 0;
   }
 
   #accountOf(ingress: Ingress): AcmeAccount {
@@ -105,6 +121,7 @@ export class CertificateManager implements Reconciler {
   /** A certificate stays until it expires, and the attempts while they count, in case the domain returns. */
   async #collect(domain: string): Promise<number | undefined> {
     const { state, clock, propose } = this.#context;
+    this.#nextReadsMs.delete(domain);
     if (jobsWithDomain(state, domain).length > 0) return undefined;
     const certificate = state.get("certificates", domain);
     const orders = state.withPrefix("certificateOrders", `${domain}\0`);

@@ -10,12 +10,17 @@ import {
   interruptionDelayMs,
   NO_FAILURE,
   NO_OPEN_ORDER,
+  ownCertificate,
   withTime,
 } from "./order-schedule.js";
 
-export type CertificateContext = Pick<ServerContext, "state" | "clock" | "logger" | "propose" | "keyring" | "acme">;
+export type CertificateContext = Pick<
+  ServerContext,
+  "state" | "clock" | "random" | "logger" | "propose" | "keyring" | "acme"
+>;
 
 export const POLL_MS = { min: 1000, max: 60_000 };
+const POLL_SHARE_OF_AGE = 0.02;
 /** An order that the authority has not decided in this time is given up. */
 const UNDECIDED_MAX_MS = 3_600_000;
 /** An order that cannot be read this often is given up, because the authority may have moved. */
@@ -64,7 +69,7 @@ export class OrderAttempt implements DomainRows {
       // If this leader fails now, the next one backs off as if the authority had not responded.
       NextAttemptMs: this.#nowMs + Math.ceil(interruptionDelayMs(this, this.#nowMs)),
     });
-    const URL = await this.#account.createOrder(this.order.Domain);
+    const URL = await this.#account.createOrder(this.order.Domain, ownCertificate(this)?.Chain);
     const row = { ...this.order, URL, NextAttemptMs: 0, Interruptions: 0 };
     await this.#save(withHttpsSecret(keyring, { table: "certificateOrders", row }, key).row);
     return 0;
@@ -72,7 +77,7 @@ export class OrderAttempt implements DomainRows {
 
   async #advance(): Promise<number> {
     const { state, keyring } = this.#context;
-    const { Domain, URL, Step, OrderTimesMs, ValidationTimesMs, IssuanceTimesMs } = this.order;
+    const { Domain, URL, Step, ValidationTimesMs, IssuanceTimesMs } = this.order;
     if (!hasRootKey(state, this.order)) throw new AcmeProblem("", "the key of the order has been deleted");
     const key = httpsSecretOf(keyring, { table: "certificateOrders", row: this.order });
     const progress = await this.#account.readOrder(URL);
@@ -80,27 +85,44 @@ export class OrderAttempt implements DomainRows {
       case "nothing":
         throw new AcmeProblem("", progress.reason);
       case "wait":
-        if (this.#nowMs > (OrderTimesMs.at(-1) ?? 0) + UNDECIDED_MAX_MS)
-          throw new AcmeProblem("", "the authority has not decided the order within an hour");
-        return Math.min(POLL_MS.max, Math.max(POLL_MS.min, progress.retryAfterMs));
+        return this.#pollDelayMs(progress.retryAfterMs);
       case "validation":
+        // Let's Encrypt shows a challenge as pending while it validates, and refuses a second request.
+        if (Step === "verdict") return this.#pollDelayMs(0);
         await this.#save({
           Step: "validation",
           ValidationTimesMs: withTime(ValidationTimesMs.slice(0, Step === "validation" ? -1 : undefined), this.#nowMs),
         });
-        await this.#account.requestValidation(progress.url);
+        await this.#request("validation", this.#account.requestValidation(progress.url));
+        await this.#save({ Step: "verdict" });
         return POLL_MS.min;
       case "issuance":
         await this.#save({
           Step: "issuance",
           IssuanceTimesMs: withTime(IssuanceTimesMs.slice(0, Step === "issuance" ? -1 : undefined), this.#nowMs),
         });
-        await this.#account.requestCertificate(progress.url, Domain, key);
+        await this.#request("issuance", this.#account.requestCertificate(progress.url, Domain, key));
         return POLL_MS.min;
       case "download":
         await this.#store(await this.#account.download(progress.url, Domain, key), key);
         return 0;
     }
+  }
+
+  /** The authority refuses a step that an earlier request has taken meanwhile. The order then has the real outcome. */
+  async #request(step: "validation" | "issuance", request: Promise<void>): Promise<void> {
+    try {
+      await request;
+    } catch (error) {
+      const isOutOfTurn = error instanceof AcmeProblem && ["malformed", "orderNotReady"].includes(error.type);
+      if (!isOutOfTurn || (await this.#account.readOrder(this.order.URL)).next === step) throw error;
+    }
+  }
+
+  #pollDelayMs(retryAfterMs: number): number {
+    const ageMs = this.#nowMs - (this.order.OrderTimesMs.at(-1) ?? 0);
+    if (ageMs > UNDECIDED_MAX_MS) throw new AcmeProblem("", "the authority has not decided the order within an hour");
+    return Math.min(POLL_MS.max, Math.max(POLL_MS.min, retryAfterMs, ageMs * POLL_SHARE_OF_AGE));
   }
 
   /** The former certificate is served until this entry is applied. */

@@ -24,6 +24,9 @@ const DOMAIN_ORDERS: Limit = { count: 20, windowMs: NEW_ORDERS.windowMs };
 /** The authority blocks a domain after 1,152 failures in a row, and forgives one a day. */
 const FAILURES_BEFORE_DAILY = 100;
 
+/** The authority can put a renewal off only until this share of the lifetime, which leaves time for retries. */
+const RENEWAL_SHARE_MAX = 0.7;
+
 /** The delay after the first, second and each further failure. The first hour leaves room for a user's retry. */
 const FAILURE_DELAYS_MS = [MINUTE_MS, 5 * MINUTE_MS, 15 * MINUTE_MS, HOUR_MS, 2 * HOUR_MS, 4 * HOUR_MS, 8 * HOUR_MS];
 export const SHORTEST_DELAY_MS = 5000;
@@ -60,7 +63,7 @@ export const NO_OPEN_ORDER = { URL: "", Step: "", KeyID: "", Data: "" } as const
 export const NO_FAILURE = { Failures: 0, Interruptions: 0, NextAttemptMs: 0, RetryAfterMs: 0, Error: "" } as const;
 
 /** The certificate, unless another authority has issued it. */
-const ownCertificate = ({ certificate, order }: DomainRows): DomainCertificate | undefined =>
+export const ownCertificate = ({ certificate, order }: DomainRows): DomainCertificate | undefined =>
   certificate?.Directory === order.Directory ? certificate : undefined;
 
 function lifetimeMs(rows: DomainRows): number {
@@ -68,10 +71,18 @@ function lifetimeMs(rows: DomainRows): number {
   return certificate ? certificate.ExpiryTimeMs - certificate.IssueTimeMs : Infinity;
 }
 
-/** At two thirds of the lifetime. 0 if a certificate is needed at once. */
+/** The time that was chosen from the authority's renewal information for the present certificate. */
+export function advisedTimeMs(rows: DomainRows): number | undefined {
+  const { Renewal } = rows.order;
+  return Renewal?.IssueTimeMs === ownCertificate(rows)?.IssueTimeMs ? Renewal?.TimeMs : undefined;
+}
+
+/** When the authority wants it, or else at two thirds of the lifetime. 0 if a certificate is needed at once. */
 export function renewalTimeMs(rows: DomainRows): number {
   const certificate = ownCertificate(rows);
-  return certificate ? Math.round(certificate.IssueTimeMs + (lifetimeMs(rows) * 2) / 3) : 0;
+  if (!certificate) return 0;
+  const at = (share: number): number => Math.round(certificate.IssueTimeMs + lifetimeMs(rows) * share);
+  return Math.min(advisedTimeMs(rows) ?? at(2 / 3), at(RENEWAL_SHARE_MAX));
 }
 
 /** From when a limit has room for one more, given the ascending times of the earlier ones. */

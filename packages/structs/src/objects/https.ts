@@ -1,8 +1,9 @@
 import { Type, type Static } from "@sinclair/typebox";
-import { bool, int, list, needed, secret, str, struct, word } from "../schema/builders.js";
+import { bool, int, list, needed, omit, ptr, secret, str, struct, word } from "../schema/builders.js";
 
 /** The log version from which servers know `https` in services, the ingress and its certificates. */
 export const HTTPS_LOG_VERSION = 7;
+export const HTTPS_PATHS_LOG_VERSION = 8;
 
 /** Only this job's nodes get the certificates' keys. Only management tokens can act in its namespace. */
 export const INGRESS_JOB = { Namespace: "steppe-ingress", ID: "ingress" } as const;
@@ -13,16 +14,28 @@ export const INGRESS_CONFIGURATION_FILE = "caddy.json";
 export const INGRESS_LOOPBACK_FILE = "loopback.pem";
 
 export const ACME_CHALLENGE_PATH = "/.well-known/acme-challenge/";
+/** For a load balancer's check. It fails on a drained node. */
+export const INGRESS_HEALTH_PATH = "/.well-known/steppe/health";
 
 /** The key of the only row of the table `ingress`. */
 export const INGRESS_KEY = "ingress";
 
+const ProxySettingsSchema = struct("IngressProxySettings", {
+  /** The networks of load balancers and CDNs, whose X-Forwarded-* headers are kept. */
+  TrustedProxies: list(str()),
+  AccessLog: bool(),
+});
+export type IngressProxySettings = Static<typeof ProxySettingsSchema>;
+
 export const IngressSettingsSchema = struct("IngressSettings", {
-  Email: needed(str()),
+  /** The account's contact. It can be empty. */
+  Email: str(),
   /** The URL of the certificate authority's ACME directory. */
   Directory: needed(str()),
   /** The root that the directory's own TLS certificate must have, in PEM. Empty for the public roots. */
   DirectoryCA: str(),
+  /** A request without it keeps the stored value. */
+  Proxy: omit(ptr(ProxySettingsSchema)),
 });
 export type IngressSettings = Static<typeof IngressSettingsSchema>;
 
@@ -69,8 +82,8 @@ export interface CertificateOrder extends Encrypted {
   Directory: string;
   /** The authority's URL of the open order. Empty if there is none. */
   URL: string;
-  /** The last request that the present order has been counted for. */
-  Step: "" | "creation" | "validation" | "issuance";
+  /** The last request that the present order has been counted for, or `verdict` once the authority is validating. */
+  Step: "" | "creation" | "validation" | "verdict" | "issuance";
   /** When the leader was about to request each of the recent orders, validations and certificates. */
   OrderTimesMs: number[];
   ValidationTimesMs: number[];
@@ -84,6 +97,8 @@ export interface CertificateOrder extends Encrypted {
   /** The end of the authority's `Retry-After`, which nobody can. */
   RetryAfterMs: number;
   Error: string;
+  /** A time within the window in which the authority wants the certificate of `IssueTimeMs` to be renewed. */
+  Renewal?: { IssueTimeMs: number; TimeMs: number };
 }
 
 export const DomainState = { valid: "valid", pending: "pending", failed: "failed", expired: "expired" } as const;
@@ -111,6 +126,7 @@ export const IngressStatusSchema = struct("IngressStatus", {
   Directory: str(),
   DirectoryCA: str(),
   TermsOfService: str(),
+  Proxy: omit(ptr(ProxySettingsSchema)),
   Proxies: Type.Array(
     struct("IngressProxy", {
       AllocID: str(),
@@ -127,14 +143,27 @@ export type IngressStatus = Static<typeof IngressStatusSchema>;
 /** The node attribute for `Addresses` above, separated by commas. */
 export const PUBLIC_ADDRESSES_ATTRIBUTE = "unique.network.public-addresses";
 
-/** Where the requests for each domain go. */
+const InstancesSchema = Type.Array(struct("IngressInstance", { Address: str(), Port: int() }));
+export type IngressInstance = Static<typeof InstancesSchema>[number];
+
+/** Where the requests for each domain go. Release 0.2.0 neither sends nor reads the optional fields. */
 export const IngressRoutesSchema = struct("IngressRoutes", {
   Routes: Type.Array(
     struct("IngressRoute", {
       Domain: str(),
-      Instances: Type.Array(struct("IngressInstance", { Address: str(), Port: int() })),
+      Namespace: omit(str()),
+      /** They get the requests that match none of `Paths`. */
+      Instances: InstancesSchema,
+      Paths: omit(Type.Array(struct("IngressPath", { Path: str(), Instances: InstancesSchema }))),
+      /** No service has the domain without a path. */
+      HasOnlyPaths: omit(bool()),
     }),
   ),
+  /** The instances whose nodes the servers cannot reach. */
+  Silent: omit(InstancesSchema),
+  /** Of the node that has sent the request. */
+  IsDrained: omit(bool()),
+  Proxy: omit(ptr(ProxySettingsSchema)),
 });
 export type IngressRoutes = Static<typeof IngressRoutesSchema>;
 

@@ -1,11 +1,15 @@
-import { type Acme, type AcmeAccount, AcmeProblem, type OrderProgress } from "@steppe/access";
+import { type Acme, type AcmeAccount, AcmeProblem, type OrderProgress, type RenewalWindow } from "@steppe/access";
 
 const HOUR_MS = 3_600_000;
 const FAILURES_PER_HOUR_MAX = 5;
 const VALIDATION_MS = 1500;
+const WINDOW_MS = 500;
 
 interface Order {
   readonly domain: string;
+  readonly replacedChain: string | undefined;
+  validationRequests: number;
+  isRevoked?: true;
   validation?: { readonly isValid: boolean; readonly endMs: number };
   certificate?: { readonly key: string; readonly expiryTimeMs: number };
 }
@@ -50,7 +54,8 @@ export class SimulatedAuthority {
     };
     const account: AcmeAccount = {
       register: () => Promise.resolve(""),
-      createOrder: (domain) => call(() => String(this.orders.push({ domain }) - 1)),
+      createOrder: (domain, replacedChain) =>
+        call(() => String(this.orders.push({ domain, replacedChain, validationRequests: 0 }) - 1)),
       readOrder: (url) => call(() => this.#progressOf(url)),
       requestValidation: (url) => call(() => this.#validate(this.#order(url))),
       requestCertificate: (url, _domain, key) => call(() => this.#issue(this.#order(url), key)),
@@ -60,6 +65,7 @@ export class SimulatedAuthority {
           if (certificate?.key !== key) this.#options.broken("a certificate's key is stored", `${domain} has lost it`);
           return { chain: `certificate ${url}`, expiryTimeMs: certificate?.expiryTimeMs ?? 0 };
         }),
+      readRenewalWindow: (chain) => call(() => this.#windowOf(this.#order(chain.replace("certificate ", "")))),
     };
     const keys = { AccountKey: "account", Thumbprint: "thumbprint", LoopbackCertificate: "", LoopbackKey: "" };
     return {
@@ -77,13 +83,20 @@ export class SimulatedAuthority {
 
   #progressOf(url: string): OrderProgress {
     const { validation, certificate } = this.#order(url);
-    if (!validation) return { next: "validation", url };
-    if (validation.endMs > this.#options.nowMs()) return { next: "wait", retryAfterMs: 0 };
+    // As at Let's Encrypt, a challenge stays pending while it is validated.
+    if (!validation || validation.endMs > this.#options.nowMs()) return { next: "validation", url };
     if (!validation.isValid) return { next: "nothing", reason: "connection refused" };
     return { next: certificate ? "download" : "issuance", url };
   }
 
+  #windowOf({ certificate, isRevoked }: Order): RenewalWindow {
+    const { nowMs, lifetimeMs } = this.#options;
+    const startMs = Math.floor(isRevoked ? nowMs() - HOUR_MS : (certificate?.expiryTimeMs ?? 0) - lifetimeMs / 3);
+    return { startMs, endMs: startMs + WINDOW_MS, retryAfterMs: 6 * HOUR_MS };
+  }
+
   #validate(order: Order): void {
+    order.validationRequests++;
     if (order.validation) return;
     const [nowMs, { domain }] = [this.#options.nowMs(), order];
     order.validation = { isValid: !this.misdirected.has(domain), endMs: nowMs + VALIDATION_MS };
