@@ -25,7 +25,13 @@ const READ = {
   "@steppe/agent": ["package.json"],
   "@steppe/ui": ["package.json", "dist/static", "dist/reference"],
 };
-const STARTED = ["@steppe/client/name-server", "@steppe/hcl/parse-worker", "@steppe/job", "@steppe/sidecar/process"];
+const STARTED = [
+  "@steppe/client/name-server",
+  "@steppe/hcl/parse-worker",
+  "@steppe/job",
+  "@steppe/sidecar/process",
+  "@steppe/sidecar/ingress-resolver",
+];
 const packageFiles = {
   name: "package-files",
   setup: ({ onLoad }) => {

@@ -8,7 +8,7 @@ import type { ConsulSettings } from "./config/consul-settings.js";
 import type { HookFactory, NodeContext } from "./hooks/node-context.js";
 import type { NodeRequest, NodeResponse, UPGRADED } from "./http/message.js";
 import type { AllocationRunner } from "./runners/allocation-runner.js";
-import type { Gauge } from "./usage/node-gauges.js";
+import type { Gauge } from "./hooks/hook.js";
 
 export interface ClientOptions {
   config: ClientConfig;
@@ -99,6 +99,8 @@ export interface Client {
   servers(): readonly { address: string; failed: boolean }[];
   /** The gauges of the node and its tasks, under Nomad's names. Sampling can take 200 ms. */
   gauges(): Promise<Gauge[]>;
+  /** Those of the ingress, if this node runs a proxy. */
+  hookMetrics(): Promise<Gauge[]>;
   /**
    * Handles `/v1/client/*` for this node and its allocations. Never rejects. The caller must have authorized the
    * request.

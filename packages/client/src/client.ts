@@ -15,7 +15,7 @@ import { LogTimeRecorder } from "./directory/log-time-recorder.js";
 import { computedClass } from "./fingerprint/computed-class.js";
 import { fingerprintNode, hostVolumes, type NodeDescription } from "./fingerprint/node.js";
 import { HOOK_STATE_DIRECTORIES, HOOKS } from "./hook-list.js";
-import type { HookProvider } from "./hooks/hook.js";
+import type { Gauge, HookProvider } from "./hooks/hook.js";
 import type { HookFactory, NodeContext } from "./hooks/node-context.js";
 import type { NodeRequest, NodeResponse, UPGRADED } from "./http/message.js";
 import { ImagePulls } from "./http/image-pulls.js";
@@ -37,7 +37,6 @@ import { removeCopiesIn } from "./state/state-file.js";
 import { isFromEarlierRelease, StateStore } from "./state/state-store.js";
 import { TaskRecords } from "./state/task-records.js";
 import { HostStatistics } from "./usage/host-statistics.js";
-import type { Gauge } from "./usage/node-gauges.js";
 import { UsageHistory } from "./usage/usage-history.js";
 import { UsageSampler } from "./usage/usage-sampler.js";
 import { HostVolumes } from "./volumes/host-volumes.js";
@@ -215,6 +214,10 @@ class NodeAgent implements Client {
   gauges(): Promise<Gauge[]> {
     const { api, registration } = this.#running;
     return api.gauges(registration.row);
+  }
+
+  async hookMetrics(): Promise<Gauge[]> {
+    return (await Promise.all(this.#running.hooks.flatMap((provider) => provider.metrics?.() ?? []))).flat();
   }
 
   async #assemble(): Promise<Parts> {

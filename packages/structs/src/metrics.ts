@@ -31,6 +31,8 @@ const client = declareFor("client", "gauge", NODE);
 const processor = declareFor("client", "gauge", [...NODE, "cpu"]);
 const processorCounter = declareFor("client", "counter", [...NODE, "cpu"]);
 const disk = declareFor("client", "gauge", [...NODE, "disk"]);
+const ingress = (...labels: string[]): ReturnType<typeof declareFor> =>
+  declareFor("client", "counter", ["domain", "namespace", ...labels]);
 const TASK = ["job", "namespace", "task_group", "alloc_id", "task"];
 const task = declareFor("client, for each task", "gauge", TASK);
 const taskCounter = declareFor("client, for each task", "counter", TASK);
@@ -132,6 +134,10 @@ export const METRICS = {
   "steppe.leader.loop.repairs": loopCounter("repairs", "work that only a full pass found; only for Prometheus"),
   "steppe.https.certificate_remaining_seconds": domain("s", "time until the certificate expires; 0 without one"),
   "steppe.https.certificate_remaining_ratio": domain("0 to 1", "the same, as a share of the certificate's lifetime"),
+  "steppe.https.requests": ingress("code")("requests", "responses of this node's proxy, by status"),
+  "steppe.https.errors": ingress()("requests", "those with a status of 500 or more"),
+  "steppe.https.response_seconds_sum": ingress()("s", "time until the responses began, summed"),
+  "steppe.https.response_seconds_bucket": ingress("le")("requests", "responses that began within `le` seconds"),
   "steppe.work.queued": queue("work items", "work items waiting for an instance"),
   "steppe.work.delayed": queue("work items", "work items waiting for another attempt"),
   "steppe.work.leased": queue("work items", "work items in progress"),

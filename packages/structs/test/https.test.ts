@@ -1,7 +1,7 @@
 import { expect, test } from "@jest/globals";
 import fc from "fast-check";
 
-import { canonicalDomain, canonicalizeJob, domainProblem, domainsOf, validateJob } from "../src/index.js";
+import { canonicalDomain, canonicalizeJob, domainProblem, domainsOf, routesOf, validateJob } from "../src/index.js";
 
 function jobWith(service: object, group: object = {}, job: object = {}) {
   const Services = [{ Name: "web", PortLabel: "http", HTTPS: ["shop.example.com"], ...service }];
@@ -14,6 +14,14 @@ test("a domain is stored as DNS has it, and only once", () => {
   const job = jobWith({ HTTPS: ["Shop.Example.COM.", "shop.example.com", "Bücher.example", "xn--bcher-kva.example"] });
   expect(domainsOf(job)).toEqual(["shop.example.com", "xn--bcher-kva.example"]);
   expect(validateJob(job).errors).toEqual([]);
+});
+
+test("a path is a route of its domain", () => {
+  const job = jobWith({
+    HTTPS: ["Shop.Example./API/", "shop.example/api", "shop.example/", "shop.example/.well-known"],
+  });
+  expect(routesOf(job)).toEqual(["shop.example/api", "shop.example", "shop.example/.well-known"]);
+  expect([domainsOf(job), validateJob(job).errors]).toEqual([["shop.example"], []]);
 });
 
 test.each([
@@ -29,6 +37,11 @@ test.each([
   ["shop..example.com", "is not a domain"],
   ["-shop.example.com", "is not a domain"],
   [`${"a".repeat(64)}.example.com`, "is not a domain"],
+  ...["/api/*", "/a/../b", "//", "/{env.A}", "/a?b", "/a%2fb", "/a".repeat(101)].map((path) => [
+    `a.example${path}`,
+    "plain prefix",
+  ]),
+  ["/api", "is not a domain"],
   ["", "is not a domain"],
   ["localhost", "full domain"],
 ])("%j is refused", (domain, reason) => {

@@ -23,6 +23,7 @@ unlessMissing(missingForSite).describe("the ingress", () => {
 
   const setUp = (...flags: string[]) => site.steppe("setup", "ingress", ...flags);
   const domains = (job: string) => site.api<DomainStatus[]>(`/v1/job/${job}/domains`);
+  const resolvers = async () => (await site.must("ss", "-lxp")).match(/(?<=resolver\.sock.*pid=)\d+/g) ?? [];
   const dns = (action: string, body: object) =>
     site.must("curl", "-fsS", "-d", JSON.stringify(body), `127.0.0.1:8055/${action}`);
 
@@ -67,7 +68,7 @@ unlessMissing(missingForSite).describe("the ingress", () => {
   }
 
   test("is set up in one command, which changes nothing if the authority is not trusted", async () => {
-    const flags = ["-email", "ops@example.com", "-acme-directory", DIRECTORY];
+    const flags = ["-acme-directory", DIRECTORY];
     expect(await setUp(...flags)).toEqual({ code: 1, text: expect.stringMatching(/nothing was changed.*self-signed/) });
     const { code, text } = await setUp(...flags, "-acme-ca-file", site.file("pebble.pem"));
     expect(text).toContain("This accepts the authority's terms of service: data:text/plain");
@@ -112,6 +113,14 @@ unlessMissing(missingForSite).describe("the ingress", () => {
     expect(logs.text + site.log("agent")).not.toMatch(/PRIVATE KEY|steppe:\w{64}/);
   });
 
+  test("reports each domain's requests in the node's metrics, and outweighs the node's other tasks", async () => {
+    const metrics = await site.steppe("operator", "api", "/v1/metrics?format=prometheus");
+    expect(metrics.text).toMatch(/^steppe_https_requests\{(?=.*code="200").*domain="shop.example.com".*\} [1-9]/m);
+    const [{ NodeResources }] = await site.api("/v1/nodes?resources=true");
+    const shares = await site.must("sh", "-c", "docker inspect -f '{{.HostConfig.CpuShares}}' $(docker ps -q)");
+    expect(Number(shares)).toBe(NodeResources.Cpu.CpuShares);
+  });
+
   // test/release/https runs the long scenarios too. Every run of CI has a release and a renewal in first-site.test.ts.
   if (!IS_RELEASE) return;
 
@@ -149,6 +158,15 @@ unlessMissing(missingForSite).describe("the ingress", () => {
     });
     expect(failures(calls)).toEqual([]);
     expect(await until(async () => reloads(await proxyLog()), "the proxy's log")).toBe(before);
+  });
+
+  test("has one resolver after those restarts, and loses no call when that is killed", async () => {
+    const [first] = await until(async () => (await resolvers()).length === 1 && resolvers(), "one resolver");
+    const calls = await site.whileCalling(SHOP, async () => {
+      process.kill(Number(first), "SIGKILL");
+      await until(async () => (await resolvers()).some((pid) => pid !== first), "a new resolver");
+    });
+    expect(failures(calls)).toEqual([]);
   });
 
   test("keeps serving a domain whose instances have just reset some requests", async () => {
@@ -190,8 +208,10 @@ unlessMissing(missingForSite).describe("the ingress", () => {
   test("stays on a drained node, and stops with -destroy", async () => {
     expect(await site.steppe("node", "drain", "-enable", "-self", "-yes", "-force")).toMatchObject({ code: 0 });
     await until(async () => (await site.curl(`https://${SHOP}/`)) === "No healthy instance serves this domain.\n503");
+    await until(async () => (await site.curl(`http://${ADDRESS}/.well-known/steppe/health`)) === "503");
     expect(await setUp("-destroy", "-yes")).toMatchObject({ code: 0 });
     await until(async () => /Couldn't connect|Failed to connect/.test(await site.curl(`https://${SHOP}/`)));
+    await until(async () => (await resolvers()).length === 0, "the resolver's exit");
     expect((await domains("shop"))[0]).toMatchObject({
       State: "valid",
       Problem: expect.stringContaining("no ingress"),

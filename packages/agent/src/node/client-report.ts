@@ -12,13 +12,17 @@ export function clientHealth(client: Client | undefined): { ok: boolean; message
   return { ok, message: ok ? "ok" : "no server has answered this client yet" };
 }
 
-/** Samples the gauges of the tasks and of the machine before each metrics report, if `telemetry` enables them. */
+/** Samples the hooks before each metrics report, and the tasks and the machine if `telemetry` enables that. */
 export function registerClientGauges(
   metrics: MetricsRegistry,
   client: () => Client | undefined,
   { publish_allocation_metrics: forTasks, publish_node_metrics: forNode }: Settings["telemetry"],
   clock: Clock,
 ): void {
+  metrics.onCollect(async () => {
+    const node = client();
+    metrics.replaceGauges("hooks", node?.started === true ? await node.hookMetrics() : []);
+  });
   if (!forTasks && !forNode) return;
   const countTicks = tickCounter(clock);
   metrics.onCollect(async () => {

@@ -5,9 +5,11 @@ export const httpsCommands: readonly Command[] = [
     name: "setup ingress",
     summary: "starts the proxies that serve HTTPS, or changes them; flags that are left out keep their values",
     flags: {
-      email: flag.text("your address for the certificate authority; needed the first time"),
+      email: flag.text("your address for the certificate authority, which Let's Encrypt does not need"),
       "acme-directory": flag.text("the URL of the authority's ACME directory (Let's Encrypt's)"),
       "acme-ca-file": flag.text("the root of that URL's own TLS certificate, for a private authority"),
+      "trusted-proxies": flag.text("the networks of your load balancer or CDN, separated by commas"),
+      "access-log": flag.switch("the proxies log each request; -access-log=false ends that"),
       image: flag.text("Caddy's image (caddy:2.11.2)"),
       driver: flag.text("docker or podman (docker)"),
       "node-pool": flag.text("the pool whose nodes run a proxy, or all (default)"),

@@ -12,7 +12,6 @@ async function ingress({ steppe, cluster }: Stage): Promise<void> {
   try {
     writeFileSync("authority.pem", DirectoryCA);
     const own = `setup ingress -detach -acme-directory=${Directory}`;
-    await steppe.fails(own, "-email ADDRESS");
     await steppe.fails(`${own} -email=ops@example.com`, "self-signed certificate");
     await steppe.fails(`${own} -email=ops@example.com -driver=exec`, "docker or podman");
     // No node has this class, so no proxy starts.
@@ -25,6 +24,12 @@ async function ingress({ steppe, cluster }: Stage): Promise<void> {
       TaskGroups: [{ Tasks }],
     });
     await steppe.shows(`${own} -email=new@example.com`, "for the account of new@example.com");
+    await steppe.shows(`${own} -email=`, `Certificates come from ${Directory}.`);
+    await steppe.fails(`${own} -trusted-proxies=10.0.0.0/33`, "addresses or networks");
+    await steppe.shows(`${own} -access-log`, "Requests are logged");
+    await steppe.shows(`${own} -trusted-proxies=10.0.0.0/24,::1`, "from 10.0.0.0/24, ::1.\nRequests are logged");
+    await steppe.shows(`${own} -access-log=false`, "::1.\nCertificates");
+    await steppe.shows(own, "::1.\nCertificates");
     await steppe.fails(`${own} -node-class=typo`, 'no node of the class "typo" is ready');
     expect((await job()).Version).toBe(0);
     await steppe.fails(`setup ingress -acme-directory=${Directory} -image=`, "no node runs a proxy");

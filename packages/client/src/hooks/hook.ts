@@ -1,7 +1,7 @@
 // The contract between the runners and the hooks. `hook-list.ts` in the package's root lists the hooks in their order.
 import type { Driver, TaskDirectories, TaskGpus, TaskHandle, TaskMount, TaskNetwork } from "@steppe/drivers";
 import type { TaskOwner } from "@steppe/linux";
-import type { Allocation, AllocNetworkStatus, Node, Task, TaskGroup, TaskState } from "@steppe/structs";
+import type { Allocation, AllocNetworkStatus, MetricName, Node, Task, TaskGroup, TaskState } from "@steppe/structs";
 
 import type { AllocationDirectory } from "../directory/allocation-directory.js";
 import type { RecordPart } from "../state/task-records.js";
@@ -78,8 +78,17 @@ export interface HookProvider {
   readonly calls?: Readonly<Record<string, ServerCall>>;
   /** Something of a finished allocation has yet to be given back. `drain_on_shutdown` waits for that. */
   isReleasing?(find: FindAllocation): boolean;
+  /** Called for each report of the agent's metrics. Never rejects. */
+  metrics?(): Promise<Gauge[]>;
   /** Called once when the agent exits, after the hooks of all allocations were stopped. */
   close?(): Promise<void>;
+}
+
+/** One metric value with its labels. */
+export interface Gauge {
+  readonly name: MetricName;
+  readonly value: number;
+  readonly labels: Readonly<Record<string, string>>;
 }
 
 export type FindAllocation = (id: string) => LocalAllocation | undefined;

@@ -1,8 +1,18 @@
 import type { TaskConfig } from "@steppe/drivers";
 import type { TaskLimits } from "@steppe/linux";
-import { type Allocation, type Node, singlePorts, type Task, type TaskGroup } from "@steppe/structs";
+import {
+  type Allocation,
+  isIngressAllocation,
+  type Node,
+  singlePorts,
+  type Task,
+  type TaskGroup,
+} from "@steppe/structs";
 
 import { networkPorts } from "./task-environment.js";
+
+/** The kernel's limit. */
+const SHARES_MAX = 262_144;
 
 /** The resources that the scheduler has assigned to the task. */
 export function taskLimits(allocation: Allocation, task: Task, node: Node): TaskLimits {
@@ -10,7 +20,8 @@ export function taskLimits(allocation: Allocation, task: Task, node: Node): Task
   const { CpuShares: totalMHz, TotalCpuCores: cores } = node.NodeResources.Cpu;
   const cpuShares = given?.Cpu.CpuShares ?? 0;
   return {
-    cpuShares,
+    // Every request passes the proxy, so it weighs as much as all other tasks can together, without reserving that.
+    cpuShares: isIngressAllocation(allocation) ? Math.max(cpuShares, Math.min(totalMHz, SHARES_MAX)) : cpuShares,
     cpuFraction: totalMHz > 0 ? (cpuShares / totalMHz) * cores : 1,
     cores: given?.Cpu.ReservedCores ?? [],
     memoryMB: given?.Memory.MemoryMB ?? 0,

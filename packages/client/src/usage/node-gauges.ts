@@ -1,24 +1,11 @@
-import {
-  childJobLabels,
-  comparableResources,
-  type MetricName,
-  type MetricSuffix,
-  type Node,
-  predecessorsOf,
-} from "@steppe/structs";
+import { childJobLabels, comparableResources, type MetricSuffix, type Node, predecessorsOf } from "@steppe/structs";
 
+import type { Gauge } from "../hooks/hook.js";
 import type { AllocationRunner } from "../runners/allocation-runner.js";
 import type { TaskRunner } from "../runners/task-runner.js";
 import { diskMigration } from "../tasks/task-events.js";
 import type { HostStatistics } from "./host-statistics.js";
 import type { TaskStatistics } from "./usage-sampler.js";
-
-/** One metric value with its labels. The names are those of Nomad's client metrics. */
-export interface Gauge {
-  readonly name: MetricName;
-  readonly value: number;
-  readonly labels: Readonly<Record<string, string>>;
-}
 
 export interface GaugeSources {
   readonly node: Node;

@@ -4,7 +4,7 @@ import {
   canonicalizeJob,
   decodeJob,
   deepEqual,
-  domainsOf,
+  routesOf,
   findGroup,
   type Job,
   type TaskGroup,
@@ -45,7 +45,7 @@ export const withoutCanary = (group: TaskGroup): TaskGroup => ({
   Update: group.Update && { ...group.Update, Canary: 0, AutoPromote: false },
 });
 
-export const domainsOfGroup = (group: TaskGroup): string[] => domainsOf({ TaskGroups: [group] });
+export const domainsOfGroup = (group: TaskGroup): string[] => routesOf({ TaskGroups: [group] });
 
 export const volumesOf = ({ Volumes }: TaskGroup) => Object.values(Volumes ?? {});
 

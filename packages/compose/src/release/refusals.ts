@@ -1,6 +1,6 @@
 // The first stages, which write nothing. What the running version already does is never refused, so that a project
 // from before a rule can still be released.
-import { AccessMode, domainsOf, findGroup, PROJECT_META, type TaskGroup } from "@steppe/structs";
+import { AccessMode, findGroup, PROJECT_META, routesOf, type TaskGroup } from "@steppe/structs";
 
 import { jobsOf, type Translation } from "../translation/translate.js";
 import { imagesOf, named, namesOf, nodeOf, volumesOf, writtenPlaces } from "./groups.js";
@@ -57,7 +57,7 @@ export const checkWithServers: Stage = (situation) => {
   const { dryRun } = response;
   if (dryRun) own.checked = (own.checked ?? 0) + 1;
   for (const [, other, domain = ""] of dryRun?.Warnings.matchAll(SHARED_DOMAIN) ?? []) {
-    if (wanted.options.allows?.includes("shared-domain") || (running && domainsOf(running).includes(domain))) continue;
+    if (wanted.options.allows?.includes("shared-domain") || (running && routesOf(running).includes(domain))) continue;
     const reason = `the job "${other}" has ${domain}, and this project would get a part of its requests. Choose another domain, or remove it there`;
     return refuse(withFlag("shared-domain", reason));
   }

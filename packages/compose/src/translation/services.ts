@@ -1,5 +1,5 @@
 // The `service` blocks of a task: its health check, its domains, and its labels as tags.
-import { canonicalDomain, domainProblem } from "@steppe/structs";
+import { canonicalRoute, routeProblem } from "@steppe/structs";
 
 import type { KeyPath } from "../model/load-project.js";
 import { quoted } from "../model/problems.js";
@@ -29,11 +29,14 @@ export function domainsOf(subject: Subject, taken: Set<string>): Map<number, str
   for (const [index, entry] of (Array.isArray(written) ? (written as unknown[]) : written ? [written] : []).entries()) {
     const path: KeyPath = Array.isArray(written) ? ["x-https", index] : ["x-https"];
     const [, name = "", given] = /^([^:]*)(?::(\d{1,5}))?$/.exec(typeof entry === "string" ? entry : "") ?? [];
-    const domain = canonicalDomain(name);
-    const problem = domainProblem(domain);
+    const domain = canonicalRoute(name);
+    const problem = routeProblem(domain);
     const port = given === undefined && others.length === 0 ? only : Number(given);
     if (name === "")
-      subject.refuse(path, "`x-https` must be NAME, NAME:PORT, or a list of them, such as `shop.example.com:8000`.");
+      subject.refuse(
+        path,
+        "`x-https` must be NAME, NAME:PORT, or a list of them, such as `shop.example.com:8000` or `shop.example.com/api:8000`.",
+      );
     else if (problem !== undefined) subject.refuse(path, `${quoted(name)} of \`x-https\` ${problem}.`);
     else if (!port || port > 65535)
       subject.refuse(path, `\`x-https\` needs the container's port, as in ${quoted(`${name}:8000`)}.`);

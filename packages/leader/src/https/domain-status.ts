@@ -1,7 +1,7 @@
 import { hasRootKey } from "@steppe/access";
-import { NS_PER_MS } from "@steppe/shared";
+import { groupBy, NS_PER_MS } from "@steppe/shared";
 import { formatTimestamp, jobsWithDomain, type ReadView } from "@steppe/state";
-import { DomainState, domainsOf, type DomainStatus, INGRESS_KEY, type Job } from "@steppe/structs";
+import { DomainState, type DomainStatus, INGRESS_KEY, type Job, routesOf, splitRoute } from "@steppe/structs";
 
 import { domainRows, dueTimeMs, renewalTimeMs, SHORTEST_DELAY_MS } from "./order-schedule.js";
 import { instancesOf, isProxyServing, proxiesOf } from "./routes.js";
@@ -34,13 +34,13 @@ export function orderObstacle(view: ReadView, nowMs: number): string | undefined
 
 /** The one account of a job's domains, for the API, the command line and the web interface. */
 export function domainStatuses(view: ReadView, job: Job, nowMs: number): DomainStatus[] {
-  const domains = domainsOf(job);
-  if (domains.length === 0) return [];
+  const domains = groupBy(routesOf(job), (route) => splitRoute(route).domain);
+  if (domains.size === 0) return [];
   const directory = view.get("ingress", INGRESS_KEY)?.Directory ?? "";
   const [outage, obstacle] = [ingressProblem(view), orderObstacle(view, nowMs)];
   // A proxy that is starting, or has missed one check, holds an order back only for a moment.
   const hasProxies = directory !== "" && proxiesOf(view).length > 0;
-  return domains.map((Domain) => {
+  return [...domains].map(([Domain, routes]) => {
     const rows = domainRows(view, Domain, directory);
     const { certificate, order } = rows;
     const isWanted = isDomainWanted(view, Domain);
@@ -63,7 +63,7 @@ export function domainStatuses(view: ReadView, job: Job, nowMs: number): DomainS
       ExpiryTimeMs: certificate?.ExpiryTimeMs ?? 0,
       RenewalTimeMs: renewalTimeMs(rows),
       NextAttemptMs: isWanted && isDue && isWaiting ? Math.ceil(dueMs) : 0,
-      Instances: instancesOf(view, Domain, job.Namespace).length,
+      Instances: new Set(routes.flatMap((route) => instancesOf(view, route, job.Namespace))).size,
       Problem: outage ?? (isDue ? orderProblem() : ""),
     };
     return { ...status, Summary: summaryOf(status) };

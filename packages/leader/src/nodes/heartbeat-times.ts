@@ -1,5 +1,5 @@
 // How long the leader waits for a node. All times are durations in milliseconds.
-import { HEARTBEAT_INTERVAL_FEATURE, type Node } from "@steppe/structs";
+import { hasNodeFeature, HEARTBEAT_INTERVAL_FEATURE, type Node } from "@steppe/structs";
 
 import type { LeaderContext } from "../loops/leader-context.js";
 
@@ -34,8 +34,7 @@ export function heartbeatIntervalMs(settings: Settings, nodes: number, node: Nod
   const intervalMs = Math.max(INTERVAL_MIN_MS, fleetIntervalMs(settings, nodes));
   const { min_heartbeat_ttl: minTTLMs } = settings;
   if (minTTLMs > DEFAULT_MIN_TTL_MS || intervalMs >= minTTLMs * INTERVAL_PER_TTL.least) return undefined;
-  const features = node?.Attributes?.["steppe.features"]?.split(",");
-  return features?.includes(HEARTBEAT_INTERVAL_FEATURE) ? intervalMs : undefined;
+  return hasNodeFeature(node, HEARTBEAT_INTERVAL_FEATURE) ? intervalMs : undefined;
 }
 
 /** @param jitter from 0 to 1 */

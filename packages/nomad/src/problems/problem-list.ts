@@ -1,10 +1,12 @@
 import { recoveryStatus } from "@steppe/access";
 import {
   type AlertFailures,
+  domainRows,
   domainStatuses,
   type Finding,
   ingressProblem,
   minuteText,
+  renewalTimeMs,
   usableCertificate,
 } from "@steppe/leader";
 import { followedRegion } from "@steppe/pipeline";
@@ -25,6 +27,7 @@ import {
   serverProblems,
 } from "./machine-problems.js";
 
+const HOUR_MS = 3_600_000;
 const DAY_MS = 86_400_000;
 /** A renewal begins when a third of the lifetime is left. By this share it has failed for days. */
 const RENEWAL_OVERDUE_SHARE = 0.25;
@@ -145,7 +148,10 @@ function alertProblems({ webhook, heartbeat }: AlertFailures): Finding[] {
 
 function domainProblems(view: ReadView, job: Job, isServed: boolean, nowMs: number): Finding[] {
   const isFresh = (domain: string): boolean => {
-    const { IssueTimeMs = 0, ExpiryTimeMs = 0 } = usableCertificate(view, domain) ?? {};
+    const { IssueTimeMs = 0, ExpiryTimeMs = 0, Directory = "" } = usableCertificate(view, domain) ?? {};
+    // The authority asks for an early renewal when it revokes a certificate.
+    const rows = domainRows(view, domain, Directory);
+    if (rows.order.Renewal && rows.order.Error !== "" && nowMs > renewalTimeMs(rows) + HOUR_MS) return false;
     return ExpiryTimeMs - nowMs > (ExpiryTimeMs - IssueTimeMs) * RENEWAL_OVERDUE_SHARE;
   };
   if (job.Stop || (isServed && domainsOf(job).every(isFresh))) return [];

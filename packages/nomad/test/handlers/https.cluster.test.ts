@@ -135,6 +135,36 @@ describe("a domain", () => {
     start("shop", "default", uuid("3"), "unhealthy");
     expect(await ports()).toEqual([4]);
   });
+
+  test("has paths only in its own namespace, and only once all proxies know them", async () => {
+    await setUp();
+    expect((await run("api", [`${SHOP}/api`])).text).toContain("cannot route by path: upgrade that node first");
+    await server.addNode(NODE, "ready", { Attributes: { "steppe.features": "https,https_paths" } });
+    await run("api", [`${SHOP}/api`]);
+    expect((await run("rival", [`${SHOP}/login`], "other")).text).toContain("belongs to");
+    start("api", "default", uuid("3"));
+    const instance = { Address: "10.0.0.1", Port: 3 };
+    const row = { ID: "3", ServiceName: "api", Namespace: "default", JobID: "api", NodeID: NODE, AllocID: uuid("3") };
+    const Upserts = [{ ...row, ...instance, HTTPS: [`${SHOP}/api`] }];
+    await server.ask("PUT", `/v1/node/${NODE}/services`, { Upserts }, secretOf(NODE));
+    const route = { Domain: SHOP, Instances: [], Paths: [{ Path: "/api", Instances: [instance] }] };
+    expect((await ofNode("routes")).json.Routes).toMatchObject([{ ...route, HasOnlyPaths: true }]);
+    expect((await run("shop", [SHOP])).text).not.toContain("share its requests");
+    expect((await ofNode("routes")).json.Routes).toMatchObject([{ ...route, HasOnlyPaths: false }]);
+    await pass(0);
+    expect([issued(), (await statusOf("api")).Instances, (await statusOf("shop")).Instances]).toEqual([1, 1, 0]);
+  });
+});
+
+test("a proxy learns that its node is drained, and not that it is only ineligible", async () => {
+  await setUp();
+  const isDrainedAfter = async (part: string, body: object) => {
+    await ask("PUT", `/v1/node/${NODE}/${part}`, body);
+    return (await ofNode("routes")).json.IsDrained;
+  };
+  expect(await isDrainedAfter("eligibility", { Eligibility: "ineligible" })).toBe(false);
+  expect(await isDrainedAfter("drain", { DrainSpec: { Deadline: 1e12 } })).toBe(true);
+  expect(await isDrainedAfter("drain", { DrainSpec: null, MarkEligible: true })).toBe(false);
 });
 
 test("a job that wants a port of the ingress is told so", async () => {
@@ -184,6 +214,39 @@ describe("the leader", () => {
       expect(authority.orders).toHaveLength(last <= 2 ? 2 : 1);
     },
   );
+
+  test("requests a validation once, although its challenge stays pending", async () => {
+    await setUp();
+    await run("shop", [SHOP]);
+    await pass(0);
+    expect(authority.orders).toMatchObject([{ validationRequests: 1, certificate: {} }]);
+  });
+
+  test("replaces a revoked certificate at its next look at the renewal information, and only once", async () => {
+    await setUp();
+    await run("shop", [SHOP]);
+    await pass(0);
+    const { index } = server.state;
+    await pass(6 * HOUR);
+    expect(server.state.index).toBe(index);
+    authority.orders[0].isRevoked = true;
+    await pass(5 * HOUR);
+    expect(issued()).toBe(1);
+    await pass(HOUR);
+    expect(authority.orders.map(({ replacedChain }) => replacedChain)).toEqual([undefined, "certificate 0"]);
+    await pass(DAY);
+    expect(issued()).toBe(2);
+  });
+
+  test("lists a revoked certificate that it cannot replace as a problem", async () => {
+    await setUp();
+    await run("shop", [SHOP]);
+    await pass(0);
+    authority.orders[0].isRevoked = true;
+    authority.misdirected.add(SHOP);
+    await pass(6 * HOUR + 10 * MINUTE);
+    expect((await ask("GET", "/v1/problems")).text).toContain("the renewal has failed: connection refused");
+  });
 
   test("lets five validations fail in an hour, however often users retry and leaders change", async () => {
     await setUp();
@@ -362,6 +425,7 @@ describe("the private keys", () => {
 test.each([
   [{ Email: "a@example.com,b@example.com" }, "one address"],
   [{ Directory: "http://authority.example.com/" }, "an https URL"],
+  ...["10.0.0.0/08", "{env.A}", "fe80::1%eth0", ""].map((text) => [{ Proxy: { TrustedProxies: [text] } }, "networks"]),
   [{ DirectoryCA: "nonsense" }, "certificates in PEM"],
 ])("the settings %j are refused", async (change, expected) => {
   server = new TestServer(clock);

@@ -2,7 +2,7 @@ import type { Job } from "../objects/jobs/job.js";
 import type { Service } from "../objects/jobs/service.js";
 import type { TaskGroup } from "../objects/jobs/task-group.js";
 import type { Task } from "../objects/jobs/task.js";
-import { canonicalDomain } from "../rules/https.js";
+import { canonicalRoute } from "../rules/https.js";
 import type { Input } from "../schema/builders.js";
 
 /** Fills in the defaults of a group's or task's service in place. */
@@ -15,7 +15,7 @@ export function canonicalService(
   service.Name = interpolateName(service.Name, parent);
   service.Namespace =
     service.Provider === "nomad" ? job.Namespace : group.Consul?.Namespace || job.ConsulNamespace || "default";
-  if (service.HTTPS) service.HTTPS = [...new Set(service.HTTPS.map(canonicalDomain))];
+  if (service.HTTPS) service.HTTPS = [...new Set(service.HTTPS.map(canonicalRoute))];
   if (task) service.TaskName = task.Name;
   for (const [i, check] of (service.Checks ?? []).entries()) {
     check.Name ||= `service: "${service.Name}" check`;

@@ -4,6 +4,8 @@ import type { Service } from "../objects/jobs/service.js";
 import type { TaskGroup } from "../objects/jobs/task-group.js";
 
 const DOMAIN_CHARACTERS_MAX = 253;
+const PATH_CHARACTERS_MAX = 200;
+const PATH = /^(\/(?!\.\.?(\/|$))[a-z0-9._~-]+)*$/;
 const LABEL = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/;
 
 /** A domain as DNS and certificates have it: lower case, in ASCII, without the final dot. Other text is unchanged. */
@@ -19,7 +21,7 @@ export function domainProblem(domain: string): string | undefined {
   if (domain.includes("*")) return "is a wildcard, which needs a DNS challenge. Steppe has none: list the names";
   if (domain.includes("${")) return "has a variable of the node. Write the name, or use a variable of the job file";
   if (/^[\d.]+$|^\[?[\da-f]*:[\da-f]*:[\da-f:.]*\]?$/i.test(domain)) return "is an IP address. Use a domain";
-  if (/[/:]/.test(domain)) return "must be only a domain, without a scheme, a port or a path";
+  if (/[/:]/.test(domain)) return "must be a domain without a scheme, a port or a query";
   const labels = domain.split(".");
   if (domain.length > DOMAIN_CHARACTERS_MAX || !labels.every((label) => LABEL.test(label)))
     return "is not a domain. Each part has 1 to 63 letters, digits and inner hyphens, and the whole at most 253";
@@ -27,12 +29,38 @@ export function domainProblem(domain: string): string | undefined {
   return labels.length < 2 ? "must be a full domain, such as shop.example.com" : undefined;
 }
 
+/** A route is an entry of `https`: a domain, and optionally a path's prefix, as in `shop.example.com/api`. */
+export function splitRoute(route: string): { domain: string; path: string } {
+  const at = route.includes("/") ? route.indexOf("/") : route.length;
+  return { domain: route.slice(0, at), path: route.slice(at) };
+}
+
+/** The proxies ignore the case of a path, and a final slash changes nothing. */
+export function canonicalRoute(text: string): string {
+  const { domain, path } = splitRoute(text);
+  return canonicalDomain(domain) + path.toLowerCase().replace(/(?<!\/)\/$/, "");
+}
+
+/** Why a canonical route cannot be served, as the rest of a sentence. Undefined if it can. */
+export function routeProblem(route: string): string | undefined {
+  const { domain, path } = splitRoute(route);
+  if (path.length <= PATH_CHARACTERS_MAX && PATH.test(path)) return domainProblem(domain);
+  const rule = `at most ${PATH_CHARACTERS_MAX} letters, digits and "/._~-", without wildcards`;
+  return domainProblem(domain) ?? `needs a plain prefix as its path, such as /api: ${rule}`;
+}
+
+export const domainsOfRoutes = (routes: readonly string[]): string[] => [
+  ...new Set(routes.map((route) => splitRoute(route).domain)),
+];
+
 export const httpsServicesOf = (group: TaskGroup): Service[] =>
   [group, ...(group.Tasks ?? [])].flatMap(({ Services }) => (Services ?? []).filter(({ HTTPS }) => HTTPS?.length));
 
-export const domainsOf = ({ TaskGroups }: Pick<Job, "TaskGroups">): string[] => [
+export const routesOf = ({ TaskGroups }: Pick<Job, "TaskGroups">): string[] => [
   ...new Set((TaskGroups ?? []).flatMap(httpsServicesOf).flatMap(({ HTTPS }) => HTTPS ?? [])),
 ];
+
+export const domainsOf = (job: Pick<Job, "TaskGroups">): string[] => domainsOfRoutes(routesOf(job));
 
 export const isIngressAllocation = ({ Namespace, JobID }: { Namespace: string; JobID: string }): boolean =>
   Namespace === INGRESS_JOB.Namespace && JobID === INGRESS_JOB.ID;

@@ -1,7 +1,7 @@
 import type { Job } from "../objects/jobs/job.js";
 import type { TaskGroup } from "../objects/jobs/task-group.js";
 import { JobType } from "../objects/status.js";
-import { domainProblem, httpsServicesOf } from "../rules/https.js";
+import { httpsServicesOf, routeProblem } from "../rules/https.js";
 import { quote } from "./text.js";
 
 /** Every proxy holds every domain, so one team must not be able to add any number. */
@@ -21,11 +21,11 @@ export function validateHttps(job: Job, group: TaskGroup, errors: string[]): voi
         refuse('https needs the label of a port. A number needs address_mode "alloc" in a network of the group\'s own');
       if (Number(PortLabel) < 1 || Number(PortLabel) > 65535) refuse("https needs a port from 1 to 65535");
     }
-    const domains = HTTPS ?? [];
-    if (domains.length > NAMESPACE_DOMAINS_MAX) refuse(`https can have at most ${NAMESPACE_DOMAINS_MAX} domains`);
-    for (const domain of domains.slice(0, NAMESPACE_DOMAINS_MAX)) {
-      const problem = domainProblem(domain);
-      if (problem !== undefined) refuse(`https ${quote(domain)} ${problem}`);
+    const routes = HTTPS ?? [];
+    if (routes.length > NAMESPACE_DOMAINS_MAX) refuse(`https can have at most ${NAMESPACE_DOMAINS_MAX} domains`);
+    for (const route of routes.slice(0, NAMESPACE_DOMAINS_MAX)) {
+      const problem = routeProblem(route);
+      if (problem !== undefined) refuse(`https ${quote(route)} ${problem}`);
     }
   }
 }

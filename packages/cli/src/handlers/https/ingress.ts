@@ -23,8 +23,13 @@ export async function setUpIngress(invocation: Invocation): Promise<number> {
   const choices = readChoices(invocation, current?.Meta ?? {});
   if (current && !current.Stop) await requireNode(invocation, choices);
   const job = ingressJob(choices);
-  const { Directory, Email, TermsOfService } = await api.request("setIngress", { body: settings });
-  out.line(`Certificates come from ${Directory}, for the account of ${Email}.`);
+  const { Directory, Email, TermsOfService, Proxy } = await api.request("setIngress", { body: settings });
+  if (settings.Proxy && !Proxy)
+    throw errors.invalid({ reason: "the servers ignore -trusted-proxies and -access-log: upgrade them first" });
+  if (Proxy?.TrustedProxies?.length) out.line(`X-Forwarded-For is trusted from ${Proxy.TrustedProxies.join(", ")}.`);
+  if (Proxy?.AccessLog)
+    out.line(`Requests are logged: \`steppe job logs -namespace ${INGRESS_JOB.Namespace} ${INGRESS_JOB.ID}\``);
+  out.line(`Certificates come from ${Directory}${Email && `, for the account of ${Email}`}.`);
   out.line(`This accepts the authority's terms of service${TermsOfService && `: ${TermsOfService}`}`);
   const { Namespace: name } = INGRESS_JOB;
   if (!(await api.find("getNamespace", { name })))
@@ -49,12 +54,28 @@ export async function setUpIngress(invocation: Invocation): Promise<number> {
 
 function readSettings(invocation: Invocation, stored: IngressSettings | undefined): IngressSettings {
   const { flags } = invocation;
-  const Email = flags.text("email") ?? stored?.Email;
-  if (Email === undefined) throw errors.usage({ expected: "-email ADDRESS", command: "steppe setup ingress" });
+  const Email = flags.text("email") ?? stored?.Email ?? "";
   const Directory = flags.text("acme-directory") ?? stored?.Directory ?? LETS_ENCRYPT;
   const caFile = flags.text("acme-ca-file");
   const keptCA = Directory === stored?.Directory ? stored.DirectoryCA : "";
-  return { Email, Directory, DirectoryCA: caFile === undefined ? keptCA : caFile && invocation.readFile(caFile) };
+  return {
+    Email,
+    Directory,
+    DirectoryCA: caFile === undefined ? keptCA : caFile && invocation.readFile(caFile),
+    Proxy: readProxySettings(invocation, stored?.Proxy),
+  };
+}
+
+function readProxySettings({ flags }: Invocation, stored: IngressSettings["Proxy"]): IngressSettings["Proxy"] {
+  if (!flags.has("trusted-proxies") && !flags.has("access-log")) return undefined;
+  const networks = flags
+    .text("trusted-proxies")
+    ?.split(/[\s,]+/)
+    .filter(Boolean);
+  return {
+    TrustedProxies: networks ?? stored?.TrustedProxies ?? null,
+    AccessLog: flags.has("access-log") ? flags.switch("access-log") : stored?.AccessLog === true,
+  };
 }
 
 /** An empty flag returns to the default. */

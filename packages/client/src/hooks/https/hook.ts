@@ -3,8 +3,9 @@ import { existsSync } from "node:fs";
 import { readdir, rm } from "node:fs/promises";
 import * as os from "node:os";
 import * as path from "node:path";
+import { isDeepStrictEqual } from "node:util";
 
-import { defaultRouteInterface, writeTaskFile } from "@steppe/linux";
+import { defaultRouteInterface, descriptorPath, makeDirectoryInside, writeTaskFile } from "@steppe/linux";
 import {
   INGRESS_CONFIGURATION_FILE,
   INGRESS_DIRECTORY,
@@ -18,18 +19,25 @@ import {
 import type { RecordPart } from "../../state/task-records.js";
 import { type Dependency, WatchedQueries } from "../../servers/watched-queries.js";
 import * as events from "../../tasks/task-events.js";
-import { type HookProvider, NotReady, type TaskContext, type TaskHook } from "../hook.js";
+import { type Gauge, type HookProvider, NotReady, type StopReason, type TaskContext, type TaskHook } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
-import { caddyConfiguration, FILES, type Layout } from "./caddy-configuration.js";
-import { servedFiles, slotsFor } from "./proxy-files.js";
+import { caddyConfiguration, type Layout } from "./caddy-configuration.js";
+import { closeConnectionsTo, findDeadInstances } from "./dead-instances.js";
+import { configuredRoutes, FILES, servedFiles } from "./proxy-files.js";
+import { readProxyMetrics } from "./proxy-metrics.js";
+import { ResolverProcess } from "./resolver-process.js";
 
 /** Caddy misses a change between its start and the start of its watch, so each change is written again after this. */
 const REWRITE_AFTER_MS = 10_000;
+const RESOLVER_RESTART_MS = 1000;
+const PROBE_INTERVAL_MS = 1000;
 
 /** Keeps the files of the ingress job's proxy up to date. Without the agent or the servers, it serves the last ones. */
 export function httpsHook(node: NodeContext): HookProvider {
+  const active = new Set<HttpsHook>();
   return {
-    forTask: (context) => (isIngressAllocation(context.allocation) ? new HttpsHook(node, context) : undefined),
+    forTask: (context) => (isIngressAllocation(context.allocation) ? new HttpsHook(node, context, active) : undefined),
+    metrics: async () => (await Promise.all([...active].map((hook) => hook.metrics()))).flat(),
     nodeAttributes: publicAddresses(),
   };
 }
@@ -47,19 +55,31 @@ type Given = Layout & Pick<IngressCertificates, "LoopbackCertificate" | "Loopbac
 class HttpsHook implements TaskHook {
   readonly name = "https";
   readonly needsDirectory = true;
+  /** Go collects garbage less often, which pays for the metrics. Caddy still keeps to its cgroup's limit. */
+  readonly variables = { GOGC: "400" };
   readonly #node: NodeContext;
   readonly #context: TaskContext;
   readonly #queries: WatchedQueries;
   readonly #given: RecordPart<Given>;
+  readonly #resolver: ResolverProcess;
+  /** The node's hooks that have a proxy. */
+  readonly #active: Set<HttpsHook>;
+  #routes: IngressRoutes = { Routes: [] };
+  #dead: ReadonlySet<string> = new Set();
   /** The contents that this agent has written, by path. */
   readonly #written = new Map<string, string>();
   #configuration: { readonly of: Given; readonly text: string; readonly sinceMs: number } | undefined;
 
-  constructor(node: NodeContext, context: TaskContext) {
+  constructor(node: NodeContext, context: TaskContext, active: Set<HttpsHook>) {
     const { pool, clock, random, logger } = node;
     this.#node = node;
     this.#context = context;
     this.#given = context.record("https");
+    this.#active = active;
+    this.#resolver = new ResolverProcess(context.directories.secrets, (reason) => {
+      logger.warn("https: the proxy's resolver has exited, and is started again", { reason });
+      context.ensureAgain(this, RESOLVER_RESTART_MS);
+    });
     this.#queries = new WatchedQueries({
       // Without a token the pool proves the node's identity.
       pool: { request: ({ token: _, ...query }) => pool.request(query) },
@@ -72,9 +92,11 @@ class HttpsHook implements TaskHook {
   }
 
   async ensure(): Promise<void> {
+    this.#active.add(this);
+    this.#resolver.ensure();
     const dependencies = [this.#dependency("routes"), this.#dependency("certificates")];
     const [routes, certificates] = dependencies.map((one) => this.#queries.read(one).value);
-    if (routes && certificates) return this.#write(routes as IngressRoutes, certificates as IngressCertificates);
+    if (routes && certificates) return this.#update(routes as IngressRoutes, certificates as IngressCertificates);
     // The files of an earlier agent are still there, also for a restart of the task.
     if (this.#context.running || existsSync(path.join(this.#directory, INGRESS_CONFIGURATION_FILE))) return;
     const isMissing = dependencies.some((one) => this.#queries.read(one).known && !this.#queries.read(one).value);
@@ -83,8 +105,18 @@ class HttpsHook implements TaskHook {
     throw new NotReady(reason === undefined ? undefined : events.hookFailure(this.name, reason));
   }
 
-  stop(): void {
+  async stop(reason: StopReason): Promise<void> {
+    this.#active.delete(this);
     this.#queries.stop();
+    if (reason === "finished") await this.#resolver.stop();
+  }
+
+  async metrics(): Promise<Gauge[]> {
+    const given = this.#given.value;
+    if (!given || !this.#context.running) return [];
+    const namespaces = new Map(this.#routes.Routes.map(({ Domain, Namespace = "" }) => [Domain, Namespace]));
+    // A proxy that does not respond fails its health check, and is reported by that.
+    return await readProxyMetrics(given, namespaces).catch(() => []);
   }
 
   #dependency(part: string): Dependency {
@@ -95,10 +127,20 @@ class HttpsHook implements TaskHook {
     return path.join(this.#context.directories.secrets, path.basename(INGRESS_DIRECTORY));
   }
 
+  async #update(routes: IngressRoutes, certificates: IngressCertificates): Promise<void> {
+    this.#routes = routes;
+    await this.#write(routes, certificates);
+    const known = this.#dead;
+    if (!routes.Silent?.length && known.size === 0) return;
+    this.#dead = await findDeadInstances(routes, known);
+    await this.#write(routes, certificates);
+    this.#context.ensureAgain(this, PROBE_INTERVAL_MS);
+    if (this.#context.running) await closeConnectionsTo([...this.#dead].filter((address) => !known.has(address)));
+  }
+
   async #write(routes: IngressRoutes, certificates: IngressCertificates): Promise<void> {
     const given = await this.#record(routes, certificates);
-    const offset = Number.parseInt(this.#context.allocation.ID.slice(0, 6), 16);
-    const files = servedFiles(routes, certificates, given.slots, offset);
+    const files = servedFiles(routes, certificates, given.routes, this.#dead);
     files.set(INGRESS_LOOPBACK_FILE, given.LoopbackCertificate).set(FILES.loopbackKey, given.LoopbackKey);
     // The configuration is last, because it refers to the others.
     files.set(INGRESS_CONFIGURATION_FILE, this.#configurationText(given));
@@ -110,19 +152,34 @@ class HttpsHook implements TaskHook {
       await writeTaskFile({ root, path: path.join(this.#directory, file), content, mode, owner });
       this.#written.set(file, content);
     }
-    const found = await readdir(path.join(this.#directory, FILES.certificate(""))).catch(() => []);
-    for (const file of found.map(FILES.certificate).filter((one) => !files.has(one))) {
-      this.#written.delete(file);
-      await rm(path.join(this.#directory, file), { force: true });
+    await this.#removeOthers(FILES.certificate(""), files);
+    await this.#removeOthers(FILES.route(""), files);
+  }
+
+  async #removeOthers(folder: string, files: ReadonlyMap<string, string>): Promise<void> {
+    // The proxy could have replaced the folder with a link to the node's own files.
+    const handle = await makeDirectoryInside(this.#context.directory.root, path.join(this.#directory, folder));
+    try {
+      for (const name of await readdir(descriptorPath(handle))) {
+        if (files.has(folder + name)) continue;
+        this.#written.delete(folder + name);
+        await rm(path.join(descriptorPath(handle), name), { force: true });
+      }
+    } finally {
+      await handle.close();
     }
   }
 
   /** The next agent must arrive at the same configuration, or Caddy would reload. */
   async #record(routes: IngressRoutes, { LoopbackCertificate, LoopbackKey }: IngressCertificates): Promise<Given> {
     const before = this.#given.value;
-    const slots = slotsFor(routes, before?.slots ?? {});
-    if (before?.slots === slots) return before;
-    const given = { password: randomBytes(32).toString("hex"), LoopbackCertificate, LoopbackKey, ...before, slots };
+    // A server of 0.2.0 sends no settings, and its agent has recorded no routes.
+    const layout = {
+      routes: configuredRoutes(routes, before?.routes ?? []),
+      settings: routes.Proxy ?? before?.settings,
+    };
+    if (before?.routes === layout.routes && isDeepStrictEqual(before.settings, layout.settings)) return before;
+    const given = { password: randomBytes(32).toString("hex"), LoopbackCertificate, LoopbackKey, ...before, ...layout };
     this.#given.set(given);
     await this.#context.saveRecord();
     return given;

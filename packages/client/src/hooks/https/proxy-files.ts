@@ -1,48 +1,77 @@
+import { createHash } from "node:crypto";
 import { isIP } from "node:net";
 
-import { domainProblem, type IngressCertificates, type IngressRoutes } from "@steppe/structs";
+import {
+  type IngressCertificates,
+  type IngressInstance,
+  type IngressRoutes,
+  routeProblem,
+  splitRoute,
+} from "@steppe/structs";
 
-import { FILES } from "./caddy-configuration.js";
+/** A route's name in DNS. No domain has an underscore. */
+export const routeName = (route: string): string =>
+  route.includes("/") ? `_${createHash("sha256").update(route).digest("hex").slice(0, 32)}.path` : route;
 
-/** Most small numbers of instances divide this, and so get equal shares. */
-const SLOTS_MIN = 24;
-const SLOTS_MAX = 192;
-
-/** A domain becomes a path, a pattern and a part of placeholders, so the node does not rely on the servers' check. */
-const withSafeDomains = <Row extends { Domain: string }>(rows: readonly Row[]): Row[] =>
-  rows.filter(({ Domain }) => domainProblem(Domain) === undefined);
-
-/** The slots for these routes. Every change is a reload, so they are returned as they are while they suffice. */
-export function slotsFor({ Routes }: IngressRoutes, before: Readonly<Record<string, number>>): typeof before {
-  const needed = withSafeDomains(Routes).map(({ Domain, Instances }) => {
-    let slots = before[Domain] ?? SLOTS_MIN;
-    while (slots < Math.min(Instances.length, SLOTS_MAX)) slots *= 2;
-    return [Domain, slots] as const;
-  });
-  return needed.every(([domain, slots]) => before[domain] === slots) ? before : Object.fromEntries(needed);
-}
+/** Paths in the directory of the ingress. */
+export const FILES = {
+  thumbprint: "thumbprint",
+  loopbackKey: "loopback.key",
+  /** The status of the load balancer's health check. */
+  health: "health",
+  route: (route: string) => `routes/${routeName(route)}`,
+  certificate: (domain: string) => `certificates/${domain}`,
+} as const;
 
 /**
- * The files that Caddy reads while it serves, by path. A domain that no job names any more has an empty list and no
- * certificate. Each node begins at its own `offset`, so that uneven shares level out across the nodes.
+ * Caddy caches no empty answer, and retries instead. So a route without an instance leads to one of these addresses,
+ * on which Caddy's own port 80 gives the response.
  */
+export const STATUS_ADDRESSES = { unavailable: "127.0.5.3", notFound: "127.0.4.4" } as const;
+
+export const addressesOf = (instances: readonly IngressInstance[]): string[] =>
+  instances
+    .filter(({ Address, Port }) => isIP(Address) !== 0 && !Address.includes("%") && Port > 0 && Port < 65536)
+    .map(({ Address, Port }) => (isIP(Address) === 6 ? `[${Address}]:${Port}` : `${Address}:${Port}`));
+
+/** The addresses of each route. A route becomes a path and a part of placeholders, so the node checks it again. */
+export function addressesByRoute({ Routes }: IngressRoutes): Map<string, string[]> {
+  const entries = Routes.flatMap(({ Domain, Instances, Paths = [], HasOnlyPaths }): [string, string[]][] => [
+    [Domain, HasOnlyPaths ? [`${STATUS_ADDRESSES.notFound}:80`] : addressesOf(Instances)],
+    ...Paths.map((path): [string, string[]] => [Domain + path.Path, addressesOf(path.Instances)]),
+  ]);
+  return new Map(entries.filter(([route]) => routeProblem(route) === undefined));
+}
+
+/** The routes for Caddy's configuration. Every change is a reload, so the former ones stay while they suffice. */
+export function configuredRoutes(routes: IngressRoutes, before: readonly string[]): readonly string[] {
+  const [needed, known] = [[...addressesByRoute(routes).keys()], new Set(before)];
+  return needed.every((route) => known.has(route)) ? before : needed.sort();
+}
+
+/** The files that are read while the proxy serves, by path. `dead` are the addresses that get no requests. */
 export function servedFiles(
-  { Routes }: IngressRoutes,
-  { Thumbprint, Certificates }: IngressCertificates,
-  slots: Readonly<Record<string, number>>,
-  offset: number,
+  routes: IngressRoutes,
+  { Thumbprint, Certificates, LoopbackCertificate, LoopbackKey }: IngressCertificates,
+  configured: readonly string[],
+  dead: ReadonlySet<string>,
 ): Map<string, string> {
-  const files = new Map<string, string>([[FILES.thumbprint, Thumbprint]]);
-  const routes = new Map(withSafeDomains(Routes).map(({ Domain, Instances }) => [Domain, Instances]));
-  for (const domain of Object.keys(slots)) {
-    const addresses = (routes.get(domain) ?? [])
-      .filter(({ Address, Port }) => isIP(Address) !== 0 && !Address.includes("%") && Port > 0 && Port < 65536)
-      .map(({ Address, Port }) => (isIP(Address) === 6 ? `[${Address}]:${Port}` : `${Address}:${Port}`));
-    const length = addresses.length === 0 ? 0 : (slots[domain] ?? 0);
-    const list = Array.from({ length }, (_, slot) => addresses[(offset + slot) % addresses.length]);
-    files.set(FILES.instances(domain), list.join(" "));
+  const files = new Map<string, string>([
+    [FILES.thumbprint, Thumbprint],
+    [FILES.health, routes.IsDrained ? "503" : "200"],
+  ]);
+  const named = addressesByRoute(routes);
+  // The requests of a path that no job names any more go to the next shorter one.
+  const addressesFor = (route: string): string[] =>
+    named.get(route) ?? (route.includes("/") ? addressesFor(route.slice(0, route.lastIndexOf("/"))) : []);
+  for (const route of configured) {
+    const living = addressesFor(route).filter((address) => !dead.has(address));
+    files.set(FILES.route(route), living.join(" ") || `${STATUS_ADDRESSES.unavailable}:80`);
   }
+  // A challenge that a CDN redirects to HTTPS needs a handshake before the first certificate.
+  for (const route of named.keys())
+    files.set(FILES.certificate(splitRoute(route).domain), `${LoopbackCertificate}${LoopbackKey}`);
   for (const { Domain, Chain, PrivateKeyPEM } of Certificates)
-    if (routes.has(Domain)) files.set(FILES.certificate(Domain), `${Chain}${PrivateKeyPEM}`);
+    if (named.has(Domain)) files.set(FILES.certificate(Domain), `${Chain}${PrivateKeyPEM}`);
   return files;
 }

@@ -124,7 +124,10 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       name: ["`JOB-GROUP-TASK`", "The service's name."],
       provider: ["`consul`", "`nomad` or `consul`. Both use this cluster's catalog."],
       port: ["", "A port's label or number."],
-      https: ["", "Domains under which the ingress [serves it with HTTPS](../running-jobs/https.md)."],
+      https: [
+        "",
+        "Domains, or paths of them, under which the ingress [serves it with HTTPS](../running-jobs/https.md).",
+      ],
       tags: ["", "Tags."],
       canary_tags: ["`tags`", "Tags of canaries."],
       meta: ["", "Metadata."],

@@ -1,6 +1,15 @@
-import { domainRows, domainStatuses, ingressProblem } from "@steppe/leader";
-import { domainConflict, type HttpsWrite, jobKey, jobsWithDomain, type ReadView } from "@steppe/state";
-import { domainsOf, INGRESS_JOB, INGRESS_KEY, type Job, NAMESPACE_DOMAINS_MAX } from "@steppe/structs";
+import { domainRows, domainStatuses, ingressProblem, proxiesOf } from "@steppe/leader";
+import { domainConflict, type HttpsWrite, jobKey, type ReadView } from "@steppe/state";
+import {
+  domainsOf,
+  hasNodeFeature,
+  INGRESS_JOB,
+  INGRESS_KEY,
+  type Job,
+  NAMESPACE_DOMAINS_MAX,
+  routesOf,
+  usesFeature,
+} from "@steppe/structs";
 
 import { errors } from "../../errors.js";
 import type { Handlers } from "../nomad-context.js";
@@ -30,23 +39,37 @@ export const domainHandlers = {
 
 /** Why a registration of the job would be refused. `jobRegister` checks the owners again, which decides a race. */
 export function domainRefusal(view: ReadView, job: Job): Error | undefined {
-  const domains = domainsOf(job);
-  if (domains.length === 0) return undefined;
-  const named = new Set([...view.scanIndex("jobs", "byDomain")].filter(({ Namespace }) => Namespace === job.Namespace));
-  const others = [...named].filter(({ ID }) => ID !== job.ID).flatMap(domainsOf);
-  return new Set([...domains, ...others]).size > NAMESPACE_DOMAINS_MAX
+  const routes = routesOf(job);
+  if (routes.length === 0) return undefined;
+  const outdated = usesFeature(job, "https_paths")
+    ? proxiesOf(view).find(({ NodeID }) => !routesByPath(view, NodeID))
+    : undefined;
+  if (outdated) return httpsErrors.outdatedProxy({ node: outdated.NodeName });
+  const others = siblingsOf(view, job).flatMap(routesOf);
+  return new Set([...routes, ...others]).size > NAMESPACE_DOMAINS_MAX
     ? httpsErrors.tooManyDomains({ namespace: job.Namespace, max: NAMESPACE_DOMAINS_MAX })
     : domainConflict(view, job);
 }
 
+/** The agent of 0.2.0 would send a path's requests to the service that has the whole domain. */
+const routesByPath = (view: ReadView, nodeID: string): boolean =>
+  hasNodeFeature(view.get("nodes", nodeID), "https_paths");
+
+/** The other jobs of the namespace that have domains. */
+const siblingsOf = (view: ReadView, job: Job): Job[] =>
+  [...new Set(view.scanIndex("jobs", "byDomain"))].filter(
+    ({ Namespace, ID }) => Namespace === job.Namespace && ID !== job.ID,
+  );
+
 export function domainWarnings(view: ReadView, job: Job): string[] {
-  const domains = domainsOf(job);
-  const problem = domains.length === 0 ? undefined : ingressProblem(view);
-  const isSibling = ({ Namespace, ID, Stop }: Job): boolean => Namespace === job.Namespace && ID !== job.ID && !Stop;
-  const shared = domains.flatMap((domain) => {
-    const other = jobsWithDomain(view, domain).find(isSibling);
-    return other ? `the job "${other.ID}" also has ${domain}: the instances of both share its requests` : [];
-  });
+  const routes = new Set(routesOf(job));
+  if (routes.size === 0) return portWarnings(view, job);
+  const problem = ingressProblem(view);
+  const shared = siblingsOf(view, job).flatMap((other) =>
+    (other.Stop ? [] : routesOf(other))
+      .filter((route) => routes.has(route))
+      .map((route) => `the job "${other.ID}" also has ${route}: the instances of both share its requests`),
+  );
   return [
     ...(problem === undefined ? [] : [`https has no effect yet, because ${problem}`]),
     ...shared.slice(0, SHARED_DOMAINS_SHOWN),

@@ -1,4 +1,5 @@
 import { X509Certificate } from "node:crypto";
+import { isIP } from "node:net";
 
 import { awaitActiveKey, hasRootKey, ingressKeysOf, withHttpsSecret } from "@steppe/access";
 import { isProxyServing, proxiesOf } from "@steppe/leader";
@@ -20,6 +21,7 @@ import type { Handlers } from "../nomad-context.js";
 import { httpsErrors } from "./errors.js";
 
 const CA_CHARACTERS_MAX = 64 * 1024;
+const TRUSTED_PROXIES_MAX = 1000;
 
 /** The operator's settings. The proxies are an ordinary job, which the command line registers. */
 export const ingressHandlers = {
@@ -43,7 +45,8 @@ export const ingressHandlers = {
         throw httpsErrors.noAccount({ reason: errorMessage(error) }, error);
       });
     const indexes = { CreateIndex: 0, ModifyIndex: existing?.ModifyIndex ?? 0 };
-    const row: Ingress = { ...settings, TermsOfService, KeyID: "", Data: "", ...indexes };
+    const Proxy = settings.Proxy ?? existing?.Proxy;
+    const row: Ingress = { ...settings, ...(Proxy && { Proxy }), TermsOfService, KeyID: "", Data: "", ...indexes };
     const writes = [withHttpsSecret(keyring, { table: "ingress", row }, JSON.stringify(keys))];
     const { index } = await propose("httpsWrite", { writes });
     return { data: statusOf(state, row), index };
@@ -57,16 +60,25 @@ export const ingressHandlers = {
   },
 } satisfies Partial<Handlers>;
 
-function checked({ Email, Directory, DirectoryCA }: IngressSettings): IngressSettings {
+function checked({ Email, Directory, DirectoryCA, Proxy }: IngressSettings): IngressSettings {
   const invalid = (setting: string, expected: string): Error => httpsErrors.invalidSetting({ setting, expected });
-  if (Email.length > 254 || !/^[\w.+'=-]+@[a-z\d-]+(\.[a-z\d-]+)+$/i.test(Email))
-    throw invalid("the email address", "one address, such as ops@example.com");
+  if (Email.length > 254 || !/^([\w.+'=-]+@[a-z\d-]+(\.[a-z\d-]+)+)?$/i.test(Email))
+    throw invalid("the email address", "one address, or empty");
   const url = Directory.length <= 2048 && URL.canParse(Directory) ? new URL(Directory) : undefined;
   if (url?.protocol !== "https:" || url.username !== "" || url.password !== "")
     throw invalid("the ACME directory", "an https URL without a user");
   if (DirectoryCA !== "" && !hasOnlyCertificates(DirectoryCA))
     throw invalid("the directory's CA", "certificates in PEM of at most 64 KiB, without a private key");
-  return { Email, Directory: url.href, DirectoryCA };
+  const trusted = Proxy?.TrustedProxies ?? [];
+  if (trusted.length > TRUSTED_PROXIES_MAX || !trusted.every(isNetwork))
+    throw invalid("the trusted proxies", `at most ${TRUSTED_PROXIES_MAX} addresses or networks, such as 10.0.0.0/24`);
+  return { Email, Directory: url.href, DirectoryCA, ...(Proxy && { Proxy }) };
+}
+
+/** As strict as Caddy, which would refuse its whole configuration. */
+function isNetwork(text: string): boolean {
+  const [, address = "", bits = "0"] = /^([\da-f.:]+)(?:\/(0|[1-9]\d{0,2}))?$/i.exec(text) ?? [];
+  return isIP(address) !== 0 && Number(bits) <= (isIP(address) === 4 ? 32 : 128);
 }
 
 function hasOnlyCertificates(pem: string): boolean {
@@ -78,7 +90,7 @@ function hasOnlyCertificates(pem: string): boolean {
   }
 }
 
-function statusOf(view: ReadView, { Email, Directory, DirectoryCA, TermsOfService }: Ingress): IngressStatus {
+function statusOf(view: ReadView, { Email, Directory, DirectoryCA, TermsOfService, Proxy }: Ingress): IngressStatus {
   const Proxies = proxiesOf(view).map((alloc) => {
     const node = view.get("nodes", alloc.NodeID);
     const [Status, Attributes] = [node && shownNodeStatus(node), node?.Attributes];
@@ -92,5 +104,5 @@ function statusOf(view: ReadView, { Email, Directory, DirectoryCA, TermsOfServic
     };
   });
   Proxies.sort((a, b) => (a.NodeName < b.NodeName ? -1 : 1));
-  return { Email, Directory, DirectoryCA, TermsOfService, Proxies };
+  return { Email, Directory, DirectoryCA, TermsOfService, ...(Proxy && { Proxy }), Proxies };
 }

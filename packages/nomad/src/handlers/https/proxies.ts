@@ -1,23 +1,34 @@
 // What the node agents read for the proxies of the ingress.
 import { httpsSecretOf, ingressKeysOf } from "@steppe/access";
-import { instancesOf, namedDomains, usableCertificate } from "@steppe/leader";
+import { instancesOf, namedRoutes, usableCertificate } from "@steppe/leader";
 import type { ParsedRequest } from "@steppe/pipeline";
+import { groupBy } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
   clientTerminal,
   INGRESS_JOB,
   INGRESS_KEY,
+  type IngressInstance,
   type IngressRoutes,
+  isUnresponsiveNode,
+  JobType,
   type Node,
   reachesInstance,
   type ServiceRegistration,
+  splitRoute,
+  terminalStatus,
 } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
 import { authenticatedNode } from "../authorization.js";
 import type { Handlers } from "../nomad-context.js";
 
-type Route = readonly [domain: string, instances: readonly ServiceRegistration[]];
+interface Route {
+  readonly domain: string;
+  readonly path: string;
+  readonly namespace: string;
+  readonly instances: readonly ServiceRegistration[];
+}
 
 /** For each server, because all nodes ask for the routes at once. */
 const latestRoutes = new WeakMap<object, { readonly routes: readonly Route[]; readonly index: number }>();
@@ -26,12 +37,19 @@ export const proxyHandlers = {
   getNodeIngressRoutes: (view, request, { state }) => {
     const node = requireProxy(view, request);
     // Not the index of all allocations, which changes more often than these.
-    let index = view.tableIndex("jobs", "serviceRegistrations", "nodes");
-    for (const { AllocID } of view.scanIndex("serviceRegistrations", "byDomain"))
-      index = Math.max(index, view.get("allocations", AllocID)?.ModifyIndex ?? 0);
+    let index = view.tableIndex("jobs", "serviceRegistrations", "nodes", "ingress");
+    const registered = [...new Set(view.scanIndex("serviceRegistrations", "byDomain"))];
+    for (const { AllocID } of registered) index = Math.max(index, view.get("allocations", AllocID)?.ModifyIndex ?? 0);
     let latest = latestRoutes.get(state);
     if (latest?.index !== index) latestRoutes.set(state, (latest = { routes: routesOf(view), index }));
-    return { data: routesFor(node, latest.routes), index };
+    const silent = registered.filter(({ NodeID }) => isUnresponsiveNode(view.get("nodes", NodeID) ?? node));
+    const data: IngressRoutes = {
+      Routes: routesFor(node, latest.routes),
+      Silent: reachedFrom(node, silent),
+      IsDrained: isDrained(view, node),
+      Proxy: view.get("ingress", INGRESS_KEY)?.Proxy ?? { TrustedProxies: null, AccessLog: false },
+    };
+    return { data, index };
   },
 
   getNodeIngressCertificates: (view, request, { keyring }) => {
@@ -60,12 +78,36 @@ function requireProxy(view: ReadView, request: ParsedRequest<"id">): Node {
 }
 
 const routesOf = (view: ReadView): Route[] =>
-  [...namedDomains(view)].map(([domain, namespace]) => [domain, instancesOf(view, domain, namespace)]);
+  [...namedRoutes(view)].map(([route, namespace]) => ({
+    ...splitRoute(route),
+    namespace,
+    instances: instancesOf(view, route, namespace),
+  }));
+
+function routesFor(node: Node, routes: readonly Route[]): IngressRoutes["Routes"] {
+  return [...groupBy(routes, ({ domain }) => domain)].map(([Domain, ofDomain]) => {
+    const whole = ofDomain.find(({ path }) => path === "");
+    const Paths = ofDomain
+      .filter((route) => route !== whole)
+      .map(({ path, instances }) => ({ Path: path, Instances: reachedFrom(node, instances) }));
+    return {
+      Domain,
+      Namespace: ofDomain[0]?.namespace,
+      Instances: reachedFrom(node, whole?.instances ?? []),
+      ...(Paths.length > 0 && { Paths, HasOnlyPaths: whole === undefined }),
+    };
+  });
+}
 
 /** An address that is local to another node would lead this node's proxy to whatever has that address here. */
-const routesFor = (node: Node, routes: readonly Route[]): IngressRoutes => ({
-  Routes: routes.map(([Domain, instances]) => ({
-    Domain,
-    Instances: instances.filter((row) => reachesInstance(node, row)).map(({ Address, Port }) => ({ Address, Port })),
-  })),
-});
+const reachedFrom = (node: Node, rows: readonly ServiceRegistration[]): IngressInstance[] =>
+  rows.filter((row) => reachesInstance(node, row)).map(({ Address, Port }) => ({ Address, Port }));
+
+/** A node that is only ineligible stays in the load balancer. So does one that has got services since its drain. */
+function isDrained(view: ReadView, { ID, DrainStrategy, SchedulingEligibility, LastDrain }: Node): boolean {
+  if (DrainStrategy) return true;
+  if (SchedulingEligibility === "eligible" || LastDrain?.Status !== "complete") return false;
+  return view
+    .byIndex("allocations", "byNode", ID)
+    .every((alloc) => terminalStatus(alloc) || alloc.Job.Type !== JobType.service);
+}

@@ -9,6 +9,7 @@ import {
   type ImagePull,
   ImagePullRequestSchema,
   type Job,
+  hasNodeFeature,
   LIKE_COMPOSE_LOG_VERSION,
   type Node,
   NodeEligibility,
@@ -67,8 +68,7 @@ function nodesFor(view: ReadView, job: Job): Node[] {
 
 async function pullOn({ state, nodeAgents }: ServerContext, node: Node, pull: ImagePull): Promise<NodeImage> {
   const known = { NodeID: node.ID, NodeName: node.Name, Error: "", Image: null };
-  const features = node.Attributes?.["steppe.features"]?.split(",") ?? [];
-  if (requiredLogVersion(state) < LIKE_COMPOSE_LOG_VERSION || !features.includes("like_compose"))
+  if (requiredLogVersion(state) < LIKE_COMPOSE_LOG_VERSION || !hasNodeFeature(node, "like_compose"))
     return { ...known, Status: "outdated" };
   const body = Buffer.from(JSON.stringify(pull));
   const headers = { "content-type": "application/json", "content-length": String(body.length) };

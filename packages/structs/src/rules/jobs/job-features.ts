@@ -1,12 +1,13 @@
 import { CLUSTER_MODE, CLUSTER_NETWORK_LOG_VERSION } from "../../objects/cluster-network.js";
 import { CSI_LOG_VERSION } from "../../objects/csi/volume.js";
-import { HTTPS_LOG_VERSION } from "../../objects/https.js";
+import { HTTPS_LOG_VERSION, HTTPS_PATHS_LOG_VERSION } from "../../objects/https.js";
 import type { Job } from "../../objects/jobs/job.js";
 import type { TaskGroup } from "../../objects/jobs/task-group.js";
 import type { Task } from "../../objects/jobs/task.js";
 import { MESH_LOG_VERSION } from "../../objects/mesh.js";
 import type { NetworkResource } from "../../objects/network.js";
-import { httpsServicesOf } from "../https.js";
+import type { Node } from "../../objects/nodes/node.js";
+import { httpsServicesOf, routesOf } from "../https.js";
 import { connectKind } from "../mesh.js";
 
 /** The log version from which servers know the features below. */
@@ -36,6 +37,11 @@ const JOB_FEATURES: Readonly<Record<string, JobFeature>> = {
   rolling_restart: { isUsedBy: ({ Tasks }) => Tasks.some(restartsRolling), needsNode: true },
   port_count: { isUsedBy: ({ Networks }) => (Networks ?? []).some(hasPortRange), needsNode: true },
   https: { isUsedBy: (group) => httpsServicesOf(group).length > 0, needsNode: true, since: HTTPS_LOG_VERSION },
+  https_paths: {
+    isUsedBy: (group) => routesOf({ TaskGroups: [group] }).some((route) => route.includes("/")),
+    needsNode: true,
+    since: HTTPS_PATHS_LOG_VERSION,
+  },
   container_healthcheck: {
     isUsedBy: (group) =>
       [group, ...group.Tasks]
@@ -101,6 +107,9 @@ export const NODE_FEATURES = [
   ...Object.keys(JOB_FEATURES).filter((name) => JOB_FEATURES[name]?.needsNode),
   HEARTBEAT_INTERVAL_FEATURE,
 ];
+
+export const hasNodeFeature = (node: Pick<Node, "Attributes"> | undefined, feature: string): boolean =>
+  node?.Attributes?.["steppe.features"]?.split(",").includes(feature) === true;
 
 export const MAX_RUNNING_MAX = 10_000;
 

@@ -1,0 +1,107 @@
+// The handlers of Caddy's configuration that take a request to an instance.
+import { groupBy } from "@steppe/shared";
+import { INGRESS_DIRECTORY, splitRoute } from "@steppe/structs";
+
+import { FILES, routeName } from "./proxy-files.js";
+
+/** It lies in the task's secrets directory itself, which the task cannot replace with a link. */
+export const RESOLVER_SOCKET = "resolver.sock";
+const resolver = { addresses: [`unix//secrets/${RESOLVER_SOCKET}`] };
+
+export const respond = (status_code: number | string, body: string): object => ({
+  handler: "static_response",
+  status_code,
+  headers: { "Content-Type": ["text/plain; charset=utf-8"] },
+  body,
+});
+
+const PROXY = {
+  handler: "reverse_proxy",
+  dynamic_upstreams: { source: "srv", name: "{http.vars.route}.", refresh: "500ms", resolver },
+  transport: {
+    protocol: "http",
+    resolver,
+    // Otherwise Caddy requests gzip, and unpacks it for a caller that has not asked for it.
+    compression: false,
+    dial_timeout: "1500ms",
+    // A POST fails if the instance closes its idle connection just then. Gunicorn does so after 2 s.
+    keep_alive: { idle_timeout: "1500ms", max_idle_conns_per_host: 1024, probe_interval: "1s" },
+  },
+  // WebSockets outlive a reload.
+  stream_close_delay: "168h",
+};
+
+/** Tries each instance that has not failed lately. Caddy repeats a request if it has not been sent, or is a GET. */
+const FIRST_ATTEMPTS = {
+  ...PROXY,
+  load_balancing: { selection_policy: { policy: "least_conn" }, retries: 8 },
+  health_checks: { passive: { fail_duration: "5s" } },
+};
+
+/** Tries all instances, because one malformed request can make each of them fail. */
+const LAST_ATTEMPTS = {
+  ...PROXY,
+  // Caddy uses these while the resolver does not run.
+  upstreams: [{ dial: "{first_instance}" }, { dial: "{last_instance}" }],
+  load_balancing: {
+    selection_policy: { policy: "round_robin" },
+    retries: 8,
+    try_duration: "4s",
+    try_interval: "100ms",
+  },
+};
+
+const CAN_BE_REPEATED = [
+  { method: ["GET"] },
+  { vars_regexp: { "{http.error.message}": { pattern: "^(dial |no upstreams available)" } } },
+];
+
+/** A subroute that runs `before`, and sends all other requests to their route's instances. */
+export function reverseProxy(routes: readonly string[], before: readonly object[]): object {
+  return {
+    handler: "subroute",
+    routes: [
+      ...before,
+      { handle: [{ handler: "vars", route: "{http.request.host}" }] },
+      ...pathRoutes(routes),
+      { handle: [FIRST_ATTEMPTS] },
+    ],
+    errors: {
+      routes: [
+        { match: CAN_BE_REPEATED, handle: [...instancesFromFiles(routes), LAST_ATTEMPTS] },
+        { handle: [{ handler: "error", status_code: 502 }] },
+      ],
+    },
+  };
+}
+
+/** A prefix sorts before the longer ones, so the longest one that matches sets the variable last. */
+function pathRoutes(routes: readonly string[]): object[] {
+  const withPaths = routes
+    .toSorted()
+    .map(splitRoute)
+    .filter(({ path }) => path !== "");
+  return [...groupBy(withPaths, ({ domain }) => domain)].map(([domain, ofDomain]) => {
+    const byPath = ofDomain.map(({ path }) => ({
+      match: [{ path: [path, `${path}/*`] }],
+      handle: [{ handler: "vars", route: routeName(domain + path) }],
+    }));
+    return { match: [{ host: [domain] }], handle: [{ handler: "subroute", routes: byPath }] };
+  });
+}
+
+/** Caddy evaluates a map only when its placeholder is used. `{file.*}` costs several times as much as a request. */
+function instancesFromFiles(routes: readonly string[]): object[] {
+  const files = routes.map((route) => ({
+    input: routeName(route),
+    outputs: [`{file.${INGRESS_DIRECTORY}/${FILES.route(route)}}`],
+  }));
+  const ends = [
+    { input_regexp: "^\\S+", outputs: ["${0}", null] },
+    { input_regexp: "\\S+$", outputs: [null, "${0}"] },
+  ];
+  return [
+    { handler: "map", source: "{http.vars.route}", destinations: ["{instances}"], mappings: files },
+    { handler: "map", source: "{instances}", destinations: ["{first_instance}", "{last_instance}"], mappings: ends },
+  ];
+}

@@ -1,0 +1,211 @@
+// The real Caddy with the node agent's configuration, files and resolver, but without a cluster. The ports 80 and 443
+// and the firewall are those of this file's own network.
+import { execFile, execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { chmodSync, existsSync, mkdirSync, renameSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { dirname, join } from "node:path";
+import { text } from "node:stream/consumers";
+import { promisify } from "node:util";
+
+import { afterAll, beforeAll, expect, test } from "@jest/globals";
+
+import { missingPrograms, missingRoot, unlessMissing } from "../../../../../test/support/prerequisite.js";
+import { until } from "../../../../../test/support/until.js";
+import { generateIngressKeys } from "../../../../access/src/https/acme-keys.js";
+import { caddyConfiguration } from "../../../src/hooks/https/caddy-configuration.js";
+import { closeConnectionsTo, findDeadInstances } from "../../../src/hooks/https/dead-instances.js";
+import { configuredRoutes, servedFiles } from "../../../src/hooks/https/proxy-files.js";
+import { readProxyMetrics } from "../../../src/hooks/https/proxy-metrics.js";
+import { ResolverProcess } from "../../../src/hooks/https/resolver-process.js";
+import { removeTemporaryDirectories, temporaryDirectory } from "../../fixtures.js";
+
+const BALANCER = "127.0.0.9";
+const password = "password";
+
+/** The text ends in the status. */
+async function curl(url: string, ...options: string[]): Promise<string> {
+  const common = ["-sk", "--path-as-is", "-w", " %{http_code}", "--connect-to", "::127.0.0.1:"];
+  return (await promisify(execFile)("curl", [...common, ...options, url]).catch((error) => error)).stdout;
+}
+
+unlessMissing(missingRoot ?? missingPrograms("caddy", "curl", "ss", "iptables")).describe("a proxy", () => {
+  let [directory, accessLog] = ["", ""];
+  let caddy, keys, routes, configured, resolver;
+  const received: string[] = [];
+  const servers = [];
+
+  async function instance(name: string, Address = "127.0.0.1") {
+    const server = createServer((request, response) => {
+      const { method, url, headers, socket } = request;
+      received.push(`${name} ${method} ${url}`);
+      if (url === "/reset") return void socket.destroy();
+      if (name === "hanging") return;
+      const special = { "/caller": headers["x-forwarded-for"], "/port": `${socket.remotePort}\n` };
+      void text(request).then((body) => response.end(special[url] ?? name + body));
+    });
+    servers.push(server);
+    await once(server.listen(0, Address), "listening");
+    return { Address, Port: server.address().port };
+  }
+
+  function write(files: Iterable<string[]>): void {
+    for (const [name, content] of files) {
+      const file = join(directory, "ingress", name);
+      mkdirSync(dirname(file), { recursive: true });
+      writeFileSync(`${file}~`, content);
+      renameSync(`${file}~`, file);
+    }
+  }
+  const update = (changes = {}) =>
+    write(servedFiles({ ...routes, ...changes }, { ...keys, Certificates: [] }, configured, new Set()));
+  const routeOf = (domain: string) => routes.Routes.find(({ Domain }) => Domain === domain);
+
+  beforeAll(async () => {
+    [directory, keys] = await Promise.all([temporaryDirectory(), generateIngressKeys()]);
+    chmodSync(directory, 0o777);
+    const [web, api, v2] = await Promise.all([instance("web"), instance("api"), instance("v2", "::1")]);
+    const Paths = [
+      { Path: "/api/v2", Instances: [v2] },
+      { Path: "/api", Instances: [api] },
+      { Path: "/down", Instances: [] },
+    ];
+    const Routes = [
+      { Domain: "shop.test", Instances: [web], Paths },
+      { Domain: "paths.test", Instances: [], Paths, HasOnlyPaths: true },
+      { Domain: "half.test", Instances: [{ Address: "127.0.0.1", Port: 9 }, web] },
+      { Domain: "silent.test", Instances: [await instance("hanging", "127.0.0.7")] },
+      ...(await Promise.all(
+        ["fragile", "counted"].map(async (name) => ({ Domain: `${name}.test`, Instances: [await instance(name)] })),
+      )),
+    ];
+    routes = { Routes };
+    configured = configuredRoutes(routes, []);
+    const settings = { TrustedProxies: [BALANCER, "2001:db8::/32"], AccessLog: true };
+    const configuration = JSON.stringify(caddyConfiguration({ routes: configured, settings, password }));
+    update();
+    write([
+      ["loopback.pem", keys.LoopbackCertificate],
+      ["loopback.key", keys.LoopbackKey],
+      ["caddy.json", configuration.replaceAll("/secrets", directory)],
+    ]);
+    resolver = new ResolverProcess(directory, () => undefined);
+    resolver.ensure();
+    await until(() => existsSync(join(directory, "resolver.sock")), "the resolver");
+    const env = { PATH: process.env.PATH, HOME: directory, SSL_CERT_FILE: "loopback.pem" };
+    caddy = spawn("caddy", ["run", "--config", "caddy.json"], {
+      cwd: join(directory, "ingress"),
+      env,
+      stdio: ["ignore", "pipe", "inherit"],
+    });
+    caddy.stdout.on("data", (chunk) => (accessLog += chunk));
+    await until(async () => caddy.exitCode !== null || (await curl("https://shop.test/down")).endsWith("503"), "Caddy");
+  });
+  afterAll(async () => {
+    await resolver.stop();
+    if (caddy.kill("SIGKILL")) await once(caddy, "close");
+    for (const server of servers) server.close().closeAllConnections();
+    await removeTemporaryDirectories();
+  });
+
+  test.each([
+    ["shop.test/", "web 200"],
+    ["shop.test/api", "api 200"],
+    ["shop.test/API/users?a=/api/v2", "api 200"],
+    ["shop.test/api/v2/users", "v2 200"],
+    ["shop.test/apis", "web 200"],
+    ["shop.test/api/../admin", "web 200"],
+    ["shop.test/down", "No healthy instance serves this domain.\n 503"],
+    ["paths.test/api/", "api 200"],
+    ["paths.test/", "No service has this path.\n 404"],
+  ])("routes %s by the longest prefix, however the host is written", async (url, response) => {
+    const [host] = url.split("/");
+    for (const written of [host, host.toUpperCase(), `${host}:8443`])
+      expect(await curl(`https://${url}`, "-H", `Host: ${written}`)).toBe(response);
+  });
+
+  test("keeps its connections to an instance", async () => {
+    const ports = (await curl("https://shop.test/port#[1-50]", "-w", "")).trim().split("\n");
+    expect(ports).toHaveLength(50);
+    expect(new Set(ports).size).toBeLessThan(10);
+  });
+
+  test("believes only a trusted proxy about the caller", async () => {
+    const call = (from: string) =>
+      curl("https://shop.test/caller", "--interface", from, "-H", "X-Forwarded-For: 192.0.2.5");
+    expect([await call(BALANCER), await call("127.0.0.8")]).toEqual([`192.0.2.5, ${BALANCER} 200`, "127.0.0.8 200"]);
+  });
+
+  test.each(["http", "https"])(
+    "responds over %s to a challenge before the first certificate, and to a balancer",
+    async (scheme) => {
+      expect(await curl(`${scheme}://shop.test/.well-known/acme-challenge/t-1`)).toBe(`t-1.${keys.Thumbprint} 200`);
+      for (const IsDrained of [true, false]) {
+        update({ IsDrained });
+        for (const host of ["shop.test", "192.0.2.1"])
+          expect(await curl(`${scheme}://shop.test/.well-known/steppe/health`, "-H", `Host: ${host}`)).toBe(
+            IsDrained ? " 503" : " 200",
+          );
+      }
+    },
+  );
+
+  test("sends a POST to another instance only if it has not been sent", async () => {
+    expect(await curl("https://half.test/[1-20]", "-d", "+order")).toBe("web+order 200".repeat(20));
+    // The first failure marks the only instance as failed, so the later requests take the other way.
+    for (const host of ["fragile.test", "fragile.test", "fragile.test:443"])
+      expect(await curl("https://fragile.test/reset", "-d", "x", "-H", `Host: ${host}`)).toBe(
+        "The service has not responded.\n 502",
+      );
+    expect(received.filter((line) => line === "fragile POST /reset")).toHaveLength(3);
+    expect(await curl("https://fragile.test/", "-d", "+order")).toBe("fragile+order 200");
+  });
+
+  test("repeats a GET that waits for a dead machine, and leaves a silent one alone that still responds", async () => {
+    const Silent = routeOf("silent.test").Instances;
+    const response = curl("https://silent.test/");
+    await until(() => received.includes("hanging GET /"), "the request");
+    expect([...(await findDeadInstances({ ...routes, Silent }, new Set()))]).toEqual([]);
+    execFileSync("iptables", ["-A", "INPUT", "-d", "127.0.0.7", "-j", "DROP"]);
+    routeOf("silent.test").Instances = routeOf("shop.test").Instances;
+    update();
+    await closeConnectionsTo([...(await findDeadInstances({ ...routes, Silent }, new Set())), "[::1]:9"]);
+    expect(await response).toBe("web 200");
+  });
+
+  test("counts each domain's requests, and keeps no series for a caller's own names", async () => {
+    await curl("https://counted.test/[1-3]");
+    await curl("https://counted.test/reset", "-d", "x");
+    for (const host of ["invented.test", "counted.test:1234"])
+      await curl("https://counted.test/", "-H", `Host: ${host}`);
+    const namespaces = new Map(["counted.test", "invented.test", "counted.test:1234"].map((host) => [host, "team"]));
+    const metrics = await readProxyMetrics({ ...keys, password }, namespaces);
+    const lines = metrics.map(({ name, labels, value }) => [name, ...Object.values(labels), value].join(" "));
+    expect(lines.filter((line) => !/_bucket \S+ team \d/.test(line)).sort()).toEqual([
+      "steppe.https.errors counted.test team 1",
+      "steppe.https.requests counted.test team 200 3",
+      "steppe.https.requests counted.test team 502 1",
+      "steppe.https.response_seconds_bucket counted.test team +Inf 3",
+      expect.stringMatching(/^steppe.https.response_seconds_sum counted.test team \d+\.\d+$/),
+    ]);
+    expect(await curl("https://127.0.0.1/metrics")).toMatch(/404$/);
+  });
+
+  test("logs requests without their headers and queries", async () => {
+    await curl("https://shop.test/logged?token=s3cret", "-H", "X-Api-Key: s3cret");
+    const line = await until(() => /.*"\/logged.*\n/.exec(accessLog)?.[0], "the log");
+    expect(JSON.parse(line)).toMatchObject({ status: 200, request: { host: "shop.test", client_ip: "127.0.0.1" } });
+    expect(accessLog).not.toMatch(/s3cret|"host":"127.0.0.1"/);
+  });
+
+  test("serves without its resolver", async () => {
+    await resolver.stop();
+    routeOf("shop.test").Paths[1].Instances = [await instance("new")];
+    update();
+    await until(async () => {
+      const response = await curl("https://shop.test/api", "-d", "+order");
+      expect(response).toMatch(/\+order 200$/);
+      return response.startsWith("new");
+    }, "the new instance");
+  });
+});
