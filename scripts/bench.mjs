@@ -16,6 +16,7 @@ import * as deadMachine from "./bench/measures/dead-machine.mjs";
 import * as endurance from "./bench/measures/endurance.mjs";
 import * as failover from "./bench/measures/failover.mjs";
 import * as fleet from "./bench/measures/fleet.mjs";
+import * as ingress from "./bench/measures/ingress.mjs";
 import * as kv from "./bench/measures/kv.mjs";
 import * as lists from "./bench/measures/lists.mjs";
 import * as mesh from "./bench/measures/mesh.mjs";
@@ -47,6 +48,7 @@ const measures = [
   placements,
   failover,
   deadMachine,
+  ingress,
   start,
   mesh,
   endurance,

@@ -17,6 +17,7 @@ export const USAGE = `Usage: npm run bench -- [options]
                        (a new job beside 100,000 blocked ones), and comparison (this checkout against BENCH_AGENT,
                        both at the same time);
                        waiting (what people wait for, with real nodes, beside nomad and consul; also only by name);
+                       ingress (beside a plain Caddy and Traefik, with 1 and 250 domains; as root, only by name)
                        dead-machine (three machines lose power in turn, beside Docker Swarm; as root, only by name)
   --node FILE[,FILE]   beside Nomad and Consul, run Steppe on each of these Node programs (default: this one)
   --baseline FILE      in the four of "beside", also measure another build's steppe.js, and print the ratios to it

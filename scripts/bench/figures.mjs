@@ -131,6 +131,21 @@ for (const role of ["leader", "follower"])
     [`dead.${role}.steppe`, "all copies run again after", "ms", 35_000, true],
     [`dead.${role}.swarm`, "  the same with Docker Swarm", "ms", undefined, true],
   ]);
+export const INGRESS_CASES = [
+  { id: "one", label: "1 domain", configured: 1, called: 1 },
+  { id: "many", label: "250 domains, calls to one", configured: 250, called: 1 },
+  { id: "all", label: "250 domains, calls to each in turn", configured: 250, called: 250 },
+];
+for (const { id, label } of INGRESS_CASES)
+  for (const [kind, target] of Object.entries({ kept: 90, new: 80 }))
+    section(`The ingress with ${label}, on ${kind} connections`, [
+      [`ingress.${id}.${kind}.rate`, "requests", "/s"],
+      [`ingress.${id}.${kind}.caddy`, "  of a plain Caddy's", "%", target],
+      [`ingress.${id}.${kind}.traefik`, "  of a plain Traefik's", "%"],
+      [`ingress.${id}.${kind}.steppe.p99`, "99% take at most", "ms", undefined, true],
+      [`ingress.${id}.${kind}.caddy.p99`, "  the same with Caddy", "ms", undefined, true],
+      [`ingress.${id}.${kind}.traefik.p99`, "  the same with Traefik", "ms", undefined, true],
+    ]);
 section("Ten minutes of full load on 3 servers", [
   ["endurance.elections", "elections that nothing called for", "", 0, true],
   ["endurance.writes", "registrations meanwhile", "/s"],

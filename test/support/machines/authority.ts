@@ -11,13 +11,10 @@ export const ROOTS = "/root/roots.pem";
 const API_CERTIFICATE = "/root/pebble.pem";
 const API_KEY = "/root/pebble.key";
 
-/** Returns a key, and a certificate for the address. */
-async function selfSigned(address: string): Promise<string[]> {
+/** Returns a key, and a certificate for a name such as `IP:192.0.2.1`. */
+export async function selfSigned(name: string): Promise<string[]> {
   const request = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=pebble -keyout -";
-  const { stdout } = await promisify(execFile)("openssl", [
-    ...request.split(" "),
-    `-addext=subjectAltName=IP:${address}`,
-  ]);
+  const { stdout } = await promisify(execFile)("openssl", [...request.split(" "), `-addext=subjectAltName=${name}`]);
   return stdout.split(/(?=-----BEGIN)/);
 }
 
@@ -35,7 +32,7 @@ export class Authority {
   static async start(cluster: ProductionCluster, domain: string, lifetimeSeconds: number): Promise<Authority> {
     const authority = new Authority(cluster);
     const record = { host: domain, addresses: cluster.servers.map((server) => cluster.addresses(server).public) };
-    const [key, certificate] = await selfSigned(authority.#address);
+    const [key, certificate] = await selfSigned(`IP:${authority.#address}`);
     await cluster.desk.write(API_KEY, key);
     await cluster.desk.write(API_CERTIFICATE, certificate);
     const onlyDns = "-defaultIPv4 '' -defaultIPv6 '' -http01 '' -https01 '' -tlsalpn01 ''";

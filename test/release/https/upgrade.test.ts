@@ -1,0 +1,36 @@
+import { expect } from "@jest/globals";
+
+import { CHECKOUT } from "../../support/machines/production-cluster.js";
+import { missingForSite, SteadySite } from "../../support/machines/steady-site.js";
+import { unlessMissing } from "../../support/prerequisite.js";
+import { until } from "../../support/until.js";
+
+unlessMissing(missingForSite).test(
+  "an ingress of 0.2.0 keeps serving through the upgrade, and follows a release after it",
+  async () => {
+    const site = await SteadySite.start({ release: "4a4472b5" });
+    const { cluster } = site;
+    const proxies = () => Promise.all(cluster.servers.map((machine) => machine.type("docker ps -q -f name=^caddy-")));
+    const failuresSince = async (sinceMs: number) => (await site.callsSince(sinceMs)).filter(({ error }) => error);
+    try {
+      const before = await proxies();
+      for (const machine of cluster.servers) {
+        const sinceMs = Date.now();
+        await cluster.install(machine, CHECKOUT);
+        await cluster.waitUntilHealthy();
+        const metrics = () => machine.type("steppe operator api /v1/metrics?format=prometheus");
+        await until(async () => (await metrics()).includes("steppe_https_requests{"), "the new configuration");
+        // The proxy's one reload can close the connection that is in its handshake.
+        const failed = (await failuresSince(sinceMs)).map(({ address }) => address);
+        expect([[], [cluster.addresses(machine).public]]).toContainEqual(failed);
+      }
+      const sinceMs = Date.now();
+      await cluster.desk.type("echo '# changed' >>site/nginx.conf; steppe job run site/compose.yaml 2>&1");
+      expect(await failuresSince(sinceMs)).toEqual([]);
+      expect(await proxies()).toEqual(before);
+    } finally {
+      await cluster.destroy();
+    }
+  },
+  900_000,
+);
