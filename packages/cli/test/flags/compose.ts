@@ -89,6 +89,9 @@ async function composeStorage({ steppe }: Stage): Promise<void> {
   await steppe.shows(`${run} ${FILE}`, /removes them: the job "store-seed"[^]*Removed the job "store-seed"/);
   await steppe.ok("job stop -purge -detach store");
   expect(await storedValues()).toBe(0);
+  write("renamed");
+  await steppe.fails(`${run} ${FILE}`, "the empty volume store_renamed would replace store_data at /data");
+  write();
   await steppe.shows(`${run} ${FILE}`, new RegExp(`^Storage is on node ${second.Name}`));
   await steppe.ok("job stop -purge -detach store");
   await steppe.ok("volume delete store_data");

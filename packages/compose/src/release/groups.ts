@@ -49,6 +49,9 @@ export const domainsOfGroup = (group: TaskGroup): string[] => routesOf({ TaskGro
 
 export const volumesOf = ({ Volumes }: TaskGroup) => Object.values(Volumes ?? {});
 
+/** The name of an image without its tag and digest. */
+export const repositoryOf = (image: string): string => image.replace(/(:[^:/@]*)?(@.*)?$/, "");
+
 export const imagesOf = ({ Tasks }: TaskGroup): string[] => Tasks.map(({ Config }) => String(Config?.["image"])).sort();
 
 /** The servers also read jobs that no translation has written, whose `Config` can hold anything. */

@@ -5,7 +5,14 @@ import type { ProjectJob, Translation } from "../translation/translate.js";
 import type { Variable } from "../translation/values.js";
 
 /** What a release refuses, unless `-allow` names it. */
-export const RISKS = ["other-node", "public-port", "shared-data", "shared-domain", "unused-volume"] as const;
+export const RISKS = [
+  "other-node",
+  "public-port",
+  "shared-data",
+  "shared-domain",
+  "unused-volume",
+  "lost-writes",
+] as const;
 export type Risk = (typeof RISKS)[number];
 
 export interface ReleaseOptions {
@@ -39,6 +46,8 @@ export interface ProjectState {
   readonly node?: string;
   /** `Storage.anonymous` of the last run, as JSON. */
   readonly anonymous?: string;
+  /** A `StorageRecord`, as JSON. */
+  readonly storage?: string;
 }
 
 export type DeploymentRow = Omit<Deployment, "TaskGroups"> & {
@@ -59,6 +68,8 @@ export interface Observed {
   readonly state: ProjectState;
   /** The namespace's host volumes. */
   readonly volumes: readonly { readonly Name: string; readonly NodeID: string; readonly State: string }[];
+  /** By the name of an external volume: the IDs of the jobs that mount it now. */
+  readonly volumeUsers?: ReadonlyMap<string, readonly string[]>;
   /** Empty for a token that may not read nodes. */
   readonly nodes: readonly { readonly ID: string; readonly Name: string }[];
   /** The jobs whose IDs could be those of the project. */

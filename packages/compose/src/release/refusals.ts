@@ -2,10 +2,13 @@
 // from before a rule can still be released.
 import { AccessMode, findGroup, PROJECT_META, routesOf, type TaskGroup } from "@steppe/structs";
 
+import { printable } from "../model/problems.js";
+import { knownImagesOf } from "../translation/images.js";
 import { jobsOf, type Translation } from "../translation/translate.js";
-import { imagesOf, named, namesOf, nodeOf, volumesOf, writtenPlaces } from "./groups.js";
+import { imagesOf, named, namesOf, nodeOf, repositoryOf, volumesOf, writtenPlaces } from "./groups.js";
 import type { Observed, Risk, Step } from "./model.js";
 import type { Situation, Stage } from "./situation.js";
+import { hasVolume, type Mount, mountsOf, oldDatabasePlaces, oldMounts } from "./storage-record.js";
 import { missingVolumes } from "./storage.js";
 
 const RENAME = "give the project another `name`, or use -project-name";
@@ -32,6 +35,7 @@ const RULES: Readonly<Record<Exclude<Risk, "shared-domain">, (situation: Situati
   "unused-volume": unusedVolume,
   "shared-data": sharedData,
   "public-port": publicPort,
+  "lost-writes": (situation) => lostWrites(situation) ?? unkeptVolume(situation),
 };
 
 const withFlag = (risk: string, reason: string): string => `${reason}. If it is intended, add -allow ${risk}`;
@@ -79,8 +83,7 @@ export const announceRemovals: Stage = (situation) => {
   return undefined;
 };
 
-const repositoriesOf = (group: TaskGroup): string[] =>
-  imagesOf(group).map((image) => image.replace(/(:[^:/@]*)?(@.*)?$/, ""));
+const repositoriesOf = (group: TaskGroup): string[] => imagesOf(group).map(repositoryOf);
 
 /** Many directories are called `app` or `deploy`, and many services `web`. */
 function otherProject({ wanted, running, groups, name }: Situation): string | undefined {
@@ -105,33 +108,13 @@ function otherNode(situation: Situation): string | undefined {
   return `the project has last used its storage on node ${from}, and would go on with the files on ${to}, which may be older`;
 }
 
-type Mount = Record<"task" | "image" | "volume" | "target", string>;
-
-const mountsOf = (groups: readonly TaskGroup[]): Mount[] =>
-  groups
-    .flatMap(({ Tasks }) => Tasks)
-    .flatMap(({ Name, Config, VolumeMounts }) =>
-      (VolumeMounts ?? []).map(({ Volume, Destination }) => ({
-        task: Name,
-        image: String(Config?.["image"]),
-        volume: Volume,
-        target: Destination,
-      })),
-    );
-
-const oldMounts = ({ main, observed }: Situation): Mount[] =>
-  mountsOf(main.versions[0]?.TaskGroups ?? []).filter(({ volume }) =>
-    observed.volumes.some(({ Name }) => Name === volume),
-  );
-
 const keepAdvice = (volume: string): string =>
   `To use its data, mount a volume with \`name: ${volume.replace(/@.*/, "")}\``;
 
 /** A service would run without the data that it has now, as after a rename of its volume. */
 function unusedVolume(situation: Situation): string | undefined {
-  const { running, groups, wanted, observed } = situation;
+  const { groups, wanted, observed } = situation;
   const { storage } = wanted.translation;
-  if (running === undefined) return undefined;
   const [before, after] = [oldMounts(situation), mountsOf(groups)];
   const isMounted = ({ volume }: Mount): boolean => after.some((next) => next.volume === volume);
   const created = missingVolumes(observed.volumes, storage);
@@ -145,10 +128,78 @@ function unusedVolume(situation: Situation): string | undefined {
     if (old)
       return `the empty volume ${next.volume} would replace ${old.volume} at ${next.target}. ${keepAdvice(old.volume)} there`;
   }
-  const written = running.TaskGroups.flatMap(writtenPlaces);
   const stays = ({ task }: Mount): boolean => groups.some(({ Tasks }) => Tasks.some(({ Name }) => Name === task));
-  const left = before.find((old) => stays(old) && written.includes(old.volume) && !isMounted(old));
-  return left && `${left.task} would lose the volume ${left.volume} at ${left.target}. ${keepAdvice(left.volume)}`;
+  const left = before.find((old) => stays(old) && old.writes && !isMounted(old));
+  if (left) return `${left.task} would lose the volume ${left.volume} at ${left.target}. ${keepAdvice(left.volume)}`;
+  return movedDatabase(situation);
+}
+
+function movedDatabase(situation: Situation): string | undefined {
+  const before = oldDatabasePlaces(situation);
+  for (const [name, { databasePlaces }] of situation.wanted.translation.traits)
+    for (const [place, path] of databasePlaces)
+      if ((before.get(place) ?? path) !== path)
+        return `${name} would look for its data in another directory of ${place}, and start empty. Keep its mount and its PGDATA, or move the files first`;
+  return undefined;
+}
+
+/** A staging copy has the volumes of production if the file gives them a `name`, or makes them `external`. */
+function foreignData(situation: Situation, name: string, place: string): string | undefined {
+  const { wanted, observed } = situation;
+  const isOwn = oldDatabasePlaces(situation).has(place) || oldMounts(situation).some(({ volume }) => volume === place);
+  if (isOwn || !hasVolume(situation, place)) return undefined;
+  const ids = jobsOf(wanted.translation).map(({ job }) => job.ID);
+  const user = observed.volumeUsers?.get(place)?.find((id) => !ids.includes(id));
+  if (user) return `${name} would keep its data in ${place}, which the job "${user}" uses. Give it a volume of its own`;
+  const isNamed = wanted.translation.storage.volumes.includes(place) && !place.startsWith(`${situation.name}_`);
+  return isNamed
+    ? `${name} would keep its data in ${place}, which exists, and may be another project's. Give the volume another \`name\``
+    : undefined;
+}
+
+const hasSeveralCopies = (group: TaskGroup | undefined): boolean =>
+  group !== undefined && (group.Count > 1 || Boolean(group.Update?.Canary));
+
+function lostWrites({ wanted, main, groups }: Situation): string | undefined {
+  const targetsOf = (group: TaskGroup | undefined, kind = "bind"): unknown[] =>
+    (group?.Tasks ?? [])
+      .flatMap(({ Config }) => (Config?.["mount"] ?? []) as Record<string, unknown>[])
+      .flatMap(({ type, target, readonly }) => (type === kind && !readonly ? [target] : []));
+  const found = groups.flatMap((group) => {
+    const old = findGroup(main.versions[0], group.Name);
+    const addsCopy = targetsOf(group).some((target) => !targetsOf(old).includes(target));
+    // Of an image that 0.2.0 has released, the VOLUMEs are unknown.
+    const images = [...knownImagesOf(old ? [{ TaskGroups: [old] }] : []).values()];
+    const hadVolume = (target: string): boolean =>
+      old !== undefined &&
+      (images.length === 0 ||
+        images.some(({ Volumes }) => Volumes.includes(target)) ||
+        targetsOf(old, "volume").includes(target));
+    return (wanted.translation.traits.get(group.Name)?.unkept ?? [])
+      .filter(({ target, isCopy }) => (isCopy ? addsCopy && !targetsOf(old).includes(target) : !hadVolume(target)))
+      .map(({ target, isCopy }) => {
+        const advice = isCopy ? "add `:ro` if it only reads there" : "mount a `tmpfs` if it has no data there";
+        return `each release would delete what ${group.Name} writes to ${printable(target)}. Mount a named volume, or ${advice}`;
+      });
+  });
+  return found.join(".\n") || undefined;
+}
+
+/** 0.2.0 has kept an image's VOLUME only in the container, and the volume that takes its place starts empty. */
+function unkeptVolume({ running, groups }: Situation): string | undefined {
+  const old = running?.TaskGroups ?? [];
+  const [known, images] = [knownImagesOf([{ TaskGroups: old }]), knownImagesOf([{ TaskGroups: [...groups] }])];
+  const unread = old.flatMap(({ Tasks }) => Tasks).flatMap(({ Name }) => (known.has(Name) ? [] : Name));
+  const lost = mountsOf(groups).find(
+    ({ task, target }) =>
+      unread.includes(task) &&
+      images.get(task)?.Volumes.includes(target) &&
+      !mountsOf(old).some((each) => each.task === task && each.target === target),
+  );
+  return (
+    lost &&
+    `what ${lost.task} has in ${printable(lost.target)} is only in its container, which this run replaces. Copy it out with \`steppe exec\` first. From then on a volume keeps it`
+  );
 }
 
 function sharedData(situation: Situation): string | undefined {
@@ -156,8 +207,13 @@ function sharedData(situation: Situation): string | undefined {
   const writes = (group: TaskGroup | undefined, place: string): boolean =>
     group !== undefined && group.Count > 0 && writtenPlaces(group).includes(place);
   for (const [name, { databasePlaces }] of wanted.translation.traits)
-    for (const place of databasePlaces) {
+    for (const place of databasePlaces.keys()) {
       const writers = groups.filter((group) => writes(group, place));
+      const foreign = named(writers, name) && foreignData(situation, name, place);
+      if (foreign) return foreign;
+      const old = findGroup(running, name);
+      if (hasSeveralCopies(named(writers, name)) && !(hasSeveralCopies(old) && writes(old, place)))
+        return `two copies of the database ${name} would write to ${place}. Remove \`replicas\` and \`start-first\``;
       const other = writers.find(({ Name }) => Name !== name);
       const isNew = writers.some(({ Name }) => !writes(findGroup(running, Name), place));
       if (other && isNew && named(writers, name))
@@ -165,8 +221,8 @@ function sharedData(situation: Situation): string | undefined {
       // The node lets a writer wait for the one before only if both have the volume to themselves.
       const isAlone = (group: TaskGroup): boolean =>
         volumesOf(group).some((each) => each.Source === place && each.AccessMode === AccessMode.singleWriter);
-      const before = running?.TaskGroups.find((old) => writes(old, place) && !named(groups, old.Name));
-      if (before && !writes(findGroup(running, name), place) && ![before, ...writers].every(isAlone))
+      const before = running?.TaskGroups.find((each) => writes(each, place) && !named(groups, each.Name));
+      if (before && !writes(old, place) && ![before, ...writers].every(isAlone))
         return `${name} would start on ${place} while ${before.Name} still writes to it. Run ${situation.command("stop")} first`;
     }
   return undefined;

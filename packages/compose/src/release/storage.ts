@@ -2,6 +2,7 @@
 import type { Storage } from "../translation/translate.js";
 import { NO_NODE, type Observed } from "./model.js";
 import type { Stage } from "./situation.js";
+import { nextRecord } from "./storage-record.js";
 
 export const missingVolumes = (volumes: Observed["volumes"], storage: Storage): string[] =>
   storage.volumes.filter((name) => !volumes.some(({ Name, State }) => Name === name && State !== "pending"));
@@ -11,6 +12,8 @@ export const prepareStorage: Stage = (situation) => {
   const { state, volumes } = situation.observed;
   const { storage } = translation;
   if (state.key === undefined) return { kind: "saveState", state: { ...state, key } };
+  const record = nextRecord(situation);
+  if (record !== (state.storage ?? "")) return { kind: "saveState", state: { ...state, storage: record } };
   if (storage.services.length === 0) return undefined;
   // The first volume of a project decides its node.
   const [name = nodeID === NO_NODE ? storage.anchor : undefined] = missingVolumes(volumes, storage);

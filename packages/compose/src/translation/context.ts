@@ -20,7 +20,7 @@ export interface AnonymousVolume {
   readonly volume: string;
 }
 
-export interface KnownImage extends Pick<ImageReport, "Volumes" | "Healthcheck"> {
+export interface KnownImage extends Pick<ImageReport, "Volumes" | "Program" | "Healthcheck"> {
   /** As the file wrote it. */
   readonly name: string;
   /** The driver's `image_digests`. */

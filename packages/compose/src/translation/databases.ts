@@ -1,4 +1,7 @@
+import { posix } from "node:path";
+
 import type { Service } from "../model/project.js";
+import type { Subject } from "./context.js";
 
 interface Database {
   /** Matches the image's name without its registry and tag. */
@@ -24,8 +27,8 @@ const DATABASES: readonly Database[] = [
 ];
 
 /**
- * Where a well-known database server has its data, if the service is one. The command line cannot read an image, and
- * Compose keeps the image's VOLUME even if the file mounts nothing there.
+ * Where a well-known database server has its data, by the image's name. The jobs depend on this alone, so that they
+ * are the same before and after a node has read the image.
  */
 export function databaseDirectory({ image = "", command, entrypoint, environment }: Service): string | undefined {
   const [, name = "", tag = "latest"] =
@@ -39,4 +42,26 @@ export function databaseDirectory({ image = "", command, entrypoint, environment
   const volume = version >= 18 ? "/var/lib/postgresql" : database.directory;
   const own = environment?.["PGDATA"];
   return own && !`${own}/`.startsWith(`${volume}/`) ? own : volume;
+}
+
+/** Any image may declare this VOLUME. The others show the database also if a script starts it. */
+const GENERAL_DIRECTORY = "/data";
+const POSTGRES_HOME = "/var/lib/postgresql";
+
+/** The directory with the files of a database server, also if only the image shows that it is one. */
+export function dataDirectoryOf({ service, image }: Subject): string | undefined {
+  const words = [service.entrypoint ?? [], service.command ?? []].flat().flatMap((text) => text.split(/[\s;&]+/));
+  const runsDefault = words[0]?.startsWith("-") ?? true;
+  const programs = runsDefault ? [image?.Program ?? ""] : words.map((word) => posix.basename(word));
+  const isServerOf = (volume: string): boolean =>
+    DATABASES.some(
+      ({ directory, server }) =>
+        directory === (volume === POSTGRES_HOME ? `${volume}/data` : volume) &&
+        ((runsDefault && volume !== GENERAL_DIRECTORY) ||
+          programs.some((program, at) => server.test(program) && !isValue(at))),
+    );
+  // As in `pg_dump -U postgres`, but not in `sh -c postgres`.
+  const isValue = (at: number): boolean => /^-(?![a-z]*c$)/.test(programs[at - 1] ?? "");
+  const directory = databaseDirectory(service) ?? image?.Volumes.find(isServerOf);
+  return (directory?.startsWith(POSTGRES_HOME) && service.environment?.["PGDATA"]) || directory;
 }

@@ -141,6 +141,8 @@ function servicePolicies(parts: GroupParts, hasFixedPort: boolean): GroupInput {
   const { restart_policy: restart, update_config: update } = owner.service.deploy ?? {};
   if (restart?.max_attempts)
     owner.warn(["deploy", "restart_policy"], "`max_attempts` has no effect: a service restarts without limit.");
+  if (owner.service.restart?.startsWith("on-failure:"))
+    owner.warn(["restart"], "the number after `on-failure` has no effect: a service restarts without limit.");
   const hasHttps = members.some(({ domains }) => domains.size > 0);
   const overlaps = mayOverlap(parts);
   // A second copy with a fixed port needs another node, and the address that callers know would change.
@@ -181,7 +183,9 @@ function mayOverlap({ unit, members, awaitedAs }: GroupParts): boolean {
   if (writes(members) && owner.replicas <= 1) return false;
   if (members.some(({ domains }) => domains.size > 0)) return true;
   const isCalled = unit.members.some(({ service }) => service.ports ?? service.expose ?? service.healthcheck);
-  return owner.service.network_mode !== "host" && (isCalled || awaitedAs.length > 0);
+  // Without a known image, the group stays as 0.2.0 wrote it.
+  const hasCopies = owner.replicas > 1 && owner.image !== undefined;
+  return owner.service.network_mode !== "host" && (isCalled || hasCopies || awaitedAs.length > 0);
 }
 
 function releaseRules({ unit, awaitedAs }: GroupParts, hasCanary: boolean): Input<UpdateStrategy> {

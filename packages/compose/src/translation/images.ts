@@ -4,13 +4,13 @@ import type { Job } from "@steppe/structs";
 import { printable } from "../model/problems.js";
 import type { KnownImage, Subject, TaskInput } from "./context.js";
 
-/** The key in a task's `meta` with the image's volumes and check. */
+/** The key in a task's `meta` with the image's volumes, program and check. */
 const IMAGE_META = "compose_image";
 
 export type PullPolicy = "missing" | "always" | "never";
 
 /** The images of these jobs, by task. A task that 0.2.0 has released has none. */
-export function knownImagesOf(jobs: readonly Job[]): Map<string, KnownImage> {
+export function knownImagesOf(jobs: readonly Pick<Job, "TaskGroups">[]): Map<string, KnownImage> {
   const tasks = jobs.flatMap(({ TaskGroups }) => TaskGroups).flatMap(({ Tasks }) => Tasks);
   return new Map(
     tasks.flatMap(({ Name, Config, Meta }) => {
@@ -29,9 +29,9 @@ export function knownImagesOf(jobs: readonly Job[]): Map<string, KnownImage> {
 export function imageFields(subject: Subject, runsOnce: boolean): Required<Pick<TaskInput, "Meta" | "Config">> {
   const { image, service } = subject;
   if (image === undefined) return { Meta: {}, Config: { warn_of_image_volumes: runsOnce ? undefined : true } };
-  const { name, digests, Volumes, Healthcheck } = image;
+  const { name, digests, Volumes, Program, Healthcheck } = image;
   return {
-    Meta: { [IMAGE_META]: JSON.stringify({ Volumes, Healthcheck }) },
+    Meta: { [IMAGE_META]: JSON.stringify({ Volumes, Program, Healthcheck }) },
     // A plan pulls nothing, and so has only what is known of the image before.
     Config: { like_compose: true, image_digests: name === service.image ? digests : undefined },
   };

@@ -27,6 +27,8 @@ export interface Mounts {
   /** The one of `volumes` that the file does not ask for, because it is for the data of a database. */
   impliedVolume?: string | undefined;
   readonly copies: FileCopy[];
+  /** Where Compose keeps what the service writes, and a release here does not. */
+  readonly unkept: { readonly target: string; readonly isCopy: boolean }[];
   /** Paths of the node, as `SOURCE:TARGET:OPTIONS`. The engine creates a missing source, as it does for Compose. */
   readonly binds: string[];
   /** Directories in memory with options that a `mount` block lacks, as `TARGET:OPTIONS`. */
@@ -42,12 +44,15 @@ export interface Mounts {
 const VOLUME_NAME_MAX = 90;
 /** Images declare these so that they stay writable. Keeping them would tie the service to one node for nothing. */
 const SCRATCH_DIRECTORY = /^\/(tmp|run|var\/(tmp|run|cache|log))(\/|$)/;
+/** Most files mount these without `:ro`, although the service only reads them. */
+const [START_SCRIPTS, SETTINGS] = [/^\/docker-entrypoint/, /^(\/usr\/local)?\/etc\//];
 const NEEDS_VOLUMES = "That needs `volumes { enabled = true }` on the node";
 
 export function mountsOf(subject: Subject, runsOnce: boolean): Mounts {
   const mounts: Mounts = {
     volumes: [],
     copies: declaredFiles(subject),
+    unkept: [],
     binds: [],
     tmpfs: [],
     blocks: [],
@@ -85,7 +90,8 @@ function addImageVolumes(subject: Subject, written: readonly string[], mounts: M
       ? "a release or a move empties it. To keep it, mount a named volume there"
       : "it gets a volume, and the service stays on one node. If it has no data, mount a `tmpfs` there";
     subject.warn(["image"], `nothing is mounted at the image's VOLUME ${printable(target)}, so ${outcome}.`);
-    if (!hasCopies) addAnonymous(subject, { mount: { type: "volume", target }, owner: name, path: ["image"] }, mounts);
+    if (hasCopies) mounts.unkept.push({ target, isCopy: false });
+    else addAnonymous(subject, { mount: { type: "volume", target }, owner: name, path: ["image"] }, mounts);
   }
 }
 
@@ -196,6 +202,7 @@ function addAnonymous(subject: Subject, written: Written, mounts: Mounts): void 
     `each copy has its own ${printable(target)}, which a release or a move empties. To keep it, name a volume.`,
   );
   mounts.blocks.push({ type: "volume", target });
+  if (!SCRATCH_DIRECTORY.test(target)) mounts.unkept.push({ target, isCopy: false });
 }
 
 function addNamed(subject: Subject, written: Written, volume: Volume | undefined, mounts: Mounts): void {
@@ -283,6 +290,8 @@ function addLocalPath(subject: Subject, written: Written, source: string, mounts
       path,
       `${shown} is a copy: what the service writes there is lost. Add \`:ro\`, or use a named volume.`,
     );
+  const isOnlyRead = readOnly || START_SCRIPTS.test(target) || (found.kind === "file" && SETTINGS.test(target));
+  if (!isOnlyRead) mounts.unkept.push({ target, isCopy: true });
   mounts.copies.push({ target, files: found.files, emptyDirectories: found.emptyDirectories, readOnly });
 }
 

@@ -1,31 +1,36 @@
 // What a release has to know of a group, and cannot read from its job.
-import { databaseDirectory } from "./databases.js";
+import { posix } from "node:path";
+
+import { dataDirectoryOf } from "./databases.js";
+import type { Mounts } from "./mounts.js";
 import type { Unit } from "./roles.js";
 import type { Member } from "./task.js";
 
 export interface Traits {
   /** Whether the file writes `failure_action: rollback`, which is otherwise only the default. */
   readonly asksForRollback: boolean;
-  /** The volumes and the paths of the node that hold the files of a database server. */
-  readonly databasePlaces: readonly string[];
+  /** The volumes and the paths of the node that hold the files of a database server, each with their path in it. */
+  readonly databasePlaces: ReadonlyMap<string, string>;
+  readonly unkept: Readonly<Mounts["unkept"]>;
   /** The ports in a database's container that are published on all addresses only by default. */
   readonly databasePortsWithoutAddress: readonly number[];
 }
 
 export function traitsOf({ owner }: Unit, members: readonly Member[]): Traits {
   const { deploy, ports = [] } = owner.service;
-  const isOpenDatabase = databaseDirectory(owner.service) !== undefined && owner.service["x-ports"] === undefined;
+  const isOpenDatabase = dataDirectoryOf(owner) !== undefined && owner.service["x-ports"] === undefined;
   return {
     asksForRollback: deploy?.update_config?.failure_action === "rollback",
-    databasePlaces: members.flatMap(databasePlacesOf),
+    databasePlaces: new Map(members.flatMap(databasePlacesOf)),
+    unkept: members.flatMap(({ mounts }) => mounts.unkept),
     databasePortsWithoutAddress: ports.flatMap(({ host_ip, target }) =>
       isOpenDatabase && !host_ip ? (target ?? []) : [],
     ),
   };
 }
 
-function databasePlacesOf({ subject, mounts }: Member): string[] {
-  const data = databaseDirectory(subject.service);
+function databasePlacesOf({ subject, mounts }: Member): [string, string][] {
+  const data = dataDirectoryOf(subject);
   if (data === undefined) return [];
   const all = [
     ...mounts.volumes.map(({ name, target }) => [name, target]),
@@ -33,7 +38,9 @@ function databasePlacesOf({ subject, mounts }: Member): string[] {
     ...mounts.blocks.map(({ source, target }) => [source, target] as (string | undefined)[]),
   ];
   const contains = (outer: string, inner: string): boolean => `${inner}/`.startsWith(`${outer}/`);
-  return all.flatMap(([place, target = ""]) =>
-    place !== undefined && (contains(data, target) || contains(target, data)) ? place : [],
+  return all.flatMap(([place, target = ""]): [string, string][] =>
+    place !== undefined && (contains(data, target) || contains(target, data))
+      ? [[place, posix.relative(target, data)]]
+      : [],
   );
 }

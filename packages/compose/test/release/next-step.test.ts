@@ -1,4 +1,6 @@
 // The decisions that need no passing of time. packages/sim/test/releases*.test.ts has whole releases, with failures.
+import { fileURLToPath } from "node:url";
+
 import { describe, expect, test } from "@jest/globals";
 import { canonicalizeJob, decodeJob } from "@steppe/structs";
 
@@ -6,6 +8,13 @@ import { loadProject, nextStep, type Observed, rehearse, translateProject, type 
 import { revertedRelease } from "../../src/release/servers.js";
 
 const DATA = "/var/lib/postgresql/data";
+const PACKAGE = fileURLToPath(new URL("../..", import.meta.url));
+/** What the nodes have found in the images that have a team's names. */
+const IMAGES = {
+  store: { Volumes: [DATA], Program: "start.sh" },
+  cache: { Volumes: ["/data"], Program: "redis-server" },
+  notes: { Volumes: ["/data"], Program: "notes" },
+};
 const AFTER = "depends_on: { migrate: { condition: service_completed_successfully } }";
 const database = (name: string, volume: string, more = "", tag = "15") =>
   `${name}: { image: "postgres:${tag}", volumes: ["${volume}:${DATA}"], ${more} }`;
@@ -19,11 +28,15 @@ const shop = (tag = 1, db = DB) => [
 ];
 
 function wantedOf(services: string[], { nodeID = "n1", ...options } = {}): Wanted {
-  const volumes = "volumes: { data: {}, other: {}, same: { name: shop_data } }";
+  const volumes =
+    "volumes: { data: {}, other: {}, same: { name: shop_data }, named: { name: pg }, pg: { external: true } }";
   const content = `name: shop\nservices:\n${services.map((line) => `  ${line}\n`).join("")}${volumes}`;
-  const loaded = loadProject({ content, file: "compose.yaml", directory: "/", environment: {} });
+  const loaded = loadProject({ content, file: "compose.yaml", directory: PACKAGE, environment: {} });
+  const images = Object.entries(loaded.project.services).flatMap(([task, { image: name }]) =>
+    IMAGES[name] ? [[task, { name, digests: [], Healthcheck: null, ...IMAGES[name] }]] : [],
+  );
   const target = { namespace: "default", key: "key", nodeID, volumes: new Map(), allowsUnlimitedMemory: true };
-  const translation = translateProject(loaded, "/", target);
+  const translation = translateProject(loaded, PACKAGE, { ...target, images: new Map(images) });
   expect(translation.problems).toEqual([]);
   return { ...target, translation, options };
 }
@@ -63,6 +76,7 @@ async function plan(services: string[], observed: Observed, options = {}, Warnin
     steps: steps.flatMap((step) => ("summary" in step ? step.summary : [])),
     refusal: steps.find((step) => step.kind === "refuse")?.reason,
     said: notes.flatMap((note) => ("text" in note ? note.text : [])),
+    state: steps.findLast((step) => step.kind === "saveState")?.state,
     first: versions[0],
     last: versions.at(-1)!,
     serversRevert: versions.map(({ TaskGroups }) => TaskGroups.some(({ Update }) => Update?.AutoRevert)),
@@ -176,8 +190,20 @@ describe("a run", () => {
   const open = database("db", "data", 'ports: ["5432:5432"]');
   const onPath = (name: string) => database(name, "/srv/data");
   const backup = (mode = "") => `backup: { image: backup, volumes: ["data:/data${mode}"] }`;
+  const store = (name: string, more = "") => `${name}: { image: store, volumes: ["data:${DATA}"], ${more} }`;
+  const notes = (more = "") => `notes: { image: notes, ${more} }`;
+  const copy = (mode = "") => `web: { image: app, volumes: ["./test/release:/instance${mode}"] }`;
 
   test.each([
+    ["shared-data", [store("db")], [store("db"), store("test")], {}, "two writers can destroy a database"],
+    ["shared-data", [store("db")], [store("db", "scale: 2")], {}, "two copies of the database db"],
+    ["public-port", [store("db")], [store("db", "ports: [5432]")], {}, "the port 5432 of the database db"],
+    ["public-port", [web()], ["db: { image: cache, ports: [6379] }"], {}, "the port 6379 of the database db"],
+    ["public-port", [web()], [notes("ports: [6379], command: sh -c 'redis-server --save 1 1'")], {}, "the port 6379"],
+    ["lost-writes", ["notes: { image: unread }"], [notes()], {}, "what notes has in /data is only in its container"],
+    ["lost-writes", [copy(":ro")], [copy()], {}, "what web writes to /instance"],
+    ["lost-writes", [web()], [notes("deploy: { update_config: { order: start-first } }")], {}, "notes writes to /data"],
+    ["lost-writes", [web()], ["x: { image: app, scale: 2, volumes: [/own] }"], {}, "what x writes to /own"],
     ["shared-data", [DB], [DB, database("reports", "same")], {}, "two writers can destroy a database"],
     ["shared-data", [DB], [DB, backup()], {}, "backup would write to shop_data"],
     ["shared-data", [onPath("db")], [onPath("db"), onPath("reports")], {}, "would write to /srv/data"],
@@ -198,6 +224,9 @@ describe("a run", () => {
   test.each([
     ["a second database with its own volume", [DB, database("reports", "other")]],
     ["a reader of the database's volume", [DB, backup(":ro")]],
+    ["a client with a database's image", [DB, "dump: { image: store, command: pg_dump -U postgres, ports: [80] }"]],
+    ["the port of an application with a VOLUME", [DB, notes("ports: [80]")]],
+    ["a file of settings", [DB, 'web: { image: app, volumes: ["./package.json:/etc/app.json"] }']],
     ["a renamed database", [database("sql", "data")]],
     ["a private port", [database("db", "data", 'ports: ["5432:5432"], x-ports: private')]],
     ["a port that names all addresses", [database("db", "data", 'ports: ["0.0.0.0:5432:5432"]')]],
@@ -205,6 +234,29 @@ describe("a run", () => {
     ["the port of an application", [DB, 'web: { image: app, ports: ["80:80"] }']],
   ])("accepts %s", async (_name, services) => {
     expect((await plan(services, clusterWith([[DB]]))).refusal).toBeUndefined();
+  });
+
+  test.each(["running", "stopped", "purged"])("keeps the database of a %s project on its data", async (status) => {
+    const observed = { ...clusterWith([[DB]]), state: (await plan([DB], EMPTY)).state };
+    observed.jobs.get("shop")!.versions[0].Stop = status === "stopped";
+    if (status === "purged") Object.assign(observed, { jobs: new Map(), nearJobs: [] });
+    const moved = database("db", "data", `environment: [PGDATA=${DATA}/pgdata]`);
+    for (const changed of [database("db", "other"), database("sql", "other", "", "16"), moved]) {
+      expect((await plan([changed], observed)).refusal).toMatch(/add -allow unused-volume$/);
+      expect((await plan([changed], { ...observed, volumes: [] })).refusal).toBeUndefined();
+    }
+    expect((await plan([DB], observed)).refusal).toBeUndefined();
+  });
+
+  test.each([
+    ["named", [], "may be another project's"],
+    ["pg", ["production"], 'which the job "production" uses'],
+  ])("of a staging copy does not take the volume %s, until that was allowed once", async (volume, users, text) => {
+    const volumes = [{ Name: "pg", NodeID: "n1", State: "ready" }];
+    const [file, observed] = [[database("db", volume)], { ...EMPTY, volumes, volumeUsers: new Map([["pg", users]]) }];
+    expect((await plan(file, observed)).refusal).toContain(text);
+    const { state } = await plan(file, observed, { allows: ["shared-data"] });
+    expect((await plan(file, { ...observed, state })).refusal).toBeUndefined();
   });
 
   test("in a directory of the same name does not replace another project", async () => {
@@ -222,6 +274,8 @@ describe("a run", () => {
     test.each([
       ["a migration", shop()],
       ["a public database", [open]],
+      ["a writable copy", [copy()]],
+      ["a VOLUME for each copy", [notes("scale: 2")]],
       ["two writers", [DB, backup()]],
       ["a shared domain", [web()]],
     ])("with %s registers the version that it has", async (_name, services) => {

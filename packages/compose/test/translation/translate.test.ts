@@ -178,6 +178,10 @@ test("`x-ports: private` limits the ports that name no address", () => {
   expect(translate(["db: { image: db, network_mode: host, x-ports: private }"]).problems).toContain("chooses");
 });
 
+test("a limit on a service's restarts gets a warning", () => {
+  expect(translate(['web: { image: web, restart: "on-failure:1" }']).warnings).toContain("restarts without limit");
+});
+
 test("a slip for one of Steppe's own keys gets a warning", () => {
   const { warnings } = translate(["web: { image: web, x-http: shop.example.com, x-port: private }"]);
   expect(warnings).toMatch(/Write `x-https`[^]*Write `x-ports`/);
@@ -224,6 +228,10 @@ describe("what a node has found in the image", () => {
     ["ports: [80]", undefined],
   ])("with {%s}, an exit with 0 ends the service: %s", (keys, ends) => {
     expect(web(keys).group("web").Tasks[0].Config.end_on_success).toBe(ends);
+  });
+
+  test("lets a service with several copies start its new one first", () => {
+    expect(["scale: 2", ""].map((keys) => web(keys).group("web").Update.Canary)).toEqual([1, 0]);
   });
 
   test("is needed for the fields that nodes of 0.2.0 lack", () => {

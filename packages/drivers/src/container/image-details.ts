@@ -17,6 +17,7 @@ export interface ImageDetails {
       readonly StartPeriod?: number;
       readonly Retries?: number;
     } | null;
+    readonly Cmd?: readonly string[] | null;
     readonly Shell?: readonly string[] | null;
     readonly StopSignal?: string;
     readonly Volumes?: object | null;
@@ -57,6 +58,7 @@ export function reportOf(image: ImageDetails, repository: string): Omit<ImageRep
     Digest: digest?.replace(/^[^@]*/, () => repository) ?? "",
     Created: image.Created ?? "",
     Volumes: volumesOf(image),
+    Program: /^[\w.-]{0,64}/.exec(posix.basename(image.Config?.Cmd?.[0] ?? ""))?.[0] ?? "",
     Healthcheck: healthcheckCommand(image) ? { Interval, Timeout, StartPeriod, Retries } : null,
   };
 }

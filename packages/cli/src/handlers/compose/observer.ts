@@ -13,20 +13,37 @@ import { findNode, type Node, readableNodes } from "./storage.js";
 export const planOf = ({ api }: Invocation, Job: JobToRegister): Promise<ResponseOf<"planJob">> =>
   api.request("planJob", { id: Job.ID, body: { Job, Diff: true } });
 
+async function usersOf(
+  { invocation, volumes, nodeID }: Project,
+  names: readonly string[],
+): Promise<Map<string, string[]>> {
+  const users = new Map<string, string[]>();
+  for (const { ID: id, Name } of volumes.filter((each) => names.includes(each.Name) && each.NodeID === nodeID)) {
+    const allocations = (await invocation.api.find("getHostVolume", { id }))?.Allocations ?? [];
+    users.set(
+      Name,
+      allocations.flatMap(({ JobID, DesiredStatus }) => (DesiredStatus === "run" ? JobID : [])),
+    );
+  }
+  return users;
+}
+
 export class Observer {
   readonly #jobs = new Map<string, ObservedJob>();
 
   private constructor(
     private readonly project: Project,
     readonly nodes: readonly Node[],
+    private readonly volumeUsers: ReadonlyMap<string, readonly string[]>,
   ) {}
 
   /** Also sets the project's node, if anything decides it. */
   static async begin(project: Project): Promise<Observer> {
     const nodes = await readableNodes(project.invocation.api);
     await chooseImages(project, { pulls: false });
-    await findNode(project, project.translate().storage, nodes);
-    return new Observer(project, nodes);
+    const { storage } = project.translate();
+    await findNode(project, storage, nodes);
+    return new Observer(project, nodes, await usersOf(project, storage.externalVolumes));
   }
 
   /** As of the last observation. */
@@ -44,7 +61,15 @@ export class Observer {
       else this.#jobs.delete(id);
     }
     const nowMs = systemClock.monotonicMs();
-    return { nowMs, state, volumes, nodes: this.nodes, nearJobs, jobs: new Map(this.#jobs) };
+    return {
+      nowMs,
+      state,
+      volumes,
+      volumeUsers: this.volumeUsers,
+      nodes: this.nodes,
+      nearJobs,
+      jobs: new Map(this.#jobs),
+    };
   }
 
   /** The versions are large, so they are read again only after a change of the job. So is all of a finished job. */

@@ -30,6 +30,8 @@ const ImageReportSchema = struct("ImageReport", {
   Digest: str(),
   Created: str(),
   Volumes: always(list(str()), []),
+  /** The first word of its CMD, without a directory. */
+  Program: str(),
   /** Null without a HEALTHCHECK. A setting that it does not name is 0. */
   Healthcheck: ptr(
     struct("ImageHealthcheck", { Interval: duration(), Timeout: duration(), StartPeriod: duration(), Retries: int() }),
