@@ -129,6 +129,29 @@ async function composeRisks({ steppe }: Stage): Promise<void> {
   await steppe.ok("var purge nomad/jobs/store/~compose");
 }
 
+async function composeStaging({ steppe }: Stage): Promise<void> {
+  const [first, second] = await steppe.json("node status");
+  const run = (name: string, { Name } = first) => `job run -detach -project-name=${name} -node=${Name} ${FILE}`;
+  const database = (source: string, volume = "{}") => {
+    const db = `{ image: "postgres:15", volumes: ["${source}:/var/lib/postgresql/data"] }`;
+    writeFileSync(FILE, `services:\n  db: ${db}\nvolumes: { pg: ${volume} }`);
+  };
+  database("pg", "{ name: pg }");
+  await steppe.ok(run("live"));
+  await steppe.fails(run("copy"), /may be another project's.*-allow shared-data/);
+  database("pg", "{ external: true }");
+  await steppe.fails(run("copy"), 'in pg, which the job "live" uses');
+  database("/srv/pg");
+  await steppe.ok(run("path"));
+  await steppe.fails(run("copy"), 'in /srv/pg, which the job "path" uses');
+  await steppe.ok(run("copy", second));
+  for (const name of ["live", "path", "copy"]) {
+    await steppe.ok(`job stop -purge -detach ${name}`);
+    await steppe.ok(`var purge nomad/jobs/${name}/~compose`);
+  }
+  await steppe.ok("volume delete pg");
+}
+
 async function composePlacement({ steppe }: Stage): Promise<void> {
   const deploy = '{ placement: { constraints: ["node.labels.disk == ssd"], max_replicas_per_node: 1 } }';
   writeFileSync(FILE, `services:\n  db: { image: "db:1", volumes: ["/data"], deploy: ${deploy} }`);
@@ -139,4 +162,4 @@ async function composePlacement({ steppe }: Stage): Promise<void> {
   await steppe.ok("var purge nomad/jobs/placed/~compose");
 }
 
-export const composeAreas = [composeFiles, composeStorage, composeRisks, composePlacement];
+export const composeAreas = [composeFiles, composeStorage, composeRisks, composeStaging, composePlacement];

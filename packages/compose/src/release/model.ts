@@ -68,8 +68,8 @@ export interface Observed {
   readonly state: ProjectState;
   /** The namespace's host volumes. */
   readonly volumes: readonly { readonly Name: string; readonly NodeID: string; readonly State: string }[];
-  /** By the name of an external volume: the IDs of the jobs that mount it now. */
-  readonly volumeUsers?: ReadonlyMap<string, readonly string[]>;
+  /** By a database's external volume or path of the node: the IDs of the jobs that use it. */
+  readonly dataUsers?: ReadonlyMap<string, readonly string[]>;
   /** Empty for a token that may not read nodes. */
   readonly nodes: readonly { readonly ID: string; readonly Name: string }[];
   /** The jobs whose IDs could be those of the project. */

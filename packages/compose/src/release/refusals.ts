@@ -143,16 +143,16 @@ function movedDatabase(situation: Situation): string | undefined {
   return undefined;
 }
 
-/** A staging copy has the volumes of production if the file gives them a `name`, or makes them `external`. */
+/** A staging copy has the data of production in a path of the node, and in a volume with `name` or `external`. */
 function foreignData(situation: Situation, name: string, place: string): string | undefined {
   const { wanted, observed } = situation;
-  const isOwn = oldDatabasePlaces(situation).has(place) || oldMounts(situation).some(({ volume }) => volume === place);
-  if (isOwn || !hasVolume(situation, place)) return undefined;
+  const written = situation.main.versions[0]?.TaskGroups.flatMap(writtenPlaces) ?? [];
+  if (written.includes(place) || oldDatabasePlaces(situation).has(place)) return undefined;
   const ids = jobsOf(wanted.translation).map(({ job }) => job.ID);
-  const user = observed.volumeUsers?.get(place)?.find((id) => !ids.includes(id));
+  const user = observed.dataUsers?.get(place)?.find((id) => !ids.includes(id));
   if (user) return `${name} would keep its data in ${place}, which the job "${user}" uses. Give it a volume of its own`;
   const isNamed = wanted.translation.storage.volumes.includes(place) && !place.startsWith(`${situation.name}_`);
-  return isNamed
+  return isNamed && hasVolume(situation, place)
     ? `${name} would keep its data in ${place}, which exists, and may be another project's. Give the volume another \`name\``
     : undefined;
 }

@@ -253,7 +253,7 @@ describe("a run", () => {
     ["pg", ["production"], 'which the job "production" uses'],
   ])("of a staging copy does not take the volume %s, until that was allowed once", async (volume, users, text) => {
     const volumes = [{ Name: "pg", NodeID: "n1", State: "ready" }];
-    const [file, observed] = [[database("db", volume)], { ...EMPTY, volumes, volumeUsers: new Map([["pg", users]]) }];
+    const [file, observed] = [[database("db", volume)], { ...EMPTY, volumes, dataUsers: new Map([["pg", users]]) }];
     expect((await plan(file, observed)).refusal).toContain(text);
     const { state } = await plan(file, observed, { allows: ["shared-data"] });
     expect((await plan(file, { ...observed, state })).refusal).toBeUndefined();

@@ -6,6 +6,7 @@ import type { Job } from "@steppe/structs";
 
 import type { Invocation } from "../../invocation.js";
 import { jobsNear } from "../../objects/project-jobs.js";
+import { readDataUsers } from "./data-users.js";
 import { chooseImages } from "./images.js";
 import type { Project } from "./project.js";
 import { findNode, type Node, readableNodes } from "./storage.js";
@@ -13,37 +14,21 @@ import { findNode, type Node, readableNodes } from "./storage.js";
 export const planOf = ({ api }: Invocation, Job: JobToRegister): Promise<ResponseOf<"planJob">> =>
   api.request("planJob", { id: Job.ID, body: { Job, Diff: true } });
 
-async function usersOf(
-  { invocation, volumes, nodeID }: Project,
-  names: readonly string[],
-): Promise<Map<string, string[]>> {
-  const users = new Map<string, string[]>();
-  for (const { ID: id, Name } of volumes.filter((each) => names.includes(each.Name) && each.NodeID === nodeID)) {
-    const allocations = (await invocation.api.find("getHostVolume", { id }))?.Allocations ?? [];
-    users.set(
-      Name,
-      allocations.flatMap(({ JobID, DesiredStatus }) => (DesiredStatus === "run" ? JobID : [])),
-    );
-  }
-  return users;
-}
-
 export class Observer {
   readonly #jobs = new Map<string, ObservedJob>();
+  #dataUsers: Observed["dataUsers"];
 
   private constructor(
     private readonly project: Project,
     readonly nodes: readonly Node[],
-    private readonly volumeUsers: ReadonlyMap<string, readonly string[]>,
   ) {}
 
   /** Also sets the project's node, if anything decides it. */
   static async begin(project: Project): Promise<Observer> {
     const nodes = await readableNodes(project.invocation.api);
     await chooseImages(project, { pulls: false });
-    const { storage } = project.translate();
-    await findNode(project, storage, nodes);
-    return new Observer(project, nodes, await usersOf(project, storage.externalVolumes));
+    await findNode(project, project.translate().storage, nodes);
+    return new Observer(project, nodes);
   }
 
   /** As of the last observation. */
@@ -51,7 +36,9 @@ export class Observer {
     return this.#jobs.get(id)?.versions[0];
   }
 
-  async observe({ name, oneShots }: Translation): Promise<Observed> {
+  async observe(translation: Translation): Promise<Observed> {
+    const { name, oneShots } = translation;
+    const dataUsers = (this.#dataUsers ??= await readDataUsers(this.project, translation));
     const { invocation, state, volumes } = this.project;
     const nearJobs = await jobsNear(invocation.api, name);
     for (const id of [name, ...oneShots.map(({ job }) => job.ID)]) {
@@ -65,7 +52,7 @@ export class Observer {
       nowMs,
       state,
       volumes,
-      volumeUsers: this.volumeUsers,
+      dataUsers,
       nodes: this.nodes,
       nearJobs,
       jobs: new Map(this.#jobs),
