@@ -128,6 +128,10 @@ async function bundleWith(mutation, entry, outfile) {
       onResolve({ filter: /^(raft-ts|@steppe\/[a-z-]+)$/ }, ({ path }) => ({
         path: join(root, "packages", path.replace("@steppe/", ""), "src/index.ts"),
       }));
+      // Otherwise the leader would revert releases with the compiled package, which has no bug.
+      onResolve({ filter: /^@steppe\/compose\/servers$/ }, () => ({
+        path: join(root, "packages/compose/src/release/servers.ts"),
+      }));
       // Jest would bundle a test from the unchanged sources, so Node's own runner takes its place.
       onResolve({ filter: /^@jest\/globals$/ }, ({ path }) => ({ path, namespace: "jest" }));
       onLoad({ filter: /./, namespace: "jest" }, () => ({ contents: JEST_GLOBALS, resolveDir: root }));

@@ -82,6 +82,11 @@ describe("a Compose project on a simulated cluster", () => {
     ]);
   });
 
+  test("gives up an unhealthy successor for its domain before the deployment's deadline", async () => {
+    const { story } = await runReleases([FIRST, { change: "renamed web", failure: { role: "web", bug: "unhealthy" } }]);
+    expect(story).toContain("web1 does not become healthy");
+  });
+
   test("keeps the canary of a web service that has no working version to return to", async () => {
     const { outcomes } = await runReleases([
       { change: "added service", failure: { role: "web", bug: "no-image" } },

@@ -164,7 +164,8 @@ unlessMissing(missingForDockerMachine).describe("the images of a Compose file", 
     expect(await inside("probe", "cp /bin/busybox /own/cat; /own/cat /secrets")).toBe("own");
     await machine.killAgent();
     machine.startAgent();
-    expect(await until(lookUp, "the name server")).toBe(`Address: ${address}`);
+    await until(async () => (await machine.steppe("node status")).output.includes("ready"), "the agent");
+    expect(await lookUp()).toBe(`Address: ${address}`);
     await purge("sees");
   });
 

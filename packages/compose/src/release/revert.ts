@@ -3,7 +3,7 @@ import { must } from "@steppe/shared";
 import { deploymentActive, findGroup, isCanary, type Job, type TaskGroup } from "@steppe/structs";
 
 import { copiesOf, deploymentOf, hasPassed, isHealthy, lacksCopies } from "./copies.js";
-import { areSameGroups, imagesOf, isOneWay, isSameGroup, named, namesOf } from "./groups.js";
+import { areSameGroups, imagesOf, isOneWay, isSameGroup, namesOf } from "./groups.js";
 import { lastWorking, revertedGroups } from "./history.js";
 import type { Step } from "./model.js";
 import { type Watch, WAIT } from "./watch.js";
@@ -55,12 +55,19 @@ export function followRevert(watch: Watch, failed: Job, registration: (groups: r
   return registration(revert.groups);
 }
 
+/** A renamed service that keeps its version also gets its old name, as an alias. */
+function isKeptIn(version: Job, group: TaskGroup): boolean {
+  const withoutAliases = (each: TaskGroup | undefined): TaskGroup | undefined =>
+    each && { ...each, Networks: (each.Networks ?? []).map((network) => ({ ...network, Aliases: [] })) };
+  return isSameGroup(withoutAliases(group), withoutAliases(findGroup(version, group.Name)));
+}
+
 function followSuccessor(watch: Watch, failed: Job, current: Job): Step {
   const { main } = watch;
   if (current.Stop || current.Version !== failed.Version + 1)
     return conclude(watch, failed, failed, "and was stopped or changed by somebody else");
   const deployment = deploymentOf(main, current);
-  const restored = current.TaskGroups.filter((group) => !isSameGroup(group, findGroup(failed, group.Name)));
+  const restored = current.TaskGroups.filter((group) => !isKeptIn(failed, group));
   const isBack = restored.every(({ Name, Count }) => {
     const copies = copiesOf(main, Name).filter(({ JobVersion }) => JobVersion === current.Version);
     return copies.filter(isHealthy).length >= Count;
@@ -80,7 +87,7 @@ function followSuccessor(watch: Watch, failed: Job, current: Job): Step {
 /** Names the services that `current` has not taken back. */
 function conclude(watch: Watch, failed: Job, current: Job, text: string): Step {
   const { main, own } = watch;
-  for (const group of failed.TaskGroups.filter((each) => isSameGroup(each, named(current.TaskGroups, each.Name)))) {
+  for (const group of failed.TaskGroups.filter((each) => isKeptIn(current, each))) {
     const earlier = lastWorking(main, failed, group, true)?.group;
     if (earlier && isOneWay(group, earlier))
       watch.say(

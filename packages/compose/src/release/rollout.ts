@@ -12,7 +12,7 @@ import {
 
 import { PULL_TIME_NS } from "../translation/pull-time.js";
 import { copiesOf, deploymentOf, hasPassed, isDown, isHealthy, lacksCopies, statesOf } from "./copies.js";
-import { isSameGroup, named, namesOf } from "./groups.js";
+import { domainsOfGroup, isSameGroup, named, namesOf } from "./groups.js";
 import { lastWorking, removedGroups, versionsUpTo } from "./history.js";
 import type { Step } from "./model.js";
 import { obstacleOf, PLACEMENT_PATIENCE_MS, type Watch, WAIT } from "./watch.js";
@@ -110,9 +110,13 @@ class Rollout {
     return this.#isReplacement(name);
   }
 
-  /** A new service has no version to return to, but it may be the successor of one that the version has removed. */
+  /** A new service has no version to return to, but it may succeed a removed one, or take over another's domain. */
   #isReplacement(name: string): boolean {
-    return this.#hasWorkedBefore(name) || removedGroups(this.watch.main, this.version).length > 0;
+    const { watch, version } = this;
+    if (this.#hasWorkedBefore(name) || removedGroups(watch.main, version).length > 0) return true;
+    const domains = version.TaskGroups.filter(({ Name }) => Name === name).flatMap(domainsOfGroup);
+    const others = domains.length === 0 ? [] : version.TaskGroups.filter(({ Name }) => Name !== name);
+    return others.flatMap(domainsOfGroup).some((domain) => domains.includes(domain));
   }
 
   #copies({ Name }: TaskGroup): AllocListStub[] {
@@ -237,7 +241,7 @@ class Rollout {
     if (hasCrashed && waitedMs > CRASH_PATIENCE_MS[isRelease ? "release" : "firstStart"]) return crashText(allocation);
     const deadlineNs = findGroup(this.version, name)?.Update?.HealthyDeadline ?? 0;
     const allowedMs = Math.max(UNHEALTHY_PATIENCE_MIN_MS, (deadlineNs - PULL_TIME_NS) / NS_PER_MS);
-    return waitedMs > allowedMs && (isRelease || !this.#isDeploying)
+    return waitedMs > allowedMs && (this.#isReplacement(name) || !this.#isDeploying)
       ? "does not become healthy. If it needs longer, raise `start_period` of its `healthcheck`"
       : undefined;
   }

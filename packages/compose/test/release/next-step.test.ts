@@ -173,6 +173,18 @@ describe("the servers' revert", () => {
     expect(job?.ComposeRelease).toBeUndefined();
   });
 
+  test("takes the other services back if the successor for a domain fails", async () => {
+    const [before, after] = [
+      [web(), "x: { image: old }"],
+      [web("site", 2), "x: { image: new }"],
+    ];
+    const main = await failed(before, after);
+    const { TaskGroups, ComposeRelease } = canonicalizeJob(decodeJob((await plan(after, clusterWith([before]))).first));
+    Object.assign(main.versions[0], { TaskGroups, ComposeRelease });
+    const images = revertedRelease(main, ["site"])?.job.TaskGroups.map(({ Tasks }) => Tasks[0].Config.image);
+    expect(images).toEqual(["app:2", "app:1", "old"]);
+  });
+
   test("makes no cycle of a reversed dependency", async () => {
     const main = await failed([DB, "web: { image: app, depends_on: [db] }"], [newDatabase("depends_on: [web]"), web()]);
     const { job } = revertedRelease(main, undefined)!;
