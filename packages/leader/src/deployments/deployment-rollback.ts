@@ -67,7 +67,7 @@ export function rollbackOf(
   return none(`${reason} - no stable job version to auto revert to`);
 }
 
-/** A new rule of a namespace stops nothing that runs. So a failed release may return to the version that it replaces. */
+/** A new rule of a namespace stops nothing that runs, so a failed release may return to what it replaces. */
 const wasInService = (view: ReadView, stable: Job, current: Job): boolean =>
   stable.TaskGroups.some(({ Name }) => approvedVersion(view, current, Name)?.Version === stable.Version) ||
   view
