@@ -10,7 +10,7 @@ import { systemClock } from "@steppe/shared";
 import { answerIngressQuery } from "./ingress-records.js";
 
 const NOBODY = 65534;
-const SUCCESSOR_POLL_MS = 1000;
+const TICK_MS = 1000;
 const [socketFile = "", routesDirectory = ""] = process.argv.slice(2);
 
 const readRoute = (name: string): string => readFileSync(`${routesDirectory}/${name}`, "latin1");
@@ -31,6 +31,7 @@ const server = createServer((socket) => {
 
 // Without a listener, this signal would open Node's debugger.
 process.on("SIGUSR1", () => undefined);
+process.stdout.on("error", () => undefined);
 // Only the image knows the proxy's user, and no other user can reach this directory.
 process.umask(0);
 const ownFile = `${socketFile}.${process.pid}`;
@@ -44,5 +45,9 @@ server.listen(ownFile, () => {
     process.setgid?.(NOBODY);
     process.setuid?.(NOBODY);
   }
-  systemClock.every(SUCCESSOR_POLL_MS, () => inodeOf(socketFile) === inode || process.exit(0));
+  systemClock.every(TICK_MS, () => {
+    if (inodeOf(socketFile) !== inode) process.exit(0);
+    // The agent's watchdog reads this, as long as that agent runs.
+    if (process.stdout.writable) process.stdout.write(".");
+  });
 });

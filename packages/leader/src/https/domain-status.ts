@@ -58,6 +58,9 @@ export function domainStatuses(view: ReadView, job: Job, nowMs: number): DomainS
     const missing = order.Error === "" ? DomainState.pending : DomainState.failed;
     const status = {
       Domain,
+      ...(routes.some((route) => route !== Domain) && {
+        Paths: routes.map((route) => splitRoute(route).path || "/").sort(),
+      }),
       State: !certificate ? missing : certificate.ExpiryTimeMs > nowMs ? DomainState.valid : DomainState.expired,
       Ordering: isWanted && isDue && isImminent && hasProxies,
       ExpiryTimeMs: certificate?.ExpiryTimeMs ?? 0,
@@ -71,14 +74,14 @@ export function domainStatuses(view: ReadView, job: Job, nowMs: number): DomainS
 }
 
 function summaryOf(status: Omit<DomainStatus, "Summary">): string {
-  const { Domain, State, ExpiryTimeMs, NextAttemptMs, Instances, Problem } = status;
+  const { Domain, Paths: [path = "", ...others] = [], State, ExpiryTimeMs, NextAttemptMs, Instances, Problem } = status;
   const timeOf = (ms: number): string => formatTimestamp(Math.ceil(ms / 1000) * 1000);
   const certificate =
     ExpiryTimeMs === 0
       ? `has no certificate${Problem === "" ? " yet: it is being ordered" : ""}`
       : `has a certificate that ${State === DomainState.valid ? "is valid until" : "has expired at"} ${timeOf(ExpiryTimeMs)}`;
   return [
-    `https://${Domain} ${certificate}${Problem === "" ? "" : `: ${Problem}`}`,
+    `https://${Domain}${path}${others.length === 0 ? "" : ` (and ${others.join(", ")})`} ${certificate}${Problem === "" ? "" : `: ${Problem}`}`,
     ...(NextAttemptMs > 0 ? [`The next attempt is at ${timeOf(NextAttemptMs)}`] : []),
     ...(Instances === 0 ? ["No instance serves it"] : []),
   ].join(". ");

@@ -26,6 +26,8 @@ const FAILURES_BEFORE_DAILY = 100;
 
 /** The authority can put a renewal off only until this share of the lifetime, which leaves time for retries. */
 const RENEWAL_SHARE_MAX = 0.7;
+/** An authority that wants every certificate renewed at once would otherwise use up a week's limit in a minute. */
+const RENEWAL_AGE_MIN_MS = 6 * HOUR_MS;
 
 /** The delay after the first, second and each further failure. The first hour leaves room for a user's retry. */
 const FAILURE_DELAYS_MS = [MINUTE_MS, 5 * MINUTE_MS, 15 * MINUTE_MS, HOUR_MS, 2 * HOUR_MS, 4 * HOUR_MS, 8 * HOUR_MS];
@@ -82,7 +84,8 @@ export function renewalTimeMs(rows: DomainRows): number {
   const certificate = ownCertificate(rows);
   if (!certificate) return 0;
   const at = (share: number): number => Math.round(certificate.IssueTimeMs + lifetimeMs(rows) * share);
-  return Math.min(advisedTimeMs(rows) ?? at(2 / 3), at(RENEWAL_SHARE_MAX));
+  const earliestMs = Math.min(certificate.IssueTimeMs + RENEWAL_AGE_MIN_MS, at(1 / 3));
+  return Math.min(Math.max(advisedTimeMs(rows) ?? at(2 / 3), earliestMs), at(RENEWAL_SHARE_MAX));
 }
 
 /** From when a limit has room for one more, given the ascending times of the earlier ones. */

@@ -153,6 +153,10 @@ describe("a domain", () => {
     expect((await ofNode("routes")).json.Routes).toMatchObject([{ ...route, HasOnlyPaths: false }]);
     await pass(0);
     expect([issued(), (await statusOf("api")).Instances, (await statusOf("shop")).Instances]).toEqual([1, 1, 0]);
+    expect(await statusOf("api")).toMatchObject({
+      Paths: ["/api"],
+      Summary: expect.stringContaining(`https://${SHOP}/api has`),
+    });
   });
 });
 
@@ -244,7 +248,10 @@ describe("the leader", () => {
     await pass(0);
     authority.orders[0].isRevoked = true;
     authority.misdirected.add(SHOP);
-    await pass(6 * HOUR + 10 * MINUTE);
+    lead();
+    await pass(5 * HOUR);
+    expect(authority.orders).toHaveLength(1);
+    await pass(2 * HOUR + 10 * MINUTE);
     expect((await ask("GET", "/v1/problems")).text).toContain("the renewal has failed: connection refused");
   });
 

@@ -105,6 +105,8 @@ export const DomainState = { valid: "valid", pending: "pending", failed: "failed
 
 export const DomainStatusSchema = struct("DomainStatus", {
   Domain: str(),
+  /** The job's paths of the domain, where `/` is the whole. Absent if it has only the whole domain. */
+  Paths: omit(Type.Array(str())),
   State: word(Object.values(DomainState)),
   /** An order is under way, or about to be. `Problem` can still be that of the last one. */
   Ordering: bool(),

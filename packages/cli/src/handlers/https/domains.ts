@@ -76,7 +76,8 @@ function printTable({ out }: Invocation, domains: readonly DomainStatus[]): void
     ["Domain", "Certificate", "Expires", "Instances"],
     domains.map(({ Domain, State, ExpiryTimeMs, Instances }) => [Domain, State, timeOf(ExpiryTimeMs), Instances]),
   );
-  for (const { Domain, Problem, NextAttemptMs } of domains) {
+  for (const { Domain, Paths, Problem, NextAttemptMs } of domains) {
+    if (Paths) out.line(`${Domain}: this job has the paths ${Paths.join(", ")}`);
     const next = NextAttemptMs === 0 ? "" : ` (next attempt at ${timeOf(NextAttemptMs)})`;
     if (Problem !== "") out.line(out.colour("yellow", `${Domain}: ${Problem}${next}`));
   }

@@ -57,6 +57,13 @@ const ACCESS_LOG = {
 };
 /** A fault can repeat with every request, so only a sample of equal messages is written. */
 const ERROR_LOG = { level: "WARN", exclude: ["http.log"], sampling: { first: 5, thereafter: 1000 } };
+/** Why a request has got 502. Caddy gives an error that a route has handled the lowest level. */
+const FAILURE_LOG = {
+  level: "DEBUG",
+  include: ["http.log.error"],
+  encoder: ACCESS_LOG.encoder,
+  sampling: ERROR_LOG.sampling,
+};
 
 export function caddyConfiguration(layout: Layout): object {
   const domains = domainsOfRoutes(layout.routes);
@@ -64,7 +71,7 @@ export function caddyConfiguration(layout: Layout): object {
   return {
     // Any task in the host's network could call an admin port.
     admin: { disabled: true, config: { persist: false } },
-    logging: { logs: { default: ERROR_LOG, access: ACCESS_LOG } },
+    logging: { logs: { default: ERROR_LOG, failures: FAILURE_LOG, access: ACCESS_LOG } },
     apps: { tls: tlsApp(layout.password), http: { servers, metrics: { per_host: true } } },
   };
 }
@@ -119,6 +126,8 @@ function secureServer(domains: readonly string[], { routes, settings, password }
     routes: [
       { match: [{ host: domains, vars: { "{http.request.port}": [""] } }], handle: [site] },
       ownRoute(domains, password),
+      // Caddy requests this for each handshake with an unknown name, which is no error to log.
+      { match: [{ vars: { "{http.request.hostport}": ["127.0.0.1"] } }], ...UNKNOWN_HOST },
       { match: [{ file: { try_files: ["=421"] } }] },
     ],
     errors: {

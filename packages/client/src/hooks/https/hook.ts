@@ -76,7 +76,7 @@ class HttpsHook implements TaskHook {
     this.#context = context;
     this.#given = context.record("https");
     this.#active = active;
-    this.#resolver = new ResolverProcess(context.directories.secrets, (reason) => {
+    this.#resolver = new ResolverProcess(context.directories.secrets, clock, (reason) => {
       logger.warn("https: the proxy's resolver has exited, and is started again", { reason });
       context.ensureAgain(this, RESOLVER_RESTART_MS);
     });

@@ -31,30 +31,44 @@ const PROXY = {
   stream_close_delay: "168h",
 };
 
-/** Tries each instance that has not failed lately. Caddy repeats a request if it has not been sent, or is a GET. */
+/** Matches nothing. By default Caddy would send a GET that crashes its instance to all the others too. */
+const ONLY_IF_NOT_SENT = { retry_match: [{ not: [{}] }], retries: 8 };
+
+/** Tries each instance that has not failed lately. */
 const FIRST_ATTEMPTS = {
   ...PROXY,
-  load_balancing: { selection_policy: { policy: "least_conn" }, retries: 8 },
+  load_balancing: { selection_policy: { policy: "least_conn" }, ...ONLY_IF_NOT_SENT },
   health_checks: { passive: { fail_duration: "5s" } },
 };
 
-/** Tries all instances, because one malformed request can make each of them fail. */
+/** Tries all instances, because a few malformed requests can make each of them fail. */
 const LAST_ATTEMPTS = {
   ...PROXY,
   // Caddy uses these while the resolver does not run.
   upstreams: [{ dial: "{first_instance}" }, { dial: "{last_instance}" }],
   load_balancing: {
     selection_policy: { policy: "round_robin" },
-    retries: 8,
+    ...ONLY_IF_NOT_SENT,
     try_duration: "4s",
     try_interval: "100ms",
   },
 };
 
-const CAN_BE_REPEATED = [
-  { method: ["GET"] },
-  { vars_regexp: { "{http.error.message}": { pattern: "^(dial |no upstreams available)" } } },
-];
+const AFTER_NOTHING_SENT = {
+  match: [{ vars_regexp: { "{http.error.message}": { pattern: "^(dial |no upstreams available)" } } }],
+  handle: [LAST_ATTEMPTS],
+};
+const GIVE_UP = {
+  handle: [
+    { handler: "error", status_code: 502, error: "{http.reverse_proxy.upstream.hostport}: {http.error.message}" },
+  ],
+};
+const REPEAT_GET_ONCE = {
+  match: [{ method: ["GET"] }],
+  handle: [
+    { handler: "subroute", routes: [{ handle: [FIRST_ATTEMPTS] }], errors: { routes: [AFTER_NOTHING_SENT, GIVE_UP] } },
+  ],
+};
 
 /** A subroute that runs `before`, and sends all other requests to their route's instances. */
 export function reverseProxy(routes: readonly string[], before: readonly object[]): object {
@@ -66,12 +80,7 @@ export function reverseProxy(routes: readonly string[], before: readonly object[
       ...pathRoutes(routes),
       { handle: [FIRST_ATTEMPTS] },
     ],
-    errors: {
-      routes: [
-        { match: CAN_BE_REPEATED, handle: [...instancesFromFiles(routes), LAST_ATTEMPTS] },
-        { handle: [{ handler: "error", status_code: 502 }] },
-      ],
-    },
+    errors: { routes: [{ handle: instancesFromFiles(routes) }, AFTER_NOTHING_SENT, REPEAT_GET_ONCE, GIVE_UP] },
   };
 }
 

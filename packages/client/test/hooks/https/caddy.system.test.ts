@@ -9,6 +9,7 @@ import { text } from "node:stream/consumers";
 import { promisify } from "node:util";
 
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
+import { systemClock } from "@steppe/shared";
 
 import { missingPrograms, missingRoot, unlessMissing } from "../../../../../test/support/prerequisite.js";
 import { until } from "../../../../../test/support/until.js";
@@ -30,7 +31,7 @@ async function curl(url: string, ...options: string[]): Promise<string> {
 }
 
 unlessMissing(missingRoot ?? missingPrograms("caddy", "curl", "ss", "iptables")).describe("a proxy", () => {
-  let [directory, accessLog] = ["", ""];
+  let [directory, accessLog, errorLog] = ["", "", ""];
   let caddy, keys, routes, configured, resolver;
   const received: string[] = [];
   const servers = [];
@@ -39,7 +40,7 @@ unlessMissing(missingRoot ?? missingPrograms("caddy", "curl", "ss", "iptables"))
     const server = createServer((request, response) => {
       const { method, url, headers, socket } = request;
       received.push(`${name} ${method} ${url}`);
-      if (url === "/reset") return void socket.destroy();
+      if (url.startsWith("/reset")) return void socket.destroy();
       if (name === "hanging") return;
       const special = { "/caller": headers["x-forwarded-for"], "/port": `${socket.remotePort}\n` };
       void text(request).then((body) => response.end(special[url] ?? name + body));
@@ -73,6 +74,7 @@ unlessMissing(missingRoot ?? missingPrograms("caddy", "curl", "ss", "iptables"))
     const Routes = [
       { Domain: "shop.test", Instances: [web], Paths },
       { Domain: "paths.test", Instances: [], Paths, HasOnlyPaths: true },
+      { Domain: "crash.test", Instances: await Promise.all([1, 2, 3].map((at) => instance(`crash${at}`))) },
       { Domain: "half.test", Instances: [{ Address: "127.0.0.1", Port: 9 }, web] },
       { Domain: "silent.test", Instances: [await instance("hanging", "127.0.0.7")] },
       ...(await Promise.all(
@@ -89,15 +91,16 @@ unlessMissing(missingRoot ?? missingPrograms("caddy", "curl", "ss", "iptables"))
       ["loopback.key", keys.LoopbackKey],
       ["caddy.json", configuration.replaceAll("/secrets", directory)],
     ]);
-    resolver = new ResolverProcess(directory, () => undefined);
+    resolver = new ResolverProcess(directory, systemClock, () => undefined);
     resolver.ensure();
     await until(() => existsSync(join(directory, "resolver.sock")), "the resolver");
     const env = { PATH: process.env.PATH, HOME: directory, SSL_CERT_FILE: "loopback.pem" };
     caddy = spawn("caddy", ["run", "--config", "caddy.json"], {
       cwd: join(directory, "ingress"),
       env,
-      stdio: ["ignore", "pipe", "inherit"],
+      stdio: ["ignore", "pipe", "pipe"],
     });
+    caddy.stderr.on("data", (chunk) => (errorLog += chunk));
     caddy.stdout.on("data", (chunk) => (accessLog += chunk));
     await until(async () => caddy.exitCode !== null || (await curl("https://shop.test/down")).endsWith("503"), "Caddy");
   });
@@ -161,6 +164,14 @@ unlessMissing(missingRoot ?? missingPrograms("caddy", "curl", "ss", "iptables"))
     expect(await curl("https://fragile.test/", "-d", "+order")).toBe("fragile+order 200");
   });
 
+  test("repeats a GET that breaks its instance only once, and logs the reason", async () => {
+    expect(await curl("https://crash.test/reset?s3cret")).toMatch(/502$/);
+    const deliveries = received.filter((line) => line.startsWith("crash"));
+    expect([deliveries.length, new Set(deliveries).size]).toEqual([2, 2]);
+    await until(() => /"msg":"[^"]*(EOF|reset).*crash.test/.test(errorLog), "the reason");
+    expect(errorLog).not.toContain("s3cret");
+  });
+
   test("repeats a GET that waits for a dead machine, and leaves a silent one alone that still responds", async () => {
     const Silent = routeOf("silent.test").Instances;
     const response = curl("https://silent.test/");
@@ -198,8 +209,9 @@ unlessMissing(missingRoot ?? missingPrograms("caddy", "curl", "ss", "iptables"))
     expect(accessLog).not.toMatch(/s3cret|"host":"127.0.0.1"/);
   });
 
-  test("serves without its resolver", async () => {
-    await resolver.stop();
+  test("serves without its resolver, which is killed when it stalls", async () => {
+    const [, pid] = /resolver\.sock.*pid=(\d+)/.exec(execFileSync("ss", ["-lxp"], { encoding: "utf8" }));
+    process.kill(Number(pid), "SIGSTOP");
     routeOf("shop.test").Paths[1].Instances = [await instance("new")];
     update();
     await until(async () => {

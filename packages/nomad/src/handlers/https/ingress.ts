@@ -70,8 +70,13 @@ function checked({ Email, Directory, DirectoryCA, Proxy }: IngressSettings): Ing
   if (DirectoryCA !== "" && !hasOnlyCertificates(DirectoryCA))
     throw invalid("the directory's CA", "certificates in PEM of at most 64 KiB, without a private key");
   const trusted = Proxy?.TrustedProxies ?? [];
-  if (trusted.length > TRUSTED_PROXIES_MAX || !trusted.every(isNetwork))
-    throw invalid("the trusted proxies", `at most ${TRUSTED_PROXIES_MAX} addresses or networks, such as 10.0.0.0/24`);
+  if (trusted.length > TRUSTED_PROXIES_MAX) throw invalid("the trusted proxies", `at most ${TRUSTED_PROXIES_MAX}`);
+  const malformed = trusted.find((text) => !isNetwork(text))?.slice(0, 60);
+  if (malformed !== undefined)
+    throw invalid(
+      "the trusted proxies",
+      `addresses or networks, such as 10.0.0.0/24, and not ${JSON.stringify(malformed)}`,
+    );
   return { Email, Directory: url.href, DirectoryCA, ...(Proxy && { Proxy }) };
 }
 

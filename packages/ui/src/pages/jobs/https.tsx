@@ -52,8 +52,9 @@ function DomainRow({ domain }: { domain: DomainStatus }) {
     <li>
       <Status value={State} />
       <span>
-        <a href={`https://${Domain}/`} target="_blank" rel="noreferrer">
-          {Domain} ↗
+        <a href={`https://${Domain}${domain.Paths?.[0] ?? "/"}`} target="_blank" rel="noreferrer">
+          {Domain}
+          {domain.Paths?.join(", ")} ↗
         </a>{" "}
         <span class="muted">{Instances === 0 ? "no instance serves it" : plural(Instances, "instance")}</span>
         {problem !== "" && <span class="message">{problem}</span>}
