@@ -94,7 +94,8 @@ class HttpsHook implements TaskHook {
   async ensure(): Promise<void> {
     this.#active.add(this);
     this.#resolver.ensure();
-    const dependencies = [this.#dependency("routes"), this.#dependency("certificates")];
+    // A follower holds a consistent query itself, so the routes do not wait on a connection to a dead leader.
+    const dependencies = [this.#dependency("routes", "?consistent"), this.#dependency("certificates")];
     const [routes, certificates] = dependencies.map((one) => this.#queries.read(one).value);
     if (routes && certificates) return this.#update(routes as IngressRoutes, certificates as IngressCertificates);
     // The files of an earlier agent are still there, also for a restart of the task.
@@ -119,8 +120,8 @@ class HttpsHook implements TaskHook {
     return await readProxyMetrics(given, namespaces).catch(() => []);
   }
 
-  #dependency(part: string): Dependency {
-    return { label: `the ${part} of the ingress`, path: `/v1/node/${this.#context.node.ID}/ingress/${part}` };
+  #dependency(part: string, query = ""): Dependency {
+    return { label: `the ${part} of the ingress`, path: `/v1/node/${this.#context.node.ID}/ingress/${part}${query}` };
   }
 
   get #directory(): string {
