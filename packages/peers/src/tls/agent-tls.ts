@@ -215,6 +215,8 @@ const namesBySocket = new WeakMap<Socket, readonly string[]>();
 export function certifiedNames(socket: Socket): readonly string[] {
   if (!(socket instanceof TLSSocket) || !socket.authorized) return [];
   let names = namesBySocket.get(socket);
+  // Node has no certificate for a connection that has closed while its request was queued.
+  if (names === undefined && socket.destroyed) return [];
   if (names === undefined) namesBySocket.set(socket, (names = dnsNames(socket.getPeerCertificate())));
   return names;
 }
