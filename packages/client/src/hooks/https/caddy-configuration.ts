@@ -55,8 +55,15 @@ const ACCESS_LOG = {
     },
   },
 };
-/** A fault can repeat with every request, so only a sample of equal messages is written. */
-const ERROR_LOG = { level: "WARN", exclude: ["http.log"], sampling: { first: 5, thereafter: 1000 } };
+/**
+ * A fault can repeat with every request, so only a sample of equal messages is written. The logger of `reverse_proxy`
+ * would encode each request with its headers in advance, which takes 7% of the time.
+ */
+const ERROR_LOG = {
+  level: "WARN",
+  exclude: ["http.log", "http.handlers.reverse_proxy"],
+  sampling: { first: 5, thereafter: 1000 },
+};
 /** Why a request has got 502. Caddy gives an error that a route has handled the lowest level. */
 const FAILURE_LOG = {
   level: "DEBUG",
