@@ -1,7 +1,7 @@
 export { type KeyPath, type LoadedProject, type LoadOptions, loadProject } from "./model/load-project.js";
 export type { Location, Problem } from "./model/problems.js";
 export type { Project } from "./model/project.js";
-export { nodeOf, writtenPlaces } from "./release/groups.js";
+export { nodeOf } from "./release/groups.js";
 export {
   type Decision,
   type DryRun,

@@ -260,6 +260,21 @@ test("a system job's release counts a copy that a cancelled drain still replaces
   expect(cluster.releases()).toBe("abb");
 });
 
+test.each([
+  ["without storage returns to the approved version", [], "a"],
+  ["with storage keeps the version that has opened its data", ["/srv/db:/data"], "b"],
+])("while a release waits, the replacement of an unhealthy Compose service %s", (_, volumes, release) => {
+  const job = { Meta: { compose_project: "web" } };
+  const options = { job, group: { Update: { MaxParallel: 1 } }, task: { Config: { volumes } } };
+  const cluster = new Cluster(options, 2);
+  cluster.release("b");
+  cluster.report(cluster.live()[0], "running", false);
+  cluster.setDeployment("failed");
+  cluster.release("c", { ...options, job: { ...job, DependsOn: [{ Job: "db", Condition: "healthy" }] } });
+  cluster.setNodes("down", [cluster.live()[0].NodeID]);
+  expect(cluster.releases()).toBe(release);
+});
+
 describe("the approved count", () => {
   const canary = (count: number) => ({ count, group: { Update: { MaxParallel: 1, Canary: 1 } } });
   const waiting = (count: number) => ({ ...canary(count), job: { DependsOn: [{ Job: "db", Condition: "healthy" }] } });

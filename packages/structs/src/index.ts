@@ -107,3 +107,4 @@ export { formatErrors, formatWarnings } from "./validate/text.js";
 export { DESCRIPTION_CHARACTERS_MAX } from "./fields.js";
 export { isReservedName, makeRecord, nameIndex } from "./objects/names.js";
 export { driverFieldWarnings, FIELDS_WITHOUT_EFFECT, inputWarnings } from "./validate/field-warnings.js";
+export { writtenPlaces } from "./rules/jobs/written-places.js";

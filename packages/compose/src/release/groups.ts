@@ -4,10 +4,11 @@ import {
   canonicalizeJob,
   decodeJob,
   deepEqual,
-  routesOf,
   findGroup,
   type Job,
+  routesOf,
   type TaskGroup,
+  writtenPlaces,
 } from "@steppe/structs";
 
 import type { JobToRegister, Wanted } from "./model.js";
@@ -53,26 +54,6 @@ export const volumesOf = ({ Volumes }: TaskGroup) => Object.values(Volumes ?? {}
 export const repositoryOf = (image: string): string => image.replace(/(:[^:/@]*)?(@.*)?$/, "");
 
 export const imagesOf = ({ Tasks }: TaskGroup): string[] => Tasks.map(({ Config }) => String(Config?.["image"])).sort();
-
-/** The servers also read jobs that no translation has written, whose `Config` can hold anything. */
-const listOf = (value: unknown): unknown[] => (Array.isArray(value) ? value : []);
-
-/** The host volumes, the volumes of the engine and the paths of the node that the group writes to. */
-export function writtenPlaces(group: TaskGroup): string[] {
-  const places = volumesOf(group).flatMap(({ Source, ReadOnly }) => (ReadOnly ? [] : [Source]));
-  for (const { Config } of group.Tasks) {
-    for (const bind of listOf(Config?.["volumes"]).filter((each) => typeof each === "string")) {
-      const [source = "", , options = ""] = bind.split(":");
-      if (!options.split(",").includes("ro") && !source.endsWith(".sock")) places.push(source);
-    }
-    const mounts = listOf(Config?.["mount"]).filter(Boolean) as Record<string, unknown>[];
-    // The copies of files have a relative source.
-    for (const { type, source, readonly } of mounts)
-      if (typeof source === "string" && source && !readonly && (type === "volume" || source.startsWith("/")))
-        places.push(source);
-  }
-  return places.sort();
-}
 
 export const nodeOf = ({ Constraints }: TaskGroup): string | undefined =>
   Constraints?.find(({ LTarget }) => LTarget === "${node.unique.id}")?.RTarget;

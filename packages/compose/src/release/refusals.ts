@@ -1,11 +1,11 @@
 // The first stages, which write nothing. What the running version already does is never refused, so that a project
 // from before a rule can still be released.
-import { AccessMode, findGroup, PROJECT_META, routesOf, type TaskGroup } from "@steppe/structs";
+import { AccessMode, findGroup, PROJECT_META, routesOf, type TaskGroup, writtenPlaces } from "@steppe/structs";
 
 import { printable } from "../model/problems.js";
 import { knownImagesOf } from "../translation/images.js";
 import { jobsOf, type Translation } from "../translation/translate.js";
-import { imagesOf, named, namesOf, nodeOf, repositoryOf, volumesOf, writtenPlaces } from "./groups.js";
+import { imagesOf, named, namesOf, nodeOf, repositoryOf, volumesOf } from "./groups.js";
 import type { Observed, Risk, Step } from "./model.js";
 import type { Situation, Stage } from "./situation.js";
 import { hasVolume, type Mount, mountsOf, oldDatabasePlaces, oldMounts } from "./storage-record.js";

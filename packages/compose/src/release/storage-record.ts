@@ -1,7 +1,7 @@
 // Where a project's services have had their data. A stopped job is purged or collected, and its volumes stay.
-import type { TaskGroup } from "@steppe/structs";
+import { type TaskGroup, writtenPlaces } from "@steppe/structs";
 
-import { repositoryOf, writtenPlaces } from "./groups.js";
+import { repositoryOf } from "./groups.js";
 import type { Situation } from "./situation.js";
 
 /** The record shares a variable of 64 KiB with the rest of the project's state. */

@@ -3,10 +3,13 @@ import {
   type Allocation,
   AllocClientStatus,
   type DesiredUpdates,
+  findGroup,
   isCanary,
   type Job,
   nameIndex,
+  PROJECT_META,
   type TaskGroup,
+  writtenPlaces,
 } from "@steppe/structs";
 import { DisruptionBudget, dueForReplacement, stopsFirst } from "../availability.js";
 import { allocationName } from "./allocation-row.js";
@@ -244,9 +247,14 @@ function replacesOldCopy(job: Job, leaving: readonly Allocation[], rollout: Roll
   return leaving.some((one) => needsReplacement(one.Job, job, one.TaskGroup));
 }
 
-/** The allocation's version, unless its deployment has found it unhealthy and a version before it is approved. */
-function withoutRejected({ Job: own, DeploymentStatus }: Allocation, approved: Job | undefined): Job {
-  return approved && approved.Version < own.Version && DeploymentStatus?.Healthy === false ? approved : own;
+/**
+ * The allocation's version, unless its deployment has found it unhealthy and a version before it is approved. A Compose
+ * service with storage keeps it, because an older image must not open data that a newer one has changed.
+ */
+function withoutRejected({ Job: own, TaskGroup: name, DeploymentStatus }: Allocation, approved: Job | undefined): Job {
+  if (!approved || approved.Version >= own.Version || DeploymentStatus?.Healthy !== false) return own;
+  const group = own.Meta?.[PROJECT_META] === undefined ? undefined : findGroup(own, name);
+  return group && writtenPlaces(group).length > 0 ? own : approved;
 }
 
 /** Decides which allocations keep their slot and which are replaced, up to the group's count and by name index. */

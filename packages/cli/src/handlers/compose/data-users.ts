@@ -1,5 +1,6 @@
-import { NO_NODE, nodeOf, type Translation, writtenPlaces } from "@steppe/compose";
+import { NO_NODE, nodeOf, type Translation } from "@steppe/compose";
 import { appendTo } from "@steppe/shared";
+import { writtenPlaces } from "@steppe/structs";
 
 import { projectOf } from "../../objects/project-jobs.js";
 import type { Project } from "./project.js";
