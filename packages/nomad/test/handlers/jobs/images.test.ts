@@ -9,7 +9,16 @@ import { addWorker } from "../scheduling.js";
 
 const DOCKER = { docker: { Detected: true, Healthy: true } };
 const PULL = { JobID: "shop", TaskGroup: "web", Image: "app:1" };
-const IMAGE = { ID: "sha256:1", Digest: "", Created: "", Volumes: [], Healthcheck: null, IsPulled: true, Warning: "" };
+const IMAGE = {
+  ID: "sha256:1",
+  Digest: "",
+  Created: "",
+  Volumes: [],
+  Program: "",
+  Healthcheck: null,
+  IsPulled: true,
+  Warning: "",
+};
 
 async function cluster(logVersion = LOG_VERSION) {
   const serve = ({ Name }) =>
