@@ -47,6 +47,10 @@ describe("a whole simulated cluster keeps the manual's promises", () => {
     expect((await run(script)).story.join("\n")).toContain("from a Compose file");
   });
 
+  test("with a drain just as a node returns", async () => {
+    expect((await run(scriptOf(84))).commands).toContain("nodeDrain");
+  });
+
   test("with a CSI plugin that has no controller", async () => {
     const { commands, story } = await run({ ...scriptOf(3, { jobs: ["db"], seconds: 10 }), hasController: false });
     expect([...commands]).toEqual(expect.arrayContaining(["csiClaimAttach", "csiClaimRelease"]));

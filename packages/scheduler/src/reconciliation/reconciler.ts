@@ -327,7 +327,10 @@ function resolveReconnects(lists: ClassifiedAllocations, changes: GroupChanges):
     }
     changes.reconnects.push(original);
     const stopped = new Set(others);
-    lists.live = [...lists.live.filter((alloc) => !stopped.has(alloc)), original];
+    lists.live = lists.live.filter((alloc) => !stopped.has(alloc));
+    // A drain can mark an allocation while it is unknown, and requests no second evaluation.
+    const list = original.DesiredTransition?.Migrate ? "migrating" : "live";
+    lists[list] = [...lists[list], original];
     for (const alloc of others) changes.stops.push({ alloc, reason: StopReason.reconnected });
   }
   lists.reconnecting = [];
