@@ -1,6 +1,6 @@
 import { expect, jest, test } from "@jest/globals";
 
-import { until } from "../../../../test/support/until.js";
+import { notYet, until } from "../../../../test/support/until.js";
 import { Wait } from "../../src/waiting/wait.js";
 import { Running, testCells, withCluster } from "./cases.js";
 import type { Site } from "./site.js";
@@ -80,17 +80,17 @@ test("job restart -task leaves out the groups without that task", async () => {
 
 test("a rolling restart of a task that is between two starts is met by its next start", async () => {
   const site = newSite();
-  site.retries = true;
+  // The delay outlasts healthy_deadline, and still passes in small steps: a start in a large one can time out.
+  site.group = { RestartPolicy: { Attempts: 2, Delay: 300e9, Interval: 86_400e9, Mode: "fail" } };
   await site.deploy();
   const state = async () => (await site.allocations())[0].TaskStates.t;
   process.kill(site.processes()[0].pid, "SIGTERM");
   await until(async () => (await state()).State === "pending", "the restart delay");
   await site.cluster.api.put(`/v1/client/allocation/${(await site.allocations())[0].ID}/restart`, { Rolling: true });
   await until(async () => {
-    const { State, RollingRestart } = await state();
-    if (State === "pending" && site.processes().length === 0) await site.cluster.clock.advance("10m");
-    else await site.cluster.clock.advance("20s");
-    return RollingRestart?.Status === "done";
+    await site.cluster.clock.advance("5s");
+    const now = await state();
+    return now.RollingRestart?.Status === "done" || notYet(JSON.stringify(now));
   }, "the end of the restart");
   expect([site.started().length, site.processes().length]).toEqual([2, 1]);
 });
