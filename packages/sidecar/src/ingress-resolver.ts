@@ -2,19 +2,16 @@
 // the files that the node agent writes. It is no part of the agent, because Caddy holds up all requests while it waits
 // for an answer. It exits when its socket is removed, or replaced by that of a successor.
 import { randomInt } from "node:crypto";
-import { lstatSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { createServer } from "node:net";
 
-import { systemClock } from "@steppe/shared";
-
+import { disableDebugger, dropPrivileges, takeOverSocket } from "./detached-process.js";
 import { answerIngressQuery } from "./ingress-records.js";
 
 const NOBODY = 65534;
-const TICK_MS = 1000;
 const [socketFile = "", routesDirectory = ""] = process.argv.slice(2);
 
 const readRoute = (name: string): string => readFileSync(`${routesDirectory}/${name}`, "latin1");
-const inodeOf = (file: string): number | undefined => lstatSync(file, { throwIfNoEntry: false })?.ino;
 
 // Go sends one query on each connection, without the length that it would have over TCP.
 const server = createServer((socket) => {
@@ -29,25 +26,14 @@ const server = createServer((socket) => {
   });
 });
 
-// Without a listener, this signal would open Node's debugger.
-process.on("SIGUSR1", () => undefined);
+disableDebugger();
 process.stdout.on("error", () => undefined);
 // Only the image knows the proxy's user, and no other user can reach this directory.
 process.umask(0);
-const ownFile = `${socketFile}.${process.pid}`;
-rmSync(ownFile, { force: true });
-server.listen(ownFile, () => {
-  const inode = inodeOf(ownFile);
-  renameSync(ownFile, socketFile);
-  // The proxy can change the files, so root does not read them.
-  if (process.getuid?.() === 0) {
-    process.setgroups?.([]);
-    process.setgid?.(NOBODY);
-    process.setuid?.(NOBODY);
-  }
-  systemClock.every(TICK_MS, () => {
-    if (inodeOf(socketFile) !== inode) process.exit(0);
-    // The agent's watchdog reads this, as long as that agent runs.
-    if (process.stdout.writable) process.stdout.write(".");
-  });
+await takeOverSocket(server, socketFile, (hasSocket) => {
+  if (!hasSocket) process.exit(0);
+  // The agent's watchdog reads this, as long as that agent runs.
+  if (process.stdout.writable) process.stdout.write(".");
 });
+// The proxy can change the files, so root does not read them.
+if (process.getuid?.() === 0) dropPrivileges(NOBODY, NOBODY);

@@ -1,6 +1,7 @@
 // The sidecar's program: `node process.js [UID GID]`, in the directory that has the agent's socket.
 import { systemClock } from "@steppe/shared";
 
+import { disableDebugger, dropPrivileges } from "./detached-process.js";
 import { log } from "./log.js";
 import { Sidecar } from "./sidecar.js";
 
@@ -8,20 +9,17 @@ import { Sidecar } from "./sidecar.js";
 const DRAIN_MS = 3_000;
 const DRAIN_POLL_MS = 20;
 
-function dropPrivileges(): void {
+function becomeTaskUser(): void {
   const [uid, gid] = process.argv.slice(2).map(Number);
-  if (uid === undefined || gid === undefined) return;
-  process.setgroups?.([]);
-  process.setgid?.(gid);
-  process.setuid?.(uid);
+  if (uid !== undefined && gid !== undefined) dropPrivileges(uid, gid);
 }
 
-// Without a listener, this signal would open Node's debugger, and with it the key, to the tasks of the group.
-process.on("SIGUSR1", () => undefined);
+// The debugger would show the key to the tasks of the group.
+disableDebugger();
 // A full disk must not stop the traffic.
 process.stderr.on("error", () => undefined);
 
-const sidecar = new Sidecar(dropPrivileges, (reason) => {
+const sidecar = new Sidecar(becomeTaskUser, (reason) => {
   log(reason);
   process.exit(1);
 });

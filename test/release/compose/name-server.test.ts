@@ -1,6 +1,6 @@
 // The host's programs run in a container's network, with its resolv.conf and hosts file.
 import { execFileSync, spawnSync } from "node:child_process";
-import { writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -82,10 +82,22 @@ unlessMissing(missing).describe("the name server at 127.0.0.11", () => {
     expect(inProbe(ping, "peer")).toMatchObject({ status: 0, stderr: "" });
   });
 
-  test("is started again after its own crash", async () => {
+  test.each(["SIGKILL", "SIGSTOP"])("is started again after %s", async (signal) => {
     const pid = serverPid();
-    process.kill(pid, "SIGKILL");
+    process.kill(pid, signal);
     await until(() => ![NaN, pid].includes(serverPid()), "another process");
+    expect(failedLookups()).toEqual([]);
+  });
+
+  test("is in the list of problems while it cannot start", async () => {
+    const isListed = async () =>
+      (await machine.steppe("cluster health")).output.includes("name server of the containers");
+    const socket = readdirSync("/run/steppe-names").map((name) => join("/run/steppe-names", name))[0];
+    rmSync(socket);
+    mkdirSync(socket);
+    await until(isListed, "the problem");
+    rmSync(socket, { recursive: true });
+    await until(async () => !(await isListed()), "its end");
     expect(failedLookups()).toEqual([]);
   });
 

@@ -5,7 +5,7 @@ import { byId } from "../request.js";
 
 // Importing the values would load all schemas, which slows every command's start. The types keep the copies equal.
 const MODE: typeof CLUSTER_MODE = "cluster";
-const ATTRIBUTES: Omit<typeof NETWORK_ATTRIBUTES, "loopback" | "unreachable"> = {
+const ATTRIBUTES: Omit<typeof NETWORK_ATTRIBUTES, "loopback" | "unreachable" | "nameServerFailure"> = {
   address: "unique.steppe.cluster_network.address",
   subnet: "unique.steppe.cluster_network.subnet",
   missing: "steppe.cluster_network.missing",

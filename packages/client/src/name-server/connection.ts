@@ -1,4 +1,3 @@
-import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdir } from "node:fs/promises";
 import { connect, type Socket } from "node:net";
@@ -8,23 +7,28 @@ import { systemClock } from "@steppe/shared";
 import { findPackageFile } from "@steppe/shared/package-file";
 import { readMessages } from "@steppe/sidecar";
 
-import { MESSAGE_CHARACTERS_MAX, type ServedNetwork, type ServeResult } from "./messages.js";
+import { startDetached, watchHeartbeats } from "./detached-process.js";
+import { type Heartbeat, MESSAGE_CHARACTERS_MAX, type ServedNetwork, type ServeResult } from "./messages.js";
 
 const RESPONSE_TIMEOUT_MS = 90_000;
+const MISSED_HEARTBEATS_MAX = { starting: 15, running: 15 };
 
 /** The agent's connection to the name server's process. */
 export class NameServerConnection {
   /** By the file of the namespace. */
   readonly #pending = new Map<string, (error: string | undefined) => void>();
+  #pid: number | undefined;
 
   private constructor(
     private readonly socket: Socket,
     onClose: () => void,
   ) {
     readMessages(socket, MESSAGE_CHARACTERS_MAX, (message) => {
-      const { file, error } = message as ServeResult;
-      this.#pending.get(file)?.(error);
+      const received = message as ServeResult | Heartbeat;
+      if ("pid" in received) this.#pid = received.pid;
+      else this.#pending.get(received.file)?.(received.error);
     });
+    watchHeartbeats(socket, systemClock, MISSED_HEARTBEATS_MAX, () => this.#endStalledProcess());
     socket.on("error", () => undefined);
     socket.on("close", () => {
       for (const finish of this.#pending.values()) finish("its process has exited");
@@ -55,6 +59,17 @@ export class NameServerConnection {
   close(): void {
     this.socket.destroy();
   }
+
+  /** It holds the ports that its successor needs. The open connection shows that the ID is still its own. */
+  #endStalledProcess(): void {
+    for (const finish of this.#pending.values()) finish("its process does not respond");
+    try {
+      if (this.#pid !== undefined) process.kill(this.#pid, "SIGKILL");
+    } catch {
+      // It has just exited.
+    }
+    this.close();
+  }
 }
 
 async function connectTo(socketFile: string): Promise<Socket> {
@@ -65,8 +80,7 @@ async function connectTo(socketFile: string): Promise<Socket> {
 
 async function startProcess(socketFile: string): Promise<Socket> {
   await mkdir(path.dirname(socketFile), { recursive: true, mode: 0o700 });
-  const args = ["--max-semi-space-size=1", findPackageFile("@steppe/client/name-server", import.meta.url), socketFile];
-  const child = spawn(process.execPath, args, { cwd: "/", env: {}, detached: true, stdio: ["pipe", "pipe", "ignore"] });
+  const child = startDetached(findPackageFile("@steppe/client/name-server", import.meta.url), [socketFile], "/");
   try {
     await new Promise((resolve, reject) => {
       child.on("error", reject).on("exit", (code) => reject(new Error(`its process has exited with ${code}`)));

@@ -20,3 +20,8 @@ export interface ServeResult {
   readonly file: string;
   readonly error?: string;
 }
+
+/** The process sends this each second, also to an agent that has not started it. */
+export interface Heartbeat {
+  readonly pid: number;
+}

@@ -1,16 +1,14 @@
 // The name server of all containers of a node: `node process.js SOCKET`. Like the tasks, it outlives the agent, and
 // answers with the last names that it has received. It exits when it has neither a network nor an agent.
-import { rmSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { createServer, type Socket } from "node:net";
 
-import { errorMessage, inBackground, KeyedMutex, Semaphore, systemClock } from "@steppe/shared";
-import { readMessages } from "@steppe/sidecar";
+import { errorMessage, inBackground, KeyedMutex, Semaphore } from "@steppe/shared";
+import { disableDebugger, readMessages, takeOverSocket } from "@steppe/sidecar";
 
-import { MESSAGE_CHARACTERS_MAX, type ServedNetwork, type ServeResult } from "./messages.js";
+import { type Heartbeat, MESSAGE_CHARACTERS_MAX, type ServedNetwork, type ServeResult } from "./messages.js";
 import { serveNames } from "./queries.js";
 import { openNameSockets } from "./sockets.js";
-
-const SWEEP_MS = 1000;
 
 interface Listener {
   readonly inode: number | undefined;
@@ -22,7 +20,7 @@ interface Listener {
 const [, , socketFile = ""] = process.argv;
 /** By the file of the namespace. */
 const listeners = new Map<string, Listener>();
-const agents = new Set<Socket | typeof process.stdin>();
+const agents = new Set<Socket>();
 const mutex = new KeyedMutex();
 const openers = new Semaphore(2);
 
@@ -44,34 +42,31 @@ async function serve({ file, enter, forwarders, names }: ServedNetwork): Promise
   listeners.set(file, listener);
 }
 
+const send = (agent: Socket, message: ServeResult | Heartbeat): boolean => agent.write(`${JSON.stringify(message)}\n`);
+
 function follow(agent: Socket): void {
   agents.add(agent.on("close", () => agents.delete(agent)).on("error", () => undefined));
-  const respond = (result: ServeResult): boolean => agent.write(`${JSON.stringify(result)}\n`);
+  send(agent, { pid: process.pid });
   readMessages(agent, MESSAGE_CHARACTERS_MAX, (message) => {
     const { file } = message as ServedNetwork;
     inBackground(
       mutex
         .run(file, () => serve(message as ServedNetwork))
         .then(
-          () => respond({ file }),
-          (error: unknown) => respond({ file, error: errorMessage(error) }),
+          () => send(agent, { file }),
+          (error: unknown) => send(agent, { file, error: errorMessage(error) }),
         ),
     );
   });
 }
 
 process.title = "steppe-names";
-// Without a listener, this signal would open Node's debugger.
-process.on("SIGUSR1", () => undefined);
+disableDebugger();
 // The agent that starts this process keeps the pipe open until it has connected.
-agents.add(process.stdin.on("close", () => agents.delete(process.stdin)).resume());
-rmSync(socketFile, { force: true });
-createServer(follow).listen(socketFile, () => {
-  const own = inodeOf(socketFile);
-  process.stdout.write("listening");
-  systemClock.every(SWEEP_MS, () => {
-    for (const file of listeners.keys()) closeIfRemoved(file);
-    // A successor that has taken the socket needs the ports too.
-    if (listeners.size + agents.size === 0 || ![own, undefined].includes(inodeOf(socketFile))) process.exit();
-  });
+process.stdin.resume();
+await takeOverSocket(createServer(follow), socketFile, () => {
+  for (const file of listeners.keys()) closeIfRemoved(file);
+  if (listeners.size + agents.size === 0 && process.stdin.closed) process.exit();
+  for (const agent of agents) if (agent.writableLength === 0) send(agent, { pid: process.pid });
 });
+process.stdout.write("listening");

@@ -157,7 +157,7 @@ export function certificateProblems(reports: ReadonlyMap<string, Received>, isMa
 
 /** `nodes` are those that respond: that the others cannot be reached is no news. */
 export function networkProblems(nodes: readonly Node[]): Finding[] {
-  const { address, missing, unreachable } = NETWORK_ATTRIBUTES;
+  const { address, missing, nameServerFailure, unreachable } = NETWORK_ATTRIBUTES;
   const members = nodes.filter(({ Attributes }) => Attributes[address]);
   const found = members.flatMap(({ ID, Name, Attributes }): Finding[] => {
     const Detail = Attributes[missing];
@@ -167,6 +167,14 @@ export function networkProblems(nodes: readonly Node[]): Finding[] {
       finding("network", Name, { Severity: "warning", ...parts, Command: `steppe node status ${ID.slice(0, 8)}` }),
     ];
   });
+  for (const { Name, Attributes } of members) {
+    const Detail = Attributes[nameServerFailure];
+    if (Detail === undefined) continue;
+    const Summary = `The name server of the containers on ${Name} does not work`;
+    found.push(
+      finding("network", `${Name}/steppe-names`, { Severity: "critical", Summary, Detail, Command: agentLog(Name) }),
+    );
+  }
   // A node of an older release lacks the attribute, and its firewall may drop the probes.
   const probing = members.filter(({ Attributes }) => Attributes[unreachable] !== undefined && !Attributes[missing]);
   const names = new Map(probing.map(({ ID, Name }) => [ID, Name]));

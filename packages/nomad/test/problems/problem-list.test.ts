@@ -117,6 +117,13 @@ test("disks, clocks and the network are judged from what the nodes report", asyn
   ]);
 });
 
+test("a name server that a node cannot start is a problem", async () => {
+  const { server } = (await start()).cluster;
+  const { address, nameServerFailure } = NETWORK_ATTRIBUTES;
+  await addWorker(server, uuid("b"), { Attributes: { [address]: "10.0.0.1", [nameServerFailure]: "it has exited" } });
+  expect(await site.summaries()).toEqual(["critical: The name server of the containers on node-b does not work"]);
+});
+
 test("a team sees its own jobs, and only a management token sets up alerts", async () => {
   const { cluster, receiver } = await start({ acl: true });
   const { server } = cluster;

@@ -1,17 +1,17 @@
-import { type ChildProcess, spawn, type SpawnOptions } from "node:child_process";
+import type { ChildProcess } from "node:child_process";
 import { rm } from "node:fs/promises";
 import type { Socket } from "node:net";
 import * as path from "node:path";
 
-import { BACKGROUND, type Clock } from "@steppe/shared";
+import type { Clock } from "@steppe/shared";
 import { findPackageFile } from "@steppe/shared/package-file";
 import { INGRESS_DIRECTORY } from "@steppe/structs";
 
+import { startDetached, watchHeartbeats } from "../../name-server/detached-process.js";
 import { FILES } from "./proxy-files.js";
 import { RESOLVER_SOCKET } from "./reverse-proxy.js";
 
-/** The process writes a byte each second. It is killed after this many seconds without one. */
-const SILENT_SECONDS_MAX = { starting: 60, running: 4 };
+const MISSED_HEARTBEATS_MAX = { starting: 60, running: 4 };
 
 /** The process that answers a proxy's SRV queries. It outlives the agent, until the next agent's takes its socket. */
 export class ResolverProcess {
@@ -31,13 +31,7 @@ export class ResolverProcess {
     const program = findPackageFile("@steppe/sidecar/ingress-resolver", import.meta.url);
     // The paths are relative, because that of a socket is limited to 107 bytes.
     const paths = [RESOLVER_SOCKET, path.join(path.basename(INGRESS_DIRECTORY), FILES.route(""))];
-    const options: SpawnOptions = {
-      cwd: this.#secretsDirectory,
-      env: {},
-      detached: true,
-      stdio: ["ignore", "pipe", "ignore"],
-    };
-    const child = (this.#child = spawn(process.execPath, ["--max-semi-space-size=1", program, ...paths], options));
+    const child = (this.#child = startDetached(program, paths, this.#secretsDirectory));
     const exited = (reason: string): void => {
       if (this.#child !== child) return;
       this.#child = undefined;
@@ -46,15 +40,11 @@ export class ResolverProcess {
     child.on("error", ({ message }) => exited(message));
     child.on("exit", (code, signal) => exited(signal ?? `exit code ${code}`));
     child.unref();
-    this.#killWhenSilent(child);
-  }
-
-  /** A stalled resolver holds up every request, and a dead one none. Counting ticks ignores a pause of the agent. */
-  #killWhenSilent(child: ChildProcess): void {
-    let remaining = SILENT_SECONDS_MAX.starting;
-    const timer = this.#clock.every(1000, () => --remaining > 0 || child.kill("SIGKILL"), BACKGROUND);
-    (child.stdout as Socket | null)?.on("data", () => (remaining = SILENT_SECONDS_MAX.running)).unref();
-    child.on("close", () => timer.clear());
+    // A start that has failed for lack of file descriptors has no pipes.
+    if (child.pid === undefined) return;
+    child.stdin.destroy();
+    // A stalled resolver holds up every request, and a dead one none.
+    watchHeartbeats((child.stdout as Socket).unref(), this.#clock, MISSED_HEARTBEATS_MAX, () => child.kill("SIGKILL"));
   }
 
   /** Without its socket, the process of an earlier agent exits too. */

@@ -3,7 +3,7 @@ import * as path from "node:path";
 import type { TaskNetwork } from "@steppe/drivers";
 import { findPrograms } from "@steppe/linux";
 import { BACKGROUND, Backoff, errorMessage, inBackground, KeyedMutex, Semaphore, type Timer } from "@steppe/shared";
-import { type Allocation, type AssignedConfinement, clusterNetworkOf } from "@steppe/structs";
+import { type Allocation, type AssignedConfinement, clusterNetworkOf, NETWORK_ATTRIBUTES } from "@steppe/structs";
 
 import { errors } from "../../errors/index.js";
 import { NameServerConnection } from "../../name-server/connection.js";
@@ -16,11 +16,16 @@ import { forwardersOf } from "./resolver.js";
 
 const SOCKET_DIRECTORY = "/run/steppe-names";
 const RETRY = { minMs: 200, maxMs: 30_000 };
+const FAILURE_LENGTH_MAX = 300;
+/** A network that is being removed or rebuilt fails fewer attempts than this. */
+const FAILURES_TO_REPORT = 4;
 
 interface Member {
   readonly context: AllocationContext;
   readonly network: TaskNetwork;
   isRedirected?: boolean;
+  /** The attempts since the last success. */
+  failures?: { readonly count: number; readonly reason: string } | undefined;
 }
 
 /** Keeps the name server's process running, and supplied with the names of each allocation that has containers. */
@@ -64,7 +69,9 @@ export class NameServer {
 
   /** The process answers in the allocation's network until that is removed. */
   async forget(id: string): Promise<void> {
-    if (!this.#members.delete(id) || this.#members.size > 0) return;
+    if (!this.#members.delete(id)) return;
+    this.#report();
+    if (this.#members.size > 0) return;
     const connection = this.#connection;
     this.#retry?.clear();
     this.#connection = this.#retry = undefined;
@@ -86,12 +93,29 @@ export class NameServer {
   }
 
   async #send(id: string): Promise<void> {
+    const member = this.#members.get(id);
+    if (!member) return;
     try {
       await this.#mutex.run(id, () => this.#senders.run(() => this.#serve(id)));
+      member.failures = undefined;
     } catch (error) {
+      member.failures = { count: (member.failures?.count ?? 0) + 1, reason: errorMessage(error) };
       this.#retryLater();
       throw error;
+    } finally {
+      this.#report();
     }
+  }
+
+  /** The servers' list of problems reads the attribute. It keeps the first reason, because each change is a write. */
+  #report(): void {
+    const failed = [...this.#members.values()].find(({ failures }) => failures && failures.count >= FAILURES_TO_REPORT);
+    const row = this.node.node();
+    const key = NETWORK_ATTRIBUTES.nameServerFailure;
+    if ((failed !== undefined) === key in row.Attributes) return;
+    const attributes = Object.entries(row.Attributes).filter(([name]) => name !== key);
+    if (failed?.failures) attributes.push([key, failed.failures.reason.slice(0, FAILURE_LENGTH_MAX)]);
+    this.node.changeNode({ ...row, Attributes: Object.fromEntries(attributes) });
   }
 
   async #serve(id: string): Promise<void> {

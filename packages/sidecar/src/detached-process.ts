@@ -1,0 +1,43 @@
+// What the programs that outlive the node agent have in common.
+import { once } from "node:events";
+import { lstatSync, renameSync, rmSync } from "node:fs";
+import type { Server } from "node:net";
+
+import { systemClock } from "@steppe/shared";
+
+/** How often such a program shows the agent that it has not stalled. */
+export const HEARTBEAT_MS = 1000;
+
+const inodeOf = (file: string): number | undefined => lstatSync(file, { throwIfNoEntry: false })?.ino;
+
+/** Without a listener, this signal would open Node's debugger. */
+export function disableDebugger(): void {
+  process.on("SIGUSR1", () => undefined);
+}
+
+export function dropPrivileges(uid: number, gid: number): void {
+  process.setgroups?.([]);
+  process.setgid?.(gid);
+  process.setuid?.(uid);
+}
+
+/**
+ * Replaces a predecessor's Unix socket in one step, so that no caller is refused. The process exits when a successor
+ * does the same. Until then `onHeartbeat` is called, with whether the socket still exists.
+ */
+export async function takeOverSocket(
+  server: Server,
+  socketFile: string,
+  onHeartbeat: (hasSocket: boolean) => void,
+): Promise<void> {
+  const ownFile = `${socketFile}.${process.pid}`;
+  rmSync(ownFile, { force: true });
+  await once(server.listen(ownFile), "listening");
+  const own = inodeOf(ownFile);
+  renameSync(ownFile, socketFile);
+  systemClock.every(HEARTBEAT_MS, () => {
+    const current = inodeOf(socketFile);
+    if (current !== undefined && current !== own) process.exit(0);
+    onHeartbeat(current !== undefined);
+  });
+}
