@@ -37,6 +37,7 @@ export {
   emptyDirectory,
   joinInside,
   makeDirectoryInside,
+  makeLinkInside,
   isWithin,
   resolveInside,
   openDirectory,

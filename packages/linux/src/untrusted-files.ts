@@ -1,5 +1,17 @@
 import { closeSync, constants, fstatSync, lstatSync, openSync, readFileSync, realpathSync, type Stats } from "node:fs";
-import { type FileHandle, mkdir, open, readdir, readlink, realpath, rename, rm, rmdir, unlink } from "node:fs/promises";
+import {
+  type FileHandle,
+  mkdir,
+  open,
+  readdir,
+  readlink,
+  realpath,
+  rename,
+  rm,
+  rmdir,
+  symlink,
+  unlink,
+} from "node:fs/promises";
 import * as path from "node:path";
 
 import { errors } from "./errors.js";
@@ -102,6 +114,20 @@ export async function makeDirectoryInside(root: string, directory: string): Prom
     throw errors.escapesDirectory({ path: directory });
   }
   return current;
+}
+
+/** Puts a symlink below that folder of `root`, in the place of a file or link. @throws `escapesDirectory` */
+export async function makeLinkInside(root: string, folder: string, file: string, target: string): Promise<void> {
+  const directory = await makeDirectoryInside(root, path.dirname(file));
+  try {
+    if (!isWithin(path.join(await realpath(root), folder), await readlink(descriptorPath(directory))))
+      throw errors.escapesDirectory({ path: file });
+    const link = path.join(descriptorPath(directory), path.basename(file));
+    await rm(link, { force: true });
+    await symlink(target, link);
+  } finally {
+    await directory.close();
+  }
 }
 
 /** Removes the contents of an open directory. Unlike `rm`, it follows no symlink that a task swaps in meanwhile. */

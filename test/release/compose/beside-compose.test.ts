@@ -69,6 +69,8 @@ const CELLS = {
   "a listener on its own name": ["cache", "redis-cli -h cache ping", "PONG"],
   "a mount at /secrets": ["probe", "wget -qO- http://peer:8000/a.conf", "own"],
   "an empty directory of a mount": ["peer", "find /secrets/empty", "/secrets/empty\n/secrets/empty/inner"],
+  "a file's mode and owner": ["peer", "stat -c %a:%u /secrets/key", "600:70"],
+  "the links of a mount": ["peer", "readlink /secrets/near; readlink /secrets/far", "a.conf\n/etc/hosts"],
   "the container's name": ["probe", "wget -qO- http://beside-peer-1:8000/a.conf", "own"],
   "the options of a tmpfs": ["probe", "cp /bin/busybox /own/echo && /own/echo runs", "runs"],
 };
@@ -124,6 +126,7 @@ unlessMissing(missing).describe("one file under Compose and under Steppe", () =>
     for (const each of [machine, cluster.desk]) {
       await each.write("compose.yaml", FILE);
       await each.type("mkdir -p conf/empty/inner; printf own >conf/a.conf");
+      await each.type("cd conf; install -m 600 -o 70 a.conf key; ln -s a.conf near; ln -s /etc/hosts far; cd ..");
     }
     await cluster.waitUntilHealthy();
   });

@@ -1,3 +1,4 @@
+import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "@jest/globals";
@@ -167,6 +168,23 @@ unlessMissing(missingForDockerMachine).describe("the images of a Compose file", 
     await until(async () => (await machine.steppe("node status")).output.includes("ready"), "the agent");
     expect(await lookUp()).toBe(`Address: ${address}`);
     await purge("sees");
+  });
+
+  test("a copied directory has its modes and links, and nothing of the version before on a sticky disk", async () => {
+    const inDirectory = (script: string) => execFileSync("sh", ["-ec", script], { cwd: machine.path() });
+    const service = `files: { image: "busybox:1", init: true, ${QUICK}, command: "httpd -f -p 8000",
+      ports: ["18090:8000"], volumes: ["./tree:/tree:ro"] }`;
+    const listing = async () =>
+      (await inside("files", "cd /tree; stat -c '%N %a %u' *")).replaceAll("'", "").split("\n");
+    inDirectory(`mkdir tree; echo a >outer; cd tree; install -m 600 -o 70 ../outer key; install -m 664 ../outer plain
+      ln -s key near; ln -s /only/there far; ln -s ../outer outer`);
+    await run("tree", [service]);
+    const same = ["key 600 70", "near -> key 777 0", "outer 644 0"];
+    expect(await listing()).toEqual(["far -> /only/there 777 0", ...same, "plain 644 0"]);
+    inDirectory("mv -T tree/plain tree/far");
+    await run("tree", [service]);
+    expect(await listing()).toEqual(["far 644 0", ...same]);
+    await purge("tree");
   });
 
   test("a script without `restart` runs once, and the run says what to write", async () => {

@@ -46,7 +46,10 @@ export const withoutCanary = (group: TaskGroup): TaskGroup => ({
   Update: group.Update && { ...group.Update, Canary: 0, AutoPromote: false },
 });
 
-export const domainsOfGroup = (group: TaskGroup): string[] => routesOf({ TaskGroups: [group] });
+const routesOfGroup = (group: TaskGroup): string[] => routesOf({ TaskGroups: [group] });
+
+export const shareRoute = (a: TaskGroup, b: TaskGroup): boolean =>
+  routesOfGroup(a).some((route) => routesOfGroup(b).includes(route));
 
 export const volumesOf = ({ Volumes }: TaskGroup) => Object.values(Volumes ?? {});
 
@@ -98,7 +101,7 @@ export function excludes(a: TaskGroup, b: TaskGroup): boolean {
 
 /** Whether a group is the new name of one that was removed. */
 export const succeeds = (group: TaskGroup, removed: TaskGroup): boolean =>
-  excludes(group, removed) || domainsOfGroup(group).some((domain) => domainsOfGroup(removed).includes(domain));
+  excludes(group, removed) || shareRoute(group, removed);
 
 /**
  * One version from the groups `chosen`, and those of `others` that have another name. Of the others, one that is not in

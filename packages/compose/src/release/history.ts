@@ -10,6 +10,7 @@ import {
   isOneWay,
   isSameGroup,
   named,
+  shareRoute,
   succeeds,
   withoutCanary,
 } from "./groups.js";
@@ -98,12 +99,18 @@ export function runningGroups(watch: Watch): TaskGroup[] {
 export const removedGroups = (main: ObservedJob, version: Job): TaskGroup[] =>
   versionsUpTo(main, version)[1]?.TaskGroups.filter(({ Name }) => !findGroup(version, Name)) ?? [];
 
+/** Whether the group has never worked, and is the new name of a service that still serves its route. */
+function isFailedRename({ main, release }: Watch, failed: Job, group: TaskGroup): boolean {
+  const hasOldName = failed.TaskGroups.some((old) => release.Leaving?.includes(old.Name) && shareRoute(group, old));
+  return hasOldName && release.Released?.includes(group.Name) === true && !lastWorking(main, failed, group, false);
+}
+
 /** The groups of the version that follows a failed one. New services stay, and removed ones return. */
 export function revertedGroups(watch: Watch, failed: Job): TaskGroup[] {
+  const kept = fallbacksOf(watch, failed, true).filter((group) => !isFailedRename(watch, failed, group));
   // If the failed version has found no node for a canary with the port, the old one would find none either.
-  const groups = combine(fallbacksOf(watch, failed, true), removedGroups(watch.main, failed), [], succeeds).map(
-    (group) =>
-      hasCanaryWithPort(group) && !findGroup(failed, group.Name)?.Update?.Canary ? withoutCanary(group) : group,
+  const groups = combine(kept, removedGroups(watch.main, failed), [], succeeds).map((group) =>
+    hasCanaryWithPort(group) && !findGroup(failed, group.Name)?.Update?.Canary ? withoutCanary(group) : group,
   );
   if (dependencyCycle({ ...failed, TaskGroups: groups }, () => undefined) === undefined) return groups;
   // The release has reversed a dependency between a service that returns and one that stays.

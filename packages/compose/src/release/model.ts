@@ -70,6 +70,8 @@ export interface Observed {
   readonly volumes: readonly { readonly Name: string; readonly NodeID: string; readonly State: string }[];
   /** By a database's external volume or path of the node: the IDs of the jobs that use it. */
   readonly dataUsers?: ReadonlyMap<string, readonly string[]>;
+  /** The variables of the services with storage, in the main job's current version. */
+  readonly values?: readonly Variable[];
   /** Empty for a token that may not read nodes. */
   readonly nodes: readonly { readonly ID: string; readonly Name: string }[];
   /** The jobs whose IDs could be those of the project. */

@@ -8,7 +8,8 @@ import { jobsOf, type Translation } from "../translation/translate.js";
 import { imagesOf, named, namesOf, nodeOf, repositoryOf, volumesOf } from "./groups.js";
 import type { Observed, Risk, Step } from "./model.js";
 import type { Situation, Stage } from "./situation.js";
-import { hasVolume, type Mount, mountsOf, oldDatabasePlaces, oldMounts } from "./storage-record.js";
+import { registeredPlaces } from "./storage-places.js";
+import { hasVolume, mayHaveData, type Mount, mountsOf, oldDatabasePlaces, oldMounts } from "./storage-record.js";
 import { missingVolumes } from "./storage.js";
 
 const RENAME = "give the project another `name`, or use -project-name";
@@ -131,15 +132,41 @@ function unusedVolume(situation: Situation): string | undefined {
   const stays = ({ task }: Mount): boolean => groups.some(({ Tasks }) => Tasks.some(({ Name }) => Name === task));
   const left = before.find((old) => stays(old) && old.writes && !isMounted(old));
   if (left) return `${left.task} would lose the volume ${left.volume} at ${left.target}. ${keepAdvice(left.volume)}`;
-  return movedDatabase(situation);
+  return movedDatabase(situation) ?? abandonedDatabase(situation);
 }
 
+const KEEP_DIRECTORY = "Keep its mount and the setting of its directory, such as PGDATA, or move the files first";
+
 function movedDatabase(situation: Situation): string | undefined {
+  const { wanted, observed, main } = situation;
   const before = oldDatabasePlaces(situation);
-  for (const [name, { databasePlaces }] of situation.wanted.translation.traits)
-    for (const [place, path] of databasePlaces)
+  // 0.2.0 has released the project, and its job has been purged or collected since.
+  const isUnrecorded = observed.state.node !== undefined && !observed.state.storage && main.versions.length === 0;
+  for (const [name, { databasePlaces }] of wanted.translation.traits)
+    for (const [place, path] of databasePlaces) {
       if ((before.get(place) ?? path) !== path)
-        return `${name} would look for its data in another directory of ${place}, and start empty. Keep its mount and its PGDATA, or move the files first`;
+        return `${name} would look for its data in another directory of ${place}, and start empty. ${KEEP_DIRECTORY}`;
+      if (isUnrecorded && path !== "" && mayHaveData(situation, place))
+        return `${name} would look for its data in the directory ${printable(path)} of ${place}, and no record says that it was there. Check that its mount and its PGDATA are those of its last run`;
+    }
+  return undefined;
+}
+
+/** A database whose directory leaves its mount, or gets another path of the node. */
+function abandonedDatabase(situation: Situation): string | undefined {
+  const { main, groups, wanted } = situation;
+  const { traits } = wanted.translation;
+  const old = main.versions[0]?.TaskGroups ?? [];
+  const isUsed = (place: string): boolean => [...traits.values()].some((each) => each.databasePlaces.has(place));
+  for (const group of old) {
+    const isRenamed = (each: TaskGroup): boolean =>
+      !named(old, each.Name) && repositoriesOf(each).some((image) => repositoriesOf(group).includes(image));
+    const next = named(groups, group.Name) ?? groups.find(isRenamed);
+    if (!next || !traits.get(next.Name)?.hasDatabase) continue;
+    for (const [place] of registeredPlaces(situation, group))
+      if (!isUsed(place) && mayHaveData(situation, place))
+        return `${next.Name} would no longer look for its data in ${place}, and may start empty. ${KEEP_DIRECTORY}`;
+  }
   return undefined;
 }
 

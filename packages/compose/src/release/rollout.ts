@@ -12,7 +12,7 @@ import {
 
 import { PULL_TIME_NS } from "../translation/pull-time.js";
 import { copiesOf, deploymentOf, hasPassed, isDown, isHealthy, lacksCopies, statesOf } from "./copies.js";
-import { domainsOfGroup, isSameGroup, named, namesOf } from "./groups.js";
+import { isSameGroup, named, namesOf, shareRoute } from "./groups.js";
 import { lastWorking, removedGroups, versionsUpTo } from "./history.js";
 import type { Step } from "./model.js";
 import { obstacleOf, PLACEMENT_PATIENCE_MS, type Watch, WAIT } from "./watch.js";
@@ -114,9 +114,8 @@ class Rollout {
   #isReplacement(name: string): boolean {
     const { watch, version } = this;
     if (this.#hasWorkedBefore(name) || removedGroups(watch.main, version).length > 0) return true;
-    const domains = version.TaskGroups.filter(({ Name }) => Name === name).flatMap(domainsOfGroup);
-    const others = domains.length === 0 ? [] : version.TaskGroups.filter(({ Name }) => Name !== name);
-    return others.flatMap(domainsOfGroup).some((domain) => domains.includes(domain));
+    const group = findGroup(version, name);
+    return group !== undefined && version.TaskGroups.some((other) => other !== group && shareRoute(group, other));
   }
 
   #copies({ Name }: TaskGroup): AllocListStub[] {

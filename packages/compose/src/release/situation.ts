@@ -1,6 +1,6 @@
 import type { ComposeRelease, Job, TaskGroup } from "@steppe/structs";
 
-import { canonicalGroups, namesOf } from "./groups.js";
+import { canonicalGroups, named, namesOf } from "./groups.js";
 import type { Memory, Observed, ObservedJob, Response, Step, Wanted } from "./model.js";
 import { Watch } from "./watch.js";
 
@@ -35,6 +35,7 @@ export class Situation extends Watch {
     const { own, groups, wanted } = this;
     return {
       Released: own.released ?? [],
+      Leaving: namesOf(this.running?.TaskGroups ?? []).filter((name) => !named(groups, name)),
       DownBefore: own.downBefore ?? [],
       PauseOnFailure: namesOf(groups.filter(({ Update }) => !Update?.AutoRevert)),
       RollBackOnFailure: namesOf(groups).filter((name) => wanted.translation.traits.get(name)?.asksForRollback),

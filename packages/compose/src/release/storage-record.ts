@@ -3,6 +3,7 @@ import { type TaskGroup, writtenPlaces } from "@steppe/structs";
 
 import { repositoryOf } from "./groups.js";
 import type { Situation } from "./situation.js";
+import { registeredPlaces } from "./storage-places.js";
 
 /** The record shares a variable of 64 KiB with the rest of the project's state. */
 const RECORD_CHARACTERS_MAX = 32 * 1024;
@@ -43,8 +44,19 @@ export function oldMounts(situation: Situation): Mount[] {
   return mounts.filter(({ volume }) => hasVolume(situation, volume));
 }
 
-export const oldDatabasePlaces = (situation: Situation): Map<string, string> =>
-  new Map(recordOf(situation).databases.filter(([place]) => place.startsWith("/") || hasVolume(situation, place)));
+/** The job comes before the record, which a run writes before it has released anything. */
+export function oldDatabasePlaces(situation: Situation): Map<string, string> {
+  const registered = situation.main.versions[0]?.TaskGroups.flatMap((group) => registeredPlaces(situation, group));
+  const places = [...recordOf(situation).databases, ...(registered ?? [])];
+  return new Map(places.filter(([place]) => mayHaveData(situation, place)));
+}
+
+/** Only of a host volume do the servers know whether it still exists. */
+export const mayHaveData = (situation: Situation, place: string): boolean =>
+  place.startsWith("/") ||
+  hasVolume(situation, place) ||
+  (situation.groups.flatMap(writtenPlaces).includes(place) &&
+    !situation.wanted.translation.storage.volumes.includes(place));
 
 /** The record with this run's file. Empty for a project without storage. */
 export function nextRecord(situation: Situation): string {

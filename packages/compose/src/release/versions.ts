@@ -7,13 +7,13 @@ import { copiesOf, deploymentOf, isHealthy, lacksCopies } from "./copies.js";
 import {
   areSameGroups,
   combine,
-  domainsOfGroup,
   excludes,
   groupsOf,
   hasCanaryWithPort,
   isSameGroup,
   named,
   namesOf,
+  shareRoute,
   withoutCanary,
   withSharedVolumes,
 } from "./groups.js";
@@ -56,12 +56,7 @@ export const handOverDomains: Stage = (situation) =>
   reach(situation, () => {
     const { groups } = situation;
     const givers = runningGroups(situation).filter((old) =>
-      groups.some(
-        (group) =>
-          group.Name !== old.Name &&
-          domainsOfGroup(group).some((domain) => domainsOfGroup(old).includes(domain)) &&
-          !excludes(group, old),
-      ),
+      groups.some((group) => group.Name !== old.Name && shareRoute(group, old) && !excludes(group, old)),
     );
     return {
       released: givers.length === 0 ? [] : groups.filter(({ Name }) => !named(givers, Name)),

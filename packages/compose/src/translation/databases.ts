@@ -1,7 +1,10 @@
 import { posix } from "node:path";
 
 import type { Service } from "../model/project.js";
-import type { Subject } from "./context.js";
+import type { KnownImage } from "./context.js";
+
+/** What decides whether a container is a database server, and where it has its files. */
+type Launch = Pick<Service, "image" | "command" | "entrypoint" | "environment">;
 
 interface Database {
   /** Matches the image's name without its registry and tag. */
@@ -30,7 +33,7 @@ const DATABASES: readonly Database[] = [
  * Where a well-known database server has its data, by the image's name. The jobs depend on this alone, so that they
  * are the same before and after a node has read the image.
  */
-export function databaseDirectory({ image = "", command, entrypoint, environment }: Service): string | undefined {
+export function databaseDirectory({ image = "", command, entrypoint, environment }: Launch): string | undefined {
   const [, name = "", tag = "latest"] =
     /^(?:[^/]*[.:][^/]*\/)?(?:(?:docker\/)?library\/)?([^:@]+)(?::([^@]+))?/.exec(image) ?? [];
   const database = DATABASES.find((known) => known.image.test(name));
@@ -47,9 +50,17 @@ export function databaseDirectory({ image = "", command, entrypoint, environment
 /** Any image may declare this VOLUME. The others show the database also if a script starts it. */
 const GENERAL_DIRECTORY = "/data";
 const POSTGRES_HOME = "/var/lib/postgresql";
+/** The options with which these servers take another directory. */
+const DIRECTORY_OPTION = /(?:^| )(?:-D ?|(?:--)?data[_-]directory=|--(?:datadir|dbpath|dir|path)[= ])["']?(\/[^ "']*)/;
 
 /** The directory with the files of a database server, also if only the image shows that it is one. */
-export function dataDirectoryOf({ service, image }: Subject): string | undefined {
+export function dataDirectoryOf({
+  service,
+  image,
+}: {
+  service: Launch;
+  image?: KnownImage | undefined;
+}): string | undefined {
   const words = [service.entrypoint ?? [], service.command ?? []].flat().flatMap((text) => text.split(/[\s;&]+/));
   const runsDefault = words[0]?.startsWith("-") ?? true;
   const programs = runsDefault ? [image?.Program ?? ""] : words.map((word) => posix.basename(word));
@@ -63,5 +74,23 @@ export function dataDirectoryOf({ service, image }: Subject): string | undefined
   // As in `pg_dump -U postgres`, but not in `sh -c postgres`.
   const isValue = (at: number): boolean => /^-(?![a-z]*c$)/.test(programs[at - 1] ?? "");
   const directory = databaseDirectory(service) ?? image?.Volumes.find(isServerOf);
-  return (directory?.startsWith(POSTGRES_HOME) && service.environment?.["PGDATA"]) || directory;
+  if (directory === undefined) return undefined;
+  const { PGDATA, RABBITMQ_MNESIA_DIR, RABBITMQ_MNESIA_BASE } = service.environment ?? {};
+  const ofEnvironment =
+    (directory.startsWith(POSTGRES_HOME) && PGDATA) ||
+    (directory.endsWith("/rabbitmq") && (RABBITMQ_MNESIA_DIR || RABBITMQ_MNESIA_BASE));
+  return posix.resolve("/", DIRECTORY_OPTION.exec(words.join(" "))?.[1] ?? (ofEnvironment || directory));
+}
+
+/** The volumes and paths of the node that hold a part of `directory`, each with the way from its mount to it. */
+export function placesOf(
+  directory: string,
+  mounts: readonly (readonly (string | undefined)[])[],
+): [place: string, path: string][] {
+  const contains = (outer: string, inner: string): boolean => `${inner}/`.startsWith(`${outer}/`);
+  return mounts.flatMap(([place, target = ""]): [string, string][] =>
+    place !== undefined && (contains(directory, target) || contains(target, directory))
+      ? [[place, posix.relative(target, directory)]]
+      : [],
+  );
 }

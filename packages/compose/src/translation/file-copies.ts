@@ -1,16 +1,15 @@
 // Files of the project, `secrets` and `configs`: a copy in variables, which templates write into the task's directory.
+import { createHash } from "node:crypto";
 import { posix } from "node:path";
 
 import { quoted } from "../model/problems.js";
 import type { FileDefinition } from "../model/project.js";
 import { type Subject, type TaskInput, withoutEmpty } from "./context.js";
-import { type LocalFile, readLocalPath } from "./local-files.js";
+import { type LocalFile, type LocalTree, readLocalPath } from "./local-files.js";
 import type { Values } from "./values.js";
 
-export interface FileCopy {
+export interface FileCopy extends LocalTree {
   readonly target: string;
-  readonly files: readonly LocalFile[];
-  readonly emptyDirectories?: readonly string[] | undefined;
   readonly readOnly: boolean;
   readonly mode?: string | undefined;
   readonly uid?: string | undefined;
@@ -69,10 +68,9 @@ export function mountCopies(
       DestPath: values.literal("path", destination),
       EmbeddedTmpl: parts.join("") || '{{ "" }}',
       ChangeMode: "noop",
-      // The files' own modes and owners differ between the machines that run the command, and would replace the task.
-      Perms: copy.mode ?? (file.isExecutable ? "0755" : "0644"),
-      Uid: copy.uid === undefined ? undefined : Number(copy.uid) || 0,
-      Gid: copy.gid === undefined ? undefined : Number(copy.gid) || 0,
+      Perms: copy.mode ?? file.access?.mode ?? (file.isExecutable ? "0755" : "0644"),
+      Uid: copy.uid === undefined ? file.access?.uid : Number(copy.uid) || 0,
+      Gid: copy.gid === undefined ? file.access?.gid : Number(copy.gid) || 0,
     });
   });
   const mounts = copies.map((copy, index) => ({
@@ -90,8 +88,22 @@ export const emptyDirectoriesOf = (copies: readonly FileCopy[], values: Values):
     (copy.emptyDirectories ?? []).map((path) => values.literal("path", posix.join(sourceOf(copy, index), path))),
   );
 
+/** The `create_link` blocks of the driver. */
+export const linksOf = (copies: readonly FileCopy[], values: Values): object[] =>
+  copies.flatMap((copy, index) =>
+    (copy.links ?? []).map(({ path, target }) => ({
+      path: values.literal("path", posix.join(sourceOf(copy, index), path)),
+      target: values.literal("path", target),
+    })),
+  );
+
 /** The directory `secrets` is in memory and is never served, but programs cannot be run from it. */
-function sourceOf({ files: [first], mode = "0" }: FileCopy, index: number): string {
+function sourceOf({ files, links = [], emptyDirectories, mode = "0" }: FileCopy, index: number): string {
+  const [first] = files;
   const isPlainFile = first?.path === "" && !first.isExecutable && (Number.parseInt(mode, 8) & 0o111) === 0;
-  return `${isPlainFile ? "secrets" : "local"}/mounts/${index}`;
+  if (isPlainFile) return `secrets/mounts/${index}`;
+  if (!first?.access && links.length === 0) return `local/mounts/${index}`;
+  // A sticky disk passes `local` on to the next version, which must not find the files and links that it has lost.
+  const entries = JSON.stringify([files.map(({ path }) => path), links, emptyDirectories]);
+  return `local/mounts/${index}-${createHash("sha256").update(entries).digest("hex").slice(0, 8)}`;
 }

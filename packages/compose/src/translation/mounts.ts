@@ -256,7 +256,9 @@ function addLocalPath(subject: Subject, written: Written, source: string, mounts
     : relative(context.directory, source) || ".";
   const name = volumeName(context, `${context.project.name}_.${place.split(/[\\/]/).join(".")}`);
   const shown = printable(writtenSource);
-  const found = readLocalPath(source);
+  // A service keeps the copy that 0.2.0 has made until its image is known.
+  const plain = subject.image ? undefined : readLocalPath(source);
+  const found = plain && plain.kind !== "unusable" ? plain : readLocalPath(source, true);
   // A run of Compose on this machine may have created the directory since. The volume has the cluster's data.
   if (found.kind !== "file" && context.target.volumes.has(name)) {
     if (found.kind !== "absent")
@@ -290,9 +292,16 @@ function addLocalPath(subject: Subject, written: Written, source: string, mounts
       path,
       `${shown} is a copy: what the service writes there is lost. Add \`:ro\`, or use a named volume.`,
     );
+  const closed = found.files.find(({ access }) => access?.uid !== undefined);
+  if (closed?.access)
+    subject.warn(
+      path,
+      `${printable(posix.join(writtenSource, closed.path))} keeps its mode ${closed.access.mode} and its owner ${closed.access.uid}, ` +
+        "as with Compose. If the service reads it as another user, run `chmod o+r` on it.",
+    );
   const isOnlyRead = readOnly || START_SCRIPTS.test(target) || (found.kind === "file" && SETTINGS.test(target));
   if (!isOnlyRead) mounts.unkept.push({ target, isCopy: true });
-  mounts.copies.push({ target, files: found.files, emptyDirectories: found.emptyDirectories, readOnly });
+  mounts.copies.push({ ...found, target, readOnly });
 }
 
 /** Another relative path of the project that contains this one. */

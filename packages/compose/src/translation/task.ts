@@ -1,6 +1,6 @@
 import { containerTask, hiddenMap, labelsOf } from "./container.js";
 import { type GroupInput, type Subject, type TaskInput, withoutEmpty } from "./context.js";
-import { emptyDirectoriesOf, mountCopies } from "./file-copies.js";
+import { emptyDirectoriesOf, linksOf, mountCopies } from "./file-copies.js";
 import { imageFields } from "./images.js";
 import type { Mounts } from "./mounts.js";
 import { endsOnSuccess, type Unit } from "./roles.js";
@@ -41,6 +41,7 @@ export function translateTask({ subject, mounts, domains }: Member, unit: Unit, 
     mount: [...mounts.blocks.map((block) => withHiddenOptions(block, values)), ...copies.mounts],
     copy_to_volumes: volumes.filter((use) => use.copies && !use.readOnly).map(({ target }) => target),
     create_directories: subject.image && emptyDirectoriesOf(mounts.copies, values),
+    create_link: linksOf(mounts.copies, values),
     tmpfs: mounts.tmpfs.map((entry) => values.literal("path", entry)),
     end_on_success: (subject.image && !unit.runsOnce && endsOnSuccess(subject, unit)) || undefined,
     ...ofImage.Config,

@@ -1,7 +1,5 @@
 // What a release has to know of a group, and cannot read from its job.
-import { posix } from "node:path";
-
-import { dataDirectoryOf } from "./databases.js";
+import { dataDirectoryOf, placesOf } from "./databases.js";
 import type { Mounts } from "./mounts.js";
 import type { Unit } from "./roles.js";
 import type { Member } from "./task.js";
@@ -9,6 +7,7 @@ import type { Member } from "./task.js";
 export interface Traits {
   /** Whether the file writes `failure_action: rollback`, which is otherwise only the default. */
   readonly asksForRollback: boolean;
+  readonly hasDatabase: boolean;
   /** The volumes and the paths of the node that hold the files of a database server, each with their path in it. */
   readonly databasePlaces: ReadonlyMap<string, string>;
   readonly unkept: Readonly<Mounts["unkept"]>;
@@ -21,6 +20,7 @@ export function traitsOf({ owner }: Unit, members: readonly Member[]): Traits {
   const isOpenDatabase = dataDirectoryOf(owner) !== undefined && owner.service["x-ports"] === undefined;
   return {
     asksForRollback: deploy?.update_config?.failure_action === "rollback",
+    hasDatabase: members.some(({ subject }) => dataDirectoryOf(subject) !== undefined),
     databasePlaces: new Map(members.flatMap(databasePlacesOf)),
     unkept: members.flatMap(({ mounts }) => mounts.unkept),
     databasePortsWithoutAddress: ports.flatMap(({ host_ip, target }) =>
@@ -37,10 +37,5 @@ function databasePlacesOf({ subject, mounts }: Member): [string, string][] {
     ...mounts.binds.map((bind) => bind.split(":")),
     ...mounts.blocks.map(({ source, target }) => [source, target] as (string | undefined)[]),
   ];
-  const contains = (outer: string, inner: string): boolean => `${inner}/`.startsWith(`${outer}/`);
-  return all.flatMap(([place, target = ""]): [string, string][] =>
-    place !== undefined && (contains(data, target) || contains(target, data))
-      ? [[place, posix.relative(target, data)]]
-      : [],
-  );
+  return placesOf(data, all);
 }

@@ -1,6 +1,6 @@
 import { createHmac } from "node:crypto";
 
-import { jobValuesPrefix } from "@steppe/structs";
+import { jobValuesPrefix, type Task } from "@steppe/structs";
 
 import { safeName, type TaskInput } from "./context.js";
 
@@ -87,3 +87,10 @@ export class Values {
 }
 
 const blockName = (index: number): string => (index === 0 ? "values" : `values${index + 1}`);
+
+/** Undoes `Values.hide` in a text of the task. A reference to a variable that is not given stays. */
+export const revealed = (text: string, { Secrets }: Task, variables: readonly Variable[]): string =>
+  text.replace(/\$\{secret\.(\w+)\.([\w.-]+)\}/g, (reference, block: string, item: string) => {
+    const path = Secrets?.find(({ Name }) => Name === block)?.Path;
+    return variables.find((variable) => variable.path === path)?.items[item] ?? reference;
+  });

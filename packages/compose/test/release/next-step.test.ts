@@ -63,6 +63,7 @@ function clusterWith(files: string[][], { isStable = true } = {}): Observed {
     ...EMPTY,
     state: { key: "key", node: "n1", anonymous: "[]" },
     volumes: translations[0].storage.volumes.map((Name) => ({ Name, NodeID: "n1", State: "ready" })),
+    values: translations[0].main!.variables,
     nearJobs: [versions[0]],
     jobs: new Map([["shop", { versions, deployments: [], allocations, evaluations: [] }]]),
   };
@@ -104,7 +105,7 @@ describe("the steps", () => {
     ["a rollback", [database("db", "data", onFailure("rollback"), "16"), web()], { RollBackOnFailure: ["db"] }],
   ])("of %s have the servers revert services, and never the whole job", async (_name, services, expected) => {
     const { last, serversRevert } = await plan(services, clusterWith([[DB, web()]]));
-    const usual = { Released: ["db", "web"], DownBefore: [], PauseOnFailure: [], RollBackOnFailure: [] };
+    const usual = { Released: ["db", "web"], Leaving: [], DownBefore: [], PauseOnFailure: [], RollBackOnFailure: [] };
     expect([last.ComposeRelease, serversRevert]).toEqual([{ ...usual, ...expected }, [false]]);
   });
 
@@ -173,7 +174,7 @@ describe("the servers' revert", () => {
     expect(job?.ComposeRelease).toBeUndefined();
   });
 
-  test("takes the other services back if the successor for a domain fails", async () => {
+  test("removes a failed successor for a domain, and takes the other services back", async () => {
     const [before, after] = [
       [web(), "x: { image: old }"],
       [web("site", 2), "x: { image: new }"],
@@ -182,7 +183,7 @@ describe("the servers' revert", () => {
     const { TaskGroups, ComposeRelease } = canonicalizeJob(decodeJob((await plan(after, clusterWith([before]))).first));
     Object.assign(main.versions[0], { TaskGroups, ComposeRelease });
     const images = revertedRelease(main, ["site"])?.job.TaskGroups.map(({ Tasks }) => Tasks[0].Config.image);
-    expect(images).toEqual(["app:2", "app:1", "old"]);
+    expect(images).toEqual(["app:1", "old"]);
   });
 
   test("makes no cycle of a reversed dependency", async () => {
@@ -296,6 +297,29 @@ describe("a run", () => {
       const { last, refusal, serversRevert } = await plan(services, observed, {}, warnings);
       expect({ refusal, serversRevert }).toEqual({ refusal: undefined, serversRevert: [true] });
       expect(canonicalizeJob(decodeJob(last)).TaskGroups).toEqual(observed.jobs.get("shop")!.versions[0].TaskGroups);
+    });
+
+    const inner = `environment: [PGDATA=${DATA}/pgdata]`;
+    const mysql = (more = "") => `db: { image: mysql, volumes: ["data:/var/lib/mysql"], ${more} }`;
+
+    test.each([
+      ["a new PGDATA", DB, database("db", "data", inner)],
+      ["a removed PGDATA", database("db", "data", inner), DB],
+      ["a new PGDATA and name", DB, database("sql", "data", inner)],
+      ["a new PGDATA in a path of the node", onPath("db"), database("db", "/srv/data", inner)],
+      ["another path of the node", onPath("db"), database("db", "/srv/other")],
+      ["a new PGDATA in a team's image", store("db").replace("store", '"store:1"'), store("db", inner)],
+      ["a PGDATA outside the volume", store("db"), store("db", "environment: [PGDATA=/pg]")],
+      ["a directory in the command", mysql(), mysql("command: --datadir=/var/lib/mysql/new --password=x")],
+    ])("is refused with %s, although there is no record", async (_name, before, after) => {
+      expect((await plan([after], clusterWith([[before]]))).refusal).toMatch(/start empty.*-allow unused-volume$/);
+      for (const same of [before, after]) expect((await plan([same], clusterWith([[same]]))).refusal).toBeUndefined();
+    });
+
+    test("that was purged needs a confirmation of a directory within the volume", async () => {
+      const purged = { ...clusterWith([[DB]]), jobs: new Map(), nearJobs: [] };
+      expect((await plan([database("db", "data", inner)], purged)).refusal).toContain("no record says");
+      expect((await plan([DB], purged)).refusal).toBeUndefined();
     });
 
     test("takes from the servers a revert to the version with only the database", async () => {

@@ -1,4 +1,4 @@
-import { containerProcessLimit, joinInside, makeDirectoryInside, resolveInside } from "@steppe/linux";
+import { containerProcessLimit, joinInside, makeDirectoryInside, makeLinkInside, resolveInside } from "@steppe/linux";
 import { errorMessage } from "@steppe/shared";
 import { type ImagePull, type ImageReport, isLikeCompose } from "@steppe/structs";
 
@@ -124,6 +124,8 @@ export class DockerDriver implements Driver {
     if (image === "") throw errors.imageMissing({ driver: this.name });
     const { engine, version, images } = await this.#host.connect();
     const { rules, owner } = this.#options;
+    // This comes before the check of the mounts, whose sources must not lead out through one of these links.
+    await createLinks(reader, task);
     // Validate the job before its image is pulled.
     assertEngineSupports(version, reader);
     const spec = withGpus(
@@ -297,3 +299,11 @@ async function imageFromArchive(engine: Engine, reader: ConfigReader, task: Task
 }
 
 const imageOf = (reader: ConfigReader): string => reader.string("image").replace(/^(docker|https?):\/\//, "");
+
+/** Only below `local`, where the task could also create them itself. */
+async function createLinks(reader: ConfigReader, { directories }: TaskConfig): Promise<void> {
+  for (const link of reader.blocks("create_link")) {
+    const file = joinInside(directories.task, link.string("path"));
+    await makeLinkInside(directories.task, "local", file, link.string("target"));
+  }
+}

@@ -113,6 +113,14 @@ export const DOCKER_TASK_FIELDS: TaskFields<"docker"> = {
     kind: "strings",
     about: "Directories to create below the task's, before the container starts.",
   },
+  create_link: {
+    kind: "blocks",
+    about: "A symbolic link to create before the container starts. The block can be repeated.",
+    fields: {
+      path: { kind: "string", about: "Its path, which begins with `local/`." },
+      target: { kind: "string", about: "What it leads to in the container." },
+    },
+  },
   copy_to_volumes: {
     kind: "strings",
     about:

@@ -295,7 +295,7 @@ export const JOB_FIELD_RULES: FieldRules<Job> = {
   Periodic: own("Enabled", "Spec", "Specs", "SpecType", "ProhibitOverlap", "TimeZone", "MaxRunning"),
   ParameterizedJob: own("Payload", "MetaRequired", "MetaOptional", "MaxRunning"),
   UI: { ...own("Description"), Links: own("Label", "URL") },
-  ComposeRelease: own("Released", "DownBefore", "PauseOnFailure", "RollBackOnFailure"),
+  ComposeRelease: own("Released", "Leaving", "DownBefore", "PauseOnFailure", "RollBackOnFailure"),
   VersionTag: own("Name", "Description", "TaggedTime"),
   TaskGroups: {
     ...own("Name", "Count", "Meta", "ShutdownDelay", "MaxRunDuration", "StopAfterClientDisconnect"),
@@ -349,6 +349,7 @@ export const CONFIG_FIELD_RULES = {
     ...own("init", "storage_opt", "ulimit", "shm_size", "pids_limit", "cpu_hard_limit", "cpu_cfs_period"),
     ...own("cpus", "copy_to_volumes", "warn_of_image_volumes", "like_compose", "image_digests", "tmpfs"),
     ...own("end_on_success", "create_directories"),
+    create_link: own("path", "target"),
     ...own("cpuset_cpus", "memory_hard_limit", "oom_score_adj", "auth_soft_fail", "force_pull", "isolation"),
     ...own("image_pull_timeout", "container_exists_attempts", "group_add", "sysctl"),
     auth: own("username", "password", "email", "server_address"),

@@ -1,6 +1,6 @@
 // Reads what the steps of a release depend on. It writes nothing.
 import type { ResponseOf } from "@steppe/api";
-import type { JobToRegister, Observed, ObservedJob, Translation } from "@steppe/compose";
+import type { JobToRegister, Observed, ObservedJob, Translation, Variable } from "@steppe/compose";
 import { systemClock } from "@steppe/shared";
 import type { Job } from "@steppe/structs";
 
@@ -10,6 +10,7 @@ import { readDataUsers } from "./data-users.js";
 import { chooseImages } from "./images.js";
 import type { Project } from "./project.js";
 import { findNode, type Node, readableNodes } from "./storage.js";
+import { readStorageValues } from "./values.js";
 
 export const planOf = ({ api }: Invocation, Job: JobToRegister): Promise<ResponseOf<"planJob">> =>
   api.request("planJob", { id: Job.ID, body: { Job, Diff: true } });
@@ -17,6 +18,7 @@ export const planOf = ({ api }: Invocation, Job: JobToRegister): Promise<Respons
 export class Observer {
   readonly #jobs = new Map<string, ObservedJob>();
   #dataUsers: Observed["dataUsers"];
+  #values: readonly Variable[] = [];
 
   private constructor(
     private readonly project: Project,
@@ -47,12 +49,14 @@ export class Observer {
       if (job) this.#jobs.set(id, job);
       else this.#jobs.delete(id);
     }
+    this.#values = await readStorageValues(invocation, this.currentVersion(name), this.#values);
     const nowMs = systemClock.monotonicMs();
     return {
       nowMs,
       state,
       volumes,
       dataUsers,
+      values: this.#values,
       nodes: this.nodes,
       nearJobs,
       jobs: new Map(this.#jobs),

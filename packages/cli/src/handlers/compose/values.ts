@@ -1,6 +1,6 @@
 // The variables of a project's jobs. Each is written once, and stays as long as a version of its job names it.
 import type { ProjectJob, Variable } from "@steppe/compose";
-import { type Job, jobValuesPrefix } from "@steppe/structs";
+import { type Job, jobValuesPrefix, writtenPlaces } from "@steppe/structs";
 
 import type { Invocation } from "../../invocation.js";
 import { deleteValues } from "../../objects/project-removal.js";
@@ -14,6 +14,22 @@ export async function storeValues(invocation: Invocation, job: ProjectJob): Prom
   // The path follows from the items, so the write can be repeated.
   for (const { path, items } of await missingValues(invocation, job))
     await invocation.api.request("putVariable", { path, body: { Items: items } });
+}
+
+/** The variables of the job's groups with storage. Those in `known` are not read again. */
+export async function readStorageValues(
+  { api }: Invocation,
+  job: Job | undefined,
+  known: readonly Variable[],
+): Promise<Variable[]> {
+  const tasks = (job?.TaskGroups ?? []).flatMap((group) => (writtenPlaces(group).length > 0 ? group.Tasks : []));
+  const paths = tasks.flatMap(({ Secrets }) => Secrets ?? []).map(({ Path }) => Path);
+  const variables: Variable[] = [];
+  for (const path of paths.filter((each) => job && each.startsWith(jobValuesPrefix(job.ID)))) {
+    const items = known.find((each) => each.path === path)?.items ?? (await api.find("getVariable", { path }))?.Items;
+    variables.push({ path, items: items ?? {} });
+  }
+  return variables;
 }
 
 /** Deletes what neither a kept version names, nor an allocation, whose replacement can have the same version. */

@@ -68,6 +68,8 @@ export const COMPOSE_RELEASE_LOG_VERSION = 8;
 const ComposeReleaseSchema = struct("ComposeRelease", {
   /** Those that the version releases. It only holds the others. */
   Released: list(str()),
+  /** Those that ran before, and that the file no longer has. */
+  Leaving: list(str()),
   DownBefore: list(str()),
   /** Those whose failure reverts nothing. */
   PauseOnFailure: list(str()),

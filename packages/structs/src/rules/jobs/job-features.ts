@@ -16,7 +16,14 @@ const CONTAINER_HEALTHCHECK_LOG_VERSION = 7;
 const SERVICE_FILTER_LOG_VERSION = 8;
 export const LIKE_COMPOSE_LOG_VERSION = 8;
 /** The fields of the docker driver that came with `like_compose`. A node that has them also pulls for a release. */
-const LIKE_COMPOSE_FIELDS = ["like_compose", "image_digests", "tmpfs", "end_on_success", "create_directories"];
+const LIKE_COMPOSE_FIELDS = [
+  "like_compose",
+  "image_digests",
+  "tmpfs",
+  "end_on_success",
+  "create_directories",
+  "create_link",
+];
 /** An older node agent would take the filter for a part of the name, and render an empty list. */
 const SERVICE_FILTER = /\bnomadService\s[^{}]{0,200}\|(?:passing|any)["`]/;
 

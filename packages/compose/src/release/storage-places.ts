@@ -1,0 +1,44 @@
+// Reads from a registered job where its databases have their files.
+import { type Task, type TaskGroup, writtenPlaces } from "@steppe/structs";
+
+import { dataDirectoryOf, placesOf } from "../translation/databases.js";
+import { knownImagesOf } from "../translation/images.js";
+import { revealed } from "../translation/values.js";
+import { repositoryOf } from "./groups.js";
+import type { Situation } from "./situation.js";
+
+interface RegisteredConfig extends Partial<Record<"entrypoint" | "args" | "volumes", string[]>> {
+  readonly image?: string;
+  readonly mount?: Partial<Record<"source" | "target", string>>[];
+}
+
+/** `Traits.databasePlaces` of a group that is registered. 0.2.0 has kept no other record of them. */
+export function registeredPlaces(situation: Situation, group: TaskGroup): [string, string][] {
+  const written = writtenPlaces(group);
+  if (written.length === 0) return [];
+  return group.Tasks.flatMap((task) => taskPlaces(situation, group, task)).filter(([place]) => written.includes(place));
+}
+
+function taskPlaces({ observed, groups }: Situation, group: TaskGroup, task: Task): [string, string][] {
+  const config = (task.Config ?? {}) as RegisteredConfig;
+  const reveal = (text = ""): string => revealed(text, task, observed.values ?? []);
+  const service = {
+    image: reveal(config.image),
+    environment: Object.fromEntries(Object.entries(task.Env ?? {}).map(([name, text]) => [name, reveal(text)])),
+    entrypoint: config.entrypoint?.map(reveal).filter(Boolean) ?? null,
+    command: config.args?.map(reveal) ?? null,
+  };
+  // No node has read an image that 0.2.0 has released, so its successor stands for it.
+  const successors = knownImagesOf([{ TaskGroups: [...groups] }]);
+  const image =
+    knownImagesOf([{ TaskGroups: [group] }]).get(task.Name) ??
+    [...successors.values()].find(({ name }) => repositoryOf(name) === repositoryOf(service.image)) ??
+    successors.get(task.Name);
+  const directory = dataDirectoryOf({ service, image });
+  if (directory === undefined) return [];
+  return placesOf(directory, [
+    ...(task.VolumeMounts ?? []).map(({ Volume, Destination }) => [Volume, reveal(Destination)]),
+    ...(config.volumes ?? []).map((bind) => reveal(bind).split(":")),
+    ...(config.mount ?? []).map(({ source, target }) => [source, target]),
+  ]);
+}
