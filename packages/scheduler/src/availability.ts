@@ -3,6 +3,7 @@ import {
   type Allocation,
   AllocClientStatus,
   findGroup,
+  hasDependencies,
   isCanary,
   isUnresponsiveNode,
   type Job,
@@ -128,7 +129,7 @@ export class DisruptionBudget {
       const placed = countInEffect(job, copies, wanted.approvedCount);
       this.#copies = this.#poolOf(
         copies,
-        Math.min(placed, findGroup(job, groupName)?.Count ?? placed) - (wanted.abandoned ?? 0),
+        Math.min(placed, countLimit(job, groupName, copies, wanted.approvedCount)) - (wanted.abandoned ?? 0),
       );
     } else {
       // A system job goes on without the nodes that are away or being emptied.
@@ -185,6 +186,13 @@ const highestCount = (copies: readonly Allocation[]): number =>
 function countInEffect(job: Job, copies: readonly Allocation[], approvedCount: number | undefined): number {
   if (approvedCount === undefined) return Math.max(highestCount(copies), new Set(copies.map(({ Name }) => Name)).size);
   return Math.max(approvedCount, highestCount(copies.filter((alloc) => alloc.Job.Version === job.Version)));
+}
+
+/** The group's count, or more while old copies stay behind the canaries of a release with a lower count. */
+function countLimit(job: Job, groupName: string, copies: readonly Allocation[], approvedCount = 0): number {
+  // The lower count has taken effect if the release has waited for its dependencies.
+  const present = hasDependencies(job) ? new Set(copies.map(({ Name }) => Name)).size : Infinity;
+  return Math.max(findGroup(job, groupName)?.Count ?? Infinity, Math.min(approvedCount, present));
 }
 
 const isMoving = (alloc: Allocation): boolean => alloc.DesiredTransition?.Migrate === true;

@@ -19,6 +19,7 @@ import {
 import { SchedulerCache, type SchedulerContext, type SchedulerResult } from "./context.js";
 import { unmetDependencies } from "./reconciliation/dependencies.js";
 import { keptVersions } from "./reconciliation/kept-versions.js";
+import { findRenaming, type Renaming } from "./reconciliation/renamed-groups.js";
 import { awaitedQueue } from "./reconciliation/launch-queue.js";
 import { blockedEvaluation, blockedFields, type BlockedInfo, preemptionEvaluation } from "./evaluation-rows.js";
 import { GroupFeasibility } from "./nodes/feasibility.js";
@@ -47,6 +48,9 @@ export class EvaluationRun {
   readonly volumes: VolumeUsage;
   readonly placements: JobPlacements;
   readonly settings: PlacementSettings;
+  readonly renaming: Renaming | undefined;
+  /** See reconciliation/stand-ins.ts. */
+  readonly standIns: Allocation[] = [];
   deploymentID = "";
   readonly #failed = makeRecord<AllocMetric>();
   /** Groups with a placement failure that every further allocation of the group would repeat. */
@@ -90,6 +94,7 @@ export class EvaluationRun {
     this.usage = new UsageMap(view, this.#budget, context.cache?.usages);
     this.volumes = new VolumeUsage(view, this.job, (alloc) => this.usage.stops(alloc));
     this.placements = new JobPlacements(view);
+    this.renaming = this.activeJob && findRenaming(view, this.activeJob, this.allocs);
   }
 
   /** The job, unless it is stopped or purged. */
@@ -260,12 +265,13 @@ export class EvaluationRun {
     return waits && !keepsVersion;
   }
 
-  /** The earlier version that a group stays on while the job's version waits for its dependencies. */
+  /** The earlier version that a group stays on while the job's version waits for its dependencies, or renames it. */
   keptVersion(groupName: string): Job | undefined {
     const job = this.activeJob;
     if (!job) return undefined;
     this.#keptVersions ??= keptVersions(this.view, job, this.allocs);
-    return this.#keptVersions.get(groupName);
+    const renamed = this.renaming?.isPromoted === false ? this.renaming.removed.get(groupName) : undefined;
+    return this.#keptVersions.get(groupName) ?? renamed;
   }
 
   /** The definition of a group that the job no longer has, if the group stays while the job's version waits. */

@@ -40,3 +40,4 @@ export { isFullyRunning, pendingTasks } from "./pending-tasks.js";
 export { keptByReturningNode, lostWithNode } from "./returning-node.js";
 export { displacedCopies } from "./reconciliation/displaced-copies.js";
 export { inPoolAndDatacenters, poolsClosedTo } from "./nodes/node-set.js";
+export { diskHolders } from "./reconciliation/disk-holders.js";

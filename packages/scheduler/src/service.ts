@@ -1,5 +1,5 @@
 import { groupBy } from "@steppe/shared";
-import { approvedCount, approvedVersion, type ReadView } from "@steppe/state";
+import { approvedCount, approvedVersion, countBehindCanaries, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   type Deployment,
@@ -8,6 +8,7 @@ import {
   DeploymentStatusDescription,
   EvalTrigger,
   findGroup,
+  isUnresponsiveNode,
   type Job,
   nameIndex,
   type TaskGroup,
@@ -27,11 +28,13 @@ import {
   usesDeployments,
   newDeployment,
 } from "./reconciliation/deployments.js";
-import { FollowUps } from "./reconciliation/follow-ups.js";
+import { diskHolders } from "./reconciliation/disk-holders.js";
+import { evaluateAgain, FollowUps } from "./reconciliation/follow-ups.js";
 import { applyInterruptions } from "./reconciliation/interruptions.js";
 import { acceptLateResults } from "./reconciliation/late-results.js";
 import { type GroupChanges, reconcileGroup, stopGroup, type UpdateClassifier } from "./reconciliation/reconciler.js";
 import { queueBlockedGroup, placeAll } from "./reconciliation/replacements.js";
+import { chooseStandIns, stopStandIn } from "./reconciliation/stand-ins.js";
 import { jsonEqual, needsReplacement } from "./reconciliation/task-changes.js";
 
 interface GroupWork {
@@ -51,27 +54,51 @@ export function* scheduleService(run: EvaluationRun): Generator<void, SchedulerR
   const job = run.activeJob;
   const groups = job?.TaskGroups ?? [];
   const keptGroups: TaskGroup[] = [];
+  const renamed = renamedStandIns(run, deployments);
   for (const [name, allocs] of byGroup) {
     const kept = run.keptGroup(name);
     if (kept) keptGroups.push(kept);
-    else if (findGroup(job, name) === undefined) stopRemovedGroup(run, name, allocs);
+    else if (findGroup(job, name) === undefined)
+      stopRemovedGroup(
+        run,
+        name,
+        allocs.filter((one) => !renamed.has(one)),
+      );
   }
   if (!job) return run.finish();
 
   const works: GroupWork[] = [];
   for (const group of groups) works.push(yield* reconcile(run, job, group, byGroup.get(group.Name) ?? [], deployments));
-  decideDeployment(run, job, works, deployments);
+  const hasEnded = decideDeployment(run, job, works, deployments);
   // The groups that the job no longer has are no part of its deployment.
   for (const group of keptGroups)
     works.push(yield* reconcile(run, job, group, byGroup.get(group.Name) ?? [], deployments));
   for (const work of works) trackPlacements(run, work);
   for (const work of works) applyChanges(run, job, work);
+  for (const alloc of renamed) run.placements.add(alloc.TaskGroup, alloc.NodeID);
+  for (const alloc of [...renamed, ...works.flatMap(({ changes }) => changes.standIns)]) run.standIns.push(alloc);
+  while (hasEnded && run.standIns.length > 0) stopStandIn(run);
   if (works.some(({ changes, waitsForJobs }) => !waitsForJobs && placesAny(changes))) yield* run.loadNodes();
   for (const { group, changes, waitsForJobs } of works) {
     if (waitsForJobs) queueBlockedGroup(run, group, changes);
     else yield* placeAll(run, job, group, changes);
   }
+  if (run.standIns.length > 0 && run.deploymentID === "") evaluateAgain(run, run.builder.plan.placed.size > 0);
   return run.finish();
+}
+
+/** After the promotion, the copies of a renamed group stop as those under its new name begin to serve. */
+function renamedStandIns(run: EvaluationRun, { current }: JobDeployments): Set<Allocation> {
+  const { renaming, allocs, view } = run;
+  if (!renaming?.isPromoted || current?.Status === DeploymentStatus.successful) return new Set();
+  const old = allocs.filter(({ TaskGroup }) => renaming.removed.has(TaskGroup) && !run.keptGroup(TaskGroup));
+  const copies = allocs.filter(({ TaskGroup }) => renaming.added.some(({ Name }) => Name === TaskGroup));
+  const count = renaming.added.reduce((sum, { Count }) => sum + Count, 0);
+  const silent = [...old, ...copies].filter(({ NodeID }) => {
+    const node = view.get("nodes", NodeID);
+    return !node || isUnresponsiveNode(node);
+  });
+  return new Set(chooseStandIns(old, copies, count, new Set(silent)));
 }
 
 export function groupAllocations(allocs: readonly Allocation[]): Map<string, Allocation[]> {
@@ -102,6 +129,9 @@ function* reconcile(
     keptVersion,
     approved: approvedVersion(run.view, job, group.Name),
     approvedCount: approvedCount(run.view, job, group.Name),
+    countBehindCanaries: countBehindCanaries(run.view, job, group),
+    isRenamed: run.renaming?.added.includes(group) === true,
+    diskHolders: diskHolders(job, group, allocs),
   });
   run.builder.countUpdates(group.Name, changes.updates);
   yield;
@@ -155,35 +185,38 @@ function gainsDistinct(view: ReadView, feasibility: GroupFeasibility, oldJob: Jo
   return !before || !jsonEqual(distinct(before), distinct(feasibility));
 }
 
-/** Creates a deployment when a version's rollout begins, and completes it when all allocations are healthy. */
+/**
+ * Creates a deployment when a version's rollout begins, and completes it when all allocations are healthy. Returns
+ * whether it has completed one.
+ */
 function decideDeployment(
   run: EvaluationRun,
   job: Job,
   works: readonly GroupWork[],
   { current }: JobDeployments,
-): void {
+): boolean {
   if (current) {
-    if (!deploymentActive(current)) return;
+    if (!deploymentActive(current)) return false;
     run.deploymentID = current.ID;
     const idle = works.every(({ changes }) => !placesAny(changes) && changes.inPlace.length + changes.waiting === 0);
-    if (!idle) return;
+    if (!idle) return false;
     const stopped = new Set(works.flatMap(({ changes }) => changes.stops.map(({ alloc }) => alloc.ID)));
     const staying = run.allocs.filter(({ ID }) => !stopped.has(ID));
-    endDeployment(run, current, staying);
-    return;
+    return endDeployment(run, current, staying);
   }
   const begins = works.some(({ group, allocs, changes, waitsForJobs }) => {
     if (waitsForJobs || run.keptVersion(group.Name) || changes.skipped === group.Count) return false;
     const changed = changes.inPlace.length + changes.updates.DestructiveUpdate + changes.waiting > 0;
     return beginsDeployment(job, group, allocs, changed);
   });
-  if (!begins) return;
+  if (!begins) return false;
   const goals = works
     .filter(({ group, changes }) => usesDeployments(job, group) && group.Count > changes.skipped)
     .map(({ group, changes }) => ({ group, total: group.Count - changes.skipped, canaries: changes.desiredCanaries }));
   const deployment = newDeployment(job, goals, run.evaluation, run.context.nowMs, run.context.random);
   run.builder.deploy(deployment);
   run.deploymentID = deployment.ID;
+  return false;
 }
 
 /**

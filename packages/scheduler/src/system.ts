@@ -10,6 +10,7 @@ import {
   isCanary,
   type Job,
   type Node,
+  nodeReady,
   type TaskGroup,
 } from "@steppe/structs";
 import { DisruptionBudget, dueForReplacement } from "./availability.js";
@@ -31,6 +32,8 @@ import {
   withGoals,
 } from "./reconciliation/deployments.js";
 import { type EvaluationRun, isChoice } from "./evaluation-run.js";
+import { diskHolders } from "./reconciliation/disk-holders.js";
+import { evaluateAgain } from "./reconciliation/follow-ups.js";
 import { noUpdates } from "./reconciliation/reconciler.js";
 import { nextTracker, systemEvictionPolicy } from "./reconciliation/reschedule.js";
 import { StopReason } from "./reconciliation/stop-reasons.js";
@@ -158,7 +161,9 @@ function* examineGroup(
     maxParallel: group.Update?.MaxParallel ?? 0,
   });
   const work: NodeWork[] = due.map((each) => ({ ...each, replaces: true, canary, job }));
-  const previousOn = predecessorsByNode(allocs, lists);
+  if (oldVersion && rollout.hasFailed && rollout.canarying)
+    for (const each of yield* rollBackCanaries(run, oldVersion, group, copies)) work.push(each);
+  const previousOn = new Map([...diskHolders(job, group, allocs), ...predecessorsByNode(allocs, lists)]);
   const canaryNodes = missing.slice(0, step.addedCanaries);
   // While the new version is held back, a further node gets the old one, if that can run there.
   const version = keptVersion ?? (keepsOldVersion ? oldVersion : undefined) ?? job;
@@ -190,6 +195,34 @@ function* examineGroup(
   };
 }
 
+/** Gives the nodes of rejected canaries the approved version again, `max_parallel` at a time. */
+function* rollBackCanaries(
+  run: EvaluationRun,
+  approved: Job,
+  group: TaskGroup,
+  copies: readonly Allocation[],
+): Generator<void, NodeWork[]> {
+  const canaries = copies.filter((alloc) => isCanary(alloc) && needsReplacement(alloc.Job, approved, group.Name));
+  if (canaries.length === 0) return [];
+  const suitable = yield* nodesWithoutCopy(run, approved, group, { taken: new Set() });
+  const suitableIDs = new Set(suitable.map(({ ID }) => ID));
+  const rejected: SystemAllocations["outdated"] = [];
+  for (const previous of canaries) {
+    const node = run.view.get("nodes", previous.NodeID);
+    if (!node || !nodeReady(node)) continue;
+    if (suitableIDs.has(node.ID)) rejected.push({ node, previous });
+    else run.stop({ alloc: previous, reason: StopReason.notNeeded });
+  }
+  const maxParallel = group.Update?.MaxParallel ?? 0;
+  const due = dueForReplacement(rejected, ({ previous }) => previous, {
+    budget: () => new DisruptionBudget(approved, group.Name, copies, {}),
+    most: rejected.length,
+    maxParallel,
+  });
+  if (due.length < rejected.length) evaluateAgain(run, due.length > 0);
+  return due.map((each) => ({ ...each, replaces: true, canary: false, job: approved }));
+}
+
 /**
  * A deployment evaluates its job whenever a copy fails. It brings an old copy back only once in a row, or one that
  * fails at its start would be replaced several times a second.
@@ -206,7 +239,7 @@ function* nodesWithoutCopy(
   run: EvaluationRun,
   version: Job,
   group: TaskGroup,
-  { taken }: SystemAllocations,
+  { taken }: Pick<SystemAllocations, "taken">,
 ): Generator<void, Node[]> {
   const { nodes } = yield* run.loadNodes(version);
   const feasibility = run.feasibility(version, findGroup(version, group.Name) ?? group);

@@ -113,7 +113,7 @@ describe("a replacement", () => {
     expect(cluster.live()).toMatchObject([{ PreviousAllocation: ID, RescheduleTracker }]);
   });
 
-  test("follows no copy from before a stop of the job, or that a lower count has removed", () => {
+  test("follows its own copy through an outage, a lower count and a stop of the job", () => {
     const cluster = new Cluster({ count: 3, group: STICKY }, 1);
     const [first] = cluster.live();
     cluster.setNodes("down");
@@ -122,10 +122,11 @@ describe("a replacement", () => {
     expect(cluster.live()).toMatchObject([{ PreviousAllocation: first.ID }]);
     cluster.scale(2);
     expect(cluster.live().map(({ Name }) => Name)).toEqual(["web.g[0]", "web.g[1]"]);
+    const last = cluster.live().map(({ ID }) => ({ PreviousAllocation: ID }));
     cluster.setNodes("down");
     cluster.stopAndStart();
     cluster.setNodes("ready");
-    expect(cluster.live().map(predecessorsOf)).toEqual([[], []]);
+    expect(cluster.live()).toMatchObject(last);
   });
 });
 
@@ -281,7 +282,8 @@ describe("the approved count", () => {
 
   test.each([
     ["stays while a higher one awaits a promotion", [canary(5), canary(6)], 3],
-    ["falls at once, and does not rise again without a promotion", [canary(2), canary(3)], 2],
+    ["stays while a lower one awaits a promotion", [canary(2), canary(1)], 3],
+    ["falls during a wait, and does not rise again without a promotion", [waiting(2), canary(3)], 2],
     ["rises when the old version fills the group during a wait", [waiting(5)], 5],
     ["outlasts the version that has waited", [waiting(5), canary(7)], 5],
   ])("%s", (_, releases, count) => {
@@ -381,9 +383,16 @@ describe("a version whose deployment has failed", () => {
   });
 
   test("stays after a stop if it has replaced the only copy, whose data the old version may not read", () => {
-    const cluster = failedAtFirstCopy({ ...rolling, count: 1 });
+    const cluster = failedAtFirstCopy({ group: { ...STICKY, ...rolling.group }, count: 1 });
     cluster.stopAndStart();
     expect(cluster.releases()).toBe("b");
+  });
+
+  test("is not multiplied by a higher count if its only copy has no storage", () => {
+    const cluster = failedAtFirstCopy({ ...rolling, count: 1 });
+    cluster.scale(3);
+    cluster.becomeHealthy();
+    expect(cluster.releases()).toBe("aaa");
   });
 
   test("stays in a group that has passed its part", () => {

@@ -61,6 +61,11 @@ export class Cluster extends TestState {
     this.evaluateJob();
   }
 
+  promote(): void {
+    this.apply("deploymentPromote", { deploymentID: this.deployment().ID, groups: null, nowNs: 0 });
+    this.evaluateJob();
+  }
+
   scale(count: number, group = "g") {
     const event = { Time: 0, Count: count, Message: "", Error: false, Meta: null, EvalID: null };
     const target = { namespace: "default", jobID: "web", group };

@@ -1,5 +1,5 @@
 // A version that has not proven itself must not reach all copies by a way around its deployment.
-import { expect, test } from "@jest/globals";
+import { describe, expect, test } from "@jest/globals";
 import { makeJob } from "./fixtures.js";
 import { Cluster } from "./released-job.js";
 
@@ -55,4 +55,93 @@ test.each([
       .map(({ Job }) => Job.Version)
       .sort(),
   ).toEqual(versions);
+});
+
+const CANARY = { Update: { MaxParallel: 1, Canary: 1 } };
+
+describe("a release with canaries and a lower count", () => {
+  function released() {
+    const cluster = new Cluster({ count: 3, group: CANARY }, 3);
+    cluster.release("b", { count: 1, group: CANARY });
+    cluster.becomeHealthy();
+    return cluster;
+  }
+
+  test("lowers it at the promotion", () => {
+    const cluster = released();
+    expect(cluster.releases()).toBe("aaab");
+    cluster.promote();
+    expect([cluster.releases(), cluster.deployment().Status]).toEqual(["b", "successful"]);
+  });
+
+  test("leaves all old copies when it is rejected, also through an outage", () => {
+    const cluster = released();
+    cluster.setDeployment("failed");
+    cluster.setNodes("down");
+    cluster.setNodes("ready");
+    expect(cluster.releases()).toBe("aaa");
+  });
+});
+
+test("a lower count after a rejection keeps the copy that needs no replacement", () => {
+  const cluster = new Cluster({ count: 3, group: { Update: { MaxParallel: 1 } } }, 3);
+  cluster.release("b");
+  const [rejected, old] = cluster.live();
+  cluster.report(rejected, "running", true);
+  cluster.setDeployment("failed");
+  cluster.scale(1);
+  expect(cluster.live()).toMatchObject([{ ID: old.ID }]);
+});
+
+describe("a renamed group with canaries", () => {
+  const options = { count: 2, group: { ...CANARY, Name: "h" } };
+  function renamed() {
+    const cluster = new Cluster({ count: 2, group: CANARY }, 3);
+    cluster.release("b", options);
+    cluster.becomeHealthy();
+    return cluster;
+  }
+
+  test("needs its promotion, and then stops an old copy for each new one that serves", () => {
+    const cluster = renamed();
+    expect(cluster.releases()).toBe("aab");
+    cluster.promote();
+    expect(cluster.releases()).toBe("abb");
+    cluster.becomeHealthy();
+    expect([cluster.releases(), cluster.deployment().Status]).toEqual(["bb", "successful"]);
+  });
+
+  test("needs it in a further release too", () => {
+    const cluster = renamed();
+    cluster.release("c", options);
+    cluster.becomeHealthy();
+    expect(cluster.releases()).toBe("aac");
+  });
+
+  test("keeps its old name and copies after a rejection, through an outage and a stop", () => {
+    const cluster = renamed();
+    cluster.setDeployment("failed");
+    cluster.setNodes("down");
+    cluster.setNodes("ready");
+    expect(cluster.releases()).toBe("aa");
+    expect(() => cluster.scale(3, "h")).toThrow("revert the job");
+    expect(cluster.stopAndStart().TaskGroups).toMatchObject([{ Name: "g" }]);
+    expect(cluster.releases()).toBe("aa");
+  });
+});
+
+test("the rejected canaries of a system job give way to the old version, max_parallel at a time", () => {
+  const cluster = new Cluster({ type: "system", group: { Update: { MaxParallel: 1, Canary: 60 } } }, 3);
+  cluster.release("b");
+  cluster.becomeHealthy();
+  cluster.becomeHealthy();
+  expect(cluster.releases()).toBe("abb");
+  cluster.setDeployment("failed");
+  cluster.evaluateJob();
+  expect(cluster.releases()).toBe("aab");
+  expect(
+    [...cluster.store.scan("evaluations")].filter(({ WaitUntil }) => Date.parse(WaitUntil) > cluster.nowMs),
+  ).toHaveLength(1);
+  cluster.becomeHealthy();
+  expect(cluster.releases()).toBe("aaa");
 });

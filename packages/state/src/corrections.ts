@@ -36,7 +36,10 @@ const CORRECTIONS = {
   changeGoals: { since: 4, commands: ["planApply"] },
   /** If a quota limits ports, its usage counts the ports. */
   countPorts: { since: 6, commands: ["quotaUpsert"] },
-  /** Each group's approved version and count are recorded, and a stop or a new count copies no rejected version. */
+  /**
+   * Each group's approved version and count are recorded, a stop or a new count copies no rejected version, and no
+   * canary takes the place of a copy with a sticky disk.
+   */
   keepApproved: {
     since: APPROVED_VERSIONS_LOG_VERSION,
     commands: [
@@ -45,6 +48,7 @@ const CORRECTIONS = {
       "jobDeregister",
       "deploymentStatusUpdate",
       "deploymentAllocHealth",
+      "deploymentPromote",
       "planApply",
     ],
   },

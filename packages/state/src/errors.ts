@@ -18,6 +18,11 @@ export const errors = defineErrors({
       "the current version has not passed its deployment, so version {version} is scaled, which allows a count from {min} to {max}: choose such a count, or run a job file",
     status: 400,
   },
+  rejectedGroup: {
+    message:
+      'the group "{group}" exists only in a version that has not passed its deployment: revert the job, or run a job file',
+    status: 400,
+  },
   jobVersionNotFound: {
     message: 'job "{jobID}" in namespace "{namespace}" at version {version} not found',
     status: 404,

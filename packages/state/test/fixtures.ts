@@ -20,7 +20,7 @@ export const uuid = (number: number, kind = "0"): string =>
   `${kind.repeat(8)}-0000-4000-8000-${String(number).padStart(12, "0")}`;
 
 const group = (change: Partial<TaskGroup> = {}): TaskGroup =>
-  ({ Name: "g", Count: 1, Scaling: null, Tasks: [], Meta: null, ...change }) as unknown as TaskGroup;
+  ({ Name: "g", Count: 1, Scaling: null, Tasks: [], Meta: null, EphemeralDisk: {}, ...change }) as unknown as TaskGroup;
 
 export const groups = (...names: string[]): TaskGroup[] => names.map((Name) => group({ Name }));
 

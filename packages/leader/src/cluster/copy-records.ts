@@ -1,16 +1,19 @@
-import { displacedCopies } from "@steppe/scheduler";
-import { groupBy } from "@steppe/shared";
+import { diskHolders, displacedCopies } from "@steppe/scheduler";
+import { groupBy, NS_PER_MS } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   hasStarted,
   type Job,
   JobType,
+  KEPT_DISK_DAYS,
   keepsDisk,
   predecessorsOf,
   serverTerminal,
   type TaskGroup,
 } from "@steppe/structs";
+
+const DAY_MS = 86_400_000;
 
 /**
  * The finished allocations that a copy's next allocation needs: the last one of a displaced copy, and those that may
@@ -18,7 +21,12 @@ import {
  */
 export class CopyRecords {
   readonly #byJob = new Map<string, ReadonlySet<string>>();
+  readonly #nowMs: number;
   #index = 0;
+
+  constructor(nowMs: number) {
+    this.#nowMs = nowMs;
+  }
 
   has(view: ReadView, job: Job, alloc: Allocation): boolean {
     if (view.index !== this.#index) this.#byJob.clear();
@@ -27,18 +35,23 @@ export class CopyRecords {
     let ids = this.#byJob.get(key);
     if (!ids) {
       const byGroup = groupBy(view.byIndex("allocations", "byJob", key), ({ TaskGroup }) => TaskGroup);
-      ids = new Set(job.TaskGroups.flatMap((group) => neededIDs(view, job, group, byGroup.get(group.Name) ?? [])));
+      ids = new Set(
+        job.TaskGroups.flatMap((group) => neededIDs(view, job, group, byGroup.get(group.Name) ?? [], this.#nowMs)),
+      );
       this.#byJob.set(key, ids);
     }
     return ids.has(alloc.ID);
   }
 }
 
-function neededIDs(view: ReadView, job: Job, group: TaskGroup, allocs: readonly Allocation[]): string[] {
+function neededIDs(view: ReadView, job: Job, group: TaskGroup, allocs: readonly Allocation[], nowMs: number): string[] {
   // The copy of a system job returns only to its own node, and needs nothing but the disk there.
   const mayReturn = ({ NodeID }: Allocation): boolean =>
     job.Type !== JobType.system || (keepsDisk(group) && view.get("nodes", NodeID) !== undefined);
-  const displaced = displacedCopies(view, job, group, allocs).filter(mayReturn);
+  const stopped = [...diskHolders(job, group, allocs).values()].filter(
+    ({ ModifyTime }) => nowMs - ModifyTime / NS_PER_MS < KEPT_DISK_DAYS * DAY_MS,
+  );
+  const displaced = [...stopped, ...(job.Stop ? [] : displacedCopies(view, job, group, allocs))].filter(mayReturn);
   const wanted = keepsDisk(group) ? allocs.filter((alloc) => !serverTerminal(alloc) && !alloc.NextAllocation) : [];
   const awaitingDisk = keepsDisk(group) ? [...displaced, ...wanted].filter((alloc) => !hasStarted(alloc)) : [];
   return [...displaced.map(({ ID }) => ID), ...awaitingDisk.flatMap(predecessorsOf)];

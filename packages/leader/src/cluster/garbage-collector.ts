@@ -93,7 +93,7 @@ export class GarbageCollector implements Reconciler {
     await dependencies.load(state.snapshotView(), clock);
     const deletedJobs = new Set<string>();
     const [nowMs, dependedOn] = [clock.nowMs(), dependencies.targets];
-    const run: CollectionRun = { thresholds, nowMs, dependedOn, deletedJobs, copyRecords: new CopyRecords() };
+    const run: CollectionRun = { thresholds, nowMs, dependedOn, deletedJobs, copyRecords: new CopyRecords(nowMs) };
 
     const sweep = async <T extends TableName>(
       table: T,

@@ -82,7 +82,7 @@ export function isGarbageAllocation(view: ReadView, alloc: Allocation, run: Coll
   if (!job) return true;
   // Finished batch work must not run again, and is what `condition = "complete"` counts.
   if (isBatch(job.Type)) return job.Stop && !run.dependedOn.has(key);
-  if (job.Stop) return true;
+  if (job.Stop) return !run.copyRecords.has(view, job, alloc);
   const deployment = alloc.DeploymentID ? view.get("deployments", alloc.DeploymentID) : undefined;
   if (deployment && deploymentActive(deployment)) return false;
   if (run.copyRecords.has(view, job, alloc)) return false;

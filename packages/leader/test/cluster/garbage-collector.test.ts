@@ -398,6 +398,23 @@ describe("the record of a copy", () => {
     expect(has("allocations", ID)).toBe(false);
   });
 
+  test.each(["a stop", "a count of 0"])(
+    "the allocation with a sticky disk stays for a week after %s",
+    async (cause) => {
+      const job = run({ group: sticky });
+      const alloc = first(job);
+      if (cause === "a stop") stop(job);
+      else run({ group: sticky, count: 0 });
+      cluster.report(alloc, "complete");
+      clock.advance(6 * 86_400_000);
+      await collector.collect(false);
+      expect(has("allocations", alloc.ID)).toBe(true);
+      clock.advance(2 * 86_400_000);
+      await collector.collect(false);
+      expect(has("allocations", alloc.ID)).toBe(false);
+    },
+  );
+
   test("the allocation with a sticky disk stays while replacements come and go without starting", async () => {
     const job = run({ group: sticky });
     const started = first(job);

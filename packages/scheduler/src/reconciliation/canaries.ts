@@ -1,4 +1,4 @@
-import { type Allocation, isCanary } from "@steppe/structs";
+import { type Allocation, isCanary, isTrialCanary } from "@steppe/structs";
 import { allocationLists, type ClassifiedAllocations } from "./classification.js";
 import type { Rollout } from "./deployments.js";
 import { newestByName } from "./names.js";
@@ -17,6 +17,8 @@ export interface CanaryGroup {
   readonly lost: Allocation[];
   /** Unpromoted canaries of a failed or superseded deployment, which are stopped. */
   readonly stale: Allocation[];
+  /** Promoted canaries that do not become copies, because the copies have sticky disks. */
+  readonly finished: Allocation[];
 }
 
 const CAUSES: Partial<Record<(typeof allocationLists)[number], Cause>> = {
@@ -29,7 +31,7 @@ const CAUSES: Partial<Record<(typeof allocationLists)[number], Cause>> = {
 
 /** Takes the canaries out of a group's lists. */
 export function separateCanaries(lists: ClassifiedAllocations, rollout: Rollout): CanaryGroup {
-  const canaries: CanaryGroup = { own: [], replaced: [], disconnecting: [], lost: [], stale: [] };
+  const canaries: CanaryGroup = { own: [], replaced: [], disconnecting: [], lost: [], stale: [], finished: [] };
   // Most groups have none, and lists may be long.
   const names = allocationLists.filter((name) => lists[name].some(isCanary));
   const isOwn = (alloc: Allocation): boolean =>
@@ -39,6 +41,10 @@ export function separateCanaries(lists: ClassifiedAllocations, rollout: Rollout)
     const isLost = name === "lost" || name === "stopping";
     for (const alloc of lists[name].filter(isCanary)) {
       if (isLost) canaries.lost.push(alloc);
+      if (rollout.promoted && isTrialCanary(alloc) && isOwn(alloc)) {
+        if (!isLost) canaries.finished.push(alloc);
+        continue;
+      }
       if (!isOwn(alloc)) {
         if (!isLost) canaries.stale.push(alloc);
         continue;

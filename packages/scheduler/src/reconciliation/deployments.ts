@@ -5,6 +5,7 @@ import {
   clientTerminal,
   type Allocation,
   isRolloutCoordinated,
+  isTrialCanary,
   type Deployment,
   deploymentActive,
   type DeploymentGoal,
@@ -68,6 +69,8 @@ export interface Rollout {
   readonly promoted: boolean;
   readonly hasFailed: boolean;
   readonly isPaused: boolean;
+  /** The group uses deployments, and that of this version has not succeeded. */
+  readonly isUnfinished: boolean;
 }
 
 /** Computes a group's limits. A failed or paused deployment allows no new placements and no updates. */
@@ -88,6 +91,7 @@ export function groupRollout(
     promoted: state?.Promoted ?? false,
     hasFailed: rolls && current?.Status === DeploymentStatus.failed,
     isPaused: rolls && current?.Status === DeploymentStatus.paused,
+    isUnfinished: rolls && current?.Status !== DeploymentStatus.successful,
   };
   // A multiregion version places nothing until its deployment exists and has been started.
   const begins = rolls && !current && isRolloutCoordinated(job) && !allocs.some((alloc) => isOfVersion(alloc, job));
@@ -100,6 +104,7 @@ export function groupRollout(
   for (const alloc of allocs) {
     if (alloc.DeploymentID !== current.ID || alloc.DesiredStatus !== "run") continue;
     if (alloc.ClientStatus === AllocClientStatus.unknown && alloc.NextAllocation) continue;
+    if (base.promoted && isTrialCanary(alloc)) continue;
     if (alloc.DeploymentStatus?.Healthy === false) return { ...base, replacements: 0 };
     if (!alloc.DeploymentStatus?.Healthy) replacements--;
   }
@@ -127,7 +132,7 @@ export function beginsDeployment(
 
 /** Whether its deployment has found the allocation healthy, and no other has taken its place since. */
 export function countsAsHealthy(alloc: Allocation): boolean {
-  if (alloc.DeploymentStatus?.Healthy !== true || alloc.DesiredStatus !== "run") return false;
+  if (alloc.DeploymentStatus?.Healthy !== true || alloc.DesiredStatus !== "run" || isTrialCanary(alloc)) return false;
   return !alloc.NextAllocation || !(clientTerminal(alloc) || alloc.ClientStatus === AllocClientStatus.unknown);
 }
 

@@ -1,4 +1,4 @@
-import type { ReadView } from "@steppe/state";
+import { countBehindCanaries, type ReadView } from "@steppe/state";
 import {
   AllocClientStatus,
   type Allocation,
@@ -27,7 +27,8 @@ export function displacedCopies(
   group: TaskGroup,
   allocs: readonly Allocation[],
 ): Allocation[] {
-  const candidates = allocs.filter((alloc) => isDisplaced(alloc) && belongsTo(alloc, job) && hasSlot(alloc, group));
+  const slots = { Name: group.Name, Count: countBehindCanaries(view, job, group) };
+  const candidates = allocs.filter((alloc) => isDisplaced(alloc) && belongsTo(alloc, job) && hasSlot(alloc, slots));
   if (candidates.length === 0) return candidates;
   const copyOf = (alloc: Allocation): string => (runsOnEveryNode(job) ? alloc.NodeID : alloc.Name);
   const newest = new Map(candidates.map((alloc) => [copyOf(alloc), alloc]));
@@ -45,7 +46,7 @@ export function displacedCopies(
  * Whether the group's count still includes the copy. An index beyond the count of the allocation's own version belongs
  * to a copy that was kept when the count fell.
  */
-export function hasSlot(alloc: Allocation, group: TaskGroup): boolean {
+export function hasSlot(alloc: Allocation, group: Pick<TaskGroup, "Name" | "Count">): boolean {
   const index = Math.max(nameIndex(alloc), 0);
   const ownCount = findGroup(alloc.Job, group.Name)?.Count ?? 0;
   return index < group.Count || (index >= ownCount && group.Count >= ownCount);
@@ -72,4 +73,4 @@ function belongsTo({ Job: own }: Allocation, job: Job): boolean {
 }
 
 /** The canary of a service runs beside the copy whose name it has. That of a system job is the copy of its node. */
-const isServiceCanary = (alloc: Allocation): boolean => !runsOnEveryNode(alloc.Job) && isCanary(alloc);
+export const isServiceCanary = (alloc: Allocation): boolean => !runsOnEveryNode(alloc.Job) && isCanary(alloc);

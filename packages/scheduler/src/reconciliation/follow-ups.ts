@@ -1,3 +1,4 @@
+import { NS_PER_MS } from "@steppe/shared";
 import { jobKey } from "@steppe/state";
 import { type Allocation, EvalStatus, EvalTrigger, evalTerminal, type Evaluation } from "@steppe/structs";
 import { delayedEvaluation } from "../evaluation-rows.js";
@@ -6,6 +7,7 @@ import { parseTimestampMs } from "../timestamps.js";
 
 /** Follow-ups that are due within this window share one evaluation. */
 const DELAY_WINDOW_MS = 5000;
+const POLL_MS = { least: 2048, most: 65_536 };
 
 /** Has the job evaluated at this time, unless that is planned already. No allocation refers to the evaluation. */
 export function evaluateAt({ evaluation, context, created, view }: EvaluationRun, atMs: number): void {
@@ -14,6 +16,19 @@ export function evaluateAt({ evaluation, context, created, view }: EvaluationRun
   if (created.some(isForTime)) return;
   if (view.byIndex("evaluations", "byJob", jobKey(evaluation.Namespace, evaluation.JobID)).some(isForTime)) return;
   created.push(delayedEvaluation(evaluation, atMs, EvalTrigger.allocReschedule, context.nowMs, context.random));
+}
+
+/**
+ * Plans the next look at copies that wait for the health of others without an active deployment, whose watcher would
+ * report it. The interval grows with the time since the job's last placement.
+ */
+export function evaluateAgain(run: EvaluationRun, placesNow: boolean): void {
+  const { nowMs } = run.context;
+  const placedMs = run.allocs.reduce((last, { CreateTime }) => Math.max(last, CreateTime / NS_PER_MS), 0);
+  const delayMs = Math.min(Math.max(placesNow ? 0 : (nowMs - placedMs) / 2, POLL_MS.least), POLL_MS.most);
+  // With multiples of a power of two, the evaluations of one period all plan the same one.
+  const periodMs = 2 ** Math.floor(Math.log2(delayMs));
+  evaluateAt(run, (Math.round(nowMs / periodMs) + 1) * periodMs);
 }
 
 /** Creates delayed follow-up evaluations, and records each in its allocations' `FollowupEvalID`. */

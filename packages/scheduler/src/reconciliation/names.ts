@@ -35,13 +35,14 @@ export function newestByName(allocs: readonly Allocation[]): ReadonlyMap<string,
 
 /**
  * The first `count` by name index, one per name before any second of the same name. If there are more names than that,
- * those for which `stopsFirst` holds go before the highest indexes.
+ * those for which `stopsFirst` holds go first, then those for which `stopsNext` does, and then the highest indexes.
  */
 export function splitByCount(
   job: Job,
   allocs: readonly Allocation[],
   count: number,
   stopsFirst: (alloc: Allocation) => boolean,
+  stopsNext: (alloc: Allocation) => boolean = () => false,
 ): { kept: Allocation[]; excess: Allocation[] } {
   const sorted = byName(allocs, job);
   if (sorted.length <= count) return { kept: sorted, excess: [] };
@@ -53,7 +54,9 @@ export function splitByCount(
     seen.add(alloc.Name);
   }
   const down = new Set(firsts.length > count ? firsts.filter(stopsFirst) : []);
-  const ordered = [...firsts.filter((alloc) => !down.has(alloc)), ...down, ...duplicates];
+  const up = firsts.filter((alloc) => !down.has(alloc));
+  const next = new Set(up.length > count ? up.filter(stopsNext) : []);
+  const ordered = [...up.filter((alloc) => !next.has(alloc)), ...next, ...down, ...duplicates];
   return { kept: ordered.slice(0, count), excess: ordered.slice(count) };
 }
 

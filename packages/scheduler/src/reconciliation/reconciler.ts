@@ -4,20 +4,20 @@ import {
   AllocClientStatus,
   type DesiredUpdates,
   findGroup,
-  isCanary,
   type Job,
   nameIndex,
   PROJECT_META,
   type TaskGroup,
   writtenPlaces,
 } from "@steppe/structs";
-import { DisruptionBudget, dueForReplacement, stopsFirst } from "../availability.js";
+import { areInterchangeable, DisruptionBudget, dueForReplacement, stopsFirst } from "../availability.js";
 import { allocationName } from "./allocation-row.js";
 import { type CanaryGroup, separateCanaries } from "./canaries.js";
 import { type ClassifiedAllocations, isOfVersion, needsStop } from "./classification.js";
 import type { Rollout } from "./deployments.js";
-import { reconnectWinner } from "./disconnection.js";
 import { byName, NameIndexes, newestByName, splitByCount } from "./names.js";
+import { resolveReconnects } from "./reconnects.js";
+import { chooseStandIns } from "./stand-ins.js";
 import { isReleased, separateSucceeded, succeeds } from "./start-first.js";
 import { StopReason } from "./stop-reasons.js";
 import { needsReplacement } from "./task-changes.js";
@@ -43,10 +43,12 @@ export interface Placement {
 /** The changes that one group needs. */
 export interface GroupChanges {
   readonly stops: Stop[];
+  /** Surplus allocations that are not stopped yet: see stand-ins.ts. */
+  standIns: Allocation[];
   readonly inPlace: Allocation[];
   readonly placements: Placement[];
   /**
-   * How many further allocations, without a predecessor, are to be placed. `nextMissing` creates them one at a time,
+   * How many further allocations, which replace none, are to be placed. `nextMissing` creates them one at a time,
    * because the count can be too large to hold in memory.
    */
   missing: number;
@@ -75,6 +77,12 @@ export interface EarlierVersions {
   readonly approved?: Job | undefined;
   /** The last count that has taken effect. */
   readonly approvedCount?: number | undefined;
+  /** How many copies stay if the group is in its canary phase. */
+  readonly countBehindCanaries?: number;
+  /** The group takes the place of one that the job no longer has. */
+  readonly isRenamed?: boolean;
+  /** By name: the stopped allocation that has the sticky disk of a missing copy. */
+  readonly diskHolders?: ReadonlyMap<string, Allocation>;
 }
 
 export function noUpdates(): DesiredUpdates {
@@ -97,6 +105,7 @@ export function noUpdates(): DesiredUpdates {
 function noChanges(): GroupChanges {
   return {
     stops: [],
+    standIns: [],
     inPlace: [],
     placements: [],
     missing: 0,
@@ -130,8 +139,9 @@ export function* reconcileGroup(
   lists: ClassifiedAllocations,
   rollout: Rollout,
   classifyUpdate: UpdateClassifier,
-  { keptVersion, approved, approvedCount }: EarlierVersions = {},
+  earlier: EarlierVersions,
 ): Generator<void, GroupChanges> {
+  const { keptVersion, approved, approvedCount } = earlier;
   const changes = noChanges();
   resolveReconnects(lists, changes);
   const succeeded = separateSucceeded(lists);
@@ -139,9 +149,10 @@ export function* reconcileGroup(
   for (const alloc of canaries.stale) if (needsStop(alloc)) changes.stops.push({ alloc, reason: StopReason.notNeeded });
   stopLost([...lists.lost, ...lists.stopping, ...canaries.lost], changes);
   for (const alloc of canaries.disconnecting) changes.disconnects.push(alloc);
-  const { kept, replaced, names } = yield* keepAndReplace(job, group, lists, succeeded, changes);
+  const slots = withSlots(job, group, lists, rollout, earlier);
+  const { kept, excess, replaced, names } = yield* keepAndReplace(job, slots, lists, succeeded, changes);
   // A halted deployment adds no copies, but one that only lacked room comes back.
-  const returning = displacedWithSlot(job, lists, [...kept, ...replaced], group);
+  const returning = displacedWithSlot(job, lists, [...kept, ...replaced], slots);
   for (const alloc of returning) replaced.add(alloc);
   yield;
   const migrating = new Set(lists.migrating);
@@ -153,7 +164,7 @@ export function* reconcileGroup(
   const willBeOutdated = waits && needsReplacement(keptVersion, job, group.Name);
   const hasOutdated =
     willBeOutdated || outdated.destructive.length > 0 || replacesOldCopy(job, [...replaced, ...moved], rollout);
-  const canarying = inCanaryPhase(group, canaries, rollout, hasOutdated);
+  const canarying = inCanaryPhase(group, canaries, rollout, hasOutdated || earlier.isRenamed === true);
   changes.desiredCanaries = canarying ? rollout.canaries : 0;
   const versionOf = (previous: Allocation): Job | undefined => {
     if (isOfVersion(previous, job)) return undefined;
@@ -184,17 +195,54 @@ export function* reconcileGroup(
   if (canarying && !waits)
     placeCanaries(job, group, { canaries, rollout, outdated: outdated.destructive, names }, changes);
   changes.missing = missing;
-  changes.nextMissing = () => ({
-    name: allocationName(job, group.Name, names.next()),
-    previous: null,
-    cause: "missing",
-    ...(waits && { job: keptVersion }),
-  });
+  changes.nextMissing = () => missingCopy(allocationName(job, group.Name, names.next()), earlier);
   const staying = new Set([...kept, ...canaries.own]);
   for (const alloc of due) staying.delete(alloc);
   for (const each of lists.later.filter(({ alloc }) => staying.has(alloc))) changes.later.push(each);
+  stopSurplus(job, group, { lists, kept, staying, excess, canaries, mayWait: rollout.isUnfinished && !waits }, changes);
   countUpdates({ kept, replaced, moved, due, missing, lists }, changes);
   return changes;
+}
+
+function missingCopy(name: string, { diskHolders, keptVersion }: EarlierVersions): Placement {
+  return { name, previous: diskHolders?.get(name) ?? null, cause: "missing", ...(keptVersion && { job: keptVersion }) };
+}
+
+/** The group with the number of copies that may stay. A lower count waits for the promotion of its release. */
+function withSlots(
+  job: Job,
+  group: TaskGroup,
+  { live, migrating, lost, rescheduled, failed, displaced, disconnecting }: ClassifiedAllocations,
+  rollout: Rollout,
+  { countBehindCanaries: Count = group.Count, keptVersion }: EarlierVersions,
+): TaskGroup {
+  if (Count === group.Count || keptVersion) return group;
+  const copies = [live, migrating, lost, rescheduled, failed, displaced, disconnecting].flat();
+  return rollout.canarying || replacesOldCopy(job, copies, rollout) ? { ...group, Count } : group;
+}
+
+interface Surplus {
+  readonly lists: ClassifiedAllocations;
+  readonly kept: readonly Allocation[];
+  readonly staying: ReadonlySet<Allocation>;
+  readonly excess: readonly Allocation[];
+  readonly canaries: CanaryGroup;
+  readonly mayWait: boolean;
+}
+
+/** A group whose copies have their own data cannot choose which to keep, so it needs stand-ins. */
+function stopSurplus(job: Job, group: TaskGroup, surplus: Surplus, changes: GroupChanges): void {
+  const { lists, kept, staying, excess, canaries, mayWait } = surplus;
+  if (excess.length + canaries.finished.length === 0) return;
+  if (mayWait && !areInterchangeable(job, group)) {
+    const names = new Set(kept.map(({ Name }) => Name));
+    const candidates = [...excess.filter(({ Name }) => !names.has(Name)), ...canaries.finished];
+    const copies = kept.filter((alloc) => staying.has(alloc));
+    changes.standIns = chooseStandIns(candidates, copies, group.Count, lists.silent);
+  }
+  const standIns = new Set(changes.standIns);
+  for (const alloc of [...excess, ...canaries.finished])
+    if (needsStop(alloc) && !standIns.has(alloc)) changes.stops.push({ alloc, reason: StopReason.notNeeded });
 }
 
 interface Copies {
@@ -264,7 +312,7 @@ function* keepAndReplace(
   lists: ClassifiedAllocations,
   succeeded: readonly Allocation[],
   changes: GroupChanges,
-): Generator<void, { kept: Allocation[]; replaced: Set<Allocation>; names: NameIndexes }> {
+): Generator<void, { kept: Allocation[]; excess: Allocation[]; replaced: Set<Allocation>; names: NameIndexes }> {
   const disconnected = [...lists.disconnecting, ...lists.unknown];
   const present = [
     ...lists.live,
@@ -284,11 +332,12 @@ function* keepAndReplace(
   // A copy that moves with `start_first` serves as long as its old allocation does.
   const isCopyDown = (alloc: Allocation): boolean =>
     isDown(alloc) && succeeded.every((old) => !succeeds(alloc, old) || isDown(old));
-  const { kept, excess } = splitByCount(job, [...present, ...awaited], group.Count, isCopyDown);
+  const isOutdated = outdatedCopies(job, group);
+  const { kept, excess } = splitByCount(job, [...present, ...awaited], group.Count, isCopyDown, isOutdated);
   yield;
   const vacant = unavailable.filter((alloc) => !isReplaced(alloc) && !lists.awaited.has(alloc));
   const replaced = new Set(byName(vacant, job).slice(0, Math.max(group.Count - kept.length, 0)));
-  for (const alloc of [...excess, ...lists.rescheduled.filter((each) => !replaced.has(each))])
+  for (const alloc of lists.rescheduled.filter((each) => !replaced.has(each)))
     if (needsStop(alloc)) changes.stops.push({ alloc, reason: StopReason.notNeeded });
   const wanted = new Set([...kept, ...replaced].map(({ Name }) => Name));
   for (const alloc of succeeded)
@@ -299,41 +348,23 @@ function* keepAndReplace(
     else if (alloc.ClientStatus !== AllocClientStatus.unknown) changes.disconnects.push(alloc);
   }
   yield;
-  return { kept, replaced, names: new NameIndexes(kept.map(nameIndex)) };
+  return { kept, excess, replaced, names: new NameIndexes(kept.map(nameIndex)) };
+}
+
+/** Returns a function that says whether a copy would have to be replaced. A lower count rather keeps another. */
+function outdatedCopies(job: Job, group: TaskGroup): (alloc: Allocation) => boolean {
+  if (!areInterchangeable(job, group)) return () => false;
+  const known = new Map<Job, boolean>();
+  return ({ Job: own }) => {
+    if (!known.has(own)) known.set(own, needsReplacement(own, job, group.Name));
+    return known.get(own) === true;
+  };
 }
 
 function stopLost(allocs: readonly Allocation[], changes: GroupChanges): void {
   for (const alloc of allocs)
     if (alloc.ClientStatus !== AllocClientStatus.lost)
       changes.stops.push({ alloc, reason: StopReason.lost, clientStatus: AllocClientStatus.lost });
-}
-
-/** For each reconnected allocation, keeps either it or its replacement, and stops the other. */
-function resolveReconnects(lists: ClassifiedAllocations, changes: GroupChanges): void {
-  for (const original of lists.reconnecting) {
-    const others = lists.live.filter(
-      (alloc) =>
-        // A canary has the name of an old allocation without being its replacement.
-        alloc.Name === original.Name &&
-        alloc.CreateIndex >= original.CreateIndex &&
-        isCanary(alloc) === isCanary(original),
-    );
-    const superseded = others.some((alloc) => !isOfVersion(original, alloc.Job));
-    const leaves = others.length > 0 && original.DesiredTransition?.Migrate === true;
-    const winner = superseded || leaves ? others[0] : reconnectWinner(original, others);
-    if (winner !== original) {
-      changes.stops.push({ alloc: original, reason: StopReason.reconnected });
-      continue;
-    }
-    changes.reconnects.push(original);
-    const stopped = new Set(others);
-    lists.live = lists.live.filter((alloc) => !stopped.has(alloc));
-    // A drain can mark an allocation while it is unknown, and requests no second evaluation.
-    const list = original.DesiredTransition?.Migrate ? "migrating" : "live";
-    lists[list] = [...lists[list], original];
-    for (const alloc of others) changes.stops.push({ alloc, reason: StopReason.reconnected });
-  }
-  lists.reconnecting = [];
 }
 
 interface Replacements {

@@ -1,4 +1,5 @@
 import {
+  type AllocMetric,
   findGroup,
   groupVolumeUses,
   type Job,
@@ -7,10 +8,12 @@ import {
   NodeStatus,
   type TaskGroup,
 } from "@steppe/structs";
+import type { Choice } from "../placement/placer.js";
 import { usesDeployments } from "./deployments.js";
 import { awaitedDiskNode } from "./disk-wait.js";
 import { type EvaluationRun, isChoice } from "../evaluation-run.js";
 import type { GroupChanges, Placement } from "./reconciler.js";
+import { stopStandIn } from "./stand-ins.js";
 import { StopReason } from "./stop-reasons.js";
 import { lastStarted } from "./predecessors.js";
 import { nextTracker, penalizedNodes } from "./reschedule.js";
@@ -94,12 +97,12 @@ function* placeOne(
   const penalized = previous && reschedules(placement) ? penalizedNodes(previous) : NO_PENALTY;
   const requiredNodeID = claim?.NodeID ?? targetNodeID;
   const placer = run.placer(job, group);
-  const chosen = yield* placer.choose({
-    penalized,
-    preferred: requiredNodeID ? run.view.get("nodes", requiredNodeID) : preferredNode(run, group, placement),
-    index,
-  });
-  const outcome = isChoice(chosen) ? run.withinQuota(job, group, chosen, name) : chosen;
+  const preferred = requiredNodeID ? run.view.get("nodes", requiredNodeID) : preferredNode(run, group, placement);
+  let outcome: Choice | AllocMetric;
+  do {
+    const chosen = yield* placer.choose({ penalized, preferred, index });
+    outcome = isChoice(chosen) ? run.withinQuota(job, group, chosen, name) : chosen;
+  } while (makesRoom(run, outcome, preferred?.ID));
   if (!isChoice(outcome)) {
     run.fail(group, outcome, index, hasOwnVolume || placer.lowDisk.heldCopies.has(index));
     if (previousMustStop) run.builder.stop({ alloc: previous, reason: StopReason.migrating });
@@ -130,6 +133,15 @@ function* placeOne(
   if (previous && reason !== undefined && !startsFirst) run.builder.stop({ alloc: previous, reason });
 }
 
+/** Stops a stand-in that may keep a copy from the node of its data, or from every node. Returns whether it did. */
+function makesRoom(run: EvaluationRun, outcome: Choice | AllocMetric, preferredID: string | undefined): boolean {
+  if (run.standIns.length === 0 || (isChoice(outcome) && outcome.node.ID === preferredID)) return false;
+  if (preferredID !== undefined && stopStandIn(run, preferredID)) return true;
+  if (isChoice(outcome)) return false;
+  const isDistinct = Object.keys(outcome.ConstraintFiltered ?? {}).some((name) => name.startsWith("distinct_"));
+  return (outcome.NodesExhausted > 0 || outcome.QuotaExhausted !== null || isDistinct) && stopStandIn(run);
+}
+
 /** The causes for which the predecessor is stopped when its replacement is placed. */
 const STOP_REASONS: Partial<Record<Placement["cause"], string>> = {
   migrate: StopReason.migrating,
@@ -148,7 +160,7 @@ const reschedules = ({ previous, cause }: Placement): boolean =>
 
 function trackerOf(placement: Placement, group: TaskGroup, nowMs: number) {
   const { previous, cause } = placement;
-  if (!previous || cause === "update") return null;
+  if (!previous || cause === "update" || cause === "missing") return null;
   if (reschedules(placement)) return nextTracker(previous, group.ReschedulePolicy, nowMs);
   return previous.RescheduleTracker ?? null;
 }

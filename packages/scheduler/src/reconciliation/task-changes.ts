@@ -1,4 +1,4 @@
-import { findGroup, type Job, keepsDisk, type Service, type Task, type TaskGroup } from "@steppe/structs";
+import { findGroup, type Job, type Service, type Task, type TaskGroup } from "@steppe/structs";
 
 /**
  * Whether a new version needs a destructive update rather than an in-place one. Changes to tasks, their configuration,
@@ -31,12 +31,9 @@ export function taskNeedsReplacement(oldJob: Job, newJob: Job, groupName: string
 
 const servicesOf = (group: TaskGroup): Service[] => [group, ...group.Tasks].flatMap(({ Services }) => Services ?? []);
 
-/**
- * In place, a wrong check takes all copies out of the catalog at once, so a group with canaries tries it on those. A
- * canary would cost a sticky disk its files.
- */
+/** In place, a wrong check takes all copies out of the catalog at once, so a group with canaries tries it on those. */
 function checksNeedCanary(group: TaskGroup, before: readonly Service[], after: readonly Service[]): boolean {
-  if (!group.Update?.Canary || group.Update.MaxParallel === 0 || keepsDisk(group)) return false;
+  if (!group.Update?.Canary || group.Update.MaxParallel === 0) return false;
   const known = new Set(before.flatMap(checkTargets));
   return after.flatMap(checkTargets).some((target) => !known.has(target));
 }

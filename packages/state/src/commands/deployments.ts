@@ -5,6 +5,7 @@ import {
   type DeploymentState,
   DeploymentStatus,
   type DeploymentStatusUpdate,
+  isTrialCanary,
   ZERO_TIME,
 } from "@steppe/structs";
 import { errors } from "../errors.js";
@@ -151,12 +152,19 @@ export const deploymentPromote = command<DeploymentPromotePayload, { index: numb
     for (const name of Object.keys(groups).sort()) {
       const group = groups[name];
       if (!group || group.DesiredCanaries === 0 || (names && !names.includes(name))) continue;
-      groups[name] = { ...withDeadline(group, nowNs), Promoted: true };
+      let { PlacedAllocs, HealthyAllocs } = group;
       for (const id of group.PlacedCanaries ?? []) {
         const alloc = txn.get("allocations", id);
-        if (alloc?.DeploymentStatus?.Canary)
+        if (!alloc?.DeploymentStatus?.Canary) continue;
+        if (!isTrialCanary(alloc) || !txn.uses("keepApproved"))
           txn.put("allocations", withHealth(alloc, { Canary: false }, nowNs, txn.index));
+        else if (alloc.DeploymentStatus.Healthy && !group.Promoted) {
+          // From now on the counters say how far the copies are.
+          PlacedAllocs--;
+          HealthyAllocs--;
+        }
       }
+      groups[name] = { ...withDeadline(group, nowNs), PlacedAllocs, HealthyAllocs, Promoted: true };
     }
     txn.put("deployments", { ...deployment, TaskGroups: groups, ModifyTime: nowNs });
     if (update) updateDeploymentStatus(txn, update, nowNs);

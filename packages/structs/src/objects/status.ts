@@ -2,6 +2,7 @@ import type { Allocation } from "./allocations/allocation.js";
 import type { Deployment } from "./deployments.js";
 import type { Evaluation } from "./evaluations/evaluation.js";
 import type { Job } from "./jobs/job.js";
+import { keepsFiles } from "./jobs/task-group.js";
 import type { Node } from "./nodes/node.js";
 
 export const JobType = {
@@ -197,9 +198,18 @@ export const lacksReplacement = (
     alloc.DesiredDescription?.startsWith(LOST_SINCE) === true ||
     alloc.DesiredStatus === AllocDesiredStatus.evict);
 
-/** Promotion clears the flag. */
+/** Promotion clears the flag, except that of a trial canary. */
 export const isCanary = (alloc: Pick<Allocation, "DeploymentStatus">): boolean =>
   alloc.DeploymentStatus?.Canary === true;
+
+/**
+ * The canary of a service with a sticky disk. It runs beside the copy that has the files, so it never becomes a copy:
+ * after the promotion each copy is replaced with its own disk.
+ */
+export function isTrialCanary(alloc: Pick<Allocation, "DeploymentStatus" | "Job" | "TaskGroup">): boolean {
+  if (!isCanary(alloc) || alloc.Job.Type !== JobType.service) return false;
+  return alloc.Job.TaskGroups.some((group) => group.Name === alloc.TaskGroup && keepsFiles(alloc.Job, group));
+}
 
 /** Whether the servers know that one of the allocation's tasks has started. */
 export const hasStarted = (alloc: Pick<Allocation, "ClientStatus" | "TaskStates">): boolean =>

@@ -50,7 +50,7 @@ async function waitForOthers(node: PortableContext, context: AllocationContext):
   for (const id of [...(context.allocation.PreemptedAllocations ?? []), ...predecessors])
     await waitUnlessAborted(context.signal, async () => await context.localAllocation(id)?.done);
   await waitForOtherNodes(node, context);
-  // The servers name no predecessor after a stop of the job, or if they have collected it while this node was away.
+  // The servers may name no predecessor: after a stop of the job, or if they collected it while this node was away.
   for (const other of [...context.localAllocations()]) {
     if (!other.stopping || !mayReplace(context.allocation, other.allocation)) continue;
     context.emit(events.waitingForResource(`the name ${other.allocation.Name}`, other.allocation.ID));

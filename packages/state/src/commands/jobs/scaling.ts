@@ -46,6 +46,7 @@ export const jobScale = command<JobScalePayload, JobScaleResult>({
       if (txn.byIndex("deployments", "byJob", key).some(deploymentActive)) throw errors.scalingBlocked();
       const running = runningSpecification(txn, job);
       earlierVersion = running.earlierVersion;
+      if (!findGroup(running.job, name)) throw errors.rejectedGroup({ group: name });
       // The handler has checked the limits of the current version.
       const { Min: min = count, Max: max = count } = findGroup(running.job, name)?.Scaling ?? {};
       if (earlierVersion !== undefined && (count < min || count > max))

@@ -7,10 +7,14 @@ import {
   type DeploymentState,
   DeploymentStatus,
   findGroup,
+  hasDependencies,
   isCanary,
   type Job,
   JobType,
+  lacksReplacement,
   makeRecord,
+  serverTerminal,
+  type TaskGroup,
 } from "@steppe/structs";
 import { jobKey, versionKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
@@ -27,11 +31,28 @@ export function approvedVersion(read: Pick<Reader, "get">, job: Job, groupName: 
 }
 
 /**
- * The last count that has taken effect in a group, until `job` places copies of its own. A higher count behind
+ * The last count that has taken effect in a group, until `job` places copies of its own. Another count behind
  * canaries has not. Undefined if the group has started afresh, or an older release has written `job`.
  */
-export const approvedCount = (read: Pick<Reader, "get">, job: Job, groupName: string): number | undefined =>
+export function approvedCount(read: Reader, job: Job, groupName: string): number | undefined {
+  const [recorded, group] = [recordedCount(read, job, groupName), findGroup(job, groupName)];
+  return recorded === undefined || !group ? recorded : Math.min(recorded, countBehindCanaries(read, job, group));
+}
+
+const recordedCount = (read: Pick<Reader, "get">, job: Job, groupName: string): number | undefined =>
   entryOf(recordOf(read, job)?.Counts, groupName);
+
+/** How many copies a group may have: a lower count waits while its release needs, or may need, promotion. */
+export function countBehindCanaries(read: Reader, job: Job, { Name, Count, Update }: TaskGroup): number {
+  if (job.Type !== JobType.service || !Update?.Canary || Update.MaxParallel === 0 || Count === 0) return Count;
+  const approved = recordedCount(read, job, Name) ?? 0;
+  if (approved <= Count) return Count;
+  const deployment = deploymentOf(read, job);
+  return !deployment || lacksPromotion(deployment.TaskGroups[Name]) ? approved : Count;
+}
+
+export const lacksPromotion = (group: DeploymentState | undefined): boolean =>
+  group !== undefined && group.DesiredCanaries > 0 && !group.Promoted;
 
 function recordOf(read: Pick<Reader, "get">, job: Job): ApprovedVersions | undefined {
   const row = read.get("approvedVersions", jobKey(job.Namespace, job.ID));
@@ -49,15 +70,17 @@ export function recordApprovedVersions(txn: Txn, existing: Job, next: Job): numb
     const deployment = deploymentOf(txn, existing);
     let withCopies: ReadonlySet<string> | undefined;
     const hasCopies = (name: string): boolean => (withCopies ??= groupsWithCopies(txn, existing)).has(name);
-    for (const { Name, Count } of existing.TaskGroups.filter((group) => group.Count > 0)) {
+    for (const group of existing.TaskGroups.filter(({ Count }) => Count > 0)) {
+      const { Name, Count } = group;
       const state = deployment?.TaskGroups[Name];
       // A group without a deployment is taken over by the version's first allocation.
       const tookOver = deployment && state ? hasPassed(deployment, state) : hasCopies(Name);
       const approved = tookOver ? existing : approvedVersion(txn, existing, Name);
       if (approved) Groups[Name] = approved.Version;
-      // A lower count takes effect at once.
+      // A lower count takes effect at once, also during a wait for dependencies, but not behind canaries.
+      const limit = !deployment && hasDependencies(existing) ? Count : countBehindCanaries(txn, existing, group);
       const count = tookOver || hasCopies(Name) ? Count : approvedCount(txn, existing, Name);
-      if (count !== undefined) Counts[Name] = Math.min(count, Count);
+      if (count !== undefined) Counts[Name] = Math.min(count, limit);
     }
   }
   const { Namespace, ID: JobID } = next;
@@ -73,7 +96,7 @@ export function recordApprovedVersions(txn: Txn, existing: Job, next: Job): numb
  */
 export function recordAddedCopy(txn: Txn, alloc: Allocation, snapshotIndex: number): void {
   const { Namespace, JobID, TaskGroup, Job: own } = alloc;
-  if (own.Type !== JobType.service || alloc.PreviousAllocation || isCanary(alloc)) return;
+  if (own.Type !== JobType.service || replacesCopy(txn, alloc) || isCanary(alloc)) return;
   const job = txn.get("jobs", jobKey(Namespace, JobID));
   if (!job || job.Stop || job.CreateIndex !== own.CreateIndex || job.Version === own.Version) return;
   // A further version may have been registered since the plan was made.
@@ -84,10 +107,19 @@ export function recordAddedCopy(txn: Txn, alloc: Allocation, snapshotIndex: numb
           .list("jobVersions", { prefix: `${jobKey(Namespace, JobID)}\0` })
           .findLast(({ JobModifyIndex }) => JobModifyIndex <= snapshotIndex);
   const count = findGroup(planned, TaskGroup)?.Count ?? 0;
-  if (count <= (approvedCount(txn, job, TaskGroup) ?? 0)) return;
+  if (count <= (recordedCount(txn, job, TaskGroup) ?? 0)) return;
   const { Groups = {}, Counts } = recordOf(txn, job) ?? {};
   const { JobModifyIndex } = job;
   txn.put("approvedVersions", { Namespace, JobID, JobModifyIndex, Groups, Counts: { ...Counts, [TaskGroup]: count } });
+}
+
+/** An added copy has a predecessor too, if that was stopped earlier and has left a sticky disk. */
+function replacesCopy(txn: Txn, { PreviousAllocation: id }: Allocation): boolean {
+  if (!id) return false;
+  const previous = txn.get("allocations", id);
+  return (
+    !previous || !serverTerminal(previous) || previous.AllocModifyIndex === txn.index || lacksReplacement(previous)
+  );
 }
 
 /** The latest deployment of this version of the job. */
@@ -102,7 +134,7 @@ export function deploymentOf(read: Reader, job: Job): Deployment | undefined {
 /** Whether a group has finished its part of a deployment, or was promoted and has not failed since. */
 export function hasPassed({ Status }: Deployment, group: DeploymentState): boolean {
   if (Status === DeploymentStatus.successful) return true;
-  if (group.DesiredCanaries > 0 && !group.Promoted) return false;
+  if (lacksPromotion(group)) return false;
   return group.HealthyAllocs >= group.DesiredTotal || (group.Promoted && Status !== DeploymentStatus.failed);
 }
 

@@ -11,14 +11,18 @@ import {
   isCanary,
   type Job,
   type JobSubmission,
+  keepsFiles,
   lacksReplacement,
+  PROJECT_META,
+  type TaskGroup,
   terminalStatus,
   withoutRolloutCoordination,
+  writtenPlaces,
 } from "@steppe/structs";
 import { jobKey, versionKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
 import { domainConflict } from "../https.js";
-import { approvedVersion, deploymentOf, hasPassed } from "./approved-versions.js";
+import { approvedVersion, deploymentOf, hasPassed, lacksPromotion } from "./approved-versions.js";
 
 /** What a stop or a new count is applied to. */
 export interface RunningSpecification {
@@ -32,8 +36,8 @@ export interface RunningSpecification {
 /**
  * A stop or a new count makes a version of the job, which is rolled out like any other. If it copied a version whose
  * deployment has failed, is paused or is not proven yet, it would roll that out although nobody has asked for it. So
- * a group whose old copies still run is taken from their version. A group that has only the new version keeps it,
- * because its data may no longer suit the old program.
+ * a group whose old copies still run is taken from their version. A group with storage that has only the new version
+ * keeps it, because its data may no longer suit the old program.
  */
 export function runningSpecification(txn: Txn, current: Job): RunningSpecification {
   const submissionOf = ({ Namespace, ID, Version }: Job) =>
@@ -42,7 +46,7 @@ export function runningSpecification(txn: Txn, current: Job): RunningSpecificati
   const earlier = txn.uses("keepApproved") ? versionsStillRunning(txn, current) : new Map<string, Job>();
   const newest = [...earlier.values()].sort((a, b) => a.Version - b.Version).at(-1);
   if (!newest) return unchanged;
-  const TaskGroups = current.TaskGroups.map((group) => findGroup(earlier.get(group.Name), group.Name) ?? group);
+  const TaskGroups = groupsOf(txn, current, earlier);
   // The settings of the job as a whole stay those of the current version if one of its groups runs with them.
   const base = earlier.size === TaskGroups.length ? newest : current;
   const job = withoutRolloutCoordination(
@@ -53,6 +57,14 @@ export function runningSpecification(txn: Txn, current: Job): RunningSpecificati
   const isOneVersion =
     TaskGroups.length === newest.TaskGroups.length && TaskGroups.every((group) => newest.TaskGroups.includes(group));
   return { job, submission: isOneVersion ? submissionOf(newest) : undefined, earlierVersion: newest.Version };
+}
+
+/** A group that was renamed returns under its old name, in place of those that have had only canaries. */
+function groupsOf(txn: Txn, current: Job, earlier: ReadonlyMap<string, Job>): TaskGroup[] {
+  const renamed = [...earlier].flatMap(([name, job]) => (findGroup(current, name) ? [] : (findGroup(job, name) ?? [])));
+  const states = renamed.length > 0 ? deploymentOf(txn, current)?.TaskGroups : undefined;
+  const staying = current.TaskGroups.filter(({ Name }) => earlier.has(Name) || !lacksPromotion(states?.[Name]));
+  return [...staying.map((group) => findGroup(earlier.get(group.Name), group.Name) ?? group), ...renamed];
 }
 
 /** The job's `meta` reaches the tasks of every group, so a group takes along what differs in its own version. */
@@ -80,14 +92,31 @@ function versionsStillRunning(txn: Txn, job: Job): Map<string, Job> {
     .byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID))
     .filter((alloc) => alloc.Job.CreateIndex === job.CreateIndex && alloc.Job.Version < job.Version && isCopy(alloc))
     .sort((a, b) => a.Job.Version - b.Job.Version);
-  for (const { Name } of held) {
+  const keep = (Name: string): void => {
     const running = [...new Set(old.filter(({ TaskGroup }) => TaskGroup === Name).map(({ Job }) => Job))];
     const approved = approvedVersion(txn, job, Name);
     // All old copies can have left the approved version, by an update whose deployment was superseded.
     const kept = approved && running.some((version) => standsFor(version, approved, Name)) ? approved : running[0];
-    if (kept) versions.set(Name, kept);
-  }
+    const version = kept ?? (hasLeftNothing(job, deployment, Name) ? approved : undefined);
+    if (version) versions.set(Name, version);
+  };
+  for (const { Name } of held) keep(Name);
+  const isRenaming = held.some(({ Name }) => !versions.has(Name) && lacksPromotion(deployment.TaskGroups[Name]));
+  if (!isRenaming || job.Meta?.[PROJECT_META] !== undefined) return versions;
+  const present = old.filter((alloc) => !terminalStatus(alloc) || approvedVersion(txn, job, alloc.TaskGroup));
+  for (const name of new Set(present.map(({ TaskGroup }) => TaskGroup))) if (!findGroup(job, name)) keep(name);
   return versions;
+}
+
+/** Whether a version has failed in a group without storage, before a copy became healthy or before its promotion. */
+function hasLeftNothing(job: Job, { Status, TaskGroups }: Deployment, name: string): boolean {
+  const [group, state] = [findGroup(job, name), TaskGroups[name]];
+  if (!group || Status !== DeploymentStatus.failed) return false;
+  return (
+    (state?.HealthyAllocs === 0 || lacksPromotion(state)) &&
+    !keepsFiles(job, group) &&
+    writtenPlaces(group).length === 0
+  );
 }
 
 /** An update in place, such as a new count, gives the copies of the approved version a later number. */
@@ -99,7 +128,7 @@ function isHeldBack(deployment: Deployment, group: DeploymentState | undefined):
   if (deployment.Status === DeploymentStatus.failed || deployment.Status === DeploymentStatus.paused) return true;
   const isUnproven = group.HealthyAllocs === 0 || group.UnhealthyAllocs > 0;
   if (deployment.Status === DeploymentStatus.running && isUnproven) return true;
-  return deploymentActive(deployment) && group.DesiredCanaries > 0 && !group.Promoted;
+  return deploymentActive(deployment) && lacksPromotion(group);
 }
 
 /** Whether the allocation is a copy that runs, or one that only lacks a node or waits to be rescheduled. */
