@@ -8,6 +8,7 @@ import { Interaction } from "../../packages/raft-ts/test/transcripts/interaction
 import { MembershipScript } from "../../packages/raft-ts/test/transcripts/membership-script.ts";
 import { QuorumScript } from "../../packages/raft-ts/test/transcripts/quorum-script.ts";
 import { comparable, parseScript } from "../../packages/raft-ts/test/transcripts/script.ts";
+import { processorMs } from "./processor-time.mjs";
 
 const KNOWN_MS = 12_000;
 const [own, etcd] = process.argv.slice(2);
@@ -19,7 +20,7 @@ const suites = [
   { directory: join(etcd, "confchange"), prefix: "etcd confchange/", runner: MembershipScript },
   { directory: join(etcd, "quorum"), prefix: "etcd quorum/", runner: QuorumScript },
 ];
-const began = performance.now();
+const began = processorMs();
 
 function transcript() {
   for (const { directory, prefix, runner: Runner } of suites) {
@@ -49,7 +50,7 @@ async function simulator(budgetMs) {
     for await (const { result } of runSeeds([seed], seed % 2 === 1 ? directed : {})) {
       if (result.violation !== undefined) return { seed, rule: result.violation.rule };
     }
-    if (performance.now() - began > budgetMs) return undefined;
+    if (processorMs() - began > budgetMs) return undefined;
   }
   return undefined;
 }
@@ -59,7 +60,7 @@ process.on("unhandledRejection", (error) => {
 });
 
 function report(found) {
-  process.stdout.write(`${JSON.stringify({ ...found, seconds: (performance.now() - began) / 1000 })}\n`);
+  process.stdout.write(`${JSON.stringify({ ...found, seconds: (processorMs() - began) / 1000 })}\n`);
   process.exit(0);
 }
 

@@ -100,7 +100,7 @@ async function hunt(mutation, bundle, budgetMs) {
     JSON.stringify(mutation.needs ? { needs: mutation.needs } : (mutation.directed ?? {})),
   ];
   return new Promise((resolve) => {
-    execFile(process.execPath, args, { timeout: budgetMs * 2 + 60_000, maxBuffer: 1e8 }, (error, stdout, stderr) => {
+    execFile(process.execPath, args, { timeout: budgetMs * 4 + 600_000, maxBuffer: 1e8 }, (error, stdout, stderr) => {
       const line = stdout.trim().split("\n").at(-1);
       if (error === null) return resolve(JSON.parse(line));
       // It never ended, or brought the whole process down: that is found, too.

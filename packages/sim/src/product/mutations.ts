@@ -35,7 +35,7 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   },
   {
     name: "a purge starts the whole queue",
-    needs: ["worker"],
+    needs: ["isNarrow", "worker", "dispatch", "purge"],
     file: `${RECONCILIATION}/launch-queue.ts`,
     before: " ?? lastInQueue(view, parentKey);",
     after: ";",
@@ -63,6 +63,7 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   },
   {
     name: "a port is given out while its holder stops",
+    needs: ["edge", "hasSlowStops"],
     file: `${CLIENT}/hooks/previous-allocation/hook.ts`,
     before: "if (!held) break;",
     after: "if (!held || held.holder) break;",
@@ -98,7 +99,7 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   },
   {
     name: "new metadata wakes no blocked evaluation",
-    needs: ["licensed"],
+    needs: ["isNarrow", "applyLicence"],
     file: "packages/leader/src/evaluations/blocked-evaluations.ts",
     before: "!deepEqual([before.Meta, before.Attributes], [after.Meta, after.Attributes]) ||",
     after: "",
@@ -126,7 +127,7 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   },
   {
     name: "nodes report nothing again after a restore",
-    needs: ["restoreSnapshot"],
+    needs: ["isNarrow", "restoreSnapshot"],
     file: `${CLIENT}/node/follow-servers.ts`,
     before: "services.resendAll();\n      allocations.reportAll();",
     after: "",
@@ -230,9 +231,9 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     name: "a replacement that has waited has no predecessor",
     needs: ["isNarrow", "store", "needs a licence", "maintain"],
     file: `${RECONCILIATION}/reconciler.ts`,
-    before: "const returning = displacedWithSlot(job, lists, [...kept, ...replaced], group);",
+    before: "const returning = displacedWithSlot(job, lists, [...kept, ...replaced], slots);",
     after: `const isHalted = keptVersion === undefined && (!rollout.mayPlace || rollout.canarying);
-      const returning = isHalted ? displacedWithSlot(job, lists, [...kept, ...replaced], group) : [];`,
+      const returning = isHalted ? displacedWithSlot(job, lists, [...kept, ...replaced], slots) : [];`,
   },
   {
     name: "a replacement does not wait for another node",
@@ -264,7 +265,7 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   },
   {
     name: "a lower count keeps the copies that are down",
-    needs: ["actWhileDown"],
+    needs: ["isNarrow", "web", "actWhileDown", "updateInPlace"],
     file: `${RECONCILIATION}/names.ts`,
     before: "firsts.length > count ? firsts.filter(stopsFirst) : []",
     after: "firsts.slice(0, 0)",
@@ -275,6 +276,41 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     file: "packages/state/src/rules/jobs/rejected-versions.ts",
     before: "if (!newest) return unchanged;",
     after: "if (!newest || newest.Version >= 0) return unchanged;",
+  },
+  {
+    name: "a stopped copy forgets its sticky disk",
+    needs: ["isNarrow", "store", "stopAndStart"],
+    file: `${RECONCILIATION}/reconciler.ts`,
+    before: "diskHolders?.get(name) ?? null",
+    after: "null",
+  },
+  {
+    name: "a canary takes the place of a copy with a sticky disk",
+    needs: ["isNarrow", "store", "canary = 1"],
+    file: "packages/state/src/commands/deployments.ts",
+    before: '!isTrialCanary(alloc) || !txn.uses("keepApproved")',
+    after: "true",
+  },
+  {
+    name: "a lower count stops the serving copies of a sticky group",
+    needs: ["isNarrow", "store", "actWhileDown", "deployAndHalt", "scale"],
+    file: `${RECONCILIATION}/reconciler.ts`,
+    before: "mayWait && !areInterchangeable(job, group)",
+    after: "false",
+  },
+  {
+    name: "a lower count does not wait for its promotion",
+    needs: ["isNarrow", "canary = 1", "scale", "deployAndHalt"],
+    file: `${RECONCILIATION}/reconciler.ts`,
+    before: "Count === group.Count || keptVersion",
+    after: "true",
+  },
+  {
+    name: "a system job's rejected canary stays",
+    needs: ["isNarrow", "canary = 30", "deployAndHalt"],
+    file: "packages/scheduler/src/system.ts",
+    before: "oldVersion && rollout.hasFailed && rollout.canarying",
+    after: "false",
   },
   {
     name: "a nearly full node takes any work",

@@ -129,6 +129,7 @@ function assemble(world: World, script: Script): Scenario {
     faults: new Faults(serverOptions(script)),
     onCommit: (store, changes) => promises.onCommit(store, changes),
   });
+  if (script.logVersion < LOG_VERSION) model.note("olderServers");
   const features = { hasFastCollector, hasPreemption, hasOlderServers: script.logVersion < LOG_VERSION };
   return new Scenario({
     world,

@@ -13,6 +13,8 @@ export interface Comparison {
   readonly nodes: readonly ObservedNode[];
   /** Whether the job's volume lets a copy start on the node. */
   readonly hasVolume: (rules: JobRules, node: ObservedNode) => boolean;
+  /** Whether it has started as a canary, beside the copy that has the sticky disk. */
+  readonly lacksDisk: (copy: Copy) => boolean;
 }
 
 interface Group extends Comparison {
@@ -56,6 +58,8 @@ function unapprovedCopy(group: Group): Problem | undefined {
     const stale = others.find(({ release }) => release !== wanted.version.release);
     if (stale && rules.type === "service")
       return { rule: VERSION, text: `${describeCopy(stale)} runs release ${stale.release}` };
+    const rejected = wanted.rollout === "failed" ? others.find((copy) => canGoBack(group, copy)) : undefined;
+    if (rejected) return { rule: VERSION, text: `${describeCopy(rejected)} still runs a rejected release` };
     const canaries = others.filter(({ release }) => release === wanted.version.release);
     // A canary that is being moved with `start_first` runs twice.
     const count = new Set(canaries.map(({ name, nodeID }) => (rules.type === "system" ? nodeID : name))).size;
@@ -68,6 +72,14 @@ function unapprovedCopy(group: Group): Problem | undefined {
   const outdated = copies.find((copy) => copy.release !== wanted.version.release && !isLeftOut(copy));
   if (!outdated || wanted.rollout !== "successful") return undefined;
   return { rule: VERSION, text: `${describeCopy(outdated)} runs release ${outdated.release}` };
+}
+
+/** A system job's rejected canary gives way to the old version, if its node is open and the group can spare it. */
+function canGoBack({ rules, model, copies, nodes }: Group, canary: Copy): boolean {
+  const node = nodes.find(({ id }) => id === canary.nodeID);
+  if (rules.type !== "system" || !node || !hasRoom(model, rules, node)) return false;
+  const placed = nodes.flatMap(({ reservations }) => reservations.filter(({ jobID }) => jobID === rules.id));
+  return !canary.isServing || copies.filter(({ isServing }) => isServing).length === placed.length;
 }
 
 /** With `start_first`, a copy that was asked to move stays while its replacement does not serve. */
@@ -84,7 +96,8 @@ function awaitsReplacement({ copies, rules, model }: Group, old: Copy): boolean 
 
 function excess(group: Group): Problem | undefined {
   const { wanted, name, copies, rules } = group;
-  const allowed = wanted.version.count + (wanted.rollout === "successful" ? 0 : rules.canary);
+  const allowed =
+    Math.max(wanted.version.count, wanted.earlierCount) + (wanted.rollout === "successful" ? 0 : rules.canary);
   // Two copies that do not serve can each look like the other's replacement.
   const waiting = copies.filter((copy) => awaitsReplacement(group, copy));
   const others = copies.filter((copy) => !waiting.includes(copy));
@@ -92,6 +105,8 @@ function excess(group: Group): Problem | undefined {
     others.length +
     new Set(waiting.map((copy) => copy.name).filter((one) => others.every((copy) => copy.name !== one))).size;
   if (count > allowed) return { rule: COUNT, text: `${count} copies of ${rules.id}.${name} run` };
+  const canary = wanted.rollout === "successful" ? copies.find(group.lacksDisk) : undefined;
+  if (canary) return { rule: "a copy keeps its disk", text: `the canary ${describeCopy(canary)} has become the copy` };
   const twin = others.find((copy) => others.some((other) => other !== copy && other.name === copy.name));
   return twin && wanted.rollout === "successful" ? { rule: COUNT, text: `${twin.name} runs twice` } : undefined;
 }

@@ -12,6 +12,7 @@ const EMPTY_DISK_EVENT = "Starting with an empty disk";
 /** The first start of an allocation. */
 export interface FirstStart {
   readonly copy: Copy;
+  readonly isCanary: boolean;
   /** The earliest time at which the servers can have decided to place it. */
   readonly decidedMs: number;
   /** The allocation that has last written to the ephemeral disk that it finds. Undefined if the disk is empty. */
@@ -26,6 +27,7 @@ export class DataModel {
   readonly #starts = new Map<string, Copy[]>();
   readonly #newest = new Map<string, FirstStart>();
   readonly #decidedMs = new Map<string, number>();
+  readonly #canaries = new Set<string>();
 
   constructor(model: Model) {
     this.#model = model;
@@ -35,6 +37,10 @@ export class DataModel {
     const { copy } = start;
     const rules = this.#model.rules.get(copy.jobID);
     if (!rules || rules.type.endsWith("batch")) return undefined;
+    // Servers of an older release let a canary take the place of the copy.
+    if (rules.disk && rules.canary > 0 && this.#model.hasHappened("olderServers", "", 0)) return undefined;
+    if (rules.disk && start.isCanary) this.#canaries.add(copy.allocationId);
+    if (this.lacksDisk(copy)) return undefined;
     const earlier = this.#starts.get(copy.name) ?? [];
     const isFirst = !this.#decidedMs.has(copy.allocationId);
     const problem = isFirst
@@ -48,6 +54,10 @@ export class DataModel {
     const isNewest = start.decidedMs >= (this.#newest.get(copy.name)?.decidedMs ?? 0);
     if (isFirst && isNewest) this.#newest.set(copy.name, start);
     return problem && { ...problem, job: rules.id };
+  }
+
+  lacksDisk({ allocationId }: Copy): boolean {
+    return this.#canaries.has(allocationId);
   }
 
   /** Whether the job's volume certainly lets a copy start on the node. `all` are the nodes that still exist. */
@@ -104,10 +114,17 @@ export class DataModel {
     return isScaled || counts.some((count) => count <= index) || this.#model.hasHappened("restore", "", decidedMs);
   }
 
+  /** A disk outlasts a stop and a lower count, but not the deletion of its job. */
+  #isForgotten({ id }: JobRules, { allocationId, startedMs }: Copy): boolean {
+    const decidedMs = this.#decidedMs.get(allocationId) ?? 0;
+    const since = this.#model.group(id).between(Math.min(decidedMs + RESPONSE_MS, startedMs));
+    return since.includes(undefined) || this.#model.hasHappened("restore", "", decidedMs);
+  }
+
   #lostDisk(rules: JobRules, start: FirstStart, earlier: readonly Copy[]): Problem | undefined {
     const { copy, lastWriter, events } = start;
     const last = this.#newest.get(copy.name)?.copy;
-    if (!rules.disk || !last || this.#hasEndedSince(rules, last)) return undefined;
+    if (!rules.disk || !last || this.#isForgotten(rules, last)) return undefined;
     // While a node is cut off, two allocations run, and either may be the one that the servers keep.
     const owners = earlier.filter(({ endedMs = Infinity }) => endedMs > last.startedMs);
     if (owners.some(({ allocationId }) => allocationId === lastWriter)) return undefined;

@@ -32,6 +32,7 @@ export type WantedNode = "eligible" | "ineligible" | "drained" | "emptied";
 /** Events after which the manual promises less. The subject of each is a job, a node, or with "" the cluster. */
 export type Incident =
   | "restore"
+  | "olderServers"
   | "purge"
   | "cancelQueue"
   | "deleteClaim"

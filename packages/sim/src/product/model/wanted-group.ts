@@ -10,17 +10,19 @@ export interface WantedGroup {
   readonly rollout: "open" | "paused" | "failed" | "successful";
   /** The version to which `auto_revert` returns. */
   readonly stable: Version | undefined;
-  /** The last version that had all its copies, with the lowest count since. */
+  /** The last version that had all its copies, with the lowest count that has taken effect since. */
   readonly established: Version | undefined;
   /** Whether a promotion is missing, so that only canaries may run another release than the established one. */
   readonly awaitsPromotion: boolean;
   /** Whether a deployment has failed since the last successful one. Its failed copies are not rescheduled. */
   readonly hasFailed: boolean;
+  /** The highest count of an earlier version whose copies may stay until this one is promoted, or serves. */
+  readonly earlierCount: number;
 }
 
 export type GroupTransition = Transition<WantedGroup | undefined>;
 
-const NO_COPIES = { established: undefined, awaitsPromotion: false, hasFailed: false } as const;
+const NO_COPIES = { established: undefined, awaitsPromotion: false, hasFailed: false, earlierCount: 0 } as const;
 
 /** A command that the servers refuse for a job that does not exist. */
 const ofExisting =
@@ -40,18 +42,27 @@ export const submit =
     return rules.groups.length > 1 ? [group, next] : [group];
   };
 
+const limitedTo = (established: Version | undefined, { count }: Version): Version | undefined =>
+  established && { ...established, count: Math.min(established.count, count) };
+
 function withVersion(rules: JobRules, group: WantedGroup, version: Version, keepsApproved: boolean): WantedGroup {
-  const established = group.established && {
-    ...group.established,
-    count: Math.min(group.established.count, version.count),
-  };
+  const established = limitedTo(group.established, version);
   const awaitsPromotion =
     rules.canary > 0 &&
     !rules.autoPromote &&
     (group.awaitsPromotion || (keepsApproved && group.rollout === "successful")) &&
     (established?.count ?? 0) > 0 &&
     version.release !== established?.release;
-  return { ...group, version, rollout: "open", established, awaitsPromotion };
+  const keepsCount = awaitsPromotion && rules.type === "service" && rules.dependency === undefined;
+  const mayStay = version.count > 0 && (rules.canary > 0 || rules.disk !== undefined);
+  return {
+    ...group,
+    version,
+    rollout: "open",
+    established: keepsCount ? group.established : established,
+    awaitsPromotion,
+    earlierCount: mayStay ? Math.max(group.earlierCount, group.version.count) : 0,
+  };
 }
 
 export interface History {
@@ -113,7 +124,11 @@ const ofDeployment = (version: Version, change: (group: WantedGroup) => WantedGr
   });
 
 export const promote = (version: Version): GroupTransition =>
-  ofDeployment(version, (group) => ({ ...group, awaitsPromotion: false }));
+  ofDeployment(version, (group) => ({
+    ...group,
+    established: limitedTo(group.established, version),
+    awaitsPromotion: false,
+  }));
 
 export const pause = (version: Version, isPaused: boolean): GroupTransition =>
   ofDeployment(version, (group) => ({ ...group, rollout: isPaused ? "paused" : "open" }));

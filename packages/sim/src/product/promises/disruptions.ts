@@ -3,9 +3,10 @@ import { type Change, jobKey } from "@steppe/state";
 import { type Allocation, isUnresponsiveNode, type Job, nodeReady } from "@steppe/structs";
 
 import { EPOCH_MS } from "../../process.js";
-import { versionOf } from "../model/job-file.js";
+import { hasDistinctHosts, versionOf } from "../model/job-file.js";
 import type { Application } from "../nodes/application.js";
 import type { Machine } from "../nodes/machine.js";
+import { AMPLE_MEMORY_MB } from "../nodes/node-row.js";
 import type { Nodes } from "../nodes/nodes.js";
 import type { Story } from "../story/story.js";
 import { type CommittedState, describe, isLive } from "./committed-state.js";
@@ -161,8 +162,10 @@ export class DisruptionPromises {
       const text = `${describe(stopped)} is stopped, and ${describe(higher)} is kept`;
       this.#story.broken("scaling down stops the highest indexes", text, job.ID);
     }
-    // A group with a sticky disk keeps its lowest indexes.
-    if (job.TaskGroups.some(({ EphemeralDisk }) => EphemeralDisk.Sticky)) return;
+    // A group with a sticky disk keeps its lowest indexes, and another copy only while they do not need its room.
+    const isAmple = this.#nodes.machineOf(stopped.NodeID)?.settings.memoryMB === AMPLE_MEMORY_MB;
+    const mayLackRoom = !isAmple || hasDistinctHosts(job, groupOf(stopped)) || stopped.DesiredTransition?.Migrate;
+    if (groupOf(stopped)?.EphemeralDisk.Sticky && mayLackRoom) return;
     const up = kept.filter((one) => state.isRecent(this.#healthOf(one).upMs));
     if (up.length >= count) return;
     const text = `${describe(stopped)} is stopped, which leaves ${up.length} of ${count} serving`;

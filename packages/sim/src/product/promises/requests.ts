@@ -57,6 +57,9 @@ export class RequestPromises {
     const createdMs = runTimeMs(runner?.allocation.CreateTime ?? 0);
     return this.#data.onStart({
       copy,
+      isCanary:
+        (runner?.allocation ?? this.#state.view.get("allocations", copy.allocationId))?.DeploymentStatus?.Canary ===
+        true,
       // The servers take the time before they decide.
       decidedMs: runner ? createdMs - 1 : 0,
       lastWriter: machine.disks.get(copy.allocationId),
@@ -99,6 +102,7 @@ export class RequestPromises {
     const comparison: Comparison = {
       model,
       nodes,
+      lacksDisk: (copy) => this.#data.lacksDisk(copy),
       hasVolume: (rules, node) => !(rules.volume === "csi" && isHeld) && this.#data.hasVolume(rules, node, nodes),
     };
     yield* undrainedNodes(comparison);

@@ -176,9 +176,10 @@ export const JOB_STEPS: Readonly<Record<string, Step>> = {
     if (!scenario.haveFaultsEnded)
       await scenario.send(runJob(scenario, job, { name: `r${number}b`, bug: pick(random, BUGS) }));
   }),
-  /** A release that its team rejects or pauses after a look at it. */
+  /** A release that its team rejects or pauses after a look at it. Every third has a lower count. */
   deployAndHalt: onJob(isLongRunning, async ({ scenario, job, random, number }) => {
-    await scenario.send(runJob(scenario, job, { name: `r${number}`, bug: pick(random, BUGS) }));
+    const fewer = number % 3 === 0 && job.count > 1 && { count: job.count - 1 };
+    await scenario.send(runJob(scenario, job, { name: `r${number}`, bug: pick(random, BUGS), ...fewer }));
     await scenario.sleep(random.next() * 2000);
     const halt = chance(random, 0.65) ? failDeployment : pauseDeployment;
     if (!scenario.haveFaultsEnded) await halt(contextOf(scenario, job, random, number));

@@ -242,7 +242,7 @@ export const JOB_KINDS: Readonly<Record<string, (random: Random) => SimulatedJob
     const [count, Migrate] = [oneOf(random, 1, 1, 2), chance(random, 0.5)];
     const job = chance(random, 0.4) ? NEEDS_LICENCE : undefined;
     const summary = `ephemeral_disk { sticky${Migrate ? ", migrate" : ""} }${job ? ", needs a licence" : ""}`;
-    const shape = { id: "store", count, countMax: 2, startFirst: false, summary };
+    const shape = { id: "store", count, countMax: 2, startFirst: false, canaryShare: 0.3, summary };
     return service(random, shape, { job: { ...job }, group: { EphemeralDisk: { Sticky: true, Migrate } } });
   },
   shop: (random) => withSecondGroup(service(random, { id: "shop", count: 2, countMax: 3, canaryShare: 0.5 })),

@@ -144,7 +144,7 @@ export function drawScript(seed: number, seconds = 30): Script {
     (name) =>
       chance(random, isFault(name) ? faultShare : 0.45) || jobs.some((job) => STEPS_OF_JOBS[job]?.includes(name)),
   );
-  const narrow = drawNarrowRun(seed) ?? drawBatchRun(seed);
+  const narrow = drawNarrowRun(seed) ?? drawBatchRun(seed) ?? drawRareRun(seed);
   const enabled = narrow?.steps ?? broad;
   const meanMs = Math.max(oneOf(random, 500, 1000, 2000), narrow ? 1000 : 0);
   const isCalm = narrow?.isCalm === true;
@@ -205,6 +205,20 @@ function drawBatchRun(seed: number): NarrowRun | undefined {
     oneOf(random, "cordonAll", "collectGarbage", "failAllocation", "reboot", "silenceNode", "killServer"),
   ];
   return { jobs: chance(random, 0.3) ? [job, "shipper"] : [job], steps, isCalm: true };
+}
+
+/** Jobs with steps that matter only if they follow each other closely, which they rarely do among all others. */
+const RARE_RUNS: readonly NarrowRun[] = [
+  { jobs: ["worker"], steps: ["dispatch", "purge", "stop", "deploy"], isCalm: false },
+  { jobs: ["web"], steps: ["saveSnapshot", "restoreSnapshot", "stopAllocation", "failCheck"], isCalm: false },
+  { jobs: ["web"], steps: ["actWhileDown", "updateInPlace"], isCalm: true },
+  { jobs: ["licensed"], steps: ["applyLicence", "drain", "scale"], isCalm: true },
+  { jobs: ["store"], steps: ["scale", "deployAndHalt", "actWhileDown"], isCalm: true },
+];
+
+function drawRareRun(seed: number): NarrowRun | undefined {
+  const random = seededRandom(seed + 9_000_030);
+  return chance(random, 0.15) ? pick(random, RARE_RUNS) : undefined;
 }
 
 const drawOutsider = (seed: number): Outsider | undefined =>
