@@ -255,9 +255,9 @@ function* countLacking(
   version: Job,
   group: TaskGroup,
   missing: readonly Node[],
-  { failed, displaced, migrating }: ClassifiedAllocations,
+  { failed, rescheduled, displaced, migrating }: ClassifiedAllocations,
 ): Generator<void, number> {
-  const failedOn = new Set(failed.map(({ NodeID }) => NodeID));
+  const failedOn = new Set([...failed, ...rescheduled].map(({ NodeID }) => NodeID));
   const displacedFrom = new Set([...displaced, ...migrating].map(({ NodeID }) => NodeID));
   const hasRoom = (node: Node): boolean =>
     isChoice(run.placer(version, findGroup(version, group.Name) ?? group).chooseOn(node));

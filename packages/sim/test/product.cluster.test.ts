@@ -51,6 +51,10 @@ describe("a whole simulated cluster keeps the manual's promises", () => {
     expect((await run(scriptOf(84))).commands).toContain("nodeDrain");
   });
 
+  test("with a system job's release just as an evicted copy may return", async () => {
+    expect((await run(scriptOf(3028))).story.join("\n")).toContain("fills the disk");
+  });
+
   test("with a CSI plugin that has no controller", async () => {
     const { commands, story } = await run({ ...scriptOf(3, { jobs: ["db"], seconds: 10 }), hasController: false });
     expect([...commands]).toEqual(expect.arrayContaining(["csiClaimAttach", "csiClaimRelease"]));
