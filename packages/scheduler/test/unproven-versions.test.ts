@@ -74,6 +74,19 @@ describe("a release with canaries and a lower count", () => {
     expect([cluster.releases(), cluster.deployment().Status]).toEqual(["b", "successful"]);
   });
 
+  test.each([
+    ["stops a surplus copy whose room its canary needs, until it is rejected", {}, "aab"],
+    ["stops none for a canary that fits nowhere", { cpu: 100_000 }, "aaa"],
+  ])("%s", (_, size, releases) => {
+    const group = { ...CANARY, Constraints: [{ Operand: "distinct_hosts" }] };
+    const cluster = new Cluster({ count: 3, group }, 3);
+    cluster.release("b", { count: 1, group, ...size });
+    cluster.becomeHealthy();
+    expect(cluster.releases()).toBe(releases);
+    cluster.setDeployment("failed");
+    expect(cluster.releases()).toBe("aaa");
+  });
+
   test("leaves all old copies when it is rejected, also through an outage", () => {
     const cluster = released();
     cluster.setDeployment("failed");

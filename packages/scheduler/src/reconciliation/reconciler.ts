@@ -17,7 +17,7 @@ import { type ClassifiedAllocations, isOfVersion, needsStop } from "./classifica
 import type { Rollout } from "./deployments.js";
 import { byName, NameIndexes, newestByName, splitByCount } from "./names.js";
 import { resolveReconnects } from "./reconnects.js";
-import { chooseStandIns } from "./stand-ins.js";
+import { chooseStandIns, outdatedCopies, spareCopies } from "./stand-ins.js";
 import { isReleased, separateSucceeded, succeeds } from "./start-first.js";
 import { StopReason } from "./stop-reasons.js";
 import { needsReplacement } from "./task-changes.js";
@@ -45,6 +45,8 @@ export interface GroupChanges {
   readonly stops: Stop[];
   /** Surplus allocations that are not stopped yet: see stand-ins.ts. */
   standIns: Allocation[];
+  /** Copies beyond a lower count that awaits its promotion. The last stops first if a canary needs the room. */
+  spare: Allocation[];
   readonly inPlace: Allocation[];
   readonly placements: Placement[];
   /**
@@ -106,6 +108,7 @@ function noChanges(): GroupChanges {
   return {
     stops: [],
     standIns: [],
+    spare: [],
     inPlace: [],
     placements: [],
     missing: 0,
@@ -151,8 +154,9 @@ export function* reconcileGroup(
   for (const alloc of canaries.disconnecting) changes.disconnects.push(alloc);
   const slots = withSlots(job, group, lists, rollout, earlier);
   const { kept, excess, replaced, names } = yield* keepAndReplace(job, slots, lists, succeeded, changes);
+  if (slots !== group) changes.spare = spareCopies(job, group, kept, lists);
   // A halted deployment adds no copies, but one that only lacked room comes back.
-  const returning = displacedWithSlot(job, lists, [...kept, ...replaced], slots);
+  const returning = displacedWithSlot(job, lists, [...kept, ...replaced], rollout.hasFailed ? slots : group);
   for (const alloc of returning) replaced.add(alloc);
   yield;
   const migrating = new Set(lists.migrating);
@@ -167,10 +171,9 @@ export function* reconcileGroup(
   const canarying = inCanaryPhase(group, canaries, rollout, hasOutdated || earlier.isRenamed === true);
   changes.desiredCanaries = canarying ? rollout.canaries : 0;
   const versionOf = (previous: Allocation): Job | undefined => {
-    if (isOfVersion(previous, job)) return undefined;
     const isHalted = rollout.hasFailed || rollout.isPaused;
     const keepsVersion = canarying || waits || (isHalted && needsReplacement(previous.Job, job, group.Name));
-    return keepsVersion ? withoutRejected(previous, approved) : undefined;
+    return keepsVersion && !isOfVersion(previous, job) ? withoutRejected(previous, approved) : undefined;
   };
   replace(job, group, { lists, replaced, moved, names, versionOf }, changes);
   const fillsUp = waits || (rollout.mayPlace && !canarying);
@@ -349,16 +352,6 @@ function* keepAndReplace(
   }
   yield;
   return { kept, excess, replaced, names: new NameIndexes(kept.map(nameIndex)) };
-}
-
-/** Returns a function that says whether a copy would have to be replaced. A lower count rather keeps another. */
-function outdatedCopies(job: Job, group: TaskGroup): (alloc: Allocation) => boolean {
-  if (!areInterchangeable(job, group)) return () => false;
-  const known = new Map<Job, boolean>();
-  return ({ Job: own }) => {
-    if (!known.has(own)) known.set(own, needsReplacement(own, job, group.Name));
-    return known.get(own) === true;
-  };
 }
 
 function stopLost(allocs: readonly Allocation[], changes: GroupChanges): void {

@@ -1,4 +1,5 @@
 import {
+  type Allocation,
   type AllocMetric,
   findGroup,
   groupVolumeUses,
@@ -26,11 +27,11 @@ export function* placeAll(
   run: EvaluationRun,
   job: Job,
   group: TaskGroup,
-  { placements, missing, nextMissing }: GroupChanges,
+  { placements, missing, nextMissing, spare }: GroupChanges,
 ): Generator<void, void> {
   for (const [i, placement] of placements.entries()) {
     if (run.batchIsFull) return run.deferToNextBatch(group, placements.length - i + missing);
-    yield* placeOne(run, job, group, placement);
+    yield* placeOne(run, job, group, placement, placement.canary ? spare : []);
     if (i % PLACEMENTS_PER_SLICE === 0) yield;
   }
   const withOwnVolume = [
@@ -64,6 +65,7 @@ function* placeOne(
   newest: Job,
   newestGroup: TaskGroup,
   placement: Placement,
+  spare: Allocation[] = [],
 ): Generator<void, void> {
   const { name, previous, cause, job = newest } = placement;
   const group = job === newest ? newestGroup : (findGroup(job, newestGroup.Name) ?? newestGroup);
@@ -98,11 +100,10 @@ function* placeOne(
   const requiredNodeID = claim?.NodeID ?? targetNodeID;
   const placer = run.placer(job, group);
   const preferred = requiredNodeID ? run.view.get("nodes", requiredNodeID) : preferredNode(run, group, placement);
-  let outcome: Choice | AllocMetric;
-  do {
+  const outcome = yield* chooseWithRoom(run, spare, preferred?.ID, function* () {
     const chosen = yield* placer.choose({ penalized, preferred, index });
-    outcome = isChoice(chosen) ? run.withinQuota(job, group, chosen, name) : chosen;
-  } while (makesRoom(run, outcome, preferred?.ID));
+    return isChoice(chosen) ? run.withinQuota(job, group, chosen, name) : chosen;
+  });
   if (!isChoice(outcome)) {
     run.fail(group, outcome, index, hasOwnVolume || placer.lowDisk.heldCopies.has(index));
     if (previousMustStop) run.builder.stop({ alloc: previous, reason: StopReason.migrating });
@@ -131,6 +132,32 @@ function* placeOne(
   );
   const reason = STOP_REASONS[cause];
   if (previous && reason !== undefined && !startsFirst) run.builder.stop({ alloc: previous, reason });
+}
+
+/**
+ * Chooses again while surplus allocations can make room. Those of `spare` stop only if that helps, and count as
+ * displaced, so that they return if the release is rejected.
+ */
+function* chooseWithRoom(
+  run: EvaluationRun,
+  spare: Allocation[],
+  preferredID: string | undefined,
+  choose: () => Generator<void, Choice | AllocMetric>,
+): Generator<void, Choice | AllocMetric> {
+  let outcome = yield* choose();
+  while (makesRoom(run, outcome, preferredID)) outcome = yield* choose();
+  let staying = spare.length;
+  for (const alloc of spare.toReversed()) {
+    if (isChoice(outcome)) break;
+    run.release(alloc);
+    staying--;
+    outcome = yield* choose();
+    yield;
+  }
+  if (isChoice(outcome))
+    for (const alloc of spare.splice(staying)) run.builder.stop({ alloc, reason: StopReason.updating });
+  else for (const alloc of spare) run.retain(alloc);
+  return outcome;
 }
 
 /** Stops a stand-in that may keep a copy from the node of its data, or from every node. Returns whether it did. */

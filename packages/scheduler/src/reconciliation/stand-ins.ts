@@ -1,10 +1,13 @@
-// A stand-in is an allocation that the job no longer wants, and that serves until the wanted copies do. It stops at the
+// The allocations beyond a group's count. A stand-in is one that serves until the wanted copies do. It stops at the
 // latest when the deployment succeeds, or when a wanted copy needs its room.
-import type { Allocation } from "@steppe/structs";
+import type { Allocation, Job, TaskGroup } from "@steppe/structs";
 
-import { availability } from "../availability.js";
+import { areInterchangeable, availability, stopsFirst } from "../availability.js";
 import type { EvaluationRun } from "../evaluation-run.js";
+import type { ClassifiedAllocations } from "./classification.js";
+import { splitByCount } from "./names.js";
 import { StopReason } from "./stop-reasons.js";
+import { needsReplacement } from "./task-changes.js";
 
 /** Chooses one of the `surplus` that serves for each of `count` copies that does not. */
 export function chooseStandIns(
@@ -25,4 +28,27 @@ export function stopStandIn(run: EvaluationRun, nodeID?: string): boolean {
   const [alloc] = at < 0 ? [] : run.standIns.splice(at, 1);
   if (alloc) run.stop({ alloc, reason: StopReason.notNeeded });
   return alloc !== undefined;
+}
+
+/** Returns a function that says whether a copy would have to be replaced. A lower count rather keeps another. */
+export function outdatedCopies(job: Job, group: TaskGroup): (alloc: Allocation) => boolean {
+  if (!areInterchangeable(job, group)) return () => false;
+  const known = new Map<Job, boolean>();
+  return ({ Job: own }) => {
+    if (!known.has(own)) known.set(own, needsReplacement(own, job, group.Name));
+    return known.get(own) === true;
+  };
+}
+
+/** The running copies that a lower count would stop if it did not await its promotion. */
+export function spareCopies(
+  job: Job,
+  group: TaskGroup,
+  kept: readonly Allocation[],
+  lists: ClassifiedAllocations,
+): Allocation[] {
+  const live = new Set(lists.live);
+  return splitByCount(job, kept, group.Count, stopsFirst(job, group, lists.silent)).excess.filter((one) =>
+    live.has(one),
+  );
 }

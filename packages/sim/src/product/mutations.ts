@@ -231,7 +231,8 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     name: "a replacement that has waited has no predecessor",
     needs: ["isNarrow", "store", "needs a licence", "maintain"],
     file: `${RECONCILIATION}/reconciler.ts`,
-    before: "const returning = displacedWithSlot(job, lists, [...kept, ...replaced], slots);",
+    before:
+      "const returning = displacedWithSlot(job, lists, [...kept, ...replaced], rollout.hasFailed ? slots : group);",
     after: `const isHalted = keptVersion === undefined && (!rollout.mayPlace || rollout.canarying);
       const returning = isHalted ? displacedWithSlot(job, lists, [...kept, ...replaced], slots) : [];`,
   },

@@ -151,9 +151,11 @@ function shortage(group: Group): Problem | undefined {
 }
 
 /** The old copies that an unfinished release has not replaced. They still return when they fail, are lost or move. */
-function survivorsOf({ wanted: { established, awaitsPromotion }, starts, rules, model }: Group): number {
+function survivorsOf({ wanted, starts, rules, model }: Group): number {
+  const { established, awaitsPromotion, rollout, version } = wanted;
   if (!established || established.isBroken) return 0;
-  const count = established.count;
+  // A copy beyond the new count may have given its room to a canary, until that is rejected.
+  const count = rollout === "failed" ? established.count : Math.min(established.count, version.count);
   if (awaitsPromotion) return count;
   // A replacement that lacked its variable has failed without a start that the machines could show.
   const firstMs = Math.min(

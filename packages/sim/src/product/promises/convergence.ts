@@ -1,7 +1,7 @@
 import { jobEvaluation } from "@steppe/leader";
 import { schedule } from "@steppe/scheduler";
 import { seededRandom } from "@steppe/shared";
-import { jobKey, type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
+import { approvedCount, jobKey, type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import { type Allocation, deploymentActive, type Job, needsEvaluation, nodeReady } from "@steppe/structs";
 
 import { EPOCH_MS } from "../../process.js";
@@ -175,7 +175,8 @@ function nextStepOf(view: ReadView, job: Job, running: readonly Application[], n
   const hasAll =
     job.Type === "system"
       ? !hasLostSystemCopy(view, job, allocs)
-      : copies >= job.TaskGroups.reduce((sum, { Count }) => sum + Count, 0);
+      : copies >=
+        job.TaskGroups.reduce((sum, { Name, Count }) => sum + Math.max(Count, approvedCount(view, job, Name) ?? 0), 0);
   const isWhole = hasAll && live.every((alloc) => applicationOf(alloc)?.isServing);
   for (const alloc of isWhole && !job.Type.endsWith("batch") ? live : []) {
     const { Migrate, MoveTo, StartFirst } = alloc.DesiredTransition ?? {};
