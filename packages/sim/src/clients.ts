@@ -60,23 +60,37 @@ export class Clients {
     const token = `w${++this.#writes}`;
     checker.writing(token);
     const checkIndex = kind < 0.8 ? null : (known.get(key) ?? 0);
-    const response = await this.#send(server, { mode, key, write: { token, checkIndex } }, timeoutMs);
+    const response = await this.#send(server, { mode, key, write: { token, checkIndex } }, timeoutMs, (late) =>
+      checker.wrote(token, "acknowledged", late.index, bound),
+    );
     const outcome = outcomeOf(response);
     const index = outcome === "acknowledged" ? (response as ClientResponse).index : 0;
     checker.wrote(token, outcome, index, bound);
   }
 
-  /** Resolves with the server's response or error, or with undefined after a timeout or a crash. */
+  /**
+   * Resolves with the server's response or error, or with undefined after a timeout or a crash. `onLate` gets a
+   * response that follows the timeout, because a more patient client would have believed it.
+   */
   #send(
     server: SimulatedServer,
     request: ClientRequest,
     timeoutMs: number,
+    onLate?: (response: ClientResponse) => void,
   ): Promise<ClientResponse | Error | undefined> {
     const { world } = this.#environment;
     const process = server.process!;
     return new Promise((resolve) => {
       const deadlineMs = world.nowMs + timeoutMs;
-      process.after(0.1, () => void server.request(request).then(resolve, resolve));
+      const respond = (response: ClientResponse): void => (done ? onLate?.(response) : resolve(response));
+      process.after(
+        0.1,
+        () =>
+          void server
+            .request(request)
+            .then(respond, resolve)
+            .catch((error: unknown) => world.fail(error)),
+      );
       const poll = (): void => {
         if (!process.alive || world.nowMs > deadlineMs) resolve(undefined);
         else if (!done) world.after(POLL_MS, poll);

@@ -398,14 +398,17 @@ export const mutations: readonly Mutation[] = [
   abandon(): void {
     // They wait for whatever comes to stand at their index.
   }`,
-    // The former leader must get the new entries one by one, and not as a snapshot, while its clients still wait.
+    // The former leader must get the new entries one by one, and not as a snapshot.
     directed: {
       servers: 3,
       clients: 12,
       thinkMs: 100,
       compactAfter: 100_000,
-      pauseRate: 20,
-      isolationRate: 20,
+      partitionRate: 20,
+      damageRate: 0,
+      diskStallRate: 0,
+      membershipRate: 0,
+      restartRate: 0,
       killRate: 0,
       powerLossRate: 0,
       blackoutRate: 0,
