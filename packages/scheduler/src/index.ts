@@ -41,3 +41,4 @@ export { keptByReturningNode, lostWithNode } from "./returning-node.js";
 export { displacedCopies } from "./reconciliation/displaced-copies.js";
 export { inPoolAndDatacenters, poolsClosedTo } from "./nodes/node-set.js";
 export { diskHolders } from "./reconciliation/disk-holders.js";
+export { findRenaming } from "./reconciliation/renamed-groups.js";

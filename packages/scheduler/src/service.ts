@@ -10,6 +10,7 @@ import {
   findGroup,
   isUnresponsiveNode,
   type Job,
+  keepsFiles,
   nameIndex,
   type TaskGroup,
 } from "@steppe/structs";
@@ -34,7 +35,8 @@ import { applyInterruptions } from "./reconciliation/interruptions.js";
 import { acceptLateResults } from "./reconciliation/late-results.js";
 import { type GroupChanges, reconcileGroup, stopGroup, type UpdateClassifier } from "./reconciliation/reconciler.js";
 import { queueBlockedGroup, placeAll } from "./reconciliation/replacements.js";
-import { chooseStandIns, stopStandIn } from "./reconciliation/stand-ins.js";
+import { chooseStandIns } from "./reconciliation/stand-ins.js";
+import { StopReason } from "./reconciliation/stop-reasons.js";
 import { jsonEqual, needsReplacement } from "./reconciliation/task-changes.js";
 
 interface GroupWork {
@@ -77,7 +79,7 @@ export function* scheduleService(run: EvaluationRun): Generator<void, SchedulerR
   for (const work of works) applyChanges(run, job, work);
   for (const alloc of renamed) run.placements.add(alloc.TaskGroup, alloc.NodeID);
   for (const alloc of [...renamed, ...works.flatMap(({ changes }) => changes.standIns)]) run.standIns.push(alloc);
-  while (hasEnded && run.standIns.length > 0) stopStandIn(run);
+  if (hasEnded) for (const alloc of run.standIns.splice(0)) run.stop({ alloc, reason: StopReason.notNeeded });
   if (works.some(({ changes, waitsForJobs }) => !waitsForJobs && placesAny(changes))) yield* run.loadNodes();
   for (const { group, changes, waitsForJobs } of works) {
     if (waitsForJobs) queueBlockedGroup(run, group, changes);
@@ -115,7 +117,12 @@ function* reconcile(
   const allocs = acceptLateResults(run, job, stored);
   run.queued[group.Name] = 0;
   const keptVersion = run.keptVersion(group.Name);
-  const rollout = groupRollout(job, group, current, allocs);
+  const approved = approvedVersion(run.view, job, group.Name);
+  const limits = groupRollout(job, group, current, allocs);
+  // A canary would serve from an empty disk, only to try a version that is proven.
+  const skipsCanaries =
+    limits.canaries > 0 && !limits.canarying && keepsFiles(job, group) && returnsTo(approved, job, group, allocs);
+  const rollout = skipsCanaries ? { ...limits, canaries: 0 } : limits;
   const lists = yield* classifyAllocations(run.view, job, group, allocs, {
     id: run.evaluation.ID,
     nowMs: run.context.nowMs,
@@ -127,7 +134,7 @@ function* reconcile(
   const present = { ...lists };
   const changes = yield* reconcileGroup(job, group, lists, rollout, updateClassifier(run, job, group), {
     keptVersion,
-    approved: approvedVersion(run.view, job, group.Name),
+    approved,
     approvedCount: approvedCount(run.view, job, group.Name),
     countBehindCanaries: countBehindCanaries(run.view, job, group),
     isRenamed: run.renaming?.added.includes(group) === true,
@@ -137,6 +144,14 @@ function* reconcile(
   yield;
   const waitsForJobs = run.holdsPlacements(job, group, placesAny(changes));
   return { group, allocs, lists: present, changes, waitsForJobs };
+}
+
+/** Whether the job has the tasks of the approved version again, after a later one had others. */
+function returnsTo(approved: Job | undefined, job: Job, { Name }: TaskGroup, allocs: readonly Allocation[]): boolean {
+  if (!approved || needsReplacement(approved, job, Name)) return false;
+  return [...new Set(allocs.map((one) => one.Job))].some(
+    (own) => own.Version > approved.Version && needsReplacement(own, job, Name),
+  );
 }
 
 const placesAny = ({ placements, missing }: GroupChanges): boolean => placements.length + missing > 0;

@@ -43,6 +43,20 @@ describe("after a promotion", () => {
     expect(cluster.deployment()).toMatchObject({ Status: "successful", TaskGroups: { g: { HealthyAllocs: 2 } } });
   });
 
+  test("the canary stops when a copy fails with its disk, and the revert needs no canary", () => {
+    const cluster = new Cluster({ group }, 3);
+    cluster.release("b");
+    cluster.becomeHealthy();
+    cluster.promote();
+    const [, copy] = cluster.live();
+    cluster.report(copy, "running", false);
+    cluster.evaluateJob();
+    expect(cluster.live()).toMatchObject([{ ID: copy.ID }]);
+    cluster.setDeployment("failed");
+    cluster.release("a");
+    expect(cluster.live()).toMatchObject([{ PreviousAllocation: copy.ID }]);
+  });
+
   test("the canary makes room for a copy that has no other", () => {
     const apart = { ...group, Constraints: [{ Operand: "distinct_hosts" }] };
     const cluster = new Cluster({ count: 1, group: apart }, 2);

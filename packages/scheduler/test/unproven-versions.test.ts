@@ -124,6 +124,30 @@ describe("a renamed group with canaries", () => {
     expect([cluster.releases(), cluster.deployment().Status]).toEqual(["bb", "successful"]);
   });
 
+  test("stops no old copy for room that its new copies cannot use", () => {
+    const cluster = new Cluster({ count: 3, group: CANARY }, 3);
+    const Constraints = [
+      { Operand: "distinct_hosts" },
+      { LTarget: "${node.unique.id}", Operand: "=", RTarget: cluster.nodeIDs[0] },
+    ];
+    cluster.release("b", { count: 3, group: { ...options.group, Constraints } });
+    cluster.becomeHealthy();
+    cluster.promote();
+    expect(cluster.releases()).toBe("aab");
+  });
+
+  test("stops max_parallel old copies at a time for their room", () => {
+    const job = { Constraints: [{ Operand: "distinct_hosts" }] };
+    const cluster = new Cluster({ count: 2, group: CANARY, job }, 3);
+    cluster.release("b", { ...options, count: 3, job });
+    cluster.becomeHealthy();
+    cluster.promote();
+    cluster.evaluateJob();
+    expect(cluster.releases()).toBe("abb");
+    cluster.becomeHealthy();
+    expect(cluster.releases()).toBe("bbb");
+  });
+
   test("needs it in a further release too", () => {
     const cluster = renamed();
     cluster.release("c", options);

@@ -1,8 +1,9 @@
-import { diskHolders, displacedCopies } from "@steppe/scheduler";
+import { diskHolders, displacedCopies, findRenaming } from "@steppe/scheduler";
 import { groupBy, NS_PER_MS } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
   type Allocation,
+  findGroup,
   hasStarted,
   type Job,
   JobType,
@@ -34,10 +35,12 @@ export class CopyRecords {
     const key = jobKey(job.Namespace, job.ID);
     let ids = this.#byJob.get(key);
     if (!ids) {
-      const byGroup = groupBy(view.byIndex("allocations", "byJob", key), ({ TaskGroup }) => TaskGroup);
-      ids = new Set(
-        job.TaskGroups.flatMap((group) => neededIDs(view, job, group, byGroup.get(group.Name) ?? [], this.#nowMs)),
-      );
+      const allocs = view.byIndex("allocations", "byJob", key);
+      const renaming = findRenaming(view, job, allocs);
+      const removed = renaming?.isPromoted === false ? [...renaming.removed] : [];
+      const groups = [...job.TaskGroups, ...removed.flatMap(([name, version]) => findGroup(version, name) ?? [])];
+      const byGroup = groupBy(allocs, ({ TaskGroup }) => TaskGroup);
+      ids = new Set(groups.flatMap((group) => neededIDs(view, job, group, byGroup.get(group.Name) ?? [], this.#nowMs)));
       this.#byJob.set(key, ids);
     }
     return ids.has(alloc.ID);

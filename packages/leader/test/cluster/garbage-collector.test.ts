@@ -415,6 +415,21 @@ describe("the record of a copy", () => {
     },
   );
 
+  test("the lost copy of a renamed group stays, and returns, while the new name is not promoted", async () => {
+    const job = run();
+    const { ID } = first(job);
+    for (const RELEASE of ["b", "c"])
+      run({ group: { Name: "h", Update: { MaxParallel: 1, Canary: 1 } }, task: { Env: { RELEASE } } });
+    setNode("down");
+    cluster.settle(cluster.evaluation(job));
+    await gc();
+    cluster.addNode();
+    cluster.settle(cluster.evaluation(job));
+    expect(cluster.liveAllocs(job).filter(({ TaskGroup }) => TaskGroup === "g")).toMatchObject([
+      { PreviousAllocation: ID },
+    ]);
+  });
+
   test("the allocation with a sticky disk stays while replacements come and go without starting", async () => {
     const job = run({ group: sticky });
     const started = first(job);

@@ -239,7 +239,11 @@ function stopSurplus(job: Job, group: TaskGroup, surplus: Surplus, changes: Grou
   if (excess.length + canaries.finished.length === 0) return;
   if (mayWait && !areInterchangeable(job, group)) {
     const names = new Set(kept.map(({ Name }) => Name));
-    const candidates = [...excess.filter(({ Name }) => !names.has(Name)), ...canaries.finished];
+    // What a canary writes is lost, so it does not go on in place of a copy that has failed.
+    const hasFailed = [...kept, ...lists.rescheduled].some(
+      (one) => isOfVersion(one, job) && one.DeploymentStatus?.Healthy === false,
+    );
+    const candidates = [...excess.filter(({ Name }) => !names.has(Name)), ...(hasFailed ? [] : canaries.finished)];
     const copies = kept.filter((alloc) => staying.has(alloc));
     changes.standIns = chooseStandIns(candidates, copies, group.Count, lists.silent);
   }

@@ -1,6 +1,5 @@
 import {
   type Allocation,
-  type AllocMetric,
   findGroup,
   groupVolumeUses,
   type Job,
@@ -8,13 +7,13 @@ import {
   nameIndex,
   NodeStatus,
   type TaskGroup,
+  terminalStatus,
 } from "@steppe/structs";
-import type { Choice } from "../placement/placer.js";
 import { usesDeployments } from "./deployments.js";
 import { awaitedDiskNode } from "./disk-wait.js";
 import { type EvaluationRun, isChoice } from "../evaluation-run.js";
 import type { GroupChanges, Placement } from "./reconciler.js";
-import { stopStandIn } from "./stand-ins.js";
+import { chooseWithRoom } from "./room.js";
 import { StopReason } from "./stop-reasons.js";
 import { lastStarted } from "./predecessors.js";
 import { nextTracker, penalizedNodes } from "./reschedule.js";
@@ -31,7 +30,7 @@ export function* placeAll(
 ): Generator<void, void> {
   for (const [i, placement] of placements.entries()) {
     if (run.batchIsFull) return run.deferToNextBatch(group, placements.length - i + missing);
-    yield* placeOne(run, job, group, placement, placement.canary ? spare : []);
+    yield* placeOne(run, job, group, placement, placement.canary ? spare : run.standIns);
     if (i % PLACEMENTS_PER_SLICE === 0) yield;
   }
   const withOwnVolume = [
@@ -44,7 +43,7 @@ export function* placeAll(
     if (run.batchIsFull) return run.deferToNextBatch(group, left);
     const placement = nextMissing();
     index = nameIndex({ Name: placement.name });
-    yield* placeOne(run, job, group, placement);
+    yield* placeOne(run, job, group, placement, run.standIns);
     if (left % PLACEMENTS_PER_SLICE === 0) yield;
   }
 }
@@ -65,15 +64,14 @@ function* placeOne(
   newest: Job,
   newestGroup: TaskGroup,
   placement: Placement,
-  spare: Allocation[] = [],
+  surplus: Allocation[],
 ): Generator<void, void> {
   const { name, previous, cause, job = newest } = placement;
   const group = job === newest ? newestGroup : (findGroup(job, newestGroup.Name) ?? newestGroup);
   const diskNode = previous && cause !== "migrate" ? awaitedDiskNode(run, group, previous) : undefined;
   if (diskNode) {
     run.awaitedDiskNodes.set(group.Name, diskNode);
-    run.queued[group.Name] = (run.queued[group.Name] ?? 0) + 1;
-    return;
+    return queue(run, group);
   }
   const transition = cause === "migrate" ? previous?.DesiredTransition : undefined;
   const startsFirst = transition?.StartFirst ?? false;
@@ -100,7 +98,7 @@ function* placeOne(
   const requiredNodeID = claim?.NodeID ?? targetNodeID;
   const placer = run.placer(job, group);
   const preferred = requiredNodeID ? run.view.get("nodes", requiredNodeID) : preferredNode(run, group, placement);
-  const outcome = yield* chooseWithRoom(run, spare, preferred?.ID, function* () {
+  const { outcome, leaving } = yield* chooseWithRoom(run, surplus, preferred?.ID, function* () {
     const chosen = yield* placer.choose({ penalized, preferred, index });
     return isChoice(chosen) ? run.withinQuota(job, group, chosen, name) : chosen;
   });
@@ -117,56 +115,34 @@ function* placeOne(
     if (takesOverResources) run.retain(previous);
     return;
   }
-  run.place(
-    job,
-    {
-      id: run.context.random.uuid(),
-      name,
-      group,
-      deploymentID: job === newest && usesDeployments(job, group) ? run.deploymentID : "",
-      canary: placement.canary ?? false,
-      previous,
-      rescheduleTracker: trackerOf(placement, group, run.context.nowMs),
-    },
-    outcome,
-  );
+  if (leaving.length > 0 && cause === "missing" && isAtLimit(run, group)) return queue(run, group);
+  stopForRoom(run, surplus, leaving);
+  const deploymentID = job === newest && usesDeployments(job, group) ? run.deploymentID : "";
+  const rescheduleTracker = trackerOf(placement, group, run.context.nowMs);
+  const [id, canary] = [run.context.random.uuid(), placement.canary ?? false];
+  run.place(job, { id, name, group, deploymentID, canary, previous, rescheduleTracker }, outcome);
   const reason = STOP_REASONS[cause];
   if (previous && reason !== undefined && !startsFirst) run.builder.stop({ alloc: previous, reason });
 }
 
-/**
- * Chooses again while surplus allocations can make room. Those of `spare` stop only if that helps, and count as
- * displaced, so that they return if the release is rejected.
- */
-function* chooseWithRoom(
-  run: EvaluationRun,
-  spare: Allocation[],
-  preferredID: string | undefined,
-  choose: () => Generator<void, Choice | AllocMetric>,
-): Generator<void, Choice | AllocMetric> {
-  let outcome = yield* choose();
-  while (makesRoom(run, outcome, preferredID)) outcome = yield* choose();
-  let staying = spare.length;
-  for (const alloc of spare.toReversed()) {
-    if (isChoice(outcome)) break;
-    run.release(alloc);
-    staying--;
-    outcome = yield* choose();
-    yield;
-  }
-  if (isChoice(outcome))
-    for (const alloc of spare.splice(staying)) run.builder.stop({ alloc, reason: StopReason.updating });
-  else for (const alloc of spare) run.retain(alloc);
-  return outcome;
+function queue(run: EvaluationRun, { Name }: TaskGroup): void {
+  run.queued[Name] = (run.queued[Name] ?? 0) + 1;
 }
 
-/** Stops a stand-in that may keep a copy from the node of its data, or from every node. Returns whether it did. */
-function makesRoom(run: EvaluationRun, outcome: Choice | AllocMetric, preferredID: string | undefined): boolean {
-  if (run.standIns.length === 0 || (isChoice(outcome) && outcome.node.ID === preferredID)) return false;
-  if (preferredID !== undefined && stopStandIn(run, preferredID)) return true;
-  if (isChoice(outcome)) return false;
-  const isDistinct = Object.keys(outcome.ConstraintFiltered ?? {}).some((name) => name.startsWith("distinct_"));
-  return (outcome.NodesExhausted > 0 || outcome.QuotaExhausted !== null || isDistinct) && stopStandIn(run);
+/** Whether `max_parallel` copies of the deployment are not healthy yet, so that no stand-in stops for another. */
+function isAtLimit({ allocs, builder, deploymentID }: EvaluationRun, group: TaskGroup): boolean {
+  const starting = [...allocs, ...[...builder.plan.placed.values()].flat()]
+    .filter((one) => one.TaskGroup === group.Name && one.DeploymentID === deploymentID)
+    .filter((one) => !terminalStatus(one) && !one.DeploymentStatus?.Healthy);
+  return starting.length >= (group.Update?.MaxParallel || Infinity);
+}
+
+/** A copy that stops for a canary counts as displaced, so that it returns if the release is rejected. */
+function stopForRoom(run: EvaluationRun, surplus: Allocation[], leaving: readonly Allocation[]): void {
+  for (const alloc of leaving) {
+    surplus.splice(surplus.indexOf(alloc), 1);
+    run.stop({ alloc, reason: surplus === run.standIns ? StopReason.notNeeded : StopReason.updating });
+  }
 }
 
 /** The causes for which the predecessor is stopped when its replacement is placed. */

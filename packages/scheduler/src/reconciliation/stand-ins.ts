@@ -3,10 +3,8 @@
 import type { Allocation, Job, TaskGroup } from "@steppe/structs";
 
 import { areInterchangeable, availability, stopsFirst } from "../availability.js";
-import type { EvaluationRun } from "../evaluation-run.js";
 import type { ClassifiedAllocations } from "./classification.js";
 import { splitByCount } from "./names.js";
-import { StopReason } from "./stop-reasons.js";
 import { needsReplacement } from "./task-changes.js";
 
 /** Chooses one of the `surplus` that serves for each of `count` copies that does not. */
@@ -20,14 +18,6 @@ export function chooseStandIns(
   const serves = (alloc: Allocation): boolean =>
     availability(alloc) === "serving" && !silent.has(alloc) && !alloc.DesiredTransition?.Migrate;
   return surplus.filter(serves).slice(0, Math.max(count - copies.filter(serves).length, 0));
-}
-
-/** Stops one of the run's stand-ins, on this node if one is given. Returns whether there was one. */
-export function stopStandIn(run: EvaluationRun, nodeID?: string): boolean {
-  const at = run.standIns.findLastIndex(({ NodeID }) => NodeID === (nodeID ?? NodeID));
-  const [alloc] = at < 0 ? [] : run.standIns.splice(at, 1);
-  if (alloc) run.stop({ alloc, reason: StopReason.notNeeded });
-  return alloc !== undefined;
 }
 
 /** Returns a function that says whether a copy would have to be replaced. A lower count rather keeps another. */

@@ -13,6 +13,7 @@ import {
   JobType,
   lacksReplacement,
   makeRecord,
+  PROJECT_META,
   serverTerminal,
   type TaskGroup,
 } from "@steppe/structs";
@@ -82,6 +83,17 @@ export function recordApprovedVersions(txn: Txn, existing: Job, next: Job): numb
       const count = tookOver || hasCopies(Name) ? Count : approvedCount(txn, existing, Name);
       if (count !== undefined) Counts[Name] = Math.min(count, limit);
     }
+    // A renamed group runs under its old name until the new one is promoted.
+    const isOnTrial = ({ Name, Update }: TaskGroup): boolean =>
+      Groups[Name] === undefined &&
+      (deployment ? lacksPromotion(deployment.TaskGroups[Name]) : Boolean(Update?.Canary));
+    if (
+      existing.Type === JobType.service &&
+      existing.Meta?.[PROJECT_META] === undefined &&
+      existing.TaskGroups.some(isOnTrial)
+    )
+      for (const [name, version] of Object.entries(recordOf(txn, existing)?.Groups ?? {}))
+        if (!findGroup(existing, name)) Groups[name] = version;
   }
   const { Namespace, ID: JobID } = next;
   if (Object.keys(Groups).length + Object.keys(Counts).length === 0)
