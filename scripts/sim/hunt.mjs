@@ -10,7 +10,7 @@ import { QuorumScript } from "../../packages/raft-ts/test/transcripts/quorum-scr
 import { comparable, parseScript } from "../../packages/raft-ts/test/transcripts/script.ts";
 import { processorMs } from "./processor-time.mjs";
 
-const KNOWN_MS = 12_000;
+const KNOWN_MS = 3000;
 const [own, etcd] = process.argv.slice(2);
 const budgetMs = Number(process.argv[4]);
 const directed = JSON.parse(process.argv[5]);

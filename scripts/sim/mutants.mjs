@@ -12,6 +12,8 @@ import { root } from "../prepare.mjs";
 const BUDGET_MS = 120_000;
 const SOUND_MS = 5_000;
 const RESOLVING = Symbol("resolving");
+/** The resolved imports of all bundles. Resolving them takes longer than most searches. */
+const libraries = new Map();
 const JEST_GLOBALS = `export { describe, test } from "node:test"; export { expect } from "expect";`;
 
 /** Prints a table of what found each mutation; false if one was not found. */
@@ -138,8 +140,10 @@ async function bundleWith(mutation, entry, outfile) {
       // Libraries stay outside, each as the package that imports it sees it: there may be two versions of one.
       onResolve({ filter: /^[^./]/ }, async ({ path, kind, resolveDir, pluginData }) => {
         if (pluginData === RESOLVING || kind === "entry-point") return undefined;
-        const found = await resolve(path, { kind, resolveDir, pluginData: RESOLVING });
-        return { path: found.path, external: true };
+        const key = `${path} ${kind} ${resolveDir}`;
+        if (!libraries.has(key))
+          libraries.set(key, (await resolve(path, { kind, resolveDir, pluginData: RESOLVING })).path);
+        return { path: libraries.get(key), external: true };
       });
       onLoad({ filter: /\.ts$/ }, ({ path }) => {
         const source = edited.get(path) ?? readFileSync(path, "utf8");
