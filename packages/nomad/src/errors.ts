@@ -46,6 +46,11 @@ export const errors = defineErrors({
   submissionVersion: { message: "Unable to parse job submission version parameter", status: 400 },
   scaleGroupMissing: { message: "missing task group name for scaling action", status: 400 },
   scaleGroupUnknown: { message: 'task group "{group}" specified for scaling does not exist in job', status: 400 },
+  scaleGroupRenamed: {
+    message:
+      'task group "{group}" runs only until its successor is promoted: to scale it, revert the job to version {version}',
+    status: 400,
+  },
   scaleErrorWithCount: { message: "scaling action should not contain count if error is true", status: 400 },
   scaleNegative: { message: "scaling action count can't be negative", status: 400 },
   scaleOverLimit: { message: "scaling action count can't be more than {max}: got {count}", status: 400 },

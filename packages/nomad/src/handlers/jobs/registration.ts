@@ -12,6 +12,7 @@ import {
   formatWarnings,
   heldServiceNames,
   inputWarnings,
+  keepsFiles,
   isHeld,
   type Job,
   JOB_MAX_PRIORITY,
@@ -169,11 +170,21 @@ export function admit(
       ...domains.warnings,
       ...namespaceWarnings,
       ...dependencyWarnings,
-      ...(existing ? droppedFieldWarnings(existing, job) : []),
+      ...(existing ? [...droppedFieldWarnings(existing, job), ...renamedDiskWarnings(existing, job)] : []),
       ...(existing && isHeld(existing) ? [HELD_WARNING] : []),
       ...(job.Stop ? ['the job has "Stop": true, so nothing runs: `steppe job start` starts it'] : []),
     ],
   };
+}
+
+function renamedDiskWarnings(existing: Job, job: Job): string[] {
+  const onlyIn = (one: Job, other: Job): string | undefined => {
+    const names = new Set(other.TaskGroups.map(({ Name }) => Name));
+    return one.TaskGroups.find((group) => keepsFiles(one, group) && !names.has(group.Name))?.Name;
+  };
+  const [removed, added] = [onlyIn(existing, job), onlyIn(job, existing)];
+  if (removed === undefined || added === undefined) return [];
+  return [`group "${added}" starts with empty disks: to keep the sticky disks of "${removed}", keep that name`];
 }
 
 /** Applies the present rules of the job's namespace, to a new version or an old one. Returns warnings. @throws 4xx */

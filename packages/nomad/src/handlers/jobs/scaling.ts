@@ -1,5 +1,6 @@
+import { findRenaming } from "@steppe/scheduler";
 import { nowNs } from "@steppe/shared";
-import { jobKey, unlimitedMemoryErrors } from "@steppe/state";
+import { jobKey, type ReadView, unlimitedMemoryErrors } from "@steppe/state";
 import {
   type Allocation,
   COUNT_MAX,
@@ -62,7 +63,7 @@ export const scalingHandlers = {
     const job = context.state.get("jobs", jobKey(namespace, params.id));
     if (!job) throw errors.namedJobNotFound({ jobID: params.id });
     const group = findGroup(job, name);
-    if (!group) throw errors.scaleGroupUnknown({ group: name });
+    if (!group) throw unknownGroup(context.state, job, name);
     checkCount(job, group, input);
     // The job may be older than its namespace's quota, or than the rule.
     const isGrowing = input.Count !== null && input.Count > group.Count;
@@ -117,6 +118,12 @@ export const scalingHandlers = {
     return { row, index: row.ModifyIndex };
   },
 } satisfies Partial<Handlers>;
+
+function unknownGroup(view: ReadView, job: Job, group: string): Error {
+  const renaming = findRenaming(view, job, view.byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID)));
+  const version = renaming?.isPromoted === false ? renaming.removed.get(group)?.Version : undefined;
+  return version === undefined ? errors.scaleGroupUnknown({ group }) : errors.scaleGroupRenamed({ group, version });
+}
 
 /** A group's desired count, and the counts of its non-terminal allocations. */
 function groupScale(job: Job, group: TaskGroup, allocs: readonly Allocation[]): Record<string, number> {

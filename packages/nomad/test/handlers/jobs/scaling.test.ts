@@ -116,3 +116,17 @@ test("a scaled job still has the text that it was written as", async () => {
   await scale(server, { Count: 3 });
   expect((await server.get("/v1/job/web/submission?version=1")).json).toMatchObject({ ...Submission, Version: 1 });
 });
+
+test("a rename warns of its empty disks, and a count for the old name gets advice until the promotion", async () => {
+  const server = new TestServer();
+  const group = { ...jobInput("web").TaskGroups?.[0], EphemeralDisk: { Sticky: true }, Update: { Canary: 1 } };
+  const run = (Name: string) =>
+    server.ask("PUT", "/v1/jobs", { Job: jobInput("web", { TaskGroups: [{ ...group, Name }] }) });
+  await run("g");
+  server.place(server.state.get("jobs", "default\0web"), uuid("a"), uuid("b"));
+  expect((await run("h")).json).toMatchObject({ Warnings: expect.stringContaining('"h" starts with empty disks') });
+  expect(await scale(server, { Count: 3 })).toMatchObject({
+    status: 400,
+    text: expect.stringContaining("revert the job to version 0"),
+  });
+});
