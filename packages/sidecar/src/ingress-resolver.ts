@@ -11,7 +11,7 @@ import { answerIngressQuery } from "./ingress-records.js";
 const NOBODY = 65534;
 const [socketFile = "", routesDirectory = ""] = process.argv.slice(2);
 
-const readRoute = (name: string): string => readFileSync(`${routesDirectory}/${name}`, "latin1");
+const readRoute = (name: string): string => readFileSync(`${routesDirectory}/${name}`, "utf8");
 
 // Go sends one query on each connection, without the length that it would have over TCP.
 const server = createServer((socket) => {

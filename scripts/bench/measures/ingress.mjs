@@ -9,7 +9,7 @@ export const onlyByName = true;
 
 const PORTS = { steppe: 443, caddy: 8443, traefik: 9443 };
 const REQUESTS_ON_A_CONNECTION = { kept: 1e9, new: 1 };
-const ROUNDS = 5;
+const ROUNDS = 7;
 const SECONDS = 2;
 
 export async function run(context) {

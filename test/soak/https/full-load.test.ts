@@ -40,6 +40,34 @@ unlessMissing(missingForLoad).describe("under full load, the ingress", () => {
     TIMEOUT_MS,
   );
 
+  test("keeps its share of the processor beside a busy task", async () => {
+    const [{ desk }, [front]] = [site.cluster, site.cluster.servers];
+    const idle = await site.load(front, { seconds: 10 });
+    await site.cluster.runJob(`job "busy" {
+      constraint {
+        attribute = "\${node.unique.name}"
+        value     = "${front.name}"
+      }
+      group "busy" {
+        task "busy" {
+          driver = "docker"
+          config {
+            image = "busybox:1"
+            init  = true
+            args  = ["sh", "-c", "for each in $(seq 16); do timeout 120 yes >/dev/null & done; wait"]
+          }
+          resources { cpu = 1000 }
+        }
+      }
+    }`);
+    expect(await front.type("pgrep -cx yes")).toMatch(/^16\b/);
+    const busy = await site.load(front, { seconds: 10 });
+    await desk.type("steppe job stop -purge busy");
+    console.log({ idle, busy });
+    expect(busy.failures).toEqual({});
+    expect(busy.rate).toBeGreaterThan(idle.rate / 3);
+  });
+
   test("fails no GET when the leader's machine loses power, and holds none for ten seconds", async () => {
     const victim = await site.cluster.leader();
     const front = site.cluster.servers.find((machine) => machine !== victim);

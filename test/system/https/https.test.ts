@@ -205,6 +205,17 @@ unlessMissing(missingForSite).describe("the ingress", () => {
     expect(distinct(calls, "serial").size).toBeGreaterThanOrEqual(3);
   });
 
+  test("refuses no call while a new version replaces the proxy", async () => {
+    const before = await site.must("docker", "ps", "-q");
+    const calls = await site.whileCalling(SHOP, async () => {
+      expect(await setUp("-memory", "300")).toMatchObject({ code: 0 });
+    });
+    expect(await site.must("docker", "ps", "-q")).not.toContain(before);
+    expect(failures(calls).join()).not.toMatch(/ECONNREFUSED|50\d/);
+    // As in a reload, the old proxy can close the one connection of each of the two callers.
+    expect(failures(calls).length).toBeLessThanOrEqual(2);
+  });
+
   test("stays on a drained node, and stops with -destroy", async () => {
     expect(await site.steppe("node", "drain", "-enable", "-self", "-yes", "-force")).toMatchObject({ code: 0 });
     await until(async () => (await site.curl(`https://${SHOP}/`)) === "No healthy instance serves this domain.\n503");

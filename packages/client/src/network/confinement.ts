@@ -4,6 +4,9 @@ import { type Allocation, type AssignedConfinement, findGroup, runsContainers } 
 /** The kernel also connects the unspecified addresses to the loopback. */
 const leadsToLoopback = addressesIn("127.0.0.0/8", "0.0.0.0/8", "::1/128", "::/128");
 
+/** Every probe of a check needs the rule. An update replaces the allocation's object. */
+const rules = new WeakMap<Allocation, { readonly ownAddress: string; readonly rule: DestinationRule | undefined }>();
+
 /**
  * Where the node may connect on behalf of an allocation, or undefined for everywhere. Its checks and downloads must not
  * reach the programs that its tasks cannot. `ownAddress` is the allocation's in the cluster network.
@@ -12,6 +15,12 @@ export function destinationRuleOf(
   allocation: Allocation & AssignedConfinement,
   ownAddress = "",
 ): DestinationRule | undefined {
+  if (rules.get(allocation)?.ownAddress !== ownAddress)
+    rules.set(allocation, { ownAddress, rule: buildRule(allocation, ownAddress) });
+  return rules.get(allocation)?.rule;
+}
+
+function buildRule(allocation: Allocation & AssignedConfinement, ownAddress: string): DestinationRule | undefined {
   const { ConfinedFrom, Namespace } = allocation;
   if (ConfinedFrom === undefined || isInHostNetwork(allocation)) return undefined;
   const [isInClusterNetwork, ownPorts] = [addressesIn(ConfinedFrom), portsOf(allocation)];

@@ -17,6 +17,8 @@ import { respond, reverseProxy } from "./reverse-proxy.js";
 export interface Layout {
   /** They must have passed `routeProblem`: Caddy expands the placeholders in nearly every value. */
   readonly routes: readonly string[];
+  /** From `routeSetsOf`, when the routes or the settings last changed. */
+  readonly routeSets?: readonly (readonly string[])[];
   readonly settings: IngressRoutes["Proxy"];
   /** For the route that serves the certificates and the metrics. */
   readonly password: string;
@@ -38,6 +40,24 @@ const WELL_KNOWN_ROUTES = [
   },
   { match: [{ path: [INGRESS_HEALTH_PATH] }], handle: [respond(`{file.${inTask(FILES.health)}}`, "")] },
 ];
+/** Other requests pass only this one matcher. */
+const WELL_KNOWN = {
+  match: [{ path: ["/.well-known/*"] }],
+  handle: [{ handler: "subroute", routes: WELL_KNOWN_ROUTES }],
+};
+/** `example.com.` is the same name as `example.com`, but not to Caddy's matchers. */
+const REMOVE_FINAL_DOT = {
+  handle: [
+    { handler: "headers", request: { replace: { Host: [{ search_regexp: "\\.(:\\d+)?$", replace: "$1" }] } } },
+    // In an error route, the placeholders keep the request as it has arrived.
+    {
+      handler: "map",
+      source: "{http.request.host}",
+      destinations: ["{bare_host}"],
+      mappings: [{ input_regexp: "^.*[^.]", outputs: ["${0}"] }],
+    },
+  ],
+};
 const SERVER = { automatic_https: { disable: true }, read_header_timeout: "30s" };
 
 /** Headers and queries can hold secrets. */
@@ -108,7 +128,8 @@ function plainServer(domains: readonly string[]): object {
   const routes = [
     { match: on(STATUS_ADDRESSES.unavailable), handle: [respond(503, "No healthy instance serves this domain.\n")] },
     { match: on(STATUS_ADDRESSES.notFound), handle: [respond(404, "No service has this path.\n")] },
-    ...WELL_KNOWN_ROUTES,
+    WELL_KNOWN,
+    REMOVE_FINAL_DOT,
     { match: [{ host: domains }], handle: [redirect] },
     UNKNOWN_HOST,
   ];
@@ -117,10 +138,11 @@ function plainServer(domains: readonly string[]): object {
 
 /**
  * Caddy keeps metrics for each text of the Host header that reaches a route, so callers could fill its memory. So
- * the last matcher turns a request with an unknown host, or with a port, into error 421. Error routes have no metrics.
+ * the last matcher turns a request with an unknown host, a final dot or a port into error 421. Error routes have no metrics.
  */
-function secureServer(domains: readonly string[], { routes, settings, password }: Layout): object {
-  const site = reverseProxy(routes, WELL_KNOWN_ROUTES);
+function secureServer(domains: readonly string[], { routes, routeSets = [], settings, password }: Layout): object {
+  const site = (domain: string): object =>
+    reverseProxy(routes, routeSets, [WELL_KNOWN, { handle: [{ handler: "vars", route: domain }] }]);
   const ranges = settings?.TrustedProxies ?? [];
   return {
     ...SERVER,
@@ -131,8 +153,8 @@ function secureServer(domains: readonly string[], { routes, settings, password }
     ...(ranges.length > 0 && { trusted_proxies: { source: "static", ranges }, trusted_proxies_strict: 1 }),
     ...(settings?.AccessLog && { logs: { skip_hosts: ["127.0.0.1"] } }),
     routes: [
-      { match: [{ host: domains, vars: { "{http.request.port}": [""] } }], handle: [site] },
-      ownRoute(domains, password),
+      { match: [{ host: domains, vars: { "{http.request.port}": [""] } }], handle: [site("{http.request.host}")] },
+      ...ownRoutes(domains, password),
       // Caddy requests this for each handshake with an unknown name, which is no error to log.
       { match: [{ vars: { "{http.request.hostport}": ["127.0.0.1"] } }], ...UNKNOWN_HOST },
       { match: [{ file: { try_files: ["=421"] } }] },
@@ -140,11 +162,14 @@ function secureServer(domains: readonly string[], { routes, settings, password }
     errors: {
       routes: [
         { match: [{ not: [{ vars: { "{http.error.status_code}": ["421"] } }] }], ...NO_RESPONSE },
+        REMOVE_FINAL_DOT,
         {
           match: [{ host: domains }],
-          handle: [{ handler: "subroute", routes: [{ handle: [site] }], errors: { routes: [NO_RESPONSE] } }],
+          handle: [
+            { handler: "subroute", routes: [{ handle: [site("{bare_host}")] }], errors: { routes: [NO_RESPONSE] } },
+          ],
         },
-        ...WELL_KNOWN_ROUTES,
+        WELL_KNOWN,
         UNKNOWN_HOST,
       ],
     },
@@ -154,9 +179,9 @@ function secureServer(domains: readonly string[], { routes, settings, password }
 /**
  * Caddy's own cache takes a replaced certificate only at a reload, or when Caddy itself would renew it. So it fetches
  * the certificate from itself, out of a tmpfs. Other tasks can share its network: the password keeps them from
- * calling this route, and TLS from learning the password.
+ * calling these routes, and TLS from learning the password.
  */
-function ownRoute(domains: readonly string[], password: string): object {
+function ownRoutes(domains: readonly string[], password: string): object[] {
   const inAnyCase = domains.map((domain) => ({
     input_regexp: `(?i)^${domain.replaceAll(".", "\\.")}$`,
     outputs: [domain],
@@ -165,14 +190,16 @@ function ownRoute(domains: readonly string[], password: string): object {
   const source = "{http.request.uri.query.server_name}";
   const certificate = [
     { handler: "map", source, destinations: ["{domain}"], mappings, defaults: ["unknown"] },
-    { handler: "rewrite", uri: "/{domain}" },
+    { handler: "rewrite", uri: "/{domain}?" },
+    // Otherwise Caddy reads the file twice, to guess its type.
+    { handler: "headers", response: { set: { "Content-Type": ["text/plain"] } } },
     { handler: "file_server", root: inTask(FILES.certificate("")), pass_thru: true },
     // With this status the handshake fails without a line in the log, which scanners would fill.
     { handler: "static_response", status_code: 204 },
   ];
-  const routes = [{ match: [{ path: ["/metrics"] }], handle: [{ handler: "metrics" }] }, { handle: certificate }];
-  return {
-    match: [{ remote_ip: { ranges: ["127.0.0.1"] }, header: { Authorization: [authorizationOf(password)] } }],
-    handle: [{ handler: "subroute", routes }],
-  };
+  const isOwn = { remote_ip: { ranges: ["127.0.0.1"] }, header: { Authorization: [authorizationOf(password)] } };
+  return [
+    { match: [{ ...isOwn, path: ["/"] }], handle: certificate },
+    { match: [isOwn], handle: [{ handler: "metrics" }] },
+  ];
 }

@@ -1,27 +1,22 @@
-import { probeMachine } from "@steppe/probes";
 import type { IngressRoutes } from "@steppe/structs";
 
+import { findDeadAddresses } from "../../network/dead-machines.js";
 import { runProgram } from "../../network/run-program.js";
 import { addressesByRoute, addressesOf } from "./proxy-files.js";
 
 /** The kernel repeats a lost first packet after a second. */
 const PROBE_TIMEOUT_MS = 1200;
 
-/**
- * The addresses of the silent instances that this node cannot reach either. The servers' word is not enough, because a
- * machine whose agent is away still serves.
- *
- * @param known the last result. Those of it that get no requests anyway are not probed again
- */
+/** `known` is the last result. Those of it that get no requests anyway are not probed again. */
 export async function findDeadInstances(routes: IngressRoutes, known: ReadonlySet<string>): Promise<Set<string>> {
   const routed = new Set([...addressesByRoute(routes).values()].flat());
-  const probes = (routes.Silent ?? []).map(async (instance) => {
-    const [address] = addressesOf([instance]);
-    if (address === undefined) return [];
-    if (known.has(address) && !routed.has(address)) return address;
-    return (await probeMachine(instance.Address, instance.Port, PROBE_TIMEOUT_MS)) ? [] : address;
-  });
-  return new Set((await Promise.all(probes)).flat());
+  const suspects = (routes.Silent ?? []).flatMap((instance) =>
+    addressesOf([instance]).map((address) => {
+      const isKnownDead = known.has(address) && !routed.has(address);
+      return { address, host: instance.Address, port: instance.Port, isKnownDead };
+    }),
+  );
+  return new Set(await findDeadAddresses(suspects, PROBE_TIMEOUT_MS));
 }
 
 /** A request on a connection to a dead machine would wait for minutes. Once that is closed, Caddy repeats a GET. */

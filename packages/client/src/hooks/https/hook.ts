@@ -23,7 +23,8 @@ import { type Gauge, type HookProvider, NotReady, type StopReason, type TaskCont
 import type { NodeContext } from "../node-context.js";
 import { caddyConfiguration, type Layout } from "./caddy-configuration.js";
 import { closeConnectionsTo, findDeadInstances } from "./dead-instances.js";
-import { configuredRoutes, FILES, servedFiles } from "./proxy-files.js";
+import { Handover } from "./handover.js";
+import { configuredRoutes, FILES, routeSetsOf, servedFiles } from "./proxy-files.js";
 import { readProxyMetrics } from "./proxy-metrics.js";
 import { ResolverProcess } from "./resolver-process.js";
 
@@ -36,7 +37,15 @@ const PROBE_INTERVAL_MS = 1000;
 export function httpsHook(node: NodeContext): HookProvider {
   const active = new Set<HttpsHook>();
   return {
-    forTask: (context) => (isIngressAllocation(context.allocation) ? new HttpsHook(node, context, active) : undefined),
+    forAllocation: (context) => {
+      if (!isIngressAllocation(context.allocation)) return undefined;
+      const handover: Handover = new Handover(
+        context,
+        node.clock,
+        (task) => new HttpsHook(node, task, active, handover),
+      );
+      return handover;
+    },
     metrics: async () => (await Promise.all([...active].map((hook) => hook.metrics()))).flat(),
     nodeAttributes: publicAddresses(),
   };
@@ -64,18 +73,20 @@ class HttpsHook implements TaskHook {
   readonly #resolver: ResolverProcess;
   /** The node's hooks that have a proxy. */
   readonly #active: Set<HttpsHook>;
+  readonly #handover: Handover;
   #routes: IngressRoutes = { Routes: [] };
   #dead: ReadonlySet<string> = new Set();
   /** The contents that this agent has written, by path. */
   readonly #written = new Map<string, string>();
   #configuration: { readonly of: Given; readonly text: string; readonly sinceMs: number } | undefined;
 
-  constructor(node: NodeContext, context: TaskContext, active: Set<HttpsHook>) {
+  constructor(node: NodeContext, context: TaskContext, active: Set<HttpsHook>, handover: Handover) {
     const { pool, clock, random, logger } = node;
     this.#node = node;
     this.#context = context;
     this.#given = context.record("https");
     this.#active = active;
+    this.#handover = handover;
     this.#resolver = new ResolverProcess(context.directories.secrets, clock, (reason) => {
       logger.warn("https: the proxy's resolver has exited, and is started again", { reason });
       context.ensureAgain(this, RESOLVER_RESTART_MS);
@@ -104,6 +115,10 @@ class HttpsHook implements TaskHook {
     const failure = dependencies.map((one) => this.#queries.failureOf(one)).find(Boolean);
     const reason = isMissing ? "run `steppe setup ingress`" : failure;
     throw new NotReady(reason === undefined ? undefined : events.hookFailure(this.name, reason));
+  }
+
+  beforeKill(): Promise<void> {
+    return this.#handover.awaitSuccessor(this.#context.signal);
   }
 
   async stop(reason: StopReason): Promise<void> {
@@ -141,7 +156,7 @@ class HttpsHook implements TaskHook {
 
   async #write(routes: IngressRoutes, certificates: IngressCertificates): Promise<void> {
     const given = await this.#record(routes, certificates);
-    const files = servedFiles(routes, certificates, given.routes, this.#dead);
+    const files = servedFiles(routes, certificates, given.routes, this.#dead, given.routeSets);
     files.set(INGRESS_LOOPBACK_FILE, given.LoopbackCertificate).set(FILES.loopbackKey, given.LoopbackKey);
     // The configuration is last, because it refers to the others.
     files.set(INGRESS_CONFIGURATION_FILE, this.#configurationText(given));
@@ -180,7 +195,8 @@ class HttpsHook implements TaskHook {
       settings: routes.Proxy ?? before?.settings,
     };
     if (before?.routes === layout.routes && isDeepStrictEqual(before.settings, layout.settings)) return before;
-    const given = { password: randomBytes(32).toString("hex"), LoopbackCertificate, LoopbackKey, ...before, ...layout };
+    const first = { password: randomBytes(32).toString("hex"), LoopbackCertificate, LoopbackKey };
+    const given = { ...first, ...before, ...layout, routeSets: routeSetsOf(routes) };
     this.#given.set(given);
     await this.#context.saveRecord();
     return given;

@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 import { isIP } from "node:net";
 
+import { groupBy } from "@steppe/shared";
 import {
   type IngressCertificates,
   type IngressInstance,
@@ -9,9 +10,10 @@ import {
   splitRoute,
 } from "@steppe/structs";
 
+const hashOf = (text: string): string => createHash("sha256").update(text).digest("hex").slice(0, 32);
+
 /** A route's name in DNS. No domain has an underscore. */
-export const routeName = (route: string): string =>
-  route.includes("/") ? `_${createHash("sha256").update(route).digest("hex").slice(0, 32)}.path` : route;
+export const routeName = (route: string): string => (route.includes("/") ? `_${hashOf(route)}.path` : route);
 
 /** Paths in the directory of the ingress. */
 export const FILES = {
@@ -49,12 +51,28 @@ export function configuredRoutes(routes: IngressRoutes, before: readonly string[
   return needed.every((route) => known.has(route)) ? before : needed.sort();
 }
 
+/** A few routes cost too few lookups to matter. */
+const SET_ROUTES_MIN = 8;
+/** Nothing can listen on port 0, so Caddy goes on to the route's own instances. */
+const NO_COMMON_INSTANCES = `${STATUS_ADDRESSES.unavailable}:0`;
+
+/** The routes that have the same instances now, and so probably belong to one service. They share one lookup. */
+export function routeSetsOf(routes: IngressRoutes): string[][] {
+  const byAddresses = groupBy([...addressesByRoute(routes)], ([, addresses]) => addresses.toSorted().join());
+  const sets = [...byAddresses.values()].map((entries) => entries.map(([route]) => route).sort());
+  return sets.filter(({ length }) => length >= SET_ROUTES_MIN);
+}
+
+/** A set's name in DNS. It follows from the members, so that it has one meaning on both sides of a reload. */
+export const routeSetName = (set: readonly string[]): string => `_${hashOf(set.join(" "))}.set`;
+
 /** The files that are read while the proxy serves, by path. `dead` are the addresses that get no requests. */
 export function servedFiles(
   routes: IngressRoutes,
   { Thumbprint, Certificates, LoopbackCertificate, LoopbackKey }: IngressCertificates,
   configured: readonly string[],
   dead: ReadonlySet<string>,
+  routeSets: readonly (readonly string[])[] = [],
 ): Map<string, string> {
   const files = new Map<string, string>([
     [FILES.thumbprint, Thumbprint],
@@ -67,6 +85,10 @@ export function servedFiles(
   for (const route of configured) {
     const living = addressesFor(route).filter((address) => !dead.has(address));
     files.set(FILES.route(route), living.join(" ") || `${STATUS_ADDRESSES.unavailable}:80`);
+  }
+  for (const set of routeSets) {
+    const [first = "", ...others] = new Set(set.map((route) => files.get(FILES.route(route))));
+    files.set(FILES.route(routeSetName(set)), others.length === 0 ? first : NO_COMMON_INSTANCES);
   }
   // A challenge that a CDN redirects to HTTPS needs a handshake before the first certificate.
   for (const route of named.keys())

@@ -2,7 +2,7 @@
 import { groupBy } from "@steppe/shared";
 import { INGRESS_DIRECTORY, splitRoute } from "@steppe/structs";
 
-import { FILES, routeName } from "./proxy-files.js";
+import { FILES, routeName, routeSetName } from "./proxy-files.js";
 
 /** It lies in the task's secrets directory itself, which the task cannot replace with a link. */
 export const RESOLVER_SOCKET = "resolver.sock";
@@ -70,18 +70,43 @@ const REPEAT_GET_ONCE = {
   ],
 };
 
-/** A subroute that runs `before`, and sends all other requests to their route's instances. */
-export function reverseProxy(routes: readonly string[], before: readonly object[]): object {
+/**
+ * A subroute that runs `before`, and sends all other requests to their route's instances.
+ * `before` must set the variable `route` to the request's domain.
+ */
+export function reverseProxy(
+  routes: readonly string[],
+  routeSets: readonly (readonly string[])[],
+  before: readonly object[],
+): object {
   return {
     handler: "subroute",
     routes: [
       ...before,
-      { handle: [{ handler: "vars", route: "{http.request.host}" }] },
       ...pathRoutes(routes),
-      { handle: [FIRST_ATTEMPTS] },
+      { handle: routeSets.length === 0 ? [FIRST_ATTEMPTS] : attemptsBySet(routeSets) },
     ],
     errors: { routes: [{ handle: instancesFromFiles(routes) }, AFTER_NOTHING_SENT, REPEAT_GET_ONCE, GIVE_UP] },
   };
+}
+
+/**
+ * Caddy caches the instances of 100 names, so with more routes in use nearly every request would wait for a lookup.
+ * A set whose routes no longer have the same instances has none, and its requests look up their own route.
+ */
+function attemptsBySet(routeSets: readonly (readonly string[])[]): object[] {
+  const mappings = routeSets.flatMap((set) => {
+    const outputs = [routeSetName(set)];
+    return set.map((route) => ({ input: routeName(route), outputs }));
+  });
+  const source = "{http.vars.route}";
+  const bySet = { ...FIRST_ATTEMPTS, dynamic_upstreams: { ...PROXY.dynamic_upstreams, name: "{set}." } };
+  const byRoute = { ...AFTER_NOTHING_SENT, handle: [FIRST_ATTEMPTS] };
+  const passOn = { handle: [{ handler: "error", status_code: 502, error: "{http.error.message}" }] };
+  return [
+    { handler: "map", source, destinations: ["{set}"], mappings, defaults: [source] },
+    { handler: "subroute", routes: [{ handle: [bySet] }], errors: { routes: [byRoute, passOn] } },
+  ];
 }
 
 /** A prefix sorts before the longer ones, so the longest one that matches sets the variable last. */

@@ -5,6 +5,7 @@ import {
   type AssignedWait,
   diskReceivedMessage,
   findGroup,
+  isIngressAllocation,
   KEPT_DISK_DAYS,
   keepsDisk,
   keepsFiles,
@@ -13,7 +14,7 @@ import {
 
 import { waitUnlessAborted } from "../../tasks/abortable-wait.js";
 import * as events from "../../tasks/task-events.js";
-import type { AllocationContext, AllocationHook, HookProvider } from "../hook.js";
+import type { AllocationContext, AllocationHook, HookProvider, LocalAllocation } from "../hook.js";
 import type { PortableContext } from "../node-context.js";
 import { migrateDisk } from "./disk-migration.js";
 import { findHolder } from "./held-resources.js";
@@ -47,17 +48,23 @@ function createHook(node: PortableContext, context: AllocationContext): Allocati
 
 async function waitForOthers(node: PortableContext, context: AllocationContext): Promise<void> {
   const predecessors = predecessorsOf(context.allocation);
-  for (const id of [...(context.allocation.PreemptedAllocations ?? []), ...predecessors])
-    await waitUnlessAborted(context.signal, async () => await context.localAllocation(id)?.done);
+  // A proxy of the ingress serves until its successor listens.
+  const handsOver = ({ allocation, stopping }: LocalAllocation): boolean =>
+    stopping && isIngressAllocation(allocation) && isIngressAllocation(context.allocation);
+  const local = (): LocalAllocation[] => [...context.localAllocations()].filter((other) => !handsOver(other));
+  for (const id of [...(context.allocation.PreemptedAllocations ?? []), ...predecessors]) {
+    const other = context.localAllocation(id);
+    await waitUnlessAborted(context.signal, async () => await (other && !handsOver(other) ? other.done : undefined));
+  }
   await waitForOtherNodes(node, context);
   // The servers may name no predecessor: after a stop of the job, or if they collected it while this node was away.
-  for (const other of [...context.localAllocations()]) {
+  for (const other of local()) {
     if (!other.stopping || !mayReplace(context.allocation, other.allocation)) continue;
     context.emit(events.waitingForResource(`the name ${other.allocation.Name}`, other.allocation.ID));
     await waitUnlessAborted(context.signal, () => other.done);
   }
   for (;;) {
-    const held = findHolder(context.allocation, node.node(), [...context.localAllocations()]);
+    const held = findHolder(context.allocation, node.node(), local());
     if (!held) break;
     context.emit(events.waitingForResource(held.resource, held.holder.allocation.ID));
     await waitUnlessAborted(context.signal, () => held.holder.done);

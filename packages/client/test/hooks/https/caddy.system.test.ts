@@ -16,7 +16,7 @@ import { until } from "../../../../../test/support/until.js";
 import { generateIngressKeys } from "../../../../access/src/https/acme-keys.js";
 import { caddyConfiguration } from "../../../src/hooks/https/caddy-configuration.js";
 import { closeConnectionsTo, findDeadInstances } from "../../../src/hooks/https/dead-instances.js";
-import { configuredRoutes, servedFiles } from "../../../src/hooks/https/proxy-files.js";
+import { configuredRoutes, routeSetsOf, servedFiles } from "../../../src/hooks/https/proxy-files.js";
 import { readProxyMetrics } from "../../../src/hooks/https/proxy-metrics.js";
 import { ResolverProcess } from "../../../src/hooks/https/resolver-process.js";
 import { removeTemporaryDirectories, temporaryDirectory } from "../../fixtures.js";
@@ -30,9 +30,10 @@ async function curl(url: string, ...options: string[]): Promise<string> {
   return (await promisify(execFile)("curl", [...common, ...options, url]).catch((error) => error)).stdout;
 }
 
-unlessMissing(missingRoot ?? missingPrograms("caddy", "curl", "ss", "iptables")).describe("a proxy", () => {
+/** With enough domains of one service, all requests take the handlers for sets of routes. */
+function testProxy(tenantCount: number): void {
   let [directory, accessLog, errorLog] = ["", "", ""];
-  let caddy, keys, routes, configured, resolver;
+  let caddy, keys, routes, configured, routeSets, resolver;
   const received: string[] = [];
   const servers = [];
 
@@ -59,7 +60,7 @@ unlessMissing(missingRoot ?? missingPrograms("caddy", "curl", "ss", "iptables"))
     }
   }
   const update = (changes = {}) =>
-    write(servedFiles({ ...routes, ...changes }, { ...keys, Certificates: [] }, configured, new Set()));
+    write(servedFiles({ ...routes, ...changes }, { ...keys, Certificates: [] }, configured, new Set(), routeSets));
   const routeOf = (domain: string) => routes.Routes.find(({ Domain }) => Domain === domain);
 
   beforeAll(async () => {
@@ -71,7 +72,9 @@ unlessMissing(missingRoot ?? missingPrograms("caddy", "curl", "ss", "iptables"))
       { Path: "/api", Instances: [api] },
       { Path: "/down", Instances: [] },
     ];
+    const tenants = [await instance("tenants")];
     const Routes = [
+      ...Array.from({ length: tenantCount }, (_, at) => ({ Domain: `t${at}.test`, Instances: tenants })),
       { Domain: "shop.test", Instances: [web], Paths },
       { Domain: "paths.test", Instances: [], Paths, HasOnlyPaths: true },
       { Domain: "crash.test", Instances: await Promise.all([1, 2, 3].map((at) => instance(`crash${at}`))) },
@@ -83,8 +86,9 @@ unlessMissing(missingRoot ?? missingPrograms("caddy", "curl", "ss", "iptables"))
     ];
     routes = { Routes };
     configured = configuredRoutes(routes, []);
+    routeSets = routeSetsOf(routes);
     const settings = { TrustedProxies: [BALANCER, "2001:db8::/32"], AccessLog: true };
-    const configuration = JSON.stringify(caddyConfiguration({ routes: configured, settings, password }));
+    const configuration = JSON.stringify(caddyConfiguration({ routes: configured, routeSets, settings, password }));
     update();
     write([
       ["loopback.pem", keys.LoopbackCertificate],
@@ -123,8 +127,27 @@ unlessMissing(missingRoot ?? missingPrograms("caddy", "curl", "ss", "iptables"))
     ["paths.test/", "No service has this path.\n 404"],
   ])("routes %s by the longest prefix, however the host is written", async (url, response) => {
     const [host] = url.split("/");
-    for (const written of [host, host.toUpperCase(), `${host}:8443`])
+    for (const written of [host, host.toUpperCase(), `${host}:8443`, `${host}.`, `${host}.:443`])
       expect(await curl(`https://${url}`, "-H", `Host: ${written}`)).toBe(response);
+  });
+
+  test("redirects a host with a final dot", async () => {
+    expect(await curl("http://shop.test/a", "-H", "Host: shop.test.", "-w", "%{redirect_url}")).toBe(
+      "https://shop.test/a",
+    );
+  });
+
+  test("follows a domain that leaves the others of its service, without a reload or a failed call", async () => {
+    expect(routeSets.map(({ length }) => length)).toEqual(tenantCount === 8 ? [8] : []);
+    const call = () => curl("https://t[0-2].test/", "-d", "+order");
+    expect(await call()).toBe("tenants+order 200".repeat(3));
+    routeOf("t1.test").Instances = [await instance("moved")];
+    update();
+    await until(async () => {
+      const responses = await call();
+      expect(responses).toMatch(/^tenants\+order 200\w+\+order 200tenants\+order 200$/);
+      return responses.includes("moved");
+    }, "the move");
   });
 
   test("keeps its connections to an instance", async () => {
@@ -182,6 +205,7 @@ unlessMissing(missingRoot ?? missingPrograms("caddy", "curl", "ss", "iptables"))
     update();
     await closeConnectionsTo([...(await findDeadInstances({ ...routes, Silent }, new Set())), "[::1]:9"]);
     expect(await response).toBe("web 200");
+    execFileSync("iptables", ["-D", "INPUT", "-d", "127.0.0.7", "-j", "DROP"]);
   });
 
   test("counts each domain's requests, and keeps no series for a caller's own names", async () => {
@@ -220,4 +244,8 @@ unlessMissing(missingRoot ?? missingPrograms("caddy", "curl", "ss", "iptables"))
       return response.startsWith("new");
     }, "the new instance");
   });
-});
+}
+
+const missing = missingRoot ?? missingPrograms("caddy", "curl", "ss", "iptables");
+for (const count of [3, 8])
+  unlessMissing(missing).describe(`a proxy with ${count} domains of one service`, () => testProxy(count));

@@ -1,5 +1,6 @@
 import { domainStatuses, ingressProblem, instancesOf } from "@steppe/leader";
 import type { Change, ReadView } from "@steppe/state";
+import { routesOf } from "@steppe/structs";
 
 import type { SimulatedAuthority } from "../cluster/authority.js";
 import type { Problem } from "../model/observations.js";
@@ -17,18 +18,21 @@ export function wastedCertificate(change: Change, { orders }: SimulatedAuthority
 /** What the proxies must get once the faults have ended. */
 export function* wrongDomains(view: ReadView, nodes: Nodes, authority: SimulatedAuthority, nowMs: number) {
   if (ingressProblem(view) !== undefined) return;
-  for (const job of view.scan("jobs"))
+  for (const job of view.scan("jobs")) {
     for (const { Domain, State, Summary } of job.Stop ? [] : domainStatuses(view, job, nowMs)) {
       if (State !== "valid" && !authority.misdirected.has(Domain))
         yield { rule: "every domain has a certificate", text: Summary, job: job.ID } satisfies Problem;
+    }
+    for (const route of job.Stop ? [] : routesOf(job)) {
       const rule = "a domain leads to copies that serve";
       const serving = nodes.running.filter(({ jobID, isServing }) => jobID === job.ID && isServing);
-      const instances = instancesOf(view, Domain, job.Namespace);
+      const instances = instancesOf(view, route, job.Namespace);
       const stray = instances.find(({ AllocID }) => !serving.some(({ allocationId }) => allocationId === AllocID));
-      if (stray) yield { rule, text: `${Domain} leads to ${stray.ID}`, job: job.ID };
+      if (stray) yield { rule, text: `${route} leads to ${stray.ID}`, job: job.ID };
       const isRegistered = ({ allocationId }: (typeof serving)[number]): boolean =>
-        view.byIndex("serviceRegistrations", "byAlloc", allocationId).some(({ HTTPS }) => HTTPS?.includes(Domain));
+        view.byIndex("serviceRegistrations", "byAlloc", allocationId).some(({ HTTPS }) => HTTPS?.includes(route));
       if (instances.length === 0 && serving.some(isRegistered))
-        yield { rule, text: `${Domain} leads nowhere`, job: job.ID };
+        yield { rule, text: `${route} leads nowhere`, job: job.ID };
     }
+  }
 }

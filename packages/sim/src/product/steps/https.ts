@@ -13,10 +13,10 @@ const SLOW_WRITE_MS = 50;
 const PLACEMENT_MS = 4000;
 const misdirectedDomain = ({ id }: SimulatedJob): string => `typo.${id}.example.com`;
 
-/** The same job with two domains, of which the second has a wrong record in DNS. Only services get them. */
+/** The same job with two domains, of which the second has a wrong record in DNS, and a path. Only for services. */
 export function withDomains(job: SimulatedJob): SimulatedJob {
   if (job.type !== "service") return job;
-  const HTTPS = [`${job.id}.example.com`, misdirectedDomain(job)];
+  const HTTPS = [`${job.id}.example.com`, misdirectedDomain(job), `${job.id}.example.com/api`];
   const specification = (release: Release): object => {
     type Group = { Networks?: object[]; Tasks: { Services: object[] | null }[] };
     const { TaskGroups, ...rest } = job.specification(release) as { TaskGroups: Group[] };
