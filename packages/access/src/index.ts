@@ -52,10 +52,17 @@ export {
   type ManagedTls,
   regionServers,
   requestingMachine,
+  requireNotRemoved,
   requireManagedTls,
 } from "./machines/certificates.js";
 export { machineErrors } from "./machines/errors.js";
-export { generateMachineKey, isSignedBy, publicKeyText, signCertificateRequest } from "./machines/machine-key.js";
+export {
+  generateMachineKey,
+  isSignedBy,
+  publicKeyText,
+  signCertificateRequest,
+  successorName,
+} from "./machines/machine-key.js";
 export { ACME } from "./https/acme-client.js";
 export { type Acme, type AcmeAccount, AcmeProblem, type OrderProgress, type RenewalWindow } from "./https/acme.js";
 export { hasRootKey, httpsSecretOf, ingressKeysOf, withHttpsSecret } from "./https/https-cipher.js";

@@ -1,7 +1,8 @@
 // What `steppe cluster init` and `steppe cluster join` need of the agent, without loading a server or a node agent.
-export { joinTokenID, publicKeyText, rootIdOf } from "@steppe/access";
+export { joinTokenID, publicKeyText, rootIdOf, signCertificateRequest, successorName } from "@steppe/access";
 export { LOG_VERSION } from "@steppe/state";
 
 export { sourceAddressFor } from "./advertised-address.js";
 export { certificateRequest } from "./machines/certificate-request.js";
 export { MachineFiles } from "./machines/machine-files.js";
+export { MachineReset } from "./machines/machine-reset.js";

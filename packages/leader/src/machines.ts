@@ -124,9 +124,17 @@ export class MachineManager implements Reconciler {
   }
 }
 
-/** The nodes, by the ID of the machine that has registered them. */
-export const nodesByMachine = (view: Pick<ReadView, "scan">): Map<string, Node[]> =>
-  groupBy(view.scan("nodes"), (node) => node.Attributes?.[MACHINE_ATTRIBUTE] ?? "");
+/** The nodes, by the present ID of the machine that has registered them. A restore can bring back an earlier one. */
+export function nodesByMachine(view: Pick<ReadView, "scan" | "get">): Map<string, Node[]> {
+  const presentID = (id: string): string => {
+    // An ephemeral machine's row is deleted, and its ID could be used again, which would close a circle.
+    const seen = new Set<string>();
+    for (let next: string | undefined = id; next && !seen.has(next); next = view.get("machines", next)?.SuccessorID)
+      seen.add((id = next));
+    return id;
+  };
+  return groupBy(view.scan("nodes"), (node) => presentID(node.Attributes?.[MACHINE_ATTRIBUTE] ?? ""));
+}
 
 /** Makes a new root the active one, or creates the first. @throws `authorityChanged` */
 export async function rotateMachineAuthority(context: ServerContext): Promise<void> {

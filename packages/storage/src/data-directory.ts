@@ -164,11 +164,15 @@ export async function readNodeId(path: string): Promise<string | undefined> {
   return nodeId;
 }
 
+/** For a directory without a Raft log. Call it under the lock. */
+export const writeNodeId = (path: string, nodeId: string): Promise<void> =>
+  writeDurably(join(path, NODE_ID_FILE), `${nodeId}\n`);
+
 async function loadNodeId(path: string, random: Random): Promise<string> {
   const existing = await readNodeId(path);
   if (existing !== undefined) return existing;
   if (existsSync(join(path, "raft", "CURRENT"))) throw storageErrors.nodeIdMissing({ path });
   const nodeId = random.uuid();
-  await writeDurably(join(path, NODE_ID_FILE), `${nodeId}\n`);
+  await writeNodeId(path, nodeId);
   return nodeId;
 }

@@ -1,4 +1,10 @@
-export { type DataDirectory, openDataDirectory, openDataDirectoryToRead, readNodeId } from "./data-directory.js";
+export {
+  type DataDirectory,
+  openDataDirectory,
+  openDataDirectoryToRead,
+  readNodeId,
+  writeNodeId,
+} from "./data-directory.js";
 export { copyDatabase } from "./database-copy.js";
 export type { Database, DatabaseBatch, DatabaseIterator, KeyRange, OpenDatabase } from "./database.js";
 export { isDamage, REFUSAL_ADVICE } from "./errors.js";

@@ -49,8 +49,13 @@ export function requestingMachine(view: Pick<ReadView, "get">, request: Certific
     throw machineErrors.invalidNames({ max: NAMES_MAX });
   const machine = view.get("machines", request.MachineID);
   if (machine === undefined || !isSignedBy(machine.PublicKey, request)) return undefined;
-  if (machine.Removed) throw machineErrors.machineRemoved({ name: machine.Name });
+  requireNotRemoved(machine);
   return machine;
+}
+
+/** @throws 403, 410 */
+export function requireNotRemoved({ Name: name, Removed, SuccessorID }: Machine): void {
+  if (Removed) throw SuccessorID ? machineErrors.machineReplaced({ name }) : machineErrors.machineRemoved({ name });
 }
 
 /** The region's servers, with those that have failed, which may be the first to return. */

@@ -13,8 +13,13 @@ export const machineErrors = defineErrors({
   },
   machineRemoved: {
     message:
-      "the machine {name} was removed from the cluster. To use it again, move its data directory away, and run `steppe cluster join` with a new token",
+      "the machine {name} was removed from the cluster. To use it again, run `steppe cluster join -reset` with a new token",
     status: 410,
+  },
+  // After a 410 the agent would stop its tasks.
+  machineReplaced: {
+    message: "the machine {name} has a new identity: run its `steppe cluster join -reset` again to finish that",
+    status: 403,
   },
   invalidNames: { message: "a certificate is for at most {max} host names and IP addresses", status: 400 },
   noBootstrap: {

@@ -16,6 +16,9 @@ export function signCertificateRequest(key: KeyObject, MachineID: string, Names:
   return { MachineID, Names, Signature: sign("sha256", signedBytes(MachineID, Names), key).toString("base64") };
 }
 
+/** What a machine signs to give its node to another identity. Its requests for certificates can be replayed. */
+export const successorName = (successorID: string): string => `${successorID}.successor`;
+
 export function isSignedBy(publicKey: string, { MachineID, Names, Signature }: CertificateRequest): boolean {
   try {
     const key = importKey(publicKey);

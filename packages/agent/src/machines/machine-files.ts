@@ -11,7 +11,7 @@ import { decode, type MachineCertificate, MachineCertificateSchema } from "@step
 const errors = defineErrors({
   keyDamaged: {
     message:
-      "The machine's key {path} is damaged. Restore it from a backup, or move the data directory away and run `steppe cluster join`",
+      "The machine's key {path} is damaged. Restore it from a backup, or run `steppe cluster join -reset` with a new token",
   },
 });
 
@@ -24,7 +24,7 @@ export interface MachineIdentity {
 export class MachineFiles {
   readonly #dataDir: string;
   readonly keyFile: string;
-  readonly #certificateFile: string;
+  readonly certificateFile: string;
   /** The trusted roots, for the tools on this machine. */
   readonly caFile: string;
   /** On a server: root's management token. */
@@ -33,7 +33,7 @@ export class MachineFiles {
   constructor(dataDir: string) {
     this.#dataDir = dataDir;
     this.keyFile = join(dataDir, "tls/key.pem");
-    this.#certificateFile = join(dataDir, "tls/certificate.json");
+    this.certificateFile = join(dataDir, "tls/certificate.json");
     this.caFile = join(dataDir, "tls/ca.pem");
     this.tokenFile = join(dataDir, "tls/token");
   }
@@ -65,7 +65,7 @@ export class MachineFiles {
 
   /** A damaged file counts as missing, because the key and `caFile` are enough to get another certificate. */
   async readCertificate(): Promise<MachineCertificate | undefined> {
-    const text = await readIfExists(this.#certificateFile);
+    const text = await readIfExists(this.certificateFile);
     try {
       return text === undefined ? undefined : decode(MachineCertificateSchema, JSON.parse(text));
     } catch {
@@ -75,6 +75,6 @@ export class MachineFiles {
 
   async writeCertificate(certificate: MachineCertificate): Promise<void> {
     await writeDurably(this.caFile, certificate.RootCertificates, { isShared: true });
-    await writeDurably(this.#certificateFile, JSON.stringify(certificate), { isShared: true });
+    await writeDurably(this.certificateFile, JSON.stringify(certificate), { isShared: true });
   }
 }

@@ -23,6 +23,7 @@ async function machinesAndContexts({ steppe }: Stage): Promise<void> {
     expect([server.certificate.LifetimeMs, existsSync(`${server.home}/own.key`)]).toEqual([7_200_000, true]);
     await steppe.shows("node status", /west +first/);
     await steppe.fails(`${init} -name=renamed`, "already set up with another -name");
+    await steppe.fails(`cluster init ${server.flags} -reset`, "would start an empty cluster");
     await joining(steppe, node);
     await contexts(steppe, variables.NOMAD_ADDR);
   } finally {
@@ -39,6 +40,7 @@ async function joining(steppe: Caller, node: LocalMachine): Promise<void> {
   await steppe.template("cluster token list", "2.NodePool", "edge");
   await steppe.adds("cluster token list", "-verbose", /[0-9a-f]{64}/);
   await steppe.fails(`cluster join ${node.flags} -server ${token}`, "not for a server");
+  await steppe.fails(`cluster join ${node.flags} -reset ${token}`, "leave out -reset");
   const own = process.env.XDG_CONFIG_HOME;
   process.env.XDG_CONFIG_HOME = node.home;
   await steppe.ok(`cluster join ${node.flags} -node -dc=east ${token}`);

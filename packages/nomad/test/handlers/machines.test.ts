@@ -69,6 +69,24 @@ test("only a server gets the gossip key, and the names that it asks for", async 
   expect(await joined("server")).toEqual(["gossip", names]);
 });
 
+test("only a machine's own key gives its place to a successor, with a token for the new role", async () => {
+  const [key, id] = [generateMachineKey(), randomUUID()];
+  const proof = { PublicKey: publicKeyText(key), Request: signCertificateRequest(key, id, []) };
+  await put("join", { ...applicant(await newToken({ NodePool: "edge" })), ...proof });
+  const next = applicant(await newToken({ Role: "server" }));
+  const names = [`${next.Request.MachineID}.successor`];
+  const Predecessor = signCertificateRequest(key, id, names);
+  expect((await put("join", { ...next, Predecessor })).text).toContain("once all servers are upgraded");
+  await server.context.propose("metaSet", { key: "log-versions", value: { server: 8 } });
+  for (const forged of [proof.Request, signCertificateRequest(ownKey, id, names)])
+    expect((await put("join", { ...next, Predecessor: forged })).status).toBe(400);
+  expect((await put("join", { ...next, Predecessor, Secret: (await newToken()).Secret })).status).toBe(403);
+  for (const _ of ["first", "repeated"]) expect((await put("join", { ...next, Predecessor })).status).toBe(200);
+  const rows = (await list("machines")).filter(({ Name }) => Name === "m");
+  expect(rows).toMatchObject([{ ID: next.Request.MachineID, Role: "server", NodePool: "edge" }]);
+  expect((await put("certificate", proof.Request)).status).toBe(403);
+});
+
 test("another key gets neither a machine's certificate nor its ID", async () => {
   const body = applicant(await newToken(), { id: server.context.config.id });
   expect((await put("certificate", body.Request)).status).toBe(403);

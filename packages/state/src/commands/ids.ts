@@ -125,6 +125,7 @@ export const COMMAND_IDS = {
   162: "machineJoin",
   163: "machineSet",
   164: "machinesCollect",
+  165: "machineReplace",
   180: "servicesUpdate",
   181: "serviceDelete",
   190: "clusterNetworkUpdate",

@@ -62,7 +62,14 @@ import { jobScale } from "./jobs/scaling.js";
 import { rootKeyDelete, rootKeyUpsert, rootKeyWrap } from "./keyring.js";
 import { keyValueCollect, keyValueDelete, keyValueSet } from "./keys/key-values.js";
 import { sessionCreate, sessionDestroy } from "./keys/sessions.js";
-import { joinTokenSet, machineAuthoritySet, machineJoin, machinesCollect, machineSet } from "./machines.js";
+import {
+  joinTokenSet,
+  machineAuthoritySet,
+  machineJoin,
+  machineReplace,
+  machinesCollect,
+  machineSet,
+} from "./machines.js";
 import { clusterNetworkUpdate } from "./cluster-network.js";
 import { meshAuthoritySet, virtualAddressesAssign } from "./mesh/authority.js";
 import { configEntryDelete, configEntrySet } from "./mesh/config-entries.js";
@@ -135,6 +142,7 @@ export const commands = {
   machineAuthoritySet,
   joinTokenSet,
   machineJoin,
+  machineReplace,
   machineSet,
   machinesCollect,
   httpsWrite,

@@ -2,6 +2,7 @@ import {
   type JoinToken,
   type Machine,
   MACHINE_AUTHORITY_KEY,
+  MACHINE_SUCCESSOR_LOG_VERSION,
   type MachineAuthority,
   MACHINES_LOG_VERSION,
 } from "@steppe/structs";
@@ -38,6 +39,19 @@ export const machineJoin = command<{ machine: Machine; tokenID: string }, { inde
     txn.put("joinTokens", { ...token, Uses: token.Uses + 1 });
     txn.put("machines", { ...machine });
     return { index: txn.index };
+  },
+});
+
+/** A join that also removes the machine's earlier identity, without a moment in which its node has no machine. */
+export const machineReplace = command<{ machine: Machine; tokenID: string; predecessorID: string }, { index: number }>({
+  since: MACHINE_SUCCESSOR_LOG_VERSION,
+  apply: (txn, { predecessorID, ...join }) => {
+    const isNew = txn.get("machines", join.machine.ID) === undefined;
+    const result = machineJoin.apply(txn, join);
+    const predecessor = txn.get("machines", predecessorID);
+    if (isNew && predecessor?.Removed === false)
+      txn.put("machines", { ...predecessor, Removed: true, SuccessorID: join.machine.ID });
+    return result;
   },
 });
 

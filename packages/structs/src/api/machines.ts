@@ -47,6 +47,8 @@ const APPLICANT = {
   Address: str(),
   /** A machine that has already joined proves that with this, and needs no valid token. */
   Request: ptr(CertificateRequestSchema),
+  /** The identity that the machine gives up. It signs the name `ID.successor`, with the ID of `Request`. */
+  Predecessor: ptr(CertificateRequestSchema),
 };
 
 /** The server connects to each of the `Ports` at `Address`, and expects to read `Nonce`. */

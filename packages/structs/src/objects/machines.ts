@@ -1,8 +1,9 @@
 import type { Static } from "@sinclair/typebox";
-import { bool, int, str, struct, uint, word } from "../schema/builders.js";
+import { bool, int, omit, str, struct, uint, word } from "../schema/builders.js";
 
 /** The log version from which servers know machines, join tokens and their certificate authority. */
 export const MACHINES_LOG_VERSION = 7;
+export const MACHINE_SUCCESSOR_LOG_VERSION = 8;
 
 export const MachineRole = { server: "server", node: "node" } as const;
 
@@ -26,6 +27,8 @@ export const MachineSchema = struct("Machine", {
   JoinTimeMs: int(),
   /** The row of a removed machine stays, so that its key is refused for good. */
   Removed: bool(),
+  /** Of a removed machine that has joined again with `-reset`: its next identity, which has its node. */
+  SuccessorID: omit(str()),
   CreateIndex: uint(),
   ModifyIndex: uint(),
 });

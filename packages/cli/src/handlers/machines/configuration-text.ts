@@ -15,6 +15,9 @@ export interface MachinePlan {
     { readonly isFirst: boolean; readonly gossipKey: string; readonly certificateTtl: string } | undefined;
 }
 
+/** A server before the cluster has told it its values. */
+export const JOINING_SERVER = { isFirst: false, gossipKey: "", certificateTtl: "24h" };
+
 const quoted = (text: string): string => JSON.stringify(text);
 const listed = (texts: readonly string[]): string => `[${texts.map(quoted).join(", ")}]`;
 

@@ -18,6 +18,20 @@ export const setupErrors = defineErrors({
     message: "{path} sets {key} to another value than this command needs: remove that setting",
   },
   alreadyConfigured: { message: "this machine is already set up with another -{flag}: change that in {path}" },
+  notSetUp: { message: "this machine is in no cluster from `steppe cluster init`: leave out -reset" },
+  editedFile: {
+    message:
+      "-reset writes {path} anew, and would lose your changes of {keys}: move them to another file in that directory",
+  },
+  resetNeedsUpgrade: { message: "a machine can be reset once all servers are upgraded" },
+  onlyServer: {
+    message:
+      "the token names no other server than this machine. Join another server first, or restore a snapshot after `steppe cluster init -reset`",
+  },
+  serverRuns: {
+    message:
+      "the server at {address} runs, and -reset would start an empty cluster. To reset one of several servers, use `steppe cluster join -reset`. To give up all of them, stop them first",
+  },
   noAddress: {
     message: "cannot tell under which address other machines reach this one: add -advertise with one of {addresses}",
   },

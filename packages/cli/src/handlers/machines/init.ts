@@ -15,6 +15,7 @@ import { publicKeyText } from "@steppe/agent/machine-setup";
 import { writeDurably } from "@steppe/shared/small-file";
 
 import type { Connection } from "../../connection.js";
+import { errors } from "../../errors.js";
 import { refuseDash } from "../../file.js";
 import type { Invocation } from "../../invocation.js";
 import { readPrivateKey } from "../keyring/recovery-key.js";
@@ -23,6 +24,7 @@ import { setupErrors } from "./errors.js";
 import { startLocalAgent, stopService } from "./local-agent.js";
 import { checkWritable, type LocalMachine, withLocalMachine } from "./local-machine.js";
 import { withPortsOpen } from "./ports.js";
+import { resetToFirstServer } from "./reset.js";
 import { newJoinToken } from "./tokens.js";
 
 /** Makes this machine the first server and node. Every step can be repeated, so a second run completes the first. */
@@ -31,6 +33,7 @@ export const initCluster = (invocation: Invocation): Promise<number> =>
 
 async function initMachine(invocation: Invocation, machine: LocalMachine): Promise<number> {
   const { flags, out } = invocation;
+  if (flags.switch("reset")) return prepareRestore(invocation, machine);
   refuseDash(flags.text("recovery-key"), "-recovery-key");
   const keyFile = resolve(flags.text("recovery-key") ?? join(homedir(), "steppe-recovery.key"));
   if (existsSync(keyFile)) readPrivateKey(keyFile);
@@ -55,6 +58,16 @@ async function initMachine(invocation: Invocation, machine: LocalMachine): Promi
   out.line(
     "\nMore machines: steppe cluster token create node\nYour own machine: steppe cluster invite -management NAME",
   );
+  return 0;
+}
+
+/** It sets no recovery key, which would take the place of the snapshot's. */
+async function prepareRestore(invocation: Invocation, machine: LocalMachine): Promise<number> {
+  if (invocation.flags.has("recovery-key"))
+    throw errors.invalid({ reason: "with -reset, give the recovery key to the restore instead" });
+  await startLocalAgent(invocation, machine, await resetToFirstServer(invocation, machine), { awaitsRestore: true });
+  invocation.out.line("\nThe cluster is empty until you restore its state:");
+  invocation.out.line("\n  steppe operator snapshot restore -key RECOVERY_KEY SNAPSHOT");
   return 0;
 }
 

@@ -4,6 +4,8 @@ import { version } from "@steppe/agent/version";
 import { splitAddress } from "@steppe/api";
 import type { JoinCheck, JoinRequest } from "@steppe/structs";
 
+import { shortId } from "../../formatting.js";
+import type { Invocation } from "../../invocation.js";
 import type { VerifiedCluster } from "../../objects/cluster-token.js";
 import { acceptsConnection } from "../../reachability.js";
 import { setupErrors } from "./errors.js";
@@ -25,19 +27,35 @@ export function checkVersion(
   return own === theirs ? undefined : `Warning: this machine has Steppe ${own}, and a server has ${theirs}`;
 }
 
-/** Checks that this machine reaches every server that is alive, and that each of them reaches this machine. */
+/** Prints what the operator should know of the servers' response. @throws if this machine's version cannot join */
+export function noteCheck(invocation: Invocation, isServer: boolean, check: JoinCheck): void {
+  const warning = checkVersion(isServer, check);
+  if (warning !== undefined) invocation.note(warning);
+  if (check.PredecessorID !== "")
+    invocation.note(
+      `Note: if this machine was reset, run \`steppe cluster remove ${shortId(check.PredecessorID)}\` for its earlier identity`,
+    );
+}
+
+/**
+ * Checks that this machine reaches every server that is alive, and that each of them reaches this machine. `running` is
+ * the configuration of an agent that may hold its ports, which are left out.
+ */
 export async function checkPorts(
   cluster: VerifiedCluster,
   servers: JoinCheck["Servers"],
   applicant: Applicant,
   configuration: Configuration,
+  running?: Configuration,
 ): Promise<void> {
   const targets = servers.flatMap(({ HTTP, RPC, Serf }) => (configuration.server ? [HTTP, RPC, Serf] : [HTTP]));
   const reached = await Promise.all(targets.map(splitAddress).map(({ host, port }) => acceptsConnection(host, port)));
   const blocked = targets.filter((_, index) => !reached[index]);
   if (blocked.length > 0) throw setupErrors.outboundBlocked({ addresses: blocked.join(", ") });
 
-  const Ports = clusterListeners(configuration).map((name) => splitAddress(configuration.advertise[name]).port);
+  const Ports = clusterListeners(configuration, running).map(
+    (name) => splitAddress(configuration.advertise[name]).port,
+  );
   const checkFrom = async (server: string, Nonce: string): Promise<void> => {
     const check = await cluster.connect(server).request("checkJoin", { body: { ...applicant, Ports, Nonce } });
     if (check.UnreachablePorts.length > 0)
@@ -47,5 +65,9 @@ export async function checkPorts(
         ports: check.UnreachablePorts.join(", "),
       });
   };
-  await withPortsOpen(configuration, (nonce) => Promise.all(servers.map(({ HTTP }) => checkFrom(HTTP, nonce))));
+  await withPortsOpen(
+    configuration,
+    (nonce) => Promise.all(servers.map(({ HTTP }) => checkFrom(HTTP, nonce))),
+    running,
+  );
 }

@@ -1,18 +1,24 @@
 import { type Configuration, machineAddresses } from "@steppe/agent/configuration";
-import { certificateRequest, publicKeyText, sourceAddressFor } from "@steppe/agent/machine-setup";
+import {
+  certificateRequest,
+  joinTokenID,
+  MachineReset,
+  publicKeyText,
+  sourceAddressFor,
+} from "@steppe/agent/machine-setup";
 import { splitAddress } from "@steppe/api";
 import { formatDuration, NS_PER_MS, sleep, StatusError, SteppeError, systemClock } from "@steppe/shared";
 import { type JoinCheck, MachineRole } from "@steppe/structs";
 
 import type { Connection } from "../../connection.js";
-import { shortId } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { type ClusterToken, clusterTokenOf, type VerifiedCluster, verifyCluster } from "../../objects/cluster-token.js";
-import type { MachinePlan } from "./configuration-text.js";
+import { JOINING_SERVER, type MachinePlan } from "./configuration-text.js";
 import { setupErrors } from "./errors.js";
-import { type Applicant, checkPorts, checkVersion } from "./join-checks.js";
+import { type Applicant, checkPorts, noteCheck } from "./join-checks.js";
 import { startLocalAgent, stopService, waitFor } from "./local-agent.js";
 import { type LocalMachine, withLocalMachine } from "./local-machine.js";
+import { rejoin } from "./reset.js";
 
 const CLOCK_SKEW_MS_MAX = 15_000;
 /** Longer than the servers need to notice that one of them has stopped. */
@@ -30,8 +36,18 @@ async function joinMachine(invocation: Invocation, machine: LocalMachine): Promi
   for (const wanted of Object.values(MachineRole))
     if (flags.switch(wanted) && token.role !== wanted) throw setupErrors.wrongRole({ role: token.role, wanted });
   invocation.note(`Checking the cluster at ${token.servers.join(", ")}`);
+  const resets = flags.switch("reset") && !(await MachineReset.isFinished(machine.dataDir, joinTokenID(token.secret)));
+  // A server that is being replaced cannot speak for the cluster.
+  const own = resets ? machine.preview(machine.earlierPlan()).advertise.http : undefined;
+  const others = token.servers.filter((address) => address !== own);
+  if (others.length === 0) throw setupErrors.onlyServer();
   const configuration = await withRetries(invocation, async () =>
-    enroll(invocation, machine, token, await verifyCluster(token, CLOCK_SKEW_MS_MAX)),
+    (resets ? rejoin : enroll)(
+      invocation,
+      machine,
+      token,
+      await verifyCluster({ ...token, servers: others }, CLOCK_SKEW_MS_MAX),
+    ),
   );
   const api = await startLocalAgent(invocation, machine, configuration);
   if (api === undefined) return 0;
@@ -83,17 +99,13 @@ async function enroll(
     Name: configuration.name,
     Address: splitAddress(configuration.advertise.http).host,
     Request: knownIdentity ? certificateRequest(knownIdentity, configuration) : null,
+    Predecessor: null,
   };
   const check = await api.request("checkJoin", { body: applicant });
   // A restored cluster does not know the nodes that joined after its snapshot.
   const isOwnNode = token.role === MachineRole.node && !configuration.server && stored?.ClusterID === check.ClusterID;
   if (isInUse && !check.HasJoined && !isOwnNode) throw setupErrors.otherData({ path: machine.dataDir });
-  const warning = checkVersion(token.role === MachineRole.server, check);
-  if (warning !== undefined) invocation.note(warning);
-  if (check.PredecessorID !== "")
-    invocation.note(
-      `Note: if this machine was reset, run \`steppe cluster remove ${shortId(check.PredecessorID)}\` for its earlier identity`,
-    );
+  noteCheck(invocation, token.role === MachineRole.server, check);
   if (!isInUse) {
     invocation.note(`Checking the ports between ${applicant.Address} and the servers`);
     await checkPorts(cluster, check.Servers, applicant, configuration);
@@ -134,7 +146,7 @@ async function draftPlan(machine: LocalMachine, token: ClusterToken, cluster: Ve
     datacenter: machine.choice("dc") ?? "dc1",
     nodePool: "",
     servers: token.servers,
-    server: token.role === MachineRole.server ? { isFirst: false, gossipKey: "", certificateTtl: "24h" } : undefined,
+    server: token.role === MachineRole.server ? JOINING_SERVER : undefined,
   };
 }
 

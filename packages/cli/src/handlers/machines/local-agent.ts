@@ -40,11 +40,15 @@ export async function stopService(machine: LocalMachine): Promise<void> {
   if (await hasService(machine)) await systemctl("stop");
 }
 
-/** Starts the agent, and returns a connection to it once it is healthy. Undefined if the operator has to start it. */
+/**
+ * Starts the agent, and returns a connection to it once it is healthy. Undefined if the operator has to start it.
+ * Before a restore only the server can be ready, because it refuses a node with the tasks of another cluster.
+ */
 export async function startLocalAgent(
   invocation: Invocation,
   machine: LocalMachine,
   { bind, region, server }: Configuration,
+  { awaitsRestore = false } = {},
 ): Promise<Connection | undefined> {
   const host = EVERY_ADDRESS.has(bind.http.host) ? "127.0.0.1" : bind.http.host;
   await writeContext({
@@ -61,7 +65,8 @@ export async function startLocalAgent(
     await systemctl("enable");
     await systemctl("start");
   } else if (!(await acceptsConnection(host, bind.http.port))) {
-    invocation.out.line("No systemd service uses this configuration. Start the agent, and then repeat this command:");
+    const next = awaitsRestore ? "" : ", and then repeat this command";
+    invocation.out.line(`No systemd service uses this configuration. Start the agent${next}:`);
     invocation.out.line(`\n  steppe agent -config=${machine.configDir}`);
     return undefined;
   }
@@ -69,6 +74,7 @@ export async function startLocalAgent(
   flags.add("context", LOCAL_CONTEXT);
   return waitFor(invocation, "the agent to be healthy", async () => {
     const api = new Connection(connectionSettings(flags));
+    if (awaitsRestore) return api.request("getClusterAuthority").then(() => api);
     const problem = Object.values(await api.request("getAgentHealth")).find((part) => part?.ok === false);
     if (problem) throw new Error(problem.message);
     return api;

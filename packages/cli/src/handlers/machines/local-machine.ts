@@ -5,6 +5,7 @@ import { mkdir, rm } from "node:fs/promises";
 import { createServer } from "node:net";
 import { hostname } from "node:os";
 import { dirname, join, resolve } from "node:path";
+import { isDeepStrictEqual } from "node:util";
 
 import {
   type Configuration,
@@ -138,6 +139,37 @@ export class LocalMachine {
     return resolveConfiguration(merged, { dev: false });
   }
 
+  /** The plan that an earlier run has written. @throws if the file has more, which a new plan would lose */
+  earlierPlan(): MachinePlan {
+    const { earlier, configFile: path, dataDir } = this;
+    if (earlier?.tls === undefined || !existsSync(dirname(this.files.keyFile))) throw setupErrors.notSetUp();
+    const text = (key: string): string => (valueAt(earlier, key) as string | undefined) ?? "";
+    const isFirst = earlier.server?.bootstrap_expect === 1;
+    const plan: MachinePlan = {
+      name: text("name"),
+      region: text("region"),
+      datacenter: text("datacenter"),
+      dataDir,
+      address: text("advertise.http"),
+      networkInterface: text("client.network_interface") || undefined,
+      nodePool: text("client.node_pool"),
+      servers: (valueAt(earlier, earlier.server ? "server.retry_join" : "client.servers") ?? []) as string[],
+      server: earlier.server && {
+        isFirst,
+        gossipKey: text("server.encrypt"),
+        certificateTtl: text("tls.certificate_ttl") || "24h",
+      },
+    };
+    const keys = differingKeys(earlier, parseConfiguration(configurationText(plan), path));
+    if (keys.length > 0) throw setupErrors.editedFile({ path, keys: keys.join(", ") });
+    return plan;
+  }
+
+  /** Replaces the file in one step, so that an interrupted reset still finds a plan. */
+  reconfigure(plan: MachinePlan): Promise<void> {
+    return writeDurably(this.configFile, configurationText(plan));
+  }
+
   /** With the package's file, or one from before a reset, an agent would start a cluster of its own. */
   async removeConfiguration(): Promise<void> {
     if (this.#packageFile !== undefined) await rm(this.#packageFile, { force: true });
@@ -148,7 +180,7 @@ export class LocalMachine {
   async configure(plan: MachinePlan): Promise<void> {
     await mkdir(this.configDir, { recursive: true, mode: 0o750 });
     await this.removeConfiguration();
-    await writeDurably(this.configFile, configurationText(plan));
+    await this.reconfigure(plan);
   }
 }
 
@@ -170,6 +202,12 @@ export async function withLocalMachine<T>(flags: Flags, use: (machine: LocalMach
 
 const valueAt = (file: ConfigurationFile, key: string): unknown =>
   key.split(".").reduce<unknown>((block, name) => (isRecord(block) ? block[name] : undefined), file);
+
+/** The settings of `a` that `b` lacks, or has with another value. */
+function differingKeys(a: unknown, b: unknown, path: readonly string[] = []): string[] {
+  if (!isRecord(a) || !isRecord(b)) return isDeepStrictEqual(a, b) ? [] : [path.join(".")];
+  return Object.keys(a).flatMap((key) => differingKeys(a[key], b[key], [...path, key]));
+}
 
 /** Checks that the file or directory can be changed, or created if it does not exist. */
 export function checkWritable(path: string): void {

@@ -6,9 +6,11 @@ import type { Configuration } from "@steppe/agent/configuration";
 
 import { setupErrors } from "./errors.js";
 
-/** The listeners that the cluster's servers must reach. */
-export const clusterListeners = ({ server }: Configuration): ("http" | "rpc" | "serf")[] =>
-  server === undefined ? ["http"] : ["http", "rpc", "serf"];
+/** The listeners that the cluster's servers must reach, except those that a `running` agent has. */
+export function clusterListeners({ server }: Configuration, running?: Configuration): ("http" | "rpc" | "serf")[] {
+  const all = server === undefined ? (["http"] as const) : (["http", "rpc", "serf"] as const);
+  return all.filter((name) => !running || !clusterListeners(running).includes(name));
+}
 
 /**
  * Listens on the agent's ports while `use` runs. Each connection gets a nonce, by which a server can tell that it has
@@ -17,9 +19,13 @@ export const clusterListeners = ({ server }: Configuration): ("http" | "rpc" | "
 export async function withPortsOpen(
   configuration: Configuration,
   use?: (nonce: string) => Promise<unknown>,
+  running?: Configuration,
 ): Promise<void> {
   const { bind, consulApi } = configuration;
-  const listeners = [...clusterListeners(configuration).map((name) => bind[name]), ...(consulApi ? [consulApi] : [])];
+  const listeners = [
+    ...clusterListeners(configuration, running).map((name) => bind[name]),
+    ...(consulApi && !running?.consulApi ? [consulApi] : []),
+  ];
   const nonce = randomUUID();
   const servers: Server[] = [];
   try {

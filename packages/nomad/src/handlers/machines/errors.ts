@@ -7,9 +7,10 @@ export const errors = defineErrors({
   machineNotFound: { message: "machine not found", status: 404 },
   nameTaken: { message: "the server at {address} already has the name {name}: choose another with -name", status: 409 },
   otherRole: {
-    message: "this machine has joined as a {role}. To change its role, remove it with `steppe cluster remove` first",
+    message: "this machine has joined as a {role}. To change its role, add -reset",
     status: 409,
   },
+  resetNeedsUpgrade: { message: "a machine can be reset once all servers are upgraded", status: 400 },
   notDrained: {
     message: "{name} still runs allocations: run `steppe node drain -enable {nodeID}` first, or add -force",
     status: 409,

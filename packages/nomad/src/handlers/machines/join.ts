@@ -8,6 +8,7 @@ import {
   regionServers,
   requestingMachine,
   requireManagedTls,
+  successorName,
 } from "@steppe/access";
 import { exportKey, importKey, originOf, requiredLogVersion } from "@steppe/peers";
 import { httpErrors } from "@steppe/pipeline";
@@ -21,11 +22,13 @@ import {
   type JoinRequest,
   JoinRequestSchema,
   type Machine,
+  MACHINE_SUCCESSOR_LOG_VERSION,
   MachineRole,
 } from "@steppe/structs";
 
 import type { Handlers } from "../nomad-context.js";
 import { errors } from "./errors.js";
+import { removeFromRaft } from "./machines.js";
 
 const NAME = /^[\w.-]{1,128}$/;
 const PORTS_MAX = 3;
@@ -38,17 +41,17 @@ export const joinHandlers = {
     const { Ports, Nonce, ...applicant } = decode(JoinCheckRequestSchema, body ?? {});
     // A server that is cut off may not know the token, or that it was revoked.
     if (raft.leader() === undefined) throw httpErrors.noLeader();
-    const { hasJoined, NodePool } = admit(context, applicant);
+    const { hasJoined, NodePool, replaced } = admit(context, applicant);
     if (Ports.length > PORTS_MAX || Ports.some((port) => port > 65535 || !isUUID(Nonce)))
       throw errors.invalidField({ field: "Ports", expected: `at most ${PORTS_MAX} ports, with a UUID as Nonce` });
     const reached = await Promise.all(Ports.map((port) => readsNonce(applicant.Address, port, Nonce)));
-    const alive = regionServers(context).filter(({ status }) => status === "alive");
+    const alive = regionServers(context).filter(({ id, status }) => status === "alive" && id !== replaced?.ID);
     const predecessor = [...state.scan("machines")].find(
       ({ ID, Name, Address, Removed }) =>
         !Removed && Name === applicant.Name && Address === applicant.Address && ID !== applicant.Request?.MachineID,
     );
     const data: JoinCheck = {
-      PredecessorID: predecessor?.ID ?? "",
+      PredecessorID: replaced ? "" : (predecessor?.ID ?? ""),
       HasJoined: hasJoined,
       ClusterID: originOf(state),
       Datacenter: config.datacenter,
@@ -65,7 +68,7 @@ export const joinHandlers = {
     const managedTls = requireManagedTls(context);
     const applicant = decode(JoinRequestSchema, body ?? {});
     const { Secret, Role, Name, Address, PublicKey, Request } = applicant;
-    const { hasJoined, NodePool, Ephemeral } = admit(context, applicant);
+    const { hasJoined, NodePool, Ephemeral, replaced } = admit(context, applicant);
     if (Request === null || !isUUID(Request.MachineID) || !isSignedBy(PublicKey, Request))
       throw errors.invalidField({ field: "Request", expected: "signed by PublicKey, with a UUID as MachineID" });
     if (!hasJoined) {
@@ -82,7 +85,10 @@ export const joinHandlers = {
         CreateIndex: 0,
         ModifyIndex: 0,
       };
-      await context.propose("machineJoin", { machine, tokenID: joinTokenID(Secret) });
+      const join = { machine, tokenID: joinTokenID(Secret) };
+      if (replaced?.Role === MachineRole.server) await removeFromRaft(context, replaced);
+      if (replaced) await context.propose("machineReplace", { ...join, predecessorID: replaced.ID });
+      else await context.propose("machineJoin", join);
       context.logger.info(`the machine ${Name} has joined as a ${Role}`, { id: machine.ID, address: remoteAddress });
     }
     const Certificate = await issueCertificate(context, Request, source);
@@ -98,8 +104,8 @@ export const joinHandlers = {
 /** A machine that has joined is admitted by its key, so it can repeat a join whose token is used up. @throws 4xx */
 function admit(
   context: ServerContext,
-  { Secret, Role, Name, Address, Request }: Omit<JoinRequest, "PublicKey">,
-): Pick<Machine, "NodePool" | "Ephemeral"> & { hasJoined: boolean } {
+  { Secret, Role, Name, Address, Request, Predecessor }: Omit<JoinRequest, "PublicKey">,
+): Pick<Machine, "NodePool" | "Ephemeral"> & { hasJoined: boolean; replaced?: Machine } {
   const { state, clock, config } = context;
   if (!Object.hasOwn(MachineRole, Role)) throw errors.invalidField({ field: "the role", expected: "server or node" });
   if (!NAME.test(Name)) throw errors.invalidField({ field: "the name", expected: "letters, digits, '.', '-' and '_'" });
@@ -108,10 +114,25 @@ function admit(
   if (machine !== undefined && machine.Role !== Role) throw errors.otherRole({ role: machine.Role });
   if (machine !== undefined) return { ...machine, hasJoined: true };
   const token = usableJoinToken(state, joinTokenID(Secret), Role, clock.nowMs());
+  const replaced = replacedMachine(context, { Request, Predecessor });
   const namesake = regionServers(context).find(({ name }) => name === `${Name}.${config.region}`);
-  if (Role === MachineRole.server && namesake?.status === "alive")
+  if (Role === MachineRole.server && namesake?.status === "alive" && namesake.id !== replaced?.ID)
     throw errors.nameTaken({ name: Name, address: namesake.httpAddress });
-  return { ...token, hasJoined: false };
+  return { ...token, hasJoined: false, ...(replaced && { replaced, NodePool: replaced.NodePool }) };
+}
+
+/** Undefined if the cluster does not have the predecessor any more, so that the machine joins as any other. */
+function replacedMachine(
+  { state }: ServerContext,
+  { Request, Predecessor }: Pick<JoinRequest, "Request" | "Predecessor">,
+): Machine | undefined {
+  const machine = Predecessor && state.get("machines", Predecessor.MachineID);
+  if (!machine || machine.Removed) return undefined;
+  const namesSuccessor = Request !== null && Predecessor.Names.join() === successorName(Request.MachineID);
+  if (!namesSuccessor || state.get("machines", Request.MachineID) || !isSignedBy(machine.PublicKey, Predecessor))
+    throw errors.invalidField({ field: "Predecessor", expected: "signed by that machine, for a new successor" });
+  if (requiredLogVersion(state) < MACHINE_SUCCESSOR_LOG_VERSION) throw errors.resetNeedsUpgrade();
+  return machine;
 }
 
 /** Sends nothing, and reports only whether the nonce came back, so the result reveals nothing about other services. */

@@ -1,4 +1,4 @@
-import { machineErrors, regionServers, requireManagedTls } from "@steppe/access";
+import { regionServers, requireManagedTls, requireNotRemoved } from "@steppe/access";
 import { nodesByMachine } from "@steppe/leader";
 import type { ServerContext } from "@steppe/server-context";
 import {
@@ -26,15 +26,17 @@ export const machineHandlers = {
   listMachines: (view, _request, context) => {
     const nodes = nodesByMachine(view);
     const servers = new Map(regionServers(context).map((member) => [member.id, member]));
-    const data = [...view.scan("machines")].map((machine) => {
-      const [server, node] = [servers.get(machine.ID), nodes.get(machine.ID)?.[0]];
-      const address = server?.httpAddress ?? node?.HTTPAddr;
-      return {
-        ...machine,
-        Address: address ? splitAddress(address).host : machine.Address,
-        Status: machine.Removed ? "removed" : (server?.status ?? (node ? shownNodeStatus(node) : "absent")),
-      };
-    });
+    const data = [...view.scan("machines")]
+      .filter(({ SuccessorID }) => !SuccessorID)
+      .map((machine) => {
+        const [server, node] = [servers.get(machine.ID), nodes.get(machine.ID)?.[0]];
+        const address = server?.httpAddress ?? node?.HTTPAddr;
+        return {
+          ...machine,
+          Address: address ? splitAddress(address).host : machine.Address,
+          Status: machine.Removed ? "removed" : (server?.status ?? (node ? shownNodeStatus(node) : "absent")),
+        };
+      });
     return { data, index: view.tableIndex("machines", "nodes") };
   },
 
@@ -75,7 +77,7 @@ function checkNoVolumes({ state }: ServerContext, { ID, Name }: Machine): void {
 }
 
 /** This comes first: a server that is marked as removed stops, and the configuration change may need its vote. */
-async function removeFromRaft({ operations, clock }: ServerContext, { ID, Name }: Machine): Promise<void> {
+export async function removeFromRaft({ operations, clock }: ServerContext, { ID, Name }: Machine): Promise<void> {
   // A new leader needs a moment to hear from all its followers.
   const isSettled = (): boolean =>
     operations.serverHealth().every(({ healthy, memberStatus }) => healthy || memberStatus !== "alive");
@@ -101,6 +103,6 @@ export function withMachine(context: ServerContext, node: Node, certifiedNames: 
   if (context.managedTls === undefined) return node;
   const machine = certifiedMachine(context.state, certifiedNames);
   if (machine === undefined) throw errors.noMachineCertificate({ name: node.Name });
-  if (machine.Removed) throw machineErrors.machineRemoved({ name: machine.Name });
+  requireNotRemoved(machine);
   return { ...node, Attributes: { ...node.Attributes, [MACHINE_ATTRIBUTE]: machine.ID } };
 }
