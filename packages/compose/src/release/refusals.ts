@@ -158,14 +158,20 @@ function abandonedDatabase(situation: Situation): string | undefined {
   const { traits } = wanted.translation;
   const old = main.versions[0]?.TaskGroups ?? [];
   const isUsed = (place: string): boolean => [...traits.values()].some((each) => each.databasePlaces.has(place));
+  const reason = (name: string, place: string): string =>
+    `${name} would no longer look for its data in ${place}, and may start empty. ${KEEP_DIRECTORY}`;
+  // After a purge only the record is left, which has no names of services.
+  for (const place of old.length === 0 ? oldDatabasePlaces(situation).keys() : []) {
+    const holder = groups.find((group) => traits.get(group.Name)?.hasDatabase && writtenPlaces(group).includes(place));
+    if (holder && !isUsed(place)) return reason(holder.Name, place);
+  }
   for (const group of old) {
     const isRenamed = (each: TaskGroup): boolean =>
       !named(old, each.Name) && repositoriesOf(each).some((image) => repositoriesOf(group).includes(image));
     const next = named(groups, group.Name) ?? groups.find(isRenamed);
     if (!next || !traits.get(next.Name)?.hasDatabase) continue;
     for (const [place] of registeredPlaces(situation, group))
-      if (!isUsed(place) && mayHaveData(situation, place))
-        return `${next.Name} would no longer look for its data in ${place}, and may start empty. ${KEEP_DIRECTORY}`;
+      if (!isUsed(place) && mayHaveData(situation, place)) return reason(next.Name, place);
   }
   return undefined;
 }

@@ -9,6 +9,7 @@ import type { Situation } from "./situation.js";
 
 interface RegisteredConfig extends Partial<Record<"entrypoint" | "args" | "volumes", string[]>> {
   readonly image?: string;
+  readonly work_dir?: string;
   readonly mount?: Partial<Record<"source" | "target", string>>[];
 }
 
@@ -24,6 +25,7 @@ function taskPlaces({ observed, groups }: Situation, group: TaskGroup, task: Tas
   const reveal = (text = ""): string => revealed(text, task, observed.values ?? []);
   const service = {
     image: reveal(config.image),
+    working_dir: reveal(config.work_dir),
     environment: Object.fromEntries(Object.entries(task.Env ?? {}).map(([name, text]) => [name, reveal(text)])),
     entrypoint: config.entrypoint?.map(reveal).filter(Boolean) ?? null,
     command: config.args?.map(reveal) ?? null,
@@ -34,7 +36,9 @@ function taskPlaces({ observed, groups }: Situation, group: TaskGroup, task: Tas
     knownImagesOf([{ TaskGroups: [group] }]).get(task.Name) ??
     [...successors.values()].find(({ name }) => repositoryOf(name) === repositoryOf(service.image)) ??
     successors.get(task.Name);
-  const directory = dataDirectoryOf({ service, image });
+  // Another tag may have another directory, so the old one counts as having the usual one.
+  const DataDirectory = image?.name === service.image ? image.DataDirectory : undefined;
+  const directory = dataDirectoryOf({ service, image: image && { ...image, DataDirectory } });
   if (directory === undefined) return [];
   return placesOf(directory, [
     ...(task.VolumeMounts ?? []).map(({ Volume, Destination }) => [Volume, reveal(Destination)]),

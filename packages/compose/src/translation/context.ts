@@ -21,6 +21,7 @@ export interface AnonymousVolume {
 }
 
 export interface KnownImage extends Pick<ImageReport, "Volumes" | "Program" | "Healthcheck"> {
+  readonly DataDirectory?: string | undefined;
   /** As the file wrote it. */
   readonly name: string;
   /** The driver's `image_digests`. */

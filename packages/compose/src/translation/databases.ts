@@ -4,7 +4,7 @@ import type { Service } from "../model/project.js";
 import type { KnownImage } from "./context.js";
 
 /** What decides whether a container is a database server, and where it has its files. */
-type Launch = Pick<Service, "image" | "command" | "entrypoint" | "environment">;
+type Launch = Pick<Service, "image" | "command" | "entrypoint" | "environment" | "working_dir">;
 
 interface Database {
   /** Matches the image's name without its registry and tag. */
@@ -51,7 +51,7 @@ export function databaseDirectory({ image = "", command, entrypoint, environment
 const GENERAL_DIRECTORY = "/data";
 const POSTGRES_HOME = "/var/lib/postgresql";
 /** The options with which these servers take another directory. */
-const DIRECTORY_OPTION = /(?:^| )(?:-D ?|(?:--)?data[_-]directory=|--(?:datadir|dbpath|dir|path)[= ])["']?(\/[^ "']*)/;
+const DIRECTORY_OPTION = /(?:^| )(?:-D ?|(?:--)?data[_-]directory=|--(?:datadir|dbpath|dir|path)[= ])["']?([^ "']+)/;
 
 /** The directory with the files of a database server, also if only the image shows that it is one. */
 export function dataDirectoryOf({
@@ -77,9 +77,18 @@ export function dataDirectoryOf({
   if (directory === undefined) return undefined;
   const { PGDATA, RABBITMQ_MNESIA_DIR, RABBITMQ_MNESIA_BASE } = service.environment ?? {};
   const ofEnvironment =
-    (directory.startsWith(POSTGRES_HOME) && PGDATA) ||
+    (directory.startsWith(POSTGRES_HOME) && (PGDATA || image?.DataDirectory || versionDirectory(service))) ||
     (directory.endsWith("/rabbitmq") && (RABBITMQ_MNESIA_DIR || RABBITMQ_MNESIA_BASE));
-  return posix.resolve("/", DIRECTORY_OPTION.exec(words.join(" "))?.[1] ?? (ofEnvironment || directory));
+  const option = DIRECTORY_OPTION.exec(words.join(" "))?.[1];
+  // Redis keeps its files in its working directory.
+  if (directory === GENERAL_DIRECTORY) return posix.resolve("/", service.working_dir || directory, option ?? "");
+  return posix.resolve("/", service.working_dir ?? "", option ?? (ofEnvironment || directory));
+}
+
+/** The `PGDATA` of the official images from version 18 on, for as long as no node has read the image. */
+function versionDirectory({ image = "" }: Launch): string | undefined {
+  const version = Number(/(?:^|\/)postgres:(\d+)/.exec(image)?.[1]);
+  return version >= 18 ? `${POSTGRES_HOME}/${version}/docker` : undefined;
 }
 
 /** The volumes and paths of the node that hold a part of `directory`, each with the way from its mount to it. */

@@ -29,9 +29,9 @@ export function knownImagesOf(jobs: readonly Pick<Job, "TaskGroups">[]): Map<str
 export function imageFields(subject: Subject, runsOnce: boolean): Required<Pick<TaskInput, "Meta" | "Config">> {
   const { image, service } = subject;
   if (image === undefined) return { Meta: {}, Config: { warn_of_image_volumes: runsOnce ? undefined : true } };
-  const { name, digests, Volumes, Program, Healthcheck } = image;
+  const { name, digests, Volumes, Program, DataDirectory, Healthcheck } = image;
   return {
-    Meta: { [IMAGE_META]: JSON.stringify({ Volumes, Program, Healthcheck }) },
+    Meta: { [IMAGE_META]: JSON.stringify({ Volumes, Program, DataDirectory, Healthcheck }) },
     // A plan pulls nothing, and so has only what is known of the image before.
     Config: { like_compose: true, image_digests: name === service.image ? digests : undefined },
   };

@@ -12,6 +12,7 @@ const PACKAGE = fileURLToPath(new URL("../..", import.meta.url));
 /** What the nodes have found in the images that have a team's names. */
 const IMAGES = {
   store: { Volumes: [DATA], Program: "start.sh" },
+  "store:3": { Volumes: [DATA], Program: "start.sh", DataDirectory: `${DATA}/15` },
   cache: { Volumes: ["/data"], Program: "redis-server" },
   notes: { Volumes: ["/data"], Program: "notes" },
 };
@@ -254,7 +255,12 @@ describe("a run", () => {
     observed.jobs.get("shop")!.versions[0].Stop = status === "stopped";
     if (status === "purged") Object.assign(observed, { jobs: new Map(), nearJobs: [] });
     const moved = database("db", "data", `environment: [PGDATA=${DATA}/pgdata]`);
-    for (const changed of [database("db", "other"), database("sql", "other", "", "16"), moved]) {
+    for (const changed of [
+      database("db", "other"),
+      database("sql", "other", "", "16"),
+      moved,
+      store("db", "command: -D /pg"),
+    ]) {
       expect((await plan([changed], observed)).refusal).toMatch(/add -allow unused-volume$/);
       expect((await plan([changed], { ...observed, volumes: [] })).refusal).toBeUndefined();
     }
@@ -309,6 +315,16 @@ describe("a run", () => {
       ["a new PGDATA in a path of the node", onPath("db"), database("db", "/srv/data", inner)],
       ["another path of the node", onPath("db"), database("db", "/srv/other")],
       ["a new PGDATA in a team's image", store("db").replace("store", '"store:1"'), store("db", inner)],
+      ["an image with another PGDATA", store("db"), store("db").replace("store", '"store:3"')],
+      ["the same after an unread image", ...['"store:1"', '"store:3"'].map((tag) => store("db").replace("store", tag))],
+      [
+        "a new major version",
+        ...[18, 19].map((tag) => `db: { image: "postgres:${tag}", volumes: ["data:/var/lib/postgresql"] }`),
+      ],
+      [
+        "another working directory",
+        ...["/data", "/tmp"].map((path) => `db: { image: redis, volumes: ["data:/data"], working_dir: ${path} }`),
+      ],
       ["a PGDATA outside the volume", store("db"), store("db", "environment: [PGDATA=/pg]")],
       ["a directory in the command", mysql(), mysql("command: --datadir=/var/lib/mysql/new --password=x")],
     ])("is refused with %s, although there is no record", async (_name, before, after) => {

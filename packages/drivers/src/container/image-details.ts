@@ -18,6 +18,7 @@ export interface ImageDetails {
       readonly Retries?: number;
     } | null;
     readonly Cmd?: readonly string[] | null;
+    readonly Env?: readonly string[] | null;
     readonly Shell?: readonly string[] | null;
     readonly StopSignal?: string;
     readonly Volumes?: object | null;
@@ -53,12 +54,14 @@ export const shortName = (name: string): string =>
 export function reportOf(image: ImageDetails, repository: string): Omit<ImageReport, "IsPulled" | "Warning"> {
   const digest = image.RepoDigests?.find((each) => shortName(each).startsWith(`${shortName(repository)}@`));
   const { Interval = 0, Timeout = 0, StartPeriod = 0, Retries = 0 } = image.Config?.Healthcheck ?? {};
+  const DataDirectory = image.Config?.Env?.find((entry) => /^PGDATA=.{1,1024}$/.test(entry))?.slice("PGDATA=".length);
   return {
     ID: image.Id.replace(/^(?!sha256:)/, "sha256:"),
     Digest: digest?.replace(/^[^@]*/, () => repository) ?? "",
     Created: image.Created ?? "",
     Volumes: volumesOf(image),
     Program: /^[\w.-]{0,64}/.exec(posix.basename(image.Config?.Cmd?.[0] ?? ""))?.[0] ?? "",
+    ...(DataDirectory && { DataDirectory }),
     Healthcheck: healthcheckCommand(image) ? { Interval, Timeout, StartPeriod, Retries } : null,
   };
 }

@@ -177,7 +177,7 @@ const isSame = (known: KnownImage, { digests }: KnownImage): boolean =>
 async function agree(
   invocation: Invocation,
   use: Use,
-  { ID, Digest, Volumes, Program, Healthcheck, IsPulled }: ImageReport,
+  { ID, Digest, Volumes, Program, DataDirectory, Healthcheck, IsPulled }: ImageReport,
   first: readonly NodeImage[],
 ): Promise<{ image: KnownImage; nodes: readonly NodeImage[] }> {
   const digests = [Digest, ID].filter(Boolean);
@@ -190,7 +190,10 @@ async function agree(
     if (own.Image && !IsPulled) digests.push(own.Image.ID);
     return own.Image && IsPulled ? node : own;
   });
-  return { image: { name: use.name, digests: [...new Set(digests)], Volumes, Program, Healthcheck }, nodes };
+  return {
+    image: { name: use.name, digests: [...new Set(digests)], Volumes, Program, DataDirectory, Healthcheck },
+    nodes,
+  };
 }
 
 /** Waits until no node pulls any more. Undefined if the servers are too old for the request. */

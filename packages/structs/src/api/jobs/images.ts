@@ -1,7 +1,7 @@
 import type { Static } from "@sinclair/typebox";
 
 import { ConstraintSchema } from "../../objects/constraint.js";
-import { always, bool, duration, int, list, ptr, str, struct } from "../../schema/builders.js";
+import { always, bool, duration, int, list, omit, ptr, str, struct } from "../../schema/builders.js";
 
 export const PULL_POLICIES = ["missing", "always", "never"];
 
@@ -32,6 +32,8 @@ const ImageReportSchema = struct("ImageReport", {
   Volumes: always(list(str()), []),
   /** The first word of its CMD, without a directory. */
   Program: str(),
+  /** Its `ENV PGDATA`. */
+  DataDirectory: omit(str()),
   /** Null without a HEALTHCHECK. A setting that it does not name is 0. */
   Healthcheck: ptr(
     struct("ImageHealthcheck", { Interval: duration(), Timeout: duration(), StartPeriod: duration(), Retries: int() }),
