@@ -138,7 +138,7 @@ function plainServer(domains: readonly string[]): object {
 
 /**
  * Caddy keeps metrics for each text of the Host header that reaches a route, so callers could fill its memory. So
- * the last matcher turns a request with an unknown host, a final dot or a port into error 421. Error routes have no metrics.
+ * the last matcher turns an unknown host, a final dot or a port into error 421. Error routes have no metrics.
  */
 function secureServer(domains: readonly string[], { routes, routeSets = [], settings, password }: Layout): object {
   const site = (domain: string): object =>
