@@ -158,6 +158,10 @@ describe("without a token or a certificate", () => {
   });
 });
 
+test("a reset to an empty cluster is refused because of a running server, and not of a running node", async () => {
+  await expect(node.run(`cluster init -reset ${node.flags}`)).rejects.toThrow(`127.0.0.1:${server.port} runs`);
+});
+
 test("a machine's key and root's token are for their owner alone", () => {
   for (const name of ["key.pem", "token"])
     expect([name, statSync(join(server.dataDir, "tls", name)).mode & 0o077]).toEqual([name, 0]);

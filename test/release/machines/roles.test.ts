@@ -48,7 +48,7 @@ unlessMissing(missingForMachines).describe("a machine stays the same node, with 
     before = await state();
   });
   afterEach(async () => {
-    await until(async () => (await first.type("steppe cluster health >&2 && echo healthy; true")).includes("healthy"));
+    await until(async () => (await first.type("steppe cluster health >&2 && echo passed; true")).includes("passed"));
     expect(await state()).toEqual(before);
   });
   afterAll(() => cluster?.destroy());
@@ -74,7 +74,9 @@ unlessMissing(missingForMachines).describe("a machine stays the same node, with 
     await third.type(`echo 'log_level = "DEBUG"' >>/etc/steppe.d/00-cluster.hcl`);
     await expect(third.type(reset)).rejects.toThrow("your changes of log_level");
     // A mount point cannot be moved, so the command fails when it has moved a part of the files.
-    await third.type("sed -i /log_level/d /etc/steppe.d/00-cluster.hcl; mount --bind /var/lib/steppe/keystore{,}");
+    await third.type(
+      "sed -i /log_level/d /etc/steppe.d/00-cluster.hcl; cd /var/lib/steppe; mount --bind keystore keystore",
+    );
     await expect(third.type(reset)).rejects.toThrow("keystore");
     await third.type(`umount /var/lib/steppe/keystore; ${reset}`);
     const id = await third.type("cat /var/lib/steppe/node-id");

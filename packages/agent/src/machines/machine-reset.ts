@@ -11,8 +11,17 @@ import { openDataDirectoryToRead, writeNodeId } from "@steppe/storage";
 import { MachineFiles, type MachineIdentity } from "./machine-files.js";
 
 const SERVER_PART = [
-  ...["raft", "state", "state.damaged", "keystore", "server", "snapshots", "archives", "backups"],
-  ...["servers.json", "excluded.json", "quorum-alert.json"],
+  "raft",
+  "state",
+  "state.damaged",
+  "keystore",
+  "server",
+  "snapshots",
+  "archives",
+  "backups",
+  "servers.json",
+  "excluded.json",
+  "quorum-alert.json",
 ];
 
 /** It is written before anything else changes, so that the next run can finish an interrupted one. */

@@ -1,6 +1,8 @@
-// `-reset` of `cluster join` and `cluster init`: the machine gets a new server's part, or none, and stays the same node.
+// `-reset` of `cluster join` and `init`: the machine gets a new server's part, or none, and stays the same node.
 import { randomBytes } from "node:crypto";
+import { once } from "node:events";
 import { rm } from "node:fs/promises";
+import { connect } from "node:tls";
 
 import type { Configuration } from "@steppe/agent/configuration";
 import {
@@ -23,6 +25,8 @@ import { setupErrors } from "./errors.js";
 import { type Applicant, checkPorts, noteCheck } from "./join-checks.js";
 import { stopService } from "./local-agent.js";
 import type { LocalMachine } from "./local-machine.js";
+
+const HANDSHAKE_TIMEOUT_MS = 10_000;
 
 /** The agent runs until the cluster has accepted the change, because the removal of a server may need its vote. */
 export async function rejoin(
@@ -72,11 +76,9 @@ export async function rejoin(
 export async function resetToFirstServer(invocation: Invocation, machine: LocalMachine): Promise<Configuration> {
   const { files, dataDir } = machine;
   const earlier = machine.earlierPlan();
-  const { advertise, server: ownServer } = machine.current();
-  for (const address of [...(ownServer ? [advertise.http] : []), ...((await files.readCertificate())?.Servers ?? [])]) {
-    const { host, port } = splitAddress(address);
-    if (await acceptsConnection(host, port)) throw setupErrors.serverRuns({ address });
-  }
+  const { advertise, region } = machine.current();
+  for (const address of new Set([advertise.http, ...((await files.readCertificate())?.Servers ?? [])]))
+    if (await mayBeServer(address, region)) throw setupErrors.serverRuns({ address });
   const server = {
     ...(earlier.server ?? JOINING_SERVER),
     isFirst: true,
@@ -93,4 +95,19 @@ export async function resetToFirstServer(invocation: Invocation, machine: LocalM
   if (aside !== undefined)
     invocation.out.line(`${aside} has the old server's files. Its snapshots are in backups there.`);
   return configuration;
+}
+
+/** A former server may listen as a node now. The certificate can have expired, and nothing is sent to its holder. */
+async function mayBeServer(address: string, region: string): Promise<boolean> {
+  const { host, port } = splitAddress(address);
+  if (!(await acceptsConnection(host, port))) return false;
+  const socket = connect({ host, port, rejectUnauthorized: false }).on("error", () => undefined);
+  try {
+    await once(socket, "secureConnect", { signal: AbortSignal.timeout(HANDSHAKE_TIMEOUT_MS) });
+    return socket.getPeerX509Certificate()?.checkHost(`client.${region}.nomad`) === undefined;
+  } catch {
+    return true;
+  } finally {
+    socket.destroy();
+  }
 }
