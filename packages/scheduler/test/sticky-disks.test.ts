@@ -80,3 +80,15 @@ test("a lower count keeps a copy that serves until the lowest index does", () =>
   expect(cluster.live()).toMatchObject([{ PreviousAllocation: broken.ID }]);
   expect(cluster.deployment().Status).toBe("successful");
 });
+
+test("a copy that stands in does not take the place of a lower index that is rescheduled", () => {
+  const ReschedulePolicy = { Unlimited: true, Delay: 5e9, DelayFunction: "constant" };
+  const group = { EphemeralDisk, ReschedulePolicy, Update: { MaxParallel: 1 } };
+  const cluster = new Cluster({ count: 2, group }, 3);
+  cluster.release("b", { count: 1, group });
+  const [broken, serving] = cluster.live();
+  cluster.report(broken, "failed");
+  cluster.nowMs += 60_000;
+  cluster.evaluateJob();
+  expect(cluster.live()).toMatchObject([{ PreviousAllocation: broken.ID }, { ID: serving.ID }]);
+});

@@ -55,6 +55,10 @@ describe("a whole simulated cluster keeps the manual's promises", () => {
     expect((await run(scriptOf(3028))).story.join("\n")).toContain("fills the disk");
   });
 
+  test("with the result of lost batch work that arrives after a drain has stopped its replacement", async () => {
+    expect((await run(scriptOf(7400617))).commands).toContain("nodeDrain");
+  });
+
   test("with a CSI plugin that has no controller", async () => {
     const { commands, story } = await run({ ...scriptOf(3, { jobs: ["db"], seconds: 10 }), hasController: false });
     expect([...commands]).toEqual(expect.arrayContaining(["csiClaimAttach", "csiClaimRelease"]));

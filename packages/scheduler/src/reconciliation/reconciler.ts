@@ -15,6 +15,7 @@ import { allocationName } from "./allocation-row.js";
 import { type CanaryGroup, separateCanaries } from "./canaries.js";
 import { type ClassifiedAllocations, isOfVersion, needsStop } from "./classification.js";
 import type { Rollout } from "./deployments.js";
+import { hasSlot } from "./displaced-copies.js";
 import { byName, NameIndexes, newestByName, splitByCount } from "./names.js";
 import { resolveReconnects } from "./reconnects.js";
 import { chooseStandIns, outdatedCopies, spareCopies } from "./stand-ins.js";
@@ -153,7 +154,8 @@ export function* reconcileGroup(
   stopLost([...lists.lost, ...lists.stopping, ...canaries.lost], changes);
   for (const alloc of canaries.disconnecting) changes.disconnects.push(alloc);
   const slots = withSlots(job, group, lists, rollout, earlier);
-  const { kept, excess, replaced, names } = yield* keepAndReplace(job, slots, lists, succeeded, changes);
+  const mayWait = rollout.isUnfinished && keptVersion === undefined;
+  const { kept, excess, replaced, names } = yield* keepAndReplace(job, slots, lists, { succeeded, mayWait }, changes);
   if (slots !== group) changes.spare = spareCopies(job, group, kept, lists);
   // A halted deployment adds no copies, but one that only lacked room comes back.
   const returning = displacedWithSlot(job, lists, [...kept, ...replaced], rollout.hasFailed ? slots : group);
@@ -192,9 +194,8 @@ export function* reconcileGroup(
     changes.placements.push({ name, previous, cause: "update" });
   }
   changes.skipped = outdated.skipped.length;
-  changes.waiting = outdated.destructive.length - due.length;
-  if (waits) changes.waiting += outdated.inPlace.length;
-  else for (const each of outdated.inPlace) changes.inPlace.push(each);
+  changes.waiting = outdated.destructive.length - due.length + (waits ? outdated.inPlace.length : 0);
+  if (!waits) for (const each of outdated.inPlace) changes.inPlace.push(each);
   if (canarying && !waits)
     placeCanaries(job, group, { canaries, rollout, outdated: outdated.destructive, names }, changes);
   changes.missing = missing;
@@ -202,7 +203,7 @@ export function* reconcileGroup(
   const staying = new Set([...kept, ...canaries.own]);
   for (const alloc of due) staying.delete(alloc);
   for (const each of lists.later.filter(({ alloc }) => staying.has(alloc))) changes.later.push(each);
-  stopSurplus(job, group, { lists, kept, staying, excess, canaries, mayWait: rollout.isUnfinished && !waits }, changes);
+  stopSurplus(job, group, { lists, kept, staying, excess, canaries, mayWait }, changes);
   countUpdates({ kept, replaced, moved, due, missing, lists }, changes);
   return changes;
 }
@@ -317,7 +318,7 @@ function* keepAndReplace(
   job: Job,
   group: TaskGroup,
   lists: ClassifiedAllocations,
-  succeeded: readonly Allocation[],
+  { succeeded, mayWait }: { succeeded: readonly Allocation[]; mayWait: boolean },
   changes: GroupChanges,
 ): Generator<void, { kept: Allocation[]; excess: Allocation[]; replaced: Set<Allocation>; names: NameIndexes }> {
   const disconnected = [...lists.disconnecting, ...lists.unknown];
@@ -340,7 +341,12 @@ function* keepAndReplace(
   const isCopyDown = (alloc: Allocation): boolean =>
     isDown(alloc) && succeeded.every((old) => !succeeds(alloc, old) || isDown(old));
   const isOutdated = outdatedCopies(job, group);
-  const { kept, excess } = splitByCount(job, [...present, ...awaited], group.Count, isCopyDown, isOutdated);
+  // A stand-in has its own data, so it does not take the slot of a lower index that fails or is lost.
+  const canStandIn = !areInterchangeable(job, group) && mayWait;
+  const beyond = new Set(canStandIn ? present.filter((alloc) => !hasSlot(alloc, group)) : []);
+  const rivals = [...present.filter((alloc) => !beyond.has(alloc)), ...awaited];
+  const { kept, excess } = splitByCount(job, rivals, group.Count, isCopyDown, isOutdated);
+  for (const alloc of byName([...beyond], job)) excess.push(alloc);
   yield;
   const vacant = unavailable.filter((alloc) => !isReplaced(alloc) && !lists.awaited.has(alloc));
   const replaced = new Set(byName(vacant, job).slice(0, Math.max(group.Count - kept.length, 0)));

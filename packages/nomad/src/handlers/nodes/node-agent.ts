@@ -321,6 +321,9 @@ const hasEndedButIsLive = (alloc: Allocation, status: string): boolean =>
 
 /** Whether an allocation that may have been replaced is being reported again: one that is `unknown`, or has ended. */
 function hasReconnected(alloc: Allocation, status: string): boolean {
+  // The result of lost batch work counts if its replacement has ended without one.
+  const isLateResult = alloc.ClientStatus === AllocClientStatus.lost && status === AllocClientStatus.complete;
+  if (isLateResult && alloc.Job.Type === JobType.batch && alloc.NextAllocation) return true;
   if (alloc.DesiredStatus !== AllocDesiredStatus.run) return false;
   if (hasEndedButIsLive(alloc, status)) return true;
   return alloc.ClientStatus === AllocClientStatus.unknown && status !== AllocClientStatus.unknown;

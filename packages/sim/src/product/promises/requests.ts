@@ -99,11 +99,14 @@ export class RequestPromises {
     }
     // Only an operator knows that the node of an erased disk will not return with its volume.
     const isHeld = [...view.scan("csiClaims")].some(({ NodeID }) => !this.#nodes.machineOf(NodeID));
+    // Servers of an older release refuse to create it.
+    const isMissing = model.hasHappened("olderServers", "", 0) && view.count("csiVolumes") === 0;
     const comparison: Comparison = {
       model,
       nodes,
       lacksDisk: (copy) => this.#data.lacksDisk(copy),
-      hasVolume: (rules, node) => !(rules.volume === "csi" && isHeld) && this.#data.hasVolume(rules, node, nodes),
+      hasVolume: (rules, node) =>
+        !(rules.volume === "csi" && (isHeld || isMissing)) && this.#data.hasVolume(rules, node, nodes),
     };
     yield* undrainedNodes(comparison);
     for (const { rules, name, fitting } of this.#matchStoredJobs()) {

@@ -239,7 +239,7 @@ export const JOB_STEPS: Readonly<Record<string, Step>> = {
       { intent },
     );
   }),
-  markVersion: onJob(isService, async ({ job, stored: file, send }) => {
+  markVersion: onJob(isService, async ({ scenario, job, stored: file, send }) => {
     if (!file) return;
     const { Version } = file;
     const body = { JobID: job.id, JobVersion: Version, Stable: true };
@@ -247,6 +247,10 @@ export const JOB_STEPS: Readonly<Record<string, Step>> = {
     await send(`mark version ${Version} of ${job.id} as stable`, jobPath(job, "/stable"), body, {
       intent: { kind: "markStable", job: job.id, file },
     });
+    // After a purge in the meantime, the number belongs to another file.
+    const marked = scenario.view.get("jobs", jobKey(job.namespace, job.id));
+    if (marked?.Version === Version)
+      scenario.parts.model.begin({ kind: "markStable", job: job.id, file: marked })("acknowledged");
   }),
   evaluate: onJob(isLongRunning, ({ job, send }) =>
     send(`job eval -force-reschedule ${job.id}`, jobPath(job, "/evaluate"), { EvalOptions: { ForceReschedule: true } }),
