@@ -87,10 +87,13 @@ export async function checkIntroduction(
   if (enforcement !== "warn") throw errors.notIntroduced({ name: node.Name, pool: node.NodePool });
 }
 
-/** Signs a node identity with its pool's TTL. Undefined until there is a key; the next heartbeat requests it again. */
+/**
+ * Signs a node identity with its pool's TTL. Undefined until this server can open an active key, which must not fail a
+ * heartbeat. The next one requests the identity again.
+ */
 export async function newIdentity(context: ServerContext, node: Node): Promise<string | undefined> {
   const { state, keyring, nodeIdentities, config } = context;
-  if (!keyring.hasActive()) return undefined;
+  if (!keyring.hasActive() || !keyring.canOpen(keyring.active())) return undefined;
   const ttlNs = state.get("nodePools", node.NodePool)?.NodeIdentityTTL ?? 0;
   const lifetimeMs = ttlNs > 0 ? ttlNs / NS_PER_MS : config.settings.root_key_rotation_threshold;
   return await nodeIdentities.identify(node, lifetimeMs);

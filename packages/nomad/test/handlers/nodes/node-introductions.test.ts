@@ -60,6 +60,15 @@ describe("where introductions are demanded", () => {
     expect((await register({ Identity: SignedIdentity }, { ID: NODE })).status).toBe(200);
   });
 
+  test("a known node registers without a new identity while the server cannot open the active key", async () => {
+    await register({ IntroductionToken: await introduce() });
+    const key = { ...server.context.keyring.active(), KeyID: "restored", Wrapped: {} };
+    server.apply("rootKeyUpsert", { key, previous: "inactive" });
+    const { status, json } = await register({ WantsIdentity: true });
+    expect(status).toBe(200);
+    expect(json).not.toHaveProperty("SignedIdentity");
+  });
+
   test("a TTL above the maximum gets the maximum", async () => {
     const { exp, iat } = claimsOf(await introduce({ TTL: "100h" })) as { exp: number; iat: number };
     expect(exp - iat).toBe(30 * 60);
