@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 // `npm run package` writes what people install into dist-packages/: the npm package, a Debian package and an archive
-// for each processor, and SHA256SUMS. The Debian packages and the archives include Node.
+// for each processor, and SHA256SUMS. The Debian packages and the archives include Node and restic.
 // `--arch=x64` or `--arch=arm64` builds for one processor. `--version=V` gives the Debian packages another version.
 import { createHash } from "node:crypto";
 import { appendFileSync, copyFileSync, cpSync, mkdirSync, readFileSync, rmSync } from "node:fs";
@@ -12,6 +12,7 @@ import { fetchNode } from "./package/node.mjs";
 import { formatNotice, NOTICES } from "./package/notices.mjs";
 import { copyrightOf, missingTools, PROCESSORS, toolchainOf } from "./package/processors.mjs";
 import { compileProgram, installProgram, run } from "./package/program.mjs";
+import { buildRestic } from "./package/restic.mjs";
 import { prepare, root } from "./prepare.mjs";
 
 const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
@@ -63,10 +64,11 @@ function buildPackages(arch) {
   return [archive, debian];
 }
 
-/** bin/steppe, with Node beside it, and the program in lib/node_modules. */
+/** bin/steppe, with Node and restic beside it, and the program in lib/node_modules. */
 function assembleProgram(directory, arch) {
   const program = installProgram(tarball, directory, arch);
   const node = installNode(directory, arch);
+  appendFileSync(join(directory, NOTICES), buildRestic(join(directory, "bin"), arch));
   cpSync(join(root, "scripts/package/steppe.sh"), join(directory, "bin/steppe"));
   // Only the package's own Node can write its code cache. Without one, the agent compiles the bundle when it starts.
   if (arch === process.arch) compileProgram(node, program);

@@ -7,7 +7,7 @@ import { join, relative, resolve } from "node:path";
 export const NOTICES = "THIRD-PARTY-NOTICES.txt";
 
 const RULE = "=".repeat(80);
-const LICENCE_FILE = /(^|[.-])((un)?licen[cs]e|copying|copyright|notice)/i;
+export const LICENCE_FILE = /(^|[.-])((un)?licen[cs]e|copying|copyright|notice)/i;
 const CODE_FILE = /\.([cm]?[jt]s|json|map)$/;
 const README_SECTION = /^(#+ *licen[cs]e|licen[cs]e\s*\n[-=]{3})[^]*/im;
 
