@@ -11,4 +11,5 @@ export {
 export { createLogger } from "./logging/logger.js";
 export type { StopOptions } from "./parts.js";
 export { type AgentArguments, checkAgentProcess, runAgentProcess } from "./process.js";
-export { inspectArchive } from "@steppe/backup";
+export { findSavedState } from "./saved-state.js";
+export { inspectArchive, repositoryOf } from "@steppe/backup";

@@ -4,3 +4,15 @@ export { heapBudgetBytes, stateLimitBytes } from "./heap-budget.js";
 export { inspectArchive } from "./inspect.js";
 export { isRestoring, restoreOpenArchive } from "./restore.js";
 export { SnapshotSchedule } from "./schedule.js";
+export { expiredSnapshots } from "./expiry.js";
+export {
+  listSnapshots,
+  OWN_TAG,
+  probeRepository,
+  repositoryOf,
+  savedVolumesIn,
+  saveManifest,
+  STATE_FILE,
+} from "./repositories.js";
+export { withoutOperation } from "./restored-volumes.js";
+export { saveState } from "./save.js";

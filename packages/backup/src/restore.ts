@@ -32,6 +32,7 @@ import {
   type ReplacedTables,
   withLiveKeys,
 } from "./restored-rows.js";
+import { restoredVolumeRows, volumeRowsOf } from "./restored-volumes.js";
 import { withUnsealedSecrets } from "./sealed-secrets.js";
 import { type SnapshotSummary, summarize, type Unreadable } from "./summary.js";
 import { wholeLines } from "./whole-lines.js";
@@ -125,15 +126,7 @@ async function restore(
     step: "Step 2 of 4, checking",
     totalBytes: archive.metadata.Size,
   });
-  const saved = await checkSnapshot(checked, yieldToEventLoop, async (view) => ({
-    index: view.index,
-    imports: await new EventLoopSlices(context.clock).run(restoredImports(view, firstIndex)),
-    builtIns: restoredBuiltIns(view, firstIndex),
-    machines: machineRowsOf(view),
-    csi: { volumes: [...view.scan("csiVolumes")], claims: [...view.scan("csiClaims")] },
-    problems: [...view.scan("problems")],
-    region: regionOfJobs(view),
-  }));
+  const saved = await checkSnapshot(checked, yieldToEventLoop, (view) => readSaved(context, view, firstIndex));
   if (saved.index !== archive.metadata.Index)
     throw archiveErrors.archiveInvalid({ reason: `its state has index ${saved.index}, not ${archive.metadata.Index}` });
   const { region } = context.config;
@@ -147,9 +140,15 @@ async function restore(
     const isOwn = isOwnSnapshot(context, summary);
     const { volumes, claims } = restoredCSIRows(state, saved.csi, isOwn);
     const meta = restoredMeta(context, summary, saved.builtIns);
-    const encrypted = [...volumes.map((volume) => volume.Encrypted), ...machineRows.machineAuthority];
+    const volumeRows = restoredVolumeRows(state, saved.volumes, isOwn);
+    const encrypted = [
+      ...volumeRows.backupSettings,
+      ...volumes.map((volume) => volume.Encrypted),
+      ...machineRows.machineAuthority,
+    ];
     return {
       ...machineRows,
+      ...volumeRows,
       imports: saved.imports,
       rootKeys: withLiveKeys(state, rootKeys, encrypted),
       meta,
@@ -175,6 +174,18 @@ async function restore(
   logger.warn(`the state of index ${saved.index} was restored at index ${index}`);
   return { index, unreadable };
 }
+
+/** The parts of the snapshot that the restore does not take as they are. */
+const readSaved = async ({ clock }: ServerContext, view: ReadView, firstIndex: number) => ({
+  index: view.index,
+  imports: await new EventLoopSlices(clock).run(restoredImports(view, firstIndex)),
+  builtIns: restoredBuiltIns(view, firstIndex),
+  machines: machineRowsOf(view),
+  csi: { volumes: [...view.scan("csiVolumes")], claims: [...view.scan("csiClaims")] },
+  volumes: volumeRowsOf(view),
+  problems: [...view.scan("problems")],
+  region: regionOfJobs(view),
+});
 
 /** An archive does not name its region, but each of its jobs does. */
 function regionOfJobs(view: ReadView): string | undefined {

@@ -107,6 +107,10 @@ const REPLACED_TABLES = [
   "joinTokens",
   "aclTokens",
   "problems",
+  "hostVolumes",
+  "volumeClaims",
+  "backupSets",
+  "backupSettings",
 ] as const;
 
 /** The tables that a restore does not take from the snapshot as they are. */

@@ -30,7 +30,7 @@ const each = (names: readonly string[], scope: Scope) => Object.fromEntries(name
 export const SCOPES: Readonly<Record<string, Scope>> = {
   ...each(["job", "alloc", "deployment", "eval", "scaling", "service", "var", "volume", "status", "ui"], NAMESPACE),
   ...each(["event stream", "node pool jobs", "acl policy apply", "cluster invite"], NAMESPACE),
-  ...each(["migrate switch", "migrate status"], NAMESPACE),
+  ...each(["migrate switch", "migrate status", "backup"], NAMESPACE),
   ...each(["operator api", "context add", "context env", "completion"], NAMESPACE),
   ...each(["node", "server", "operator", "system", "monitor", "agent-info", "plugin", "quota", "namespace"], CLUSTER),
   ...each(["acl", "login", "mesh", "cluster", "setup"], CLUSTER),
@@ -43,6 +43,10 @@ export const SCOPES: Readonly<Record<string, Scope>> = {
   ...each(["var init", "volume init", "quota init", "node pool init"], LOCAL),
   ...each(["operator raft info", "operator raft logs", "operator raft state", "operator raft pass-over"], LOCAL),
   ...each(["operator snapshot inspect", "operator audit verify", "operator gossip keyring generate"], LOCAL),
+  "backup restore-cluster": allNamespaces("it replaces the state of all namespaces"),
+  "setup backup": allNamespaces("it covers all namespaces"),
+  "backup fetch-state": LOCAL,
+  "backup env": local("it contacts no agent", "namespace"),
   "tls cert create": local("it contacts no agent", "region"),
   "cluster init": local("it sets up this machine", "region"),
   "cluster join": local("the join token says how to connect", "region", "address"),
@@ -147,6 +151,11 @@ export const COMBINATIONS: Readonly<Record<string, readonly Combination[]>> = {
   "operator raft remove-peer": [["peer-address", "with -peer-id", "refuse"]],
   "tls ca create": [["additional-domain", "without -name-constraint", "refuse"]],
   "monitor export": [["logs-since", "without -service-name"]],
+  "setup backup": [
+    ["key repository env-file every keep-daily keep-weekly keep-monthly resume", "with -destroy", "refuse"],
+    ["yes", "without -destroy"],
+  ],
+  "backup restore": [["old-node-is-off force", "with -as"]],
   "setup alerts": [
     ["webhook heartbeat format", "with -destroy", "refuse"],
     ["yes", "without -destroy"],

@@ -5,6 +5,7 @@ import { CONNECTION_FLAGS } from "../src/command.js";
 import { commands } from "../src/table.js";
 import { accessAreas } from "./flags/access.js";
 import { allocationAreas } from "./flags/allocations.js";
+import { backupAreas } from "./flags/backup.js";
 import { Caller, type Stage } from "./flags/caller.js";
 import { composeAreas } from "./flags/compose.js";
 import { csiAreas } from "./flags/csi.js";
@@ -34,6 +35,7 @@ const AREAS = [
   meshAreas,
   httpsAreas,
   problemAreas,
+  backupAreas,
   machineAreas,
   operatorAreas,
   csiAreas,

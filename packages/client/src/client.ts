@@ -6,6 +6,7 @@ import { MemoryDirectories } from "@steppe/linux";
 import { type Clock, errorMessage, inBackground, type Logger, must, NS_PER_MS, sleep } from "@steppe/shared";
 import { isIngressAllocation, type Node, nodeToken, USAGE_SLOT_MS } from "@steppe/structs";
 
+import { NodeBackups, type NodeBackupsOptions } from "./backup/node-backups.js";
 import type { Client, ClientOptions, ClientStats } from "./client-interface.js";
 import { type ClientConfig, inheritedVariables } from "./config/config.js";
 import { CLIENT } from "./config/settings.js";
@@ -39,7 +40,7 @@ import { TaskRecords } from "./state/task-records.js";
 import { HostStatistics } from "./usage/host-statistics.js";
 import { UsageHistory } from "./usage/usage-history.js";
 import { UsageSampler } from "./usage/usage-sampler.js";
-import { HostVolumes } from "./volumes/host-volumes.js";
+import { HostVolumes, type HostVolumesOptions } from "./volumes/host-volumes.js";
 
 /** How long a `pre_stop` command waits for servers that cannot be reached. */
 const DEREGISTRATION_WAIT_MS = 5000;
@@ -81,6 +82,7 @@ interface Parts extends Connection, ReturnType<typeof createMonitors> {
   consul: ExternalConsul | undefined;
   hooks: readonly HookProvider[];
   allocations: AllocationSet;
+  backups: NodeBackups;
   api: NodeApi;
   history: UsageHistory;
 }
@@ -238,12 +240,12 @@ class NodeAgent implements Client {
     const needs = agentNeeds(this.#options, settings, state.store.entries());
     const networks = findNodeNetworks(config, logger, needs.listeners);
     const machine = { allocationsDirectory, drivers, providersDirectory, networks, needs };
-    const stored = { directory: path.join(clientDirectory, "state"), logger };
+    const stored = { directory: path.join(clientDirectory, "state"), clientDirectory, dataDir, config, clock, logger };
     const changeMeta = (meta: Node["Meta"]): void => changeNode({ ...node.row, Meta: meta });
     const metadata = await NodeMetadata.open({ ...stored, configured: config.meta ?? {}, onChange: changeMeta });
-    const volumes = await HostVolumes.open({
+    const { volumes, backups } = await openStorage({
       ...stored,
-      volumesDirectory: settings.host_volumes_dir || path.join(dataDir, "host_volumes"),
+      node: (): Node => node.row,
       onChange: () => changeNode(volumes.fingerprint(node.row, hostVolumes(config))),
       runners: () => allocations.values(),
     });
@@ -259,7 +261,7 @@ class NodeAgent implements Client {
     const { pool, registration, queue, services } = contact;
     const logs = { rotator: new LogRotator({ clock, logger }), logTimes: new LogTimeRecorder({ clock, logger }) };
     const common = { ...state, clientDirectory, node: () => node.row, region, drivers, consul, clock, random, logger };
-    const given = { tls, sockaddr, catalogDns, config, changeNode, pool };
+    const given = { tls, sockaddr, catalogDns, config, changeNode, pool, pauses: backups.pauses };
     const nodeContext: NodeContext = {
       ...common,
       ...machine,
@@ -286,7 +288,7 @@ class NodeAgent implements Client {
     const onDiskFull = (): void => inBackground(monitors.disk.check());
     const allocations = new AllocationSet({ ...state, context, queue, keepTerminal, onDiskFull });
     const watch = followServers({ ...this.#options, ...contact, nodeId: identity.nodeId, allocations });
-    const shared = { config, allocations, allocationsDirectory, clock, logger };
+    const shared = { backups, config, allocations, allocationsDirectory, clock, logger };
     const http = makeNodeApi({ ...common, ...shared, ...contact, ...state, node, metadata, proof, volumes, hooks });
     const monitors = createMonitors({ ...nodeContext, ...shared, registration, hooks, node, dataDir });
     return { ...contact, ...state, ...logs, identity, node, consul, hooks, watch, allocations, ...http, ...monitors };
@@ -327,6 +329,7 @@ class NodeAgent implements Client {
     parts.history.stop();
     await parts.disk.stop();
     await parts.firewall.stop();
+    await parts.backups.slots.stop();
     await watch.stop();
     if (leaveTasksRunning) allocations.detachAll();
     else await allocations.stopAll();
@@ -349,6 +352,17 @@ class NodeAgent implements Client {
     transport.close();
     parts.queries.close();
   }
+}
+
+type StorageParts = Omit<NodeBackupsOptions, "volumes" | "volumesDirectory" | "minFreeMB"> &
+  Pick<HostVolumesOptions, "directory" | "onChange" | "logger"> & { config: ClientConfig; dataDir: string };
+
+async function openStorage({ config, dataDir, ...parts }: StorageParts) {
+  const volumesDirectory = CLIENT.settle(config).host_volumes_dir || path.join(dataDir, "host_volumes");
+  const volumes = await HostVolumes.open({ ...parts, volumesDirectory });
+  const backups = new NodeBackups({ ...parts, volumesDirectory, volumes, minFreeMB: config.disk_min_free_mb });
+  await backups.recover();
+  return { volumes, backups };
 }
 
 async function createHooks(factories: readonly HookFactory[], node: NodeContext): Promise<HookProvider[]> {
@@ -384,11 +398,12 @@ const killLimitOf = (config: ClientConfig): { maxKillTimeoutMs: number; isKillLi
 interface NodeApiParts extends Omit<NodeApiOptions, "host" | "sampler" | "history" | "images" | "execDisabled"> {
   drivers: NodeContext["drivers"];
   node: LiveNode;
+  backups: NodeBackups;
   config: ClientConfig;
   allocationsDirectory: string;
 }
 
-function makeNodeApi(options: NodeApiParts): Pick<Parts, "api" | "history"> {
+function makeNodeApi(options: NodeApiParts): Pick<Parts, "api" | "history" | "backups"> {
   const { node, config, allocations, allocationsDirectory, clock, logger } = options;
   const coreMHz = (): number => {
     const { CpuShares: totalMHz, TotalCpuCores: cores } = node.row.NodeResources.Cpu;
@@ -410,5 +425,5 @@ function makeNodeApi(options: NodeApiParts): Pick<Parts, "api" | "history"> {
     images: new ImagePulls(options.drivers.get("docker"), clock),
     execDisabled: CLIENT.settle(config).disable_remote_exec,
   });
-  return { api, history };
+  return { api, history, backups: options.backups };
 }

@@ -32,3 +32,4 @@ export type { StoredAllocation, StoredProgress } from "./state/state-store.js";
 export { TaskRecord } from "./state/task-records.js";
 export { evicted as evictionEvent } from "./tasks/task-events.js";
 export { diskLimits } from "./config/disk-limits.js";
+export { type WorkRun, WorkSlots } from "./backup/work-slots.js";

@@ -54,3 +54,29 @@ export { alertsRow, alertTargetsOf, sendAlert, sendHeartbeat } from "./problems/
 export { type AlertFailures, PROBLEM_INTERVAL_MS, type ProblemFinder, ProblemLoop } from "./problems/problem-loop.js";
 export { type Finding, ProblemTimeline, type RecordChanges } from "./problems/problem-timeline.js";
 export { QuorumAlert } from "./problems/quorum-alert.js";
+export { BackupLoop, OPERATIONS_MAX } from "./backup/backup-loop.js";
+export { workOnNode } from "./backup/node-work.js";
+export { afterCancel, afterEnd, isRunning, nameInState, newOperation, savingOf } from "./backup/operation.js";
+export { stateIntervalMs } from "./backup/schedule.js";
+export {
+  areBackupsSuspended,
+  backupSecretsOf,
+  backupSettingsOf,
+  backupStorageOf,
+  openRepository,
+} from "./backup/settings.js";
+export { isNodeSilent } from "./backup/switching-steps.js";
+export { VolumeHandovers } from "./backup/volume-handovers.js";
+export {
+  allocationsOfVolume,
+  backupSetOf,
+  backupSetsIn,
+  firstIdOf,
+  groupsOfVolume,
+  isCovered,
+  lastBackupOf,
+  nodeNameOf,
+  volumeBackupOf,
+  type VolumeSet,
+  volumeSets,
+} from "./backup/volume-sets.js";

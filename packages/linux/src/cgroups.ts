@@ -77,7 +77,7 @@ export async function findCgroupTree(clock: Clock, root = ROOT): Promise<CgroupT
   for (const controller of ["cpuacct", "cpuset"] as const)
     if (await canHoldTasks(root, controller)) further.push(controller);
   const hidden: Controller[] = [];
-  for (const controller of ["pids", "blkio"] as const)
+  for (const controller of ["pids", "blkio", "freezer"] as const)
     if (await canHoldTasks(root, controller)) hidden.push(controller);
   return new CgroupV1Tree(root, clock, further, hidden);
 }
@@ -273,7 +273,7 @@ class CgroupV1Tree implements CgroupTree {
   readonly #clock: Clock;
   /** Tasks join these although they set no limit, because Java ignores its memory limit unless it finds them. */
   readonly #further: readonly Controller[];
-  /** Tasks join these to leave the agent's cgroups, and do not see them. */
+  /** Tasks join these to leave the agent's cgroups and to be paused, and do not see them. */
   readonly #hidden: readonly Controller[];
 
   constructor(root: string, clock: Clock, further: readonly Controller[], hidden: readonly Controller[]) {
@@ -328,6 +328,7 @@ class CgroupV1Tree implements CgroupTree {
       cpuset: at("cpuset"),
       pids: at("pids"),
       blkio: at("blkio"),
+      freezer: at("freezer"),
     };
   }
 
@@ -347,7 +348,7 @@ class CgroupV1Tree implements CgroupTree {
   }
 }
 
-type Controller = "memory" | "cpu" | "cpuacct" | "cpuset" | "pids" | "blkio";
+type Controller = "memory" | "cpu" | "cpuacct" | "cpuset" | "pids" | "blkio" | "freezer";
 
 /** Converts CPU shares (2 to 262,144) to a weight (1 to 10,000), as Docker and Kubernetes do. */
 function weightOf(shares: number): number {

@@ -51,3 +51,9 @@ export {
   writeTaskFile,
 } from "./untrusted-files.js";
 export { findUser, localUserIds, type TaskUser } from "./users.js";
+export { runChild } from "./backup/child-program.js";
+export { confined } from "./backup/confinement.js";
+export { findFreezer, thaw, whileFrozen } from "./backup/freezer.js";
+export { copyAtOneInstant } from "./backup/instant-copy.js";
+export { Restic, type ResticOptions } from "./backup/restic.js";
+export { type Survey, surveyDirectory, type Tree } from "./backup/survey.js";

@@ -194,6 +194,7 @@ export const errors = defineErrors({
   volumeNotFound: { message: "volume not found", status: 404 },
   volumeInvalid: { message: "volume validation failed: {reason}", status: 400 },
   volumeUnlisted: { message: "no volume was created. {notices}", status: 412 },
+  volumeUnchangeable: { message: "volume {name} cannot be changed, because {reason}", status: 409 },
   volumeInUse: { message: "volume {id} in use by allocations: {allocations}", status: 409 },
   volumeNoNode: {
     message:

@@ -42,3 +42,4 @@ export { displacedCopies } from "./reconciliation/displaced-copies.js";
 export { inPoolAndDatacenters, poolsClosedTo } from "./nodes/node-set.js";
 export { diskHolders } from "./reconciliation/disk-holders.js";
 export { findRenaming } from "./reconciliation/renamed-groups.js";
+export { obstacleToMove, type VolumeMove } from "./volume-move.js";

@@ -13,7 +13,8 @@ export type { HandlersOf } from "./server-handlers.js";
 export type { SideApiOptions } from "./side-api.js";
 export { SERVER_SETTINGS } from "./server-settings.js";
 export { readAutopilotConfiguration, readAutopilotHealth, setAutopilotConfiguration } from "./cluster/autopilot.js";
-export { withClusterID } from "./cluster/node-calls.js";
+export type { BackupStorage, Repository } from "./backup.js";
+export { callNode, withClusterID } from "./cluster/node-calls.js";
 export { serverStatistics } from "./cluster/statistics.js";
 export {
   importErrors,

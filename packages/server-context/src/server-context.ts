@@ -12,6 +12,7 @@ import type {
 import type { AgentReport, Node, Problem } from "@steppe/structs";
 
 import type { ApiRequest, ApiResponse, Metrics, PipelineContext, RegionCalls } from "@steppe/pipeline";
+import type { BackupStorage } from "./backup.js";
 import type { SERVER_SETTINGS } from "./server-settings.js";
 import type { GossipKeysResponse, GossipOperation, Members, ServerHealth, StateComparison } from "@steppe/peers";
 
@@ -161,6 +162,8 @@ export interface ServerContext extends PipelineContext {
   readonly keyring: Keyring;
   /** The way to the certificate authority of the ingress. */
   readonly acme: Acme;
+  /** Absent in a context that makes no backups. */
+  readonly backups?: BackupStorage | undefined;
   /** Absent unless the cluster issues its own certificates. */
   readonly managedTls?: ManagedTls | undefined;
   /** The local agent. */

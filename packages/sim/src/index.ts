@@ -13,3 +13,4 @@ export { releaseMutations } from "./releases/mutations.js";
 export { CHANGES } from "./releases/project-file.js";
 export { simulateReleases } from "./releases/run.js";
 export { INTERRUPTIONS, type ReleaseScript, releaseScriptOf, type ScriptedRelease } from "./releases/script.js";
+export { BACKUP_SCRIPTS, simulateBackup } from "./backup/run.js";

@@ -3,7 +3,15 @@ import { describe, expect, test } from "@jest/globals";
 import { IS_SOAK, SEARCH_SECONDS, SEED } from "../../../test/support/search.js";
 import { COMMAND_IDS } from "../../state/src/commands/ids.js";
 import { LOG_VERSION } from "../../state/src/commands/index.js";
-import { replayCommand, type Script, scriptOf, shrinkScript, simulateProduct, STEPS } from "../src/index.js";
+import {
+  replayCommand,
+  type Script,
+  scriptOf,
+  shrinkScript,
+  simulateBackup,
+  simulateProduct,
+  STEPS,
+} from "../src/index.js";
 
 async function run(script: Script) {
   const result = await simulateProduct(script);
@@ -121,6 +129,8 @@ describe("the simulation of whole clusters", () => {
   test("proposes every command that has no reason to be left out", async () => {
     const isExcused = (name: string) => Object.values(NOT_SIMULATED).some((names) => names.test(name));
     const missing = new Set<string>(Object.values(COMMAND_IDS).filter((name) => !isExcused(name)));
+    const backup = await simulateBackup({ operation: "backup", step: "end", fault: "none" }, 1);
+    for (const name of backup.commands) missing.delete(name);
     for (let seed = 1; seed <= 30 && missing.size > 0; seed++) {
       const { jobs, logVersion, steps: names } = TOURS[seed % TOURS.length]!;
       const steps = names

@@ -37,6 +37,8 @@ export const errors = defineErrors({
       '{domain} belongs to the job "{jobID}" in the namespace "{namespace}", until that job drops it or is purged',
     status: 400,
   },
+  backupsChanged: { message: "the backups or their volumes have changed meanwhile: try again", status: 409 },
+  backupRunning: { message: "a {kind} of {name} is running: wait for it, or use `steppe backup cancel`", status: 409 },
   alertsChanged: { message: "the settings of alerts have changed meanwhile: try again", status: 409 },
   ingressChanged: { message: "the ingress or its certificates were changed meanwhile: try again", status: 409 },
   joinTokenRefused: { message: "the join token {reason}: `steppe cluster token create` makes a new one", status: 403 },

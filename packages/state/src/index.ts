@@ -87,7 +87,8 @@ export {
   pluginOwners,
   pluginStateOn,
 } from "./rules/csi/plugins.js";
-export { claimSlot, volumeClaimsOf } from "./rules/volumes/volume-claims.js";
+export type { BackupUpdate } from "./commands/backup-sets.js";
+export { claimOnSuccessor, claimSlot, successorOf, volumeClaimsOf } from "./rules/volumes/volume-claims.js";
 export { defaultPool, governanceErrors, unlimitedMemoryErrors } from "./rules/namespaces/governance.js";
 export { SEED_INDEX } from "./rules/seed.js";
 export type { TableChecksums } from "./persistence/content-hash.js";

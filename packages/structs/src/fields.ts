@@ -38,6 +38,10 @@ export const SERVER_FIELDS = [
   "ModifyTime",
   "State",
   "Lock",
+  "BackupMethod",
+  "BackupMaxPauseMs",
+  "FormerIDs",
+  "FormerNodeIDs",
 ] as const;
 
 /** A field of the schema without a row here does not compile. */

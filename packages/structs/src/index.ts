@@ -8,6 +8,7 @@ export * from "./objects/services/catalog.js";
 export * from "./objects/mesh.js";
 export * from "./objects/https.js";
 export * from "./objects/problems.js";
+export * from "./objects/backup.js";
 export * from "./rules/https.js";
 export { NAMESPACE_DOMAINS_MAX } from "./validate/https.js";
 export * from "./objects/machines.js";

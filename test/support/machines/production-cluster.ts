@@ -1,5 +1,5 @@
 import { spawnSync } from "node:child_process";
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 
@@ -9,7 +9,7 @@ import { makeExt4 } from "../nemesis/disk.js";
 import { notYet, statusError, until, witnesses } from "../until.js";
 import { Machine } from "./machine.js";
 import { Network } from "./network.js";
-import { debianWithDocker, packageProgram } from "./software.js";
+import { BACKUP_PROGRAMS, debianWithDocker, packageProgram } from "./software.js";
 
 /** The release that stands for the code under test. Any other release is a commit, or the path of a `.deb`. */
 export const CHECKOUT = "checkout";
@@ -170,6 +170,18 @@ export class ProductionCluster {
     return node;
   }
 
+  /** Destroys the three servers with their disks, and makes a new cluster of three new machines with their names. */
+  async replaceServers(): Promise<void> {
+    await Promise.all(this.servers.map((server) => server.powerOff()));
+    for (const { name } of this.servers) rmSync(join(this.#directory, name), { recursive: true });
+    await Promise.all(this.servers.map(({ name }) => this.#boot(name as MachineName)));
+    await this.follow("first-cluster.md", "Install the package", this.servers);
+    await this.join(
+      this.servers.slice(1),
+      tokenIn(await this.follow("first-cluster.md", "The first machine"), "server"),
+    );
+  }
+
   /** Runs `steppe cluster join` on all these machines at once. */
   async join(machines: readonly Machine[], token: string): Promise<void> {
     const [block] = sectionOf("first-cluster.md", "The other machines");
@@ -256,7 +268,7 @@ export class ProductionCluster {
       name,
       disk: join(this.#directory, name),
       layers: this.#layers,
-      shared: [process.execPath, ROOT, this.#releases],
+      shared: [process.execPath, ROOT, this.#releases, ...[BACKUP_PROGRAMS].filter(existsSync)],
       cards: [this.#public, this.#private].map((network) => ({ network, host: HOSTS[name] })),
     });
     this.#machines.set(name, machine);

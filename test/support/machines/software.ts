@@ -1,6 +1,6 @@
 import { execFile } from "node:child_process";
 import { createHash } from "node:crypto";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
@@ -13,6 +13,9 @@ const run = promisify(execFile);
 const BUILD = join(ROOT, "test/support/machines/build-debian.sh");
 /** A changed script builds new layers. */
 const CACHE = `/var/cache/steppe-tests/debian-${createHash("sha256").update(readFileSync(BUILD)).digest("hex").slice(0, 8)}`;
+
+/** restic and rclone, from .ci/install. */
+export const BACKUP_PROGRAMS = "/var/cache/steppe-tests/programs-backup/bin";
 
 async function buildLayer(name: string): Promise<string> {
   await run(...withHostNetwork(BUILD, [CACHE, name]), { maxBuffer: 2 ** 26 });
@@ -41,6 +44,9 @@ export async function packageProgram(program: string, file: string): Promise<voi
     mode: 0o755,
   });
   assembleDebian(join(work, "tree"), join(work, "debian"));
+  // The agent looks beside its Node, which is the host's here, and then on the PATH.
+  for (const directory of ["usr/lib/steppe/bin", "usr/bin"])
+    symlinkSync(join(BACKUP_PROGRAMS, "restic"), join(work, "debian", directory, "restic"));
   await run("dpkg-deb", ["--build", "--root-owner-group", "-Znone", join(work, "debian"), file]);
   rmSync(work, { recursive: true });
 }

@@ -68,6 +68,8 @@ export const PAGES = {
   ],
   /** test/system/compose/first-site.test.ts, on server-1 of a new cluster, with its own certificate authority. */
   compose: ["docs/guides/compose-to-https.md"],
+  /** test/release/backup/drill.test.ts, on server-1 of such a cluster, with a bucket on the desk. */
+  backups: ["docs/operating/volume-backups.md"],
 };
 
 const HEADING_OR_BLOCK = /^#+ (.+)$|^(?: *<!-- ([^\n]+) -->\n\n)?( *)```(\w*)\n([^]*?)^ *```$/gm;

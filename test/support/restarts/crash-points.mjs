@@ -95,7 +95,16 @@ for (const [index, factory] of [...HOOKS].entries())
 
 const withoutIds = (text) => text.replace(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g, "ID");
 wrap(fs.promises, "rename", (_, to) => `replace ${withoutIds(basename(to))}`);
-for (const method of ["spawn", "execFile"]) wrap(childProcess, method, (program) => `run ${basename(program)}`);
+// The programs of a backup all begin with `setpriv`.
+const OF_BACKUP = ["sync", "find", "bash", "steppe-pause", "backup", "--delete", "rm"];
+function programOf(program, args) {
+  const word =
+    Array.isArray(args) &&
+    args.some((arg) => /^(--pdeathsig=|steppe-pause)/.test(arg)) &&
+    args.find((arg) => OF_BACKUP.includes(arg));
+  return word ? `${word} for a backup` : basename(program);
+}
+for (const method of ["spawn", "execFile"]) wrap(childProcess, method, (...call) => `run ${programOf(...call)}`);
 const file = await fs.promises.open(join(directory, "phase"));
 // The journal's writes differ by the last event that they record.
 wrap(Object.getPrototypeOf(file), "appendFile", (bytes) => {

@@ -31,7 +31,7 @@ export const keyringErrors = defineErrors({
   },
   keyHoldsCertificates: {
     message:
-      "root key in use, cannot delete: keys of HTTPS certificates or the URLs for alerts are encrypted with it. The leader moves them to the active key within seconds, if it can open this one",
+      "root key in use, cannot delete: keys of HTTPS certificates, the URLs for alerts or the credentials for backups are encrypted with it. The leader moves them to the active key within seconds, if it can open this one",
     status: 400,
   },
   keyHoldsAuthority: {

@@ -4,7 +4,7 @@ import type { ReadView } from "@steppe/state";
 import type { Keyring } from "./keyring.js";
 import { recoveryKeyOf } from "./recovery-key.js";
 
-/** The public keys that root keys are sealed for: those of the region's servers, and the recovery key. */
+/** Root keys are sealed for the public keys of the region's servers, the recovery key and the backup key. */
 export function sealingKeys(context: { members: Members; raft: Raft; keyring: Keyring; state: ReadView }): string[] {
   const { members, raft, keyring, state } = context;
   const servers = new Set(raft.configuration().map((peer) => peer.id));
@@ -13,5 +13,6 @@ export function sealingKeys(context: { members: Members; raft: Raft; keyring: Ke
     if (member.sealingKey && servers.has(member.id) && member.status !== "left") keys.add(member.sealingKey);
   const recoveryKey = recoveryKeyOf(state);
   if (recoveryKey !== undefined) keys.add(recoveryKey);
+  for (const { PublicKey } of state.scan("backupSettings")) keys.add(PublicKey);
   return [...keys];
 }

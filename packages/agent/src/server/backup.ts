@@ -1,13 +1,22 @@
 import { join, resolve } from "node:path";
 
-import type { ServerContext } from "@steppe/server-context";
+import { Restic } from "@steppe/linux";
+import type { BackupStorage, ServerContext } from "@steppe/server-context";
 import type { MetricsRegistry } from "@steppe/nomad";
 import { EventLoopSlices } from "@steppe/shared";
 import { stateHeapBytes } from "@steppe/state";
-import { freeDiskBytes, SnapshotSchedule, stateLimitBytes } from "@steppe/backup";
+import { freeDiskBytes, saveState, SnapshotSchedule, stateLimitBytes } from "@steppe/backup";
 
 /** The size of the state is estimated from this many rows of each table, which keeps a metrics report cheap. */
 const SAMPLES_PER_TABLE = 500;
+
+export function backupStorage(context: () => ServerContext, dataDirectory: string): BackupStorage {
+  return {
+    open: (access, signal) => new Restic(access, { signal, cacheDirectory: join(dataDirectory, "restic-cache") }),
+    archiveState: (signal) => saveState(context(), { text: "", signal }),
+    progress: new Map(),
+  };
+}
 
 /** Starts the scheduled snapshots, if the configuration asks for them. */
 export function startSnapshotSchedule(

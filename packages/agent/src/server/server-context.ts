@@ -14,6 +14,7 @@ import { EventBroker, type MetricsRegistry, type NodeForwarder, type NomadContex
 import {
   AbandonedRestores,
   AclReplication,
+  BackupLoop,
   CertificateManager,
   CSIClaimDriver,
   JobHistory,
@@ -24,12 +25,14 @@ import {
   MachineManager,
   MultiregionWatcher,
   ProblemLoop,
+  VolumeHandovers,
 } from "@steppe/leader";
 import { type ApiRequest, type ApiResponse, followedRegion, type RegionCalls } from "@steppe/pipeline";
 
 import type { StateStore } from "@steppe/state";
 
 import { aclSettings } from "./access.js";
+import { backupStorage } from "./backup.js";
 import type { AgentParts } from "../parts.js";
 
 import type { ServerConfiguration } from "../configuration/index.js";
@@ -115,20 +118,11 @@ export function makeContext(options: ContextParts): MadeContext {
     identities: new WorkloadIdentities(signing, configuration.settings.vault.default_identity),
     nodeIdentities: new NodeIdentities(signing),
     acme: ACME,
+    backups: backupStorage(() => context, parts.directory.path),
     events: makeEvents(configuration, state),
     agent: makeAgentOperations(parts, membership),
     ...(configuration.client === undefined ? {} : { client: clientPart(options.client, parts.chosenServers) }),
-    propose: makePropose(
-      withCommitMetrics(options),
-      {
-        olderThan: (version, ids) => {
-          const older = membership.olderThan(version, ids, rememberedLogVersions(state));
-          // A server below the required version gets no entries, so it does not hold the others back.
-          return older !== undefined && version > requiredLogVersion(state) ? older : undefined;
-        },
-      },
-      state,
-    ),
+    propose: proposeOf(options),
   };
   const loops = makeLoops(options, context);
   const problems = new ServerProblems(parts, context, options.peers);
@@ -136,6 +130,21 @@ export function makeContext(options: ContextParts): MadeContext {
   const { num_schedulers: workers, enabled_schedulers: kinds } = server;
   if (workers === 0 || kinds !== undefined) loops.broker.setKinds(workers === 0 ? [] : (kinds ?? []));
   return { context, loops, problems };
+}
+
+function proposeOf(options: ContextParts): ServerContext["propose"] {
+  const { membership, state } = options;
+  return makePropose(
+    withCommitMetrics(options),
+    {
+      olderThan: (version, ids) => {
+        const older = membership.olderThan(version, ids, rememberedLogVersions(state));
+        // A server below the required version gets no entries, so it does not hold the others back.
+        return older !== undefined && version > requiredLogVersion(state) ? older : undefined;
+      },
+    },
+    state,
+  );
 }
 
 const managedTlsOf = ({ parts: { renewal, configuration }, gossipKeys }: ContextParts): ServerContext["managedTls"] =>
@@ -193,6 +202,8 @@ function makeLoops(
       new CertificateManager(context),
       new CSIClaimDriver(context),
       new AbandonedRestores(context),
+      new BackupLoop(context),
+      new VolumeHandovers(context),
       new LogVersions(context, raft, membership),
       new MultiregionWatcher(context, {
         regions,

@@ -1,4 +1,18 @@
+import { Type } from "@sinclair/typebox";
+import {
+  BackupRequestSchema,
+  BackupSetupResultSchema,
+  BackupSetupSchema,
+  BackupStartSchema,
+  BackupStatusSchema,
+  SavedVolumeSchema,
+  VolumeBackupSchema,
+} from "@steppe/structs";
+
 import { defineEndpoints } from "../endpoint.js";
+
+/** The handlers also demand the permission to mount each volume. */
+const CHANGES_VOLUMES = "host-volume-create+submit-job";
 
 export const backupEndpoints = defineEndpoints({
   saveSnapshot: {
@@ -17,5 +31,69 @@ export const backupEndpoints = defineEndpoints({
     responseTypes: [],
     summary:
       "Replaces the state with the snapshot in the body. `X-Steppe-Keys` has recovery keys (PKCS #8, base64); `force` accepts keys that open only a part.",
+  },
+  setBackupSettings: {
+    method: "PUT",
+    path: "/v1/backup/settings",
+    kind: "write",
+    capability: "management",
+    body: "required",
+    bodySchema: BackupSetupSchema,
+    responseSchema: BackupSetupResultSchema,
+    summary: "Tests a repository for backups, and stores its settings. No endpoint returns the credentials.",
+  },
+  deleteBackupSettings: {
+    method: "DELETE",
+    path: "/v1/backup/settings",
+    kind: "write",
+    capability: "management",
+    responseTypes: [],
+    summary: "Ends all backups. The repository stays as it is.",
+  },
+  getBackupStatus: {
+    method: "GET",
+    path: "/v1/backup/status",
+    kind: "read",
+    blocking: true,
+    capability: "host-volume-read",
+    responseSchema: BackupStatusSchema,
+    summary: "Each volume's last backup, the running operations, and the data that is not covered.",
+  },
+  listBackups: {
+    method: "GET",
+    path: "/v1/backups",
+    kind: "local",
+    capability: "host-volume-read",
+    responseSchema: Type.Array(SavedVolumeSchema),
+    summary: "Reads the backups from the repository, by `name`. `state` selects those of the cluster's state.",
+  },
+  startBackupOperation: {
+    method: "PUT",
+    path: "/v1/backup/operation",
+    kind: "write",
+    capability: CHANGES_VOLUMES,
+    body: "required",
+    bodySchema: BackupRequestSchema,
+    responseSchema: BackupStartSchema,
+    summary: "Starts a backup, a restore, a move, a trial restore or a check. The status has its outcome.",
+  },
+  cancelBackupOperation: {
+    method: "DELETE",
+    path: "/v1/backup/operation",
+    kind: "write",
+    capability: CHANGES_VOLUMES,
+    responseTypes: [],
+    summary: "Cancels the operation of `name`, unless it has switched the volumes.",
+  },
+  setVolumeBackup: {
+    method: "PUT",
+    path: "/v1/volume/host/:id/backup",
+    kind: "write",
+    capability: CHANGES_VOLUMES,
+    namespaceOf: "object",
+    body: "required",
+    bodySchema: VolumeBackupSchema,
+    responseSchema: VolumeBackupSchema,
+    summary: "Sets how a host volume is backed up. A field that is left out keeps its value.",
   },
 });

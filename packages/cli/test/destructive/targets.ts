@@ -105,6 +105,8 @@ export const WITHOUT_PREFIXES = [
   ...["token", "role", "auth-method", "binding-rule"].map((kind) => `acl ${kind} update`),
   ...["join", "invite", "remove", "token create", "token revoke"].map((verb) => `cluster ${verb}`),
   ...["add", "use", "delete", "env"].map((verb) => `context ${verb}`),
+  ...["now", "set", "verify", "restore", "cancel"].map((verb) => `backup ${verb}`),
+  "volume move",
   "acl policy apply",
   "acl token create",
   "namespace apply",

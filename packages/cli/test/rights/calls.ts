@@ -114,6 +114,17 @@ export const CALLS: Record<string, MakeCall> = {
   "service info": (stage) => service(stage).then(() => "web"),
   "service delete": async (stage) => `web ${await service(stage)}`,
   "volume status": async (stage) => (await hostVolume(stage, "create", { name: newName("volume") })).id,
+  ...each(["backup list", "backup now", "backup verify", "backup restore"], () => ({
+    words: "shop",
+    refusal: "not set up",
+  })),
+  ...each(["backup status", "backup check"], () => ({ words: "", refusal: "not set up" })),
+  "volume move": () => ({ words: "shop -node=node-1", refusal: "not set up" }),
+  "backup cancel": () => ({ words: "shop", refusal: "nothing is running" }),
+  "backup set": async (stage) => ({
+    words: `-method=off ${(await hostVolume(stage, "create", { name: newName("volume") })).id}`,
+    refusal: "host_volume",
+  }),
   "volume create": () => file("volume.json", { type: "host", name: newName("volume") }),
   "volume register": async (stage) =>
     file("volume.json", {

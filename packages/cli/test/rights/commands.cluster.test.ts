@@ -59,7 +59,10 @@ const OTHERS = [
   "ui",
   "operator consul-datacenter",
   "operator snapshot inspect",
+  "backup env",
+  "backup fetch-state",
   // These need a management token.
+  "backup restore-cluster",
   "namespace apply",
   "namespace delete",
   "eval delete",

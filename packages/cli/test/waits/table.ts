@@ -369,6 +369,12 @@ export const ROWS: readonly Row[] = [...RELEASES, ...RESTARTS, ...MOVES, ...STOP
 /** The commands that wait, but cannot run in the test's process: the reason, and the test that has them. */
 export const ELSEWHERE: Readonly<Record<string, readonly [reason: string, test: string]>> = {
   "deployment unblock": ["it needs a deployment in several regions", "packages/cli/test/flags/jobs.ts"],
+  "backup now": ["it needs root and restic", "test/release/backup/faults.test.ts"],
+  "backup restore": ["it needs root and restic", "test/release/backup/faults.test.ts"],
+  "volume move": ["it needs root and restic", "test/release/backup/faults.test.ts"],
+  "backup restore-cluster": ["it needs two clusters of machines", "test/release/backup/drill.test.ts"],
+  "backup verify": ["it needs root and restic", "packages/cli/test/backup.system.test.ts"],
+  "backup check": ["it needs root and restic", "packages/cli/test/backup.system.test.ts"],
   "setup ingress": ["it needs a container engine", "test/system/https/https.test.ts"],
   "job domains": ["it needs a certificate authority", "test/system/https/https.test.ts"],
   "cluster init": ["it needs a machine with systemd", "test/release/machines/joining.test.ts"],

@@ -23,6 +23,7 @@ export const errors = defineErrors({
     message: "port {port} is already in use on this node: {holder} listens on {listener}. Publish another port",
   },
   volumeMissing: { message: 'volume "{volume}" is not on this node' },
+  volumeNotFilled: { message: "volume {id} has not been filled from its backup", status: 409 },
   volumeParameter: { message: "volume parameter {name} must be {expected}", status: 400 },
   volumePlugin: { message: 'host volume plugin "{plugin}" is not known on this node: it has {known}', status: 400 },
   volumePath: { message: 'host path "{path}" is not a directory on this node', status: 400 },

@@ -49,6 +49,8 @@ export interface NodeContext {
   readonly catalogDns?: { readonly host: string; readonly port: number; readonly domain: string } | undefined;
   /** Evaluates a go-sockaddr template, such as `GetPrivateIP`, on this machine. */
   readonly sockaddr: ((expression: string) => string) | undefined;
+  /** A backup pauses tasks, whose checks cannot pass meanwhile. */
+  readonly pauses?: { wasPausedSince(allocationId: string, monotonicMs: number): boolean };
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -57,7 +59,7 @@ export interface NodeContext {
 /** The part that needs no operating system. The simulator runs the hooks that use no more than this. */
 export type PortableContext = Pick<
   NodeContext,
-  "config" | "node" | "pool" | "registerServices" | "consul" | "sockaddr" | "clock" | "random" | "logger"
+  "config" | "node" | "pool" | "registerServices" | "consul" | "sockaddr" | "pauses" | "clock" | "random" | "logger"
 >;
 
 /** A row of the hook list. Called once, when the agent starts. Providers that share state come from one row. */

@@ -3,6 +3,7 @@ import * as path from "node:path";
 import { type Clock, formatDuration, inBackground, type Logger, must, NS_PER_MS, pause } from "@steppe/shared";
 import type { Node } from "@steppe/structs";
 
+import type { NodeBackups } from "../backup/node-backups.js";
 import { packDisk } from "../directory/disk-transfer.js";
 import { errors } from "../errors/index.js";
 import type { HookProvider } from "../hooks/hook.js";
@@ -47,6 +48,7 @@ export interface NodeApiOptions {
   readonly cluster: Pick<ClusterBinding, "checkCaller">;
   readonly host: HostStatistics;
   readonly volumes: HostVolumes;
+  readonly backups: Pick<NodeBackups, "slots">;
   readonly images: ImagePulls;
   readonly hooks: readonly HookProvider[];
   readonly sampler: UsageSampler;
@@ -120,7 +122,7 @@ export class NodeApi {
         await metadata.change((await objectBody(request)).get("meta"));
         return jsonResponse(metadata.show());
       },
-      ...volumeOperations(options.volumes),
+      ...volumeOperations(options.volumes, options.backups.slots),
     };
   }
 

@@ -1,15 +1,17 @@
 import type { Endpoint } from "@steppe/api";
-import type { HostVolumeOperation } from "@steppe/structs";
+import { readJson } from "@steppe/shared/json";
+import { BACKUP_NODE_PATHS, type BackupWork, type HostVolumeOperation, type VolumeHandover } from "@steppe/structs";
 
+import type { WorkSlots } from "../backup/work-slots.js";
 import { errors } from "../errors/index.js";
 import type { HostVolumes } from "../volumes/host-volumes.js";
 import { jsonResponse, type NodeRequest, type NodeResponse, objectBody } from "./message.js";
 
 type Operation = (request: NodeRequest) => Promise<NodeResponse>;
 
-const volumeEndpoint = (verb: string): Endpoint => ({
+const volumeEndpoint = (path: string): Endpoint => ({
   method: "PUT",
-  path: `/v1/client/host-volume-${verb}`,
+  path,
   kind: "stream",
   capability: "node:write",
   summary: "A server manages a dynamic host volume of this node.",
@@ -17,12 +19,17 @@ const volumeEndpoint = (verb: string): Endpoint => ({
 
 /** Only servers call these, so they are not in the public endpoint table. */
 export const VOLUME_ENDPOINTS = {
-  createNodeVolume: volumeEndpoint("create"),
-  registerNodeVolume: volumeEndpoint("register"),
-  deleteNodeVolume: volumeEndpoint("delete"),
+  createNodeVolume: volumeEndpoint("/v1/client/host-volume-create"),
+  registerNodeVolume: volumeEndpoint("/v1/client/host-volume-register"),
+  deleteNodeVolume: volumeEndpoint("/v1/client/host-volume-delete"),
+  handOverNodeVolume: volumeEndpoint(BACKUP_NODE_PATHS.handOver),
+  doBackupWork: volumeEndpoint(BACKUP_NODE_PATHS.work),
 };
 
-export function volumeOperations(volumes: HostVolumes): Record<keyof typeof VOLUME_ENDPOINTS, Operation> {
+export function volumeOperations(
+  volumes: HostVolumes,
+  backups: WorkSlots,
+): Record<keyof typeof VOLUME_ENDPOINTS, Operation> {
   const handler =
     (run: (volume: HostVolumeOperation) => Promise<unknown>): Operation =>
     async (request) =>
@@ -31,8 +38,17 @@ export function volumeOperations(volumes: HostVolumes): Record<keyof typeof VOLU
     createNodeVolume: handler((volume) => volumes.create(volume)),
     registerNodeVolume: handler((volume) => volumes.register(volume)),
     deleteNodeVolume: handler((volume) => volumes.delete(volume)),
+    handOverNodeVolume: async (request) => {
+      const handover = (await bodyOf(request)) as VolumeHandover;
+      await backups.stopFilling(handover.ID);
+      return jsonResponse(await volumes.handOver(handover));
+    },
+    doBackupWork: async (request) => jsonResponse(await backups.serve((await bodyOf(request)) as BackupWork)),
   };
 }
+
+const bodyOf = async (request: NodeRequest): Promise<unknown> =>
+  readJson((await request.readBody()) ?? Buffer.alloc(0), "the body");
 
 function parseOperation(body: ReadonlyMap<string, unknown>): HostVolumeOperation {
   const text = (name: string): string => {

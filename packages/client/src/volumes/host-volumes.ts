@@ -2,7 +2,14 @@ import { mkdir, stat } from "node:fs/promises";
 import * as path from "node:path";
 
 import { type Logger, Mutex } from "@steppe/shared";
-import type { HostVolume, HostVolumeOperation, HostVolumeReport, Node } from "@steppe/structs";
+import {
+  type HostVolume,
+  type HostVolumeOperation,
+  type HostVolumeReport,
+  HostVolumeState,
+  type Node,
+  type VolumeHandover,
+} from "@steppe/structs";
 
 import { errors } from "../errors/index.js";
 import { readState, writeState } from "../state/state-file.js";
@@ -12,7 +19,13 @@ import { usersOfVolume, type VolumeUser } from "./volume-users.js";
 /** A dynamic host volume as it is stored. `PluginID` is "" for one that was registered instead of created. */
 interface StoredVolume extends HostVolume {
   readonly PluginID: string;
+  /** The node does not offer a retired volume, whatever the servers say after a restore of an older state. */
+  readonly IsRetired?: boolean;
+  /** Until a volume from a backup is activated: the newest work that has begun to fill it. */
+  readonly Incoming?: { readonly Index: number; readonly IsFilled: boolean } | undefined;
 }
+
+const isOffered = ({ IsRetired, Incoming }: StoredVolume): boolean => !IsRetired && !Incoming;
 
 export interface HostVolumesOptions {
   /** The directory of the file that lists the volumes. */
@@ -60,7 +73,9 @@ export class HostVolumes {
    */
   fingerprint(node: Node, configured: Node["HostVolumes"]): Node {
     const made = Object.fromEntries(
-      [...this.#volumes.values()].map(({ ID, Name, Path, ReadOnly }) => [Name, { Name, Path, ReadOnly, ID }]),
+      [...this.#volumes.values()]
+        .filter(isOffered)
+        .map(({ ID, Name, Path, ReadOnly }) => [Name, { Name, Path, ReadOnly, ID }]),
     );
     const all = { ...made, ...configured };
     return {
@@ -80,6 +95,63 @@ export class HostVolumes {
 
   delete(volume: HostVolumeOperation): Promise<Record<string, never>> {
     return this.#changes.run(() => this.#delete(volume));
+  }
+
+  /** @throws `volumeMissing` */
+  offered(id: string): HostVolume {
+    const volume = this.#volumes.get(id);
+    if (!volume || !isOffered(volume)) throw errors.volumeMissing({ volume: id });
+    return volume;
+  }
+
+  /** Has `write` fill the directory of a new volume, unless this work or a newer one has done so. */
+  async fill(ID: string, Index: number, write: (directory: string) => Promise<void>): Promise<void> {
+    const Path = this.#plugin.pathOf(ID);
+    const record = (IsFilled: boolean): Promise<void> =>
+      this.#changes.run(() =>
+        this.#put({
+          ID,
+          Name: `incoming-${ID}`,
+          Path,
+          ReadOnly: false,
+          PluginID: MKDIR_PLUGIN.id,
+          Incoming: { Index, IsFilled },
+        }),
+      );
+    const known = this.#volumes.get(ID);
+    const { Index: lastIndex = known ? Infinity : 0, IsFilled = false } = known?.Incoming ?? {};
+    if (lastIndex > Index) throw errors.volumeNameTaken({ name: ID });
+    if (lastIndex === Index && IsFilled) return;
+    await record(false);
+    await mkdir(this.#options.volumesDirectory, { recursive: true });
+    await mkdir(Path, { recursive: true, mode: 0o700 });
+    await write(Path);
+    await record(true);
+  }
+
+  /** Can be repeated. It deletes only a volume that has never been offered. */
+  handOver({ ID, Name, State }: VolumeHandover): Promise<Pick<HostVolumeReport, "HostPath">> {
+    return this.#changes.run(async () => {
+      const volume = this.#volumes.get(ID);
+      if (State === HostVolumeState.activating) {
+        if (!volume || volume.Incoming?.IsFilled === false) throw errors.volumeNotFilled({ id: ID });
+        if (volume.Incoming) await this.#put({ ...volume, Name, Incoming: undefined });
+      } else if (State === HostVolumeState.retired && volume) {
+        this.#requireUnused(volume);
+        await this.#put({ ...volume, Name: `retired-${ID}`, IsRetired: true });
+      } else if (State === HostVolumeState.discarded && volume?.Incoming) {
+        // The files go first, because they may be what has filled the disk.
+        await this.#plugin.delete(ID);
+        await this.#store([...this.#volumes.values()].filter((other) => other.ID !== ID));
+      }
+      return { HostPath: volume?.Path ?? "" };
+    });
+  }
+
+  /** The servers may count an allocation as lost or failed while its tasks still run. */
+  #requireUnused({ Name: name }: StoredVolume): void {
+    const users = usersOfVolume(name, this.#options.runners?.() ?? []);
+    if (users.length > 0) throw errors.volumeInUse({ name, allocations: users.join(", ") });
   }
 
   async #create(volume: HostVolumeOperation): Promise<HostVolumeReport> {
@@ -104,19 +176,21 @@ export class HostVolumes {
   async #delete({ ID }: HostVolumeOperation): Promise<Record<string, never>> {
     const volume = this.#volumes.get(ID);
     if (volume === undefined) return {};
-    // The servers may count an allocation as lost or failed while its tasks still run.
-    const users = usersOfVolume(volume.Name, this.#options.runners?.() ?? []);
-    if (users.length > 0) throw errors.volumeInUse({ name: volume.Name, allocations: users.join(", ") });
+    this.#requireUnused(volume);
     // Stop advertising the volume before removing it. The directory of a registered volume is never removed.
     await this.#store([...this.#volumes.values()].filter((other) => other.ID !== ID));
     if (volume.PluginID === MKDIR_PLUGIN.id) await this.#plugin.delete(ID);
     return {};
   }
 
-  async #save({ ID, Name }: HostVolumeOperation, Path: string, PluginID: string): Promise<void> {
-    const others = [...this.#volumes.values()].filter((volume) => volume.ID !== ID);
-    if (others.some((volume) => volume.Name === Name)) throw errors.volumeNameTaken({ name: Name });
-    await this.#store([...others, { ID, Name, Path, ReadOnly: false, PluginID }]);
+  #save({ ID, Name }: HostVolumeOperation, Path: string, PluginID: string): Promise<void> {
+    return this.#put({ ID, Name, Path, ReadOnly: false, PluginID });
+  }
+
+  async #put(volume: StoredVolume): Promise<void> {
+    const others = [...this.#volumes.values()].filter(({ ID }) => ID !== volume.ID);
+    if (others.some(({ Name }) => Name === volume.Name)) throw errors.volumeNameTaken({ name: volume.Name });
+    await this.#store([...others, volume]);
   }
 
   async #store(volumes: readonly StoredVolume[]): Promise<void> {

@@ -67,7 +67,12 @@ export interface Observed {
   readonly nowMs: number;
   readonly state: ProjectState;
   /** The namespace's host volumes. */
-  readonly volumes: readonly { readonly Name: string; readonly NodeID: string; readonly State: string }[];
+  readonly volumes: readonly {
+    readonly Name: string;
+    readonly NodeID: string;
+    readonly State: string;
+    readonly FormerNodeIDs?: readonly string[] | null | undefined;
+  }[];
   /** By a database's external volume or path of the node: the IDs of the jobs that use it. */
   readonly dataUsers?: ReadonlyMap<string, readonly string[]>;
   /** The variables of the services with storage, in the main job's current version. */

@@ -105,6 +105,12 @@ function otherNode(situation: Situation): string | undefined {
   const names = [...storage.volumes, ...storage.externalVolumes];
   const hasData = storage.usesNode || observed.volumes.some(({ Name }) => names.includes(Name));
   if (recorded === undefined || recorded === wanted.nodeID || !hasData) return undefined;
+  const hasFollowed = observed.volumes
+    .filter(({ Name }) => names.includes(Name))
+    .every(({ NodeID, FormerNodeIDs }) => NodeID === wanted.nodeID && FormerNodeIDs?.includes(recorded));
+  const writesElsewhere = situation.groups.flatMap(writtenPlaces).some((place) => !names.includes(place));
+  // A restore or a move has brought the data here.
+  if (names.length > 0 && hasFollowed && !writesElsewhere) return undefined;
   const [from, to] = [situation.nodeName(recorded), situation.nodeName(wanted.nodeID)];
   return `the project has last used its storage on node ${from}, and would go on with the files on ${to}, which may be older`;
 }

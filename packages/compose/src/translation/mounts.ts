@@ -1,11 +1,12 @@
 // Sorts a service's mounts into host volumes, copies of files, and mounts that the container engine makes.
 import { extname, posix, relative, sep } from "node:path";
 
-import { TMPFS_OPTION } from "@steppe/structs";
+import { TMPFS_OPTION, type VolumeBackup } from "@steppe/structs";
 
 import type { KeyPath } from "../model/load-project.js";
 import { printable, quoted } from "../model/problems.js";
 import type { Mount, Texts, Volume } from "../model/project.js";
+import { backupOf } from "./backup.js";
 import { type AnonymousVolume, type Context, safeName, type Subject, withoutEmpty } from "./context.js";
 import { databaseDirectory } from "./databases.js";
 import { declaredFiles, type FileCopy } from "./file-copies.js";
@@ -20,6 +21,7 @@ export interface VolumeUse {
   /** Whether an empty volume gets the image's files. */
   readonly copies: boolean;
   readonly selinux: string | undefined;
+  readonly backup: VolumeBackup | undefined;
 }
 
 export interface Mounts {
@@ -172,9 +174,9 @@ export function volumeName({ target: { namespace } }: Context, name: string): st
   return namespace === "default" ? safe : `${safe}@${safeName(namespace, 127 - VOLUME_NAME_MAX)}`;
 }
 
-function addVolume({ mount }: Written, name: string, mounts: Mounts, isExternal = false): void {
+function addVolume({ mount }: Written, name: string, mounts: Mounts, isExternal = false, backup?: VolumeBackup): void {
   const { target, read_only: readOnly = false, volume, bind } = mount;
-  mounts.volumes.push({ name, target, readOnly, isExternal, copies: !volume?.nocopy, selinux: bind?.selinux });
+  mounts.volumes.push({ name, target, readOnly, isExternal, copies: !volume?.nocopy, selinux: bind?.selinux, backup });
 }
 
 /** A service keeps the volume of its last run, or takes over that of a removed one with the same image and path. */
@@ -211,9 +213,11 @@ function addNamed(subject: Subject, written: Written, volume: Volume | undefined
   const { external, driver = "local", driver_opts: options = {} } = volume;
   const name = volume.name ?? `${context.project.name}_${written.mount.source}`;
   const own = volumeName(context, name);
+  const backup = backupOf(subject, written.path, volume);
   // Another project of the namespace has created it under the name with the suffix, or somebody by hand without it.
-  if (external) return addVolume(written, context.target.volumes.has(own) ? own : name, mounts, true);
-  if (driver === "local" && Object.keys(options).length === 0) return addVolume(written, own, mounts);
+  if (external) return addVolume(written, context.target.volumes.has(own) ? own : name, mounts, true, backup);
+  if (driver === "local" && Object.keys(options).length === 0) return addVolume(written, own, mounts, false, backup);
+  if (backup) subject.warn(written.path, `${quoted(name)} is no host volume, so it is not backed up.`);
   const { device = "", o = "" } = options;
   if (driver === "local" && /\br?bind\b/.test(o)) {
     const mount = { ...written.mount, source: device };

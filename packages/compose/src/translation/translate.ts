@@ -1,4 +1,4 @@
-import { type JobInput, PROJECT_META } from "@steppe/structs";
+import { type JobInput, PROJECT_META, type VolumeBackup } from "@steppe/structs";
 
 import type { LoadedProject } from "../model/load-project.js";
 import { FatalProblem, type Problem, Report } from "../model/problems.js";
@@ -44,6 +44,8 @@ export interface Storage {
   readonly externalVolumes: readonly string[];
   /** Those of `volumes` that databases get for a data directory at which the file mounts nothing. */
   readonly impliedVolumes: readonly string[];
+  /** By the name of the volume. */
+  readonly backups: ReadonlyMap<string, VolumeBackup>;
   /** For `Target.anonymous` of the next run. */
   readonly anonymous: readonly AnonymousVolume[];
   /** Whether a service mounts paths of the node. */
@@ -194,6 +196,7 @@ function storageOf(context: Context, members: ReadonlyMap<Unit, readonly Member[
     volumes: names(false),
     externalVolumes: names(true),
     impliedVolumes: all.flatMap(({ mounts }) => mounts.impliedVolume ?? []),
+    backups: new Map(volumeUses(all).flatMap(({ name, backup }) => (backup ? [[name, backup]] : []))),
     anonymous: context.anonymous,
     usesNode: all.some(({ mounts }) => mounts.usesNode),
     services: [...members].flatMap(([unit, own]) => (hasStorage(own) ? [unit.name] : [])),

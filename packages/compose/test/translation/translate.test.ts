@@ -345,3 +345,14 @@ test("a file of -env-file can be a pipe", async () => {
   await writer;
   expect(project.services.web.image).toBe("web:7");
 });
+
+test("`x-backup` chooses a volume's method and pause, and a misspelt one is refused", () => {
+  const withBackup = (text: string) =>
+    translate(["a: { image: a, volumes: [data:/data] }"], { rest: `volumes: { data: { x-backup: ${text} } }` });
+  expect([...withBackup("off").storage.backups]).toEqual([["shop_data", { Method: "off", MaxPauseMs: 10_000 }]]);
+  expect([...withBackup("{ max_pause: 1m }").storage.backups.values()]).toEqual([
+    { Method: "auto", MaxPauseMs: 60_000 },
+  ]);
+  for (const text of ["life", "{ pause: 1s }", "{ max_pause: 30 }", "[live]"])
+    expect(withBackup(text).problems).toContain("`x-backup` must be");
+});

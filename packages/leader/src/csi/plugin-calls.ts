@@ -1,6 +1,5 @@
-import { bodyText, makeRequest } from "@steppe/pipeline";
-import type { ServerContext } from "@steppe/server-context";
-import { defineErrors, errorMessage, pause, SteppeError } from "@steppe/shared";
+import { callNode, type ServerContext } from "@steppe/server-context";
+import { defineErrors, errorMessage, SteppeError } from "@steppe/shared";
 import { controllersFor, type CSIPlace, healthyControllers } from "@steppe/state";
 import {
   CSI_NODE_PATHS,
@@ -32,7 +31,6 @@ const errors = defineErrors({
 
 /** A little longer than the deadline that node agents give a controller. */
 const CALL_TIMEOUT_MS = 130_000;
-const RESPONSE_BYTES_MAX = 8 * 1024 * 1024;
 const REASON_CHARACTERS_MAX = 500;
 
 const REFUSALS: readonly string[] = [
@@ -122,34 +120,20 @@ export async function expandOnNode(context: PluginCallContext, node: Node, reque
 type Outcome = CSICallResult | { readonly Error: CSICallError; readonly unsent: true };
 
 async function send(
-  { nodeAgents, clock }: PluginCallContext,
+  context: PluginCallContext,
   node: Node,
   url: string,
-  payload: object,
+  body: object,
   signal?: AbortSignal,
 ): Promise<Outcome> {
-  const body = Buffer.from(JSON.stringify(payload));
-  const headers = { "content-type": "application/json", "content-length": String(body.length) };
-  const over = new AbortController();
-  const exchange = async (): Promise<Outcome> => {
-    try {
-      const response = await nodeAgents.serve(node, makeRequest({ method: "PUT", url, headers, body }, over));
-      const text = await bodyText(response, RESPONSE_BYTES_MAX);
-      if (response.status === 200) return JSON.parse(text) as CSICallResult;
-      return { Error: { Code: "UNAVAILABLE", Message: `node ${node.Name} responds: ${text}` } };
-    } catch (error) {
-      const outcome = { Error: { Code: "UNAVAILABLE", Message: errorMessage(error) } };
-      return error instanceof SteppeError && error.code === "nodeUnreachable" ? { ...outcome, unsent: true } : outcome;
-    }
-  };
-  const timeout = async (): Promise<Outcome> => {
-    await pause(clock, CALL_TIMEOUT_MS, signal ? AbortSignal.any([signal, over.signal]) : over.signal);
-    return { Error: { Code: "DEADLINE_EXCEEDED", Message: `node ${node.Name} has not responded` } };
-  };
   try {
-    return await Promise.race([exchange(), timeout()]);
-  } finally {
-    over.abort();
+    const response = await callNode(context, node, { url, body, signal, timeoutMs: CALL_TIMEOUT_MS });
+    if (!response) return { Error: { Code: "DEADLINE_EXCEEDED", Message: `node ${node.Name} has not responded` } };
+    if (response.status === 200) return JSON.parse(response.text) as CSICallResult;
+    return { Error: { Code: "UNAVAILABLE", Message: `node ${node.Name} responds: ${response.text}` } };
+  } catch (error) {
+    const outcome = { Error: { Code: "UNAVAILABLE", Message: errorMessage(error) } };
+    return error instanceof SteppeError && error.code === "nodeUnreachable" ? { ...outcome, unsent: true } : outcome;
   }
 }
 

@@ -2,6 +2,7 @@ import { nowNs, NS_PER_MS, yieldToEventLoop } from "@steppe/shared";
 import { encryptsSecretRows, HTTPS_TABLES, NO_ROOT_KEY } from "@steppe/state";
 import {
   ALERTS_KEY,
+  BACKUP_SETTINGS_KEY,
   type EncryptedVariable,
   MACHINE_AUTHORITY_KEY,
   MESH_AUTHORITY_KEY,
@@ -150,7 +151,7 @@ export class KeyringManager implements Reconciler {
       await propose("rootKeyUpsert", { key: { ...done, State: KeyState.inactive }, previous: KeyState.inactive });
   }
 
-  /** Keeps the keys of the certificate authorities and the URLs for alerts encrypted with the active key. */
+  /** Keeps the keys of the authorities, and the settings of alerts and backups, encrypted with the active key. */
   async #rekeySingleRows({ KeyID }: RootKey): Promise<void> {
     const { state, keyring, propose } = this.#context;
     const rekeyed = <Row extends { KeyID: string; Data: string }>(row: Row | undefined, name: string) => {
@@ -164,6 +165,8 @@ export class KeyringManager implements Reconciler {
     if (ofMachines) await propose("machineAuthoritySet", { authority: ofMachines });
     const alerts = rekeyed(state.get("alerts", ALERTS_KEY), ALERTS_KEY);
     if (alerts) await propose("alertsSet", { alerts });
+    const settings = rekeyed(state.get("backupSettings", BACKUP_SETTINGS_KEY), BACKUP_SETTINGS_KEY);
+    if (settings) await propose("backupSettingsSet", { settings });
   }
 
   /** Keeps the secrets of CSI volumes encrypted with the active key, also those that an earlier release has stored. */

@@ -8,7 +8,7 @@ import { identityHandlers } from "./access/identities.js";
 import { allocationHandlers } from "./allocations/allocations.js";
 import { clientHandlers } from "./allocations/client.js";
 import { previousDiskHandlers } from "./allocations/previous-disk.js";
-import { backupHandlers } from "./backup.js";
+import { backupHandlers } from "./backup/backups.js";
 import { agentOperationHandlers } from "./cluster/agent-operations.js";
 import { agentHandlers } from "./cluster/agent.js";
 import { clusterUsageHandlers } from "./cluster/cluster-usage.js";

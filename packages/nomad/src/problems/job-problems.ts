@@ -21,7 +21,7 @@ import {
 
 import { allocationProblems, currentAllocations } from "../handlers/allocations/allocation-problems.js";
 import { healthIn, problemFacts } from "../handlers/jobs/job-statuses.js";
-import { finding, shellWord } from "./finding.js";
+import { finding, shellWord } from "../finding.js";
 
 /** As long as a deployment waits for progress by default. */
 const START_MS_MAX = 10 * 60_000;

@@ -16,7 +16,7 @@ import {
   NodeEligibility,
 } from "@steppe/structs";
 
-import { agentLog, finding, onMachine, roughSpan, shellWord } from "./finding.js";
+import { agentLog, finding, onMachine, roughSpan, shellWord } from "../finding.js";
 
 /** Autopilot calls a server unhealthy after one late message. */
 const LAG_MS_MIN = 10_000;

@@ -15,7 +15,8 @@ import { compareTexts, groupBy, namespaceFlag } from "@steppe/shared";
 import type { ReadView } from "@steppe/state";
 import { domainsOf, DomainState, isUnresponsiveNode, isWorse, type Job, PROBLEM_KINDS } from "@steppe/structs";
 
-import { agentLog, finding, roughSpan, shellWord } from "./finding.js";
+import { backupProblems } from "../handlers/backup/problems.js";
+import { agentLog, finding, roughSpan, shellWord } from "../finding.js";
 import {
   certificateProblems,
   clockProblems,
@@ -68,6 +69,7 @@ export function* findProblems(context: ServerContext, view: ReadView, seen: Obse
     () =>
       certificateProblems(seen.reports, managedTls !== undefined).filter(({ Subject }) => !wrongClocks.has(Subject)),
     () => snapshotProblems(view, seen.reports),
+    () => backupProblems(view, clock.nowMs()),
     () => regionProblems(context),
     () => loopProblems(context),
     () => alertProblems(seen.alertFailures),

@@ -17,7 +17,7 @@ import {
   type ProblemRecord,
 } from "@steppe/structs";
 
-import { finding } from "./finding.js";
+import { finding } from "../finding.js";
 import { JobProblems } from "./job-problems.js";
 import { machineName, type Received, type ServerReport } from "./machine-problems.js";
 import { findProblems, quorumProblem } from "./problem-list.js";

@@ -1,7 +1,8 @@
-import type { ReadView } from "@steppe/state";
+import { type ReadView, successorOf } from "@steppe/state";
 import {
   CLUSTER_MODE,
   type Constraint,
+  groupVolumeUses,
   type Job,
   LOOPBACK_NETWORK,
   PRIVATE_NETWORK,
@@ -24,7 +25,7 @@ import {
 } from "./constraints.js";
 import { hasDevices } from "./devices.js";
 import { hasBuiltInLoopback, nodePorts, portRequests } from "./ports.js";
-import { volumeUnfit, type VolumeUsage } from "./volumes.js";
+import { hasVolumeFrom, isNodePin, volumeUnfit, type VolumeUsage } from "./volumes.js";
 
 /** One condition that a node must satisfy. `reason` is Nomad's message for a node that does not. */
 export interface NodeFilter {
@@ -72,7 +73,7 @@ export class GroupFeasibility {
     this.escaped = unique.length > 0;
     this.#classFilters = all.filter((constraint) => !escapes(constraint)).map((each) => constraintFilter(each, scope));
     this.#nodeFilters = [
-      ...unique.map((each) => constraintFilter(each, scope)),
+      ...unique.map((each) => followingVolumes(view, group, constraintFilter(each, scope))),
       ...driverFilters(group),
       ...networkFilters(group),
       ...volumeFilters(view, job, group),
@@ -125,6 +126,22 @@ function distinctProperties(
 
 function escapes(constraint: Constraint): boolean {
   return escapesClass(constraint.LTarget) || escapesClass(constraint.RTarget);
+}
+
+function followingVolumes(view: ReadView, group: TaskGroup, filter: NodeFilter): NodeFilter {
+  const { constraint, holds } = filter;
+  if (!group.Volumes || !constraint || !isNodePin(constraint)) return filter;
+  const sources = Object.values(group.Volumes).map(({ Source }) => Source);
+  const moved = view
+    .byIndex("hostVolumes", "byNode", constraint.RTarget)
+    .map(({ ID }) => successorOf(view, ID))
+    .find((volume) => volume && sources.includes(volume.Name));
+  return {
+    ...filter,
+    reason: describeConstraint({ ...constraint, RTarget: moved?.NodeID ?? constraint.RTarget }),
+    holds: (node, index) =>
+      holds(node, index) || hasVolumeFrom(view, node, groupVolumeUses(group, index), constraint.RTarget),
+  };
 }
 
 function constraintFilter(constraint: Constraint, scope: TargetScope): NodeFilter {

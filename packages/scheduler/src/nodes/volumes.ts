@@ -1,7 +1,8 @@
-import { claimSlot, type ReadView, volumeClaimsOf } from "@steppe/state";
+import { claimSlot, type ReadView, successorOf, volumeClaimsOf } from "@steppe/state";
 import {
   admitsRequest,
   type Allocation,
+  type Constraint,
   contendedVolume,
   HostVolumeState,
   type Job,
@@ -29,13 +30,35 @@ export function volumeUnfit(
   if (!volume) return "not on this node";
   if (volume.ReadOnly && !request.ReadOnly) return "read-only";
   const row = volume.ID ? view.get("hostVolumes", volume.ID) : undefined;
-  if (!row) return null;
+  if (!row) return volume.ID && successorOf(view, volume.ID) ? "is retired" : null;
   if (row.Namespace !== namespace) return "belongs to another namespace";
   if (row.State === HostVolumeState.deleting) return "is being deleted";
+  if (row.State === HostVolumeState.retired) return "is retired";
+  if (row.State === HostVolumeState.locked || row.State === HostVolumeState.activating)
+    return "is being restored or moved";
   if (admitsRequest(row, request)) return null;
   const offered = (row.RequestedCapabilities ?? []).map((each) => `${each.AccessMode} as ${each.AttachmentMode}`);
   return `allows only ${offered.join(", ")}`;
 }
+
+/** Whether a restore or a move takes a volume from the allocation, which must then not wait for its node. */
+export const losesVolume = (view: ReadView, node: Node, alloc: Allocation): boolean =>
+  volumeUses(alloc).some(({ name }) => {
+    const id = nodeVolume(node, name)?.ID ?? "";
+    return view.get("hostVolumes", id)?.State === HostVolumeState.locked || successorOf(view, id) !== undefined;
+  });
+
+export const isNodePin = ({ LTarget, Operand }: Constraint): boolean =>
+  LTarget === "${node.unique.id}" && ["=", "==", "is"].includes(Operand);
+
+/**
+ * Whether a restore or a move has brought one of these volumes from that node to this one. A constraint on that node's
+ * ID then follows the data, so every version of the job finds it, also after a revert.
+ */
+export const hasVolumeFrom = (view: ReadView, node: Node, uses: readonly VolumeUse[], formerNodeID: string): boolean =>
+  uses.some(({ name }) =>
+    view.get("hostVolumes", nodeVolume(node, name)?.ID ?? "")?.FormerNodeIDs?.includes(formerNodeID),
+  );
 
 /** A conflict with another writer of a volume, when one of the two requires exclusive write access. */
 export interface VolumeContention {

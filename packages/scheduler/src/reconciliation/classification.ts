@@ -13,6 +13,7 @@ import {
   terminalStatus,
   wasInterrupted,
 } from "@steppe/structs";
+import { losesVolume } from "../nodes/volumes.js";
 import { disconnectPolicy, lostAtMs, statusSinceMs, survivesDisconnect } from "./disconnection.js";
 import { displacedCopies } from "./displaced-copies.js";
 import {
@@ -190,6 +191,7 @@ function classifyLive(lists: ClassifiedAllocations, alloc: Allocation, view: Rea
   if (node && isUnresponsiveNode(node)) lists.silent.add(alloc);
   if (!node || (unknown && Math.floor(lostAtMs(alloc, nowMs)) <= nowMs)) lists.lost.push(alloc);
   else if (disconnected && awaitsReport(alloc)) lists.lost.push(alloc);
+  else if ((disconnected || unknown) && losesVolume(view, node, alloc)) lists.lost.push(alloc);
   else if (unknown) lists.unknown.push(alloc);
   else if (disconnected) classifyDisconnected(lists, alloc, node.Status, nowMs);
   else if (statusSinceMs(alloc, AllocClientStatus.unknown) !== undefined) lists.reconnecting.push(alloc);

@@ -1,8 +1,37 @@
 import { clusterOf } from "@steppe/peers";
-import { Query, withChanges, withoutParameters } from "@steppe/pipeline";
+import { bodyText, makeRequest, Query, withChanges, withoutParameters } from "@steppe/pipeline";
+import { pause } from "@steppe/shared";
 import type { StateStore } from "@steppe/state";
+import type { Node } from "@steppe/structs";
 
-import type { NodeAgents } from "../server-context.js";
+import type { NodeAgents, ServerContext } from "../server-context.js";
+
+const RESPONSE_BYTES_MAX = 8 * 1024 * 1024;
+
+interface NodeCall {
+  readonly url: string;
+  readonly body: object;
+  readonly timeoutMs: number;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Sends JSON to a node agent. Resolves with undefined after the timeout or an abort. Rejects as `NodeAgents` does. */
+export async function callNode(
+  { nodeAgents, clock }: Pick<ServerContext, "nodeAgents" | "clock">,
+  node: Node,
+  { url, body: payload, timeoutMs, signal }: NodeCall,
+): Promise<{ status: number; text: string } | undefined> {
+  const body = Buffer.from(JSON.stringify(payload));
+  const headers = { "content-type": "application/json", "content-length": String(body.length) };
+  const over = new AbortController();
+  const exchange = async () => {
+    const response = await nodeAgents.serve(node, makeRequest({ method: "PUT", url, headers, body }, over));
+    return { status: response.status, text: await bodyText(response, RESPONSE_BYTES_MAX) };
+  };
+  const timeout = async (): Promise<undefined> =>
+    void (await pause(clock, timeoutMs, signal ? AbortSignal.any([signal, over.signal]) : over.signal));
+  return await Promise.race([exchange(), timeout()]).finally(() => over.abort());
+}
 
 /**
  * Adds the server's cluster ID to each of its calls to a node. Servers that a recovery has left out can still elect a

@@ -9,11 +9,11 @@ import { EPOCH_MS, SimulatedProcess } from "../process.js";
 import { SimulatedAuthority } from "../product/cluster/authority.js";
 import { SimulatedHttpClient } from "../product/cluster/http-client.js";
 import { httpAddressOf } from "../product/cluster/server-context.js";
-import { Servers } from "../product/cluster/servers.js";
+import { Servers, type ServersOptions } from "../product/cluster/servers.js";
 import type { Application } from "../product/nodes/application.js";
 import type { Machine } from "../product/nodes/machine.js";
 import { AMPLE_MEMORY_MB } from "../product/nodes/node-row.js";
-import { Nodes } from "../product/nodes/nodes.js";
+import { Nodes, type NodesOptions } from "../product/nodes/nodes.js";
 import { CommittedState } from "../product/promises/committed-state.js";
 import { pick } from "../product/steps/choices.js";
 import { Story } from "../product/story/story.js";
@@ -41,6 +41,7 @@ export class Site {
     readonly world: World,
     serverCount: number,
     observer: SiteObserver,
+    backups?: NodesOptions["backups"] & ServersOptions["backups"],
   ) {
     const story = (this.story = new Story(world));
     const ignore = (): void => undefined;
@@ -55,6 +56,7 @@ export class Site {
       servers: () => this.servers,
       outsider: undefined,
       mountsHostVolumes: true,
+      backups,
     });
     const none = Object.fromEntries(faultNames.map((name) => [name, 0]));
     this.servers = new Servers({
@@ -63,6 +65,7 @@ export class Site {
       logVersion: LOG_VERSION,
       nodeAgents: this.nodes,
       authority: new SimulatedAuthority({ nowMs: () => EPOCH_MS + world.nowMs, lifetimeMs: 0, broken: ignore }),
+      backups,
       hasFastCollector: false,
       faults: new Faults({ ...standardOptions, ...none, servers: serverCount }),
       onCommit: (store) => {

@@ -133,4 +133,6 @@ export const COMMAND_IDS = {
   201: "nodeSilence",
   202: "problemsUpdate",
   203: "alertsSet",
+  204: "backupSettingsSet",
+  205: "backupUpdate",
 } as const;

@@ -52,6 +52,7 @@ import {
 import { deploymentAllocHealth, deploymentDelete, deploymentPromote, deploymentStatusUpdate } from "./deployments.js";
 import { evalDelete, evalUpsert } from "./evaluations.js";
 import { httpsWrite } from "./https.js";
+import { backupSettingsSet, backupUpdate } from "./backup-sets.js";
 import { alertsSet, problemsUpdate } from "./problems.js";
 import { COMMAND_IDS } from "./ids.js";
 import { jobEventsKeep, jobRunOutputsSet, jobRunsRecord } from "./jobs/job-history.js";
@@ -148,6 +149,8 @@ export const commands = {
   httpsWrite,
   problemsUpdate,
   alertsSet,
+  backupSettingsSet,
+  backupUpdate,
   meshAuthoritySet,
   virtualAddressesAssign,
   clusterNetworkUpdate,

@@ -6,6 +6,9 @@ import {
   ALERTS_KEY,
   type ApprovedVersions,
   type AuthMethod,
+  BACKUP_SETTINGS_KEY,
+  type BackupSet,
+  type BackupSettings,
   type BindingRule,
   type CertificateOrder,
   type CollectedEvents,
@@ -51,6 +54,7 @@ import {
   type VolumeClaim,
 } from "@steppe/structs";
 import { allocationText, compactAllocation, compactRestorePart } from "./compact-allocation.js";
+import { controllerTables } from "./controller-tables.js";
 import {
   type Allocation,
   allocJobKey,
@@ -64,14 +68,10 @@ import {
   checkKey,
   type ConfigEntry,
   configEntryKey,
-  type ControllerHost,
   createKey,
   CSI_INDEX_VALUE,
   csiClaimKey,
   type Deployment,
-  type Engine,
-  type EngineBuild,
-  type EngineInstance,
   type Evaluation,
   evictionKey,
   importKey,
@@ -93,8 +93,6 @@ import {
   type PreparedQuery,
   type PeriodicLaunch,
   orderKey,
-  queueKey,
-  queuePrefix,
   type RestorePart,
   restorePartKey,
   runKey,
@@ -103,15 +101,12 @@ import {
   serviceKey,
   type SchedulerConfig,
   type Session,
-  statusPrefix,
   storageKey,
   storageNameKey,
-  timeKey,
   type UserEvent,
   userEventKey,
   variableKey,
   versionKey,
-  type WorkItem,
 } from "./rows.js";
 import { table, type TableSpec } from "./table-spec.js";
 
@@ -129,10 +124,6 @@ const byCreate = { value: createKey, unique: true, fixed: true };
  */
 const jobReference = ({ Job: { CreateIndex, Version } }: Allocation): unknown => ({ CreateIndex, Version });
 
-/** Indexes finished rows by the time at which they finished. */
-const endKey = (row: { EndedAtMs: number; ID: string }): string | undefined =>
-  row.EndedAtMs > 0 ? timeKey(row.EndedAtMs, row.ID) : undefined;
-
 const runsCSIPlugin = ({ TaskGroups }: Job): boolean =>
   TaskGroups?.some(({ Tasks }) => Tasks?.some(({ CSIPluginConfig }) => CSIPluginConfig));
 
@@ -142,6 +133,15 @@ const ifAny = (plugins: object | null | undefined): string | undefined =>
 function heldNameKeys(job: Job): string[] | undefined {
   const names = heldServiceNames(job);
   return names.length === 0 ? undefined : names.map((name) => `${name}\0${job.Namespace}`);
+}
+
+/** `jobKey(namespace, source)` for each volume of the job. Other data that outlasts its tasks has the source "". */
+function storageKeys({ Namespace, ParentID, TaskGroups }: Job): string[] | undefined {
+  const mayHaveData = ({ Volumes, EphemeralDisk, Tasks }: Job["TaskGroups"][number]): unknown =>
+    Volumes || EphemeralDisk?.Sticky || Tasks?.some(({ Config }) => Config?.["volumes"] ?? Config?.["mount"]);
+  if (ParentID || !TaskGroups?.some(mayHaveData)) return undefined;
+  const sources = TaskGroups.flatMap(({ Volumes }) => Object.values(Volumes ?? {}).map(({ Source }) => Source));
+  return [...new Set(["", ...sources])].map((source) => jobKey(Namespace, source));
 }
 
 /** Mirrored services are not in Consul's catalog. */
@@ -175,6 +175,7 @@ export const tables = {
       withCSIPlugin: { value: (row: Job) => (!row.Stop && runsCSIPlugin(row) ? CSI_INDEX_VALUE : undefined) },
       byOwnedName: { value: heldNameKeys, addedLater: true },
       byDomain: { value: (row: Job) => ifListed(domainsOf(row)), addedLater: true },
+      byStorage: { value: storageKeys, addedLater: true },
     },
     { changesKept: CHANGES_KEPT },
   ),
@@ -348,7 +349,10 @@ export const tables = {
   hostVolumes: table(
     "hostVolumes",
     (row: DynamicHostVolume) => row.ID,
-    { byNode: { value: (row: DynamicHostVolume) => row.NodeID, fixed: true } },
+    {
+      byNode: { value: (row: DynamicHostVolume) => row.NodeID, fixed: true },
+      byFormer: { value: (row: DynamicHostVolume) => ifListed(row.FormerIDs), addedLater: true },
+    },
     { changesKept: CHANGES_KEPT },
   ),
   volumeClaims: table(
@@ -441,43 +445,15 @@ export const tables = {
     { addedLater: true },
   ),
   alerts: table("alerts", (_: Alerts) => ALERTS_KEY, { byKey: byRootKey }, { addedLater: true }),
+  backupSettings: table(
+    "backupSettings",
+    (_: BackupSettings) => BACKUP_SETTINGS_KEY,
+    { byKey: byRootKey },
+    { addedLater: true },
+  ),
+  backupSets: table("backupSets", (row: BackupSet) => jobKey(row.Namespace, row.Name), {}, { addedLater: true }),
   problems: table("problems", (row: ProblemRecord) => row.ID, {}, { addedLater: true }),
-  controllerHosts: table("controllerHosts", (row: ControllerHost) => row.ID, {
-    byToken: { value: (row: ControllerHost) => row.TokenHash, unique: true },
-    byMachine: {
-      value: (row: ControllerHost) => row.Info.cloudProviderInstanceId || row.Info.dockerHostID || undefined,
-    },
-  }),
-  engines: table("engines", (row: Engine) => row.ID, {
-    byReplacement: { value: (row: Engine) => row.ReplacementEngineID || undefined },
-  }),
-  engineBuilds: table("engineBuilds", (row: EngineBuild) => row.ID, {
-    byEngine: { value: (row: EngineBuild) => row.EngineID, fixed: true },
-  }),
-  engineInstances: table("engineInstances", (row: EngineInstance) => row.ID, {
-    byToken: { value: (row: EngineInstance) => row.TokenHash, unique: true },
-    byLaunch: { value: (row: EngineInstance) => row.LaunchID || undefined, fixed: true },
-    byHost: { value: (row: EngineInstance) => row.HostID || undefined, fixed: true },
-    byEngine: { value: (row: EngineInstance) => row.EngineID, fixed: true },
-    byEnd: { value: (row: EngineInstance) => endKey(row), unique: true },
-  }),
-  workItems: table("workItems", (row: WorkItem) => row.ID, {
-    /** Contains only queued items, so leasing the next one needs no scan. */
-    queue: { value: (row: WorkItem) => (row.Status === "queued" ? queueKey(row) : undefined), unique: true },
-    byInstance: { value: (row: WorkItem) => (row.Status === "leased" ? row.Lease?.InstanceID : undefined) },
-    byDue: { value: (row: WorkItem) => (row.Status === "delayed" ? timeKey(row.DueAtMs, row.ID) : undefined) },
-    byEnd: { value: (row: WorkItem) => endKey(row), unique: true },
-    byEngine: {
-      value: (row: WorkItem) => `${queuePrefix(row.EngineID)}${createKey(row)}`,
-      unique: true,
-      fixed: true,
-    },
-    byStatus: {
-      value: (row: WorkItem) => `${statusPrefix(row.EngineID, row.Status)}${createKey(row)}`,
-      countedBy: (row: WorkItem) => statusPrefix(row.EngineID, row.Status),
-      unique: true,
-    },
-  }),
+  ...controllerTables,
   /** The objects that `steppe migrate` has copied from another cluster. */
   imports: table("imports", (row: ImportRecord) => importKey(row.Kind, row.Key), {}, { addedLater: true }),
   /** Parts of a snapshot that is being restored; empty at other times. */

@@ -6,7 +6,7 @@ export const PROBLEMS_LOG_VERSION = 8;
 
 /**
  * The kinds of problem in the order in which lists show them, each with the capability that a caller needs to see it.
- * `read-job` is checked in the problem's namespace.
+ * A namespace's capability is checked in the problem's namespace.
  */
 export const PROBLEM_KINDS = {
   quorum: "read-job|node:read|operator:read",
@@ -21,6 +21,7 @@ export const PROBLEM_KINDS = {
   loop: "operator:read",
   alerts: "operator:read",
   domain: "read-job",
+  backup: "host-volume-read",
   job: "read-job",
 } as const;
 export type ProblemKind = keyof typeof PROBLEM_KINDS;
@@ -36,7 +37,7 @@ export const ProblemSchema = struct("Problem", {
   ID: str(),
   Kind: word(Object.keys(PROBLEM_KINDS)),
   Severity: word(SEVERITIES),
-  /** Empty except for jobs and domains. */
+  /** Empty except for jobs, domains and backups. */
   Namespace: str(),
   /** The name of the machine, job, domain, region or loop. */
   Subject: str(),

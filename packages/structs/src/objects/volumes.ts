@@ -1,7 +1,15 @@
 import type { Static } from "@sinclair/typebox";
 
 import { ConstraintSchema } from "./constraint.js";
-import { bool, int, list, map, nanos, omit, str, struct, uint } from "../schema/builders.js";
+import { bool, int, list, map, nanos, omit, str, struct, uint, word } from "../schema/builders.js";
+
+export const BACKUP_METHODS = ["auto", "postgres", "pause", "live", "off"] as const;
+
+export const BACKUP_PAUSE_MS_MAX = 600_000;
+
+/** How a volume is backed up. */
+export const VolumeBackupSchema = struct("VolumeBackup", { Method: word(BACKUP_METHODS), MaxPauseMs: int() });
+export type VolumeBackup = Static<typeof VolumeBackupSchema>;
 
 /**
  * A volume on one node that was created or registered through the API. Tasks mount it by name. Times are in
@@ -22,6 +30,11 @@ export const DynamicHostVolumeSchema = struct("HostVolume", {
   Parameters: map(str()),
   HostPath: str(),
   State: str(),
+  BackupMethod: omit(str()),
+  BackupMaxPauseMs: omit(int()),
+  /** The volumes that restores and moves have replaced by this one, oldest first, and the nodes that had them. */
+  FormerIDs: omit(list(str())),
+  FormerNodeIDs: omit(list(str())),
   CreateIndex: uint(),
   CreateTime: nanos(),
   ModifyIndex: uint(),
@@ -29,8 +42,22 @@ export const DynamicHostVolumeSchema = struct("HostVolume", {
 });
 export interface DynamicHostVolume extends Static<typeof DynamicHostVolumeSchema> {}
 
-/** `deleting` keeps new allocations off a volume while its node removes it. */
-export const HostVolumeState = { pending: "pending", ready: "ready", deleting: "deleting" } as const;
+/** Allocations are placed only on a volume that is `pending` or `ready`. */
+export const HostVolumeState = {
+  pending: "pending",
+  ready: "ready",
+  deleting: "deleting",
+  /** A restore or a move is stopping its users. */
+  locked: "locked",
+  /** A restore or a move has replaced it. Its files stay. */
+  retired: "retired",
+  /** It is being filled from a backup. */
+  incoming: "incoming",
+  /** It has replaced another volume, and its node is yet to offer it. */
+  activating: "activating",
+  /** It was `incoming`, and its node is yet to delete it. */
+  discarded: "discarded",
+} as const;
 
 /** Binds one allocation index of a group to the node that has its sticky volume. It outlives the allocation. */
 export const VolumeClaimSchema = struct("TaskGroupHostVolumeClaim", {

@@ -15,7 +15,7 @@ import { printPorts } from "./ports.js";
 import { Progress } from "./progress.js";
 import type { ProjectLock } from "./project-lock.js";
 import type { Project } from "./project.js";
-import { createVolume, findNode } from "./storage.js";
+import { createVolume, findNode, setBackupMethods } from "./storage.js";
 import { deleteUnusedValues, storeValues } from "./values.js";
 
 /** The servers never collect a job with a tagged version, nor the allocations that show its outcome. */
@@ -55,6 +55,7 @@ export class Release {
       await readThroughOutage(invocation, () =>
         lock.confirm().then(() => deleteUnusedValues(invocation, job.ID, project.namespace)),
       );
+    await readThroughOutage(invocation, () => setBackupMethods(project, translation.storage));
     const { main } = translation;
     if (code !== 0 || !main || invocation.flags.switch("detach")) return code;
     await readThroughOutage(invocation, () => printPorts(invocation, main.job));

@@ -50,7 +50,7 @@ export async function findNode(project: Project, storage: Storage, nodes: readon
     const advice =
       candidates.length > 1
         ? "Choose one node with -node"
-        : "-node does not move data: copy it to volumes of these names on one node, and delete the others";
+        : "-node does not move data: leave it out, or run `steppe volume move`";
     throw errors.invalid({
       reason: `all storage of a project is on one node, but the volumes are: ${places}. ${advice}`,
     });
@@ -151,4 +151,13 @@ function emptiestNode({ volumes }: Project, nodes: readonly Node[], pool: string
       Status === "ready" && SchedulingEligibility === "eligible" && NodePool === pool && Drivers?.["docker"]?.Healthy,
   );
   return usable.sort((a, b) => load(a) - load(b) || a.Name.localeCompare(b.Name))[0]?.ID ?? "";
+}
+
+/** Gives the volumes what their `x-backup` says. A volume without it keeps its settings. */
+export async function setBackupMethods({ invocation, volumes }: Project, { backups }: Storage): Promise<void> {
+  for (const { ID: id, Name } of volumes) {
+    const body = backups.get(Name);
+    if (body && !(await invocation.api.find("setVolumeBackup", { id, body })))
+      invocation.note(`Warning: \`x-backup\` of ${Name} has no effect until the servers are upgraded`);
+  }
 }

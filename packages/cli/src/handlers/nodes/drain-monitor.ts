@@ -80,7 +80,7 @@ function judgeStranded(invocation: Invocation, node: Node, stranded: readonly Al
     const { Job, JobID, TaskGroup } = alloc;
     const volumes = Object.values(Job.TaskGroups.find(({ Name }) => Name === TaskGroup)?.Volumes ?? {});
     const problem = volumes.some(({ Type }) => Type === "host")
-      ? `is down, and its volume is on this node. It returns after ${enable}`
+      ? `is down, and its volume is on this node. It returns after ${enable}, or after \`steppe volume move\``
       : `has found no other node: see ${commandFor("why", jobOf(alloc))}`;
     invocation.note(`Warning: "${TaskGroup}" of job "${JobID}" ${problem}`);
   }

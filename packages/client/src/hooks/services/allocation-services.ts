@@ -41,6 +41,7 @@ export interface AllocationServicesOptions {
   readonly handle: (task: string) => TaskHandle | undefined;
   /** Everybody who can read the job sees the output of its checks. */
   readonly redact?: CheckRunnerOptions["redact"];
+  readonly wasPausedSince?: CheckRunnerOptions["wasPausedSince"];
   /** Replaces the allocation's registrations on the servers, and removes the `stale` ones of an earlier agent. */
   readonly register: (rows: readonly ServiceRegistration[], stale: readonly ServiceKey[]) => void;
   /** Takes the services with the provider `consul` instead of the servers, if the node has an external Consul. */
@@ -367,6 +368,7 @@ export class AllocationServices {
         onCheckChange();
       },
       redact: this.#options.redact,
+      wasPausedSince: this.#options.wasPausedSince,
       onLimit: () => onUnhealthy(task || undefined, check.Name),
       clock,
       random,

@@ -25,6 +25,8 @@ export interface CheckRunnerOptions {
   readonly probe: (timeoutMs: number, signal: AbortSignal) => Promise<ProbeResult | undefined>;
   /** Removes secrets from the output of a probe. */
   readonly redact?: ((output: string) => string) | undefined;
+  /** A probe that fails while a backup pauses the task does not count. */
+  readonly wasPausedSince?: ((monotonicMs: number) => boolean) | undefined;
   /** Called after every probe. */
   readonly onResult?: (state: CheckState, output: string) => void;
   /** Called when the check's state has changed. */
@@ -130,6 +132,7 @@ export class CheckRunner {
   async #probe(): Promise<void> {
     const { check, probe, redact, clock, random } = this.#options;
     const timeoutMs = Math.min(DELAY_MAX_MS, Math.max(MIN_TIMEOUT_MS, check.Timeout / NS_PER_MS));
+    const startMs = clock.monotonicMs();
     let result: ProbeResult | undefined;
     try {
       result = await probe(timeoutMs, this.#stop.signal);
@@ -139,9 +142,10 @@ export class CheckRunner {
     if (this.#stop.signal.aborted) return;
     if (result && redact)
       result = { ...result, output: redact(result.output), ...(result.report && { report: redact(result.report) }) };
-    this.record(result);
+    const counts = result?.status === "passing" || !this.#options.wasPausedSince?.(startMs);
+    if (counts) this.record(result);
     this.#options.onResult?.(this.#state, this.#output);
-    this.#count(result?.status);
+    if (counts) this.#count(result?.status);
     this.#hasPassed ||= result?.status === "passing";
     const longestMs = check.ContainerHealthcheck && !this.#hasPassed ? STARTING_INTERVAL_MS : Infinity;
     const intervalMs = Math.max(MIN_INTERVAL_MS, Math.min(check.Interval / NS_PER_MS, longestMs));

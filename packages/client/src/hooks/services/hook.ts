@@ -27,7 +27,7 @@ class ServicesHook implements AllocationHook {
   readonly #services: AllocationServices;
   #revision: string;
 
-  constructor({ node, registerServices, consul, clock, random }: PortableContext, context: AllocationContext) {
+  constructor({ node, registerServices, consul, pauses, clock, random }: PortableContext, context: AllocationContext) {
     this.#context = context;
     this.#revision = revisionOf(context);
     const { allocation, group } = context;
@@ -43,6 +43,7 @@ class ServicesHook implements AllocationHook {
       isKnown: (task) => context.tasks.get(task.Name)?.environmentKnown === true,
       handle: (task) => context.tasks.get(task)?.handle,
       redact: (output) => [...context.tasks.values()].reduce((text, task) => task.redact(text), output),
+      wasPausedSince: (monotonicMs) => pauses?.wasPausedSince(allocation.ID, monotonicMs) === true,
       register: (rows, stale) => registerServices(allocation.ID, rows, stale),
       consul: consul && new ConsulServices(consul.registrar, context),
       onCheckChange: () => context.onHealthChange(),

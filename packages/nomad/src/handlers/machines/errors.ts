@@ -17,7 +17,7 @@ export const errors = defineErrors({
   },
   hasVolumes: {
     message:
-      "{name} has the only copy of these volumes:\n{list}\nCopy what you need to another machine. Then delete them with `steppe volume delete -type host`, or add -force",
+      "{name} has the only copy of these volumes:\n{list}\nBring them to another machine with `steppe volume move`, or with `steppe backup restore` if this one is lost. Then delete the old ones with `steppe volume delete -type host`, or add -force",
     status: 409,
   },
   quorumAtRisk: {

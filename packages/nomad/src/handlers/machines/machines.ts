@@ -67,11 +67,15 @@ function checkDrained({ state }: ServerContext, { ID, Name }: Machine): void {
 
 /** A removal cannot be undone, so no job could use these volumes again, even if the machine is only down. */
 function checkNoVolumes({ state }: ServerContext, { ID, Name }: Machine): void {
-  const volumes = (nodesByMachine(state).get(ID) ?? []).flatMap((node) =>
-    state.byIndex("hostVolumes", "byNode", node.ID),
-  );
+  const volumes = (nodesByMachine(state).get(ID) ?? []).flatMap((node) => [
+    ...state.byIndex("hostVolumes", "byNode", node.ID).map((one) => `  ${one.Namespace}/${one.Name}  ${one.HostPath}`),
+    // The servers do not list a volume that is newer than a restored snapshot.
+    ...Object.values((node.Status === NodeStatus.ready && node.HostVolumes) || {})
+      .filter((one) => one.ID && !state.get("hostVolumes", one.ID))
+      .map((one) => `  ${one.Name}  ${one.Path}`),
+  ]);
   if (volumes.length === 0) return;
-  const lines = volumes.slice(0, VOLUMES_SHOWN).map((one) => `  ${one.Namespace}/${one.Name}  ${one.HostPath}`);
+  const lines = volumes.slice(0, VOLUMES_SHOWN);
   if (volumes.length > VOLUMES_SHOWN) lines.push(`  and ${volumes.length - VOLUMES_SHOWN} more`);
   throw errors.hasVolumes({ name: Name, list: lines.join("\n") });
 }

@@ -1,6 +1,7 @@
 // The rules for changing and deleting dynamic host volumes. docs/running-jobs/volumes.md states them for users.
+import { allocationsOfVolume, backupSetsIn } from "@steppe/leader";
 import type { ParsedRequest } from "@steppe/pipeline";
-import { jobKey, type ReadView } from "@steppe/state";
+import { jobKey, type ReadView, successorOf } from "@steppe/state";
 import {
   ACCESS_MODES,
   admitsRequest,
@@ -8,6 +9,7 @@ import {
   awaitsReschedule,
   clientTerminal,
   type DynamicHostVolume,
+  HostVolumeState,
   isReservedName,
   JobStatus,
   type Node,
@@ -21,17 +23,20 @@ export type VolumeVerb = "create" | "register";
 
 const NAME = /^[^\p{Cc}/]{1,128}$/u;
 
-const allocationsOf = (view: ReadView, { Name, NodeID, Namespace }: DynamicHostVolume): Allocation[] =>
-  view
-    .byIndex("allocations", "byNode", NodeID)
-    .filter((alloc) => alloc.Namespace === Namespace && volumeUses(alloc).some(({ name }) => name === Name));
-
 /** The non-terminal allocations that mount the volume. */
 export const usersOf = (view: ReadView, volume: DynamicHostVolume): Allocation[] =>
-  allocationsOf(view, volume).filter((alloc) => !clientTerminal(alloc));
+  allocationsOfVolume(view, volume).filter((alloc) => !clientTerminal(alloc));
+
+/** @throws 409 if a restore or a move has the volume */
+function checkNoTransfer(view: ReadView, { ID, Namespace, Name: name }: DynamicHostVolume): void {
+  for (const { Operation } of backupSetsIn(view, Namespace))
+    if (Operation?.Transfers.some(({ SourceID, TargetID }) => TargetID !== "" && [SourceID, TargetID].includes(ID)))
+      throw errors.volumeUnchangeable({ name, reason: `a ${Operation.Kind} is running` });
+}
 
 /** @throws 409 if the volume is in use or, unless `forced`, if its data is still needed */
 export function checkDeletion(view: ReadView, volume: DynamicHostVolume, forced: boolean): void {
+  checkNoTransfer(view, volume);
   const users = usersOf(view, volume);
   if (users.length > 0) throw errors.volumeInUse({ id: volume.ID, allocations: users.map(({ ID }) => ID).join(", ") });
   const reason = forced ? undefined : reasonToKeep(view, volume);
@@ -44,7 +49,7 @@ function reasonToKeep(view: ReadView, volume: DynamicHostVolume): string | undef
     .byIndex("volumeClaims", "byNode", NodeID)
     .find((each) => !each.Released && each.Namespace === Namespace && each.VolumeName === Name);
   if (claim) return `job ${claim.JobID} has claim ${claim.ID} on it`;
-  const interrupted = allocationsOf(view, volume).find((alloc) => awaitsReplacement(view, alloc));
+  const interrupted = allocationsOfVolume(view, volume).find((alloc) => awaitsReplacement(view, alloc));
   if (interrupted) return `allocation ${interrupted.Name} has failed on it and is not replaced yet`;
   // Deleting a registered volume leaves its files, so volumes inside it are safe.
   if (PluginID === "" || HostPath === "") return undefined;
@@ -93,6 +98,10 @@ export function checkUpdate(
   volume: DynamicHostVolume,
   verb: VolumeVerb,
 ): void {
+  checkNoTransfer(view, existing);
+  const { retired, activating, discarded } = HostVolumeState;
+  if ([retired, activating, discarded].some((state) => state === existing.State) || successorOf(view, existing.ID))
+    throw errors.volumeUnchangeable({ name: existing.Name, reason: `it is ${existing.State}` });
   if (verb === "create" && existing.PluginID === "")
     throw errors.volumeRegistered({ id: existing.ID, path: existing.HostPath });
   const excluded = usersOf(view, existing).filter((alloc) =>
@@ -132,7 +141,7 @@ interface UnlistedVolume {
 export function unlistedVolumes(view: ReadView, Name: string): UnlistedVolume[] {
   return [...view.scan("nodes")].flatMap((node) => {
     const { ID = "", Path = "" } = nodeVolume(node, Name) ?? {};
-    return ID === "" || view.get("hostVolumes", ID) ? [] : [{ node, ID, Name, Path }];
+    return ID === "" || view.get("hostVolumes", ID) || successorOf(view, ID) ? [] : [{ node, ID, Name, Path }];
   });
 }
 

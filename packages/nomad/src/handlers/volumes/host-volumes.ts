@@ -1,5 +1,6 @@
 import { constraintHolds } from "@steppe/scheduler";
 import { nowNs, SteppeError } from "@steppe/shared";
+import { type ReadView, successorOf } from "@steppe/state";
 import {
   allocListStub,
   decode,
@@ -75,8 +76,18 @@ export function hostVolumeStub(volume: DynamicHostVolume) {
     CreateTime,
     ModifyIndex,
     ModifyTime,
+    ...(volume.FormerNodeIDs && { FormerNodeIDs: volume.FormerNodeIDs }),
   };
 }
+
+/** Only `backup set`, restores and moves write these. */
+const BACKUP_FIELDS: readonly string[] = ["BackupMethod", "BackupMaxPauseMs", "FormerIDs", "FormerNodeIDs"];
+
+const withStoredBackupFields = (given: DynamicHostVolume, existing: DynamicHostVolume | undefined): DynamicHostVolume =>
+  Object.fromEntries([
+    ...Object.entries(given).filter(([name]) => !BACKUP_FIELDS.includes(name)),
+    ...Object.entries(existing ?? {}).filter(([name]) => BACKUP_FIELDS.includes(name)),
+  ]) as DynamicHostVolume;
 
 /**
  * Marks the volume first, so that nothing is placed on it while its node removes the files, and checks again: a plan
@@ -96,11 +107,18 @@ async function deleteVolume(context: ServerContext, volume: DynamicHostVolume, f
   } catch (error) {
     // `force` means that the node will not return, so its failure is ignored. A volume in use is still not deleted.
     if (!forced || (error instanceof SteppeError && IN_USE.includes(error.code))) {
-      await setState(volume.HostPath === "" ? HostVolumeState.pending : HostVolumeState.ready, marked.index);
+      await setState(stateBeforeDeletion(state, volume), marked.index);
       throw error;
     }
   }
   return (await context.propose("hostVolumeDelete", { id: volume.ID })).index;
+}
+
+/** A deletion that was interrupted has left the state `deleting`. */
+function stateBeforeDeletion(view: ReadView, { ID, State, HostPath }: DynamicHostVolume): string {
+  if (State !== HostVolumeState.deleting) return State;
+  if (successorOf(view, ID)) return HostVolumeState.retired;
+  return HostPath === "" ? HostVolumeState.pending : HostVolumeState.ready;
 }
 
 async function putVolume(context: ServerContext, request: ParsedRequest, verb: VolumeVerb): Promise<WriteResult> {
@@ -115,7 +133,7 @@ async function putVolume(context: ServerContext, request: ParsedRequest, verb: V
     ({ node, Path }) => verb === "register" && node.ID === given.NodeID && Path === given.HostPath,
   );
   const volume: DynamicHostVolume = {
-    ...given,
+    ...withStoredBackupFields(given, existing),
     ID: existing?.ID ?? adopted?.ID ?? context.random.uuid(),
     Namespace: namespace,
     Name: existing?.Name ?? given.Name,

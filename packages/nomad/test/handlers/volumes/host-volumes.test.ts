@@ -158,3 +158,13 @@ const EMPTY: DynamicHostVolume = {
   ...{ RequestedCapacityMinBytes: 0, RequestedCapacityMaxBytes: 0, RequestedCapabilities: null, CapacityBytes: 0 },
   ...{ Parameters: null, HostPath: "", State: "ready", CreateIndex: 0, CreateTime: 0, ModifyIndex: 0, ModifyTime: 0 },
 };
+
+test("a request cannot claim that its volume has replaced another, and an update keeps the method of backups", async () => {
+  const { ID, ...created } = await create({ FormerIDs: [uuid("d")], FormerNodeIDs: [NODE], BackupMethod: "off" });
+  expect(Object.keys(created).filter((name) => /^(Former|Backup)/.test(name))).toEqual([]);
+  server.apply("backupUpdate", {
+    sets: [],
+    volumes: [{ ...server.state.get("hostVolumes", ID)!, BackupMethod: "live" }],
+  });
+  expect(await create({ ID })).toMatchObject({ BackupMethod: "live" });
+});

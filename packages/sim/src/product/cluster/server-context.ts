@@ -2,6 +2,7 @@ import { type Acme, NodeIdentities, OidcRequests, type ServerKeys, WorkloadIdent
 import { catalogLoops } from "@steppe/consul";
 import {
   AbandonedRestores,
+  BackupLoop,
   CertificateManager,
   CSIClaimDriver,
   JobHistory,
@@ -9,6 +10,7 @@ import {
   LeaderLoops,
   LogVersions,
   type MachineProbe,
+  VolumeHandovers,
 } from "@steppe/leader";
 import { type NomadContext, ProblemMonitor } from "@steppe/nomad";
 import type { Members, Propose, RaftDriver, ServerAddress } from "@steppe/peers";
@@ -46,6 +48,7 @@ export interface ContextParts {
   readonly members: Members & { logVersionOf(id: string): number | undefined };
   readonly nodeAgents: NodeAgents & { machineResponds(node: Node): boolean };
   readonly acme: Acme;
+  readonly backups?: NomadContext["backups"];
   readonly hasFastCollector: boolean;
   readonly keys: ServerKeys;
   readonly clock: Clock;
@@ -129,6 +132,7 @@ function makeLoops(parts: ContextParts, context: NomadContext, monitor: ProblemM
       new CertificateManager(context),
       new CSIClaimDriver(context),
       new AbandonedRestores(context),
+      ...(context.backups ? [new BackupLoop(context), new VolumeHandovers(context)] : []),
       ...catalogLoops(context),
       new LogVersions(context, raft, members),
       // The list follows the changes as on a real leader. Nothing is recorded or sent.

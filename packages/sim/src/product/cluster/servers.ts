@@ -29,6 +29,7 @@ export interface ServersOptions {
   readonly logVersion: number;
   readonly nodeAgents: Surroundings["nodeAgents"];
   readonly authority: SimulatedAuthority;
+  readonly backups?: { forServer(process: OpenedServer["process"]): Surroundings["backups"] } | undefined;
   readonly hasFastCollector: boolean;
   /** Called once for each committed entry. `changes` is undefined if the whole state was replaced. */
   readonly onCommit: (state: StateStore, changes: readonly Change[] | undefined) => void;
@@ -139,6 +140,7 @@ export class Servers {
       random: world.randomFor(`handlers ${server.name} ${world.steps}`),
       nodeAgents,
       hasFastCollector: this.#options.hasFastCollector,
+      backups: this.#options.backups?.forServer(opened.process),
       acme: this.#acmeOf(server, opened),
       members: {
         members: () => this.all.map((other) => this.#memberOf(other)),

@@ -15,7 +15,7 @@ import { StorageSystem } from "./storage-system.js";
 
 const CALL_MS = 200;
 
-interface NodesOptions {
+export interface NodesOptions {
   readonly count: number;
   readonly hasController: boolean;
   readonly memoryMB: number;
@@ -27,6 +27,9 @@ interface NodesOptions {
   readonly servers: () => Servers;
   /** Whether agents have the hook that mounts host volumes, and waits for their earlier writers. */
   readonly mountsHostVolumes?: boolean;
+  readonly backups?:
+    | { serve(machine: Machine, agent: SimulatedNodeAgent, path: string, body: unknown): Promise<unknown> | undefined }
+    | undefined;
 }
 
 /** The machines that run jobs, their agents, and the routes through which servers call those. */
@@ -118,6 +121,8 @@ export class Nodes implements NodeAgents {
     const [, allocationId] = /^\/v1\/client\/allocation\/(.+)\/snapshot$/.exec(request.path) ?? [];
     if (allocationId !== undefined) return diskOf(machine, agent, allocationId);
     const body: unknown = JSON.parse(request.body?.toString() ?? "null");
+    const ofBackups = this.#options.backups?.serve(machine, agent, request.path, body);
+    if (ofBackups) return { status: 200, headers: {}, body: JSON.stringify(await ofBackups) };
     return { status: 200, headers: {}, body: JSON.stringify(this.#respond(machine, agent, request.path, body)) };
   }
 

@@ -1,4 +1,4 @@
-import { JobType, nameIndex, nodeVolume, type VolumeClaim, volumeUses } from "@steppe/structs";
+import { type DynamicHostVolume, JobType, nameIndex, nodeVolume, type VolumeClaim, volumeUses } from "@steppe/structs";
 import { type Job, jobKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
 
@@ -84,4 +84,14 @@ export function deleteVolumeClaims(txn: Txn, job: Job, cause: "purge" | "collect
   const keeps = cause === "collection" && job.ParentID === "";
   for (const claim of txn.byIndex("volumeClaims", "byJob", jobKey(job.Namespace, job.ID)))
     if (!keeps || claim.Released) txn.delete("volumeClaims", claim.ID);
+}
+
+/** The newest volume by which restores and moves have replaced this one. */
+export const successorOf = (read: Pick<Txn, "byIndex">, volumeID: string): DynamicHostVolume | undefined =>
+  read.byIndex("hostVolumes", "byFormer", volumeID).sort((a, b) => b.CreateIndex - a.CreateIndex)[0];
+
+/** A claim follows its volume's data. Returns the same object if the volume has not been replaced. */
+export function claimOnSuccessor(read: Pick<Txn, "byIndex">, claim: VolumeClaim): VolumeClaim {
+  const successor = successorOf(read, claim.VolumeID);
+  return successor ? { ...claim, VolumeID: successor.ID, NodeID: successor.NodeID } : claim;
 }

@@ -253,6 +253,7 @@ export const QuotaUsageSchema = struct("QuotaUsage", {
 export const HostVolumeStubSchema = struct("HostVolumeStub", {
   ...fieldsOf(DynamicHostVolumeSchema, "Namespace", "ID", "Name", "PluginID", "NodePool", "NodeID", "State"),
   ...fieldsOf(DynamicHostVolumeSchema, "CapacityBytes", "CreateIndex", "CreateTime", "ModifyIndex", "ModifyTime"),
+  ...fieldsOf(DynamicHostVolumeSchema, "FormerNodeIDs"),
 });
 export const HostVolumeResponseSchema = struct("HostVolume", {
   ...DynamicHostVolumeSchema.properties,

@@ -1,4 +1,5 @@
-import type { DynamicHostVolume } from "@steppe/structs";
+import { NS_PER_MS } from "@steppe/shared";
+import type { BackupStatus, DynamicHostVolume } from "@steppe/structs";
 import { useMemo } from "preact/hooks";
 
 import { Filters } from "../../components/filters.js";
@@ -21,7 +22,9 @@ import { VolumeTabs } from "./volume-tabs.js";
 type VolumeRow = Pick<
   DynamicHostVolume,
   "Namespace" | "ID" | "Name" | "PluginID" | "NodePool" | "NodeID" | "CapacityBytes" | "State" | "CreateTime"
-> & { readonly nodeName?: string | undefined };
+> & { readonly nodeName?: string | undefined; readonly backup?: VolumeBackup | undefined };
+
+type VolumeBackup = BackupStatus["Sets"][number]["Volumes"][number] & { readonly problem: string | undefined };
 
 /** The list of dynamic host volumes. */
 export function Volumes() {
@@ -34,6 +37,7 @@ export function Volumes() {
   const { value } = volumes;
   const nodes = useLiveList<NodeRow>(usePermissions().can("listNodes") ? nodesSpec : undefined).value;
   const nodeNames = useMemo(() => new Map(nodes?.map(({ ID, Name }) => [ID, Name])), [nodes]);
+  const backups = useBackups(namespace);
   return (
     <Page title="Volumes" fill aside={value && <span class="count">{number(value.length)}</span>}>
       <VolumeTabs current="host" />
@@ -46,7 +50,7 @@ export function Volumes() {
               <Filters of="the volumes" by="name, node, plugin or state" text={text} onText={setText} />
               <Table
                 rows={rows
-                  .map((row) => ({ ...row, nodeName: nodeNames.get(row.NodeID) }))
+                  .map((row) => ({ ...row, nodeName: nodeNames.get(row.NodeID), backup: backups.get(row.ID) }))
                   .filter((row) =>
                     matchesQuery(
                       text,
@@ -70,6 +74,31 @@ export function Volumes() {
         }
       </WhenLoaded>
     </Page>
+  );
+}
+
+/** By the volume's ID. */
+function useBackups(namespace: string): ReadonlyMap<string, VolumeBackup> {
+  const spec = { path: `/v1/backup/status?namespace=${encodeURIComponent(namespace)}`, topics: [] };
+  const status = useLive<BackupStatus>(usePermissions().can("getBackupStatus") ? spec : undefined).value;
+  return useMemo(
+    () =>
+      new Map(
+        status?.Sets.flatMap(({ Volumes, Problems: [problem] }) =>
+          Volumes.map((volume) => [volume.ID, { ...volume, problem }]),
+        ),
+      ),
+    [status],
+  );
+}
+
+function LastBackup({ backup: { Last, Method, problem } }: { readonly backup: VolumeBackup }) {
+  if (Method === "off") return <span class="muted">off</span>;
+  return (
+    <span title={problem}>
+      {Last ? <Ago time={Last.TimeMs * NS_PER_MS} /> : <span class="muted">none</span>}{" "}
+      {problem && <span class="tag">problem</span>}
+    </span>
   );
 }
 
@@ -125,6 +154,12 @@ const COLUMNS: readonly Column<VolumeRow>[] = [
     width: "minmax(90px, 1fr)",
     render: (row) => (row.NodeID === "" ? null : <NodeLink id={row.NodeID} name={row.nodeName} />),
     order: (row) => row.nodeName ?? row.NodeID,
+  },
+  {
+    title: "Last backup",
+    width: "minmax(80px, 1fr)",
+    render: ({ backup }) => backup && <LastBackup backup={backup} />,
+    order: ({ backup }) => backup?.Last?.TimeMs ?? 0,
   },
   {
     title: "Made",

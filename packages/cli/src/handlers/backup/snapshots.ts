@@ -8,13 +8,13 @@ import { constants, createGunzip, gunzipSync } from "node:zlib";
 
 import { errorMessage } from "@steppe/shared";
 
-import { errors, fileReason } from "../errors.js";
-import { refuseDash } from "../file.js";
-import type { Invocation } from "../invocation.js";
-import { printRow } from "../objects/object-output.js";
-import type { Row } from "../objects/row.js";
-import { type ShowProgress, withByteCount, withProgressLine } from "../progress-line.js";
-import { readPrivateKey } from "./keyring/recovery-key.js";
+import { errors, fileReason } from "../../errors.js";
+import { refuseDash } from "../../file.js";
+import type { Invocation } from "../../invocation.js";
+import { printRow } from "../../objects/object-output.js";
+import type { Row } from "../../objects/row.js";
+import { type ShowProgress, withByteCount, withProgressLine } from "../../progress-line.js";
+import { readPrivateKey } from "../keyring/recovery-key.js";
 
 /** An archive's first file, its metadata, ends within this many bytes. */
 const HEAD_BYTES = 64 * 1024;
@@ -33,11 +33,7 @@ export async function saveSnapshot(invocation: Invocation): Promise<number> {
   const { api, out } = invocation;
   const path = invocation.args[0] ?? `nomad-state-${new Date().toISOString().replace(/[-:]|\.\d+/g, "")}.snap`;
   if (path === "-" && out.live) throw errors.invalid({ reason: "a snapshot is binary: redirect it, or name a file" });
-  if (path !== "-" && !(await isReplaceable(path)))
-    throw errors.unwritten({
-      path,
-      reason: "it exists, and is not a snapshot: choose another name, or delete it first",
-    });
+  if (path !== "-") await requireReplaceable(path);
   const headers = await withProgressLine(async (onProgress) => {
     const response = await api.stream("saveSnapshot", { timeoutMs: 0, onProgress });
     if (path === "-") await pipeToEnd(withByteCount(response, "Downloading", onProgress), out.stream, { end: false });
@@ -51,6 +47,11 @@ export async function saveSnapshot(invocation: Invocation): Promise<number> {
         "Run `steppe operator recovery-key create FILE`, and save again.",
     );
   return 0;
+}
+
+export async function requireReplaceable(path: string): Promise<void> {
+  const reason = "it exists, and is not a snapshot: choose another name, or delete it first";
+  if (!(await isReplaceable(path))) throw errors.unwritten({ path, reason });
 }
 
 /** A backup script replaces its last snapshot, or the empty file of `mktemp`. A recovery key must never be replaced. */
@@ -67,7 +68,7 @@ async function isReplaceable(path: string): Promise<boolean> {
 }
 
 /** A download that fails leaves the previous file intact. A device such as /dev/stdout is written directly. */
-async function writeAtomically(path: string, source: Readable, show: ShowProgress): Promise<void> {
+export async function writeAtomically(path: string, source: Readable, show: ShowProgress): Promise<void> {
   const isFile = lstatSync(path, { throwIfNoEntry: false })?.isFile() ?? true;
   // Two saves to one path may overlap, also from different machines or containers.
   const unfinished = isFile ? `${path}.${randomBytes(4).toString("hex")}.unfinished` : path;
@@ -102,9 +103,12 @@ async function openSnapshot(path: string): Promise<Readable> {
 }
 
 export async function restoreSnapshot(invocation: Invocation): Promise<number> {
+  await restoreFile(invocation, invocation.arg(0), invocation.flags.list("key").map(readPrivateKey));
+  return 0;
+}
+
+export async function restoreFile(invocation: Invocation, path: string, keys: readonly KeyObject[]): Promise<void> {
   const { api, flags, out } = invocation;
-  const path = invocation.arg(0);
-  const keys = flags.list("key").map(readPrivateKey);
   const encodedKeys = keys.map((key) => key.export({ type: "pkcs8", format: "der" }).toString("base64"));
   const request = {
     raw: await openSnapshot(path),
@@ -122,7 +126,6 @@ export async function restoreSnapshot(invocation: Invocation): Promise<number> {
       `Warning: the servers cannot open ${String(rootKeys)} root keys, with ${String(variables)} variables. ` +
         "Restore again with -key and the recovery key.",
     );
-  return 0;
 }
 
 /** With `-key`, exits with 1 unless the keys open every root key that a restore needs. */

@@ -1,0 +1,41 @@
+import { repositoryOf } from "@steppe/backup";
+import type { ServerContext } from "@steppe/server-context";
+import { pause } from "@steppe/shared";
+import { jobKey } from "@steppe/state";
+import type { BackupTask, BackupWorkResult } from "@steppe/structs";
+
+import { workOnNode } from "./node-work.js";
+import type { RunningSet } from "./operation.js";
+import { backupSecretsOf } from "./settings.js";
+
+const POLL_MS = 100;
+
+/** One attempt at the recorded step of an operation. */
+export interface StepRun {
+  readonly context: ServerContext;
+  readonly row: RunningSet;
+  /** Aborts when the row changes, and when this server stops leading. */
+  readonly signal: AbortSignal;
+  readonly isCancelled: () => boolean;
+  readonly report: (progress: string) => void;
+}
+
+export function runTask(run: StepRun, nodeID: string, Task: BackupTask): Promise<BackupWorkResult> {
+  const { Namespace, Name, ModifyIndex: Index } = run.row;
+  const Repository = repositoryOf(backupSecretsOf(run.context), Namespace);
+  return workOnNode(run.context, nodeID, { Slot: jobKey(Namespace, Name), Index, Repository, Task }, run);
+}
+
+/** Waits until `look` finds no obstacle. After the limit, it throws the obstacle. */
+export async function waitUntilClear(
+  { context: { clock }, signal }: StepRun,
+  limitMs: number,
+  look: () => Error | undefined | Promise<Error | undefined>,
+): Promise<void> {
+  const endMs = clock.monotonicMs() + limitMs;
+  for (let obstacle = await look(); obstacle; obstacle = await look()) {
+    if (clock.monotonicMs() >= endMs) throw obstacle;
+    await pause(clock, POLL_MS, signal);
+    signal.throwIfAborted();
+  }
+}

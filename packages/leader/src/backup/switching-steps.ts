@@ -1,0 +1,164 @@
+// The steps that fill new volumes, and take the old ones from their users.
+import type { ServerContext } from "@steppe/server-context";
+import { groupBy, NS_PER_MS } from "@steppe/shared";
+import type { ReadView } from "@steppe/state";
+import {
+  type Allocation,
+  AllocClientStatus,
+  type BackupOperation,
+  clientTerminal,
+  type DynamicHostVolume,
+  EvalTrigger,
+  findGroup,
+  groupVolumeUses,
+  HostVolumeState,
+  isUnresponsiveNode,
+  NodeEligibility,
+  type NodeImage,
+  nodeVolume,
+  serverTerminal,
+} from "@steppe/structs";
+
+import { moveAllocations, withoutDelay } from "../allocations/move-allocations.js";
+import { errors } from "./errors.js";
+import { requestOfNode } from "./node-work.js";
+import { sourcesOf, type StepResult, volumeOf } from "./operation.js";
+import { saveVolumes } from "./saving-steps.js";
+import { runTask, type StepRun, waitUntilClear } from "./step-run.js";
+import { allocationsOfVolume, groupsOfVolume, nodeNameOf } from "./volume-sets.js";
+
+const WAIT_MS = 120_000;
+const PULL_MS_MAX = 30 * 60_000;
+
+export function isNodeSilent(view: ReadView, id: string): boolean {
+  const node = view.get("nodes", id);
+  return !node || isUnresponsiveNode(node);
+}
+
+/** The allocations that may have the old volumes. Those on a node that is off count until the scheduler stops them. */
+function usersOf({ context: { state }, row: { Operation } }: StepRun): Allocation[] {
+  const isOff = ({ NodeID }: Allocation): boolean =>
+    Operation.Request?.OldNodeIsOff === true && isNodeSilent(state, NodeID);
+  const all = new Set(sourcesOf(state, Operation).flatMap((volume) => allocationsOfVolume(state, volume)));
+  return [...all].filter((alloc) => !clientTerminal(alloc) && !(isOff(alloc) && serverTerminal(alloc)));
+}
+
+/** A missing image fails the move while the tasks still run. One that needs a task's values is left to that task. */
+export async function pullImages(run: StepRun): Promise<StepResult> {
+  const {
+    context,
+    row: { Operation },
+  } = run;
+  const tasks = new Set(usersOf(run).flatMap(({ Job, TaskGroup }) => findGroup(Job, TaskGroup)?.Tasks ?? []));
+  const [nodeID = ""] = Operation.Transfers.map((each) => volumeOf(context.state, each, "TargetID").NodeID);
+  for (const { Driver, Config } of Operation.Request?.Force ? [] : tasks) {
+    const { image, image_digests: Digests = [], auth, load } = Config ?? {};
+    if (Driver !== "docker" || typeof image !== "string" || image.includes("${") || auth || load) continue;
+    run.report(`Pulling ${image}`);
+    const request = { url: "/v1/client/image-pull", body: { Image: image, Digests, Attempt: Operation.ID } };
+    await waitUntilClear(run, PULL_MS_MAX, async () => {
+      const { Status, Error: reason = "it takes too long" } = await requestOfNode<Partial<NodeImage>>(
+        context,
+        nodeID,
+        request,
+        run,
+      );
+      const error = errors.imageMissing({ node: nodeNameOf(context.state, nodeID), image, reason });
+      if (Status === "failed") throw error;
+      return Status === "pulling" ? error : undefined;
+    });
+  }
+  return {};
+}
+
+/** A move needs every volume. The first copy is `live`, and only saves time: the second one corrects it. */
+export async function saveForMove(run: StepRun, method: "live" | "stopped"): Promise<StepResult> {
+  const { Transfers, Errors } = await saveVolumes(run, method);
+  if (Errors.length > 0) throw new Error(Errors.join("; "));
+  const unsaved = Transfers.find(({ Saved }) => !Saved);
+  if (unsaved) throw errors.volumeGone({ name: unsaved.Name });
+  return { Transfers };
+}
+
+export async function fillVolumes(run: StepRun): Promise<StepResult> {
+  const { Transfers, Kind } = run.row.Operation;
+  for (const [nodeID, Volumes] of groupBy(Transfers, (each) => volumeOf(run.context.state, each, "TargetID").NodeID)) {
+    const { Errors } = await runTask(run, nodeID, { Kind: "fill", Volumes, ReadsBack: Kind === "verify" });
+    if (Errors.length > 0) throw new Error(Errors.join("; "));
+  }
+  return {};
+}
+
+/** Has the scheduler stop the allocations, as `alloc stop` does. Their replacements wait for a volume. */
+export async function stopAllocations(context: ServerContext, allocs: readonly Allocation[]): Promise<void> {
+  const isMarked = (alloc: Allocation): boolean =>
+    alloc.DesiredTransition?.Migrate === true && Object.keys(withoutDelay(alloc)).length === 0;
+  const unmarked = allocs.filter((alloc) => !serverTerminal(alloc) && !isMarked(alloc));
+  if (unmarked.length > 0) await moveAllocations(context, unmarked, EvalTrigger.allocStop, withoutDelay);
+}
+
+export async function stopUsers(run: StepRun): Promise<StepResult> {
+  const longestMs = usersOf(run).reduce((longest, alloc) => Math.max(longest, stopTimeMs(alloc)), 0);
+  // A drain may have marked one long ago, which now needs another evaluation.
+  const unknown = usersOf(run).filter(({ ClientStatus }) => ClientStatus === AllocClientStatus.unknown);
+  if (unknown.length > 0) await moveAllocations(run.context, unknown, EvalTrigger.allocStop, withoutDelay);
+  await waitUntilClear(run, WAIT_MS + longestMs, async () => {
+    const users = usersOf(run);
+    await stopAllocations(run.context, users);
+    const [name] = users.map(({ Name }) => Name);
+    if (name !== undefined) run.report(`Stopping ${name}`);
+    return name === undefined ? undefined : errors.notStopped({ name });
+  });
+  return {};
+}
+
+function stopTimeMs({ Job, TaskGroup }: Allocation): number {
+  const { Tasks = [], ShutdownDelay } = findGroup(Job, TaskGroup) ?? {};
+  return Tasks.reduce((ns, task) => ns + task.KillTimeout + task.ShutdownDelay, ShutdownDelay ?? 0) / NS_PER_MS;
+}
+
+/** The last look before the switch, which is the entry that ends this step. */
+export function checkSwitch(run: StepRun): StepResult {
+  const { state } = run.context;
+  const { Operation } = run.row;
+  const [user] = usersOf(run);
+  if (user) throw errors.notStopped({ name: user.Name });
+  if (!Operation.Request?.Force) checkNewNode(state, Operation);
+  // The allocations of a silent node count as lost, and may still run. In a move, the node has confirmed their end.
+  const unconfirmed = Operation.Kind === "move" || Operation.Request?.OldNodeIsOff ? [] : sourcesOf(state, Operation);
+  const needed = [...unconfirmed, ...Operation.Transfers.map((each) => volumeOf(state, each, "TargetID"))];
+  const silent = needed.find(({ NodeID }) => isNodeSilent(state, NodeID));
+  if (silent) throw errors.nodeSilent({ node: nodeNameOf(state, silent.NodeID) });
+  return {};
+}
+
+/** The job could not start there if a drain has begun meanwhile, or a release has added a volume on the old node. */
+function checkNewNode(view: ReadView, { Transfers }: BackupOperation): void {
+  for (const transfer of Transfers.filter(({ SourceID }) => SourceID !== "")) {
+    const [source, target] = [volumeOf(view, transfer, "SourceID"), volumeOf(view, transfer, "TargetID")];
+    if (source.NodeID === target.NodeID) continue;
+    if (view.get("nodes", target.NodeID)?.SchedulingEligibility === NodeEligibility.ineligible)
+      throw errors.nodeIneligible({ node: nodeNameOf(view, target.NodeID) });
+    const isLeft = ({ ID, Name }: DynamicHostVolume): boolean =>
+      Transfers.every(({ SourceID }) => SourceID !== ID) && !view.get("nodes", target.NodeID)?.HostVolumes?.[Name];
+    const left = view.byIndex("hostVolumes", "byNode", source.NodeID).filter(isLeft);
+    for (const { job, group, index } of groupsOfVolume(view, source))
+      for (const { name } of job.Stop ? [] : groupVolumeUses(group, index))
+        if (left.some(({ Name }) => Name === name)) throw errors.volumeAdded({ job: job.ID, name });
+  }
+}
+
+/** `VolumeHandovers` does the work, also after this wait has failed. */
+export async function awaitActivation(run: StepRun): Promise<StepResult> {
+  const { state } = run.context;
+  run.report("Switching to the new volumes");
+  await waitUntilClear(run, WAIT_MS, () => {
+    const targets = run.row.Operation.Transfers.map((each) => volumeOf(state, each, "TargetID"));
+    const waiting = targets.find(({ ID, Name, NodeID, State }) => {
+      const node = state.get("nodes", NodeID);
+      return State !== HostVolumeState.ready || !node || nodeVolume(node, Name)?.ID !== ID;
+    });
+    return waiting && errors.notActivated({ node: nodeNameOf(state, waiting.NodeID), name: waiting.Name });
+  });
+  return {};
+}

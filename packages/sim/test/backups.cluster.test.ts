@@ -1,0 +1,3 @@
+import { testBackups } from "./backup-runs.js";
+
+testBackups(19);
