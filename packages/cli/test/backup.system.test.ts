@@ -184,9 +184,8 @@ unlessMissing(missingRoot ?? missingPrograms("restic")).describe("backups", () =
   });
 
   test("damage is found by a check and by a trial restore", async () => {
-    execSync(
-      "for pack in store/volumes-default/data/*/*; do printf damaged | dd of=$pack bs=1 seek=20 conv=notrunc status=none; done",
-    );
+    // A pack also holds data that the newest backup does not use, so all of it is overwritten.
+    execSync("shred --force --exact --iterations=0 --zero store/volumes-default/data/*/*");
     expect(await steppe.ok("backup check", 2)).toContain("are damaged");
     await steppe.fails("backup verify shop", "the trial restore has failed");
     expect(await problems()).toMatch(/are damaged[^]*A trial restore of shop has failed/);
