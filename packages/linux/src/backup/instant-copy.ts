@@ -34,7 +34,7 @@ compare() {
 copy() { xargs -0r cp -a --parents --remove-destination --reflink=auto -t /to; }
 archive() { tar -f /tmp/directories.tar --format=posix --numeric-owner --xattrs --xattrs-include='*' "$@"; }
 live_pass() {
-  since=${trustsTimes ? `$(($(date +%s) - ${BUSY_SECONDS}))` : "0"}
+  since=${trustsTimes ? `$(date -u -d '${BUSY_SECONDS} seconds ago' +%s.%N)` : "0"}
   sync --file-system /from/*
   scan /to copy
   { compare; comm -z -23 /tmp/changed /tmp/now.busy | copy; } 2>/dev/null || true
