@@ -6,7 +6,6 @@ import { type Change, jobKey, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   type AllocationProblem,
-  clientTerminal,
   DeploymentStatus,
   EvalStatus,
   isSilentNode,
@@ -20,13 +19,12 @@ import {
 } from "@steppe/structs";
 
 import { allocationProblems, currentAllocations } from "../handlers/allocations/allocation-problems.js";
+import { allRun, hasStoppedCrashing } from "../handlers/jobs/job-health.js";
 import { healthIn, problemFacts } from "../handlers/jobs/job-statuses.js";
 import { finding, shellWord } from "../finding.js";
 
 /** As long as a deployment waits for progress by default. */
 const START_MS_MAX = 10 * 60_000;
-/** A job counts as crashing for ten minutes after a crash. After this time it may already have recovered. */
-const CRASH_FADES_MS = 60_000;
 /** A job whose verdict time alone can change is examined again after this time. */
 const UNSETTLED_MS = 20_000;
 /** In case a change was missed. */
@@ -170,14 +168,12 @@ function causeOf(view: ReadView, evidence: Evidence): Cause | undefined {
   const lasting = problems.filter((problem) => !isOrdinaryStart(job, problem, byId.get(problem.AllocID), ageMs));
   const other = lasting.find(({ Kind }) => Kind !== "restarting");
   const crashNs = lastFailure(evidence.allocations)?.Time ?? 0;
-  const allRun = current.every((alloc) => isFullyRunning(alloc) || isDone(alloc));
   // The allocations of a corrected version inherit the count of failures, or after an update in place the failures.
   const versions = new Set(current.map(({ Job }) => Job.Version));
   const isInherited = !lastFailure(evidence.allocations.filter(({ Job }) => versions.has(Job.Version)));
-  const isCorrected = isInherited || (allRun && crashNs < (job.SubmitTime ?? 0));
+  const isCorrected = isInherited || (allRun(current) && crashNs < (job.SubmitTime ?? 0));
   const isCrashing = health.State === JobHealthState.crashing && !isCorrected;
-  const hasRecovered = allRun && ageMs(crashNs) >= CRASH_FADES_MS;
-  if (isCrashing && !hasRecovered) return { Summary: CAUSES.restarting };
+  if (isCrashing && !hasStoppedCrashing(evidence)) return { Summary: CAUSES.restarting };
   if (other) return { Summary: CAUSES[other.Kind] };
   const evaluations = view.byIndex("evaluations", "byJob", jobKey(job.Namespace, job.ID));
   // A job that waits for another one is as well as that job.
@@ -189,8 +185,6 @@ function causeOf(view: ReadView, evidence: Evidence): Cause | undefined {
   const isStuck = isIncomplete && !isBatch(job) && ageMs(changedNs) >= START_MS_MAX;
   return isStuck ? { Summary: "has not started all of its allocations" } : undefined;
 }
-
-const isDone = (alloc: Allocation): boolean => clientTerminal(alloc) && alloc.ClientStatus === "complete";
 
 /** A new allocation downloads its image, runs its prestart tasks, and fails its checks until it has started. */
 function isOrdinaryStart(

@@ -1,6 +1,6 @@
 // The commands that start an operation and follow it. The leader carries it out, so Ctrl-C only ends the wait.
 import { namespaceFlag, NS_PER_MS } from "@steppe/shared";
-import { type BackupRequest, type BackupSetStatus, type BackupStart, isServing, type JobHealth } from "@steppe/structs";
+import type { BackupRequest, BackupSetStatus, BackupStart } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
 import { sizeText, timeText } from "../../formatting.js";
@@ -11,7 +11,6 @@ import { HAS_PROBLEMS, methodText, printProblems, readStatus, savedAgeText, volu
 
 /** For a pull and a database's recovery. */
 const START_MS_MAX = 10 * 60_000;
-const SINCE_FAILURE_MS_MIN = 30_000;
 
 const STEP_TEXTS: Readonly<Record<string, string>> = {
   presave: "Copying the volumes while their tasks run",
@@ -178,30 +177,13 @@ interface JobName {
   readonly Namespace: string;
 }
 
-/** Tasks that have failed while their database was away leave the job `crashing` for ten minutes. */
-async function hasRecovered(
-  { api }: Invocation,
-  job: JobName,
-  { LastFailure }: Pick<JobHealth, "LastFailure">,
-): Promise<boolean> {
-  if (Date.now() - (LastFailure?.Time ?? 0) / NS_PER_MS < SINCE_FAILURE_MS_MIN) return false;
-  const request = { id: job.ID, query: { namespace: job.Namespace } };
-  const { TaskGroups } = await api.request("getJob", request);
-  const serving = (await api.request("listJobAllocations", request)).filter(
-    (alloc) =>
-      isServing(alloc) &&
-      !Object.values(alloc.TaskStates ?? {}).some((task) => task?.Events?.at(-1)?.Type === "Restarting"),
-  );
-  return TaskGroups.every(({ Name, Count }) => serving.filter(({ TaskGroup }) => TaskGroup === Name).length >= Count);
-}
-
 async function awaitJobs(invocation: Invocation, jobs: readonly JobName[]): Promise<number> {
   let code = 0;
   for (const job of jobs) {
     const health = await wait(invocation, async (state) => {
       const now = await readHealth(invocation, job);
-      if (now?.State === "crashing" && (await hasRecovered(invocation, job, now)))
-        return { ...now, State: "runs again", isSettled: true };
+      // Tasks that have failed while their database was away leave the job `crashing` for ten minutes.
+      if (now?.Recovered) return { ...now, State: "runs again", isSettled: true };
       const isSettled = !now || ["healthy", "stopped", "complete", "waits for promotion"].includes(now.State);
       return isSettled || state.hasLasted(START_MS_MAX) ? { ...now, isSettled } : waitingFor(`job "${job.ID}"`, job);
     });

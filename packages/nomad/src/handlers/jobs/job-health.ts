@@ -44,6 +44,9 @@ export interface JobFacts extends ProblemFacts {
   readonly lastRun: Pick<JobHealth, "State" | "Description"> | undefined;
 }
 
+/** A job counts as crashing for ten minutes after a crash. After this time it may already have recovered. */
+const CRASH_FADES_NS = 60e9;
+
 type Finding = readonly [state: JobHealthState, description: string];
 
 /**
@@ -60,8 +63,13 @@ export function healthOf(facts: JobFacts): JobHealth {
   const crashing = new Set(crashes.map(([alloc]) => alloc));
   for (const alloc of current) if (isCrashLoop(facts, alloc)) crashing.add(alloc);
   const problems = facts.job.Stop ? [] : allocationProblems(facts);
-  const [State, Description] = find({ ...facts, current, failure, crashing, problems });
+  const findings = { ...facts, current, failure, crashing, problems };
+  const [State, Description] = find(findings);
   const ValidUntil = crashes.reduce((first, [, until]) => Math.min(first, until), UNTIL_CHANGED_NS);
+  const Recovered =
+    State === JobHealthState.crashing &&
+    hasStoppedCrashing(findings) &&
+    !incomplete({ ...findings, problems: problems.filter(({ Kind }) => Kind !== "restarting") });
   return {
     State,
     Description,
@@ -69,9 +77,16 @@ export function healthOf(facts: JobFacts): JobHealth {
     Unhealthy: unhealthyIn(facts, current, problems),
     LastFailure: failure ?? null,
     ...(problems.length > 0 && { Problems: problems.slice(0, PROBLEMS_MAX) }),
+    ...(Recovered && { Recovered }),
     ...(ValidUntil < UNTIL_CHANGED_NS && { ValidUntil }),
   };
 }
+
+export const allRun = (allocations: readonly Allocation[]): boolean =>
+  allocations.every((alloc) => isFullyRunning(alloc) || alloc.ClientStatus === "complete");
+
+export const hasStoppedCrashing = (facts: Pick<Findings, "allocations" | "current" | "nowMs">): boolean =>
+  allRun(facts.current) && facts.nowMs * NS_PER_MS - (lastFailure(facts.allocations)?.Time ?? 0) >= CRASH_FADES_NS;
 
 /** Whether a failed allocation is one of a series that the scheduler continues. */
 const isCrashLoop = (facts: JobFacts, alloc: Allocation): boolean =>

@@ -162,6 +162,15 @@ describe("how a job is", () => {
     expect(withCrashingUntil({ ID: "a1" }, allocation("running"))).toEqual({ ID: "a1" });
   });
 
+  test("a crashing job has recovered a minute after its last failure, unless it lacks a copy", () => {
+    const after = (seconds: number, Count = 1) => {
+      const allocations = [allocation("running", 3, [ended(seconds), event("Started", seconds - 1)])];
+      const TaskGroups = [{ ...job().TaskGroups[0], Count }];
+      return healthOf({ ...NOTHING, job: job({ TaskGroups }), allocations, nowMs: NOW_MS }).Recovered;
+    };
+    expect([after(59), after(61), after(61, 2)]).toEqual([undefined, true, undefined]);
+  });
+
   test("a roll-out, canaries that wait, and a roll-out that failed", () => {
     const allocations = [allocation("running")];
     expect(state({ allocations, deployment: deployment("running") })).toEqual(["deploying", "why"]);

@@ -193,6 +193,8 @@ export const JobHealthSchema = struct("JobHealth", {
   LastFailure: ptr(JobTaskFailureSchema),
   /** The first few. Omitted if there are none. */
   Problems: omit(list(AllocationProblemSchema)),
+  /** Of a crashing job: whether nothing has failed for a minute, and nothing else is wrong. */
+  Recovered: omit(bool()),
   /** The time at which the state can change just because time has passed. Omitted if it cannot. */
   ValidUntil: omit(nanos()),
 });
