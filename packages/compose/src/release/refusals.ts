@@ -8,7 +8,7 @@ import { jobsOf, type Translation } from "../translation/translate.js";
 import { imagesOf, named, namesOf, nodeOf, repositoryOf, volumesOf } from "./groups.js";
 import type { Observed, Risk, Step } from "./model.js";
 import type { Situation, Stage } from "./situation.js";
-import { registeredPlaces } from "./storage-places.js";
+import { registeredDirectory, registeredPlaces } from "./storage-places.js";
 import { hasVolume, mayHaveData, type Mount, mountsOf, oldDatabasePlaces, oldMounts } from "./storage-record.js";
 import { missingVolumes } from "./storage.js";
 
@@ -36,7 +36,7 @@ const RULES: Readonly<Record<Exclude<Risk, "shared-domain">, (situation: Situati
   "unused-volume": unusedVolume,
   "shared-data": sharedData,
   "public-port": publicPort,
-  "lost-writes": (situation) => lostWrites(situation) ?? unkeptVolume(situation),
+  "lost-writes": (situation) => lostWrites(situation) ?? unkeptVolume(situation) ?? unmountedDatabase(situation),
 };
 
 const withFlag = (risk: string, reason: string): string => `${reason}. If it is intended, add -allow ${risk}`;
@@ -239,6 +239,18 @@ function unkeptVolume({ running, groups }: Situation): string | undefined {
     lost &&
     `what ${lost.task} has in ${printable(lost.target)} is only in its container, which this run replaces. Copy it out with \`steppe exec\` first. From then on a volume keeps it`
   );
+}
+
+function unmountedDatabase(situation: Situation): string | undefined {
+  for (const [name, { unmountedDirectories }] of situation.wanted.translation.traits) {
+    const old = findGroup(situation.main.versions[0], name);
+    const isNew = (directory: string): boolean =>
+      !old?.Tasks.some((task) => registeredDirectory(situation, old, task) === directory);
+    const directory = unmountedDirectories.find(isNew);
+    if (directory !== undefined)
+      return `${name} would keep its data in ${printable(directory)}, where nothing is mounted, so each restart would delete it. Mount a named volume there, or a \`tmpfs\` if it needs no storage`;
+  }
+  return undefined;
 }
 
 function sharedData(situation: Situation): string | undefined {

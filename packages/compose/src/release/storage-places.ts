@@ -2,6 +2,7 @@
 import { type Task, type TaskGroup, writtenPlaces } from "@steppe/structs";
 
 import { dataDirectoryOf, placesOf } from "../translation/databases.js";
+import { registeredFiles } from "../translation/file-copies.js";
 import { knownImagesOf } from "../translation/images.js";
 import { revealed } from "../translation/values.js";
 import { repositoryOf } from "./groups.js";
@@ -20,7 +21,7 @@ export function registeredPlaces(situation: Situation, group: TaskGroup): [strin
   return group.Tasks.flatMap((task) => taskPlaces(situation, group, task)).filter(([place]) => written.includes(place));
 }
 
-function taskPlaces({ observed, groups }: Situation, group: TaskGroup, task: Task): [string, string][] {
+export function registeredDirectory({ observed, groups }: Situation, group: TaskGroup, task: Task): string | undefined {
   const config = (task.Config ?? {}) as RegisteredConfig;
   const reveal = (text = ""): string => revealed(text, task, observed.values ?? []);
   const service = {
@@ -38,7 +39,14 @@ function taskPlaces({ observed, groups }: Situation, group: TaskGroup, task: Tas
     successors.get(task.Name);
   // Another tag may have another directory, so the old one counts as having the usual one.
   const DataDirectory = image?.name === service.image ? image.DataDirectory : undefined;
-  const directory = dataDirectoryOf({ service, image: image && { ...image, DataDirectory } });
+  const files = registeredFiles(task, observed.values ?? []);
+  return dataDirectoryOf({ service, image: image && { ...image, DataDirectory } }, files);
+}
+
+function taskPlaces(situation: Situation, group: TaskGroup, task: Task): [string, string][] {
+  const config = (task.Config ?? {}) as RegisteredConfig;
+  const reveal = (text = ""): string => revealed(text, task, situation.observed.values ?? []);
+  const directory = registeredDirectory(situation, group, task);
   if (directory === undefined) return [];
   return placesOf(directory, [
     ...(task.VolumeMounts ?? []).map(({ Volume, Destination }) => [Volume, reveal(Destination)]),

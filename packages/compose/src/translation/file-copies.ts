@@ -2,11 +2,14 @@
 import { createHash } from "node:crypto";
 import { posix } from "node:path";
 
+import type { Task } from "@steppe/structs";
+
 import { quoted } from "../model/problems.js";
 import type { FileDefinition } from "../model/project.js";
 import { type Subject, type TaskInput, withoutEmpty } from "./context.js";
 import { type LocalFile, type LocalTree, readLocalPath } from "./local-files.js";
-import type { Values } from "./values.js";
+import type { MountedFiles } from "./start-files.js";
+import { revealed, type Values, type Variable } from "./values.js";
 
 export interface FileCopy extends LocalTree {
   readonly target: string;
@@ -80,6 +83,26 @@ export function mountCopies(
     readonly: copy.readOnly,
   }));
   return { templates, mounts };
+}
+
+export const mountedFiles = (copies: readonly FileCopy[]): MountedFiles =>
+  new Map(copies.flatMap(({ target, files }) => files.map(({ path, content }) => [posix.join(target, path), content])));
+
+/** Undoes `mountCopies` for a task that is registered. */
+export function registeredFiles(task: Task, variables: readonly Variable[]): MountedFiles {
+  const mounts = (task.Config?.["mount"] ?? []) as Partial<Record<"source" | "target", string>>[];
+  const files = new Map<string, Buffer>();
+  for (const { DestPath, EmbeddedTmpl } of task.Templates ?? []) {
+    const destination = revealed(DestPath, task, variables);
+    const { source, target } = mounts.find((mount) => `${destination}/`.startsWith(`${mount.source}/`)) ?? {};
+    if (source === undefined || target === undefined) continue;
+    const pieces = [...EmbeddedTmpl.matchAll(/\(nomadVar "([^"]+)"\) "([^"]+)"/g)].map(
+      ([, path, item = ""]) => variables.find((variable) => variable.path === path)?.items[item] ?? "",
+    );
+    const path = posix.join(revealed(target, task, variables), destination.slice(source.length));
+    files.set(path, Buffer.from(pieces.join(""), "base64"));
+  }
+  return files;
 }
 
 /** The paths in the task's directory that no template creates. */

@@ -45,7 +45,7 @@ export interface Mounts {
 
 const VOLUME_NAME_MAX = 90;
 /** Images declare these so that they stay writable. Keeping them would tie the service to one node for nothing. */
-const SCRATCH_DIRECTORY = /^\/(tmp|run|var\/(tmp|run|cache|log))(\/|$)/;
+export const SCRATCH_DIRECTORY = /^\/(tmp|run|var\/(tmp|run|cache|log))(\/|$)/;
 /** Most files mount these without `:ro`, although the service only reads them. */
 const [START_SCRIPTS, SETTINGS] = [/^\/docker-entrypoint/, /^(\/usr\/local)?\/etc\//];
 const NEEDS_VOLUMES = "That needs `volumes { enabled = true }` on the node";

@@ -1,6 +1,7 @@
 // What a release has to know of a group, and cannot read from its job.
-import { dataDirectoryOf, placesOf } from "./databases.js";
-import type { Mounts } from "./mounts.js";
+import { dataDirectoryOf, overlaps, placesOf, usualDirectory } from "./databases.js";
+import { mountedFiles } from "./file-copies.js";
+import { type Mounts, SCRATCH_DIRECTORY } from "./mounts.js";
 import type { Unit } from "./roles.js";
 import type { Member } from "./task.js";
 
@@ -10,18 +11,31 @@ export interface Traits {
   readonly hasDatabase: boolean;
   /** The volumes and the paths of the node that hold the files of a database server, each with their path in it. */
   readonly databasePlaces: ReadonlyMap<string, string>;
+  /** The directories of database servers at which nothing is mounted. */
+  readonly unmountedDirectories: readonly string[];
   readonly unkept: Readonly<Mounts["unkept"]>;
   /** The ports in a database's container that are published on all addresses only by default. */
   readonly databasePortsWithoutAddress: readonly number[];
 }
 
+interface Database extends Member {
+  readonly directory: string;
+}
+
 export function traitsOf({ owner }: Unit, members: readonly Member[]): Traits {
   const { deploy, ports = [] } = owner.service;
-  const isOpenDatabase = dataDirectoryOf(owner) !== undefined && owner.service["x-ports"] === undefined;
+  const databases = members.flatMap((member): Database[] => {
+    const directory = dataDirectoryOf(member.subject, mountedFiles(member.mounts.copies));
+    return directory === undefined ? [] : [{ ...member, directory }];
+  });
+  const isOpenDatabase = databases.some(({ subject }) => subject === owner) && owner.service["x-ports"] === undefined;
   return {
     asksForRollback: deploy?.update_config?.failure_action === "rollback",
-    hasDatabase: members.some(({ subject }) => dataDirectoryOf(subject) !== undefined),
-    databasePlaces: new Map(members.flatMap(databasePlacesOf)),
+    hasDatabase: databases.length > 0,
+    databasePlaces: new Map(
+      databases.flatMap(({ directory, mounts }) => placesOf(directory, sourcesAndTargets(mounts))),
+    ),
+    unmountedDirectories: databases.filter(isUnmounted).map(({ directory }) => directory),
     unkept: members.flatMap(({ mounts }) => mounts.unkept),
     databasePortsWithoutAddress: ports.flatMap(({ host_ip, target }) =>
       isOpenDatabase && !host_ip ? (target ?? []) : [],
@@ -29,13 +43,22 @@ export function traitsOf({ owner }: Unit, members: readonly Member[]): Traits {
   };
 }
 
-function databasePlacesOf({ subject, mounts }: Member): [string, string][] {
-  const data = dataDirectoryOf(subject);
-  if (data === undefined) return [];
-  const all = [
-    ...mounts.volumes.map(({ name, target }) => [name, target]),
-    ...mounts.binds.map((bind) => bind.split(":")),
-    ...mounts.blocks.map(({ source, target }) => [source, target] as (string | undefined)[]),
+const sourcesAndTargets = ({ volumes, binds, blocks }: Mounts): (string | undefined)[][] => [
+  ...volumes.map(({ name, target }) => [name, target]),
+  ...binds.map((bind) => bind.split(":")),
+  ...blocks.map(({ source, target }) => [source, target] as (string | undefined)[]),
+];
+
+/** A `tmpfs` or a scratch directory says that the data is not to be kept. */
+function isUnmounted({ directory, mounts, subject }: Database): boolean {
+  const targets = [
+    ...sourcesAndTargets(mounts).map(([, target]) => target),
+    ...mounts.tmpfs.map((entry) => entry.split(":")[0]),
+    ...mounts.unkept.map(({ target }) => target),
+    // The image's VOLUME gets its volume once a node has read the image.
+    ...(subject.image ? [] : [usualDirectory(subject.service)]),
+    "/dev/shm",
   ];
-  return placesOf(data, all);
+  const isMounted = targets.some((target) => target !== undefined && overlaps(directory, target));
+  return !isMounted && !SCRATCH_DIRECTORY.test(directory);
 }

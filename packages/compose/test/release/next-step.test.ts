@@ -19,6 +19,8 @@ const IMAGES = {
 const AFTER = "depends_on: { migrate: { condition: service_completed_successfully } }";
 const database = (name: string, volume: string, more = "", tag = "15") =>
   `${name}: { image: "postgres:${tag}", volumes: ["${volume}:${DATA}"], ${more} }`;
+const redis = (config: string, more = "") =>
+  `db: { image: redis, command: redis-server /a.conf, volumes: ["data:/data"], configs: [{ source: ${config}, target: /a.conf }], ${more} }`;
 const onFailure = (action: string) => `deploy: { update_config: { failure_action: ${action} } }`;
 const DB = database("db", "data");
 const web = (name = "web", tag = 1) => `${name}: { image: "app:${tag}", x-https: "shop.example.com:80" }`;
@@ -31,7 +33,8 @@ const shop = (tag = 1, db = DB) => [
 function wantedOf(services: string[], { nodeID = "n1", ...options } = {}): Wanted {
   const volumes =
     "volumes: { data: {}, other: {}, same: { name: shop_data }, named: { name: pg }, pg: { external: true } }";
-  const content = `name: shop\nservices:\n${services.map((line) => `  ${line}\n`).join("")}${volumes}`;
+  const configs = `configs: { usual: { content: "dir /data" }, inner: { content: "dir new" }, outer: { content: "dir /srv" } }`;
+  const content = `name: shop\n${configs}\nservices:\n${services.map((line) => `  ${line}\n`).join("")}${volumes}`;
   const loaded = loadProject({ content, file: "compose.yaml", directory: PACKAGE, environment: {} });
   const images = Object.entries(loaded.project.services).flatMap(([task, { image: name }]) =>
     IMAGES[name] ? [[task, { name, digests: [], Healthcheck: null, ...IMAGES[name] }]] : [],
@@ -261,8 +264,9 @@ describe("a run", () => {
       moved,
       store("db", "command: -D /pg"),
     ]) {
-      expect((await plan([changed], observed)).refusal).toMatch(/add -allow unused-volume$/);
-      expect((await plan([changed], { ...observed, volumes: [] })).refusal).toBeUndefined();
+      const options = { allows: ["lost-writes"] };
+      expect((await plan([changed], observed, options)).refusal).toMatch(/add -allow unused-volume$/);
+      expect((await plan([changed], { ...observed, volumes: [] }, options)).refusal).toBeUndefined();
     }
     expect((await plan([DB], observed)).refusal).toBeUndefined();
   });
@@ -276,6 +280,13 @@ describe("a run", () => {
     expect((await plan(file, observed)).refusal).toContain(text);
     const { state } = await plan(file, observed, { allows: ["shared-data"] });
     expect((await plan(file, { ...observed, state })).refusal).toBeUndefined();
+  });
+
+  test("gives a database no directory at which nothing is mounted", async () => {
+    for (const service of [redis("outer"), store("db", "command: -D /srv")])
+      expect((await plan([service], EMPTY)).refusal).toMatch(/in \/srv, where nothing is mounted.*-allow lost-writes$/);
+    for (const service of [redis("inner"), redis("outer", "tmpfs: /srv"), "db: { image: redis, command: --dir /tmp }"])
+      expect((await plan([service], EMPTY)).refusal).toBeUndefined();
   });
 
   test("in a directory of the same name does not replace another project", async () => {
@@ -326,9 +337,12 @@ describe("a run", () => {
         ...["/data", "/tmp"].map((path) => `db: { image: redis, volumes: ["data:/data"], working_dir: ${path} }`),
       ],
       ["a PGDATA outside the volume", store("db"), store("db", "environment: [PGDATA=/pg]")],
+      ["a directory in a configuration file", redis("usual"), redis("inner")],
+      ["its removal from that file", redis("inner"), redis("usual")],
+      ["a directory outside the volume in that file", redis("usual"), redis("outer")],
       ["a directory in the command", mysql(), mysql("command: --datadir=/var/lib/mysql/new --password=x")],
     ])("is refused with %s, although there is no record", async (_name, before, after) => {
-      expect((await plan([after], clusterWith([[before]]))).refusal).toMatch(/start empty.*-allow unused-volume$/);
+      expect((await plan([after], clusterWith([[before]]))).refusal).toMatch(/start empty.*-allow unused-volume$/m);
       for (const same of [before, after]) expect((await plan([same], clusterWith([[same]]))).refusal).toBeUndefined();
     });
 

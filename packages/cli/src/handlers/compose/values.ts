@@ -5,6 +5,10 @@ import { type Job, jobValuesPrefix, writtenPlaces } from "@steppe/structs";
 import type { Invocation } from "../../invocation.js";
 import { deleteValues } from "../../objects/project-removal.js";
 
+const pathsOf = (task: unknown): string[] => [
+  ...new Set(JSON.stringify(task).match(/nomad\/jobs\/[\w-]+\/~values\/[\w-]+/g)),
+];
+
 export async function missingValues({ api }: Invocation, { job, variables }: ProjectJob): Promise<Variable[]> {
   const stored = await api.request("listVariables", { query: { prefix: jobValuesPrefix(job.ID) } });
   return variables.filter(({ path }) => !stored.some(({ Path }) => Path === path));
@@ -23,7 +27,7 @@ export async function readStorageValues(
   known: readonly Variable[],
 ): Promise<Variable[]> {
   const tasks = (job?.TaskGroups ?? []).flatMap((group) => (writtenPlaces(group).length > 0 ? group.Tasks : []));
-  const paths = tasks.flatMap(({ Secrets }) => Secrets ?? []).map(({ Path }) => Path);
+  const paths = pathsOf(tasks);
   const variables: Variable[] = [];
   for (const path of paths.filter((each) => job && each.startsWith(jobValuesPrefix(job.ID)))) {
     const items = known.find((each) => each.path === path)?.items ?? (await api.find("getVariable", { path }))?.Items;
@@ -55,9 +59,6 @@ export async function changedValues(
 ): Promise<Map<string, string[]>> {
   const changes = new Map<string, string[]>();
   const oldTasks = current?.TaskGroups.flatMap(({ Tasks }) => Tasks) ?? [];
-  const pathsOf = (task: unknown): string[] => [
-    ...new Set(JSON.stringify(task).match(/nomad\/jobs\/[\w-]+\/~values\/[\w-]+/g)),
-  ];
   for (const task of job.TaskGroups.flatMap(({ Tasks }) => Tasks ?? [])) {
     const old = oldTasks.find(({ Name }) => Name === task.Name);
     if (old === undefined || pathsOf(old).sort().join() === pathsOf(task).sort().join()) continue;
