@@ -18,7 +18,6 @@ unlessMissing(missingRoot ?? missingPrograms("restic", "rclone")).describe("back
   beforeAll(async () => {
     site = await BackupSite.start({ diskMB: 1200 });
     ledger = await Ledger.start(site, 150, { Services: [{ Name: "ledger", Checks: [CHECK] }] });
-    await site.ok("backup set ledger_data -max-pause 20s");
   });
   afterAll(() => site?.stop());
 

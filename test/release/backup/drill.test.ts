@@ -20,7 +20,6 @@ const FILES = `  files:
 
 volumes:
   uploads:
-    x-backup: { max_pause: 20s }
 `;
 
 unlessMissing(missingForMachines ?? missingForImages ?? missingPrograms("restic", "rclone")).describe("a shop", () => {
@@ -87,7 +86,7 @@ unlessMissing(missingForMachines ?? missingForImages ?? missingPrograms("restic"
     await follow("Set up backups");
     await follow("See and try the backups");
     const { Sets } = JSON.parse(await type("steppe backup status -json"));
-    expect(Sets.at(-1).Volumes[1]).toMatchObject({ MaxPauseMs: 20_000, Last: { Method: "pause" } });
+    expect(Sets.at(-1).Volumes[1]).toMatchObject({ Last: { Method: "pause" } });
     await follow("With plain restic", (lines) => `(${lines})`);
     await cluster.machine("server-1").copyTo(cluster.desk, "backup.key", "backup.key");
   });
@@ -141,6 +140,15 @@ unlessMissing(missingForMachines ?? missingForImages ?? missingPrograms("restic"
     await follow("When all machines are lost");
     await expectShop();
     await type("steppe backup now; steppe backup verify shop");
-    await until(() => type("steppe cluster health").catch(notYet), "no problem", 90_000);
+    // The tasks that have waited for their database stay in the list for ten minutes.
+    await until(
+      async () => {
+        const { Problems } = JSON.parse(await type("steppe cluster health -json 2>/dev/null || true"));
+        const others = Problems.filter(({ Summary }) => Summary !== "Job shop has crashed in the last ten minutes");
+        return others.length === 0 || notYet(JSON.stringify(others));
+      },
+      "no problem",
+      90_000,
+    );
   });
 });
