@@ -60,7 +60,7 @@ unlessMissing(missingForLoad).describe("under full load, the ingress", () => {
         }
       }
     }`);
-    expect(await front.type("pgrep -cx yes")).toMatch(/^16\b/);
+    await until(async () => Number(await front.type("pgrep -cxf yes || true")) === 16, "the busy task");
     const busy = await site.load(front, { seconds: 10 });
     await desk.type("steppe job stop -purge busy");
     console.log({ idle, busy });
