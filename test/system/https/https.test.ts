@@ -211,8 +211,19 @@ unlessMissing(missingForSite).describe("the ingress", () => {
       expect(await setUp("-memory", "300")).toMatchObject({ code: 0 });
     });
     expect(await site.must("docker", "ps", "-q")).not.toContain(before);
-    expect(failures(calls).join()).not.toMatch(/ECONNREFUSED|50\d/);
+    expect(failures(calls).join()).not.toMatch(/ECONNREFUSED|EPROTO|alert|50\d/);
     // As in a reload, the old proxy can close the one connection of each of the two callers.
+    expect(failures(calls).length).toBeLessThanOrEqual(2);
+  });
+
+  test("refuses no call while a version that cannot start is reverted", async () => {
+    const calls = await site.whileCalling(SHOP, async () => {
+      const before = await site.must("docker", "ps", "-q");
+      expect(await setUp("-image", "127.0.0.1:9/absent")).toMatchObject({ code: 1 });
+      await until(async () => !(await site.must("docker", "ps", "-q")).includes(before), "the old proxy's end");
+      expect(await setUp()).toMatchObject({ code: 0 });
+    });
+    expect(failures(calls).join()).not.toMatch(/ECONNREFUSED|EPROTO|alert|50\d/);
     expect(failures(calls).length).toBeLessThanOrEqual(2);
   });
 

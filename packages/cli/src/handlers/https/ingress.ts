@@ -10,7 +10,7 @@ import { ingressJob, JOB_FLAGS, type JobChoices } from "./ingress-job.js";
 
 const LETS_ENCRYPT = "https://acme-v02.api.letsencrypt.org/directory";
 const MEMORY_MIN_MB = 64;
-/** The deployment has waited for the proxies that it started. This is for one that was down before. */
+/** The deployment has waited for the proxies that it started. This is for a revert, and one that was down before. */
 const PROXY_WAIT_MS = 30_000;
 const WHY = `\`steppe job why -namespace ${INGRESS_JOB.Namespace} ${INGRESS_JOB.ID}\` says why`;
 
@@ -38,7 +38,7 @@ export async function setUpIngress(invocation: Invocation): Promise<number> {
   if (Warnings !== "") out.line(out.colour("yellow", `Job Warnings:\n${Warnings}\n`));
   if (flags.switch("detach")) return 0;
   const code = await monitorRelease(invocation, EvalID);
-  const proxies = await awaitProxies(invocation, code === 0 ? PROXY_WAIT_MS : 0);
+  const proxies = await awaitProxies(invocation, code === 0 || current?.Stable ? PROXY_WAIT_MS : 0);
   out.line();
   if (proxies.length === 0) throw errors.invalid({ reason: `no node runs a proxy: ${WHY}` });
   out.table(

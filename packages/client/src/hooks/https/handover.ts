@@ -9,8 +9,10 @@ const PORTS = [80, 443];
 const POLL_MS = 500;
 /** The successor comes in the same assignment as the stop, but the node saves it first. */
 const ARRIVAL_MS = 3000;
-/** A successor that runs as another user cannot share the ports. It gets them before its deployment's deadline. */
-const START_MS = 120_000;
+/** Longer than the deployment's deadline, after which a revert replaces a successor that has failed. */
+const REVERT_MS = 240_000;
+/** The limit for a proxy that has never taken over, so that the only listener may be another one's. */
+const UNPROVEN_MS = 30_000;
 /** Longer than the interval of the proxy's check. */
 const NEXT_CHECK_MS = 2500;
 
@@ -31,12 +33,19 @@ export class Handover implements AllocationHook {
     return Promise.resolve();
   }
 
-  /** Resolves when the successor listens, or if there is none. */
+  /** Resolves when a successor listens, or if none is to come. */
   async awaitSuccessor(signal: AbortSignal): Promise<void> {
     if (!serverTerminal(this.context.allocation)) return;
-    for (let waitedMs = 0; waitedMs < START_MS && !signal.aborted; waitedMs += POLL_MS) {
-      const hasSuccessor = this.#otherProxies().some(({ stopping, terminal }) => !stopping && !terminal);
-      if (hasSuccessor ? !(await isOnlyListener()) : waitedMs >= ARRIVAL_MS) return;
+    const isNewer = ({ allocation }: LocalAllocation): boolean =>
+      allocation.CreateIndex > this.context.allocation.CreateIndex;
+    const limitMs = this.#otherProxies().some((other) => other.stopping && !isNewer(other)) ? UNPROVEN_MS : Infinity;
+    let aloneMs = 0;
+    for (let waitedMs = 0; waitedMs < limitMs && !signal.aborted; waitedMs += POLL_MS) {
+      const others = this.#otherProxies();
+      if (others.some(({ stopping, terminal }) => !stopping && !terminal)) {
+        aloneMs = 0;
+        if (!(await isOnlyListener())) return;
+      } else if ((aloneMs += POLL_MS) > (others.some(isNewer) ? REVERT_MS : ARRIVAL_MS)) return;
       await pause(this.clock, POLL_MS, signal);
     }
   }

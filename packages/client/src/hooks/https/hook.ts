@@ -1,4 +1,4 @@
-import { randomBytes } from "node:crypto";
+import { createHash } from "node:crypto";
 import { existsSync } from "node:fs";
 import { readdir, rm } from "node:fs/promises";
 import * as os from "node:os";
@@ -195,7 +195,11 @@ class HttpsHook implements TaskHook {
       settings: routes.Proxy ?? before?.settings,
     };
     if (before?.routes === layout.routes && isDeepStrictEqual(before.settings, layout.settings)) return before;
-    const first = { password: randomBytes(32).toString("hex"), LoopbackCertificate, LoopbackKey };
+    // While two proxies share the port, either can get the other's request for a certificate. So they have one
+    // password, also if 0.2.0 has drawn a random one for the first.
+    const shared = [...this.#active].map((hook) => hook.#given.value?.password).find(Boolean);
+    const password = shared ?? createHash("sha256").update(LoopbackKey).digest("hex");
+    const first = { password, LoopbackCertificate, LoopbackKey };
     const given = { ...first, ...before, ...layout, routeSets: routeSetsOf(routes) };
     this.#given.set(given);
     await this.#context.saveRecord();
