@@ -1,6 +1,14 @@
 // The first stages, which write nothing. What the running version already does is never refused, so that a project
 // from before a rule can still be released.
-import { AccessMode, findGroup, PROJECT_META, routesOf, type TaskGroup, writtenPlaces } from "@steppe/structs";
+import {
+  AccessMode,
+  findGroup,
+  HostVolumeState,
+  PROJECT_META,
+  routesOf,
+  type TaskGroup,
+  writtenPlaces,
+} from "@steppe/structs";
 
 import { printable } from "../model/problems.js";
 import { knownImagesOf } from "../translation/images.js";
@@ -45,7 +53,8 @@ export const checkFile: Stage = (situation) => {
   const { wanted, observed, main, name } = situation;
   const { allows = [], checkIndex } = wanted.options;
   const index = main.versions[0]?.JobModifyIndex ?? 0;
-  const reason = foreignJobReason(wanted.translation, observed.nearJobs) ?? otherProject(situation);
+  const reason =
+    foreignJobReason(wanted.translation, observed.nearJobs) ?? otherProject(situation) ?? lockedVolume(situation);
   if (reason !== undefined) return refuse(reason);
   if (checkIndex !== undefined && wanted.translation.main && index !== checkIndex)
     return refuse(`the job "${name}" has the modify index ${index}, not ${checkIndex}: nothing was changed`);
@@ -96,6 +105,17 @@ function otherProject({ wanted, running, groups, name }: Situation): string | un
   });
   if (!wanted.options.isNamedAfterDirectory || removed.length === 0 || isRelated) return undefined;
   return `the project "${name}" runs only other services (${namesOf(old).join(", ")}). To replace them, add -project-name ${name}. Otherwise ${RENAME}`;
+}
+
+function lockedVolume({ wanted, observed }: Situation): string | undefined {
+  const { volumes, externalVolumes } = wanted.translation.storage;
+  const locked = observed.volumes.find(
+    ({ Name, State }) => State === HostVolumeState.locked && (volumes.includes(Name) || externalVolumes.includes(Name)),
+  );
+  return (
+    locked &&
+    `a restore or a move is replacing the volume ${locked.Name}. Run this again when \`steppe backup status\` shows that it has ended`
+  );
 }
 
 function otherNode(situation: Situation): string | undefined {

@@ -96,7 +96,7 @@ export const usualDirectory = (service: Launch): string | undefined =>
 /** The options with which these servers take another directory. */
 const DIRECTORY_OPTION = /(?:^| )(?:(?:--)?data[_-]directory=|--(?:datadir|dbpath|dir|path)[= ])([^ ]+)/g;
 /** PostgreSQL's configuration file overrides this one. */
-const PGDATA_OPTION = /(?:^| )-D ?([^ ]+)/g;
+const PGDATA_OPTION = /(?:^| )(?:-D ?|--pgdata[= ])([^ ]+)/g;
 /** These take the name of the server as that of a user, a database or a host. */
 const NO_SERVER = /^(echo|printf|chown|install|mkdir|id|psql|pg_\w+|(create|drop|vacuum)(db|user))$/;
 
@@ -126,7 +126,8 @@ export function dataDirectoryOf(
     // A script passes on the service's own arguments.
     const passed = words.some((word) => /^\$\{?[@*]/.test(word)) ? (service.command ?? []) : [];
     const chosen = chosenDirectory(database, start, [...words, ...passed].join(" "));
-    const workingDirectory = service.working_dir || (database.workingDirectory ?? "");
+    const first = service.working_dir || (database.workingDirectory ?? "");
+    const workingDirectory = posix.resolve("/", first, ...start.directories);
     // A name that a script computes stays as it is written, so that a change of it counts as a move.
     if (chosen) return posix.resolve("/", /^[$`]/.test(chosen) ? usual : workingDirectory, chosen);
     return posix.resolve("/", database === REDIS ? workingDirectory : usual);
@@ -137,6 +138,7 @@ export function dataDirectoryOf(
 /** `isDefault` says whether the image's entrypoint starts this server. */
 function startsServer({ server }: Database, words: readonly string[], isDefault: boolean): boolean {
   const programs = words.map((word) => posix.basename(word).replace(/[_-]safe$/, ""));
+  if (programs.includes("pg_ctl")) return words.includes("start");
   // As in `-U postgres` and `gosu postgres`, but not in `sh -c postgres`.
   const isValue = (at: number): boolean => /^(-(?![a-z]*c$)|(go)?su(-exec)?$)/.test(programs[at - 1] ?? "");
   const isEntrypoint = (at: number): boolean =>

@@ -12,12 +12,15 @@ export interface Start {
   readonly commands: readonly (readonly string[])[];
   /** With what those commands assign. */
   readonly variables: ReadonlyMap<string, string>;
+  /** The arguments of their `cd`, in order. */
+  readonly directories: readonly string[];
   /** The lines of the configuration files, and those that a script may write into one. */
   readonly settings: readonly string[];
 }
 
 const LINE_CHARACTERS_MAX = 4096;
 const WORD_CHARACTERS_MAX = 512;
+const DIRECTORIES_MAX = 16;
 const VARIABLE = /\$(\w+)|\$\{(\w+)(?::?[-=]([^{}]*))?\}/g;
 const SHELL = /(^|\/)(a|ba|da)?sh$/;
 const REPLACED_ENTRYPOINT = /\/docker-entrypoint\.sh$/;
@@ -31,7 +34,7 @@ const linesOf = (text: string): string[] =>
 /** `readByDefault` matches the paths that the program reads although nothing names them. */
 export function startOf(service: Launch, files: MountedFiles, readByDefault: RegExp | undefined): Start {
   const variables = new Map(Object.entries(service.environment ?? {}).map(([name, value]) => [name, value ?? ""]));
-  const [commands, settings]: [string[][], string[]] = [[], []];
+  const [commands, settings, directories]: [string[][], string[], string[]] = [[], [], []];
   const named = new Set(variables.values());
   const addSetting = (line: string): void => {
     settings.push(line);
@@ -40,6 +43,9 @@ export function startOf(service: Launch, files: MountedFiles, readByDefault: Reg
   const addCommand = (command: string): void => {
     const words = evaluate(command, variables);
     commands.push(words);
+    const directory = words.at(-2) === "cd" ? words.at(-1) : undefined;
+    if (directory === "-") directories.pop();
+    else if (directory) directories.push(directory);
     addSetting(words.slice(words.indexOf("echo") + 1).join(" "));
   };
   const addScript = (text: string): void => {
@@ -59,10 +65,17 @@ export function startOf(service: Launch, files: MountedFiles, readByDefault: Reg
     unread.delete(path);
     const text = String(files.get(path));
     if (text.startsWith("#!") || /\.((ba)?sh|env)$/.test(path)) addScript(text);
-    else linesOf(text).forEach(addSetting);
+    else linesOf(path.endsWith(".cnf") ? serverSections(text) : text).forEach(addSetting);
   }
-  return { commands, variables, settings };
+  return { commands, variables, settings, directories: directories.slice(-DIRECTORIES_MAX) };
 }
+
+/** MySQL's files also have sections for its clients and tools. */
+const serverSections = (text: string): string =>
+  text
+    .split(/^(?=[[!])/m)
+    .filter((section) => /^(?!\[)|^\[(mysqld|mariadbd?|server)[-\d.]*\]/.test(section))
+    .join("");
 
 /** The path, and the relative ones that can mean it. */
 const endsOf = (path: string): string[] => path.split("/").flatMap((_, at, parts) => parts.slice(at).join("/") || []);

@@ -289,6 +289,11 @@ describe("a run", () => {
       expect((await plan([service], EMPTY)).refusal).toBeUndefined();
   });
 
+  test("does not begin while a move has stopped the project's database", async () => {
+    const observed = { ...clusterWith([[DB]]), volumes: [{ Name: "shop_data", NodeID: "n1", State: "locked" }] };
+    expect((await plan([DB, web()], observed)).refusal).toContain("a move is replacing the volume shop_data");
+  });
+
   test("in a directory of the same name does not replace another project", async () => {
     const running = clusterWith([["web: { image: shop }", "billing: { image: billing }"]]);
     const options = { isNamedAfterDirectory: true };

@@ -23,6 +23,9 @@ test.each([
   ["postgres:15", "sh ./start.sh", "/start.sh", 'export PGDATA="${DIR:-/new}"\nexec docker-entrypoint.sh postgres'],
   ["postgres:15", "start", "/usr/bin/start", "#!/bin/sh\nd=/new; exec gosu postgres postgres \\\n  -D $d"],
   ["mysql", "/start.sh --datadir=/new", "/start.sh", 'exec mysqld "$@"'],
+  ["mysql", "", "/etc/my.cnf", "[mysqld]\ndatadir=/new\n[xtrabackup]\ndatadir=/other"],
+  ["postgres:15", "/start.sh", "/start.sh", 'su postgres -c "/usr/bin/pg_ctl -D /new start"; tail -f /dev/null'],
+  ["redis", "/start.sh", "/start.sh", "cd /; cd tmp; cd -; cd new\nexec redis-server"],
   ["mysql", "/start.sh", "/start.sh", 'echo "datadir=/new" >>/etc/my.cnf\nexec docker-entrypoint.sh "$@"'],
 ])("%s %s has its data where %s says", (image, command, path, text) => {
   expect(directoryOf(image, command, { [path]: text })).toBe("/new");
