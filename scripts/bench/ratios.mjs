@@ -63,16 +63,7 @@ const TABLES = [
   },
   { title: "Waiting, beside Consul", peer: "Consul", targets: { "waiting.dns": 2 } },
 ];
-const HEADLINES = [
-  "read.leader",
-  "list.many",
-  "register.64",
-  "failover",
-  "memory.many",
-  "secure.read.leader",
-  "consul.put.64",
-  "agent.memory.tasks",
-];
+const HEADLINES = ["register.64", "failover", "start", "memory.many", "agent.memory.tasks"];
 
 /** For each round, how many times better Steppe is on one version of Node: a higher rate, or a lower time or size. */
 const ratiosOf = ({ unit, steppe, peer }, node = 0) =>
@@ -148,11 +139,11 @@ export function pageSection(beside, measured) {
   return [describeRun(beside, measured), ...tables].join("\n\n");
 }
 
-/** The headline rows, and every other row in which the other program is better. */
+/** The headline rows, and every other row in which the other program is better beyond chance. */
 export function readmeSection(beside, measured) {
   const cells = tablesOf(beside.rows).flatMap(({ peer, suffix = "", rows }) =>
     rows
-      .filter((row) => HEADLINES.includes(row.id) || median(ratiosOf(row)) < 1)
+      .filter((row) => HEADLINES.includes(row.id) || (medianInterval(ratiosOf(row))?.[1] ?? 0) < 1)
       .map((row) => {
         const [own, other] = figuresOf(row);
         const interval = formatInterval(row);
@@ -161,7 +152,7 @@ export function readmeSection(beside, measured) {
       }),
   );
   const table = markdownTable([["", "Steppe", "Beside it", "Ratio", "Interval"], ...cells]);
-  return `${describeRun(beside, measured)}\n\n${table}\n\nEvery row in which Steppe is worse is shown. [Benchmarks](docs/internals/benchmarks.md) has the others, and the method.`;
+  return `${describeRun(beside, measured)}\n\n${table}\n\nEvery row whose whole interval is below 1 is shown. [Benchmarks](docs/internals/benchmarks.md) has the others, and the method.`;
 }
 
 /** Replaces what stands between the markers of a page. */
