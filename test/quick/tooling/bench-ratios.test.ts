@@ -60,13 +60,22 @@ test("the manual shows no targets", () => {
   expect(section).toContain("| get | 149/s | 100/s | 1.4 | - | 1 | 1.2 |");
 });
 
-test("the README shows the headlines and every row that Steppe loses, with versions and hardware", () => {
+test("the README shows the headlines, with versions and hardware", () => {
   const repeat = (values) => [1, 1, 1, 1, 0.9, 1.11].map((factor) => factor * values[0]);
   const repeated = rows.map((row) => ({ ...row, steppe: row.steppe.map(repeat), peer: Array(6).fill(row.peer[0]) }));
   const section = readmeSection({ ...beside, rows: repeated }, measured);
   expect(section).toMatch(/Nomad 1\.11\.3 and Consul 1\.7\.3.*2 x CPU[^]*\| failover \|/);
   expect(section).toContain("| start | 400 ms | Nomad: 100 ms | 0.25 | 0.22 to 0.28 |");
   expect(section).not.toContain("stale");
+});
+
+test.each([
+  [110, true],
+  [90, false],
+])("the README shows another row if Steppe loses it beyond chance: best round %i", (best, isShown) => {
+  const steppe = [[best, 120, 120, 120, 120, 120]];
+  const row = { id: "watch", label: "watch", unit: "ms", steppe, peer: Array(6).fill(100) };
+  expect(readmeSection({ ...beside, rows: [row] }, measured).includes("| watch |")).toBe(isShown);
 });
 
 test("the README gets no ratio without an interval", () => {
