@@ -37,6 +37,12 @@ unlessMissing(missingForMachines).describe("a machine stays the same node, with 
     ),
   });
 
+  async function expectRefusalOfClone(original: Machine): Promise<void> {
+    const files = await original.type("tar -cC / etc/steppe.d var/lib/steppe/tls var/lib/steppe/node-id | base64");
+    await cluster.desk.type("rm -rf /etc/steppe.d; base64 -d | tar -xC /", files);
+    await expect(rejoin(cluster.desk, "node")).rejects.toThrow("runs with this machine's key");
+  }
+
   beforeAll(async () => {
     cluster = await ProductionCluster.start({ setup: "commands" });
     [first, second, third] = cluster.servers;
@@ -59,6 +65,8 @@ unlessMissing(missingForMachines).describe("a machine stays the same node, with 
     expect(await rejoin(third, "server")).toContain("has joined the cluster as a server");
     expect(await roles()).toEqual(["server", "server", "server"]);
   });
+
+  test("when a clone of it is reset", () => expectRefusalOfClone(third));
 
   test("when it is reset while it leads", async () => {
     expect(await rejoin(await cluster.leader(), "server")).toContain("has joined the cluster as a server");
@@ -83,6 +91,7 @@ unlessMissing(missingForMachines).describe("a machine stays the same node, with 
     expect(await third.type(`${reset} >&2; cat /var/lib/steppe/node-id`)).toContain(id);
     await expect(first.type(`steppe node status -token ${oldToken}`)).rejects.toThrow("403");
     expect(await roles()).toEqual(["server", "server", "node"]);
+    await expectRefusalOfClone(third);
   });
 
   test("when it was one of two servers, and through a restore from before", async () => {

@@ -62,6 +62,8 @@ export const JoinCheckSchema = struct("JoinCheck", {
   HasJoined: bool(),
   /** Another machine with the same name and address that is not removed: usually this one before a reset. */
   PredecessorID: str(),
+  /** The HTTP address at which the agent of the machine that a reset replaces runs now, if it does. */
+  ReplacedAgent: str(),
   ClusterID: str(),
   Datacenter: str(),
   NodePool: str(),

@@ -32,6 +32,10 @@ export const setupErrors = defineErrors({
     message:
       "the server at {address} runs, and -reset would start an empty cluster. To reset one of several servers, use `steppe cluster join -reset`. To give up all of them, stop them first",
   },
+  resetOfClone: {
+    message:
+      "the agent at {address} runs with this machine's key, and -reset would remove it from the cluster. If this machine is its clone, stop the service, move {dataDir} and {configFile} away, and join with a new -name. If that is this machine's address behind NAT, stop the service, and try again in a minute",
+  },
   noAddress: {
     message: "cannot tell under which address other machines reach this one: add -advertise with one of {addresses}",
   },

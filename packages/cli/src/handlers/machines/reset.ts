@@ -2,6 +2,7 @@
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { rm } from "node:fs/promises";
+import { createServer } from "node:net";
 import { connect } from "node:tls";
 
 import type { Configuration } from "@steppe/agent/configuration";
@@ -54,6 +55,9 @@ export async function rejoin(
   const check = await api.request("checkJoin", { body: applicant });
   if (check.LogVersion < MACHINE_SUCCESSOR_LOG_VERSION) throw setupErrors.resetNeedsUpgrade();
   if ((await files.readCertificate())?.ClusterID !== check.ClusterID) throw setupErrors.otherData({ path: dataDir });
+  const { ReplacedAgent: address } = check;
+  if (address && !(await isOwnAddress(splitAddress(address).host)))
+    throw setupErrors.resetOfClone({ address, dataDir, configFile: machine.configFile });
   noteCheck(invocation, isServer, check);
   if (!check.HasJoined) await checkPorts(cluster, check.Servers, applicant, configuration, machine.current());
 
@@ -70,6 +74,19 @@ export async function rejoin(
   }, joinTokenID(token.secret));
   if (aside !== undefined) invocation.out.line(`${aside} has the old server's keys, tokens and snapshots: erase it.`);
   return configuration;
+}
+
+/** Only a machine that has an address can listen on it. */
+async function isOwnAddress(host: string): Promise<boolean> {
+  const server = createServer().listen(0, host);
+  try {
+    await once(server, "listening");
+    return true;
+  } catch {
+    return false;
+  } finally {
+    server.close();
+  }
 }
 
 /** Makes the machine the only server of an empty cluster, for a restore. */

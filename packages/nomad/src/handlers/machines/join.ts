@@ -10,6 +10,7 @@ import {
   requireManagedTls,
   successorName,
 } from "@steppe/access";
+import { nodesByMachine } from "@steppe/leader";
 import { exportKey, importKey, originOf, requiredLogVersion } from "@steppe/peers";
 import { httpErrors } from "@steppe/pipeline";
 import type { ServerContext } from "@steppe/server-context";
@@ -17,6 +18,7 @@ import { isUUID, systemClock } from "@steppe/shared";
 import { usableJoinToken } from "@steppe/state";
 import {
   decode,
+  isUnresponsiveNode,
   type JoinCheck,
   JoinCheckRequestSchema,
   type JoinRequest,
@@ -52,6 +54,7 @@ export const joinHandlers = {
     );
     const data: JoinCheck = {
       PredecessorID: replaced ? "" : (predecessor?.ID ?? ""),
+      ReplacedAgent: (replaced && runningAgentOf(context, replaced)) ?? "",
       HasJoined: hasJoined,
       ClusterID: originOf(state),
       Datacenter: config.datacenter,
@@ -134,6 +137,12 @@ function replacedMachine(
   if (requiredLogVersion(state) < MACHINE_SUCCESSOR_LOG_VERSION) throw errors.resetNeedsUpgrade();
   return machine;
 }
+
+const runningAgentOf = (context: ServerContext, { ID }: Machine): string | undefined =>
+  regionServers(context).find(({ id, status }) => id === ID && status === "alive")?.httpAddress ??
+  nodesByMachine(context.state)
+    .get(ID)
+    ?.find((node) => !isUnresponsiveNode(node))?.HTTPAddr;
 
 /** Sends nothing, and reports only whether the nonce came back, so the result reveals nothing about other services. */
 function readsNonce(host: string, port: number, nonce: string): Promise<boolean> {
