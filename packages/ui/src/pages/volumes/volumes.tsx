@@ -26,6 +26,8 @@ type VolumeRow = Pick<
 
 type VolumeBackup = BackupStatus["Sets"][number]["Volumes"][number] & { readonly problem: string | undefined };
 
+const isRetired = ({ State }: VolumeRow): boolean => State === "retired";
+
 /** The list of dynamic host volumes. */
 export function Volumes() {
   const { namespace } = useStore(session);
@@ -51,6 +53,7 @@ export function Volumes() {
               <Table
                 rows={rows
                   .map((row) => ({ ...row, nodeName: nodeNames.get(row.NodeID), backup: backups.get(row.ID) }))
+                  .sort((a, b) => Number(isRetired(a)) - Number(isRetired(b)) || a.Name.localeCompare(b.Name))
                   .filter((row) =>
                     matchesQuery(
                       text,
@@ -116,8 +119,8 @@ function NoVolumes() {
 const COLUMNS: readonly Column<VolumeRow>[] = [
   {
     title: "Name",
-    width: "minmax(110px, 1.4fr)",
-    render: (row) => <strong>{row.Name}</strong>,
+    width: "minmax(110px, 2.6fr)",
+    render: (row) => <strong title={row.Name}>{row.Name}</strong>,
     order: (row) => row.Name,
   },
   { title: "ID", width: "100px", render: (row) => <code>{shortId(row.ID)}</code>, wideOnly: true },
