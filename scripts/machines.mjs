@@ -6,6 +6,7 @@ import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 
 import { prepare } from "./prepare.mjs";
+import { addInstalledProgramsToPath } from "./test/machine.mjs";
 import { importRig } from "./test/rig.mjs";
 
 const { values, positionals } = parseArgs({
@@ -20,6 +21,7 @@ if (process.getuid?.() !== 0) {
   console.error("The machines need root.");
   process.exit(1);
 }
+addInstalledProgramsToPath();
 const trial = positionals.length > 0 ? (await import(resolve(positionals[0]))).default : waitForever;
 
 await prepare();
