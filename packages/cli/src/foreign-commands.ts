@@ -16,7 +16,7 @@ export const UNSUPPORTED: Readonly<Record<string, string>> = {
 
 const USE_CONSUL = "Consul's own command line works with Steppe: `steppe context env` prints its variables";
 const NO_IMAGES = "nodes pull the images that jobs name; build and push them with docker or podman";
-const NO_COMPOSE = "describe the containers in a job file: `steppe job init` writes an example";
+const NO_COMPOSE = "`steppe job run compose.yaml` runs a Compose file";
 
 /** Commands of the other programs for which Steppe has no command, each with advice. */
 export const ADVICE: Readonly<Record<string, string>> = {
