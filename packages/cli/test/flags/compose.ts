@@ -53,7 +53,8 @@ async function composeStorage({ steppe }: Stage): Promise<void> {
   );
   await steppe.shows(`${run} -node=${second.Name} ${FILE}`, `Storage is on node ${second.Name}`);
   expect(steppe.requests).toContain('"RefuseIfUnlisted":true');
-  await steppe.shows(`${run} ${FILE}`, 'Job "store" is unchanged');
+  await steppe.ok("backup set store_data -method off");
+  await steppe.shows(`${run} ${FILE}`, /Job "store" is unchanged[^]*store_data is not backed up/);
   await steppe.ok(`${run} -pull ${FILE}`);
   expect(steppe.requests).toContain('"Policy":"always"');
   await steppe.fails(`${run} -node=${first.Name} ${FILE}`, "-node does not move data");

@@ -28,6 +28,7 @@ export function traitsOf({ owner }: Unit, members: readonly Member[]): Traits {
     const directory = dataDirectoryOf(member.subject, mountedFiles(member.mounts.copies));
     return directory === undefined ? [] : [{ ...member, directory }];
   });
+  databases.forEach(refuseLiveBackup);
   const isOpenDatabase = databases.some(({ subject }) => subject === owner) && owner.service["x-ports"] === undefined;
   return {
     asksForRollback: deploy?.update_config?.failure_action === "rollback",
@@ -41,6 +42,11 @@ export function traitsOf({ owner }: Unit, members: readonly Member[]): Traits {
       isOpenDatabase && !host_ip ? (target ?? []) : [],
     ),
   };
+}
+
+function refuseLiveBackup({ directory, mounts, subject }: Database): void {
+  if (mounts.volumes.some(({ backup, target }) => backup?.Method === "live" && overlaps(directory, target)))
+    subject.refuse(["volumes"], "with `x-backup: live` this database would be restored wrongly. Write `auto`.");
 }
 
 const sourcesAndTargets = ({ volumes, binds, blocks }: Mounts): (string | undefined)[][] => [

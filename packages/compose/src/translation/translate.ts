@@ -168,6 +168,8 @@ function membersOf({ members, owner, runsOnce }: Unit, taken: Set<string>): Memb
   return members.map((subject) => {
     for (const key of ["x-http", "x-port"] as const)
       if (subject.service[key] !== undefined) subject.warn([key], `\`${key}\` has no effect. Write \`${key}s\`.`);
+    if (subject.service["x-backup"] !== undefined)
+      subject.warn(["x-backup"], "`x-backup` has no effect in a service. Give it to a volume of the file's `volumes`.");
     const domains = domainsOf(subject, taken);
     if (domains.size > 0 && (runsOnce || owner.service.network_mode === "none"))
       subject.refuse(["x-https"], "`x-https` is for a service that keeps running, and has a network.");

@@ -356,3 +356,10 @@ test("`x-backup` chooses a volume's method and pause, and a misspelt one is refu
   for (const text of ["life", "{ pause: 1s }", "{ max_pause: 30 }", "[live]"])
     expect(withBackup(text).problems).toContain("`x-backup` must be");
 });
+
+test("`x-backup: live` is refused for a database's directory, and `x-backup` in a service gets a warning", () => {
+  const rest = "volumes: { data: { x-backup: live } }";
+  expect(translate(["a: { image: redis, volumes: [data:/data] }"], { rest }).problems).toContain("restored wrongly");
+  expect(translate(["a: { image: redis, volumes: [data:/dumps] }"], { rest }).problems).toBe("");
+  expect(translate(["a: { image: a, x-backup: off }"]).warnings).toContain("no effect in a service");
+});

@@ -153,11 +153,19 @@ function emptiestNode({ volumes }: Project, nodes: readonly Node[], pool: string
   return usable.sort((a, b) => load(a) - load(b) || a.Name.localeCompare(b.Name))[0]?.ID ?? "";
 }
 
+const WEAK_BACKUPS: Readonly<Record<string, string>> = {
+  off: "is not backed up",
+  live: "is backed up file by file, which suits no database",
+};
+
 /** Gives the volumes what their `x-backup` says. A volume without it keeps its settings. */
-export async function setBackupMethods({ invocation, volumes }: Project, { backups }: Storage): Promise<void> {
-  for (const { ID: id, Name } of volumes) {
-    const body = backups.get(Name);
+export async function setBackupMethods({ invocation, volumes }: Project, storage: Storage): Promise<void> {
+  const names = [...storage.volumes, ...storage.externalVolumes];
+  for (const { ID: id, Name } of volumes.filter((each) => names.includes(each.Name))) {
+    const body = storage.backups.get(Name);
     if (body && !(await invocation.api.find("setVolumeBackup", { id, body })))
       invocation.note(`Warning: \`x-backup\` of ${Name} has no effect until the servers are upgraded`);
+    const weakness = WEAK_BACKUPS[(await invocation.api.find("getHostVolume", { id }))?.BackupMethod ?? ""];
+    if (weakness) invocation.out.line(`The volume ${Name} ${weakness}. \`x-backup: auto\` changes that.`);
   }
 }
