@@ -48,7 +48,7 @@ export const errors = defineErrors({
   scaleGroupUnknown: { message: 'task group "{group}" specified for scaling does not exist in job', status: 400 },
   scaleGroupRenamed: {
     message:
-      'task group "{group}" runs only until its successor is promoted: to scale it, revert the job to version {version}',
+      'task group "{group}" runs only until its successor has replaced it: to scale it, revert the job to version {version}',
     status: 400,
   },
   scaleErrorWithCount: { message: "scaling action should not contain count if error is true", status: 400 },

@@ -17,6 +17,7 @@ import {
 } from "@steppe/structs";
 
 import { splitByCount } from "./reconciliation/names.js";
+import { presentGroup } from "./reconciliation/renamed-copies.js";
 
 /** `unknown` may or may not serve. It counts as unavailable, but is not free to be disrupted as `down` is. */
 export type Availability = "serving" | "unknown" | "down";
@@ -104,7 +105,8 @@ interface WantedCopies {
 /** The copies that count together. */
 interface Pool {
   readonly wanted: number;
-  readonly serving: Set<Allocation>;
+  /** The IDs of the allocations. */
+  readonly serving: Set<string>;
 }
 
 /**
@@ -121,7 +123,7 @@ export class DisruptionBudget {
   constructor(job: Job, groupName: string, allocs: readonly Allocation[], wanted: WantedCopies) {
     this.#job = job;
     this.#stopsFirst = stopsFirst(job, findGroup(job, groupName));
-    const live = allocs.filter((alloc) => alloc.TaskGroup === groupName && !terminalStatus(alloc));
+    const live = allocs.filter((alloc) => presentGroup(alloc) === groupName && !terminalStatus(alloc));
     const canaries = live.filter((alloc) => this.#isApart(alloc));
     const copies = live.filter((alloc) => !this.#isApart(alloc));
     this.#canaries = this.#poolOf(canaries, new Set(canaries.map(({ Name }) => Name)).size);
@@ -156,7 +158,7 @@ export class DisruptionBudget {
     const hasRoom = [own, this.#copies].every(({ wanted, serving }) => wanted - serving.size < maxParallel);
     // What serves nothing loses nothing, and may need the change to recover.
     if (!hasRoom && !this.isDown(alloc)) return false;
-    own.serving.delete(alloc);
+    own.serving.delete(alloc.ID);
     return true;
   }
 
@@ -172,7 +174,7 @@ export class DisruptionBudget {
       staying.length > wanted ? splitByCount(this.#job, staying, Math.max(wanted, 0), this.#stopsFirst).kept : staying;
     return {
       wanted,
-      serving: new Set(kept.filter((alloc) => this.isServing(alloc))),
+      serving: new Set(kept.filter((alloc) => this.isServing(alloc)).map(({ ID }) => ID)),
     };
   }
 }

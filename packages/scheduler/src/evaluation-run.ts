@@ -1,5 +1,5 @@
 import { must, timestampNs } from "@steppe/shared";
-import { jobKey, type ReadView } from "@steppe/state";
+import { earlierGroup, jobKey, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   allocationAmounts,
@@ -19,7 +19,8 @@ import {
 import { SchedulerCache, type SchedulerContext, type SchedulerResult } from "./context.js";
 import { unmetDependencies } from "./reconciliation/dependencies.js";
 import { keptVersions } from "./reconciliation/kept-versions.js";
-import { findRenaming, type Renaming } from "./reconciliation/renamed-groups.js";
+import { findRegrouping, type Regrouping } from "./reconciliation/regrouping.js";
+import { copiesOf, newGroupNames } from "./reconciliation/renamed-copies.js";
 import { awaitedQueue } from "./reconciliation/launch-queue.js";
 import { blockedEvaluation, blockedFields, type BlockedInfo, preemptionEvaluation } from "./evaluation-rows.js";
 import { GroupFeasibility } from "./nodes/feasibility.js";
@@ -48,7 +49,7 @@ export class EvaluationRun {
   readonly volumes: VolumeUsage;
   readonly placements: JobPlacements;
   readonly settings: PlacementSettings;
-  readonly renaming: Renaming | undefined;
+  readonly regrouping: Regrouping | undefined;
   /** See reconciliation/stand-ins.ts. */
   readonly standIns: Allocation[] = [];
   deploymentID = "";
@@ -83,7 +84,7 @@ export class EvaluationRun {
   ) {
     const key = jobKey(evaluation.Namespace, evaluation.JobID);
     this.job = view.get("jobs", key);
-    this.allocs = view.byIndex("allocations", "byJob", key);
+    this.allocs = this.activeJob ? copiesOf(view, this.activeJob) : view.byIndex("allocations", "byJob", key);
     this.settings = placementSettings(view, this.job, context.config);
     this.builder = new PlanBuilder(evaluation, view.index, context.nowMs, {
       allAtOnce: this.job?.AllAtOnce ?? false,
@@ -93,13 +94,20 @@ export class EvaluationRun {
     if (this.#budget && this.allocs.some((alloc) => alloc.DesiredTransition?.StartFirst)) this.#placedNames = new Set();
     this.usage = new UsageMap(view, this.#budget, context.cache?.usages);
     this.volumes = new VolumeUsage(view, this.job, (alloc) => this.usage.stops(alloc));
-    this.placements = new JobPlacements(view);
-    this.renaming = this.activeJob && findRenaming(view, this.activeJob, this.allocs);
+    const newNames = newGroupNames(this.allocs);
+    for (const oldName of newNames.keys()) this.queued[oldName] = 0;
+    this.placements = new JobPlacements(view, newNames);
+    this.regrouping = this.activeJob && findRegrouping(view, this.activeJob, this.allocs);
   }
 
   /** The job, unless it is stopped or purged. */
   get activeJob(): Job | undefined {
     return this.job && !this.job.Stop ? this.job : undefined;
+  }
+
+  /** The definition that a group of the job has in one of the job's versions, possibly under another name. */
+  groupIn(version: Job, group: TaskGroup): TaskGroup {
+    return earlierGroup(this.view, version, this.job ?? version, group.Name) ?? group;
   }
 
   /** Loads a job version's candidate nodes. Call it before placing; an evaluation that places nothing can skip it. */
@@ -265,13 +273,13 @@ export class EvaluationRun {
     return waits && !keepsVersion;
   }
 
-  /** The earlier version that a group stays on while the job's version waits for its dependencies, or renames it. */
+  /** The earlier version that a group stays on while the job's version waits for its dependencies, or regroups it. */
   keptVersion(groupName: string): Job | undefined {
     const job = this.activeJob;
     if (!job) return undefined;
     this.#keptVersions ??= keptVersions(this.view, job, this.allocs);
-    const renamed = this.renaming?.isPromoted === false ? this.renaming.removed.get(groupName) : undefined;
-    return this.#keptVersions.get(groupName) ?? renamed;
+    const regrouped = this.regrouping?.isPromoted === false ? this.regrouping.removed.get(groupName) : undefined;
+    return this.#keptVersions.get(groupName) ?? regrouped;
   }
 
   /** The definition of a group that the job no longer has, if the group stays while the job's version waits. */

@@ -41,5 +41,6 @@ export { keptByReturningNode, lostWithNode } from "./returning-node.js";
 export { displacedCopies } from "./reconciliation/displaced-copies.js";
 export { inPoolAndDatacenters, poolsClosedTo } from "./nodes/node-set.js";
 export { diskHolders } from "./reconciliation/disk-holders.js";
-export { findRenaming } from "./reconciliation/renamed-groups.js";
+export { findRegrouping } from "./reconciliation/regrouping.js";
 export { obstacleToMove, type VolumeMove } from "./volume-move.js";
+export { copiesOf, presentGroup, presentGroupIn } from "./reconciliation/renamed-copies.js";

@@ -34,6 +34,7 @@ import { evaluateAgain, FollowUps } from "./reconciliation/follow-ups.js";
 import { applyInterruptions } from "./reconciliation/interruptions.js";
 import { acceptLateResults } from "./reconciliation/late-results.js";
 import { type GroupChanges, reconcileGroup, stopGroup, type UpdateClassifier } from "./reconciliation/reconciler.js";
+import { presentGroup } from "./reconciliation/renamed-copies.js";
 import { queueBlockedGroup, placeAll } from "./reconciliation/replacements.js";
 import { chooseStandIns } from "./reconciliation/stand-ins.js";
 import { StopReason } from "./reconciliation/stop-reasons.js";
@@ -56,7 +57,7 @@ export function* scheduleService(run: EvaluationRun): Generator<void, SchedulerR
   const job = run.activeJob;
   const groups = job?.TaskGroups ?? [];
   const keptGroups: TaskGroup[] = [];
-  const renamed = renamedStandIns(run, deployments);
+  const regrouped = regroupedStandIns(run, deployments);
   for (const [name, allocs] of byGroup) {
     const kept = run.keptGroup(name);
     if (kept) keptGroups.push(kept);
@@ -64,7 +65,7 @@ export function* scheduleService(run: EvaluationRun): Generator<void, SchedulerR
       stopRemovedGroup(
         run,
         name,
-        allocs.filter((one) => !renamed.has(one)),
+        allocs.filter((one) => !regrouped.has(one)),
       );
   }
   if (!job) return run.finish();
@@ -77,8 +78,8 @@ export function* scheduleService(run: EvaluationRun): Generator<void, SchedulerR
     works.push(yield* reconcile(run, job, group, byGroup.get(group.Name) ?? [], deployments));
   for (const work of works) trackPlacements(run, work);
   for (const work of works) applyChanges(run, job, work);
-  for (const alloc of renamed) run.placements.add(alloc.TaskGroup, alloc.NodeID);
-  for (const alloc of [...renamed, ...works.flatMap(({ changes }) => changes.standIns)]) run.standIns.push(alloc);
+  for (const alloc of regrouped) run.placements.add(alloc.TaskGroup, alloc.NodeID);
+  for (const alloc of [...regrouped, ...works.flatMap(({ changes }) => changes.standIns)]) run.standIns.push(alloc);
   if (hasEnded) for (const alloc of run.standIns.splice(0)) run.stop({ alloc, reason: StopReason.notNeeded });
   if (works.some(({ changes, waitsForJobs }) => !waitsForJobs && placesAny(changes))) yield* run.loadNodes();
   for (const { group, changes, waitsForJobs } of works) {
@@ -89,13 +90,13 @@ export function* scheduleService(run: EvaluationRun): Generator<void, SchedulerR
   return run.finish();
 }
 
-/** After the promotion, the copies of a renamed group stop as those under its new name begin to serve. */
-function renamedStandIns(run: EvaluationRun, { current }: JobDeployments): Set<Allocation> {
-  const { renaming, allocs, view } = run;
-  if (!renaming?.isPromoted || current?.Status === DeploymentStatus.successful) return new Set();
-  const old = allocs.filter(({ TaskGroup }) => renaming.removed.has(TaskGroup) && !run.keptGroup(TaskGroup));
-  const copies = allocs.filter(({ TaskGroup }) => renaming.added.some(({ Name }) => Name === TaskGroup));
-  const count = renaming.added.reduce((sum, { Count }) => sum + Count, 0);
+/** After the promotion, the copies of split or merged groups stop as those of the new groups begin to serve. */
+function regroupedStandIns(run: EvaluationRun, { current }: JobDeployments): Set<Allocation> {
+  const { regrouping, allocs, view } = run;
+  if (!regrouping?.isPromoted || current?.Status === DeploymentStatus.successful) return new Set();
+  const old = allocs.filter(({ TaskGroup }) => regrouping.removed.has(TaskGroup) && !run.keptGroup(TaskGroup));
+  const copies = allocs.filter(({ TaskGroup }) => regrouping.added.some(({ Name }) => Name === TaskGroup));
+  const count = regrouping.added.reduce((sum, { Count }) => sum + Count, 0);
   const silent = [...old, ...copies].filter(({ NodeID }) => {
     const node = view.get("nodes", NodeID);
     return !node || isUnresponsiveNode(node);
@@ -104,7 +105,7 @@ function renamedStandIns(run: EvaluationRun, { current }: JobDeployments): Set<A
 }
 
 export function groupAllocations(allocs: readonly Allocation[]): Map<string, Allocation[]> {
-  return groupBy(allocs, (alloc) => alloc.TaskGroup);
+  return groupBy(allocs, presentGroup);
 }
 
 function* reconcile(
@@ -137,7 +138,7 @@ function* reconcile(
     approved,
     approvedCount: approvedCount(run.view, job, group.Name),
     countBehindCanaries: countBehindCanaries(run.view, job, group),
-    isRenamed: run.renaming?.added.includes(group) === true,
+    isRegrouped: run.regrouping?.added.includes(group) === true,
     diskHolders: diskHolders(job, group, allocs),
   });
   run.builder.countUpdates(group.Name, changes.updates);

@@ -6,7 +6,6 @@ import {
   DeploymentStatus,
   type DesiredUpdates,
   EvalTrigger,
-  findGroup,
   isCanary,
   type Job,
   type Node,
@@ -242,7 +241,7 @@ function* nodesWithoutCopy(
   { taken }: Pick<SystemAllocations, "taken">,
 ): Generator<void, Node[]> {
   const { nodes } = yield* run.loadNodes(version);
-  const feasibility = run.feasibility(version, findGroup(version, group.Name) ?? group);
+  const feasibility = run.feasibility(version, run.groupIn(version, group));
   return nodes.filter((node) => !taken.has(node.ID) && feasibility.infeasible(node) === null);
 }
 
@@ -260,7 +259,7 @@ function* countLacking(
   const failedOn = new Set([...failed, ...rescheduled].map(({ NodeID }) => NodeID));
   const displacedFrom = new Set([...displaced, ...migrating].map(({ NodeID }) => NodeID));
   const hasRoom = (node: Node): boolean =>
-    isChoice(run.placer(version, findGroup(version, group.Name) ?? group).chooseOn(node));
+    isChoice(run.placer(version, run.groupIn(version, group)).chooseOn(node));
   let lacking = 0;
   for (const [i, node] of missing.filter(({ ID }) => failedOn.has(ID) || displacedFrom.has(ID)).entries()) {
     if (failedOn.has(node.ID) || hasRoom(node)) lacking++;
@@ -369,7 +368,7 @@ function placeOn(
   { node, previous, replaces, canary, job }: NodeWork,
   updates: DesiredUpdates,
 ): void {
-  const group = findGroup(job, newestGroup.Name) ?? newestGroup;
+  const group = run.groupIn(job, newestGroup);
   const running = replaces && previous !== null;
   if (running) run.release(previous);
   const chosen = run.placer(job, group).chooseOn(node);

@@ -18,8 +18,10 @@ export class Cluster extends TestState {
     this.becomeHealthy();
   }
 
-  release(name: string, options: JobOptions = this.options): Job {
+  /** `idleGroup` names a second group with the same tasks and a count of 0. */
+  release(name: string, options: JobOptions & { idleGroup?: string } = this.options): Job {
     const job = makeJob({ ...options, task: { ...options.task, Env: { RELEASE: name } } });
+    if (options.idleGroup) job.TaskGroups.push({ ...job.TaskGroups[0], Name: options.idleGroup, Count: 0 });
     this.settle(this.register(job));
     return job;
   }

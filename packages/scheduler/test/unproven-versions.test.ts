@@ -106,8 +106,9 @@ test("a lower count after a rejection keeps the copy that needs no replacement",
   expect(cluster.live()).toMatchObject([{ ID: old.ID }]);
 });
 
-describe("a renamed group with canaries", () => {
-  const options = { count: 2, group: { ...CANARY, Name: "h" } };
+// A second added group with the same tasks leaves open which of the two has the new name.
+describe.each([["renamed", undefined], ["split", "i"]])("a %s group with canaries", (_, idleGroup) => {
+  const options = { count: 2, group: { ...CANARY, Name: "h" }, idleGroup };
   function renamed() {
     const cluster = new Cluster({ count: 2, group: CANARY }, 3);
     cluster.release("b", options);
@@ -115,11 +116,12 @@ describe("a renamed group with canaries", () => {
     return cluster;
   }
 
-  test("needs its promotion, and then stops an old copy for each new one that serves", () => {
+  test("needs its promotion, and then replaces the old copies", () => {
     const cluster = renamed();
     expect(cluster.releases()).toBe("aab");
     cluster.promote();
-    expect(cluster.releases()).toBe("abb");
+    // The copy of a renamed group stops before its replacement starts, as in any update.
+    expect(cluster.releases()).toBe(idleGroup ? "abb" : "bb");
     cluster.becomeHealthy();
     expect([cluster.releases(), cluster.deployment().Status]).toEqual(["bb", "successful"]);
   });
@@ -128,9 +130,9 @@ describe("a renamed group with canaries", () => {
     const cluster = new Cluster({ count: 3, group: CANARY }, 3);
     const Constraints = [
       { Operand: "distinct_hosts" },
-      { LTarget: "${node.unique.id}", Operand: "=", RTarget: cluster.nodeIDs[0] },
+      { LTarget: "${node.unique.id}", Operand: "=", RTarget: cluster.addNode().ID },
     ];
-    cluster.release("b", { count: 3, group: { ...options.group, Constraints } });
+    cluster.release("b", { ...options, count: 3, group: { ...options.group, Constraints } });
     cluster.becomeHealthy();
     cluster.promote();
     expect(cluster.releases()).toBe("aab");
@@ -162,7 +164,7 @@ describe("a renamed group with canaries", () => {
     cluster.setNodes("ready");
     expect(cluster.releases()).toBe("aa");
     expect(() => cluster.scale(3, "h")).toThrow("revert the job");
-    expect(cluster.stopAndStart().TaskGroups).toMatchObject([{ Name: "g" }]);
+    expect(cluster.stopAndStart().TaskGroups.map(({ Name }) => Name)).toEqual(idleGroup ? [idleGroup, "g"] : ["g"]);
     expect(cluster.releases()).toBe("aa");
   });
 });

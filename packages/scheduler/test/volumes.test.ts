@@ -168,6 +168,12 @@ describe("sticky volumes", () => {
     expect(claims(state)).toMatchObject([{ ID, AllocID: state.liveAllocs(sticky("n2"))[0]?.ID }]);
   });
 
+  test("are found again by a renamed group", () => {
+    const { state } = started();
+    const job = sticky("n2");
+    expect(deploy(state, { ...job, TaskGroups: [{ ...job.TaskGroups[0], Name: "h" }] })).toEqual(["0 n1"]);
+  });
+
   test("an allocation waits for its node, job why says so, and it returns", () => {
     const { state, n1 } = started();
     setStatus(state, n1, "down");

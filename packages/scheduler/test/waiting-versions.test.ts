@@ -163,6 +163,8 @@ describe("a new version whose dependency is not met", () => {
     expect(state.releases).toEqual(before);
     state.endMigration("complete");
     state.reevaluate();
+    expect(state.releases).toEqual(["new2", ...before.slice(1)]);
+    state.becomeHealthy();
     expect(state.releases).toEqual(before.map(() => "new2"));
   });
 

@@ -1,4 +1,11 @@
-import { isAbandonedBy, ownReschedulePolicy, rescheduleDecision, withoutSilentCopies } from "@steppe/scheduler";
+import {
+  copiesOf,
+  isAbandonedBy,
+  ownReschedulePolicy,
+  presentGroup,
+  rescheduleDecision,
+  withoutSilentCopies,
+} from "@steppe/scheduler";
 import { approvedCount, type Change, jobKey, type ReadView } from "@steppe/state";
 import {
   type Allocation,
@@ -109,9 +116,11 @@ export class RestartCoordinator implements Reconciler {
       return [];
     }
     const isBeingScheduled = state.byIndex("evaluations", "byJob", key).some(isPendingForSystemJob);
-    const present = withoutSilentCopies(state, allocs);
+    const present = withoutSilentCopies(state, copiesOf(state, job));
     return job.TaskGroups.flatMap((group) => {
-      const isProven = this.#provenGroupsByJob.get(key)?.has(group.Name) === true;
+      const isProven = present
+        .filter((alloc) => presentGroup(alloc) === group.Name && hasOpenRequest(alloc))
+        .every(({ TaskGroup }) => this.#provenGroupsByJob.get(key)?.has(TaskGroup));
       return nextRestarts(job, group, present, {
         isProven,
         isBeingScheduled,

@@ -1,4 +1,11 @@
-import { DisruptionBudget, isRestarting, withoutSilentCopies } from "@steppe/scheduler";
+import {
+  copiesOf,
+  DisruptionBudget,
+  isRestarting,
+  presentGroup,
+  presentGroupIn,
+  withoutSilentCopies,
+} from "@steppe/scheduler";
 import { approvedCount, jobKey, mayHaveTaskField, type ReadView } from "@steppe/state";
 import {
   type Allocation,
@@ -82,7 +89,7 @@ export function nextRestarts(
   all: readonly Allocation[],
   { isProven, approvedCount, ...knowledge }: Knowledge,
 ): RestartRound {
-  const allocs = all.filter((one) => one.TaskGroup === group.Name && one.Job.CreateIndex === job.CreateIndex);
+  const allocs = all.filter((one) => presentGroup(one) === group.Name && one.Job.CreateIndex === job.CreateIndex);
   const live = allocs.filter((alloc) => !terminalStatus(alloc));
   const asking = live.filter(hasOpenRequest).sort((a, b) => a.CreateIndex - b.CreateIndex);
   const budget = new DisruptionBudget(job, group.Name, allocs, {
@@ -107,9 +114,9 @@ export function nextRestarts(
 export function canBeSpared(view: ReadView, alloc: Allocation): boolean {
   const key = jobKey(alloc.Namespace, alloc.JobID);
   const job = view.get("jobs", key);
-  const group = job && findGroup(job, alloc.TaskGroup);
+  const group = job && findGroup(job, presentGroupIn(view, job, alloc));
   if (!job || !group || job.Type.endsWith("batch") || alloc.DesiredTransition?.Migrate) return true;
-  const all = view.byIndex("allocations", "byJob", key).filter(({ Job }) => Job.CreateIndex === job.CreateIndex);
+  const all = copiesOf(view, job).filter(({ Job }) => Job.CreateIndex === job.CreateIndex);
   const wanted = { approvedCount: approvedCount(view, job, group.Name) };
   const budget = new DisruptionBudget(job, group.Name, withoutSilentCopies(view, all), wanted);
   return budget.take(alloc, group.Update?.MaxParallel || 1);

@@ -1,4 +1,4 @@
-import { diskHolders, displacedCopies, findRenaming } from "@steppe/scheduler";
+import { copiesOf, diskHolders, displacedCopies, findRegrouping, presentGroup } from "@steppe/scheduler";
 import { groupBy, NS_PER_MS } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
@@ -35,11 +35,11 @@ export class CopyRecords {
     const key = jobKey(job.Namespace, job.ID);
     let ids = this.#byJob.get(key);
     if (!ids) {
-      const allocs = view.byIndex("allocations", "byJob", key);
-      const renaming = findRenaming(view, job, allocs);
-      const removed = renaming?.isPromoted === false ? [...renaming.removed] : [];
+      const allocs = copiesOf(view, job);
+      const regrouping = findRegrouping(view, job, allocs);
+      const removed = regrouping?.isPromoted === false ? [...regrouping.removed] : [];
       const groups = [...job.TaskGroups, ...removed.flatMap(([name, version]) => findGroup(version, name) ?? [])];
-      const byGroup = groupBy(allocs, ({ TaskGroup }) => TaskGroup);
+      const byGroup = groupBy(allocs, presentGroup);
       ids = new Set(groups.flatMap((group) => neededIDs(view, job, group, byGroup.get(group.Name) ?? [], this.#nowMs)));
       this.#byJob.set(key, ids);
     }

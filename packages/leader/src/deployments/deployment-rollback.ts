@@ -69,7 +69,9 @@ export function rollbackOf(
 
 /** A new rule of a namespace stops nothing that runs, so a failed release may return to what it replaces. */
 const wasInService = (view: ReadView, stable: Job, current: Job): boolean =>
-  stable.TaskGroups.some(({ Name }) => approvedVersion(view, current, Name)?.Version === stable.Version) ||
+  [...stable.TaskGroups, ...current.TaskGroups].some(
+    ({ Name }) => approvedVersion(view, current, Name)?.Version === stable.Version,
+  ) ||
   view
     .byIndex("allocations", "byJob", jobKey(stable.Namespace, stable.ID))
     .some((alloc) => !terminalStatus(alloc) && alloc.Job.Version === stable.Version);

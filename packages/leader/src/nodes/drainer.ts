@@ -1,9 +1,11 @@
 import { MonotonicDeadline, NS_PER_MS } from "@steppe/shared";
 import {
   allowsRescheduling,
+  copiesOf,
   DisruptionBudget,
   isKnownToServe,
   parseTimestampMs,
+  presentGroupIn,
   succeeds,
   withoutSilentCopies,
 } from "@steppe/scheduler";
@@ -217,11 +219,12 @@ export class Drainer implements Reconciler {
   /** The copies on nodes whose deadline has passed are about to go, whatever the budget says. */
   #budgetOf(alloc: Allocation, { budgets }: Round): DisruptionBudget {
     const { state } = this.#context;
-    const key = `${keyOf(alloc)}\0${alloc.TaskGroup}`;
+    const job = state.get("jobs", keyOf(alloc)) ?? alloc.Job;
+    const group = presentGroupIn(state, job, alloc);
+    const key = `${keyOf(alloc)}\0${group}`;
     let budget = budgets.get(key);
     if (!budget) {
-      const allocs = withoutSilentCopies(state, state.byIndex("allocations", "byJob", keyOf(alloc)));
-      const [job, group] = [state.get("jobs", keyOf(alloc)) ?? alloc.Job, alloc.TaskGroup];
+      const allocs = withoutSilentCopies(state, copiesOf(state, job));
       budget = new DisruptionBudget(job, group, allocs, { approvedCount: approvedCount(state, job, group) });
       for (const one of allocs) if (this.#isOverdue(one)) budget.take(one, Infinity);
       budgets.set(key, budget);

@@ -27,6 +27,7 @@ import { EvaluationRun } from "../evaluation-run.js";
 import { isFullyRunning } from "../pending-tasks.js";
 import { allocationName } from "../reconciliation/allocation-row.js";
 import { describeQueue } from "../reconciliation/launch-queue.js";
+import { presentGroup } from "../reconciliation/renamed-copies.js";
 import { scheduleRun } from "../schedule.js";
 import { csiNotes } from "./csi.js";
 import { JobOverlay } from "./job-overlay.js";
@@ -132,7 +133,7 @@ export function* explain(
     const scope = { job: wanted, index, placer: run.placer(wanted, group), usage: run.usage, random: context.random };
     const whole = yield* surveyNodes(view, scope, maxNodes);
     const survey = namesNodes ? whole : withoutNodes(whole);
-    const live = run.allocs.filter((alloc) => alloc.TaskGroup === group.Name && !terminalStatus(alloc));
+    const live = run.allocs.filter((alloc) => presentGroup(alloc) === group.Name && !terminalStatus(alloc));
     const running = live.filter(isFullyRunning).length;
     const placeable = placed.get(group.Name) ?? 0;
     const missing = run.queued[group.Name] ?? 0;
@@ -254,7 +255,9 @@ function latest(
   limit: number,
 ): Allocation[] {
   return allocs
-    .filter((alloc) => alloc.TaskGroup === group.Name && (evalID ? alloc.EvalID === evalID : !terminalStatus(alloc)))
+    .filter(
+      (alloc) => presentGroup(alloc) === group.Name && (evalID ? alloc.EvalID === evalID : !terminalStatus(alloc)),
+    )
     .sort((a, b) => b.CreateIndex - a.CreateIndex || (a.Name < b.Name ? -1 : 1))
     .slice(0, limit);
 }
@@ -321,7 +324,7 @@ function diskNotes({ awaitedDiskNodes }: EvaluationRun, namesNodes: boolean): st
 function budgetNotes({ view, allocs, deploymentID }: EvaluationRun, job: Job): string[] {
   const isDeploying = view.get("deployments", deploymentID)?.Status === DeploymentStatus.running;
   return job.TaskGroups.flatMap(({ Name, Update, Migrate }) => {
-    const live = allocs.filter((alloc) => alloc.TaskGroup === Name && !terminalStatus(alloc));
+    const live = allocs.filter((alloc) => presentGroup(alloc) === Name && !terminalStatus(alloc));
     const { unavailable } = new DisruptionBudget(job, Name, allocs, { approvedCount: approvedCount(view, job, Name) });
     const copies = `${unavailable} of its copies ${unavailable === 1 ? "is" : "are"}`;
     const note = (what: string, limit = 0): string[] =>

@@ -10,24 +10,27 @@ export class JobPlacements {
   readonly #view: ReadView;
   readonly #byNode = new Map<string, Map<string, number>>();
   readonly #counters: PropertyCounter[] = [];
+  readonly #newNames: ReadonlyMap<string, string> | undefined;
 
-  constructor(view: ReadView) {
+  /** The copies of a renamed group count together, under the name that `newNames` has for the old one. */
+  constructor(view: ReadView, newNames?: ReadonlyMap<string, string>) {
+    this.#newNames = newNames;
     this.#view = view;
   }
 
   add(group: string, nodeID: string): void {
-    this.#change(group, nodeID, 1);
+    this.#change(this.#nameOf(group), nodeID, 1);
   }
 
   remove(group: string, nodeID: string): void {
-    this.#change(group, nodeID, -1);
+    this.#change(this.#nameOf(group), nodeID, -1);
   }
 
   /** How many allocations of the job, or of one of its groups, are on a node. */
   onNode(nodeID: string, group?: string): number {
     const groups = this.#byNode.get(nodeID);
     if (!groups) return 0;
-    if (group !== undefined) return groups.get(group) ?? 0;
+    if (group !== undefined) return groups.get(this.#nameOf(group)) ?? 0;
     let sum = 0;
     for (const count of groups.values()) sum += count;
     return sum;
@@ -35,13 +38,17 @@ export class JobPlacements {
 
   /** A counter of the values that a node property has among the placements of the job, or of one group. */
   countProperty(attribute: string, group?: string): PropertyCounter {
-    const counter = new PropertyCounter(attribute, group);
+    const counter = new PropertyCounter(attribute, group && this.#nameOf(group));
     for (const [nodeID, groups] of this.#byNode) {
       const node = this.#view.get("nodes", nodeID);
       if (node) for (const [name, count] of groups) counter.change(name, node, count);
     }
     this.#counters.push(counter);
     return counter;
+  }
+
+  #nameOf(group: string): string {
+    return this.#newNames?.get(group) ?? group;
   }
 
   #change(group: string, nodeID: string, by: number): void {

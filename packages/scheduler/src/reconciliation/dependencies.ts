@@ -18,6 +18,7 @@ import {
 
 import { isKnownToServe } from "../availability.js";
 import { earlierVersions } from "./job-versions.js";
+import { presentGroup } from "./renamed-copies.js";
 import { runningVersion } from "./running-version.js";
 import { needsReplacement } from "./task-changes.js";
 
@@ -43,7 +44,7 @@ export function unmetDependencies(
 
 /** Whether the group has had an allocation of this version, or the version only scales, adjusts or reverts it. */
 function hasBegun(view: ReadView, job: Job, group: TaskGroup, allocs: readonly Allocation[]): boolean {
-  const own = allocs.filter((alloc) => alloc.TaskGroup === group.Name && alloc.Job.CreateIndex === job.CreateIndex);
+  const own = allocs.filter((alloc) => presentGroup(alloc) === group.Name && alloc.Job.CreateIndex === job.CreateIndex);
   if (own.some((alloc) => alloc.Job.Version === job.Version)) return true;
   return startedVersions(view, job, group, own).some((version) => !needsReplacement(version, job, group.Name));
 }

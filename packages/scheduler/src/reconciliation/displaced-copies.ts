@@ -27,7 +27,7 @@ export function displacedCopies(
   group: TaskGroup,
   allocs: readonly Allocation[],
 ): Allocation[] {
-  const slots = { Name: group.Name, Count: countBehindCanaries(view, job, group) };
+  const slots = { Count: countBehindCanaries(view, job, group) };
   const candidates = allocs.filter((alloc) => isDisplaced(alloc) && belongsTo(alloc, job) && hasSlot(alloc, slots));
   if (candidates.length === 0) return candidates;
   const copyOf = (alloc: Allocation): string => (runsOnEveryNode(job) ? alloc.NodeID : alloc.Name);
@@ -46,9 +46,9 @@ export function displacedCopies(
  * Whether the group's count still includes the copy. An index beyond the count of the allocation's own version belongs
  * to a copy that was kept when the count fell.
  */
-export function hasSlot(alloc: Allocation, group: Pick<TaskGroup, "Name" | "Count">): boolean {
+export function hasSlot(alloc: Allocation, group: Pick<TaskGroup, "Count">): boolean {
   const index = Math.max(nameIndex(alloc), 0);
-  const ownCount = findGroup(alloc.Job, group.Name)?.Count ?? 0;
+  const ownCount = findGroup(alloc.Job, alloc.TaskGroup)?.Count ?? 0;
   return index < group.Count || (index >= ownCount && group.Count >= ownCount);
 }
 

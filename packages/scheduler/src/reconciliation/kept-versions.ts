@@ -12,6 +12,7 @@ import {
 import { isOfVersion } from "./classification.js";
 import { unmetDependencies } from "./dependencies.js";
 import { usesDeployments } from "./deployments.js";
+import { presentGroup } from "./renamed-copies.js";
 import { runningVersion } from "./running-version.js";
 import { needsReplacement } from "./task-changes.js";
 
@@ -25,11 +26,8 @@ export function keptVersions(view: ReadView, job: Job, allocs: readonly Allocati
   const awaited = job.TaskGroups.flatMap((group) => unmetDependencies(view, job, group, allocs));
   if (awaited.length === 0) return kept;
   const hasBegun = allocs.some((alloc) => isOfVersion(alloc, job));
-  for (const name of new Set([
-    ...job.TaskGroups.map(({ Name }) => Name),
-    ...allocs.map(({ TaskGroup }) => TaskGroup),
-  ])) {
-    const own = allocs.filter(({ TaskGroup }) => TaskGroup === name);
+  for (const name of new Set([...job.TaskGroups.map(({ Name }) => Name), ...allocs.map(presentGroup)])) {
+    const own = allocs.filter((alloc) => presentGroup(alloc) === name);
     const running = runningVersion(view, job, name, own);
     if (!running) continue;
     const group = findGroup(job, name);
@@ -51,7 +49,7 @@ export function keptVersions(view: ReadView, job: Job, allocs: readonly Allocati
 }
 
 /**
- * Whether a group that could start needs a removed group's volume or static port, as after a rename. The waiting groups
+ * Whether a group that could start needs a removed group's volume or static port, as after a merge. The waiting groups
  * may depend on that group, so keeping the removed one would keep them waiting forever.
  */
 function holdsUpAnother(removed: TaskGroup | undefined, job: Job, awaited: readonly AwaitedJob[]): boolean {

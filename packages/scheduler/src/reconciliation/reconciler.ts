@@ -83,7 +83,7 @@ export interface EarlierVersions {
   /** How many copies stay if the group is in its canary phase. */
   readonly countBehindCanaries?: number;
   /** The group takes the place of one that the job no longer has. */
-  readonly isRenamed?: boolean;
+  readonly isRegrouped?: boolean;
   /** By name: the stopped allocation that has the sticky disk of a missing copy. */
   readonly diskHolders?: ReadonlyMap<string, Allocation>;
 }
@@ -170,7 +170,7 @@ export function* reconcileGroup(
   const willBeOutdated = waits && needsReplacement(keptVersion, job, group.Name);
   const hasOutdated =
     willBeOutdated || outdated.destructive.length > 0 || replacesOldCopy(job, [...replaced, ...moved], rollout);
-  const canarying = inCanaryPhase(group, canaries, rollout, hasOutdated || earlier.isRenamed === true);
+  const canarying = inCanaryPhase(group, canaries, rollout, hasOutdated || earlier.isRegrouped === true);
   changes.desiredCanaries = canarying ? rollout.canaries : 0;
   const versionOf = (previous: Allocation): Job | undefined => {
     const isHalted = rollout.hasFailed || rollout.isPaused;

@@ -1,6 +1,5 @@
 import {
   type Allocation,
-  findGroup,
   groupVolumeUses,
   type Job,
   keepsDisk,
@@ -9,6 +8,7 @@ import {
   type TaskGroup,
   terminalStatus,
 } from "@steppe/structs";
+import { allocationName } from "./allocation-row.js";
 import { usesDeployments } from "./deployments.js";
 import { awaitedDiskNode } from "./disk-wait.js";
 import { type EvaluationRun, isChoice } from "../evaluation-run.js";
@@ -66,8 +66,10 @@ function* placeOne(
   placement: Placement,
   surplus: Allocation[],
 ): Generator<void, void> {
-  const { name, previous, cause, job = newest } = placement;
-  const group = job === newest ? newestGroup : (findGroup(job, newestGroup.Name) ?? newestGroup);
+  const { previous, cause, job = newest } = placement;
+  const group = job === newest ? newestGroup : run.groupIn(job, newestGroup);
+  const index = Math.max(nameIndex({ Name: placement.name }), 0);
+  const name = group.Name === newestGroup.Name ? placement.name : allocationName(job, group.Name, index);
   const diskNode = previous && cause !== "migrate" ? awaitedDiskNode(run, group, previous) : undefined;
   if (diskNode) {
     run.awaitedDiskNodes.set(group.Name, diskNode);
@@ -80,7 +82,6 @@ function* placeOne(
     previous !== null && FREES_RESOURCES.has(cause) && previous.ClientStatus !== "failed" && !startsFirst;
   // A drain has a deadline, so its allocations stop even if no replacement fits. An update or a rebalance waits.
   const previousMustStop = takesOverResources && cause === "migrate" && targetNodeID === "";
-  const index = Math.max(nameIndex({ Name: name }), 0);
   const uses = groupVolumeUses(group, index);
   const claim = uses.map((use) => run.volumes.claim(group, index, use)).find((each) => each !== undefined);
   // An allocation that waits for the node of its own volume must not block the rest of the group.
@@ -100,7 +101,7 @@ function* placeOne(
   const preferred = requiredNodeID ? run.view.get("nodes", requiredNodeID) : preferredNode(run, group, placement);
   const { outcome, leaving } = yield* chooseWithRoom(run, surplus, preferred?.ID, function* () {
     const chosen = yield* placer.choose({ penalized, preferred, index });
-    return isChoice(chosen) ? run.withinQuota(job, group, chosen, name) : chosen;
+    return isChoice(chosen) ? run.withinQuota(job, group, chosen, placement.name) : chosen;
   });
   if (!isChoice(outcome)) {
     run.fail(group, outcome, index, hasOwnVolume || placer.lowDisk.heldCopies.has(index));
@@ -168,9 +169,12 @@ function trackerOf(placement: Placement, group: TaskGroup, nowMs: number) {
   return previous.RescheduleTracker ?? null;
 }
 
-/** With a sticky or migrating ephemeral disk, prefer the node that has the disk. */
+/** The node that has the sticky disk. A renamed group has no claims yet, so it finds its sticky volumes there too. */
 function preferredNode(run: EvaluationRun, group: TaskGroup, { previous }: Placement) {
-  if (!previous || !keepsDisk(group)) return undefined;
+  if (!previous) return undefined;
+  const followsVolume =
+    previous.TaskGroup !== group.Name && Object.values(group.Volumes ?? {}).some(({ Sticky }) => Sticky);
+  if (!keepsDisk(group) && !followsVolume) return undefined;
   const node = run.view.get("nodes", lastStarted(run.view, previous).NodeID);
   return node?.Status === NodeStatus.ready ? node : undefined;
 }

@@ -1,6 +1,13 @@
 import { requiredLogVersion } from "@steppe/peers";
 import { nowNs } from "@steppe/shared";
-import { defaultPool, governanceErrors, jobKey, type PayloadOf, SCHEDULER_CONFIG_KEY } from "@steppe/state";
+import {
+  defaultPool,
+  governanceErrors,
+  jobKey,
+  type PayloadOf,
+  renamedGroups,
+  SCHEDULER_CONFIG_KEY,
+} from "@steppe/state";
 import {
   canonicalizeJob,
   COMPOSE_RELEASE_LOG_VERSION,
@@ -177,14 +184,28 @@ export function admit(
   };
 }
 
+/** The servers infer a rename, so `job plan` shows which group gets which disks. */
 function renamedDiskWarnings(existing: Job, job: Job): string[] {
-  const onlyIn = (one: Job, other: Job): string | undefined => {
+  const onlyIn = (one: Job, other: Job): Set<string> => {
     const names = new Set(other.TaskGroups.map(({ Name }) => Name));
-    return one.TaskGroups.find((group) => keepsFiles(one, group) && !names.has(group.Name))?.Name;
+    return new Set(
+      one.TaskGroups.filter((group) => keepsFiles(one, group) && !names.has(group.Name)).map(({ Name }) => Name),
+    );
   };
   const [removed, added] = [onlyIn(existing, job), onlyIn(job, existing)];
-  if (removed === undefined || added === undefined) return [];
-  return [`group "${added}" starts with empty disks: to keep the sticky disks of "${removed}", keep that name`];
+  const warnings: string[] = [];
+  for (const [before, after] of renamedGroups(existing, job)) {
+    if (!removed.has(before) || !added.has(after)) continue;
+    warnings.push(`group "${after}" counts as the new name of "${before}", and takes over its sticky disks`);
+    removed.delete(before);
+    added.delete(after);
+  }
+  const [[left], [empty]] = [removed, added];
+  if (left === undefined || empty === undefined) return warnings;
+  return [
+    ...warnings,
+    `group "${empty}" starts with empty disks: to keep the sticky disks of "${left}", keep that name`,
+  ];
 }
 
 /** Applies the present rules of the job's namespace, to a new version or an old one. Returns warnings. @throws 4xx */

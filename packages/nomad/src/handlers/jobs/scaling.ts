@@ -1,4 +1,4 @@
-import { findRenaming } from "@steppe/scheduler";
+import { copiesOf, findRegrouping, presentGroup } from "@steppe/scheduler";
 import { nowNs } from "@steppe/shared";
 import { jobKey, type ReadView, unlimitedMemoryErrors } from "@steppe/state";
 import {
@@ -120,8 +120,11 @@ export const scalingHandlers = {
 } satisfies Partial<Handlers>;
 
 function unknownGroup(view: ReadView, job: Job, group: string): Error {
-  const renaming = findRenaming(view, job, view.byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID)));
-  const version = renaming?.isPromoted === false ? renaming.removed.get(group)?.Version : undefined;
+  const allocs = copiesOf(view, job);
+  const renamed = allocs.find((one) => one.TaskGroup === group && presentGroup(one) !== group && !terminalStatus(one));
+  if (renamed) return errors.scaleGroupRenamed({ group, version: renamed.Job.Version });
+  const regrouping = findRegrouping(view, job, allocs);
+  const version = regrouping?.isPromoted === false ? regrouping.removed.get(group)?.Version : undefined;
   return version === undefined ? errors.scaleGroupUnknown({ group }) : errors.scaleGroupRenamed({ group, version });
 }
 

@@ -117,14 +117,17 @@ test("a scaled job still has the text that it was written as", async () => {
   expect((await server.get("/v1/job/web/submission?version=1")).json).toMatchObject({ ...Submission, Version: 1 });
 });
 
-test("a rename warns of its empty disks, and a count for the old name gets advice until the promotion", async () => {
+test.each([
+  ["rename", ["h"], '"h" counts as the new name of "g", and takes over its sticky disks'],
+  ["split", ["h", "i"], '"h" starts with empty disks'],
+])("a %s says what becomes of the disks, and a count for the old name gets advice", async (_, names, warning) => {
   const server = new TestServer();
   const group = { ...jobInput("web").TaskGroups?.[0], EphemeralDisk: { Sticky: true }, Update: { Canary: 1 } };
-  const run = (Name: string) =>
-    server.ask("PUT", "/v1/jobs", { Job: jobInput("web", { TaskGroups: [{ ...group, Name }] }) });
+  const run = (...groups: string[]) =>
+    server.ask("PUT", "/v1/jobs", { Job: jobInput("web", { TaskGroups: groups.map((Name) => ({ ...group, Name })) }) });
   await run("g");
   server.place(server.state.get("jobs", "default\0web"), uuid("a"), uuid("b"));
-  expect((await run("h")).json).toMatchObject({ Warnings: expect.stringContaining('"h" starts with empty disks') });
+  expect((await run(...names)).json).toMatchObject({ Warnings: expect.stringContaining(warning) });
   expect(await scale(server, { Count: 3 })).toMatchObject({
     status: 400,
     text: expect.stringContaining("revert the job to version 0"),

@@ -19,16 +19,20 @@ import {
 } from "@steppe/structs";
 import { jobKey, versionKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
+import { earlierGroup, renamedGroups, renamedSince } from "./renamed-groups.js";
 
 type Reader = Pick<Txn, "get" | "byIndex">;
 
 /**
  * The last version before `job` that took over the group. Undefined if the group has started afresh since, if no
- * version has passed a deployment, or if `job` was written while a server of an older release was a member.
+ * version has passed a deployment, or if `job` was written while a server of an older release was a member. The
+ * group can have another name in that version: see `earlierGroup`.
  */
 export function approvedVersion(read: Pick<Reader, "get">, job: Job, groupName: string): Job | undefined {
   const version = entryOf(recordOf(read, job)?.Groups, groupName);
-  return version === undefined ? undefined : read.get("jobVersions", versionKey(job.Namespace, job.ID, version));
+  if (version === undefined) return undefined;
+  const approved = read.get("jobVersions", versionKey(job.Namespace, job.ID, version));
+  return approved && earlierGroup(read, approved, job, groupName) ? approved : undefined;
 }
 
 /**
@@ -69,6 +73,8 @@ export function recordApprovedVersions(txn: Txn, existing: Job, next: Job): numb
   const isRolledOut = existing.Type === JobType.service || existing.Type === JobType.system;
   if (isRolledOut && !existing.Stop && !next.Stop) {
     const deployment = deploymentOf(txn, existing);
+    const renamed = renamedGroups(existing, next);
+    const nextName = (name: string): string => renamed.get(name) ?? name;
     let withCopies: ReadonlySet<string> | undefined;
     const hasCopies = (name: string): boolean => (withCopies ??= groupsWithCopies(txn, existing)).has(name);
     for (const group of existing.TaskGroups.filter(({ Count }) => Count > 0)) {
@@ -77,15 +83,15 @@ export function recordApprovedVersions(txn: Txn, existing: Job, next: Job): numb
       // A group without a deployment is taken over by the version's first allocation.
       const tookOver = deployment && state ? hasPassed(deployment, state) : hasCopies(Name);
       const approved = tookOver ? existing : approvedVersion(txn, existing, Name);
-      if (approved) Groups[Name] = approved.Version;
+      if (approved) Groups[nextName(Name)] = approved.Version;
       // A lower count takes effect at once, also during a wait for dependencies, but not behind canaries.
       const limit = !deployment && hasDependencies(existing) ? Count : countBehindCanaries(txn, existing, group);
       const count = tookOver || hasCopies(Name) ? Count : approvedCount(txn, existing, Name);
-      if (count !== undefined) Counts[Name] = Math.min(count, limit);
+      if (count !== undefined) Counts[nextName(Name)] = Math.min(count, limit);
     }
-    // A renamed group runs under its old name until the new one is promoted.
+    // Groups that are split or merged run until the new ones are promoted.
     const isOnTrial = ({ Name, Update }: TaskGroup): boolean =>
-      Groups[Name] === undefined &&
+      Groups[nextName(Name)] === undefined &&
       (deployment ? lacksPromotion(deployment.TaskGroups[Name]) : Boolean(Update?.Canary));
     if (
       existing.Type === JobType.service &&
@@ -107,10 +113,11 @@ export function recordApprovedVersions(txn: Txn, existing: Job, next: Job): numb
  * A group is filled up like that while a new version waits for its dependencies.
  */
 export function recordAddedCopy(txn: Txn, alloc: Allocation, snapshotIndex: number): void {
-  const { Namespace, JobID, TaskGroup, Job: own } = alloc;
+  const { Namespace, JobID, Job: own } = alloc;
   if (own.Type !== JobType.service || replacesCopy(txn, alloc) || isCanary(alloc)) return;
   const job = txn.get("jobs", jobKey(Namespace, JobID));
   if (!job || job.Stop || job.CreateIndex !== own.CreateIndex || job.Version === own.Version) return;
+  const nameIn = (version: Job): string => renamedSince(txn, own, version).get(alloc.TaskGroup) ?? alloc.TaskGroup;
   // A further version may have been registered since the plan was made.
   const planned =
     job.JobModifyIndex <= snapshotIndex
@@ -118,11 +125,12 @@ export function recordAddedCopy(txn: Txn, alloc: Allocation, snapshotIndex: numb
       : txn
           .list("jobVersions", { prefix: `${jobKey(Namespace, JobID)}\0` })
           .findLast(({ JobModifyIndex }) => JobModifyIndex <= snapshotIndex);
-  const count = findGroup(planned, TaskGroup)?.Count ?? 0;
-  if (count <= (recordedCount(txn, job, TaskGroup) ?? 0)) return;
+  const count = findGroup(planned, nameIn(planned ?? job))?.Count ?? 0;
+  const name = nameIn(job);
+  if (count <= (recordedCount(txn, job, name) ?? 0)) return;
   const { Groups = {}, Counts } = recordOf(txn, job) ?? {};
   const { JobModifyIndex } = job;
-  txn.put("approvedVersions", { Namespace, JobID, JobModifyIndex, Groups, Counts: { ...Counts, [TaskGroup]: count } });
+  txn.put("approvedVersions", { Namespace, JobID, JobModifyIndex, Groups, Counts: { ...Counts, [name]: count } });
 }
 
 /** An added copy has a predecessor too, if that was stopped earlier and has left a sticky disk. */

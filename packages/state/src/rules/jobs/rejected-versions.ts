@@ -2,6 +2,7 @@ import {
   type Allocation,
   awaitsReschedule,
   deepEqual,
+  dependenciesOf,
   dependencyCycle,
   type Deployment,
   deploymentActive,
@@ -23,6 +24,7 @@ import { jobKey, versionKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
 import { domainConflict } from "../https.js";
 import { approvedVersion, deploymentOf, hasPassed, lacksPromotion } from "./approved-versions.js";
+import { earlierGroup, renamedSince } from "./renamed-groups.js";
 
 /** What a stop or a new count is applied to. */
 export interface RunningSpecification {
@@ -46,30 +48,49 @@ export function runningSpecification(txn: Txn, current: Job): RunningSpecificati
   const earlier = txn.uses("keepApproved") ? versionsStillRunning(txn, current) : new Map<string, Job>();
   const newest = [...earlier.values()].sort((a, b) => a.Version - b.Version).at(-1);
   if (!newest) return unchanged;
-  const TaskGroups = groupsOf(txn, current, earlier);
+  const versions = groupsOf(txn, current, earlier);
+  const TaskGroups = [...versions.keys()];
   // The settings of the job as a whole stay those of the current version if one of its groups runs with them.
   const base = earlier.size === TaskGroups.length ? newest : current;
-  const job = withoutRolloutCoordination(
-    withOwnMeta({ ...base, TaskGroups, Stop: false }, (name) => earlier.get(name) ?? current),
-  );
-  if (domainConflict(txn, job) || dependencyCycle(job, (namespace, id) => txn.get("jobs", jobKey(namespace, id))))
+  const job = withoutRolloutCoordination(withOwnMeta({ ...base, TaskGroups, Stop: false }, [...versions.values()]));
+  if (
+    awaitsMissingGroup(job) ||
+    domainConflict(txn, job) ||
+    dependencyCycle(job, (namespace, id) => txn.get("jobs", jobKey(namespace, id)))
+  )
     return unchanged;
   const isOneVersion =
     TaskGroups.length === newest.TaskGroups.length && TaskGroups.every((group) => newest.TaskGroups.includes(group));
   return { job, submission: isOneVersion ? submissionOf(newest) : undefined, earlierVersion: newest.Version };
 }
 
-/** A group that was renamed returns under its old name, in place of those that have had only canaries. */
-function groupsOf(txn: Txn, current: Job, earlier: ReadonlyMap<string, Job>): TaskGroup[] {
-  const renamed = [...earlier].flatMap(([name, job]) => (findGroup(current, name) ? [] : (findGroup(job, name) ?? [])));
-  const states = renamed.length > 0 ? deploymentOf(txn, current)?.TaskGroups : undefined;
+/**
+ * Each group with its version. A renamed group returns under its old name. Groups that were split or merged return in
+ * place of those that have had only canaries.
+ */
+function groupsOf(txn: Txn, current: Job, earlier: ReadonlyMap<string, Job>): Map<TaskGroup, Job> {
+  const removed = [...earlier.keys()].filter((name) => !findGroup(current, name));
+  const states = removed.length > 0 ? deploymentOf(txn, current)?.TaskGroups : undefined;
   const staying = current.TaskGroups.filter(({ Name }) => earlier.has(Name) || !lacksPromotion(states?.[Name]));
-  return [...staying.map((group) => findGroup(earlier.get(group.Name), group.Name) ?? group), ...renamed];
+  const groups = new Map<TaskGroup, Job>();
+  for (const name of [...staying.map(({ Name }) => Name), ...removed]) {
+    const version = earlier.get(name) ?? current;
+    const group = earlierGroup(txn, version, current, name);
+    if (group) groups.set(group, version);
+  }
+  return groups;
 }
 
+/** A group of one version can depend on a name that only that version has. It would wait forever. */
+const awaitsMissingGroup = (job: Job): boolean =>
+  job.TaskGroups.flatMap(({ Name }) => dependenciesOf(job, Name)).some(
+    ({ Namespace, Job: id, Group }) =>
+      Namespace === job.Namespace && id === job.ID && Group !== "" && !findGroup(job, Group),
+  );
+
 /** The job's `meta` reaches the tasks of every group, so a group takes along what differs in its own version. */
-function withOwnMeta(job: Job, versionOf: (group: string) => Job): Job {
-  const all = job.TaskGroups.map(({ Name }) => versionOf(Name).Meta ?? {});
+function withOwnMeta(job: Job, versions: readonly Job[]): Job {
+  const all = versions.map(({ Meta }) => Meta ?? {});
   if (all.every((meta) => deepEqual(meta, job.Meta ?? {}))) return job;
   const Meta = Object.fromEntries(
     Object.entries(job.Meta ?? {}).filter(([key]) => all.every((meta) => Object.hasOwn(meta, key))),
@@ -92,19 +113,22 @@ function versionsStillRunning(txn: Txn, job: Job): Map<string, Job> {
     .byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID))
     .filter((alloc) => alloc.Job.CreateIndex === job.CreateIndex && alloc.Job.Version < job.Version && isCopy(alloc))
     .sort((a, b) => a.Job.Version - b.Job.Version);
+  const renamed = new Map([...new Set(old.map(({ Job }) => Job))].map((own) => [own, renamedSince(txn, own, job)]));
+  const groupOf = ({ Job, TaskGroup }: Allocation): string => renamed.get(Job)?.get(TaskGroup) ?? TaskGroup;
   const keep = (Name: string): void => {
-    const running = [...new Set(old.filter(({ TaskGroup }) => TaskGroup === Name).map(({ Job }) => Job))];
+    const running = [...new Set(old.filter((alloc) => groupOf(alloc) === Name).map(({ Job }) => Job))];
     const approved = approvedVersion(txn, job, Name);
+    const tasksIn = (version: Job): unknown => earlierGroup(txn, version, job, Name)?.Tasks;
     // All old copies can have left the approved version, by an update whose deployment was superseded.
-    const kept = approved && running.some((version) => standsFor(version, approved, Name)) ? approved : running[0];
+    const kept = approved && running.some((version) => standsFor(version, approved, tasksIn)) ? approved : running[0];
     const version = kept ?? (hasLeftNothing(job, deployment, Name) ? approved : undefined);
     if (version) versions.set(Name, version);
   };
   for (const { Name } of held) keep(Name);
-  const isRenaming = held.some(({ Name }) => !versions.has(Name) && lacksPromotion(deployment.TaskGroups[Name]));
-  if (!isRenaming || job.Meta?.[PROJECT_META] !== undefined) return versions;
+  const isRegrouping = held.some(({ Name }) => !versions.has(Name) && lacksPromotion(deployment.TaskGroups[Name]));
+  if (!isRegrouping || job.Meta?.[PROJECT_META] !== undefined) return versions;
   const present = old.filter((alloc) => !terminalStatus(alloc) || approvedVersion(txn, job, alloc.TaskGroup));
-  for (const name of new Set(present.map(({ TaskGroup }) => TaskGroup))) if (!findGroup(job, name)) keep(name);
+  for (const name of new Set(present.map(groupOf))) if (!findGroup(job, name)) keep(name);
   return versions;
 }
 
@@ -120,8 +144,8 @@ function hasLeftNothing(job: Job, { Status, TaskGroups }: Deployment, name: stri
 }
 
 /** An update in place, such as a new count, gives the copies of the approved version a later number. */
-const standsFor = (version: Job, approved: Job, group: string): boolean =>
-  version.Version <= approved.Version || deepEqual(findGroup(version, group)?.Tasks, findGroup(approved, group)?.Tasks);
+const standsFor = (version: Job, approved: Job, tasksIn: (version: Job) => unknown): boolean =>
+  version.Version <= approved.Version || deepEqual(tasksIn(version), tasksIn(approved));
 
 function isHeldBack(deployment: Deployment, group: DeploymentState | undefined): boolean {
   if (!group || hasPassed(deployment, group)) return false;

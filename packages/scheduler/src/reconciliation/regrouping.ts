@@ -3,10 +3,11 @@ import { type Allocation, findGroup, type Job, JobType, PROJECT_META, type TaskG
 
 import { isOfVersion, needsStop } from "./classification.js";
 import { usesDeployments } from "./deployments.js";
+import { presentGroup } from "./renamed-copies.js";
 import { runningVersion } from "./running-version.js";
 
-/** A version that removes groups, and adds some that have canaries. */
-export interface Renaming {
+/** A version that splits or merges groups: it removes some without renaming them, and adds some with canaries. */
+export interface Regrouping {
   /** By name: the version that each removed group runs. */
   readonly removed: ReadonlyMap<string, Job>;
   readonly added: readonly TaskGroup[];
@@ -14,14 +15,14 @@ export interface Renaming {
   readonly isPromoted: boolean;
 }
 
-/** Nothing says which group has become which. The release of a Compose project orders its services by itself. */
-export function findRenaming(view: ReadView, job: Job, allocs: readonly Allocation[]): Renaming | undefined {
+/** `allocs` are those of `copiesOf`. The release of a Compose project orders its services by itself. */
+export function findRegrouping(view: ReadView, job: Job, allocs: readonly Allocation[]): Regrouping | undefined {
   if (job.Type !== JobType.service || job.Meta?.[PROJECT_META] !== undefined) return undefined;
   const withCanaries = job.TaskGroups.filter((one) => one.Update?.Canary && one.Count > 0 && usesDeployments(job, one));
   if (withCanaries.length === 0) return undefined;
-  const allocsOf = (name: string): Allocation[] => allocs.filter(({ TaskGroup }) => TaskGroup === name);
+  const allocsOf = (name: string): Allocation[] => allocs.filter((alloc) => presentGroup(alloc) === name);
   const removed = new Map<string, Job>();
-  for (const name of new Set(allocs.map(({ TaskGroup }) => TaskGroup))) {
+  for (const name of new Set(allocs.map(presentGroup))) {
     if (findGroup(job, name) || !(approvedVersion(view, job, name) || allocsOf(name).some(needsStop))) continue;
     const version = runningVersion(view, job, name, allocsOf(name));
     if (version) removed.set(name, version);

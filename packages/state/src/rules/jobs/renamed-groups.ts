@@ -1,0 +1,77 @@
+// Which group continues which group of an earlier version. A job file does not say, so the versions are compared.
+import { groupBy } from "@steppe/shared";
+import { findGroup, type Job, JobType, keepsDisk, PROJECT_META, type TaskGroup } from "@steppe/structs";
+import { versionKey } from "../../schema/rows.js";
+import type { Txn } from "../../txn.js";
+
+type Reader = Pick<Txn, "get">;
+
+/** What a removed and an added group can have in common, from the strongest evidence to the weakest. */
+const TRAITS: readonly ((group: TaskGroup) => string)[] = [
+  ({ Tasks }) => JSON.stringify(Tasks.map(({ Name, Config }) => [Name, Config?.["image"], Config?.["command"]])),
+  ({ Tasks }) => JSON.stringify(Tasks.map(({ Name }) => Name).sort()),
+  (group) => String(keepsDisk(group)),
+];
+
+/** Batch work begins afresh with each version, and the release of a Compose project orders its services by itself. */
+const canRename = ({ Type, Meta }: Job): boolean =>
+  (Type === JobType.service || Type === JobType.system) && Meta?.[PROJECT_META] === undefined;
+
+/**
+ * The new name of each group that `after` renames. Removed and added groups that share a trait are paired in the order
+ * of the job, if they are equally many. So a group that is split or merged has no new name.
+ */
+export function renamedGroups(before: Job, after: Job): Map<string, string> {
+  const renamed = new Map<string, string>();
+  if (!canRename(before) || !canRename(after)) return renamed;
+  const [removed, added] = [groupsOnlyIn(before, after), groupsOnlyIn(after, before)];
+  for (const traitOf of TRAITS) {
+    const candidates = groupBy([...added], traitOf);
+    for (const [trait, groups] of groupBy([...removed], traitOf)) {
+      const successors = candidates.get(trait);
+      for (const [at, group] of groups.entries()) {
+        const successor = successors?.length === groups.length ? successors[at] : undefined;
+        if (!successor) break;
+        renamed.set(group.Name, successor.Name);
+        removed.delete(group);
+        added.delete(successor);
+      }
+    }
+  }
+  return renamed;
+}
+
+function groupsOnlyIn(job: Job, other: Job): Set<TaskGroup> {
+  const names = new Set(other.TaskGroups.map(({ Name }) => Name));
+  return new Set(job.TaskGroups.filter(({ Name }) => !names.has(Name)));
+}
+
+/**
+ * The name that each renamed group of `earlier` has in `job`. It follows the stored versions between the two, because
+ * a group that one version removes is not the group that a later version adds.
+ */
+export function renamedSince(read: Reader, earlier: Job, job: Job): Map<string, string> {
+  if (earlier === job || earlier.CreateIndex !== job.CreateIndex) return new Map();
+  const names = new Map([...groupsOnlyIn(earlier, job)].map(({ Name }) => [Name, Name]));
+  let before = earlier;
+  for (let version = earlier.Version + 1; before !== job && names.size > 0; version++) {
+    const after = version >= job.Version ? job : read.get("jobVersions", versionKey(job.Namespace, job.ID, version));
+    if (!after) continue;
+    const renamed = renamedGroups(before, after);
+    for (const [first, name] of names) {
+      const next = renamed.get(name) ?? findGroup(after, name)?.Name;
+      if (next === undefined) names.delete(first);
+      else names.set(first, next);
+    }
+    before = after;
+  }
+  return new Map([...names].filter(([, name]) => !findGroup(earlier, name)));
+}
+
+/** The definition that a group of `job` had in an earlier version, where it may have had another name. */
+export function earlierGroup(read: Reader, earlier: Job, job: Job, name: string): TaskGroup | undefined {
+  const same = findGroup(earlier, name);
+  if (same) return same;
+  const renamed = renamedSince(read, earlier, job);
+  return earlier.TaskGroups.find(({ Name }) => renamed.get(Name) === name);
+}
