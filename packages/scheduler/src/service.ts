@@ -10,7 +10,6 @@ import {
   findGroup,
   isUnresponsiveNode,
   type Job,
-  keepsFiles,
   nameIndex,
   type TaskGroup,
 } from "@steppe/structs";
@@ -36,6 +35,7 @@ import { acceptLateResults } from "./reconciliation/late-results.js";
 import { type GroupChanges, reconcileGroup, stopGroup, type UpdateClassifier } from "./reconciliation/reconciler.js";
 import { presentGroup } from "./reconciliation/renamed-copies.js";
 import { queueBlockedGroup, placeAll } from "./reconciliation/replacements.js";
+import { withoutNeedlessCanaries } from "./reconciliation/reverts.js";
 import { chooseStandIns } from "./reconciliation/stand-ins.js";
 import { StopReason } from "./reconciliation/stop-reasons.js";
 import { jsonEqual, needsReplacement } from "./reconciliation/task-changes.js";
@@ -119,11 +119,7 @@ function* reconcile(
   run.queued[group.Name] = 0;
   const keptVersion = run.keptVersion(group.Name);
   const approved = approvedVersion(run.view, job, group.Name);
-  const limits = groupRollout(job, group, current, allocs);
-  // A canary would serve from an empty disk, only to try a version that is proven.
-  const skipsCanaries =
-    limits.canaries > 0 && !limits.canarying && keepsFiles(job, group) && returnsTo(approved, job, group, allocs);
-  const rollout = skipsCanaries ? { ...limits, canaries: 0 } : limits;
+  const rollout = withoutNeedlessCanaries(groupRollout(job, group, current, allocs), { job, group, approved, allocs });
   const lists = yield* classifyAllocations(run.view, job, group, allocs, {
     id: run.evaluation.ID,
     nowMs: run.context.nowMs,
@@ -145,14 +141,6 @@ function* reconcile(
   yield;
   const waitsForJobs = run.holdsPlacements(job, group, placesAny(changes));
   return { group, allocs, lists: present, changes, waitsForJobs };
-}
-
-/** Whether the job has the tasks of the approved version again, after a later one had others. */
-function returnsTo(approved: Job | undefined, job: Job, { Name }: TaskGroup, allocs: readonly Allocation[]): boolean {
-  if (!approved || needsReplacement(approved, job, Name)) return false;
-  return [...new Set(allocs.map((one) => one.Job))].some(
-    (own) => own.Version > approved.Version && needsReplacement(own, job, Name),
-  );
 }
 
 const placesAny = ({ placements, missing }: GroupChanges): boolean => placements.length + missing > 0;

@@ -1,3 +1,4 @@
+import { approvedVersion } from "@steppe/state";
 import {
   AllocClientStatus,
   type Allocation,
@@ -35,6 +36,7 @@ import { diskHolders } from "./reconciliation/disk-holders.js";
 import { evaluateAgain } from "./reconciliation/follow-ups.js";
 import { noUpdates } from "./reconciliation/reconciler.js";
 import { nextTracker, systemEvictionPolicy } from "./reconciliation/reschedule.js";
+import { withoutNeedlessCanaries } from "./reconciliation/reverts.js";
 import { StopReason } from "./reconciliation/stop-reasons.js";
 import { mayReturn, sortSystemAllocations, type SystemAllocations } from "./reconciliation/system-group.js";
 import { runningVersion } from "./reconciliation/running-version.js";
@@ -42,6 +44,7 @@ import { needsReplacement } from "./reconciliation/task-changes.js";
 import { endDeployment, groupAllocations } from "./service.js";
 
 const NODES_PER_SLICE = 16;
+const NO_UPDATES = { mayPlace: false, replacements: 0 };
 
 interface NodeWork {
   readonly node: Node;
@@ -145,7 +148,8 @@ function* examineGroup(
   const total = deployed.length + existing.inPlace.length + outdated.length + missing.length;
   // An allocation that has left with its node no longer counts against `max_parallel`.
   const limits = groupRollout(job, group, current, [...existing.current, ...lists.failed]);
-  const rollout = keptVersion ? { ...limits, mayPlace: false, replacements: 0 } : limits;
+  const release = { job, group, allocs, approved: approvedVersion(run.view, job, group.Name) };
+  const rollout = keptVersion ? { ...limits, ...NO_UPDATES } : withoutNeedlessCanaries(limits, release);
   // A release that begins while all old copies are away needs its canaries too.
   const hasOutdated =
     outdated.length > 0 || (oldVersion !== undefined && !current && !allocs.some((alloc) => isOfVersion(alloc, job)));
@@ -258,8 +262,7 @@ function* countLacking(
 ): Generator<void, number> {
   const failedOn = new Set([...failed, ...rescheduled].map(({ NodeID }) => NodeID));
   const displacedFrom = new Set([...displaced, ...migrating].map(({ NodeID }) => NodeID));
-  const hasRoom = (node: Node): boolean =>
-    isChoice(run.placer(version, run.groupIn(version, group)).chooseOn(node));
+  const hasRoom = (node: Node): boolean => isChoice(run.placer(version, run.groupIn(version, group)).chooseOn(node));
   let lacking = 0;
   for (const [i, node] of missing.filter(({ ID }) => failedOn.has(ID) || displacedFrom.has(ID)).entries()) {
     if (failedOn.has(node.ID) || hasRoom(node)) lacking++;

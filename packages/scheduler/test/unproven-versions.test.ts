@@ -107,7 +107,10 @@ test("a lower count after a rejection keeps the copy that needs no replacement",
 });
 
 // A second added group with the same tasks leaves open which of the two has the new name.
-describe.each([["renamed", undefined], ["split", "i"]])("a %s group with canaries", (_, idleGroup) => {
+describe.each([
+  ["renamed", undefined],
+  ["split", "i"],
+])("a %s group with canaries", (_, idleGroup) => {
   const options = { count: 2, group: { ...CANARY, Name: "h" }, idleGroup };
   function renamed() {
     const cluster = new Cluster({ count: 2, group: CANARY }, 3);
@@ -183,4 +186,55 @@ test("the rejected canaries of a system job give way to the old version, max_par
   ).toHaveLength(1);
   cluster.becomeHealthy();
   expect(cluster.releases()).toBe("aaa");
+});
+
+describe.each(["service", "system"])("a revert of a %s job with canaries", (type) => {
+  const options = { type, count: type === "system" ? 1 : 3, group: CANARY };
+  const finish = (cluster: Cluster) => {
+    for (let step = 0; step < 3; step++) cluster.becomeHealthy();
+    return cluster.deployment().Status;
+  };
+  function promoted() {
+    const cluster = new Cluster(options, 3);
+    cluster.release("b");
+    cluster.becomeHealthy();
+    cluster.promote();
+    return cluster;
+  }
+
+  test("needs no promotion after a release that has failed", () => {
+    const cluster = promoted();
+    cluster.setDeployment("failed");
+    cluster.release("a");
+    expect(cluster.releases()).toBe("aab");
+    expect([finish(cluster), cluster.releases()]).toEqual(["successful", "aaa"]);
+  });
+
+  test("needs one after a release that has succeeded", () => {
+    const cluster = promoted();
+    finish(cluster);
+    cluster.release("a");
+    expect(finish(cluster)).toBe("running");
+  });
+
+  test.each([
+    ["with other constraints", { ...CANARY, Constraints: [{ Operand: "distinct_hosts" }] }],
+    ["that promote themselves", { Update: { ...CANARY.Update, AutoPromote: true } }],
+  ])("has canaries %s", (_, group) => {
+    const cluster = promoted();
+    cluster.setDeployment("failed");
+    cluster.release("a", { ...options, group });
+    expect(cluster.deployment().TaskGroups.g.DesiredCanaries).toBe(1);
+  });
+});
+
+test("a lower count without canaries outlasts its failed release, until a revert", () => {
+  const group = { Update: { MaxParallel: 1 } };
+  const cluster = new Cluster({ count: 4, group }, 3);
+  cluster.release("b", { count: 2, group });
+  cluster.setDeployment("failed");
+  expect(cluster.releases()).toBe("ab");
+  cluster.release("a");
+  cluster.becomeHealthy();
+  expect(cluster.releases()).toBe("aaaa");
 });

@@ -120,7 +120,8 @@ function canRun({ model, rules }: Group): boolean {
 function mustComplete({ wanted, rules, model, nodes }: Group): boolean {
   if (wanted.version.isBroken || wanted.version.count > rules.copiesMax) return false;
   if (wanted.rollout === "successful") return true;
-  if (wanted.rollout !== "open" || wanted.hasFailed || (rules.canary > 0 && !rules.autoPromote)) return false;
+  if (wanted.rollout !== "open" || wanted.hasFailed || (rules.canary > 0 && !rules.autoPromote && !wanted.isReturn))
+    return false;
   if (rules.dependency === undefined) return true;
   const finished = nodes.flatMap(({ copies }) =>
     copies.filter((one) => one.jobID === rules.dependency && one.hasFinished),

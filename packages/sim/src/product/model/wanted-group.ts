@@ -14,6 +14,8 @@ export interface WantedGroup {
   readonly established: Version | undefined;
   /** Whether a promotion is missing, so that only canaries may run another release than the established one. */
   readonly awaitsPromotion: boolean;
+  /** Whether the version returns to the established release from one that was not promoted. It needs no promotion. */
+  readonly isReturn: boolean;
   /** Whether a deployment has failed since the last successful one. Its failed copies are not rescheduled. */
   readonly hasFailed: boolean;
   /** The highest count of an earlier version whose copies may stay until this one is promoted, or serves. */
@@ -22,7 +24,13 @@ export interface WantedGroup {
 
 export type GroupTransition = Transition<WantedGroup | undefined>;
 
-const NO_COPIES = { established: undefined, awaitsPromotion: false, hasFailed: false, earlierCount: 0 } as const;
+const NO_COPIES = {
+  established: undefined,
+  awaitsPromotion: false,
+  isReturn: false,
+  hasFailed: false,
+  earlierCount: 0,
+} as const;
 
 /** A command that the servers refuse for a job that does not exist. */
 const ofExisting =
@@ -61,6 +69,7 @@ function withVersion(rules: JobRules, group: WantedGroup, version: Version, keep
     rollout: "open",
     established: keepsCount ? group.established : established,
     awaitsPromotion,
+    isReturn: group.awaitsPromotion && version.release === established?.release,
     earlierCount: mayStay ? Math.max(group.earlierCount, group.version.count) : 0,
   };
 }
@@ -135,7 +144,9 @@ export const pause = (version: Version, isPaused: boolean): GroupTransition =>
 
 /** A restore does not bring back the copies that have stopped since the snapshot. */
 export const afterRestore: GroupTransition = ofExisting((group) => [
-  group.rollout === "successful" ? group : { ...group, established: undefined, awaitsPromotion: false },
+  group.rollout === "successful"
+    ? group
+    : { ...group, established: undefined, awaitsPromotion: false, isReturn: false },
 ]);
 
 export const succeed = (group: WantedGroup): WantedGroup => ({
