@@ -14,16 +14,21 @@ const allocationOf = (group: string) => ({
   Job: { TaskGroups: [{ Name: group }] },
 });
 
-async function startWaiting(allocation: object, others: object[] = []) {
+async function startWaiting(allocation: object, others: object[] = [], group = { EphemeralDisk: {} }) {
   const log: string[] = [];
   const context = {
     allocation,
-    group: { EphemeralDisk: {} },
+    group,
+    directory: { isBuilt: () => Promise.resolve(false) },
     signal: new AbortController().signal,
     localAllocations: () => others,
     emit: ({ Message }) => log.push(Message),
   };
-  const hook = previousAllocationHook({ clock: systemClock, node: () => ({}) }).forAllocation(context);
+  const hook = previousAllocationHook({
+    clock: systemClock,
+    node: () => ({}),
+    logger: { warn: () => undefined },
+  }).forAllocation(context);
   const started = hook.ensure().then(() => log.push("starts"));
   await until(() => log.length > 0);
   await new Promise(setImmediate);
@@ -49,6 +54,13 @@ test("a renamed group waits for the old one on its node", async () => {
   old.stopping = false;
   exit();
   await started;
+});
+
+test("a canary with a sticky disk says what becomes of its files", async () => {
+  const group = { Name: "g", EphemeralDisk: { Sticky: true } };
+  const Job = { Type: "service", Version: 1, TaskGroups: [group] };
+  const { log } = await startWaiting({ ...allocationOf("g"), Job, DeploymentStatus: { Canary: true } }, [], group);
+  expect(log[0]).toMatch(/^Starting with an empty disk: .*no copy gets what it writes.*7 days/);
 });
 
 test("a wait can end while the allocations of a large job are held back", () => {

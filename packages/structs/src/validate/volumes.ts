@@ -14,7 +14,7 @@ export function volumeWarnings(job: Job, group: TaskGroup): string[] {
   );
   if (hasCanaries(job, group) && keepsFiles(job, group))
     warnings.push(
-      "a canary starts with an empty ephemeral_disk, also if that is sticky: set canary = 0, or use a volume",
+      "a canary starts with an empty ephemeral_disk, also if that is sticky, and no copy gets what it writes: set canary = 0, or use a volume",
     );
   for (const { Name, Driver, VolumeMounts } of group.Tasks) {
     for (const { PropagationMode: mode, SELinuxLabel: label } of VolumeMounts ?? []) {

@@ -6,6 +6,7 @@ import {
   diskReceivedMessage,
   findGroup,
   isIngressAllocation,
+  isTrialCanary,
   KEPT_DISK_DAYS,
   keepsDisk,
   keepsFiles,
@@ -21,6 +22,9 @@ import { findHolder } from "./held-resources.js";
 
 /** How often a waiting allocation looks at its assignment. That sends no request. */
 const ASSIGNMENT_POLL_MS = 100;
+const CANARY_REASON =
+  "a canary only tries the new version, and no copy gets what it writes. " +
+  `This node keeps its files for ${KEPT_DISK_DAYS} days after it has stopped`;
 
 /**
  * Waits for the allocations that this one preempts or replaces, and for those that still hold its name or what it
@@ -105,7 +109,7 @@ async function inheritDisk(
   context: AllocationContext,
   predecessors: readonly string[],
 ): Promise<string | undefined> {
-  let reason = "the allocation replaces no other";
+  let reason = isTrialCanary(context.allocation) ? CANARY_REASON : "the allocation replaces no other";
   for (const id of predecessors) {
     const failure = await takeDisk(node, context, id);
     if (failure === undefined || context.signal.aborted) return undefined;
