@@ -3,7 +3,7 @@ export { bytesOf, textOfBytes } from "./bytes.js";
 export { templateErrors } from "./errors.js";
 export { evaluate, type TemplateFunction } from "./evaluator.js";
 export { PURE_FUNCTIONS } from "./functions.js";
-export { CLUSTER_FUNCTIONS, templateProblems } from "./job-functions.js";
+export { CLUSTER_FUNCTIONS, serviceFilterProblem, templateProblems } from "./job-functions.js";
 export { parseTemplate } from "./parser.js";
 export { scratchFunctions } from "./scratch.js";
 export { trimSpace } from "./texts.js";

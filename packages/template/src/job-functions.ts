@@ -1,5 +1,6 @@
 import { errorMessage } from "@steppe/shared";
 
+import { findCalls } from "./calls.js";
 import { templateErrors } from "./errors.js";
 import { PURE_FUNCTIONS } from "./functions.js";
 import { parseTemplate } from "./parser.js";
@@ -51,10 +52,24 @@ export const CLUSTER_FUNCTIONS: readonly string[] = [
 
 const KNOWN = new Set([...Object.keys(PURE_FUNCTIONS), ...CLUSTER_FUNCTIONS, "and", "or", "executeTemplate"]);
 
-/** Checks a template's syntax and function names without rendering it. @throws `syntax`, `unknownFunction` */
-function assertFunctionsKnown(source: string, delimiters: { left: string; right: string }): void {
-  for (const [name, line] of parseTemplate(source, delimiters).functions)
+/** Checks a template's syntax, function names and filters without rendering it. @throws `syntax`, `unknownFunction` */
+function assertValid(source: string, delimiters: { left: string; right: string }): void {
+  const template = parseTemplate(source, delimiters);
+  for (const [name, line] of template.functions)
     if (!KNOWN.has(name)) throw templateErrors.unknownFunction({ line, name });
+  for (const { line, texts } of findCalls(template, new Set(["nomadService"]))) {
+    const filters = texts.at(-1)?.split("|").slice(1) ?? [];
+    const isFormat = filters.some((filter) => filter.includes("%"));
+    const reason = isFormat ? undefined : serviceFilterProblem(filters);
+    if (reason !== undefined) throw templateErrors.syntax({ line, reason: `nomadService: ${reason}` });
+  }
+}
+
+/** What is wrong with the parts of a `nomadService` query that follow a `|`. */
+export function serviceFilterProblem(filters: readonly string[]): string | undefined {
+  const health = filters.join("|");
+  if (filters.length === 0 || health === "passing" || health === "any") return undefined;
+  return `expected "passing" or "any" after "|", got "${health}"`;
 }
 
 /** The fields of a job that `templateProblems` reads. */
@@ -76,7 +91,7 @@ export function templateProblems(job: JobOfTemplates): string[] {
     for (const task of group.Tasks)
       for (const [i, { EmbeddedTmpl, LeftDelim, RightDelim }] of (task.Templates ?? []).entries())
         try {
-          if (EmbeddedTmpl !== "") assertFunctionsKnown(EmbeddedTmpl, { left: LeftDelim, right: RightDelim });
+          if (EmbeddedTmpl !== "") assertValid(EmbeddedTmpl, { left: LeftDelim, right: RightDelim });
         } catch (error) {
           const place = `Task group ${group.Name}, task ${task.Name}, template ${i + 1}`;
           problems.push(`${place}: ${errorMessage(error).replace(/^template: /, "")}`);

@@ -1,6 +1,7 @@
 // How the Vault paths in a job map to variables, in a cluster without Vault. Servers check jobs by these rules, and
 // node agents render by them.
-import type { Command, Node, Operand, Pipe, Template } from "./ast.js";
+import type { Template } from "./ast.js";
+import { findCalls } from "./calls.js";
 
 /** A call of a template function that reads from Vault. */
 export interface VaultCall {
@@ -49,35 +50,10 @@ export function whyVaultIsNeeded({ name, path: text, hasArguments }: VaultCall):
 }
 
 /** Finds the calls of Vault's functions without rendering the template. */
-export function vaultCalls({ nodes, definitions, functions }: Template): VaultCall[] {
-  if (![...VAULT_FUNCTIONS].some((name) => functions.has(name))) return [];
-  return [nodes, ...definitions.values()].flatMap(callsInNodes);
-}
-
-function callsInNodes(nodes: readonly Node[]): VaultCall[] {
-  return nodes.flatMap((node) => [
-    ...("pipe" in node && node.pipe ? callsInPipe(node.pipe) : []),
-    ...("body" in node ? [node.body, node.otherwise].flatMap(callsInNodes) : []),
-  ]);
-}
-
-function callsInPipe({ commands }: Pipe): VaultCall[] {
-  return commands.flatMap((command, position) => {
-    const nested = command.flatMap((operand) => (operand.kind === "pipe" ? callsInPipe(operand.pipe) : []));
-    const [callee, ...operands] = command;
-    if (callee?.kind !== "function" || !VAULT_FUNCTIONS.has(callee.name)) return nested;
-    // The result of the previous command is the last argument.
-    const piped = position > 0 ? [textOfCommand(commands[position - 1])] : [];
-    const [path, ...rest] = [...operands.map(textOfOperand), ...piped];
-    return [...nested, { name: callee.name, path, hasArguments: rest.length > 0 }];
-  });
-}
-
-function textOfOperand(operand: Operand | undefined): string | undefined {
-  if (operand?.kind === "pipe") return textOfCommand(operand.pipe.commands.at(-1));
-  return operand?.kind === "literal" && typeof operand.value === "string" ? operand.value : undefined;
-}
-
-function textOfCommand([first, second]: Command = []): string | undefined {
-  return textOfOperand(first?.kind === "function" && first.name === "printf" ? second : first);
+export function vaultCalls(template: Template): VaultCall[] {
+  return findCalls(template, VAULT_FUNCTIONS).map(({ name, texts }) => ({
+    name,
+    path: texts[0],
+    hasArguments: texts.length > 1,
+  }));
 }

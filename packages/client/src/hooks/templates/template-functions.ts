@@ -3,6 +3,7 @@ import { Glob } from "@steppe/shared";
 import {
   formatTime,
   Mapping,
+  serviceFilterProblem,
   Stringer,
   scratchFunctions,
   requireString,
@@ -151,8 +152,8 @@ function splitRegion(text: string): { name: string; region: string } {
 function healthQuery(filters: readonly string[], tag: string): string {
   if (filters.length === 0) return "";
   const health = filters.join("|");
-  if (health !== "passing" && health !== "any")
-    throw new Error(`expected "passing" or "any" after "|", got "${health}"`);
+  const problem = serviceFilterProblem(filters);
+  if (problem !== undefined) throw new Error(problem);
   return `&health=${health}${tag === "" ? "" : `&filter=${encodeURIComponent(`${JSON.stringify(tag)} in Tags`)}`}`;
 }
 
