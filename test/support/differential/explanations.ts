@@ -13,6 +13,9 @@ const withLive = (change: (live: readonly string[]) => string[]) => (outcome: Ou
 });
 const hasBadVersion = ({ moves }: Difference): boolean => moves.some((move) => move.startsWith("bad version"));
 const hasOwnDeployment = ({ version, deployment }: Outcome): boolean => deployment.startsWith(`v${version} `);
+const hasCanary = ({ live }: Outcome): boolean => live.some((alloc) => alloc.endsWith("canary"));
+const isOld = (alloc: string, { version }: Outcome): boolean => !alloc.includes(` v${version} `);
+const hasHadCanaries = ({ moves }: Difference): boolean => moves.some((move) => / c[1-9]/.test(move));
 
 const EXPLANATIONS: Record<string, (difference: Difference) => boolean> = {
   "Nomad's auto_revert returns to the version of a stop, and so stops the job": ({ moves, steppe, nomad }) =>
@@ -76,6 +79,55 @@ const EXPLANATIONS: Record<string, (difference: Difference) => boolean> = {
     moves.slice(moves.indexOf("stop")).some((move) => move.startsWith("scale")),
   "the same allocations run, after another number of failed attempts": (difference) =>
     hasBadVersion(difference) && equalAfter(difference, (outcome) => ({ ...outcome, created: 0 })),
+  "after a failed deployment, Nomad scales the failed version and Steppe the old one": (difference) => {
+    const { moves, before, steppe, nomad } = difference;
+    return (
+      moves.at(-1)?.startsWith("scale") === true &&
+      before?.deployment === `v${before?.version} failed` &&
+      steppe.version === (before?.version ?? 0) + 1 &&
+      nomad.version >= steppe.version &&
+      !hasCanary(steppe)
+    );
+  },
+  "only Steppe keeps the copies beyond a lower count until the promotion": (difference) => {
+    const { type, before, steppe, nomad } = difference;
+    const surplus = steppe.live.filter((alloc) => !nomad.live.includes(alloc));
+    return (
+      type === "service" &&
+      hasHadCanaries(difference) &&
+      !steppe.deployment.endsWith("successful") &&
+      surplus.length > 0 &&
+      surplus.every((alloc) => isOld(alloc, steppe) && !alloc.endsWith("canary") && before?.live.includes(alloc)) &&
+      equalAfter(
+        difference,
+        withLive((live) => live.filter((alloc) => !surplus.includes(alloc))),
+      )
+    );
+  },
+  "only Steppe runs the old version again on the node of a system job's rejected canary": (difference) => {
+    const { type, steppe, nomad } = difference;
+    const returned = steppe.live.filter((alloc) => !nomad.live.includes(alloc));
+    return (
+      type === "system" &&
+      hasHadCanaries(difference) &&
+      steppe.deployment.endsWith("failed") &&
+      returned.length > 0 &&
+      returned.every((alloc) => isOld(alloc, steppe)) &&
+      equalAfter(difference, (outcome) => ({ ...outcome, status: "", created: 0, live: [] }))
+    );
+  },
+  "only Nomad needs a promotion to revert a release that has not succeeded": ({ moves, before, steppe, nomad }) => {
+    const move = moves.at(-1) ?? "";
+    const isAsked = move.startsWith("revert") && before?.deployment.endsWith("successful") === false;
+    const ownVersions = /^(fail|promote|resume)$/.test(move) ? 0 : 1;
+    const isAutomatic = steppe.version > (before?.version ?? Infinity) + ownVersions;
+    return (
+      (isAsked || isAutomatic) &&
+      steppe.deployment === `v${nomad.version} successful` &&
+      nomad.deployment === `v${nomad.version} running` &&
+      hasCanary(nomad)
+    );
+  },
   "two groups fail, and the first decides whether the job is reverted": (difference) => {
     const bad = difference.moves.findLast((move) => move.includes(" bad ")) ?? "";
     const groups = bad.split(", ").filter((group) => group.includes(" bad "));
