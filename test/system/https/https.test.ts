@@ -216,6 +216,20 @@ unlessMissing(missingForSite).describe("the ingress", () => {
     expect(failures(calls).length).toBeLessThanOrEqual(2);
   });
 
+  test("loses no call while two proxies share the ports, because the agent has died in a replacement", async () => {
+    const newest = async () => (await site.must("docker", "ps", "-ql")).trim();
+    const old = await newest();
+    const command = setUp("-memory", "320", "-detach");
+    await until(async () => (await newest()) !== old, "the new container");
+    await site.kill("agent", "SIGKILL");
+    await Promise.all([command, site.must("docker", "start", await newest())]);
+    await until(async () => (await site.must("ss", "-Hlt", "sport 443")).match(/LISTEN/g)?.length === 2, "both");
+    const calls = await site.whileCalling(SHOP, (sofar) => until(() => sofar.length > 100, "calls"));
+    await site.startAgent();
+    expect(failures(calls)).toEqual([]);
+    expect(await setUp()).toMatchObject({ code: 0 });
+  });
+
   test("refuses no call while a version that cannot start is reverted", async () => {
     const calls = await site.whileCalling(SHOP, async () => {
       const before = await site.must("docker", "ps", "-q");
