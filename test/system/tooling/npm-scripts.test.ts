@@ -33,7 +33,8 @@ async function npmRun(script: string, words: readonly string[], cwd = checkout) 
   for (const stream of [child.stdout, child.stderr])
     stream.on("data", (chunk) => {
       output += chunk;
-      if (isInterrupted || !output.includes("Ctrl-C stops")) return;
+      // The reminder during a slow start ends in "Ctrl-C stops."
+      if (isInterrupted || !/Ctrl-C stops \w/.test(output)) return;
       isInterrupted = true;
       process.kill(-child.pid, "SIGINT");
     });
