@@ -25,6 +25,7 @@ import * as nomad from "./bench/measures/nomad.mjs";
 import * as placements from "./bench/measures/placements.mjs";
 import * as raft from "./bench/measures/raft.mjs";
 import * as reads from "./bench/measures/reads.mjs";
+import * as regions from "./bench/measures/regions.mjs";
 import * as registrations from "./bench/measures/registrations.mjs";
 import * as secure from "./bench/measures/secure.mjs";
 import * as start from "./bench/measures/start.mjs";
@@ -37,6 +38,7 @@ const measures = [
   nodeAgent,
   nomad,
   secure,
+  regions,
   consul,
   waiting,
   reads,

@@ -8,8 +8,8 @@ import { INTERVAL_ROUNDS_MIN } from "./statistics.mjs";
 
 export const USAGE = `Usage: npm run bench -- [options]
 
-  --only NAME[,NAME]   only these: nomad, secure (with TLS and ACLs), consul and node-agent, which measure Steppe
-                       and the nomad or consul on the PATH alternately ("beside" stands for all four);
+  --only NAME[,NAME]   only these: nomad, secure (with TLS and ACLs), regions, consul and node-agent, which measure Steppe
+                       and the nomad or consul on the PATH alternately ("beside" stands for all five);
                        reads, lists, registrations, raft, watchers, kv, placements, failover, start,
                        mesh (sidecars and the proxies of the consul on the PATH, alternately);
                        only where they are named: endurance (ten minutes of full load), fleet (5,000 simulated
@@ -20,7 +20,7 @@ export const USAGE = `Usage: npm run bench -- [options]
                        ingress (beside a plain Caddy and Traefik, with 1 and 250 domains; as root, only by name)
                        dead-machine (three machines lose power in turn, beside Docker Swarm; as root, only by name)
   --node FILE[,FILE]   beside Nomad and Consul, run Steppe on each of these Node programs (default: this one)
-  --baseline FILE      in the four of "beside", also measure another build's steppe.js, and print the ratios to it
+  --baseline FILE      in the five of "beside", also measure another build's steppe.js, and print the ratios to it
   --rounds N           repeat each measurement N times (default 3, and 9 beside Nomad and Consul, where a ratio
                        needs ${INTERVAL_ROUNDS_MIN} for its interval)
   --quick              small sizes and one repetition: a check that all works, not a measurement
@@ -39,7 +39,7 @@ BENCH_WAITING=ROW[,ROW] measures only these rows of waiting: process, container,
 status, page, dns.
 BENCH_AGENT=FILE starts that script (as FILE agent -config=...) instead of this checkout's.`;
 
-const BESIDE = ["nomad", "secure", "consul", "node-agent"];
+const BESIDE = ["nomad", "secure", "regions", "consul", "node-agent"];
 
 const FULL = {
   seconds: 4,

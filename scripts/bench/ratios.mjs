@@ -45,6 +45,7 @@ const TABLES = [
       "secure.register.64": 2,
     },
   },
+  { title: "Between regions", peer: "Nomad", targets: { "region.read": 1.5, "region.cost": undefined } },
   { title: "Consul's API", peer: "Consul", targets: { "consul.put": 1.5, "consul.get": 1.5, "consul.health": 1.5 } },
   { title: "The node agent", peer: "Nomad", targets: { agent: undefined } },
   {
