@@ -96,7 +96,7 @@ describe.each(APIS)("every write and every read with a body of the %s API", (api
   test("goes to the region that Nomad or Consul takes", async () => {
     for (const [name, endpoint] of rows)
       for (const places of SUBSETS) {
-        const order = endpoint.regional === false ? [] : orderOf(REGION_ORDERS, name);
+        const order = (endpoint.regional ?? true) !== true ? [] : orderOf(REGION_ORDERS, name);
         const expected = order.find((place) => places.includes(place));
         const { region } = await send(dialect, name, endpoint, ...naming(places, dialect.regionParameter, regionField));
         expect([name, places, region]).toEqual([name, places, expected]);

@@ -59,6 +59,12 @@ export interface Endpoint {
   readonly kind: EndpointKind;
   /** Supports blocking queries with `index` and `wait`. Only for reads. */
   readonly blocking?: boolean;
+  /**
+   * For a `local` endpoint or a stream whose response comes from the replicated state. With `current`, the server first
+   * catches up with the leader, unless the request is `stale`, and sends the headers of a read. With `own`, it only
+   * must have caught up once.
+   */
+  readonly readsState?: "current" | "own";
   /** On a busy server, `urgent` requests go before all others, and a backlog of `bulk` requests delays no others. */
   readonly priority?: "urgent" | "bulk";
   /**
@@ -96,8 +102,11 @@ export interface Endpoint {
   readonly successStatus?: 204;
   /** For health endpoints: the status that accompanies the normal body if the subject is unhealthy. */
   readonly unhealthyStatus?: 429 | 500;
-  /** False for endpoints about the agent itself: `?region=` is ignored and the request is never forwarded. */
-  readonly regional?: boolean;
+  /**
+   * False for endpoints about the agent itself: `?region=` is ignored and the request is never forwarded. With a list,
+   * that holds unless one of these query parameters names an agent.
+   */
+  readonly regional?: boolean | readonly string[];
   /** Writes data that all regions share. Other regions forward the request to the authoritative region. */
   readonly authoritative?: boolean;
   /** The status for a wrong method: 405, unless the original API uses another. */

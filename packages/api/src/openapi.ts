@@ -227,7 +227,7 @@ function parametersOf(endpoint: Endpoint, { regionParameter, namespaces }: ApiSp
   if (endpoint.kind === "unsupported") return parameters;
   const { list, blocking, kind, regional } = endpoint;
   if (regional !== false) parameters.push(query(regionParameter, "The region that answers; this one unless given."));
-  if (kind === "read") {
+  if (kind === "read" || endpoint.readsState === "current") {
     parameters.push(query("stale", "Any server may answer, from what it has.", FLAG));
     parameters.push(query("consistent", "The leader confirms that it leads before it answers.", FLAG));
   }

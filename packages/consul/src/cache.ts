@@ -46,6 +46,8 @@ export interface AgentCacheOptions {
    * This agent's last contact with a region's leader, or undefined if the agent has no replica of that region's state.
    */
   readonly contact: (region: string | undefined) => ReadMeta | undefined;
+  /** The time since this agent has last heard from any server of the region, or undefined if it does not know. */
+  readonly silentMs?: ((region: string | undefined) => number | undefined) | undefined;
   /**
    * A text that changes with the permissions of the request's token, and when the token is deleted. A response is
    * served from the cache only while it is the same. Not needed without ACLs.
@@ -176,7 +178,7 @@ export class AgentCache {
 
   /** Keeps an entry current with blocking queries, until it has been unused for `TTL_MS`. */
   async #refresh(key: string, request: ApiRequest, match: Match, entry: Entry): Promise<void> {
-    const { clock, contact } = this.#options;
+    const { clock, contact, silentMs } = this.#options;
     const { signal } = entry.stop;
     // Read another region from its leader, because only that proves that it still has one.
     const stale = contact(request.query.get("dc")) !== undefined;
@@ -187,8 +189,12 @@ export class AgentCache {
         : upstreamRequest(request, key, stale, indexOf(entry.response), signal);
       const response = await this.#fetch(query, match);
       if (signal.aborted) break;
-      entry.disconnected = response.status >= 500;
+      const wasConnected = !entry.disconnected;
+      entry.disconnected = response.status >= 500 || response.status === 429;
       if (entry.disconnected) {
+        // Until the contact was lost, the blocking query would have reported a change.
+        const lostAtMs = clock.monotonicMs() - (silentMs?.(request.query.get("dc")) ?? 0);
+        if (wasConnected) entry.fetchedAtMs = Math.max(entry.fetchedAtMs, lostAtMs);
         await sleep(clock, RETRY_MS);
         continue;
       }

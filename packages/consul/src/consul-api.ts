@@ -107,6 +107,7 @@ export class ConsulApi {
       random,
       contact: (region) =>
         (region || context.config.region) === context.config.region ? staleMeta(context.raft) : undefined,
+      silentMs: (region) => this.#silentMs(region),
     });
     this.middleware = new AgentMiddleware({
       server: this.#cache,
@@ -128,6 +129,13 @@ export class ConsulApi {
 
   #serve(request: ApiRequest): ApiResponse | Promise<ApiResponse> {
     return this.pipeline.find(request.path)?.(request) ?? this.pipeline.notFound(request.path);
+  }
+
+  /** The time since gossip has last reached a server of the region. */
+  #silentMs(region: string | undefined): number | undefined {
+    const { members, clock } = this.#options.context;
+    const seen = members.members().flatMap((member) => (member.region === region ? [member.lastSeenMs] : []));
+    return seen.length === 0 ? undefined : clock.monotonicMs() - Math.max(...seen);
   }
 
   #handlers(): ReturnType<typeof consulHandlers> {

@@ -93,12 +93,16 @@ test("after an interruption the first question does not wait, and the answer is 
   const clock = new ManualClock();
   cache = new AgentCache({
     ...{ pipeline, dialect: consulDialect(false), clock, random: seededRandom(1), contact: () => undefined },
+    silentMs: () => 5000,
   });
   const age = async () => (await ask("/v1/health/service/far?cached&dc=eu")).headers["Age"];
   expect([await age(), await age()]).toEqual([undefined, "0"]);
+  // The age counts from the last contact, not from the last change.
+  await clock.pass(40_000);
   status = 500;
   for (const answer of answers.splice(0)) answer();
-  await clock.pass(60_000);
+  await clock.pass(0);
+  await clock.pass(55_000);
   expect(await age()).toBe("60");
   status = 200;
   await clock.pass(1000);

@@ -32,6 +32,10 @@ export const httpErrors = defineErrors({
   permissionDenied: { message: "Permission denied", status: 403 },
   unsupported: { message: "{reason}", status: 501 },
   noLeader: { message: "No cluster leader", status: 500 },
+  noState: {
+    message: "No cluster leader has sent this server the state yet: retry later, or ask another server",
+    status: 500,
+  },
   excluded: { message: "This server has stopped serving: its /v1/agent/health says why", status: 503 },
   /** A write reached the leader, but its response was lost. */
   unknownOutcome: {
@@ -52,6 +56,11 @@ export const httpErrors = defineErrors({
   /** The request never left this server, so it is safe to retry. */
   notSent: { message: "The leader cannot be reached", status: 500 },
   overloaded: { message: "The server is overloaded, and has not processed this request: retry later", status: 429 },
+  tooManyForwarded: {
+    message:
+      "This agent already forwards {count} requests to {address}, and has not sent this one: retry later, or send it to another agent",
+    status: 429,
+  },
   canceled: { message: "The client has gone", status: 499 },
   noRegionPath: { message: "No path to region", status: 404 },
   regionUnreachable: { message: "No server of region {region} answers: {reason}", status: 502 },

@@ -74,6 +74,8 @@ export { staticFiles } from "./server/static-files.js";
 export { parseWait, type WaitSpec } from "./blocking/wait-spec.js";
 export { webSocketSecret, withoutTokens } from "./limits/request-secrets.js";
 export { HttpLimiter, type HttpLimits } from "./limits/http-limiter.js";
+export { isFromOtherRegion } from "./regions/forwarding-servers.js";
+export { probeResponse } from "./regions/server-probes.js";
 export { HttpHop } from "./regions/http-hop.js";
 export { type RegionCalls, regionCalls } from "./regions/region-calls.js";
 export { RegionForwarder } from "./regions/region-forwarder.js";

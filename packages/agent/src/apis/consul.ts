@@ -73,6 +73,7 @@ export async function startNodeConsulApi(
     random,
     logger,
     ownNode: () => client.node,
+    silentMs: () => client.stats().lastContactMs,
     node: () => ({ id: client.nodeId, secret: client.secretId }),
     forward: (request) => forward(withChanges(request, { path: CONSUL_AGENT_PREFIX + request.path })),
     context: { config: { version: version() }, agent: { reload, leave }, metrics },

@@ -20,6 +20,7 @@ const SERVER_PART = [
   "archives",
   "backups",
   "servers.json",
+  "caught-up",
   "excluded.json",
   "quorum-alert.json",
 ];

@@ -113,7 +113,9 @@ function isAboutThisNode(client: Client, { query }: ApiRequest, allocationID: st
 function withDefaultNode(client: Client, request: ApiRequest): ApiRequest {
   if (request.query.get("node_id")) return request;
   if (!client.started) throw httpErrors.nodeStarting();
-  return withNode(request, client.nodeId);
+  // With the ID, a server would otherwise look for this node in the region that the query names.
+  const query = new Query(withoutParameters(request.query.text, ["region"]));
+  return withNode(withChanges(request, { query }), client.nodeId);
 }
 
 /** A change of metadata can name its node in the body. This copies the node's ID to the query. */

@@ -48,6 +48,7 @@ export interface ContextParts {
   readonly parts: AgentParts;
   readonly settings: ServerConfiguration;
   readonly state: StateStore;
+  readonly hasCaughtUp: () => boolean;
   readonly stateComparison: StateComparison;
   readonly raft: RaftDriver;
   readonly peers: PeerChannel;
@@ -93,6 +94,7 @@ export function makeContext(options: ContextParts): MadeContext {
     metrics,
     members: membership,
     isExcluded: () => membership.exclusion !== undefined,
+    hasCaughtUp: options.hasCaughtUp,
     duties: {
       heartbeat: (nodeID) => loops.heartbeats.beat(nodeID),
       timeForLockMs: (namespace, path) => loops.variableLocks.timeForLockMs(namespace, path),

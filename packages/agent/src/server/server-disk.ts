@@ -25,6 +25,7 @@ import { type LogStore, openLogStore, type RowStore } from "@steppe/storage";
 
 import type { AgentParts } from "../parts.js";
 import { retriesOnFullDisk } from "./disk-room.js";
+import { FirstCatchUp } from "./first-catch-up.js";
 import { loadStoredState } from "./stored-state.js";
 
 /** A server's stored data. */
@@ -41,6 +42,7 @@ export interface Disk {
   /** Set if an earlier run was excluded from the cluster. */
   readonly exclusion: Exclusion | undefined;
   readonly exclusionFile: ExclusionFile;
+  readonly firstCatchUp: FirstCatchUp;
   close(): Promise<void>;
 }
 
@@ -62,8 +64,10 @@ export async function openDisk(parts: AgentParts): Promise<Disk> {
     throw error;
   });
   let stopWatchingFormat = (): void => undefined;
+  let firstCatchUp: FirstCatchUp | undefined;
   const close = async (): Promise<void> => {
     stopWatchingFormat();
+    await firstCatchUp?.close();
     await log.close();
     await rows.close();
   };
@@ -73,8 +77,10 @@ export async function openDisk(parts: AgentParts): Promise<Disk> {
     const identity = await settleIdentity(parts, { log, rows, state });
     await replayCommitted(log, state);
     stopWatchingFormat = await keepFormatCurrent(directory, state, parts.onFatal);
+    const path = join(directory.path, "caught-up");
+    firstCatchUp = await FirstCatchUp.open({ path, state, warn }, log.lastIndex() === 0);
     isOpen = true;
-    return { log, rows, state, keys, gossipKeys, peers, ...identity, close };
+    return { log, rows, state, keys, gossipKeys, peers, firstCatchUp, ...identity, close };
   } catch (error) {
     await close();
     throw error;

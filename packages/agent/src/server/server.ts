@@ -10,9 +10,11 @@ import {
   createEmbeddedMiddleware,
   createHttpServer,
   fromWireRequest,
+  isFromOtherRegion,
   listen,
   type Middleware,
   Pipeline,
+  probeResponse,
   regionCalls,
   RegionForwarder,
   toWireRequest,
@@ -217,6 +219,7 @@ function makeRaft(
     compaction: { ...DEFAULT_COMPACTION, ...settings.compaction },
     timing: { ...DEFAULT_TIMING, tickMs: DEFAULT_TIMING.tickMs * configuration.settings.server.raft_multiplier },
   });
+  disk.firstCatchUp.watch(raft, wireClock);
   const stateComparison = new StateComparison({
     id: directory.nodeId,
     state: disk.state,
@@ -249,14 +252,16 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
     regionServers: (region) => serversOf(membership, region),
     random,
     tls,
+    probes: true,
   });
   const forwardToRegion = (request: ApiRequest, region: string) => forwarder.forward(request, region);
-  const regions = regionCalls(forwarder, () => regionsOf(membership));
+  const regions = regionCalls(forwarder.own, () => regionsOf(membership));
   const { context, loops, problems } = makeContext({
     peers: { transport, routes: peerRoutes },
     parts,
     settings,
     state: disk.state,
+    hasCaughtUp: disk.firstCatchUp.isDone,
     stateComparison,
     raft,
     membership,
@@ -267,7 +272,7 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
     client,
     keyring: new Keyring(disk.state, disk.keys),
     gossipKeys: disk.gossipKeys,
-    forwardToRegion,
+    forwardToRegion: forwarder.own.forward,
   });
   const { consul, controller, apis, http, middleware } = makeApis(parts, client, membership, {
     context,
@@ -317,7 +322,11 @@ function makeApis(
   const foreignNodes = new ForeignNodeGuard(shared.context, membership);
   const rpcPort = new RpcPortGuard(shared.context.state);
   const refuse = (message: IncomingMessage) =>
-    refuseIfForOtherNode(message, client()) ?? foreignNodes.refuse(message) ?? rpcPort.refuse(message);
+    refuseIfForOtherNode(message, client()) ??
+    foreignNodes.refuse(message) ??
+    rpcPort.refuse(message) ??
+    probeResponse(message, shared.context);
+  parts.listener.limiter?.exempt((message) => isFromOtherRegion(message, membership));
   const http = createHttpServer({ ...api, refuse, mounts: webInterface() });
   return { consul, controller, apis, http, middleware: createEmbeddedMiddleware(api) };
 }

@@ -23,6 +23,7 @@ export const machineEndpoints = defineEndpoints({
     method: "GET",
     path: "/v1/cluster/authority",
     kind: "local",
+    readsState: "own",
     capability: "none",
     responseSchema: ClusterAuthoritySchema,
     summary: "The servers' addresses, and the roots of their certificates.",

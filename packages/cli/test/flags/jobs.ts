@@ -177,6 +177,7 @@ async function jobReports(stage: Stage): Promise<void> {
   await steppe.adds("service info web", "-verbose", ID);
   await steppe.pages("service info web");
   await steppe.shows("ui -show-url -authenticate web", /\/ui\/jobs\/web$/);
+  await steppe.shows("ui -show-url -region eu web", /\/ui\/jobs\/web\?region=eu$/);
   await steppe.shows(`ui -show-url ${ID.slice(0, 8)}`, `/ui/allocations/${ID}`);
 }
 

@@ -25,7 +25,7 @@ export interface AssignmentWatchOptions extends NodeCallOptions {
  *
  * The query is `consistent`, so a follower holds it instead of forwarding it to the leader. The follower first applies
  * everything that is committed, so no response is older than an earlier one from another server. A `stale` query could
- * not ensure that by its index, which also goes back when an allocation is collected or a snapshot is restored.
+ * not ensure that by its index, which older servers lower when an allocation is collected or a snapshot is restored.
  */
 export class AssignmentWatch {
   readonly #options: AssignmentWatchOptions;

@@ -147,7 +147,7 @@ export class DnsResolution {
     const { status, data } = await this.#getJson(
       `/v1/catalog/node/${encodeURIComponent(node)}?${parameters(datacenter)}`,
     );
-    if (status >= 500) return emptyResolution("SERVFAIL");
+    if (status >= 500 || status === 429) return emptyResolution("SERVFAIL");
     const found = data as { readonly Node: InstanceView["Node"] } | null | undefined;
     if (status !== 200 || !found) return emptyResolution("NXDOMAIN");
     const { Address, Meta } = found.Node;

@@ -5,6 +5,7 @@ export const backupEndpoints = defineEndpoints({
     method: "GET",
     path: "/v1/snapshot",
     kind: "stream",
+    readsState: "own",
     capability: "management",
     summary: "Saves a snapshot of the whole state, jobs included. It comes from the leader unless `stale` is set.",
   },

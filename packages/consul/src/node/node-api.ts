@@ -41,6 +41,8 @@ export interface NodeConsulApiOptions extends AgentSettings {
   readonly node: () => { readonly id: string; readonly secret: string };
   /** Forwards a request with a Consul API path to a server of the region. */
   readonly forward: (request: ApiRequest) => Promise<ApiResponse>;
+  /** The time since a server has last accepted this node's heartbeat. */
+  readonly silentMs?: () => number | undefined;
   /** The agent's own configuration enables ACLs. */
   readonly expectsAcls: boolean;
   readonly context: Omit<AgentContext, "clock" | "logger">;
@@ -108,6 +110,7 @@ export class NodeConsulApi implements RequestServer {
       random,
       // A node agent has no replicated state, so it learns about the leader only from the servers' responses.
       contact: () => undefined,
+      silentMs: options.silentMs,
       permissionsOf: async (request) =>
         tokenOf(request) === this.#ownToken() ? "own" : await tokens.permissionsOf(request),
     });

@@ -4,6 +4,7 @@ import type { Socket } from "node:net";
 export class ConnectionLimit {
   readonly #max: number;
   readonly #counts = new Map<string, number>();
+  readonly #addresses = new WeakMap<Socket, string>();
 
   /** Allows `max` concurrent connections from one address; 0 means no limit. */
   constructor(max: number) {
@@ -16,11 +17,16 @@ export class ConnectionLimit {
     const address = socket.remoteAddress ?? "";
     const count = (this.#counts.get(address) ?? 0) + 1;
     this.#counts.set(address, count);
-    socket.once("close", () => this.#release(address));
+    this.#addresses.set(socket, address);
+    socket.once("close", () => this.release(socket));
     return count <= this.#max;
   }
 
-  #release(address: string): void {
+  /** Stops counting a connection. */
+  release(socket: Socket): void {
+    const address = this.#addresses.get(socket);
+    if (address === undefined) return;
+    this.#addresses.delete(socket);
     const left = (this.#counts.get(address) ?? 1) - 1;
     if (left === 0) this.#counts.delete(address);
     else this.#counts.set(address, left);

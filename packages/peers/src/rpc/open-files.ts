@@ -13,6 +13,7 @@ const WARNING_INTERVAL_MS = 60_000;
 const RESERVE_SHARES = { client: 0, server: 0.25 } as const;
 
 const connections = new Set<Socket>();
+let clientConnectionsMax: number | undefined;
 let warnedAtMs = -Infinity;
 
 /** Infinity on a system that does not tell. */
@@ -24,6 +25,21 @@ function openFilesMax(): number {
   }
 }
 
+function connectionsMaxOf(filesMax: number, kind: keyof typeof RESERVE_SHARES): number {
+  const reserved = Math.min(Math.max(filesMax / 4, RESERVED_FILES_MIN), RESERVED_FILES_MAX, filesMax / 2);
+  return Math.floor(filesMax - reserved * (1 - RESERVE_SHARES[kind]));
+}
+
+/** Counts a connection until it closes. Besides listeners, those who connect on behalf of clients call it. */
+export function countConnection(socket: Socket): void {
+  connections.add(socket);
+  socket.once("close", () => connections.delete(socket));
+}
+
+/** Whether one more connection on behalf of a client leaves the reserve free. */
+export const hasSpareFiles = (): boolean =>
+  connections.size < (clientConnectionsMax ??= connectionsMaxOf(openFilesMax(), "client"));
+
 /** Makes the listener close each new connection while the process is close to its limit on open files. */
 export function reserveOpenFiles(
   listener: Server,
@@ -31,16 +47,11 @@ export function reserveOpenFiles(
   logger: Pick<Logger, "warn">,
 ): void {
   const filesMax = openFilesMax();
-  const reserved = Math.min(Math.max(filesMax / 4, RESERVED_FILES_MIN), RESERVED_FILES_MAX, filesMax / 2);
-  const connectionsMax = Math.floor(filesMax - reserved * (1 - RESERVE_SHARES[kind]));
+  const connectionsMax = connectionsMaxOf(filesMax, kind);
   listener.on("connection", (socket: Socket) => {
     // The RPC listener passes some of its connections on to the HTTP server.
     if (connections.has(socket)) return;
-    if (connections.size < connectionsMax) {
-      connections.add(socket);
-      socket.once("close", () => connections.delete(socket));
-      return;
-    }
+    if (connections.size < connectionsMax) return countConnection(socket);
     socket.destroy();
     const nowMs = systemClock.monotonicMs();
     if (nowMs - warnedAtMs < WARNING_INTERVAL_MS) return;

@@ -62,6 +62,11 @@ export class Consistency {
     });
   }
 
+  /** Resolves when this server has applied every acknowledged write. @throws `noLeader` */
+  catchUp(): Promise<void> {
+    return this.#withTimeout(this.#options.raft.readIndex(), this.#options.leaderWaitMs);
+  }
+
   /**
    * Routes a write. A leader without a lease first confirms its leadership and applies all acknowledged entries, so
    * that the handler validates the request against the current state.

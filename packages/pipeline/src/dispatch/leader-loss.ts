@@ -6,8 +6,8 @@ import { httpErrors } from "../errors.js";
 const CHECK_MS = 500;
 
 /**
- * Fails the consistent blocking queries of a server that has had no leader for some time. It may be cut off from the
- * others, and its clients would wait for changes that never arrive here.
+ * Fails the blocking queries, except stale ones, of a server that has had no leader for some time. It may be cut off
+ * from the others, and its clients would wait for changes that never arrive here.
  */
 export class LeaderLoss {
   readonly #raft: Raft;

@@ -16,6 +16,8 @@ export interface PipelineContext {
   readonly propose: Propose;
   /** Whether this server's state is of a history that has ended, so that it must not serve even stale reads. */
   readonly isExcluded?: () => boolean;
+  /** False until this server has once had all of the state. Until then, a missing row says nothing. */
+  readonly hasCaughtUp?: () => boolean;
 }
 
 /** The authoritative region that this region replicates from, or undefined if there is none or it is this one. */

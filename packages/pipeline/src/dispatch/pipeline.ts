@@ -1,6 +1,6 @@
 import { type Duplex, Readable } from "node:stream";
 
-import { type Match, Router, type TargetSources } from "@steppe/api";
+import { type Endpoint, type Match, Router, type TargetSources } from "@steppe/api";
 import { BACKGROUND, errorMessage, inBackground, InvariantError, SteppeError } from "@steppe/shared";
 import { certifiedMachine } from "@steppe/state";
 
@@ -35,6 +35,7 @@ import {
 } from "../messages/response.js";
 import { BackPressure } from "./back-pressure.js";
 import { Consistency, isTransient } from "./consistency.js";
+import { withErrorHeaders } from "./error-headers.js";
 import type { AnyHandlers, StreamHandler, WriteHandler, WriteResult } from "./handler.js";
 import { type CallLeader, LeaderCalls } from "./leader-calls.js";
 import { LeaderLoss } from "./leader-loss.js";
@@ -171,7 +172,7 @@ export class Pipeline implements RequestServer {
     const inQuery = query.get(this.#dialect.regionParameter);
     const named = (resolved?.region ?? inQuery) || region;
     const requested = named === region ? region : (this.#dialect.regionOf?.(named) ?? named);
-    if (requested !== region && endpoint.regional !== false)
+    if (requested !== region && isRegional(endpoint, query))
       return this.#options.forwardToRegion(requested === inQuery ? source : this.#withoutRegion(source), requested);
     const followed = endpoint.authoritative === true ? followedRegion(this.#context) : undefined;
     if (followed !== undefined) return this.#options.forwardToRegion(this.#withoutRegion(source), followed);
@@ -197,6 +198,7 @@ export class Pipeline implements RequestServer {
 
   #serveParsed(request: Mutable<ParsedRequest>): ApiResponse | Promise<ApiResponse> {
     const { endpoint, source } = request;
+    if (endpoint.readsState !== undefined) return this.#serveFromState(request);
     switch (endpoint.kind) {
       case "read":
         return this.#read(request);
@@ -220,6 +222,33 @@ export class Pipeline implements RequestServer {
     return text === source.query.text ? source : withChanges(source, { query: new Query(text) });
   }
 
+  /** Whether this server may respond from its own state. @throws if not, and no leader can be asked instead */
+  #hasState(): boolean {
+    const { isExcluded, hasCaughtUp, raft } = this.#context;
+    if (isExcluded?.() === true) throw httpErrors.excluded();
+    if (hasCaughtUp?.() !== false) return true;
+    if (raft.leaderId() === 0) throw httpErrors.noState();
+    return false;
+  }
+
+  /** Serves a local endpoint or a stream that has `readsState`. */
+  async #serveFromState(request: Mutable<ParsedRequest>): Promise<ApiResponse> {
+    const { endpoint, mode } = request;
+    const { raft, state, hasCaughtUp } = this.#context;
+    const isStale = mode === "stale" || endpoint.readsState === "own";
+    const isNew = hasCaughtUp?.() === false;
+    if (isNew && mode === "stale" && raft.leaderId() === 0) throw httpErrors.noState();
+    if (isNew || !isStale) await this.#consistency.catchUp();
+    const { index } = state;
+    const response = await (endpoint.kind === "stream"
+      ? this.#stream(request)
+      : serveLocally(this.#localDispatch, request));
+    if (endpoint.readsState === "own") return response;
+    const all = this.#dialect.readHeaders(index, isStale ? staleMeta(raft) : CONFIRMED, "", 0, false, "");
+    const consistency = Object.entries(all).filter(([name]) => !name.startsWith("Content-"));
+    return { ...response, headers: { ...Object.fromEntries(consistency), ...response.headers } };
+  }
+
   #read(request: Mutable<ParsedRequest>): ApiResponse | Promise<ApiResponse> {
     if (request.endpoint.body === undefined) return this.#routeRead(request);
     const { source } = request;
@@ -233,8 +262,8 @@ export class Pipeline implements RequestServer {
   #routeRead(request: Mutable<ParsedRequest>): ApiResponse | Promise<ApiResponse> {
     const wait = request.endpoint.blocking === true ? parseWait(request.query) : undefined;
     if (request.mode === "stale") {
-      if (this.#context.isExcluded?.() === true) throw httpErrors.excluded();
-      return this.#readLocally(request, wait, staleMeta(this.#context.raft));
+      if (this.#hasState()) return this.#readLocally(request, wait, staleMeta(this.#context.raft));
+      request.mode = "default";
     }
     const queued = request.source.forwarded ? this.#backPressure.wait(request.endpoint) : undefined;
     return queued === undefined
@@ -268,7 +297,7 @@ export class Pipeline implements RequestServer {
     const found = this.#reads.wait(request, wait);
     if (!(found instanceof Promise)) return this.#reads.respond(request, found, meta);
     const { key } = request.identity;
-    return (request.mode === "consistent" ? this.#leaderLoss.guard(found) : found).then(async (waitedFor) => {
+    return (request.mode === "stale" ? found : this.#leaderLoss.guard(found)).then(async (waitedFor) => {
       const queued = this.#backPressure.wait(request.endpoint);
       if (queued !== undefined) await queued;
       // Authorize again: the caller's permissions may have changed during a wait of minutes.
@@ -340,7 +369,12 @@ export class Pipeline implements RequestServer {
   }
 
   async #stream(request: Mutable<ParsedRequest>): Promise<ApiResponse> {
-    await checkAccess(this.#localDispatch, request);
+    try {
+      await checkAccess(this.#localDispatch, request);
+    } catch (error) {
+      // The token may be among the rows that have not arrived yet.
+      throw this.#context.hasCaughtUp?.() === false ? httpErrors.noState({}, error) : error;
+    }
     const identity = new RevalidatedIdentity(request.identity, () => this.#access.authenticate(request.source));
     request.identity = identity;
     if (request.endpoint.body === "required" || request.endpoint.body === "optional")
@@ -377,16 +411,12 @@ export class Pipeline implements RequestServer {
       const stack = error instanceof Error ? error.stack : undefined;
       this.#context.logger.error(`${request.method} ${request.path}: ${errorMessage(error)}`, { stack });
     }
-    return withRetryAfter(this.#dialect.error(error, request.path));
+    return withErrorHeaders(this.#dialect.error(error, request.path), error, this.#context.config.region);
   }
 }
 
-/** Adds Retry-After to 429 and 503 responses, so that clients back off. */
-function withRetryAfter(response: ApiResponse): ApiResponse {
-  const { status, headers } = response;
-  if ((status !== 429 && status !== 503) || headers["Retry-After"] !== undefined) return response;
-  return { ...response, headers: { ...headers, "Retry-After": "1" } };
-}
+const isRegional = ({ regional = true }: Endpoint, query: Query): boolean =>
+  typeof regional === "boolean" ? regional : regional.some((name) => Boolean(query.get(name)));
 
 /** How often the permissions of an open stream or exec session are checked. */
 const PERMISSION_CHECK_MS = 1000;

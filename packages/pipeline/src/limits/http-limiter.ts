@@ -31,12 +31,20 @@ export class HttpLimiter {
   readonly #tokens: RequestRates;
   readonly #connections: ConnectionLimit;
   readonly #refused = new WeakSet<Socket>();
+  readonly #limitsAddresses: boolean;
+  #isExempt: (message: IncomingMessage) => boolean = () => false;
 
   constructor(limits: HttpLimits, clock: Clock) {
     this.#clock = clock;
     this.#clients = new RequestRates(limits.requestsPerClient);
     this.#tokens = new RequestRates(limits.requestsPerToken);
     this.#connections = new ConnectionLimit(limits.connectionsPerClientMax);
+    this.#limitsAddresses = limits.connectionsPerClientMax > 0 || this.#clients.limited;
+  }
+
+  /** Frees these requests and their connections from the limits for one address. Those for a token still apply. */
+  exempt(isExempt: (message: IncomingMessage) => boolean): void {
+    this.#isExempt = isExempt;
   }
 
   /** Counts a server's connections from now on. */
@@ -52,13 +60,18 @@ export class HttpLimiter {
 
   /** The 429 response for a request above a limit, or undefined if the request may pass. */
   refuse(message: IncomingMessage): ApiResponse | undefined {
+    const isExempt = this.#limitsAddresses && this.#isExempt(message);
+    if (isExempt) {
+      this.#connections.release(message.socket);
+      if (this.#refused.delete(message.socket)) message.socket.setTimeout(0);
+    }
     if (this.#refused.has(message.socket)) {
       const text = "Too many connections from this address";
       return textResponse(429, text, { "Retry-After": String(CONNECTION_RETRY_S), Connection: "close" });
     }
     if (!this.#clients.limited && !this.#tokens.limited) return undefined;
     const nowMs = this.#clock.monotonicMs();
-    let waitMs = this.#clients.limited ? this.#clients.take(message.socket.remoteAddress ?? "", nowMs) : 0;
+    let waitMs = this.#clients.limited && !isExempt ? this.#clients.take(message.socket.remoteAddress ?? "", nowMs) : 0;
     if (waitMs === 0 && this.#tokens.limited)
       for (const secret of requestSecrets(message)) waitMs = Math.max(waitMs, this.#tokens.take(secret, nowMs));
     if (waitMs === 0) return undefined;

@@ -16,6 +16,10 @@ export const GZIP_MIN_BYTES = 1024;
 /** Marks the response of a server that is not the leader. The forwarded request had no effect, and can be retried. */
 export const NOT_LEADER_HEADER = "X-Steppe-Not-Leader";
 
+/** These mark the errors of a server without a leader, or without a usable state. The value is its region. */
+export const NO_LEADER_HEADER = "X-Steppe-No-Leader";
+export const NO_STATE_HEADER = "X-Steppe-No-State";
+
 /** How far the server that serves a read may be behind the leader. */
 export interface ReadMeta {
   readonly mode: ConsistencyMode;

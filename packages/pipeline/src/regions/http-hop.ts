@@ -5,7 +5,8 @@ import { type Duplex, pipeline as pipeStream, type Readable } from "node:stream"
 
 import { type OutboundTls, type PeerName, ResumingAgent, splitAddress, withoutDelay } from "@steppe/api";
 
-import { acceptProgress, type Clock, systemClock } from "@steppe/shared";
+import { countConnection, hasSpareFiles } from "@steppe/peers";
+import { acceptProgress, BACKGROUND, type Clock, PendingMap, systemClock, type Timer } from "@steppe/shared";
 
 import { type ApiRequest, type ApiResponse, TAKEN_OVER, type Upgrade, VIA_HEADER } from "../messages/api-message.js";
 import { httpErrors } from "../errors.js";
@@ -36,7 +37,39 @@ const CHECK_INTERVAL_MS = 250;
 const RESPONSE_TIMEOUT_MS = 660_000;
 /** No route is half as long. The limit also ends a loop of forwarders that each exist for one request only. */
 const HOPS_MAX = 12;
-const AGENT_OPTIONS = { keepAlive: true, maxSockets: 1024, maxFreeSockets: 64, scheduling: "lifo" } as const;
+/** Without `maxSockets`, because a request in its queue would wait for the end of a blocking query. */
+const AGENT_OPTIONS = { keepAlive: true, maxFreeSockets: 1024, scheduling: "lifo" } as const;
+/** Each open request has a connection, and Linux has 28,000 ports for the connections to one address. */
+const OPEN_MAX = { waiting: 10_000, other: 12_000 };
+/** So many requests to one address may use the reserve of open files. */
+const OPEN_MIN = 16;
+/** Abandoned reads connect to another server. Thousands of them at once would hold the event loop. */
+const ABANDONED_PER_CHECK = 128;
+/** The connect timeout is so many times longer for a peer that responds elsewhere, and may be busy with handshakes. */
+const BUSY_CONNECT_FACTOR = 10;
+
+/** What the caller knows about the peer of a pending request. With `lost`, the request is abandoned. */
+export type PeerStatus = "responding" | "unknown" | "lost";
+
+interface Pending {
+  readonly statusOf: () => PeerStatus;
+  readonly check: (status: PeerStatus) => void;
+}
+
+/** A request that has been opened, and is not settled yet. */
+interface Exchange {
+  readonly request: ApiRequest;
+  readonly address: string;
+  readonly peer: PeerName;
+  readonly outgoing: http.ClientRequest;
+  readonly readyEvent: string;
+  readonly reject: (error: Error) => void;
+}
+
+/** Whether the request is a blocking query, or a stream of events. */
+export const mayWait = ({ query }: ApiRequest): boolean => query.text.includes("index=") && query.has("index");
+
+const unknownStatus = (): PeerStatus => "unknown";
 
 export interface HopOptions {
   /** The connect timeout. Default: 2 s. */
@@ -45,6 +78,8 @@ export interface HopOptions {
   readonly clock?: Clock;
   /** The TLS settings for reaching agents. Without them, plain HTTP is used. */
   readonly tls?: OutboundTls | undefined;
+  /** The number of open requests to one address at which blocking queries, and all other requests, are refused. */
+  readonly openMax?: typeof OPEN_MAX;
 }
 
 /**
@@ -59,102 +94,162 @@ export class HttpHop {
   readonly #plain = new http.Agent(AGENT_OPTIONS);
   /** By the peer's role: a connection on which a node's certificate was accepted must not be reused for a server. */
   readonly #secure = { server: new ResumingAgent(AGENT_OPTIONS), agent: new ResumingAgent(AGENT_OPTIONS) };
+  readonly #openMax: typeof OPEN_MAX;
+  /** The number of requests that hold a connection, by address. */
+  readonly #openCounts = new Map<string, number>();
+  readonly #pending = new PendingMap<Pending>();
+  #nextId = 0;
+  #timer: Timer | undefined;
 
   constructor(options: HopOptions = {}) {
+    this.#openMax = options.openMax ?? OPEN_MAX;
     this.#connectTimeoutMs = options.connectTimeoutMs ?? CONNECT_TIMEOUT_MS;
     this.#clock = options.clock ?? systemClock;
     this.#tls = options.tls;
   }
 
   close(): void {
+    this.#stopChecking();
     this.#plain.destroy();
     for (const agent of Object.values(this.#secure)) agent.destroy();
   }
 
   /**
-   * Resolves with the agent's response, or with `TAKEN_OVER` after a protocol upgrade. The request is abandoned when
-   * `isAlive` returns false. A `SteppeError` means that it must not be retried. After any other error it has had no
-   * effect, and another agent may be tried. A request that has been here before is refused with `forwardingLoop`.
+   * Resolves with the agent's response, or with `TAKEN_OVER` after a protocol upgrade. A `SteppeError` means that the
+   * request must not be retried. After any other error it has had no effect, and another agent may be tried.
+   * Requests with the same `statusOf` share its calls.
+   * @throws `forwardingLoop` for a request that has been here before, `tooManyForwarded`, `answerLost`, `canceled`
    */
   forward(
     request: ApiRequest,
     address: string,
     headers: Readonly<Record<string, string>>,
     peer: PeerName,
-    isAlive: () => boolean = () => true,
+    statusOf: () => PeerStatus = unknownStatus,
   ): Promise<ApiResponse> {
-    const passed = request.header(VIA_HEADER)?.split(",") ?? [];
-    if (passed.includes(this.#id) || passed.length >= HOPS_MAX) return Promise.reject(httpErrors.forwardingLoop());
-    const marked = { ...headers, [VIA_HEADER]: [...passed, this.#id].join(",") };
     return new Promise((resolve, reject) => {
-      const { method, signal, body, bodyStream, upgrade } = request;
-      const { outgoing, readyEvent } = this.#open(request, address, marked, peer);
-      let connected = false;
-      let responded = false;
-      let startMs = this.#clock.monotonicMs();
-      if (upgrade === undefined)
-        acceptProgress(outgoing, (text) => {
-          startMs = this.#clock.monotonicMs();
-          request.reportProgress?.(text);
-        });
-      const timer = this.#clock.every(Math.min(CHECK_INTERVAL_MS, this.#connectTimeoutMs), () => {
-        const waitedMs = this.#clock.monotonicMs() - startMs;
-        if (!connected && waitedMs >= this.#connectTimeoutMs)
-          outgoing.destroy(new Error(`${address} does not accept a connection`));
-        else if (connected && (!isAlive() || waitedMs >= RESPONSE_TIMEOUT_MS))
-          outgoing.destroy(new Error(`${address} does not answer`));
+      const passed = request.header(VIA_HEADER)?.split(",") ?? [];
+      if (passed.includes(this.#id) || passed.length >= HOPS_MAX) throw httpErrors.forwardingLoop();
+      const count = this.#openCounts.get(address) ?? 0;
+      const max = mayWait(request) ? this.#openMax.waiting : this.#openMax.other;
+      if (count >= max || (count >= OPEN_MIN && !hasSpareFiles()))
+        throw httpErrors.tooManyForwarded({ address, count });
+      const marked = { ...headers, [VIA_HEADER]: [...passed, this.#id].join(",") };
+      const opened = this.#open(request, address, marked, peer);
+      const id = this.#nextId++;
+      const exchange = { ...opened, request, address, peer, reject };
+      const check = this.#send(exchange, (response) => {
+        this.#pending.delete(id);
+        resolve(response);
       });
-      outgoing.once("socket", (socket) => {
-        const proceed = (): void => {
-          connected = true;
-          sendBody(outgoing, body, method === "GET" ? undefined : bodyStream);
-        };
-        // Send the body only once connected. Until then, a failure is safe to retry on another server.
-        if (socket.connecting) socket.once(readyEvent, proceed);
-        else proceed();
-      });
-      outgoing.once("response", (incoming) => {
-        responded = true;
-        timer.clear();
-        toApiResponse(incoming).then(resolve, reject);
-      });
-      outgoing.once("upgrade", (incoming, socket, head) => {
-        responded = true;
-        timer.clear();
-        if (upgrade === undefined) return void socket.destroy();
-        joinConnections(upgrade, incoming, socket, head);
-        resolve(TAKEN_OVER);
-      });
-      outgoing.on("error", (error) => {
-        timer.clear();
-        if (responded) return;
-        if (signal?.aborted === true) reject(httpErrors.canceled());
-        else
-          // A read can always be retried. A write can be retried only if it cannot have arrived.
-          reject(
-            !connected || method === "GET" ? error : httpErrors.answerLost({ region: peer.region, address }, error),
-          );
-      });
+      this.#openCounts.set(address, count + 1);
+      this.#pending.set(id, { statusOf, check });
+      opened.outgoing.on("close", () => this.#release(id, address));
+      const intervalMs = Math.min(CHECK_INTERVAL_MS, this.#connectTimeoutMs);
+      this.#timer ??= this.#clock.every(intervalMs, () => this.#checkPending(), BACKGROUND);
     });
+  }
+
+  /** Sends the request, and returns the function that checks it until it is settled. */
+  #send(exchange: Exchange, resolve: (response: ApiResponse) => void): Pending["check"] {
+    const { outgoing, readyEvent, request, address, peer, reject } = exchange;
+    const { method, upgrade } = request;
+    let connected = false;
+    let startMs = this.#clock.monotonicMs();
+    let watchesClient = upgrade !== undefined;
+    // The client's signal is costly to create, and most reads end before the first check.
+    const watchClient = (): void => {
+      if (!watchesClient) destroyOnAbort(outgoing, request.signal);
+      watchesClient = true;
+    };
+    const fail = (error: Error): void => {
+      if (request.signal?.aborted === true) return reject(httpErrors.canceled());
+      // A read can always be retried. A write can be retried only if it cannot have arrived.
+      reject(!connected || method === "GET" ? error : httpErrors.answerLost({ region: peer.region, address }, error));
+    };
+    if (upgrade === undefined)
+      acceptProgress(outgoing, (text) => {
+        startMs = this.#clock.monotonicMs();
+        request.reportProgress?.(text);
+      });
+    outgoing.on("socket", (socket) => {
+      const proceed = (): void => {
+        connected = true;
+        sendBody(outgoing, request.body, method === "GET" ? undefined : request.bodyStream);
+      };
+      if (!socket.connecting) return proceed();
+      countConnection(socket);
+      // Send the body only once connected. Until then, a failure is safe to retry on another server.
+      socket.once(readyEvent, proceed);
+    });
+    outgoing.on("response", (incoming) => {
+      const { status, headers, length } = headOf(incoming);
+      if (length > BUFFER_BYTES_MAX) {
+        watchClient();
+        return resolve({ status, headers, body: incoming });
+      }
+      const chunks: Buffer[] = [];
+      incoming.on("data", (chunk: Buffer) => chunks.push(chunk));
+      incoming.on("end", () => resolve({ status, headers, body: Buffer.concat(chunks) }));
+      incoming.on("error", fail);
+    });
+    outgoing.on("upgrade", (incoming, socket, head) => {
+      if (upgrade === undefined) return void socket.destroy();
+      joinConnections(upgrade, incoming, socket, head);
+      resolve(TAKEN_OVER);
+    });
+    outgoing.on("error", fail);
+    if (method !== "GET" || mayWait(request)) watchClient();
+    return (status) => {
+      watchClient();
+      const connectMs = this.#connectTimeoutMs * (status === "responding" ? BUSY_CONNECT_FACTOR : 1);
+      const isLate = this.#clock.monotonicMs() - startMs >= (connected ? RESPONSE_TIMEOUT_MS : connectMs);
+      if (isLate || status === "lost")
+        outgoing.destroy(new Error(`${address} does not ${connected ? "answer" : "accept a connection"}`));
+    };
+  }
+
+  #release(id: number, address: string): void {
+    this.#pending.delete(id);
+    const left = (this.#openCounts.get(address) ?? 1) - 1;
+    if (left === 0) this.#openCounts.delete(address);
+    else this.#openCounts.set(address, left);
+  }
+
+  #checkPending(): void {
+    if (this.#pending.size === 0) return this.#stopChecking();
+    const statuses = new Map<Pending["statusOf"], PeerStatus>();
+    let lostCount = 0;
+    for (const { statusOf, check } of this.#pending.values()) {
+      let status = statuses.get(statusOf);
+      if (status === undefined) statuses.set(statusOf, (status = statusOf()));
+      if (status !== "lost" || lostCount++ < ABANDONED_PER_CHECK) check(status);
+    }
+  }
+
+  #stopChecking(): void {
+    this.#timer?.clear();
+    this.#timer = undefined;
   }
 
   /**
    * Starts a request. Its socket emits `readyEvent` when it is usable, which with TLS is after the peer is verified.
    */
   #open(request: ApiRequest, address: string, headers: Readonly<Record<string, string>>, peer: PeerName) {
-    const { method, path, query, signal, upgrade } = request;
+    const { method, path, query, upgrade } = request;
+    const { host, port } = splitAddress(address);
+    // An upgraded connection cannot return to the pool, so it gets its own socket.
+    const isPooled = upgrade === undefined;
     const options = {
-      ...splitAddress(address),
+      host,
+      port,
       method,
       path: query.text === "" ? path : `${path}?${query.text}`,
       headers: outgoingHeaders(request, headers),
-      signal: upgrade === undefined ? signal : undefined,
+      agent: isPooled && this.#plain,
     };
     const tls = this.#tls?.optionsFor(address, peer);
-    // An upgraded connection cannot return to the pool, so it gets its own socket.
-    const isPooled = upgrade === undefined;
-    if (tls === undefined)
-      return { outgoing: http.request({ ...options, agent: isPooled && this.#plain }), readyEvent: "connect" };
+    if (tls === undefined) return { outgoing: http.request(options), readyEvent: "connect" };
     const connection = isPooled ? this.#secure[peer.role].requestOptions(tls) : { ...tls, agent: false };
     return { outgoing: withoutDelay(https.request({ ...options, ...connection })), readyEvent: "secureConnect" };
   }
@@ -205,18 +300,27 @@ function sendBody(outgoing: http.ClientRequest, body: Buffer | undefined, stream
   else pipeStream(stream, outgoing, () => undefined);
 }
 
-/** Converts an incoming response: a short body is buffered, and a long one streamed. Header names keep their case. */
-async function toApiResponse(incoming: IncomingMessage): Promise<ApiResponse> {
+function destroyOnAbort(outgoing: http.ClientRequest, signal: AbortSignal | undefined): void {
+  if (signal === undefined) return;
+  const destroy = (): void => void outgoing.destroy(new Error("the request was canceled"));
+  if (signal.aborted) return destroy();
+  signal.addEventListener("abort", destroy);
+  outgoing.on("close", () => signal.removeEventListener("abort", destroy));
+}
+
+/** The status and headers of an incoming response, and the length of its body or Infinity. Names keep their case. */
+function headOf({
+  rawHeaders,
+  statusCode: status = 502,
+}: IncomingMessage): Omit<ApiResponse, "body"> & { length: number } {
   const headers: Record<string, string> = {};
-  for (let at = 0; at + 1 < incoming.rawHeaders.length; at += 2) {
-    const name = incoming.rawHeaders[at] ?? "";
-    if (!HOP_HEADERS.has(name.toLowerCase()) && name.toLowerCase() !== "date")
-      headers[name] = incoming.rawHeaders[at + 1] ?? "";
+  let length = Infinity;
+  for (let at = 0; at + 1 < rawHeaders.length; at += 2) {
+    const name = rawHeaders[at] ?? "";
+    const value = rawHeaders[at + 1] ?? "";
+    const lowerName = name.toLowerCase();
+    if (lowerName === "content-length") length = Number(value);
+    if (!HOP_HEADERS.has(lowerName) && lowerName !== "date") headers[name] = value;
   }
-  const status = incoming.statusCode ?? 502;
-  const length = Number(incoming.headers["content-length"] ?? Infinity);
-  if (length > BUFFER_BYTES_MAX) return { status, headers, body: incoming };
-  const chunks: Buffer[] = [];
-  for await (const chunk of incoming) chunks.push(chunk as Buffer);
-  return { status, headers, body: Buffer.concat(chunks) };
+  return { status, headers, length };
 }

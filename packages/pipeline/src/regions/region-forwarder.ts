@@ -1,11 +1,12 @@
-import { errorMessage, type Random, shuffle, SteppeError } from "@steppe/shared";
+import { type Clock, errorMessage, type Random, shuffle, SteppeError, systemClock } from "@steppe/shared";
 
+import { withRemainingWait } from "../blocking/wait-spec.js";
 import type { ApiRequest, ApiResponse } from "../messages/api-message.js";
+import { NO_LEADER_HEADER, NO_STATE_HEADER } from "../messages/response.js";
 import { httpErrors } from "../errors.js";
-import { type HopOptions, HttpHop } from "./http-hop.js";
-
-/** Lists the regions that have forwarded a request. None of them forwards it again, but any of them may serve it. */
-const FORWARDED_REGION_HEADER = "X-Steppe-Forwarded-Region";
+import { FORWARDED_REGION_HEADER } from "./forwarding-servers.js";
+import { type HopOptions, HttpHop, mayWait, type PeerStatus } from "./http-hop.js";
+import { type ProbedServer, ServerProbes } from "./server-probes.js";
 
 export interface RegionServer {
   readonly address: string;
@@ -25,6 +26,8 @@ export interface RegionForwarderOptions extends HopOptions {
    * the same region, which may have to forward the request again.
    */
   readonly addsRegionHeader?: boolean;
+  /** Whether to probe the servers, and avoid those that are silent or have no leader. Default: false. */
+  readonly probes?: boolean;
 }
 
 /**
@@ -33,42 +36,108 @@ export interface RegionForwarderOptions extends HopOptions {
  */
 export class RegionForwarder {
   readonly #options: RegionForwarderOptions;
+  readonly #clock: Clock;
   readonly #hop: HttpHop;
+  #ownHop: HttpHop | undefined;
+  readonly #probes: ServerProbes | undefined;
+  /** One function for all pending reads at a server, so that thousands of them cost one check. */
+  readonly #readStatuses = new WeakMap<ProbedServer, () => PeerStatus>();
+
+  /** Sends this server's own calls. They share neither connections nor limits with the requests of clients. */
+  readonly own: Pick<RegionForwarder, "forward"> = {
+    forward: (request, region) => this.#forward((this.#ownHop ??= new HttpHop(this.#options)), request, region),
+  };
 
   constructor(options: RegionForwarderOptions) {
     this.#options = options;
+    this.#clock = options.clock ?? systemClock;
     this.#hop = new HttpHop(options);
+    this.#probes = options.probes === true ? new ServerProbes(options) : undefined;
   }
 
   /**
    * Forwards a request to a server of the region.
-   * @throws `noRegionPath`, `regionLoop`, `regionUnreachable`, `answerLost`
+   * @throws `noRegionPath`, `regionLoop`, `regionUnreachable`, and the errors of `HttpHop.forward`
    */
-  async forward(request: ApiRequest, region: string): Promise<ApiResponse> {
-    const { region: own, addsRegionHeader = true, regionServers, random } = this.#options;
-    const passed = request.header(FORWARDED_REGION_HEADER.toLowerCase())?.split(",") ?? [];
-    if (passed.includes(own)) throw httpErrors.regionLoop({ region });
-    const known = regionServers(region);
-    if (known.length === 0) throw httpErrors.noRegionPath();
-    const hasFailed = (address: string): boolean =>
-      regionServers(region).some((server) => server.address === address && server.failed === true);
-    const mark: Record<string, string> = addsRegionHeader
-      ? { [FORWARDED_REGION_HEADER]: [...passed, own].join(",") }
-      : {};
-    let failure: unknown = new Error("all its known servers have failed");
-    for (const { address } of random === undefined ? known : shuffle([...known], random)) {
-      if (hasFailed(address)) continue;
-      try {
-        return await this.#hop.forward(request, address, mark, { role: "server", region }, () => !hasFailed(address));
-      } catch (error) {
-        if (error instanceof SteppeError) throw error;
-        failure = error;
-      }
-    }
-    throw httpErrors.regionUnreachable({ region, reason: errorMessage(failure) }, failure);
+  forward(request: ApiRequest, region: string): Promise<ApiResponse> {
+    return this.#forward(this.#hop, request, region);
   }
 
   close(): void {
     this.#hop.close();
+    this.#ownHop?.close();
+    this.#probes?.close();
+  }
+
+  async #forward(hop: HttpHop, request: ApiRequest, region: string): Promise<ApiResponse> {
+    const { region: own, addsRegionHeader = true, regionServers } = this.#options;
+    const passed = request.header(FORWARDED_REGION_HEADER)?.split(",") ?? [];
+    if (passed.includes(own)) throw httpErrors.regionLoop({ region });
+    const known = regionServers(region);
+    if (known.length === 0) throw httpErrors.noRegionPath();
+    const mark = addsRegionHeader ? { [FORWARDED_REGION_HEADER]: [...passed, own].join(",") } : {};
+    const isRead = request.method === "GET";
+    const startMs = this.#clock.monotonicMs();
+    let failure: unknown = "all its known servers have failed";
+    let refusal: ApiResponse | undefined;
+    let untried = known.filter(({ failed }) => failed !== true).map(({ address }) => address);
+    for (let attempt = request; ; attempt = withRemainingWait(request, this.#clock.monotonicMs() - startMs)) {
+      const address = this.#takeBest(untried, request, region);
+      if (address === undefined) break;
+      try {
+        const statusOf = this.#statusFunction(region, address, isRead);
+        const response = await hop.forward(attempt, address, mark, { role: "server", region }, statusOf);
+        if (response.status < 500 || !isRead) return response;
+        // That server has already waited for an election. The client must not wait for it at each of the others.
+        if (response.headers[NO_LEADER_HEADER] === region)
+          untried = untried.filter((other) => this.#probes?.use(region, other).isReady);
+        else if (response.headers[NO_STATE_HEADER] !== region) return response;
+        refusal = response;
+      } catch (error) {
+        if (error instanceof SteppeError) throw error;
+        failure = error;
+      }
+      untried = untried.filter((other) => !this.#hasFailed(region, other));
+    }
+    if (refusal !== undefined) return refusal;
+    throw httpErrors.regionUnreachable({ region, reason: errorMessage(failure) }, failure);
+  }
+
+  /** Removes the server that is to be tried next from the list, and returns it. */
+  #takeBest(addresses: string[], request: ApiRequest, region: string): string | undefined {
+    const { random } = this.#options;
+    const probes = this.#probes;
+    if (random !== undefined) shuffle(addresses, random);
+    if (probes === undefined) return addresses.shift();
+    // A follower would pass such a read on to the leader. The connections of watchers are spread over all servers.
+    const { method, query } = request;
+    const prefersLeader = method === "GET" && !query.has("stale") && !query.has("consistent") && !mayWait(request);
+    const ranks = addresses.map((address) => probes.use(region, address).rank(prefersLeader));
+    return addresses.splice(ranks.indexOf(Math.min(...ranks)), 1)[0];
+  }
+
+  /** A write is abandoned only when gossip says that its server has failed, because it cannot be repeated. */
+  #statusFunction(region: string, address: string, isRead: boolean): () => PeerStatus {
+    const probes = this.#probes;
+    if (probes === undefined || !isRead) return () => (this.#hasFailed(region, address) ? "lost" : "unknown");
+    const server = probes.use(region, address);
+    let statusOf = this.#readStatuses.get(server);
+    if (statusOf === undefined) this.#readStatuses.set(server, (statusOf = () => this.#readStatus(probes, server)));
+    return statusOf;
+  }
+
+  #readStatus(probes: ServerProbes, server: ProbedServer): PeerStatus {
+    const { region, address } = server;
+    if (server.isLost || this.#hasFailed(region, address)) return "lost";
+    const alive = this.#options.regionServers(region).filter(({ failed }) => failed !== true);
+    const all = alive.map((other) => probes.use(region, other.address));
+    // Instead of a silent server, even one without a leader is better: it serves stale reads, and fails the others.
+    const hasBetter = all.some((other) => (server.responds ? other.isReady : other.responds));
+    if (server.isUnfit && hasBetter) return "lost";
+    return server.responds ? "responding" : "unknown";
+  }
+
+  #hasFailed(region: string, address: string): boolean {
+    return this.#options.regionServers(region).some((server) => server.address === address && server.failed === true);
   }
 }

@@ -10,6 +10,7 @@ import { httpErrors } from "../errors.js";
 import { isCrossOriginWrite } from "./cross-origin.js";
 import { endWithClient, HttpRequest } from "./http-request.js";
 import { EMPTY_QUERY, Query } from "../messages/query.js";
+import { inRequestedFormat } from "./requested-format.js";
 import { ResponseBatch } from "./response-batch.js";
 import type { RequestServer } from "../messages/request-server.js";
 import { errorResponse } from "../messages/response.js";
@@ -24,7 +25,7 @@ export interface ApiOptions {
   readonly bodyBytesMax?: number;
   /** Limits on connections and request rates. Without it there are none. */
   readonly limiter?: HttpLimiter | undefined;
-  /** Can reject a request before it is routed, including one for a static file or a WebSocket. */
+  /** Can reject or answer a request before it is routed, including one for a static file or a WebSocket. */
   readonly refuse?: (message: IncomingMessage) => ApiResponse | undefined;
   /** Headers for every response that does not set them itself. */
   readonly headers?: Readonly<Record<string, string>>;
@@ -104,7 +105,9 @@ function routeRequests(options: ApiOptions): Middleware {
     const onError = (error: unknown): void => fail(message, response, error, logger);
     const write = (ready: ApiResponse): void => {
       try {
-        send(response, ready, logger);
+        const formatted = inRequestedFormat(request, ready);
+        if (formatted instanceof Promise) formatted.then((done) => send(response, done, logger)).catch(onError);
+        else send(response, formatted, logger);
       } catch (error) {
         onError(error);
       }

@@ -170,6 +170,7 @@ export interface RunOptions {
   readonly headers?: Readonly<Record<string, string>>;
   readonly clock?: Clock;
   readonly cluster?: Cluster;
+  readonly hasCaughtUp?: () => boolean;
   readonly region?: string;
   readonly authoritativeRegion?: string;
 }
@@ -206,9 +207,10 @@ export function makePipeline(cluster: Cluster, raft: FakeRaft, options: RunOptio
     authoritativeRegion,
     access,
     leaderWaitMs = 5000,
+    hasCaughtUp = () => true,
   } = options;
   return new Pipeline({
-    context: makeContext(cluster, raft, clock, region, authoritativeRegion),
+    context: { ...makeContext(cluster, raft, clock, region, authoritativeRegion), hasCaughtUp },
     handlers: makeHandlers(handlers),
     callLeader,
     forwardToRegion,

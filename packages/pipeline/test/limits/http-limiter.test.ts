@@ -9,6 +9,7 @@ import { closeServer, createHttpServer, listen } from "../../src/server/http-ser
 import type { RequestServer } from "../../src/messages/request-server.js";
 import { textResponse } from "../../src/messages/response.js";
 import { HttpLimiter, type HttpLimits } from "../../src/limits/http-limiter.js";
+import { isFromOtherRegion } from "../../src/regions/forwarding-servers.js";
 
 const ends: (() => Promise<void> | void)[] = [];
 afterEach(async () => {
@@ -23,6 +24,10 @@ const hello: RequestServer = {
 async function start(limits: Partial<HttpLimits>): Promise<AddressInfo> {
   const all = { connectionsPerClientMax: 0, requestsPerClient: 0, requestsPerToken: 0, bodyBytesMax: 1024, ...limits };
   const limiter = new HttpLimiter(all, systemClock);
+  const members = Object.entries({ own: "127.0.0.1:1", near: "127.0.0.1:1", far: "192.0.2.1:1" }).map(
+    ([region, address]) => ({ region, httpAddress: address, rpcAddress: address, serfAddress: address }),
+  );
+  limiter.exempt((message) => isFromOtherRegion(message, { members: () => members, self: () => members[0] } as never));
   const logger = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
   const server = createHttpServer({ pipeline: hello, logger, limiter });
   ends.push(() => closeServer(server, 0));
@@ -47,6 +52,15 @@ async function hold({ port }: AddressInfo): Promise<Socket> {
 }
 
 describe("limits of the HTTP API", () => {
+  test("those for an address spare another region's server, but not a client that claims to be one", async () => {
+    const address = await start({ connectionsPerClientMax: 1, requestsPerClient: 1 });
+    await hold(address);
+    const statuses = [];
+    for (const region of ["near", "near", "far,near", "far", "own", "unknown"])
+      statuses.push((await get(address, { "x-steppe-forwarded-region": region })).statusCode);
+    expect(statuses).toEqual([200, 200, 200, 429, 429, 429]);
+  });
+
   test("a connection too many is told so and closed; when another one closes there is room again", async () => {
     const address = await start({ connectionsPerClientMax: 2 });
     const first = await hold(address);

@@ -13,6 +13,7 @@ import {
 import { defineEndpoints } from "../../endpoint.js";
 
 const agentLocal = { regional: false } as const;
+const namedAgent = { regional: ["node_id", "server_id"] } as const;
 
 function gossipChange<const Path extends string>(path: Path, summary: string) {
   const common = { ...agentLocal, method: "PUT", kind: "local", capability: "agent:write", body: "required" } as const;
@@ -58,7 +59,7 @@ export const agentEndpoints = defineEndpoints({
     summary: "Removes the failed server `node`, with `prune` from the list too.",
   },
   streamLogs: {
-    ...agentLocal,
+    ...namedAgent,
     method: "GET",
     path: "/v1/agent/monitor",
     kind: "stream",
@@ -68,7 +69,7 @@ export const agentEndpoints = defineEndpoints({
       "Follows the log from `log_level` on, of another agent with `node_id` or `server_id`. `plain=true` omits the frames, `log_json=true` gives JSON.",
   },
   exportLogs: {
-    ...agentLocal,
+    ...namedAgent,
     method: "GET",
     path: "/v1/agent/monitor/export",
     kind: "stream",
@@ -78,7 +79,7 @@ export const agentEndpoints = defineEndpoints({
       "The agent's past log, from its `log_file` (`on_disk=true`) or systemd unit (`service_name`, `logs_since`, `follow`).",
   },
   getHost: {
-    ...agentLocal,
+    ...namedAgent,
     method: "GET",
     path: "/v1/agent/host",
     kind: "local",

@@ -5,6 +5,7 @@ export const eventEndpoints = defineEndpoints({
     method: "GET",
     path: "/v1/event/stream",
     kind: "stream",
+    readsState: "own",
     // The handler checks a capability for each topic.
     capability: "none",
     responseTypes: ["application/json", "text/event-stream"],

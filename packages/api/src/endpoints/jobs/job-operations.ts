@@ -129,6 +129,7 @@ export const jobOperationEndpoints = defineEndpoints({
     method: "GET",
     path: "/v1/job/:id+/logs",
     kind: "stream",
+    readsState: "current",
     capability: "read-logs|read-fs",
     responseTypes: ["application/json"],
     summary: "All tasks' lines by time: `lines`, `since`, `until`, `pattern`, `group`, `task`, `type`, `follow`.",

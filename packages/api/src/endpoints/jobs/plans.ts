@@ -37,6 +37,7 @@ export const planEndpoints = defineEndpoints({
     method: "GET",
     path: "/v1/jobs/rebalance",
     kind: "local",
+    readsState: "current",
     capability: "read-job",
     responseSchema: RebalancePlanSchema,
     summary: "Plans moves to better nodes, for `job` or for the services of `node_pool`.",

@@ -40,6 +40,7 @@ export const nodeEndpoints = defineEndpoints({
     method: "GET",
     path: "/v1/nodes/usage",
     kind: "local",
+    readsState: "own",
     capability: "node:read",
     responseSchema: ClusterUsageHistorySchema,
     summary: "CPU and memory use over the last twelve hours, of all nodes together.",

@@ -103,7 +103,8 @@ async function pageOf({ api, args: [name] }: Invocation): Promise<string> {
 
 export async function openInterface(invocation: Invocation): Promise<number> {
   const { api, out, flags } = invocation;
-  const url = `${await api.chooseAddress()}/ui/${await pageOf(invocation)}`;
+  const query = api.region ? `?region=${encodeURIComponent(api.region)}` : "";
+  const url = `${await api.chooseAddress()}/ui/${await pageOf(invocation)}${query}`;
   out.line(url);
   if (flags.switch("show-url") || !out.live) return 0;
   const { spawn } = await import("node:child_process");

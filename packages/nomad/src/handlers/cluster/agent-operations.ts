@@ -11,6 +11,7 @@ import {
   type ParsedRequest,
   type StreamResult,
   toWireResponse,
+  withChanges,
 } from "@steppe/pipeline";
 import { cpuProfile, describeHost } from "../../agents/host.js";
 import { errors } from "../../errors.js";
@@ -63,7 +64,8 @@ export const agentOperationHandlers = {
     const isCheckedByAcl = identity.key !== "";
     checkHostReader(context.agent.debug || isCheckedByAcl);
     const forward = forwarderFor(context, query);
-    if (forward !== undefined) return toLocalResult(await forward(source));
+    const uncompressed = withChanges(source, { headers: { "accept-encoding": undefined } });
+    if (forward !== undefined) return toLocalResult(await forward(uncompressed));
     return { data: await agentHost(context.config.id) };
   },
 

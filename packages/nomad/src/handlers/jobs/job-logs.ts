@@ -8,11 +8,9 @@ import type { Handlers } from "../nomad-context.js";
 
 /** The logs of all tasks of a job, merged into one stream in order of time. */
 export const jobLogHandlers = {
-  streamJobLogs: async (context, { namespace, params, source, mode, query: parameters }) => {
+  streamJobLogs: (context, { namespace, params, source, query: parameters }) => {
     const { clock, logger } = context;
     const asked = parseLogQuery(parameters, clock.nowMs());
-    // Any server may receive this request, so catch up with the leader first.
-    if (mode !== "stale") await context.raft.readIndex();
     const key = jobKey(namespace, params.id);
     const job = context.state.get("jobs", key);
     const runs = job ? [] : rememberedRuns(context.state, key);

@@ -65,16 +65,23 @@ export const jobReadHandlers = {
   listJobDeployments: (view, { params, namespace, query }) => {
     const key = jobKey(namespace, params.id);
     const rows = query.bool("all") ? view.byIndex("deployments", "byJob", key) : ownDeployments(view, key);
-    return { rows, render: toDeploymentResponse, index: view.valueIndex("deployments", "byJob", key) };
+    return { rows, render: toDeploymentResponse, index: deploymentsIndex(view, key) };
   },
 
   getJobDeployment: (view, { params, namespace }) => {
     const key = jobKey(namespace, params.id);
     const row = newest(ownDeployments(view, key));
-    if (row) return { row, render: toDeploymentResponse, index: row.ModifyIndex };
-    return { data: null, index: view.valueIndex("deployments", "byJob", key) };
+    const index = deploymentsIndex(view, key);
+    return row ? { row, render: toDeploymentResponse, index } : { data: null, index };
   },
 } satisfies Partial<Handlers>;
+
+/** When the job was created, or at least when it was purged. Both change which rows belong to it. */
+const identityIndex = (view: ReadView, key: string): number =>
+  view.get("jobs", key)?.CreateIndex ?? view.rowIndex("jobs", key);
+
+const deploymentsIndex = (view: ReadView, key: string): number =>
+  Math.max(view.valueIndex("deployments", "byJob", key), identityIndex(view, key));
 
 /** A purged job's deployments stay until they are collected. They do not belong to a new job with the same ID. */
 function ownDeployments(view: ReadView, key: string): Deployment[] {

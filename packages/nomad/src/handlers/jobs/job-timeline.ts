@@ -14,7 +14,7 @@ export const jobTimelineHandlers = {
     const key = jobKey(namespace, params.id);
     const job = view.get("jobs", key);
     const runs = rememberedRuns(view, key);
-    const index = view.tableIndex("jobs", "jobRuns", "allocations", "deployments", "scalingEvents");
+    const index = view.tableIndex("jobs", "jobVersions", "jobRuns", "allocations", "deployments", "scalingEvents");
     if (!job && runs.length === 0) return { missing: "job not found", index };
     const failures = runs.filter(({ Status }) => Status === RunStatus.failed).map(failedRunEvent);
     return { data: newestEvents([...(job ? eventsOf(view, job) : []), ...failures], EVENTS_MAX), index };

@@ -46,7 +46,7 @@ const WhatIfSchema = struct("WhatIf", {
   RemoveConstraints: list(ConstraintSchema),
 });
 
-/** Explains placements and placement failures. The receiving server uses its own state, and needs no leader. */
+/** Explains placements and placement failures. The receiving server does the work, which spares the leader. */
 export const whyHandlers = {
   explainJob: async (context, request) => {
     const view = context.state.snapshotView();

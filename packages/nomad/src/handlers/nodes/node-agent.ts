@@ -114,6 +114,8 @@ export const nodeAgentHandlers = {
     // Use AllocModifyIndex. The agent's own updates change only ModifyIndex, and must not wake its blocking query.
     // The node's own index rises when it returns, also if the collector has deleted its lost allocations meanwhile.
     let index = all.reduce((highest, alloc) => Math.max(highest, alloc.AllocModifyIndex), node.ModifyIndex);
+    // No row has the empty value. This gives the index of the last collection, but does not wake every node for it.
+    index = Math.max(index, view.valueIndex("allocations", "byNode", ""));
     // Send only stubs of allocations that the agent already has, so that a placement on a full node stays cheap.
     const seenIndex = request.query.integer("index") ?? 0;
     const full = request.query.get("jobs") === "once" ? withJobsOnce() : (alloc: Allocation) => alloc;
