@@ -1,6 +1,7 @@
 import { artifactsHook } from "./hooks/artifacts/hook.js";
 import { csiHooks, csiVolumeHook } from "./hooks/csi/hook.js";
 import { CSI_ENDPOINTS } from "./hooks/csi/server-calls.js";
+import { databasesHook } from "./hooks/databases/hook.js";
 import { directoryHook } from "./hooks/directory/hook.js";
 import { gpusHook } from "./hooks/gpus/hook.js";
 import { httpsHook } from "./hooks/https/hook.js";
@@ -36,6 +37,7 @@ export const HOOKS: readonly HookFactory[] = [
   secretsHook,
   artifactsHook,
   templatesHook,
+  databasesHook,
   servicesHook,
 ];
 

@@ -21,7 +21,8 @@ export {
 } from "./release/model.js";
 export { nextStep, rehearse } from "./release/next-step.js";
 export { foreignJobReason } from "./release/refusals.js";
-export { missingVolumes } from "./release/storage.js";
+export { mayRunDatabase } from "./release/storage-places.js";
+export { missingVolumes, mountedVolumes } from "./release/storage.js";
 export type { KnownImage, Target } from "./translation/context.js";
 export { PULL_TIME_NS } from "./translation/pull-time.js";
 export { knownImagesOf, type PullPolicy } from "./translation/images.js";

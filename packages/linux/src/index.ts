@@ -22,7 +22,14 @@ export {
 export { errors as linuxErrors } from "./errors.js";
 export { type Listener, readListeners } from "./listeners.js";
 export { MemoryDirectories } from "./memory-directories.js";
-export { findMount, type MountEntry, readMountTable, sharesMountNamespaceWith } from "./mount-table.js";
+export {
+  findMount,
+  mountAt,
+  type MountEntry,
+  mountNamespaceOf,
+  readMountTable,
+  sharesMountNamespaceWith,
+} from "./mount-table.js";
 export { defaultRouteInterface, engineSubnets, isContainerBridge } from "./network-interfaces.js";
 export { measureOpenFiles, type WrittenFile } from "./open-files.js";
 export { chownTree, joinBytes, type TaskOwner } from "./ownership.js";

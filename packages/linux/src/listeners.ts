@@ -15,13 +15,13 @@ export interface Listener {
 const LISTENING = { tcp: "0A", udp: "07" };
 const SOCKET_LINE = /^\s*\d+: ([\dA-F]{8}|[\dA-F]{32}):([\dA-F]{4}) \S+ ([\dA-F]{2}) /;
 
-/** The listeners of this process's network namespace. The tables are streamed: they also list every connection. */
-export async function readListeners(): Promise<Listener[]> {
+/** The listeners of a process's network namespace. The tables are streamed: they also list every connection. */
+export async function readListeners(pid: number | "self" = "self"): Promise<Listener[]> {
   const listeners: Listener[] = [];
   for (const protocol of ["tcp", "udp"] as const)
     for (const table of [protocol, `${protocol}6`]) {
       try {
-        for await (const line of createInterface(createReadStream(`/proc/net/${table}`, "latin1"))) {
+        for await (const line of createInterface(createReadStream(`/proc/${pid}/net/${table}`, "latin1"))) {
           const listener = parseListener(line, protocol);
           if (listener) listeners.push(listener);
         }

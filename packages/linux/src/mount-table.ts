@@ -16,9 +16,9 @@ export interface MountEntry {
   readonly isSlave: boolean;
 }
 
-/** The mounts that this process sees (proc_pid_mountinfo(5)). A later entry covers an earlier one at the same point. */
-export async function readMountTable(): Promise<MountEntry[]> {
-  const lines = ((await readIfExists("/proc/self/mountinfo")) ?? "").split("\n").filter(Boolean);
+/** The mounts that a process sees (proc_pid_mountinfo(5)). A later entry covers an earlier one at the same point. */
+export async function readMountTable(pid: number | "self" = "self"): Promise<MountEntry[]> {
+  const lines = ((await readIfExists(`/proc/${pid}/mountinfo`)) ?? "").split("\n").filter(Boolean);
   const unescape = (_match: string, octal: string): string => String.fromCharCode(Number.parseInt(octal, 8));
   return lines.map((line) => {
     const [mount = "", fileSystem = ""] = line.split(" - ");

@@ -25,6 +25,7 @@ export * from "./api/csi/claims.js";
 export * from "./api/csi/responses.js";
 export * from "./objects/csi/plugin.js";
 export * from "./objects/csi/volume.js";
+export * from "./rules/compose.js";
 export * from "./rules/csi.js";
 export { csiModeProblems, csiNameProblem } from "./validate/csi.js";
 export * from "./objects/deployments.js";

@@ -193,6 +193,7 @@ export interface TaskView {
   readonly handle: TaskHandle | undefined;
   /** Replaces the values of the task's `secret` blocks. */
   redact(message: string): string;
+  setDatabaseFault(fault: TaskState["DatabaseFault"]): void;
   /** Kills the running task and applies its restart policy, as if it had failed. */
   fail(reason: string): void;
 }

@@ -155,6 +155,10 @@ export class TaskRunner {
     this.#change({ state: { RollingRestart } }, ...drafts);
   }
 
+  setDatabaseFault(DatabaseFault: TaskState["DatabaseFault"]): void {
+    this.#change({ state: { DatabaseFault } as Partial<TaskState> });
+  }
+
   /** Kills the task without a restart. Only the first call counts. `run` resolves when the task has exited. */
   kill(reason?: events.EventDraft, outcome: Partial<TaskState> = {}): void {
     if (this.dead || this.#killed || this.#detached) return;

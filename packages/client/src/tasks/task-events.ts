@@ -62,6 +62,12 @@ export const waitingForVolume = (volume: string, holder: string): EventDraft => 
   return { Type: "Waiting for Volume", Message: message, DisplayMessage: message };
 };
 
+export const databaseStopped = (message: string): EventDraft => ({
+  Type: "Database Stopped",
+  Message: message,
+  DisplayMessage: message,
+});
+
 export const RUN_LIMIT_EXCEEDED = "Max Run Duration Exceeded";
 
 export const runLimitExceeded = (limitNs: number): EventDraft => ({

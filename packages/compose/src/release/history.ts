@@ -3,6 +3,7 @@
 import { dependencyCycle, findGroup, type Job, type TaskGroup } from "@steppe/structs";
 
 import { allocationsOf, copiesOf, hasPassed, isDown, mayHaveStarted } from "./copies.js";
+import { hasLeftDataAlone } from "./databases.js";
 import {
   combine,
   hasCanaryWithPort,
@@ -78,7 +79,8 @@ function fallbackOf(watch: Watch, newest: Job, group: TaskGroup, isGivenUp: bool
     if (isAsked && hasSameData(entry.group, working.group)) return false;
     const allocations = allocationsOf(main, entry.version, entry.group.Name);
     // Those of an earlier version may have been collected.
-    return allocations.length === 0 ? entry.version !== newest : allocations.some(mayHaveStarted);
+    if (allocations.length === 0) return entry.version !== newest;
+    return allocations.some((each) => mayHaveStarted(each) && !hasLeftDataAlone(each));
   });
   return (barrier ?? working).group;
 }

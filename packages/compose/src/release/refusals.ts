@@ -13,12 +13,13 @@ import {
 import { printable } from "../model/problems.js";
 import { knownImagesOf } from "../translation/images.js";
 import { jobsOf, type Translation } from "../translation/translate.js";
-import { imagesOf, named, namesOf, nodeOf, repositoryOf, volumesOf } from "./groups.js";
+import { faultsOf } from "./databases.js";
+import { imagesOf, isSameGroup, named, namesOf, nodeOf, repositoryOf, volumesOf } from "./groups.js";
 import type { Observed, Risk, Step } from "./model.js";
 import type { Situation, Stage } from "./situation.js";
 import { registeredDirectory, registeredPlaces } from "./storage-places.js";
 import { hasVolume, mayHaveData, type Mount, mountsOf, oldDatabasePlaces, oldMounts } from "./storage-record.js";
-import { missingVolumes } from "./storage.js";
+import { missingVolumes, mountedVolumes } from "./storage.js";
 
 const RENAME = "give the project another `name`, or use -project-name";
 /** The servers' warning for a domain of two jobs. */
@@ -44,7 +45,8 @@ const RULES: Readonly<Record<Exclude<Risk, "shared-domain">, (situation: Situati
   "unused-volume": unusedVolume,
   "shared-data": sharedData,
   "public-port": publicPort,
-  "lost-writes": (situation) => lostWrites(situation) ?? unkeptVolume(situation) ?? unmountedDatabase(situation),
+  "lost-writes": (situation) =>
+    lostWrites(situation) ?? unkeptVolume(situation) ?? unmountedDatabase(situation) ?? replacedDatabase(situation),
 };
 
 const withFlag = (risk: string, reason: string): string => `${reason}. If it is intended, add -allow ${risk}`;
@@ -86,9 +88,9 @@ export const announceRemovals: Stage = (situation) => {
   const removed = [...services, ...removedJobs(situation).map((id) => `the job "${id}"`)];
   if (removed.length > 0)
     situation.say("line", `The file no longer has these, so the release removes them: ${removed.join(", ")}`);
-  const { volumes, externalVolumes } = wanted.translation.storage;
+  const mounted = mountedVolumes(wanted.translation.storage);
   for (const name of new Set(oldMounts(situation).map(({ volume }) => volume)))
-    if (!volumes.includes(name) && !externalVolumes.includes(name))
+    if (!mounted.includes(name))
       situation.say("warning", `no service mounts the volume ${name} any more. It stays. ${keepAdvice(name)}`);
   return undefined;
 };
@@ -108,10 +110,8 @@ function otherProject({ wanted, running, groups, name }: Situation): string | un
 }
 
 function lockedVolume({ wanted, observed }: Situation): string | undefined {
-  const { volumes, externalVolumes } = wanted.translation.storage;
-  const locked = observed.volumes.find(
-    ({ Name, State }) => State === HostVolumeState.locked && (volumes.includes(Name) || externalVolumes.includes(Name)),
-  );
+  const mounted = mountedVolumes(wanted.translation.storage);
+  const locked = observed.volumes.find(({ Name, State }) => State === HostVolumeState.locked && mounted.includes(Name));
   return (
     locked &&
     `a restore or a move is replacing the volume ${locked.Name}. Run this again when \`steppe backup status\` shows that it has ended`
@@ -122,7 +122,7 @@ function otherNode(situation: Situation): string | undefined {
   const { wanted, observed, main } = situation;
   const { storage } = wanted.translation;
   const recorded = main.versions[0]?.TaskGroups.map(nodeOf).find(Boolean) ?? observed.state.node;
-  const names = [...storage.volumes, ...storage.externalVolumes];
+  const names = mountedVolumes(storage);
   const hasData = storage.usesNode || observed.volumes.some(({ Name }) => names.includes(Name));
   if (recorded === undefined || recorded === wanted.nodeID || !hasData) return undefined;
   const hasFollowed = observed.volumes
@@ -171,7 +171,7 @@ function movedDatabase(situation: Situation): string | undefined {
   for (const [name, { databasePlaces }] of wanted.translation.traits)
     for (const [place, path] of databasePlaces) {
       if ((before.get(place) ?? path) !== path)
-        return `${name} would look for its data in another directory of ${place}, and start empty. ${KEEP_DIRECTORY}`;
+        return `${name} would look for its data in another directory of ${place}, and start empty.${originText(situation, name)} ${KEEP_DIRECTORY}`;
       if (isUnrecorded && path !== "" && mayHaveData(situation, place))
         return `${name} would look for its data in the directory ${printable(path)} of ${place}, and no record says that it was there. Check that its mount and its PGDATA are those of its last run`;
     }
@@ -185,7 +185,7 @@ function abandonedDatabase(situation: Situation): string | undefined {
   const old = main.versions[0]?.TaskGroups ?? [];
   const isUsed = (place: string): boolean => [...traits.values()].some((each) => each.databasePlaces.has(place));
   const reason = (name: string, place: string): string =>
-    `${name} would no longer look for its data in ${place}, and may start empty. ${KEEP_DIRECTORY}`;
+    `${name} would no longer look for its data in ${place}, and may start empty.${originText(situation, name)} ${KEEP_DIRECTORY}`;
   // After a purge only the record is left, which has no names of services.
   for (const place of old.length === 0 ? oldDatabasePlaces(situation).keys() : []) {
     const holder = groups.find((group) => traits.get(group.Name)?.hasDatabase && writtenPlaces(group).includes(place));
@@ -268,9 +268,29 @@ function unmountedDatabase(situation: Situation): string | undefined {
       !old?.Tasks.some((task) => registeredDirectory(situation, old, task) === directory);
     const directory = unmountedDirectories.find(isNew);
     if (directory !== undefined)
-      return `${name} would keep its data in ${printable(directory)}, where nothing is mounted, so each restart would delete it. Mount a named volume there, or a \`tmpfs\` if it needs no storage`;
+      return `${name} would keep its data in ${printable(directory)}, where nothing is mounted, so each restart would delete it.${originText(situation, name)} Mount a named volume there, or a \`tmpfs\` if it needs no storage`;
   }
   return undefined;
+}
+
+/** The node has found that a running database has its files only in its container, although it has a volume. */
+function replacedDatabase({ running, groups, main, wanted }: Situation): string | undefined {
+  const found = groups.find((group) => {
+    const old = findGroup(running, group.Name);
+    const isAccepted = wanted.translation.traits.get(group.Name)?.unmountedDirectories.length;
+    if (!old || isAccepted || isSameGroup(group, old) || writtenPlaces(old).length === 0) return false;
+    return faultsOf(main, group.Name).some(({ Kind, Outcome }) => Kind === "unkept" && Outcome === "reported");
+  });
+  return (
+    found &&
+    `the data of ${found.Name} is only in its container, which this run replaces. Copy it out with \`steppe exec\` first`
+  );
+}
+
+/** For a refusal, if a copied file chooses the directory. */
+function originText({ wanted }: Situation, name: string): string {
+  const file = wanted.translation.traits.get(name)?.directoryFile;
+  return file === undefined ? "" : ` The copied file ${printable(file)} sets the directory.`;
 }
 
 function sharedData(situation: Situation): string | undefined {

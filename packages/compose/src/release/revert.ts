@@ -3,6 +3,7 @@ import { must } from "@steppe/shared";
 import { deploymentActive, findGroup, isCanary, type Job, type TaskGroup } from "@steppe/structs";
 
 import { copiesOf, deploymentOf, hasPassed, isHealthy, lacksCopies } from "./copies.js";
+import { hasStoppedDatabase } from "./databases.js";
 import { areSameGroups, imagesOf, isOneWay, isSameGroup, namesOf } from "./groups.js";
 import { lastWorking, revertedGroups } from "./history.js";
 import type { Step } from "./model.js";
@@ -78,7 +79,7 @@ function followSuccessor(watch: Watch, failed: Job, current: Job): Step {
     const rest = down.length === 0 ? "" : `, except for ${down.join(", ")}`;
     return conclude(watch, failed, current, `and the version before it runs${rest}. ${AGAIN}`);
   }
-  if ((deployment && !deploymentActive(deployment)) || isOverdue)
+  if ((deployment && !deploymentActive(deployment)) || isOverdue || hasStoppedDatabase(main, current))
     return conclude(watch, failed, current, `and the version before it is not healthy. See ${watch.command("why")}`);
   watch.showProgress("revert", "Returning to the version before");
   return WAIT;

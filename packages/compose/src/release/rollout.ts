@@ -12,6 +12,7 @@ import {
 
 import { PULL_TIME_NS } from "../translation/pull-time.js";
 import { copiesOf, deploymentOf, hasPassed, isDown, isHealthy, lacksCopies, statesOf } from "./copies.js";
+import { faultsOf, stopOf } from "./databases.js";
 import { isSameGroup, named, namesOf, shareRoute } from "./groups.js";
 import { lastWorking, removedGroups, versionsUpTo } from "./history.js";
 import type { Step } from "./model.js";
@@ -157,6 +158,9 @@ class Rollout {
       const reason = this.#absenceOf(group) ?? `See ${watch.command("why")}`;
       watch.say("warning", `${group.Name} is not healthy, and this step has not changed it. ${reason}`);
     }
+    for (const { Name } of version.TaskGroups)
+      for (const { Outcome, Message } of faultsOf(watch.main, Name))
+        if (Outcome !== "allowed") watch.say("warning", `${Name}: ${Message}`);
     const rest = troubled.length === 0 ? "" : `, except for ${namesOf(troubled).join(", ")}`;
     watch.say("heading", `Job "${version.ID}" version ${version.Version} is healthy${rest}`);
     return troubled.length === 0 ? "healthy" : "healthyInPart";
@@ -231,6 +235,8 @@ class Rollout {
     const now = { restarts: restartsOf(allocation), sinceMs: memory.watchedMs };
     const all = (own.seen ??= {});
     const seen = (all[ID] = isHealthy(allocation) || ClientStatus === "unknown" ? now : (all[ID] ?? now));
+    const stop = stopOf(allocation);
+    if (stop) return `was stopped: ${stop.Message}`;
     if (ClientStatus === "failed") return "cannot start";
     const waitedMs = Math.min(now.sinceMs - seen.sinceMs, startedForMs);
     const isRelease = this.#hasWorkedBefore(name);
@@ -249,9 +255,10 @@ class Rollout {
     const { watch, version } = this;
     const { TaskGroup: name } = allocation;
     watch.say("heading", `${name} ${text}`);
-    watch.show("output", allocation);
+    if (!stopOf(allocation)) watch.show("output", allocation);
     if (this.isRevertedFor(name)) return this.#fail(1, `${name} ${text}`);
-    return watch.end(1, `Job "${version.ID}" keeps trying. Correct the file, and run it again`);
+    const state = stopOf(allocation) ? "has failed" : "keeps trying";
+    return watch.end(1, `Job "${version.ID}" ${state}. Correct the file, and run it again`);
   }
 
   #fail(code: number, reason: string): Verdict {

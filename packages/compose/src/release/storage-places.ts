@@ -1,7 +1,7 @@
 // Reads from a registered job where its databases have their files.
 import { type Task, type TaskGroup, writtenPlaces } from "@steppe/structs";
 
-import { dataDirectoryOf, placesOf } from "../translation/databases.js";
+import { dataDirectoryOf, isDatabaseImage, placesOf } from "../translation/databases.js";
 import { registeredFiles } from "../translation/file-copies.js";
 import { knownImagesOf } from "../translation/images.js";
 import { revealed } from "../translation/values.js";
@@ -19,6 +19,12 @@ export function registeredPlaces(situation: Situation, group: TaskGroup): [strin
   const written = writtenPlaces(group);
   if (written.length === 0) return [];
   return group.Tasks.flatMap((task) => taskPlaces(situation, group, task)).filter(([place]) => written.includes(place));
+}
+
+/** Whether `registeredDirectory` may need the task's copied files. */
+export function mayRunDatabase(group: TaskGroup, task: Task): boolean {
+  const image = knownImagesOf([{ TaskGroups: [group] }]).get(task.Name);
+  return image === undefined || isDatabaseImage(image);
 }
 
 export function registeredDirectory({ observed, groups }: Situation, group: TaskGroup, task: Task): string | undefined {

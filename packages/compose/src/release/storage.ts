@@ -4,6 +4,8 @@ import { NO_NODE, type Observed } from "./model.js";
 import type { Stage } from "./situation.js";
 import { nextRecord } from "./storage-record.js";
 
+export const mountedVolumes = ({ volumes, externalVolumes }: Storage): string[] => [...volumes, ...externalVolumes];
+
 export const missingVolumes = (volumes: Observed["volumes"], storage: Storage): string[] =>
   storage.volumes.filter((name) => !volumes.some(({ Name, State }) => Name === name && State !== "pending"));
 
@@ -16,10 +18,12 @@ export const prepareStorage: Stage = (situation) => {
   if (record !== (state.storage ?? "")) return { kind: "saveState", state: { ...state, storage: record } };
   if (storage.services.length === 0) return undefined;
   // The first volume of a project decides its node.
-  const [name = nodeID === NO_NODE ? storage.anchor : undefined] = missingVolumes(volumes, storage);
+  const needsAnchor = nodeID === NO_NODE && storage.volumes.length === 0;
+  const [name = needsAnchor ? storage.anchor : undefined] = missingVolumes(volumes, storage);
   if (name !== undefined && !volumes.some((each) => each.Name === name && each.State !== "pending")) {
     const place = nodeID === NO_NODE ? "a node that the first run chooses" : `node ${situation.nodeName(nodeID)}`;
-    return { kind: "createVolume", name, summary: `Create the volume "${name}", empty, on ${place}` };
+    const summary = needsAnchor ? "Choose a node for the storage" : `Create the volume "${name}", empty, on ${place}`;
+    return { kind: "createVolume", name, summary };
   }
   const anonymous = JSON.stringify(storage.anonymous);
   if (state.node !== nodeID || state.anonymous !== anonymous)

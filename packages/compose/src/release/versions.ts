@@ -4,6 +4,7 @@ import { findGroup, type Job, type TaskGroup } from "@steppe/structs";
 
 import { jobsOf, type NamedGroup, type OneShot } from "../translation/translate.js";
 import { copiesOf, deploymentOf, isHealthy, lacksCopies } from "./copies.js";
+import { allowancesOf, hasStoppedDatabase } from "./databases.js";
 import {
   areSameGroups,
   combine,
@@ -144,10 +145,14 @@ function takeRegistration(situation: Situation): Step | undefined {
   return undefined;
 }
 
+/** Until then the servers place nothing after a failed deployment, and a node starts no database that it has stopped. */
+const needsNewVersion = ({ main, running }: Situation): boolean =>
+  running !== undefined && (deploymentOf(main, running)?.Status === "failed" || hasStoppedDatabase(main, running));
+
 function begin(situation: Situation, { released, reason }: Goal): Step | undefined {
   const { own, main, running } = situation;
   own.released = namesOf(released);
-  const hasFailed = running !== undefined && deploymentOf(main, running)?.Status === "failed";
+  const hasFailed = needsNewVersion(situation);
   // An earlier run has registered them. A version that holds the others would undo what that run has released since.
   if (reason && running && !hasFailed && released.every((one) => isSameGroup(one, findGroup(running, one.Name)))) {
     own.followed = running.JobModifyIndex;
@@ -229,10 +234,18 @@ function registration(
     const { AutoRevert, Canary, AutoPromote } = Update;
     return { ...written, Update: { ...written.Update, AutoRevert, Canary, AutoPromote } };
   });
-  // After a failed deployment the servers place nothing until there is a new version. This field replaces no task.
-  const hasFailed = running !== undefined && deploymentOf(main, running)?.Status === "failed";
+  // This field makes a new version, and replaces no task.
+  const hasFailed = running !== undefined && needsNewVersion(situation);
   const UI = hasFailed ? { Description: `Run again after version ${running.Version} had failed.` } : running?.UI;
-  const job: JobToRegister = { ...file, TaskGroups, ...(UI && { UI }), ...(release && { ComposeRelease: release }) };
+  const isUnchanged = running !== undefined && !hasFailed && areSameGroups(groups, running.TaskGroups);
+  const ComposeDatabases = allowancesOf(situation, isUnchanged);
+  const job: JobToRegister = {
+    ...file,
+    TaskGroups,
+    ...(UI && { UI }),
+    ...(release && { ComposeRelease: release }),
+    ...(ComposeDatabases && { ComposeDatabases }),
+  };
   const index = main.versions[0]?.JobModifyIndex ?? 0;
   return { kind: "register", job, variables, index, summary: `${purpose} (${changesText(running, groups)})` };
 }

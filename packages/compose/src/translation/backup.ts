@@ -1,5 +1,5 @@
 import { isRecord, NS_PER_MS, parseDuration } from "@steppe/shared";
-import { BACKUP_METHODS, BACKUP_PAUSE_MS_MAX, type VolumeBackup } from "@steppe/structs";
+import { BACKUP_METHODS, BACKUP_PAUSE_MS_DEFAULT, BACKUP_PAUSE_MS_MAX, type VolumeBackup } from "@steppe/structs";
 
 import type { KeyPath } from "../model/load-project.js";
 import type { Volume } from "../model/project.js";
@@ -9,7 +9,7 @@ import type { Subject } from "./context.js";
 export function backupOf(subject: Subject, path: KeyPath, { "x-backup": written }: Volume): VolumeBackup | undefined {
   if (written === undefined) return undefined;
   const fields: Record<string, unknown> = isRecord(written) ? written : { method: written === false ? "off" : written };
-  const { method = "auto", max_pause: pause = "10s", ...unknown } = fields;
+  const { method = "auto", max_pause: pause = `${BACKUP_PAUSE_MS_DEFAULT}ms`, ...unknown } = fields;
   const Method = BACKUP_METHODS.find((known) => known === method);
   const MaxPauseMs = Math.ceil(((typeof pause === "string" && parseDuration(pause)) || 0) / NS_PER_MS);
   if (Method && MaxPauseMs > 0 && MaxPauseMs <= BACKUP_PAUSE_MS_MAX && Object.keys(unknown).length === 0)

@@ -100,6 +100,14 @@ const PGDATA_OPTION = /(?:^| )(?:-D ?|--pgdata[= ])([^ ]+)/g;
 /** These take the name of the server as that of a user, a database or a host. */
 const NO_SERVER = /^(echo|printf|chown|install|mkdir|id|psql|pg_\w+|(create|drop|vacuum)(db|user))$/;
 
+const volumeOf = (database: Database, image: KnownImage | undefined): string | undefined =>
+  image?.Volumes.find((each) => each === database.directory || (database === POSTGRES && each === POSTGRES_HOME));
+
+export function isDatabaseImage(image: KnownImage): boolean {
+  const name = NAME_AND_TAG.exec(image.name)?.[1] ?? "";
+  return DATABASES.some((database) => database.image.test(name) || volumeOf(database, image) !== undefined);
+}
+
 /** The directory with the files of a database server, also if only its image or a script shows that it is one. */
 export function dataDirectoryOf(
   { service, image }: { service: Launch; image?: KnownImage | undefined },
@@ -109,9 +117,7 @@ export function dataDirectoryOf(
   const runsDefault = [service.entrypoint ?? [], service.command ?? []].flat()[0]?.startsWith("-") ?? true;
   for (const database of DATABASES) {
     const isNamed = database.image.test(name);
-    const volume = isNamed
-      ? usualDirectory(service)
-      : image?.Volumes.find((each) => each === database.directory || (database === POSTGRES && each === POSTGRES_HOME));
+    const volume = isNamed ? usualDirectory(service) : volumeOf(database, image);
     if (volume === undefined) continue;
     const usual = (database === POSTGRES && (image?.DataDirectory || versionDirectory(service))) || volume;
     const environment = { ...service.environment, PGDATA: service.environment?.["PGDATA"] || usual };

@@ -1,7 +1,7 @@
 // Sorts a service's mounts into host volumes, copies of files, and mounts that the container engine makes.
 import { extname, posix, relative, sep } from "node:path";
 
-import { TMPFS_OPTION, type VolumeBackup } from "@steppe/structs";
+import { SCRATCH_DIRECTORY, TMPFS_OPTION, type VolumeBackup } from "@steppe/structs";
 
 import type { KeyPath } from "../model/load-project.js";
 import { printable, quoted } from "../model/problems.js";
@@ -44,8 +44,6 @@ export interface Mounts {
 }
 
 const VOLUME_NAME_MAX = 90;
-/** Images declare these so that they stay writable. Keeping them would tie the service to one node for nothing. */
-export const SCRATCH_DIRECTORY = /^\/(tmp|run|var\/(tmp|run|cache|log))(\/|$)/;
 /** Most files mount these without `:ro`, although the service only reads them. */
 const [START_SCRIPTS, SETTINGS] = [/^\/docker-entrypoint/, /^(\/usr\/local)?\/etc\//];
 const NEEDS_VOLUMES = "That needs `volumes { enabled = true }` on the node";

@@ -1,9 +1,15 @@
 // What a release has to know of a group, and cannot read from its job.
+import { posix } from "node:path";
+
+import { SCRATCH_DIRECTORY } from "@steppe/structs";
+
 import { dataDirectoryOf, overlaps, placesOf, usualDirectory } from "./databases.js";
 import { mountedFiles } from "./file-copies.js";
-import { type Mounts, SCRATCH_DIRECTORY } from "./mounts.js";
+import type { Mounts } from "./mounts.js";
 import type { Unit } from "./roles.js";
 import type { Member } from "./task.js";
+
+const FILES_TRIED_MAX = 16;
 
 export interface Traits {
   /** Whether the file writes `failure_action: rollback`, which is otherwise only the default. */
@@ -13,6 +19,8 @@ export interface Traits {
   readonly databasePlaces: ReadonlyMap<string, string>;
   /** The directories of database servers at which nothing is mounted. */
   readonly unmountedDirectories: readonly string[];
+  /** The copied file that chooses a database's directory, by its path in the container. */
+  readonly directoryFile: string | undefined;
   readonly unkept: Readonly<Mounts["unkept"]>;
   /** The ports in a database's container that are published on all addresses only by default. */
   readonly databasePortsWithoutAddress: readonly number[];
@@ -37,11 +45,21 @@ export function traitsOf({ owner }: Unit, members: readonly Member[]): Traits {
       databases.flatMap(({ directory, mounts }) => placesOf(directory, sourcesAndTargets(mounts))),
     ),
     unmountedDirectories: databases.filter(isUnmounted).map(({ directory }) => directory),
+    directoryFile: databases.map(directoryFileOf).find(Boolean),
     unkept: members.flatMap(({ mounts }) => mounts.unkept),
     databasePortsWithoutAddress: ports.flatMap(({ host_ip, target }) =>
       isOpenDatabase && !host_ip ? (target ?? []) : [],
     ),
   };
+}
+
+/** The file that names the directory, and without which the server would have another. */
+function directoryFileOf({ directory, mounts, subject }: Database): string | undefined {
+  const files = [...mountedFiles(mounts.copies)];
+  return files
+    .filter(([, content]) => content.includes(posix.basename(directory)))
+    .slice(0, FILES_TRIED_MAX)
+    .find((file) => dataDirectoryOf(subject, new Map(files.filter((other) => other !== file))) !== directory)?.[0];
 }
 
 function refuseLiveBackup({ directory, mounts, subject }: Database): void {

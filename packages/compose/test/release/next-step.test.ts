@@ -88,7 +88,59 @@ async function plan(services: string[], observed: Observed, options = {}, Warnin
   };
 }
 
+describe("what a node has found of a database", () => {
+  const NEXT = database("db", "data", "", "15.1");
+  function clusterWhere(fault: object, files = [[DB]]): Observed {
+    const observed = clusterWith(files, { isStable: files.length === 1 });
+    const [copy] = observed.jobs.get("shop")!.allocations;
+    copy.TaskStates = {
+      db: { StartedAt: "2026-01-01T00:00:00Z", DatabaseFault: { ...fault, JobVersion: copy.JobVersion } },
+    };
+    return observed;
+  }
+
+  test.each([
+    [false, "postgres:15"],
+    [true, undefined],
+  ])("decides the revert of its image: with MayHaveUsedData %s to %s", (MayHaveUsedData, image) => {
+    const main = clusterWhere({ Kind: "moved", Outcome: "stopped", MayHaveUsedData }, [[NEXT], [DB]]).jobs.get("shop")!;
+    main.versions[0].ComposeRelease = { Released: ["db"] };
+    expect(revertedRelease(main, undefined)?.job.TaskGroups[0].Tasks[0].Config.image).toBe(image);
+  });
+
+  test("lets a flag change an unchanged job, and nothing else does", async () => {
+    const options = { allows: ["lost-writes"] };
+    const reported = clusterWhere({ Kind: "unkept", Outcome: "reported" });
+    expect((await plan([DB], clusterWith([[DB]]), options)).last.ComposeDatabases).toBeUndefined();
+    expect((await plan([DB], reported)).last.ComposeDatabases).toBeUndefined();
+    expect((await plan([DB], reported, options)).last.ComposeDatabases).toMatchObject({
+      MayLose: true,
+      MayMove: false,
+    });
+  });
+
+  test("keeps a release from deleting its data, unless a run has allowed that before", async () => {
+    const release = (Outcome: string) => plan([NEXT], clusterWhere({ Kind: "unkept", Outcome }));
+    expect((await release("reported")).refusal).toMatch(/only in its container.*-allow lost-writes/);
+    expect((await release("allowed")).last.ComposeDatabases).toEqual({
+      MayMove: false,
+      MayLose: false,
+      Unkept: ["db"],
+    });
+  });
+});
+
+test.each(["inner", "outer"])("a refusal names the copied file that sets the %s directory", async (config) => {
+  expect((await plan([redis(config)], clusterWith([[redis("usual")]]))).refusal).toContain("The copied file /a.conf");
+});
+
 describe("the steps", () => {
+  test("of a first plan name only the file's volumes", async () => {
+    const first = async (service: string) => (await plan([service], EMPTY, { nodeID: "NODE_ID" })).steps.slice(0, -1);
+    expect(await first(DB)).toEqual(['Create the volume "shop_data", empty, on a node that the first run chooses']);
+    expect(await first(database("db", "/srv/db"))).toEqual(["Choose a node for the storage"]);
+  });
+
   test("of a first run leave the servers no version to revert to", async () => {
     expect(await plan(shop(), EMPTY)).toMatchObject({
       steps: [

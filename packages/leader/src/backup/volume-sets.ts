@@ -3,6 +3,7 @@ import { appendTo, compareTexts } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
   type Allocation,
+  BACKUP_PAUSE_MS_DEFAULT,
   type BackupSet,
   type DynamicHostVolume,
   groupVolumeUses,
@@ -16,7 +17,6 @@ import {
   volumeUses,
 } from "@steppe/structs";
 
-const MAX_PAUSE_MS = 10_000;
 const CURRENT: readonly string[] = [HostVolumeState.ready, HostVolumeState.locked, HostVolumeState.activating];
 
 type Named = Pick<DynamicHostVolume, "Namespace" | "Name">;
@@ -34,7 +34,7 @@ export const firstIdOf = ({ ID, FormerIDs }: DynamicHostVolume): string => Forme
 
 export const volumeBackupOf = ({ BackupMethod, BackupMaxPauseMs }: DynamicHostVolume): VolumeBackup => ({
   Method: BackupMethod || "auto",
-  MaxPauseMs: BackupMaxPauseMs || MAX_PAUSE_MS,
+  MaxPauseMs: BackupMaxPauseMs || BACKUP_PAUSE_MS_DEFAULT,
 });
 
 export const isCovered = ({ BackupMethod }: DynamicHostVolume): boolean => BackupMethod !== "off";

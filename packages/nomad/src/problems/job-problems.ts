@@ -6,6 +6,7 @@ import { type Change, jobKey, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   type AllocationProblem,
+  databaseFaultsOf,
   DeploymentStatus,
   EvalStatus,
   isSilentNode,
@@ -16,6 +17,7 @@ import {
   JobType,
   lastFailure,
   needsEvaluation,
+  PROJECT_META,
 } from "@steppe/structs";
 
 import { allocationProblems, currentAllocations } from "../handlers/allocations/allocation-problems.js";
@@ -29,6 +31,9 @@ const START_MS_MAX = 10 * 60_000;
 const UNSETTLED_MS = 20_000;
 /** In case a change was missed. */
 const FULL_PASS_MS = 10 * 60_000;
+
+/** A database's problem has its own ID. It can last long, and must not take the place of the alert for a crash. */
+const DATABASE_SUFFIX = "/database";
 
 /** A problem, or `unsettled` for a job that has none yet but is not healthy either. */
 type Verdict = Finding | "unsettled" | undefined;
@@ -81,7 +86,9 @@ export class JobProblems {
       const job = view.get("jobs", key);
       const health = job?.ParentID === "" && !job.Stop ? healthIn(view, job, nowMs) : undefined;
       const verdict = job && health && examine(view, job, health, nowMs);
-      const canAge = verdict === "unsettled" || health?.ValidUntil !== undefined || Boolean(job?.Periodic);
+      const isUnwell = health !== undefined && !WELL.includes(health.State);
+      const isUnsettled = verdict === "unsettled" || (isUnwell && verdict?.ID.endsWith(DATABASE_SUFFIX));
+      const canAge = isUnsettled || health?.ValidUntil !== undefined || Boolean(job?.Periodic);
       if (verdict) this.#verdicts.set(key, { verdict, untilMs: canAge ? monotonicMs + UNSETTLED_MS : Infinity });
       else this.#verdicts.delete(key);
       yield;
@@ -112,12 +119,13 @@ const isAboutJob = (change: Change): change is Extract<Change, { table: (typeof 
 
 function examine(view: ReadView, job: Job, health: JobHealth, nowMs: number): Verdict {
   if (!needsEvaluation(job)) return examineParent(view, job, health, nowMs);
-  if (WELL.includes(health.State)) return undefined;
+  const database = databaseFinding(view, job);
+  if (WELL.includes(health.State) || database?.Severity === "critical") return database;
   const facts = problemFacts(view, job, nowMs);
   const current = currentAllocations(facts.allocations);
   const problems = allocationProblems(facts);
   const cause = causeOf(view, { ...facts, health, current, problems });
-  if (!cause) return "unsettled";
+  if (!cause) return database ?? "unsettled";
   if (isBatch(job) || cause.isFading) return jobFinding(job, cause, health.Description);
   const unwell = new Set(problems.map(({ AllocID }) => AllocID));
   const working = current.filter((alloc) => isFullyRunning(alloc) && !unwell.has(alloc.ID)).length;
@@ -127,6 +135,20 @@ function examine(view: ReadView, job: Job, health: JobHealth, nowMs: number): Ve
     ...jobFinding(job, { ...cause, Summary }, health.Description),
     Severity: working === 0 ? "critical" : "warning",
   };
+}
+
+function databaseFinding(view: ReadView, job: Job): Finding | undefined {
+  if (job.Meta?.[PROJECT_META] === undefined) return undefined;
+  const faults = currentAllocations(view.byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID))).flatMap(
+    (alloc) => databaseFaultsOf(alloc).map((fault) => ({ ...fault, group: alloc.TaskGroup })),
+  );
+  const stopped = faults.find(({ Outcome }) => Outcome === "stopped");
+  const fault = stopped ?? faults.find(({ Outcome }) => Outcome === "reported");
+  if (fault === undefined) return undefined;
+  const where = fault.Kind === "moved" ? "without its data" : "outside its volumes";
+  const Summary = `has a database that ${stopped ? "was stopped because it ran" : "runs"} ${where} (${fault.group})`;
+  const found = jobFinding(job, { Summary }, fault.Message);
+  return { ...found, ID: `${found.ID}${DATABASE_SUFFIX}`, Severity: stopped ? "critical" : "warning" };
 }
 
 /** Runs are reported under their parent. Dispatched runs that wait for room are a queue, and no problem. */

@@ -47,6 +47,7 @@ const HIDDEN: Readonly<Record<string, readonly string[]>> = {
     "Reschedule",
     "Migrate",
     "ComposeRelease",
+    "ComposeDatabases",
   ],
   TaskGroup: ["Name", "Tasks"],
   Task: ["Name", "ScalingPolicies"],

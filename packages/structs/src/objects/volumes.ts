@@ -6,6 +6,7 @@ import { bool, int, list, map, nanos, omit, str, struct, uint, word } from "../s
 export const BACKUP_METHODS = ["auto", "postgres", "pause", "live", "off"] as const;
 
 export const BACKUP_PAUSE_MS_MAX = 600_000;
+export const BACKUP_PAUSE_MS_DEFAULT = 10_000;
 
 /** How a volume is backed up. */
 export const VolumeBackupSchema = struct("VolumeBackup", { Method: word(BACKUP_METHODS), MaxPauseMs: int() });

@@ -296,6 +296,7 @@ export const JOB_FIELD_RULES: FieldRules<Job> = {
   ParameterizedJob: own("Payload", "MetaRequired", "MetaOptional", "MaxRunning"),
   UI: { ...own("Description"), Links: own("Label", "URL") },
   ComposeRelease: own("Released", "Leaving", "DownBefore", "PauseOnFailure", "RollBackOnFailure"),
+  ComposeDatabases: own("MayMove", "MayLose", "Unkept"),
   VersionTag: own("Name", "Description", "TaggedTime"),
   TaskGroups: {
     ...own("Name", "Count", "Meta", "ShutdownDelay", "MaxRunDuration", "StopAfterClientDisconnect"),

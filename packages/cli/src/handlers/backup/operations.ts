@@ -6,6 +6,7 @@ import { errors } from "../../errors.js";
 import { sizeText, timeText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { withProgressLine } from "../../progress-line.js";
+import type { NamespacedId } from "../../request.js";
 import { readHealth, wait, waitingFor } from "../../waiting/wait.js";
 import { HAS_PROBLEMS, methodText, printProblems, readStatus, savedAgeText, volumeText } from "./status.js";
 
@@ -172,12 +173,7 @@ export async function moveVolumes(invocation: Invocation): Promise<number> {
   );
 }
 
-interface JobName {
-  readonly ID: string;
-  readonly Namespace: string;
-}
-
-async function awaitJobs(invocation: Invocation, jobs: readonly JobName[]): Promise<number> {
+async function awaitJobs(invocation: Invocation, jobs: readonly NamespacedId[]): Promise<number> {
   let code = 0;
   for (const job of jobs) {
     const health = await wait(invocation, async (state) => {

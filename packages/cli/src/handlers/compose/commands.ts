@@ -21,6 +21,7 @@ import { splitWarnings } from "./progress.js";
 import { withProjectLock } from "./project-lock.js";
 import { Project } from "./project.js";
 import { Release } from "./release.js";
+import { backupChanges } from "./storage.js";
 import { changedValues, missingValues } from "./values.js";
 
 type Plan = ResponseOf<"planJob">;
@@ -67,7 +68,9 @@ async function printJobs(project: Project, failure: { error: unknown } | undefin
   );
   let lacking = missingVolumes(project.volumes, translation.storage).length;
   for (const each of jobsOf(translation)) {
-    invocation.out.json({ Job: finalVersion(each, steps, observer) });
+    // That rehearsal has allowed everything, which the printed job must not.
+    const { ComposeDatabases } = observer.currentVersion(each.job.ID) ?? {};
+    invocation.out.json({ Job: { ...finalVersion(each, steps, observer), ComposeDatabases } });
     lacking += (await missingValues(invocation, each)).length;
   }
   if (lacking > 0)
@@ -102,14 +105,16 @@ export async function planJob(invocation: Invocation): Promise<number> {
     }
     const all = [...plans.values()];
     const removesJobs = steps.some(({ kind }) => kind === "purge");
-    const exitCode = createsVolumes || removesJobs || all.some((plan) => changes(plan) || replacesLater(plan)) ? 1 : 0;
+    const backups = await backupChanges(project, translation.storage);
+    const hasOtherSteps = createsVolumes || removesJobs || backups.length > 0;
+    const exitCode = hasOtherSteps || all.some((plan) => changes(plan) || replacesLater(plan)) ? 1 : 0;
     if (flags.optionalSwitch("diff") === false) for (const plan of all) plan.Diff = null;
     if (flags.switch("json-output")) for (const plan of all) out.json(plan);
     else if (flags.has("t")) for (const plan of all) await invocation.printed(plan);
     else {
       out.heading("Steps:");
       const summaries = steps.flatMap((step) => ("summary" in step ? step.summary : []));
-      for (const [at, summary] of summaries.entries()) out.line(`${at + 1}. ${summary}`);
+      for (const [at, summary] of [...summaries, ...backups].entries()) out.line(`${at + 1}. ${summary}`);
       for (const [each, plan] of plans) await printProjectPlan(invocation, each, plan);
     }
     return exitCode;

@@ -1,7 +1,8 @@
 // Keeps all of a project's storage on one node.
 import type { RowOf } from "@steppe/api";
-import { jobsOf, type NamedGroup, NO_NODE, type Storage } from "@steppe/compose";
+import { jobsOf, mountedVolumes, type NamedGroup, NO_NODE, type Storage } from "@steppe/compose";
 import { errorMessage, isUUID, StatusError } from "@steppe/shared";
+import { BACKUP_PAUSE_MS_DEFAULT } from "@steppe/structs";
 
 import type { Connection } from "../../connection.js";
 import { errors } from "../../errors.js";
@@ -37,7 +38,7 @@ export async function findNode(project: Project, storage: Storage, nodes: readon
       : nodes.length > 0
         ? (await findMatch(api, "node", given)).ID
         : undefined;
-  const names = [...storage.volumes, ...storage.externalVolumes];
+  const names = mountedVolumes(storage);
   const own = project.volumes.filter(({ Name }) => names.includes(Name));
   const hasAll = (id: string): boolean =>
     own.every(({ Name }) => own.some((each) => each.Name === Name && each.NodeID === id));
@@ -158,9 +159,23 @@ const WEAK_BACKUPS: Readonly<Record<string, string>> = {
   live: "is backed up file by file, which suits no database",
 };
 
+/** The lines of a plan for what `setBackupMethods` would change. */
+export async function backupChanges({ invocation, volumes }: Project, { backups }: Storage): Promise<string[]> {
+  const text = (method: string | undefined, pauseMs: number | undefined): string =>
+    `${method || "auto"} (max_pause ${(pauseMs || BACKUP_PAUSE_MS_DEFAULT) / 1000}s)`;
+  const lines: string[] = [];
+  for (const [name, { Method, MaxPauseMs }] of backups) {
+    const id = volumes.find(({ Name }) => Name === name)?.ID;
+    const volume = id === undefined ? undefined : await invocation.api.find("getHostVolume", { id });
+    const [before, after] = [text(volume?.BackupMethod, volume?.BackupMaxPauseMs), text(Method, MaxPauseMs)];
+    if (before !== after) lines.push(`Change the backup of the volume "${name}" from ${before} to ${after}`);
+  }
+  return lines;
+}
+
 /** Gives the volumes what their `x-backup` says. A volume without it keeps its settings. */
 export async function setBackupMethods({ invocation, volumes }: Project, storage: Storage): Promise<void> {
-  const names = [...storage.volumes, ...storage.externalVolumes];
+  const names = mountedVolumes(storage);
   for (const { ID: id, Name } of volumes.filter((each) => names.includes(each.Name))) {
     const body = storage.backups.get(Name);
     if (body && !(await invocation.api.find("setVolumeBackup", { id, body })))

@@ -1,5 +1,5 @@
 // The variables of a project's jobs. Each is written once, and stays as long as a version of its job names it.
-import type { ProjectJob, Variable } from "@steppe/compose";
+import { mayRunDatabase, type ProjectJob, type Variable } from "@steppe/compose";
 import { type Job, jobValuesPrefix, writtenPlaces } from "@steppe/structs";
 
 import type { Invocation } from "../../invocation.js";
@@ -20,13 +20,15 @@ export async function storeValues(invocation: Invocation, job: ProjectJob): Prom
     await invocation.api.request("putVariable", { path, body: { Items: items } });
 }
 
-/** The variables of the job's groups with storage. Those in `known` are not read again. */
+/** The variables of the job's groups with storage, with copied files only of databases. `known` is a cache. */
 export async function readStorageValues(
   { api }: Invocation,
   job: Job | undefined,
   known: readonly Variable[],
 ): Promise<Variable[]> {
-  const tasks = (job?.TaskGroups ?? []).flatMap((group) => (writtenPlaces(group).length > 0 ? group.Tasks : []));
+  const tasks = (job?.TaskGroups ?? [])
+    .filter((group) => writtenPlaces(group).length > 0)
+    .flatMap((group) => group.Tasks.map((task) => (mayRunDatabase(group, task) ? task : { ...task, Templates: null })));
   const paths = pathsOf(tasks);
   const variables: Variable[] = [];
   for (const path of paths.filter((each) => job && each.startsWith(jobValuesPrefix(job.ID)))) {

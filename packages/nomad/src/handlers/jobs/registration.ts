@@ -147,9 +147,10 @@ export function admit(
     uuid: () => random.uuid(),
   });
   resetServerFields(job, existing, config.region);
-  // An older leader ignores the field too. The command sees that it is missing, and reverts the release itself.
-  if (job.ComposeRelease && (!job.Meta?.[PROJECT_META] || requiredLogVersion(state) < COMPOSE_RELEASE_LOG_VERSION))
-    delete job.ComposeRelease;
+  // An older leader ignores these too. The command sees that they are missing, and reverts the release itself.
+  for (const field of ["ComposeRelease", "ComposeDatabases"] as const)
+    if (job[field] && (!job.Meta?.[PROJECT_META] || requiredLogVersion(state) < COMPOSE_RELEASE_LOG_VERSION))
+      delete job[field];
   const verdict = validateJob(job);
   const vault = checkVaultUse(context, job);
   const addresses = addressScopeProblems(state, job);

@@ -58,6 +58,19 @@ const RollingRestartSchema = struct("RollingRestart", {
 });
 export interface RollingRestart extends Static<typeof RollingRestartSchema> {}
 
+/** A database server of a Compose project that its node has found in the wrong directory. */
+const DatabaseFaultSchema = struct("DatabaseFault", {
+  /** `moved`: its data is in another directory. `unkept`: its directory is in no volume. */
+  Kind: str(),
+  /** `stopped` until the job has another version; `reported`, while it runs on; or `allowed` by the job. */
+  Outcome: str(),
+  Message: str(),
+  JobVersion: uint(),
+  /** Whether the task may have changed what was in its volumes before. */
+  MayHaveUsedData: bool(),
+});
+export interface DatabaseFault extends Static<typeof DatabaseFaultSchema> {}
+
 /** The state of one task: `State` is pending, running or dead. Times are RFC 3339 or null. */
 export const TaskStateSchema = struct("TaskState", {
   State: str(),
@@ -71,6 +84,7 @@ export const TaskStateSchema = struct("TaskState", {
   RollingRestart: extension(ptr(RollingRestartSchema)),
   /** The `PresentHealth` of the task's running allocation. Servers of every release store a task's state whole. */
   Health: extension(str()),
+  DatabaseFault: extension(ptr(DatabaseFaultSchema)),
 });
 export interface TaskState extends Static<typeof TaskStateSchema> {}
 

@@ -78,6 +78,16 @@ const ComposeReleaseSchema = struct("ComposeRelease", {
 });
 export interface ComposeRelease extends Static<typeof ComposeReleaseSchema> {}
 
+/** What nodes allow the databases of a Compose project. It is outside the groups, so that a change replaces no task. */
+const ComposeDatabasesSchema = struct("ComposeDatabases", {
+  /** They may leave the directory that has their data. */
+  MayMove: bool(),
+  /** They may run outside their volumes. */
+  MayLose: bool(),
+  /** The groups that may do so without `MayLose`, because a run has allowed it before. */
+  Unkept: list(str()),
+});
+
 /**
  * A job as it is stored and returned. `SubmitTime` is in nanoseconds, and `Payload` is base64. `Reschedule` and
  * `Migrate` are defaults for the groups and are not stored.
@@ -125,6 +135,7 @@ export const JobSchema = struct("Job", {
   /** Set by the servers: services of Nomad's provider whose names another namespace owns in Consul's catalog. */
   UnlistedServices: extension(list(str())),
   ComposeRelease: extension(ptr(ComposeReleaseSchema)),
+  ComposeDatabases: extension(ptr(ComposeDatabasesSchema)),
 });
 export interface Job extends Static<typeof JobSchema> {}
 

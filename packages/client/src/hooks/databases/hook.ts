@@ -1,0 +1,243 @@
+// Checks where the database servers of a Compose project really have their files. A file in the image or on the node,
+// or a script, can move the directory, which the command cannot see.
+import * as path from "node:path";
+import { isDeepStrictEqual } from "node:util";
+
+import type { TaskHandle } from "@steppe/drivers";
+import { errorMessage } from "@steppe/shared";
+import { type DatabaseFault, JobType, PROJECT_META } from "@steppe/structs";
+
+import { execInTask } from "../../tasks/exec-in-task.js";
+import * as events from "../../tasks/task-events.js";
+import {
+  type AllocationContext,
+  type HookProvider,
+  NotReady,
+  type TaskContext,
+  type TaskHook,
+  type TaskView,
+} from "../hook.js";
+import type { NodeContext } from "../node-context.js";
+import { PlaceRecord } from "./place-record.js";
+import { hasData, hasFiles, locate, type LocatedServer, type Place, survey, type Volume, volumesOf } from "./places.js";
+import { type Container, inspectContainer } from "./servers.js";
+import { type Facts, type Verdict, verdictOf } from "./verdict.js";
+
+const POLL_MS = { min: 200, max: 60_000 };
+/** How long a start's health waits for a server that is expected. A release allows a start a minute. */
+const SERVER_PATIENCE_MS = 30_000;
+const ASK_TIMEOUT_MS = 3000;
+const ASK_REDIS = ["sh", "-c", "redis-cli config get save || valkey-cli config get save"];
+const MESSAGE_CHARACTERS_MAX = 1000;
+const OUTCOMES_BY_WEIGHT = ["stopped", "reported", "allowed"];
+
+type Services = Pick<NodeContext, "clientDirectory" | "clock" | "logger">;
+
+export function databasesHook(node: Services): HookProvider {
+  return {
+    forAllocation(owner) {
+      const { Type, Meta } = owner.allocation.Job;
+      if (Type !== JobType.service || Meta?.[PROJECT_META] === undefined) return undefined;
+      const watches = new Map<string, DatabaseWatch>();
+      return {
+        name: "databases",
+        forTask(context) {
+          watches.set(context.task.Name, new DatabaseWatch(node, owner, context));
+          return watches.get(context.task.Name);
+        },
+        update: () => watches.forEach((watch) => watch.noticeStart()),
+        get healthy() {
+          return [...watches.values()].every(({ isUndecided }) => !isUndecided);
+        },
+      };
+    },
+  };
+}
+
+/** One container of the task. */
+interface Run {
+  readonly task: TaskView;
+  readonly handle: TaskHandle;
+  readonly startedAt: string;
+  pid?: number | undefined;
+  /** An initialization was seen, so a server will follow. */
+  hasInitialized?: boolean;
+  savesSnapshots?: boolean;
+  /** The products whose servers were left running. They may have taken writes since. */
+  readonly passed: Set<string>;
+}
+
+/** What one look at a container has found. */
+interface Look extends Container {
+  readonly pid: number;
+  readonly servers: readonly LocatedServer[];
+  readonly volumes: readonly Volume[];
+  readonly known: readonly Place[];
+}
+
+const isSamePlace = (a: Place, b: Place | undefined): boolean =>
+  a.product === b?.product && a.source === b.source && a.path === b.path;
+
+class DatabaseWatch implements TaskHook {
+  readonly name = "databases";
+  /** The task may yet be stopped, so it must not count as healthy. */
+  isUndecided = false;
+  readonly #record: PlaceRecord;
+  #run: Run | undefined;
+
+  constructor(
+    private readonly node: Services,
+    private readonly owner: AllocationContext,
+    private readonly context: TaskContext,
+  ) {
+    const { Namespace, Name } = owner.allocation;
+    this.#record = new PlaceRecord(path.join(node.clientDirectory, "databases"), [Namespace, Name, context.task.Name]);
+  }
+
+  noticeStart(): void {
+    const task = this.owner.tasks.get(this.context.task.Name);
+    if (!task?.handle || task.handle === this.#run?.handle) return;
+    this.#run = { task, handle: task.handle, startedAt: task.state.StartedAt ?? "", passed: new Set() };
+    this.context.ensureAgain(this);
+  }
+
+  update(): void {
+    if (this.context.hasRun) this.context.ensureAgain(this);
+  }
+
+  async ensure(): Promise<void> {
+    const { owner, context } = this;
+    const task = owner.tasks.get(context.task.Name);
+    const fault = task?.state.DatabaseFault;
+    // Each further start would serve an empty database for a moment, so only a new version of the job gets one.
+    if (fault?.Outcome === "stopped" && fault.JobVersion === owner.allocation.Job.Version) {
+      if (context.running) return context.fail(fault.Message);
+      throw new NotReady(events.databaseStopped(fault.Message));
+    }
+    try {
+      if (!context.running) await this.#surveyVolumes();
+      else if (this.#run && context.environmentKnown) await this.#watch(this.#run);
+      else context.ensureAgain(this, POLL_MS.min);
+    } catch (error) {
+      // A full disk or a silent engine must not keep a database from running.
+      const fields = { allocation: owner.allocation.ID, error: errorMessage(error) };
+      this.node.logger.warn("cannot check a database's directory", fields);
+      this.#setUndecided(false);
+    }
+  }
+
+  async #surveyVolumes(): Promise<void> {
+    const volumes = volumesOf(this.context);
+    if ((await this.#record.read(volumes)).length > 0) return;
+    const found = await Promise.all(
+      volumes.flatMap(({ source, isHostVolume }) => (isHostVolume ? survey(source) : [])),
+    );
+    if (found.flat().length > 0) await this.#record.write(found.flat());
+  }
+
+  async #watch(run: Run): Promise<void> {
+    const ageMs = this.node.clock.nowMs() - Date.parse(run.startedAt);
+    const lookAgain = (delayMs: number): void =>
+      this.context.ensureAgain(this, Math.min(Math.max(delayMs, POLL_MS.min), POLL_MS.max));
+    lookAgain(ageMs / 10);
+    const look = await this.#look(run);
+    const verdict = look && (await this.#judge(run, look, ageMs));
+    if (run.handle !== run.task.handle) return;
+    if (look?.isServing) this.#report(run, look, verdict);
+    else if (run.task.state.DatabaseFault?.Outcome === "stopped") run.task.setDatabaseFault(undefined);
+    run.hasInitialized ||= look?.isInitializing === true;
+    const isAwaited = look?.servers.length === 0 && (run.hasInitialized || look.known.some(({ user }) => user));
+    const isFaulty = verdict?.Outcome === "stopped";
+    this.#setUndecided(isFaulty || (isAwaited && ageMs < SERVER_PATIENCE_MS));
+    if (isFaulty || isAwaited) lookAgain(ageMs / 200);
+    if (look?.isServing && !isFaulty) for (const { product } of look.servers) run.passed.add(product);
+    if (look && !isFaulty) await this.#remember(run, look, look.isServing && verdict?.Kind !== "moved");
+  }
+
+  /** Undefined if the container's processes cannot be seen. */
+  async #look(run: Run): Promise<Look | undefined> {
+    const pid = (run.pid ??= (await run.handle.storage?.())?.pid ?? 0);
+    if (pid === 0) return undefined;
+    const container = await inspectContainer(pid);
+    const volumes = volumesOf(this.context);
+    const servers = await Promise.all(container.servers.map((server) => locate(pid, server, volumes)));
+    if (!servers.every((server) => server !== undefined)) return undefined;
+    return { ...container, pid, servers, volumes, known: await this.#record.read(volumes) };
+  }
+
+  async #judge(run: Run, look: Look, ageMs: number): Promise<Verdict | undefined> {
+    const { Job, TaskGroup } = this.owner.allocation;
+    const { MayMove = false, MayLose = false, Unkept } = Job.ComposeDatabases ?? {};
+    const verdicts: (Verdict | undefined)[] = [];
+    for (const server of look.servers) {
+      const left = await placesLeft(look, server.product);
+      const hasServed = run.passed.has(server.product) || left.some(({ user }) => user?.startedAt === run.startedAt);
+      const facts: Facts = {
+        server,
+        left,
+        ageMs,
+        isCache: false,
+        isDedicated: look.isDedicated,
+        hasVolumes: look.volumes.length > 0,
+        mayStop: this.context.task.Config?.["like_compose"] === true && !hasServed,
+        allowsMove: MayMove,
+        allowsLoss: MayLose || Unkept?.includes(TaskGroup) === true,
+      };
+      verdicts.push(verdictOf(facts) && verdictOf({ ...facts, isCache: await isCache(run, look, server) }));
+    }
+    return OUTCOMES_BY_WEIGHT.flatMap((outcome) => verdicts.filter((each) => each?.Outcome === outcome))[0];
+  }
+
+  #report({ task }: Run, { known, isDedicated }: Look, verdict: Verdict | undefined): void {
+    const { ID, Job } = this.owner.allocation;
+    const fault: DatabaseFault | undefined = verdict && {
+      ...verdict,
+      Message: verdict.Message.replace(/\p{C}/gu, "?").slice(0, MESSAGE_CHARACTERS_MAX),
+      JobVersion: Job.Version,
+      MayHaveUsedData: !isDedicated || known.some(({ user }) => user?.allocation === ID),
+    };
+    if (!isDeepStrictEqual(fault, task.state.DatabaseFault)) task.setDatabaseFault(fault);
+    if (fault?.Outcome === "stopped") task.fail(fault.Message);
+  }
+
+  /** Unless the servers' places are accepted, they replace no others, and only the use of known ones is recorded. */
+  async #remember({ startedAt }: Run, { servers, known }: Look, isAccepted: boolean): Promise<void> {
+    if (servers.length === 0) return;
+    const user = { allocation: this.owner.allocation.ID, startedAt: isAccepted ? startedAt : "" };
+    const used = servers
+      .flatMap(({ place }) => place ?? [])
+      .filter((place) => isAccepted || known.some((old) => isSamePlace(old, place)));
+    const isReplaced = (old: Place): boolean =>
+      servers.some(({ product, place }) => (isAccepted ? product === old.product : isSamePlace(old, place)));
+    await this.#record.write([
+      ...known.filter((old) => !isReplaced(old)),
+      ...used.map((place) => ({ ...place, user })),
+    ]);
+  }
+
+  #setUndecided(isUndecided: boolean): void {
+    if (isUndecided === this.isUndecided) return;
+    this.isUndecided = isUndecided;
+    this.owner.onHealthChange();
+  }
+}
+
+async function placesLeft({ pid, servers, volumes, known }: Look, product: string): Promise<Facts["left"]> {
+  const own = known.filter((place) => place.product === product);
+  if (own.some((old) => servers.some(({ place }) => isSamePlace(old, place)))) return [];
+  const left: Facts["left"][number][] = [];
+  for (const place of own) {
+    const target = volumes.find(({ source }) => source === place.source)?.target ?? "/";
+    if (await hasData(pid, place, target)) left.push({ ...place, directory: path.join(target, place.path) });
+  }
+  return left;
+}
+
+/** A Redis that demands a password does not say whether it saves, so only its first file shows that. */
+async function isCache(run: Run, { pid, isDedicated, isServing }: Look, server: LocatedServer): Promise<boolean> {
+  if (server.product !== "redis") return false;
+  if (!isDedicated || !isServing) return true;
+  if (await hasFiles(pid, server)) return false;
+  run.savesSnapshots ??= /^save\n\d/m.test((await execInTask(run.handle, ASK_REDIS, ASK_TIMEOUT_MS)).output);
+  return !run.savesSnapshots;
+}

@@ -1,0 +1,118 @@
+// Real servers, whose directory is chosen inside their images, where the command cannot see it.
+import { execFileSync } from "node:child_process";
+import { existsSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+
+import { afterAll, beforeAll, expect, test } from "@jest/globals";
+
+import { DockerMachine, missingForDockerMachine } from "../../support/containers/docker-machine.js";
+import { ROOT } from "../../support/manual/blocks.js";
+import { unlessMissing } from "../../support/prerequisite.js";
+import { notYet, until } from "../../support/until.js";
+
+const QUICK = "deploy: { update_config: { monitor: 2s }, restart_policy: { delay: 200ms } }";
+const DATA = "/var/lib/postgresql/data";
+/** As the published image does, it initializes an empty directory with a temporary server. */
+const POSTGRES = `export PGDATA=$PLACE; sleep \${DELAY:-0}; if [ ! -f $PGDATA/PG_VERSION ]; then initdb -N -A trust;
+  pg_ctl -o --listen_addresses= start; sleep 1; pg_ctl stop; fi; exec postgres -F -h 0.0.0.0`;
+const REDIS = 'mkdir -p $PLACE; exec redis-server --enable-protected-configs local --dir $PLACE --save "$SAVE"';
+
+const hasPrograms = ["/usr/lib/postgresql", "/var/cache/steppe-tests/brokers"].every(existsSync);
+const missing =
+  missingForDockerMachine || (hasPrograms ? undefined : "PostgreSQL or Redis is missing: run .ci/install");
+
+unlessMissing(missing).describe("the directory of a running database", () => {
+  const machine = new DockerMachine();
+
+  function write(name: string, keys: string, volume = "{}"): void {
+    const services = `services:\n  ${name}: { ${keys}, ${QUICK} }`;
+    writeFileSync(machine.path("compose.yaml"), `name: ${name}\n${services}\nvolumes: { data: ${volume} }\n`);
+  }
+
+  async function run(name: string, keys: string, code: number, ...flags: string[]): Promise<string> {
+    write(name, keys);
+    const outcome = await machine.steppe(["job run", ...flags, "compose.yaml"].join(" "));
+    expect(`${outcome.output}exit code ${outcome.code}`).toMatch(new RegExp(`exit code ${code}$`));
+    return outcome.output;
+  }
+
+  const inside = (service: string, ...command: string[]): string =>
+    machine.docker("exec", machine.containers(service)[0], ...command).trim();
+  const read = async (path: string): Promise<string> => (await machine.steppe(`operator api /v1/${path}`)).output;
+  const untilResponse = (path: string, pattern: RegExp): Promise<unknown> =>
+    until(() => read(path).then((text) => pattern.test(text) || notYet(text)), `${path} with ${pattern}`);
+
+  function addImage(archive: string, name: string, script: string, ...lines: string[]): void {
+    const changes = [`CMD ${JSON.stringify(["sh", "-ec", script])}`, ...lines].flatMap((line) => ["--change", line]);
+    machine.docker("import", ...changes, join(machine.directory, `${archive}.tar`), name);
+  }
+
+  beforeAll(async () => {
+    await machine.start();
+    execFileSync(join(ROOT, "test/support/machines/build-images.sh"), [machine.directory, "postgres", "redis"]);
+    for (const tag of [1, 2])
+      addImage("postgres", `store:${tag}`, POSTGRES, "USER postgres", `ENV PLACE=${DATA}/${tag}`);
+    addImage("redis", "redis:7", REDIS, "VOLUME /data");
+  });
+  afterAll(() => machine.stop());
+
+  test("an image that moves PostgreSQL is reverted, also without the command, unless that is allowed", async () => {
+    const db = (tag: number, delay = 0) =>
+      `image: "store:${tag}", volumes: ["data:${DATA}"], environment: [DELAY=${delay}]`;
+    const sql = (query: string) => inside("db", "psql", "-Atc", query);
+    await run("db", `${db(1)}, healthcheck: { test: pg_isready -h 127.0.0.1 }`, 0);
+    sql("create table orders as select 7");
+    // Without a check, this version would be healthy before its server starts.
+    const output = await run("db", db(2, 4), 1);
+    expect(output).toContain(`has started in ${DATA}/2, but its data is in ${DATA}/1`);
+    expect(output).toContain("the version before it runs.");
+    expect(sql("table orders")).toBe("7");
+
+    // The first attempt has left a database in the new directory.
+    await run("db", db(2, 3), 0, "-detach");
+    await until(() => machine.docker("ps", "--quiet", "--filter=ancestor=store:2") !== "", "the new container");
+    await machine.killAgent();
+    machine.startAgent();
+    await untilResponse("job/db/deployment", /"JobVersion": ?4\b.*"successful"/s);
+    expect(sql("table orders")).toBe("7");
+
+    await run("db", db(2), 0, "-allow unused-volume");
+    expect(sql("show data_directory")).toBe(`${DATA}/2`);
+    expect(await run("db", db(2), 0)).toContain('Job "db" is unchanged');
+    await run("db", db(2, 1), 0);
+
+    write("db", db(2, 1), "{ x-backup: off }");
+    const plan = await machine.steppe("job plan compose.yaml");
+    expect(plan).toMatchObject({
+      code: 1,
+      output: expect.stringMatching(/backup of the volume "db_data" from auto .* to off/),
+    });
+  });
+
+  const redis = (place: string, save = "60 1") =>
+    `image: "redis:7", init: true, volumes: ["data:/data"], environment: [PLACE=${place}, SAVE=${save}]`;
+
+  test("a Redis that saves outside its volume stays stopped until that is allowed", async () => {
+    expect(await run("queue", redis("/srv"), 1)).toMatch(/data in \/srv, which is in no volume.*-allow lost-writes/);
+    await untilResponse("problems", /queue has a database that was stopped because it ran outside its volumes/);
+    await untilResponse("job/queue/allocations", /Database Stopped/);
+    expect(machine.containers("queue")).toEqual([]);
+    await run("queue", redis("/srv"), 0, "-allow lost-writes");
+    await run("queue", redis("/srv", "30 1"), 0);
+    expect(await read("problems")).not.toContain("has a database");
+  });
+
+  test("a cache runs anywhere, moved files are followed, and a move while it runs is only reported", async () => {
+    await run("cache", redis("/srv", ""), 0);
+    await run("cache", redis("/data/a"), 0);
+    inside("cache", "redis-cli", "set", "order", "7");
+    expect(await run("cache", redis("/data/b"), 1)).toContain("its data is in /data/a");
+    inside("cache", "mv", "/data/a", "/data/c");
+    await run("cache", redis("/data/c"), 0);
+    expect(inside("cache", "redis-cli", "get", "order")).toBe("7");
+    const containers = machine.containers("cache");
+    inside("cache", "redis-cli", "config", "set", "dir", "/etc");
+    await untilResponse("problems", /cache has a database that runs without its data/);
+    expect(machine.containers("cache")).toEqual(containers);
+  });
+});
