@@ -148,6 +148,17 @@ unlessMissing(missingRoot ?? missingPrograms("restic")).describe("backups", () =
     await steppe.ok("node eligibility -enable node-2");
   });
 
+  test("a backup that is refused keeps no other from being made", async () => {
+    const token = await tokenWith(
+      "shop",
+      'namespace "default" { policy = "write" }\nhost_volume "shop_*" { policy = "write" }',
+    );
+    expect(await steppe.run(`backup now ${token}`)).toMatchObject({
+      code: 1,
+      out: expect.stringContaining("has shop_db"),
+    });
+  });
+
   test("volumes return after they were deleted with their job, and stay through a restore of the older state", async () => {
     await steppe.ok("operator snapshot save older.snap");
     await steppe.ok("job stop -purge shop");

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
 import { DockerMachine, missingForDockerMachine } from "../../support/containers/docker-machine.js";
 import { ROOT } from "../../support/manual/blocks.js";
-import { unlessMissing } from "../../support/prerequisite.js";
+import { missingPrograms, unlessMissing } from "../../support/prerequisite.js";
 import { notYet, until } from "../../support/until.js";
 
 const QUICK = "deploy: { update_config: { monitor: 2s }, restart_policy: { delay: 200ms } }";
@@ -19,7 +19,9 @@ const REDIS = 'mkdir -p $PLACE; exec redis-server --enable-protected-configs loc
 
 const hasPrograms = ["/usr/lib/postgresql", "/var/cache/steppe-tests/brokers"].every(existsSync);
 const missing =
-  missingForDockerMachine || (hasPrograms ? undefined : "PostgreSQL or Redis is missing: run .ci/install");
+  missingForDockerMachine ||
+  missingPrograms("restic") ||
+  (hasPrograms ? undefined : "PostgreSQL or Redis is missing: run .ci/install");
 
 unlessMissing(missing).describe("the directory of a running database", () => {
   const machine = new DockerMachine();
@@ -49,7 +51,12 @@ unlessMissing(missing).describe("the directory of a running database", () => {
 
   beforeAll(async () => {
     await machine.start();
-    execFileSync(join(ROOT, "test/support/machines/build-images.sh"), [machine.directory, "postgres", "redis"]);
+    execFileSync(join(ROOT, "test/support/machines/build-images.sh"), [
+      machine.directory,
+      "postgres",
+      "redis",
+      "rabbitmq",
+    ]);
     for (const tag of [1, 2])
       addImage("postgres", `store:${tag}`, POSTGRES, "USER postgres", `ENV PLACE=${DATA}/${tag}`);
     addImage("redis", "redis:7", REDIS, "VOLUME /data");
@@ -87,6 +94,25 @@ unlessMissing(missing).describe("the directory of a running database", () => {
       code: 1,
       output: expect.stringMatching(/backup of the volume "db_data" from auto .* to off/),
     });
+  });
+
+  test("RabbitMQ has its data after a restore under another name, and is stopped with another host name", async () => {
+    const variables =
+      "HOME=/var/lib/rabbitmq LANG=C.UTF-8 RABBITMQ_LOGS=- PATH=/usr/lib/rabbitmq/sbin:/usr/lib/erlang/bin:/bin";
+    addImage("rabbitmq", "rabbitmq:3", "exec rabbitmq-server", `ENV ${variables}`);
+    const broker =
+      'image: "rabbitmq:3", volumes: ["data:/var/lib/rabbitmq"], healthcheck: { test: "netstat -ltn | grep :5672" }';
+    await run("broker", broker, 0);
+    inside("broker", "rabbitmqctl", "add_vhost", "orders");
+    for (const words of [
+      `setup backup -repository ${machine.path("store")}`,
+      "backup now broker",
+      "backup restore broker -as copy",
+    ])
+      expect(await machine.steppe(words)).toMatchObject({ code: 0 });
+    await run("copy", broker, 0);
+    expect(await run("copy", `${broker}, hostname: other`, 1)).toContain("rabbit@other, but its data is in");
+    expect(inside("copy", "rabbitmqctl", "list_vhosts")).toContain("orders");
   });
 
   const redis = (place: string, save = "60 1") =>

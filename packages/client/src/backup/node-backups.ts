@@ -7,6 +7,7 @@ import { type Clock, errorMessage, inBackground, pause } from "@steppe/shared";
 import type { BackupWork, BackupWorkResult, Node, VolumeToSave } from "@steppe/structs";
 
 import type { AllocationRunner } from "../runners/allocation-runner.js";
+import { HostNames } from "../volumes/host-names.js";
 import type { HostVolumes } from "../volumes/host-volumes.js";
 import { usersOfVolume } from "../volumes/volume-users.js";
 import { errors } from "./errors.js";
@@ -35,10 +36,12 @@ export interface NodeBackupsOptions {
 export class NodeBackups {
   readonly slots: WorkSlots;
   readonly pauses: Pauses;
+  readonly #hostNames: HostNames;
   #swept: Promise<unknown> | undefined;
 
   constructor(private readonly options: NodeBackupsOptions) {
     this.slots = new WorkSlots(options.clock, (work, run) => this.#perform(work, run));
+    this.#hostNames = new HostNames(options.clientDirectory);
     this.pauses = new Pauses(path.join(options.clientDirectory, "paused-cgroups"), options.clock);
   }
 
@@ -50,19 +53,20 @@ export class NodeBackups {
   }
 
   async #perform(work: BackupWork, run: WorkRun): Promise<BackupWorkResult> {
-    const { Task: task, Index } = work;
+    const { Task: task, Index, Namespace = "" } = work;
     const workspace = await this.#workspace(work, run);
-    if (task.Kind === "save") return await this.#save(workspace, task.Volumes);
+    if (task.Kind === "save") return await this.#save(workspace, Namespace, task.Volumes);
     if (task.Kind !== "fill") await workspace.restic("").probe();
     else
-      for (const { TargetID, Saved } of task.Volumes)
+      for (const { TargetID, Name, Saved } of task.Volumes)
         await this.options.volumes.fill(TargetID, Index, async (directory) => {
           if (Saved) await fillDirectory(workspace, Saved, directory, task.ReadsBack);
+          if (Saved?.Hostname && !task.ReadsBack) await this.#hostNames.adopt(Namespace, Name, Saved.Hostname);
         });
     return { Copies: {}, Errors: [] };
   }
 
-  async #save(workspace: Workspace, wanted: readonly VolumeToSave[]): Promise<BackupWorkResult> {
+  async #save(workspace: Workspace, namespace: string, wanted: readonly VolumeToSave[]): Promise<BackupWorkResult> {
     const { volumes, node, runners, clock } = this.options;
     // A task that the agent has yet to find again could not be paused.
     const recovered = Promise.all([...runners()].map(({ recovery }) => recovery.opened)).then(() => undefined);
@@ -77,6 +81,7 @@ export class NodeBackups {
           ...each,
           name: volume.Name,
           directory: volume.Path,
+          hostname: await this.#hostNames.ofVolume(namespace, volume.Name),
           writers: () => writersOf(volume, node(), runners()),
         });
       } catch (error) {

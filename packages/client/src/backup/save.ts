@@ -20,6 +20,7 @@ export interface Source extends VolumeToSave, Tree {
   readonly writers: () => Writer[];
   readonly postgres?: Awaited<ReturnType<typeof savePostgres>>;
   readonly note?: string;
+  readonly hostname?: string | undefined;
 }
 
 type Copies = BackupWorkResult["Copies"];
@@ -167,6 +168,7 @@ async function upload(
       PostgresPath: postgres?.path ?? "",
       PostgresSnapshot: postgres?.snapshot ?? "",
       Note: source.note ?? "",
+      ...(source.hostname && { Hostname: source.hostname }),
     };
   }
   return copies;

@@ -23,7 +23,7 @@ export interface StepRun {
 export function runTask(run: StepRun, nodeID: string, Task: BackupTask): Promise<BackupWorkResult> {
   const { Namespace, Name, ModifyIndex: Index } = run.row;
   const Repository = repositoryOf(backupSecretsOf(run.context), Namespace);
-  return workOnNode(run.context, nodeID, { Slot: jobKey(Namespace, Name), Index, Repository, Task }, run);
+  return workOnNode(run.context, nodeID, { Slot: jobKey(Namespace, Name), Namespace, Index, Repository, Task }, run);
 }
 
 /** Waits until `look` finds no obstacle. After the limit, it throws the obstacle. */

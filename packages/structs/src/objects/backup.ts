@@ -81,6 +81,8 @@ const VolumeCopySchema = struct("VolumeCopy", {
   PostgresPath: str(),
   PostgresSnapshot: str(),
   Note: str(),
+  /** The host name of its writer. Programs such as RabbitMQ find their data only under that name. */
+  Hostname: omit(str()),
 });
 export type VolumeCopy = Static<typeof VolumeCopySchema>;
 
@@ -251,6 +253,8 @@ export type BackupTask =
 export interface BackupWork {
   /** A node does one work for each slot: the one with the highest index, so a former leader cannot disturb it. */
   readonly Slot: string;
+  /** Of the volumes. */
+  readonly Namespace?: string;
   readonly Index: number;
   readonly Repository: RepositoryAccess;
   readonly Task: BackupTask;

@@ -1,5 +1,5 @@
 // The commands that start an operation and follow it. The leader carries it out, so Ctrl-C only ends the wait.
-import { namespaceFlag, NS_PER_MS } from "@steppe/shared";
+import { namespaceFlag, NS_PER_MS, StatusError } from "@steppe/shared";
 import type { BackupRequest, BackupSetStatus, BackupStart } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
@@ -61,6 +61,14 @@ async function finish(
   return set;
 }
 
+async function startBackup(invocation: Invocation, request: Request): Promise<BackupStart> {
+  let started = await start(invocation, { ...request, Kind: "backup" });
+  // A backup that had begun before the command lacks the latest writes.
+  while (started.WasRunning)
+    started = await follow(invocation, started).then(() => start(invocation, { ...request, Kind: "backup" }));
+  return started;
+}
+
 /** Without a name: each set of the namespace, and then the state, if the token may. One failure stops no other. */
 export async function backUpNow(invocation: Invocation): Promise<number> {
   const { flags, args, out } = invocation;
@@ -77,10 +85,11 @@ export async function backUpNow(invocation: Invocation): Promise<number> {
   const failures: string[] = [];
   let code = 0;
   for (const request of requests) {
-    let started = await start(invocation, { ...request, Kind: "backup" });
-    // A backup that had begun before the command lacks the latest writes.
-    while (started.WasRunning)
-      started = await follow(invocation, started).then(() => start(invocation, { ...request, Kind: "backup" }));
+    const started = await startBackup(invocation, request).catch((error: unknown) => {
+      if (requests.length === 1 || !(error instanceof StatusError)) throw error;
+      failures.push(`the backup of ${request.Name ?? "the state"} has not started: ${error.message}`);
+    });
+    if (!started) continue;
     const { set, error } = await follow(invocation, started);
     for (const { Last } of set.Volumes)
       if (Last?.BackupID === started.ID)
@@ -144,7 +153,7 @@ export async function restoreBackup(invocation: Invocation): Promise<number> {
   const { args, flags, out } = invocation;
   if (args.length > 1 && ["as", "at", "volume"].some((name) => flags.has(name)))
     throw errors.usage({ expected: "one name with -as, -at or -volume", command: "steppe backup restore" });
-  const jobs: { ID: string; Namespace: string }[] = [];
+  const jobs: NamespacedId[] = [];
   for (const name of args) {
     const started = await start(invocation, transferRequest(invocation, "restore", name));
     printRestored(invocation, started);

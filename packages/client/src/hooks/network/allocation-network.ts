@@ -21,7 +21,7 @@ import { LOOPBACK, type NamespacePrograms, type NodeNetworks } from "../../netwo
 import { listenerText } from "../../network/port-conflicts.js";
 import type { StateStore, StoredNetwork } from "../../state/state-store.js";
 import type { TaskEnvironment } from "../../tasks/task-environment.js";
-import { engineHostname, type HostNames } from "./host-names.js";
+import { engineHostname, type HostNames } from "../../volumes/host-names.js";
 import { writeResolver } from "./resolver.js";
 
 /** What all allocation networks of a node share. */

@@ -1,5 +1,3 @@
-import * as path from "node:path";
-
 import { errorMessage, inBackground } from "@steppe/shared";
 import { clusterNetworkOf } from "@steppe/structs";
 
@@ -12,7 +10,7 @@ import type { AllocationContext, AllocationHook, HookProvider, TaskContext, Task
 import type { NodeContext } from "../node-context.js";
 import { AllocationNetwork, ownNetwork, reclaimAgentPorts, reviewNetworks } from "./allocation-network.js";
 import { ClusterMembership, NamedSetup, openClusterNetwork } from "./cluster-membership.js";
-import { HostNames } from "./host-names.js";
+import { HostNames } from "../../volumes/host-names.js";
 import { hostNetworkHook } from "./host-network.js";
 import { NameServer } from "./name-server.js";
 
@@ -32,7 +30,7 @@ export async function networkHook(node: NodeContext): Promise<HookProvider[]> {
   const setup = new NamedSetup(node.logger);
   const names = new NameServer(node, setup);
   const cluster = await openClusterNetwork(node, setup);
-  const hostNames = new HostNames(path.join(node.clientDirectory, "host-names"));
+  const hostNames = new HostNames(node.clientDirectory);
   node.onClusterNetwork(() => cluster?.follow());
   const provider: HookProvider = {
     forAllocation: (context) => allocationHook(node, { cluster, names, hostNames }, context),

@@ -1,6 +1,6 @@
 import { expect, test } from "@jest/globals";
 
-import { HostNames } from "../../src/hooks/network/host-names.js";
+import { HostNames } from "../../src/volumes/host-names.js";
 import { temporaryDirectory } from "../fixtures.js";
 
 const SHARED = { Source: "data", AccessMode: "single-node-multi-writer" };
@@ -23,6 +23,14 @@ test("the name that 0.2.0 gave a copy with storage goes to its replacements, als
 test("a new service has the same name on the node to which its storage is moved", async () => {
   const name = await choose(await temporaryDirectory(), "a", "shop.queue[0]", OWN);
   expect(await choose(await temporaryDirectory(), "b", "shop.queue[0]", OWN)).toBe(name);
+});
+
+test("the name that 0.2.0 gave follows a backup to another node, and replaces none there", async () => {
+  const [from, to] = [await temporaryDirectory(), await temporaryDirectory()];
+  await choose(from, "a", "shop.queue[0]", OWN, "f63bfb7f46d8");
+  for (const name of ["no\nhost name", await new HostNames(from).ofVolume("default", "data"), "000000000000"])
+    await new HostNames(to).adopt("default", "data", name!);
+  expect(await choose(to, "b", "shop.queue[0]", OWN)).toBe("f63bfb7f46d8");
 });
 
 test("copies that share a volume, and allocations without storage, have names of their own", async () => {

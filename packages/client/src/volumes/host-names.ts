@@ -18,14 +18,14 @@ export class HostNames {
   readonly #directory: string;
   readonly #mutex = new Mutex();
 
-  constructor(directory: string) {
-    this.#directory = directory;
+  constructor(clientDirectory: string) {
+    this.#directory = path.join(clientDirectory, "host-names");
   }
 
   /** `held` is the name that the allocation has had so far. */
   choose(allocation: Allocation, group: TaskGroup, held: string | undefined): Promise<string> {
     return this.#mutex.run(async () => {
-      const keys = storageKeys(allocation, group).map((key) => hash(`${allocation.Namespace}\0${key}`));
+      const keys = storageKeys(allocation, group).map((key) => fileName(allocation.Namespace, key));
       const files = keys.map((key) => path.join(this.#directory, key));
       const recorded = await Promise.all(files.map((file) => readIfExists(file)));
       const name = held ?? recorded.find(Boolean) ?? (keys[0] ?? hash(allocation.ID)).slice(0, NAME_LENGTH);
@@ -35,6 +35,18 @@ export class HostNames {
       }
       return name;
     });
+  }
+
+  /** The name of the volume's only writer, which its backup records. */
+  ofVolume(namespace: string, volume: string): Promise<string | undefined> {
+    return readIfExists(path.join(this.#directory, fileName(namespace, volumeKey(volume))));
+  }
+
+  /** Takes the name from a backup. A recorded one stays, because the restore may yet be cancelled. */
+  async adopt(namespace: string, volume: string, name: string): Promise<void> {
+    if (!/^[0-9a-f]+$/.test(name) || name.length !== NAME_LENGTH || (await this.ofVolume(namespace, volume))) return;
+    await mkdir(this.#directory, { recursive: true });
+    await writeDurably(path.join(this.#directory, fileName(namespace, volumeKey(volume))), name);
   }
 }
 
@@ -48,8 +60,10 @@ function storageKeys(allocation: Allocation, { Volumes, Constraints }: TaskGroup
   if (allocation.Job.Type !== JobType.service || (requests.length === 0 && !isPinned)) return [];
   const own = requests
     .filter((request) => !request.ReadOnly && request.AccessMode === AccessMode.singleWriter)
-    .map((request) => `volume ${volumeName(request, nameIndex(allocation))}`);
+    .map((request) => volumeKey(volumeName(request, nameIndex(allocation))));
   return [...own.sort(), `copy ${allocation.Name}`];
 }
 
+const volumeKey = (name: string): string => `volume ${name}`;
+const fileName = (namespace: string, key: string): string => hash(`${namespace}\0${key}`);
 const hash = (text: string): string => createHash("sha256").update(text).digest("hex");
