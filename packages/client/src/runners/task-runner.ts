@@ -156,7 +156,7 @@ export class TaskRunner {
   }
 
   setDatabaseFault(DatabaseFault: TaskState["DatabaseFault"]): void {
-    this.#change({ state: { DatabaseFault } as Partial<TaskState> });
+    this.#change({ state: { DatabaseFault } });
   }
 
   /** Kills the task without a restart. Only the first call counts. `run` resolves when the task has exited. */

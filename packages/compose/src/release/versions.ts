@@ -145,7 +145,7 @@ function takeRegistration(situation: Situation): Step | undefined {
   return undefined;
 }
 
-/** Until then the servers place nothing after a failed deployment, and a node starts no database that it has stopped. */
+/** Until then servers place nothing after a failed deployment, and a node starts no database that it has stopped. */
 const needsNewVersion = ({ main, running }: Situation): boolean =>
   running !== undefined && (deploymentOf(main, running)?.Status === "failed" || hasStoppedDatabase(main, running));
 
