@@ -227,8 +227,19 @@ export const errors = defineErrors({
   regionUnknown: { message: 'No server of region "{region}" is known; known are: {known}', status: 400 },
   regionRefused: { message: "Region {region} refuses: {reason}", status: 400 },
   regionForbids: { message: "Region {region} refuses: {reason}", status: 403 },
+  regionConflict: { message: "Region {region} refuses: {reason}", status: 409 },
+  regionalCopy: {
+    message:
+      "This job was read from region {source} and has that region's values, but region {region} has no copy with the same region blocks: run the job's file instead",
+    status: 400,
+  },
+  registeredNowhere: { message: "{reason}. The job is changed in no region: run it again", status: 502 },
+  registeredPartly: { message: "{reason}. Only some regions have the new version: run the job again", status: 502 },
+  changeIDInvalid: { message: "The parameter change must be a UUID. To register a job, use /v1/jobs", status: 400 },
+  changeOfOther: { message: "Permission denied: another token has prepared this change", status: 403 },
   stoppedPartly: {
-    message: "The job is stopped in region {region}, and not everywhere: {reasons}. Run the command again",
+    message:
+      "The job is stopped in region {region}, and not everywhere: {reasons}. Run the command again, or see `steppe cluster health`",
     status: 502,
   },
   regionFailed: { message: "Region {region} does not confirm this: {reason}", status: 502 },

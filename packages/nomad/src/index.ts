@@ -8,6 +8,7 @@ export {
   parseServerAddresses,
 } from "./handlers/cluster/agent-operations.js";
 export { handlers } from "./handlers/index.js";
+export { MultiregionChangeLoop } from "./handlers/jobs/multiregion-loop.js";
 export type { NomadContext } from "./handlers/nomad-context.js";
 export { type LabelledGauge, MetricsRegistry } from "./metrics/metrics-registry.js";
 export { registerServerGauges } from "./metrics/server-gauges.js";

@@ -21,7 +21,10 @@ interface CorrectionRow {
  */
 const CORRECTIONS = {
   /** The newest stable version of a job, which `auto_revert` returns to, is never dropped. */
-  keepStable: { since: 3, commands: ["jobRegister", "jobScale", "deploymentStatusUpdate", "deploymentAllocHealth"] },
+  keepStable: {
+    since: 3,
+    commands: ["jobRegister", "jobScale", "deploymentStatusUpdate", "deploymentAllocHealth", "multiregionFinish"],
+  },
   /** Idle objects, such as a service scaled to 0, prevent a deletion too. */
   keepWanted: { since: 3, commands: ["namespaceDelete", "nodePoolDelete"] },
   /** The claims on sticky volumes are stored. */
@@ -50,8 +53,11 @@ const CORRECTIONS = {
       "deploymentAllocHealth",
       "deploymentPromote",
       "planApply",
+      "multiregionFinish",
     ],
   },
+  /** A new count of a multiregion job waits for no other region, and copies no version that waits for its turn. */
+  actAlone: { since: 8, commands: ["jobScale", "jobDeregister"] },
   /** A region that has copied tokens from another counts as bootstrapped. */
   keepBootstrapped: { since: 8, commands: ["aclBootstrap"] },
   /** A machine's row follows the pool of its node. */

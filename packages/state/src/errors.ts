@@ -12,6 +12,10 @@ export const errors = defineErrors({
   jobNotFound: { message: "job not found", status: 404 },
   jobChanged: { message: 'job "{jobID}" was changed meanwhile, and is not rolled back: try again', status: 409 },
   parentStopped: { message: 'job "{jobID}" is stopped: register it again before it is launched', status: 400 },
+  changeUnderWay: {
+    message: 'another change of job "{jobID}" waits for the decision of region {region}: try again',
+    status: 409,
+  },
   scalingBlocked: { message: "job scaling blocked due to active deployment", status: 400 },
   earlierScalingLimits: {
     message:

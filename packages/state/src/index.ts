@@ -10,7 +10,8 @@ export {
   type PayloadOf,
   type ResultOf,
 } from "./commands/index.js";
-export { keepCounts } from "./commands/jobs/jobs.js";
+export { changeKey, type PreparedJob } from "./schema/multiregion-tables.js";
+export { checkEnforceIndex, keepCounts } from "./commands/jobs/jobs.js";
 export { COLLECTED_EVENTS_MAX, type RunOutputUpdate, type RunRecord } from "./commands/jobs/job-history.js";
 export {
   childRunID,

@@ -56,6 +56,7 @@ export * from "./rules/cluster-network.js";
 export * from "./rules/jobs/dropped-fields.js";
 export * from "./rules/jobs/job-features.js";
 export * from "./rules/placement-problems.js";
+export * from "./objects/jobs/multiregion.js";
 export * from "./rules/jobs/multiregion.js";
 export * from "./objects/namespaces/namespace.js";
 export * from "./objects/cluster.js";

@@ -10,7 +10,13 @@ import {
   requiredLogVersion,
   type StateComparison,
 } from "@steppe/peers";
-import { EventBroker, type MetricsRegistry, type NodeForwarder, type NomadContext } from "@steppe/nomad";
+import {
+  EventBroker,
+  type MetricsRegistry,
+  MultiregionChangeLoop,
+  type NodeForwarder,
+  type NomadContext,
+} from "@steppe/nomad";
 import {
   AbandonedRestores,
   AclReplication,
@@ -207,6 +213,7 @@ function makeLoops(
       new BackupLoop(context),
       new VolumeHandovers(context),
       new LogVersions(context, raft, membership),
+      new MultiregionChangeLoop(context, acl.replication_token),
       new MultiregionWatcher(context, {
         regions,
         region: configuration.region,

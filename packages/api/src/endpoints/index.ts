@@ -20,6 +20,7 @@ import { jobOperationEndpoints, scalingEndpoints } from "./jobs/job-operations.j
 import { jobParseEndpoints } from "./jobs/job-parse.js";
 import { jobStatusEndpoints } from "./jobs/job-statuses.js";
 import { jobEndpoints } from "./jobs/jobs.js";
+import { multiregionEndpoints } from "./jobs/multiregion.js";
 import { planEndpoints } from "./jobs/plans.js";
 import { whyEndpoints } from "./jobs/why.js";
 import { keyringEndpoints } from "./keyring.js";
@@ -59,6 +60,7 @@ export const endpoints = {
   ...operatorEndpoints,
   ...backupEndpoints,
   ...planEndpoints,
+  ...multiregionEndpoints,
   ...referenceEndpoints,
   ...searchEndpoints,
   ...systemEndpoints,

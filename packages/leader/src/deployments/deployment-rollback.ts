@@ -7,8 +7,8 @@ import {
   findGroup,
   type Job,
   jobSpecEqual,
+  revertedLocally,
   terminalStatus,
-  withoutRolloutCoordination,
 } from "@steppe/structs";
 
 /** The job version that a failed deployment reverts to, and the deployment's status description. */
@@ -61,7 +61,7 @@ export function rollbackOf(
     if (violation !== undefined && !wasInService(view, stable, current))
       return none(`${reason} - not rolling back to stable job version ${stable.Version}: ${violation}`);
     // The revert is local: it does not wait for the other regions, which may not revert.
-    const job = { ...withoutRolloutCoordination(running), SubmitTime: timestampNs(nowMs), VersionTag: null };
+    const job = { ...revertedLocally(running, current), SubmitTime: timestampNs(nowMs), VersionTag: null };
     return { job, version: stable.Version, description: `${reason} - rolling back to job version ${stable.Version}` };
   }
   return none(`${reason} - no stable job version to auto revert to`);

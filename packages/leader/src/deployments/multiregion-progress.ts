@@ -10,10 +10,13 @@ import {
 /**
  * A region's progress with a job: the status of its deployment of the same specification. `absent`: the region lacks
  * the job, has a different specification, or is unreachable. `none`: it has the job but nothing to deploy.
+ * `cancelled`: the region has stopped or replaced the version before it was proven there.
  */
 export type RegionProgress = string;
 export const ABSENT = "absent";
 export const NOTHING_TO_DEPLOY = "none";
+/** Pending, and held up by a third region. */
+export const HELD_UP = "held up";
 
 export interface DeploymentStep {
   readonly Status: string;
@@ -42,7 +45,21 @@ export function waitingStep(
   return description === StatusDescription ? undefined : step(Status, description);
 }
 
-/** The region has finished its own part of the deployment. */
+/** Whether another region keeps this one's deployment waiting for more than its turn. */
+export function isObstacle(
+  { Regions }: Multiregion,
+  own: { readonly region: string; readonly status: string },
+  other: string,
+  progress: RegionProgress,
+): boolean {
+  if (progress === ABSENT) return true;
+  if (own.status === blocked) return progress === failed || progress === HELD_UP;
+  // Only an earlier region counts, or two would name each other for ever.
+  const names = (Regions ?? []).map(({ Name }) => Name);
+  return progress === HELD_UP && names.indexOf(other) < names.indexOf(own.region);
+}
+
+/** The region has finished its own part of the deployment, or has left the rollout. */
 const DONE: ReadonlySet<string> = new Set([blocked, unblocking, successful, cancelled, NOTHING_TO_DEPLOY]);
 const LEAVING: ReadonlySet<string> = new Set([unblocking, successful, cancelled, NOTHING_TO_DEPLOY, ABSENT]);
 
@@ -72,6 +89,10 @@ export function nextStep(
     return step(failed, DeploymentStatusDescription.failedByPeer);
 
   if (status === pending) {
+    // Whatever `on_failure` says, giving a version up must not start it in the next region.
+    const left = earlier.find((name) => progressOf(name) === cancelled);
+    if (left !== undefined)
+      return step(failed, `${DeploymentStatusDescription.failedByPeer}: region ${left} has given this version up`);
     if (others.some((name) => progressOf(name) === ABSENT)) return undefined;
     const finished = (name: string): boolean => DONE.has(progressOf(name)) || progressOf(name) === failed;
     const ahead = earlier.filter((name) => !finished(name)).length;

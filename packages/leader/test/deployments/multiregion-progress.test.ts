@@ -33,9 +33,11 @@ describe("a region's next step", () => {
     expect(of("west", "blocked", { ...statuses, east: "blocked" }, block(1, "fail_local"))).toBeUndefined();
   });
 
-  test("a region that has nothing to deploy, or was stopped, holds nobody up", () => {
+  test("a region that has nothing to deploy holds nobody up, and one that gave the version up releases nobody", () => {
     const statuses = { north: NOTHING_TO_DEPLOY, south: "cancelled", east: "successful" };
-    expect(of("west", "pending", statuses)).toBe("running");
+    expect(of("west", "pending", { ...statuses, south: "successful", east: "cancelled" })).toBe("running");
+    for (const onFailure of ["", "fail_all", "fail_local"])
+      expect(of("west", "pending", statuses, block(1, onFailure))).toBe("failed");
     expect(of("west", "blocked", statuses)).toBe("unblocking");
     expect(of("west", "unblocking", statuses)).toBe("successful");
   });

@@ -270,6 +270,7 @@ const TOPICS: Readonly<Record<string, TopicSpec<never>>> = {
 /** The event type by the entry's command. For other commands, the table's spec decides. */
 const TYPES: Readonly<Partial<Record<CommandName, string>>> = {
   jobRegister: "JobRegistered",
+  multiregionFinish: "JobRegistered",
   jobDeregister: "JobDeregistered",
   jobsGarbageCollect: "JobBatchDeregistered",
   nodeRegister: "NodeRegistration",

@@ -37,6 +37,7 @@ import { jobStatusHandlers } from "./jobs/job-statuses.js";
 import { jobTimelineHandlers } from "./jobs/job-timeline.js";
 import { jobVersionHandlers } from "./jobs/job-versions.js";
 import { jobHandlers } from "./jobs/jobs.js";
+import { multiregionHandlers } from "./jobs/multiregion-prepared.js";
 import { planHandlers } from "./jobs/plans.js";
 import { rebalanceHandlers } from "./jobs/rebalance.js";
 import { scalingHandlers } from "./jobs/scaling.js";
@@ -102,6 +103,7 @@ export const handlers: Handlers = {
   ...operatorHandlers,
   ...backupHandlers,
   ...planHandlers,
+  ...multiregionHandlers,
   ...imageHandlers,
   ...whyHandlers,
   ...rebalanceHandlers,

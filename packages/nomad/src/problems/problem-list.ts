@@ -27,6 +27,7 @@ import {
   type Received,
   serverProblems,
 } from "./machine-problems.js";
+import { multiregionProblems } from "./multiregion-problems.js";
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 86_400_000;
@@ -73,6 +74,7 @@ export function* findProblems(context: ServerContext, view: ReadView, seen: Obse
     () => regionProblems(context),
     () => loopProblems(context),
     () => alertProblems(seen.alertFailures),
+    () => multiregionProblems(view, clock.nowMs()),
     () => seen.jobs,
   ];
   const byId = new Map<string, Finding>();

@@ -68,6 +68,7 @@ export interface Rollout {
   readonly canarying: boolean;
   readonly promoted: boolean;
   readonly hasFailed: boolean;
+  /** An operator has paused the deployment, or it waits for its turn among the regions. */
   readonly isPaused: boolean;
   /** The group uses deployments, and that of this version has not succeeded. */
   readonly isUnfinished: boolean;
@@ -93,9 +94,7 @@ export function groupRollout(
     isPaused: rolls && current?.Status === DeploymentStatus.paused,
     isUnfinished: rolls && current?.Status !== DeploymentStatus.successful,
   };
-  // A multiregion version places nothing until its deployment exists and has been started.
-  const begins = rolls && !current && isRolloutCoordinated(job) && !allocs.some((alloc) => isOfVersion(alloc, job));
-  if (begins) return { ...base, mayPlace: false, replacements: 0 };
+  if (rolls && awaitsTurn(job, current, allocs)) return { ...base, isPaused: true, mayPlace: false, replacements: 0 };
   if (!rolls || !current) return base;
   if (HALTED.has(current.Status)) return { ...base, mayPlace: false, replacements: 0 };
   // An allocation that missed the deployment, because its node was away, follows the proven version at once.
@@ -109,6 +108,15 @@ export function groupRollout(
     if (!alloc.DeploymentStatus?.Healthy) replacements--;
   }
   return { ...base, replacements: Math.max(replacements, 0) };
+}
+
+/** A stable version has had its rollout. It gets another deployment only if all its rows were collected. */
+const needsOtherRegions = (job: Job): boolean => isRolloutCoordinated(job) && !job.Stable;
+
+/** A multiregion version places nothing until its deployment exists and has been started. */
+export function awaitsTurn(job: Job, current: Deployment | undefined, allocs: readonly Allocation[]): boolean {
+  if (current) return current.Status === DeploymentStatus.pending;
+  return needsOtherRegions(job) && !allocs.some((alloc) => isOfVersion(alloc, job));
 }
 
 /** Statuses of a deployment that has failed, is paused, or waits for another region. */
@@ -194,10 +202,10 @@ export function newDeployment(
     JobModifyIndex: job.ModifyIndex,
     JobSpecModifyIndex: job.JobModifyIndex,
     JobCreateIndex: job.CreateIndex,
-    IsMultiregion: isRolloutCoordinated(job),
+    IsMultiregion: needsOtherRegions(job),
     TaskGroups: Object.fromEntries(goals.map((goal) => [goal.group.Name, newDeploymentState(goal)])),
-    Status: isRolloutCoordinated(job) ? DeploymentStatus.pending : DeploymentStatus.running,
-    StatusDescription: isRolloutCoordinated(job)
+    Status: needsOtherRegions(job) ? DeploymentStatus.pending : DeploymentStatus.running,
+    StatusDescription: needsOtherRegions(job)
       ? DeploymentStatusDescription.pending
       : runningDescription(promotesItself),
     EvalPriority: evaluation.Priority,

@@ -1,17 +1,20 @@
-import type { ReadView } from "@steppe/state";
+import { groupBy } from "@steppe/shared";
+import { deploymentOf, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   type AwaitedJob,
   findGroup,
   hasDependencies,
+  hasFailedByPeer,
+  isRolloutCoordinated,
   type Job,
   type TaskGroup,
   writesAlone,
 } from "@steppe/structs";
 
-import { isOfVersion } from "./classification.js";
+import { isOfVersion, needsStop } from "./classification.js";
 import { unmetDependencies } from "./dependencies.js";
-import { usesDeployments } from "./deployments.js";
+import { awaitsTurn, usesDeployments } from "./deployments.js";
 import { presentGroup } from "./renamed-copies.js";
 import { runningVersion } from "./running-version.js";
 import { needsReplacement } from "./task-changes.js";
@@ -21,7 +24,7 @@ import { needsReplacement } from "./task-changes.js";
  * version. Their allocations are not updated, and those that they lack are placed with the earlier version.
  */
 export function keptVersions(view: ReadView, job: Job, allocs: readonly Allocation[]): ReadonlyMap<string, Job> {
-  const kept = new Map<string, Job>();
+  const kept = removedBeforeTurn(view, job, allocs);
   if (!hasDependencies(job)) return kept;
   const awaited = job.TaskGroups.flatMap((group) => unmetDependencies(view, job, group, allocs));
   if (awaited.length === 0) return kept;
@@ -44,6 +47,20 @@ export function keptVersions(view: ReadView, job: Job, allocs: readonly Allocati
       !needsReplacement(running, job, name) &&
       delayed.some(({ Namespace, JobID }) => JobID !== job.ID || Namespace !== job.Namespace);
     if (waits || awaitsSuccessor || defersDeployment) kept.set(name, running);
+  }
+  return kept;
+}
+
+/** The groups that a multiregion version removes run on while this region may not start their successors. */
+function removedBeforeTurn(view: ReadView, job: Job, allocs: readonly Allocation[]): Map<string, Job> {
+  const kept = new Map<string, Job>();
+  if (!isRolloutCoordinated(job) || job.Type !== "service") return kept;
+  if (!job.TaskGroups.some((group) => group.Count > 0 && usesDeployments(job, group))) return kept;
+  const deployment = deploymentOf(view, job);
+  if (!awaitsTurn(job, deployment, allocs) && !hasFailedByPeer(deployment)) return kept;
+  for (const [name, own] of groupBy(allocs, presentGroup)) {
+    const running = findGroup(job, name) || !own.some(needsStop) ? undefined : runningVersion(view, job, name, own);
+    if (running) kept.set(name, running);
   }
   return kept;
 }

@@ -135,4 +135,8 @@ export const COMMAND_IDS = {
   203: "alertsSet",
   204: "backupSettingsSet",
   205: "backupUpdate",
+  206: "multiregionBegin",
+  207: "multiregionPrepare",
+  208: "multiregionUpdate",
+  209: "multiregionFinish",
 } as const;

@@ -59,6 +59,7 @@ import { jobEventsKeep, jobRunOutputsSet, jobRunsRecord } from "./jobs/job-histo
 import { jobLaunch, periodicSkip } from "./jobs/job-launches.js";
 import { jobStability, jobVersionTag } from "./jobs/job-versions.js";
 import { jobDeregister, jobRegister, jobsGarbageCollect } from "./jobs/jobs.js";
+import { multiregionBegin, multiregionFinish, multiregionPrepare, multiregionUpdate } from "./jobs/multiregion.js";
 import { jobScale } from "./jobs/scaling.js";
 import { rootKeyDelete, rootKeyUpsert, rootKeyWrap } from "./keyring.js";
 import { keyValueCollect, keyValueDelete, keyValueSet } from "./keys/key-values.js";
@@ -158,6 +159,10 @@ export const commands = {
   jobLaunch,
   periodicSkip,
   jobScale,
+  multiregionBegin,
+  multiregionPrepare,
+  multiregionUpdate,
+  multiregionFinish,
   jobRunsRecord,
   jobRunOutputsSet,
   jobEventsKeep,

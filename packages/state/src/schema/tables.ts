@@ -55,6 +55,7 @@ import {
 } from "@steppe/structs";
 import { allocationText, compactAllocation, compactRestorePart } from "./compact-allocation.js";
 import { controllerTables } from "./controller-tables.js";
+import { multiregionTables } from "./multiregion-tables.js";
 import {
   type Allocation,
   allocJobKey,
@@ -176,6 +177,7 @@ export const tables = {
       byOwnedName: { value: heldNameKeys, addedLater: true },
       byDomain: { value: (row: Job) => ifListed(domainsOf(row)), addedLater: true },
       byStorage: { value: storageKeys, addedLater: true },
+      multiregion: { value: (row: Job) => (row.Multiregion && !row.ParentID ? row.ID : undefined), addedLater: true },
     },
     { changesKept: CHANGES_KEPT },
   ),
@@ -454,6 +456,7 @@ export const tables = {
   backupSets: table("backupSets", (row: BackupSet) => jobKey(row.Namespace, row.Name), {}, { addedLater: true }),
   problems: table("problems", (row: ProblemRecord) => row.ID, {}, { addedLater: true }),
   ...controllerTables,
+  ...multiregionTables,
   /** The objects that `steppe migrate` has copied from another cluster. */
   imports: table("imports", (row: ImportRecord) => importKey(row.Kind, row.Key), {}, { addedLater: true }),
   /** Parts of a snapshot that is being restored; empty at other times. */

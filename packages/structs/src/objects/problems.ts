@@ -22,6 +22,7 @@ export const PROBLEM_KINDS = {
   alerts: "operator:read",
   domain: "read-job",
   backup: "host-volume-read",
+  multiregion: "read-job",
   job: "read-job",
 } as const;
 export type ProblemKind = keyof typeof PROBLEM_KINDS;

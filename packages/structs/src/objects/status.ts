@@ -299,3 +299,13 @@ export const nodeReady = (
 
 /** Ends the name of an exhausted dimension if the node never gives out that port, so that waiting does not help. */
 export const RESERVED_BY_NODE = " (reserved by the node)";
+
+type DescribedStatus = Pick<Deployment, "Status" | "StatusDescription">;
+
+/** Whether a multiregion deployment waits for more than its turn. The leader then adds a reason to its description. */
+export const isHeldUpByRegion = ({ Status, StatusDescription }: DescribedStatus): boolean =>
+  (Status === "pending" || Status === "blocked") &&
+  StatusDescription.startsWith(`${DeploymentStatusDescription[Status]}: `);
+
+export const hasFailedByPeer = (deployment: DescribedStatus | undefined): boolean =>
+  deployment?.StatusDescription.startsWith(DeploymentStatusDescription.failedByPeer) === true;

@@ -1,7 +1,7 @@
 import type { ResponseOf, RowOf } from "@steppe/api";
 import type { AllocMetric, AwaitedJob, Evaluation } from "@steppe/structs";
 import { failureReason, isServing } from "@steppe/structs/outcomes";
-import { deploymentActive, RESERVED_BY_NODE } from "@steppe/structs/status";
+import { deploymentActive, isHeldUpByRegion, RESERVED_BY_NODE } from "@steppe/structs/status";
 
 import { idText, nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
@@ -14,6 +14,8 @@ import { wait, waitingFor } from "../../waiting/wait.js";
 import { printDeployment } from "./deployment-output.js";
 
 type Deployment = ResponseOf<"getDeployment">;
+/** Sees each state of a deployment, and ends the wait by returning a verdict. */
+type EarlyEnd = (deployment: Deployment) => Verdict | undefined;
 
 /** A node claims the ports at once, unless an image has to be pulled. The deployment shows a later refusal. */
 const PORT_CLAIM_MS = 5000;
@@ -75,6 +77,7 @@ export async function monitorRelease(
   invocation: Invocation,
   id: string,
   copies?: Pick<Release, "group" | "checksPorts">,
+  endsEarly?: EarlyEnd,
 ): Promise<number> {
   const { api } = invocation;
   const { evaluation, placed } = await monitorEvaluation(invocation, id);
@@ -84,7 +87,7 @@ export async function monitorRelease(
   if (placement.code === EXIT.failed || isHopeless || (placement !== DONE && !evaluation.DeploymentID))
     return report(invocation, placement);
   if (evaluation.DeploymentID) {
-    const verdict = await monitorDeployment(invocation, evaluation.DeploymentID, copies?.checksPorts);
+    const verdict = await monitorDeployment(invocation, evaluation.DeploymentID, copies?.checksPorts, endsEarly);
     if (verdict !== DONE) return report(invocation, verdict);
   }
   if (copies === undefined) return EXIT.done;
@@ -144,7 +147,12 @@ export function failureLines(metric: AllocMetric): string[] {
  * Prints a deployment's progress until it finishes or needs a manual promotion. Only a successful one gives `DONE`.
  * With `checksPorts`, a port that a node refuses is a failure at once.
  */
-export function monitorDeployment(invocation: Invocation, id: string, checksPorts = false): Promise<Verdict> {
+export function monitorDeployment(
+  invocation: Invocation,
+  id: string,
+  checksPorts = false,
+  endsEarly?: EarlyEnd,
+): Promise<Verdict> {
   const { api, out, verbose } = invocation;
   const name = `deployment "${idText(id, verbose)}"`;
   out.line(`==> ${nowText()}: Monitoring ${name}`);
@@ -175,8 +183,14 @@ export function monitorDeployment(invocation: Invocation, id: string, checksPort
       shown.announcements = state.announcements;
     }
     Object.assign(shown, { text, unhealthy });
+    const early = endsEarly?.(deployment);
+    if (early) return early;
+    // The reason can be one that this command has just removed.
+    if (isHeldUpByRegion(deployment) && state.hasLasted(DEPLOYMENT_QUIET_MS))
+      return unfinished(deployment.StatusDescription, `${commandFor("status", jobOf(deployment))} shows all regions`);
     if (deployment.Status === "running" && waitsForPromotion(deployment)) {
-      const promote = `\`steppe deployment promote ${idText(id, verbose)}\``;
+      const region = deployment.IsMultiregion && api.region ? ` -region ${api.region}` : "";
+      const promote = `\`steppe deployment promote${region} ${idText(id, verbose)}\``;
       return { code: EXIT.done, text: `Canaries are healthy; run ${promote} to continue` };
     }
     if (deploymentActive(deployment))

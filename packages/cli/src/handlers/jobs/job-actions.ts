@@ -16,9 +16,12 @@ import { byId, type NamespacedId } from "../../request.js";
 import { awaitCompletion, awaitStop } from "../../waiting/jobs.js";
 import { EXIT, report, worseCode } from "../../waiting/verdict.js";
 import { judgePlacement, lacksRoom, monitorDeployment, monitorEvaluation } from "../deployments/monitor.js";
+import { inRegion, regionsOf } from "./job-regions.js";
 import { followEvaluation, printDiff } from "./job-run.js";
 
 type Submission = ResponseOf<"getJobSubmission">;
+/** A job whose tasks the command waits for. `region` is set for the other regions of a multiregion job. */
+type Stopping = NamespacedId & { readonly region?: string };
 
 async function follow(
   invocation: Invocation,
@@ -35,7 +38,7 @@ async function follow(
 
 export async function stopJob(invocation: Invocation): Promise<number> {
   if (invocation.flags.switch("queued")) return stopQueued(invocation);
-  const stopping: NamespacedId[] = [];
+  const stopping: Stopping[] = [];
   // After a purge, a repeated ID would be taken for the prefix of another job.
   for (const given of new Set(invocation.args)) {
     const jobs = await findProject(invocation.api, given);
@@ -49,12 +52,16 @@ export async function stopJob(invocation: Invocation): Promise<number> {
   }
   // The waits come last, so that a task that takes long to stop does not delay the other jobs.
   let worst: number = EXIT.done;
-  for (const job of stopping) worst = worseCode(worst, await report(invocation, await awaitStop(invocation, job)));
+  for (const job of stopping)
+    worst = worseCode(
+      worst,
+      await report(invocation, await inRegion(invocation, job.region, () => awaitStop(invocation, job))),
+    );
   return worst;
 }
 
 /** Resolves with the job, if the command has to wait for its tasks. */
-async function stopOne(invocation: Invocation, given: string): Promise<NamespacedId[]> {
+async function stopOne(invocation: Invocation, given: string): Promise<Stopping[]> {
   const { api, flags, out } = invocation;
   const collected = flags.switch("purge") ? await findCollectedJob(api, given) : undefined;
   const name = collected ?? (await targetJob(invocation, given));
@@ -64,7 +71,14 @@ async function stopOne(invocation: Invocation, given: string): Promise<Namespace
     eval_priority: flags.number("eval-priority"),
     no_shutdown_delay: flags.switch("no-shutdown-delay") || undefined,
   };
+  const job = await api.request("getJob", byId(name)).catch(() => undefined);
+  const named = job?.ParentID ? [] : regionsOf(job).filter((region) => region !== job?.Region);
+  // A retired region cannot be waited for.
+  const others = named.length > 0 ? (await api.request("listRegions")).filter((one) => named.includes(one)) : [];
   const response = await api.request("deregisterJob", byId(name, query));
+  if (others.length > 0 && !query.global)
+    invocation.note(`Warning: the job is not stopped in region ${others.join(", ")}. -global stops it everywhere`);
+  const elsewhere = query.global ? others.map((region) => ({ ...name, region })) : [];
   // The description says so if the stop has returned to an earlier version. The token may be unable to read it.
   const stopped = query.purge ? undefined : await api.request("getJob", byId(name)).catch(() => undefined);
   if (stopped?.StatusDescription) invocation.note(`Warning: ${stopped.StatusDescription}`);
@@ -73,7 +87,7 @@ async function stopOne(invocation: Invocation, given: string): Promise<Namespace
   if (collected) invocation.note(`Deleted the remembered runs of job "${name.ID}"`);
   else if (response.EvalID === "") invocation.note(`Job "${name.ID}" stopped`);
   else if (flags.switch("detach")) out.line(response.EvalID);
-  else return monitorEvaluation(invocation, response.EvalID).then(() => [name]);
+  else return monitorEvaluation(invocation, response.EvalID).then(() => [name, ...elsewhere]);
   return [];
 }
 

@@ -4,12 +4,14 @@ import { SteppeError } from "@steppe/shared";
 import { errorLine, errors } from "../../errors.js";
 import { nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
+import { undefinedIfDenied } from "../../objects/resolve.js";
 import { jobOf } from "../../request.js";
 import { awaitCompletion, judgeRun, type Release } from "../../waiting/jobs.js";
-import { EXIT, report } from "../../waiting/verdict.js";
+import { EXIT, report, worseCode } from "../../waiting/verdict.js";
 import { describeFailure, monitorEvaluation, monitorRelease, waitLines } from "../deployments/monitor.js";
 import { reportUrls } from "../https/domains.js";
 import { nextLaunchText } from "./job-launches.js";
+import { findOutcomes, inRegion, monitorRegions, regionsOf, reportOutcomes } from "./job-regions.js";
 import { type ApiJob, readJob } from "./job-source.js";
 
 export async function runJob(invocation: Invocation): Promise<number> {
@@ -21,7 +23,9 @@ export async function runJob(invocation: Invocation): Promise<number> {
   }
   if (flags.switch("wait")) checkWaitable(invocation, job);
   if (flags.switch("retry")) {
-    if (job.Type?.endsWith("batch")) await stopIfFailed(invocation, job.ID);
+    const regions = job.Multiregion ? regionsOf(job) : [undefined];
+    if (job.Type?.endsWith("batch"))
+      for (const region of regions) await inRegion(invocation, region, () => stopIfFailed(invocation, job.ID));
     else invocation.note("Warning: -retry has no effect on a job that is not a batch job");
   }
   const checkIndex = flags.number("check-index");
@@ -35,7 +39,7 @@ export async function runJob(invocation: Invocation): Promise<number> {
     },
   });
   if (response.Warnings !== "") out.line(out.colour("yellow", `Job Warnings:\n${response.Warnings}\n`));
-  if (flags.switch("wait")) {
+  if (flags.switch("wait") && !job.Multiregion) {
     const { evaluation } = await monitorEvaluation(invocation, response.EvalID);
     out.line(`==> ${nowText()}: Waiting for job "${job.ID}" to finish`);
     return report(invocation, await awaitCompletion(invocation, jobOf(evaluation), response.JobModifyIndex));
@@ -44,9 +48,11 @@ export async function runJob(invocation: Invocation): Promise<number> {
     action: "registration",
     job,
     checksPorts: publishesStaticPort(job),
+    awaitsCompletion: flags.switch("wait"),
   });
   if (flags.switch("detach") && response.EvalID !== "") out.line(`Job Modify Index: ${response.JobModifyIndex}`);
-  if (code === 0 && !flags.switch("detach")) await reportUrls(invocation, job);
+  if (code === 0 && !flags.switch("detach"))
+    await inRegion(invocation, regionsOf(job)[0], () => reportUrls(invocation, job));
   return code;
 }
 
@@ -60,7 +66,7 @@ async function stopIfFailed(invocation: Invocation, id: string): Promise<void> {
   if (!job?.Type.endsWith("batch") || job.Status !== "dead" || job.Stop) return;
   if ((await judgeRun(invocation, job)).code === EXIT.done) return;
   const body = { Job: { ...job, Stop: true }, EnforceIndex: true, JobModifyIndex: job.JobModifyIndex };
-  await api.request("registerJob", { body });
+  await api.request("registerJob", { body, query: { multiregion_copy: job.Multiregion ? true : undefined } });
 }
 
 /** Refuses `-wait` before the registration, for a job that has no end to wait for. */
@@ -94,8 +100,9 @@ export const preserved = (flags: Invocation["flags"]): BodyOf<"planJob" | "regis
 /** A successful change of a job. Scripts for Nomad's command line look for `Job ACTION successful`. */
 interface JobChange extends Pick<Release, "group" | "checksPorts"> {
   readonly action?: "registration" | "start" | "scale";
-  /** Given if the job may be periodic. */
-  readonly job?: Pick<ApiJob, "ID" | "Periodic">;
+  /** Given if the job may be periodic, or have several regions. */
+  readonly job?: Pick<ApiJob, "ID" | "Periodic" | "Multiregion">;
+  readonly awaitsCompletion?: boolean;
 }
 
 /**
@@ -104,9 +111,23 @@ interface JobChange extends Pick<Release, "group" | "checksPorts"> {
  */
 export async function followEvaluation(
   invocation: Invocation,
-  { EvalID }: { EvalID: string },
+  { EvalID, Regions }: Pick<ResponseOf<"registerJob">, "EvalID" | "Regions">,
   change?: JobChange,
 ): Promise<number> {
+  if (!change?.job?.Multiregion) return followInRegion(invocation, EvalID, change);
+  const isDetached = invocation.flags.switch("detach");
+  const outcomes = Regions ?? (isDetached ? [] : await findOutcomes(invocation, change.job));
+  const code = await reportOutcomes(invocation, outcomes);
+  const named = outcomes.filter(({ IsRemoved }) => !IsRemoved);
+  if (named.some(({ Error }) => Error !== "")) return code;
+  const followed =
+    isDetached || named.every((one) => one.EvalID === "")
+      ? inRegion(invocation, named[0]?.Region, () => followInRegion(invocation, EvalID, change))
+      : monitorRegions(invocation, named, change);
+  return worseCode(code, await followed);
+}
+
+async function followInRegion(invocation: Invocation, EvalID: string, change?: JobChange): Promise<number> {
   const { api, out, flags } = invocation;
   if (EvalID !== "" && !flags.switch("detach")) return monitorRelease(invocation, EvalID, change);
   if (change?.action !== undefined) out.line(`Job ${change.action} successful`);
@@ -135,8 +156,11 @@ export async function planJob(invocation: Invocation): Promise<number> {
       PolicyOverride: flags.switch("policy-override"),
       ...preserved(flags),
     };
-    const plan = await api.request("planJob", { id: job.ID, body });
-    const exitCode = changes(plan) ? 1 : 0;
+    const plan: RegionalPlans = job.Multiregion?.Regions?.length
+      ? await planRegions(invocation, job, body)
+      : await api.request("planJob", { id: job.ID, body });
+    const { Regions = {}, RemovedRegions = [] } = plan;
+    const exitCode = [plan, ...Object.values(Regions)].some(changes) || RemovedRegions.length > 0 ? 1 : 0;
     if (flags.switch("json-output")) {
       out.json(plan);
       return exitCode;
@@ -145,7 +169,13 @@ export async function planJob(invocation: Invocation): Promise<number> {
       await invocation.printed(plan);
       return exitCode;
     }
-    printPlan(invocation, plan);
+    if (!plan.Regions) printPlan(invocation, plan);
+    for (const [region, regional] of Object.entries(Regions)) {
+      out.heading(`Region "${region}"`);
+      printPlan(invocation, regional);
+      out.line();
+    }
+    for (const region of RemovedRegions) out.line(`Region "${region}" is removed from the job, which stops there.`);
     out.line(`\nJob Modify Index: ${plan.JobModifyIndex}`);
     out.line(`To submit the job with version verification run:\n`);
     const preserveFlags = PRESERVING.filter(([name]) => flags.switch(name)).map(([name]) => `-${name} `);
@@ -156,6 +186,29 @@ export async function planJob(invocation: Invocation): Promise<number> {
     process.stderr.write(`Error during plan: ${errorLine(error)}\n`);
     return 255;
   }
+}
+
+/** The plan whose index `-check-index` needs, and for a multiregion job those of all regions. */
+type RegionalPlans = Plan & { Regions?: Record<string, Plan>; RemovedRegions?: string[] };
+
+async function planRegions({ api }: Invocation, job: ApiJob, body: BodyOf<"planJob">): Promise<RegionalPlans> {
+  const names = regionsOf(job);
+  const read = (region = api.region) => api.find("getJob", { id: job.ID, query: { region } }).catch(undefinedIfDenied);
+  const plan = async (region: string): Promise<[string, Plan]> => {
+    try {
+      return [region, await api.request("planJob", { id: job.ID, body, query: { region } })];
+    } catch (error) {
+      throw errors.invalid({ reason: `in region "${region}": ${errorLine(error)}` }, error);
+    }
+  };
+  const Regions = Object.fromEntries(await Promise.all(names.map(plan)));
+  const earlier = new Set((await Promise.all([undefined, ...names].map((name) => read(name)))).flatMap(regionsOf));
+  const own = await api.request("planJob", { id: job.ID, body });
+  return {
+    ...(Regions[own.IndexRegion ?? ""] ?? own),
+    Regions,
+    RemovedRegions: [...earlier].filter((name) => !names.includes(name)),
+  };
 }
 
 export function printPlan(invocation: Invocation, plan: Plan): void {

@@ -14,6 +14,7 @@ import { failureLines, waitLines } from "../deployments/monitor.js";
 import { printDomains } from "../https/domains.js";
 import { isParameterized, nextLaunchText, printLaunches } from "./job-launches.js";
 import { printOverview, statusText } from "./job-overview.js";
+import { printRegions } from "./job-regions.js";
 import { printCollected, printRunSummary } from "./job-runs.js";
 
 type JobStub = RowOf<"listJobs">;
@@ -116,6 +117,7 @@ async function showJob(invocation: Invocation): Promise<number> {
     ...(job.Periodic === null ? [] : [["Next Periodic Launch", await nextLaunchText(job)] as const]),
   ]);
   if (flags.switch("short")) return 0;
+  if (job.ParentID === "") await printRegions(invocation, job);
   const summary = await api.request("getJobSummary", byId(name));
   if (job.Periodic !== null || isParameterized(job)) {
     await printLaunches(invocation, job, summary.Children);

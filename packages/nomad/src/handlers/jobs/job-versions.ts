@@ -12,7 +12,7 @@ import {
   JobStabilityRequestSchema,
   JobTagRequestSchema,
   needsEvaluation,
-  withoutRolloutCoordination,
+  revertedLocally,
   validateJob,
 } from "@steppe/structs";
 
@@ -57,7 +57,7 @@ export const jobVersionHandlers = {
     if (target === current && Stop === current.Stop) throw errors.revertToCurrent();
     // A revert applies to this region only, so it does not wait for the other regions.
     const job = {
-      ...withoutRolloutCoordination(target),
+      ...revertedLocally(target, current),
       ...parentFieldsOf(current),
       Stop,
       SubmitTime: nowNs(context.clock),

@@ -34,10 +34,11 @@ import { checkVaultUse } from "../vault.js";
 import { clusterWarnings } from "./cluster-warnings.js";
 import { hiddenDomainProblems } from "./hidden-domains.js";
 import { closeQueue } from "./job-queues.js";
-import { deregisterInOtherRegions } from "./multiregion.js";
+import { globalStopOf, stopInOtherRegions } from "./multiregion-stops.js";
+import { register } from "./multiregion.js";
 import { jobEvaluation, jobKeptMs, jobThresholds } from "@steppe/leader";
 import { checkServiceNames } from "../services/service-ownership.js";
-import { checkedInput, register } from "./registration.js";
+import { checkedInput } from "./registration.js";
 import { submitterField } from "./submitter.js";
 
 function jobList(query: Query): ListSource {
@@ -102,22 +103,22 @@ export const jobHandlers = {
     if (purge && !request.identity.allows("purge-job|submit-job", namespace)) throw errors.purgeDenied();
     const priority = query.integer("eval_priority") ?? 0;
     if (priority < 0 || priority > 100) throw errors.evalPriority();
-    const job = context.state.get("jobs", jobKey(namespace, params.id));
+    const key = jobKey(namespace, params.id);
+    // A stop also ends a first version that is only prepared so far.
+    const job = context.state.get("jobs", key) ?? context.state.get("preparedJobs", key)?.Job;
     const nothing = { EvalID: "", EvalCreateIndex: 0, JobModifyIndex: 0, VolumeEvalID: "", VolumeEvalIndex: 0 };
-    if (!job && purge && rememberedRuns(context.state, jobKey(namespace, params.id)).length > 0) {
+    if (!job && purge && rememberedRuns(context.state, key).length > 0) {
       const payload = { namespace, jobID: params.id, purge, evaluation: null, submitTimeNs: nowNs(context.clock) };
       const { index } = await context.propose("jobDeregister", payload);
       return { data: { ...nothing, ...writeMeta(index) }, index };
     }
     // Stopping a job that does not exist succeeds and changes nothing.
     if (!job) return { data: { ...nothing, ...writeMeta(0) }, index: 0 };
-    const regions = query.bool("global") ? (job.Multiregion?.Regions ?? []).map(({ Name }) => Name) : [];
-    const failures = await deregisterInOtherRegions(context, request, regions);
+    const globalStop = globalStopOf(context, request, job);
     const fields = priority > 0 ? { Priority: priority } : {};
     const evaluation = needsEvaluation(job) ? jobEvaluation(context, job, EvalTrigger.jobDeregister, fields) : null;
     if (query.bool("no_shutdown_delay")) await skipShutdownDelays(context, job);
-    // Do not purge after a failure in another region, because a retry needs the job's list of regions.
-    const purges = purge && failures.length === 0;
+    const purges = purge && !globalStop;
     if (purges) await closeQueue(context, job);
     const { index, result } = await context.propose("jobDeregister", {
       namespace,
@@ -125,16 +126,16 @@ export const jobHandlers = {
       purge: purges,
       evaluation,
       submitTimeNs: nowNs(context.clock),
+      ...(globalStop && { globalStop }),
       ...submitterField(context, request),
     });
-    if (failures.length > 0)
-      throw errors.stoppedPartly({ region: context.config.region, reasons: failures.join("; ") });
+    if (globalStop) await stopInOtherRegions(context, request, globalStop);
     const keptMs = jobKeptMs(context.state, job, jobThresholds(context.config.settings.job_gc_threshold));
     const data = {
       ...nothing,
       // A repeated stop does not change the job.
       ...(!purge && !job.Stop && { KeptUntil: new Date(context.clock.nowMs() + keptMs).toISOString() }),
-      EvalID: evaluation?.ID ?? "",
+      EvalID: evaluation && result.evalCreateIndex > 0 ? evaluation.ID : "",
       EvalCreateIndex: result.evalCreateIndex,
       JobModifyIndex: result.jobModifyIndex,
       ...writeMeta(index),

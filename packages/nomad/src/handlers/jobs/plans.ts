@@ -1,3 +1,4 @@
+import { secretOf } from "@steppe/access";
 import { annotateDiff, JobOverlay, schedule, SchedulerCache, type SchedulerResult } from "@steppe/scheduler";
 import { formatTimestamp, jobKey, keepCounts, type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import {
@@ -10,18 +11,22 @@ import {
   findGroup,
   formatWarnings,
   type Job,
+  type JobInput,
   JobPlanRequestSchema,
   jobSpecEqual,
   hasActiveSchedule,
   needsEvaluation,
   nextPeriodicLaunch,
   type PlanAnnotations,
+  regionsOf,
+  withoutRolloutCoordination,
 } from "@steppe/structs";
 
 import type { ServerContext } from "@steppe/server-context";
 import type { Handlers } from "../nomad-context.js";
 import { EventLoopSlices } from "@steppe/shared";
-import { localRegionCopy } from "./multiregion.js";
+import { RegionClient } from "./multiregion-calls.js";
+import { COPY_PARAMETER, copyFor, isUnchangedCopy } from "./multiregion-copies.js";
 import { jobEvaluation } from "@steppe/leader";
 import { admit, checkedInput, keepResources } from "./registration.js";
 
@@ -30,8 +35,12 @@ export const planHandlers = {
   planJob: async (context, request) => {
     const body = decodeInput(JobPlanRequestSchema, request.body ?? {});
     const input = checkedInput(body.Job, request.params.id);
-    // For a multiregion job, plan this region's copy.
-    const own = localRegionCopy(context, input) ?? input;
+    const regions = regionsOf(input);
+    const isNamed = regions.includes(context.config.region);
+    const own =
+      isNamed && !request.query.has(COPY_PARAMETER)
+        ? await ownCopy(new RegionClient(context, request.namespace, secretOf(request)), input)
+        : input;
     const { job, warnings } = admit(context, request, own);
     const view = context.state.snapshotView();
     const existing = view.get("jobs", jobKey(job.Namespace, job.ID));
@@ -39,8 +48,10 @@ export const planHandlers = {
     if (existing && body.PreserveCounts === true) keepCounts(job, existing);
     if (body.PreserveResources === true) keepResources(job, existing);
     const planned = nextVersion(job, existing);
-    // A periodic or parameterized job places nothing itself.
-    const result = needsEvaluation(planned) ? await dryRun(context, view, planned) : undefined;
+    // A periodic or parameterized job places nothing itself. A multiregion job is planned as if its turn had come.
+    const result = needsEvaluation(planned)
+      ? await dryRun(context, view, withoutRolloutCoordination(planned))
+      : undefined;
     const evaluation = result?.evaluation;
     const annotations = result
       ? (result.plan?.annotations ?? evaluation?.PlanAnnotations ?? null)
@@ -52,6 +63,7 @@ export const planHandlers = {
       FailedTGAllocs: evaluation?.FailedTGAllocs ?? null,
       ...(evaluation?.AwaitedJobs ? { AwaitedJobs: evaluation.AwaitedJobs } : {}),
       JobModifyIndex: index,
+      ...(regions.length > 0 && !isNamed && { IndexRegion: regions[0] }),
       CreatedEvals: createdEvaluations.length > 0 ? createdEvaluations : null,
       Diff: body.Diff ? annotateDiff(diffJobs(existing, planned), annotations, existing, planned) : null,
       NextPeriodicLaunch: nextLaunch(planned, context.clock.nowMs()),
@@ -61,6 +73,13 @@ export const planHandlers = {
     return { data, index };
   },
 } satisfies Partial<Handlers>;
+
+/** What a registration of a multiregion job would give this region. */
+async function ownCopy(client: RegionClient, input: JobInput): Promise<JobInput> {
+  const { region } = client.context.config;
+  const kept = (await isUnchangedCopy(client, input)) ? await client.job(region, input.ID ?? "") : undefined;
+  return kept ?? copyFor(client, input, region);
+}
 
 function nothingToDo(job: Job): PlanAnnotations {
   const updates = job.TaskGroups.map(({ Name }) => [Name, decode(DesiredUpdatesSchema, {})] as const);

@@ -43,48 +43,75 @@ import { checkVaultUse } from "../vault.js";
 import { clusterWarnings } from "./cluster-warnings.js";
 import { hiddenDomainProblems } from "./hidden-domains.js";
 import { checkDependencies } from "./job-dependencies.js";
-import { localRegionCopy, registerInOtherRegions, spansRegions } from "./multiregion.js";
 import { submitterField } from "./submitter.js";
 import { jobEvaluation } from "@steppe/leader";
 import { admitPluginIDs } from "../csi/ownership.js";
 import { domainRefusal, domainWarnings } from "../https/domains.js";
 import { admitServiceNames, claimServiceNames } from "../services/service-ownership.js";
 
-/** The response fields for a job that was registered only in other regions. */
-const NO_EVALUATION = { EvalID: "", EvalCreateIndex: 0, JobModifyIndex: 0 };
-
 const PARENT_WARNING = '"ParentID" is ignored: only a dispatch or a periodic launch makes the child of a job';
+const DETACHED_WARNING =
+  "the job no longer has a multiregion block, so its other regions keep what they run: stop it there with `steppe job stop -region`";
 const HELD_WARNING = "this job still runs in the old cluster: `steppe migrate switch` stops it there";
 
-/** Registers the job in the body. `pathID` is the job ID in the path, if there is one. */
-export async function register(context: ServerContext, request: ParsedRequest, pathID?: string): Promise<WriteResult> {
+export type RegisterBody = ReturnType<typeof decodeInput<typeof JobRegisterRequestSchema>>;
+
+/** A job that has passed the checks of this region. */
+export interface Admission {
+  readonly payload: PayloadOf<"jobRegister">;
+  readonly warnings: string[];
+}
+
+/** `pathID` is the job ID in the path, if there is one. @throws 400, 403 */
+export function readRegistration(
+  context: ServerContext,
+  request: ParsedRequest,
+  pathID?: string,
+): { body: RegisterBody; input: JobInput } {
   requireRegistrationEnabled(context, request);
   const body = decodeInput(JobRegisterRequestSchema, request.body ?? {});
   const input = checkedInput(body.Job, pathID);
-  const evalPriority = body.EvalPriority ?? 0;
-  if (evalPriority > JOB_MAX_PRIORITY) throw errors.evalPriority();
-  const spans = spansRegions(request, input);
-  const own = spans ? localRegionCopy(context, input) : input;
-  // Validate here first: this region's copy, or the job itself if it has none. Other regions validate their own copies.
-  const { job, warnings } = admit(context, request, own ?? input);
+  if ((body.EvalPriority ?? 0) > JOB_MAX_PRIORITY) throw errors.evalPriority();
+  return { body, input };
+}
+
+/** @throws 4xx */
+export function admitRegistration(
+  context: ServerContext,
+  request: ParsedRequest,
+  body: RegisterBody,
+  input: JobInput,
+): Admission {
+  const { job, warnings } = admit(context, request, input);
   if (body.PreserveResources === true) keepResources(job, context.state.get("jobs", jobKey(job.Namespace, job.ID)));
-  if (spans) await registerInOtherRegions(context, request, input, body, job.Namespace);
-  if (own === undefined) return { data: { ...NO_EVALUATION, Warnings: formatWarnings(warnings), ...writeMeta(0) } };
-  const evaluation = needsEvaluation(job)
-    ? jobEvaluation(context, job, EvalTrigger.jobRegister, evalPriority > 0 ? { Priority: evalPriority } : {})
-    : null;
-  // Another namespace can have taken a name while the other regions were called.
-  if (spans) admitServiceNames(context, job);
-  const { index, result } = await proposeJob(context, {
+  return { payload: registrationPayload(context, request, body, job), warnings };
+}
+
+export function registrationPayload(
+  context: ServerContext,
+  request: ParsedRequest,
+  body: RegisterBody,
+  job: Job,
+): PayloadOf<"jobRegister"> {
+  const fields = body.EvalPriority ? { Priority: body.EvalPriority } : {};
+  return {
     job,
-    evaluation,
+    evaluation: needsEvaluation(job) ? jobEvaluation(context, job, EvalTrigger.jobRegister, fields) : null,
     submission: body.Submission ? submissionOf(body.Submission, job) : null,
     enforceIndex: body.EnforceIndex ? (body.JobModifyIndex ?? 0) : null,
     preserveCounts: body.PreserveCounts ?? false,
     ...submitterField(context, request),
-  });
+  };
+}
+
+/** Registers a job in this region alone. */
+export async function storeRegistration(
+  context: ServerContext,
+  { payload, warnings }: Admission,
+): Promise<WriteResult> {
+  const { index, result } = await proposeJob(context, payload);
   const data = {
-    EvalID: evaluation?.ID ?? "",
+    EvalID: payload.evaluation?.ID ?? "",
     EvalCreateIndex: result.evalCreateIndex,
     JobModifyIndex: result.jobModifyIndex,
     Warnings: formatWarnings(warnings),
@@ -180,6 +207,7 @@ export function admit(
       ...dependencyWarnings,
       ...(existing ? [...droppedFieldWarnings(existing, job), ...renamedDiskWarnings(existing, job)] : []),
       ...(existing && isHeld(existing) ? [HELD_WARNING] : []),
+      ...(existing?.Multiregion && !job.Multiregion ? [DETACHED_WARNING] : []),
       ...(job.Stop ? ['the job has "Stop": true, so nothing runs: `steppe job start` starts it'] : []),
     ],
   };
@@ -250,7 +278,7 @@ function resetServerFields(job: Job, existing: Job | undefined, region: string):
   job.VersionTag = null;
 }
 
-type SubmissionInput = NonNullable<ReturnType<typeof decodeInput<typeof JobRegisterRequestSchema>>["Submission"]>;
+type SubmissionInput = NonNullable<RegisterBody["Submission"]>;
 
 function submissionOf(input: SubmissionInput, job: Job) {
   return {

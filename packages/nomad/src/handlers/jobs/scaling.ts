@@ -1,6 +1,6 @@
 import { copiesOf, findRegrouping, presentGroup } from "@steppe/scheduler";
 import { nowNs } from "@steppe/shared";
-import { jobKey, type ReadView, unlimitedMemoryErrors } from "@steppe/state";
+import { deploymentOf, jobKey, type ReadView, unlimitedMemoryErrors } from "@steppe/state";
 import {
   type Allocation,
   COUNT_MAX,
@@ -71,6 +71,7 @@ export const scalingHandlers = {
     if (uncounted.length > 0) throw errors.invalidJob({ text: formatErrors(uncounted) });
     const changes = input.Count !== null;
     const evaluation = changes && needsEvaluation(job) ? jobEvaluation(context, job, EvalTrigger.jobScaling) : null;
+    const isWaiting = deploymentOf(context.state, job)?.Status === "pending";
     const timeNs = nowNs(context.clock);
     const { Message, Error, Meta, Count } = input;
     const { index, result } = await context.propose("jobScale", {
@@ -91,7 +92,7 @@ export const scalingHandlers = {
       Warnings:
         result.earlierVersion === undefined
           ? ""
-          : `The deployment of version ${job.Version} has failed, so the job returns to version ${result.earlierVersion} with the new count. To try the failed version again, run its job file.`,
+          : `The deployment of version ${job.Version} ${isWaiting ? "waits for another region" : "has failed"}, so the job returns to version ${result.earlierVersion} with the new count. To try the ${isWaiting ? "new" : "failed"} version again, run its job file.`,
       ...readMeta(index),
     };
     return { data, index };

@@ -8,12 +8,15 @@ import {
   jobSpecEqual,
   JobStatus,
   JobType,
+  MULTIREGION_LOG_VERSION,
+  type MultiregionChange,
   type ScalingPolicy,
 } from "@steppe/structs";
 import { errors } from "../../errors.js";
 import { domainConflict } from "../../rules/https.js";
 import { recordApprovedVersions } from "../../rules/jobs/approved-versions.js";
 import { forgetChildRun, forgetRuns } from "../../rules/jobs/job-history.js";
+import { recordStop, supersedePreparedJob } from "../../rules/jobs/multiregion.js";
 import { runningSpecification } from "../../rules/jobs/rejected-versions.js";
 import { changedSince, type LeaderDecision } from "../../rules/retention.js";
 import { deleteVolumeClaims } from "../../rules/volumes/volume-claims.js";
@@ -49,22 +52,20 @@ export interface JobDeregisterPayload extends Submitted {
   purge: boolean;
   evaluation: Evaluation | null;
   submitTimeNs: number;
+  /** The intention to stop the job in its other regions too. */
+  globalStop?: MultiregionChange;
+  /** Do nothing unless the job has this JobModifyIndex and no prepared copy. */
+  onlyAtIndex?: number;
 }
 
 export const jobRegister = command<JobRegisterPayload, JobWriteResult>({
   fieldsSince: { submitter: JOB_HISTORY_LOG_VERSION },
   needs: ({ job }) => newestFeatureOf(job),
   apply: (txn, { job, evaluation, submission, enforceIndex, preserveCounts, submitter }) => {
-    const existing = txn.get("jobs", jobKey(job.Namespace, job.ID));
-    checkEnforceIndex(existing, enforceIndex);
-    if (!txn.get("namespaces", job.Namespace))
-      throw errors.namespaceMissing({ jobID: job.ID, namespace: job.Namespace });
-    const cycle = dependencyCycle(job, (namespace, id) => txn.get("jobs", jobKey(namespace, id)));
-    if (cycle !== undefined) throw errors.dependencyCycle({ jobID: job.ID, cycle });
-    const conflict = domainConflict(txn, job);
-    if (conflict) throw conflict;
+    const existing = checkRegistration(txn, job, enforceIndex);
     if (existing && preserveCounts) keepCounts(job, existing);
     const written = upsertJob(txn, job, submission);
+    if (written !== existing) supersedePreparedJob(txn, jobKey(job.Namespace, job.ID));
     putSubmitter(txn, written, submitter);
     if (evaluation) {
       evaluation.JobModifyIndex = written.JobModifyIndex;
@@ -73,6 +74,18 @@ export const jobRegister = command<JobRegisterPayload, JobWriteResult>({
     return { index: txn.index, jobModifyIndex: written.JobModifyIndex, evalCreateIndex: evaluation ? txn.index : 0 };
   },
 });
+
+/** Returns the job's current version, if it has one. @throws if the state does not allow the registration */
+export function checkRegistration(txn: Txn, job: Job, enforceIndex: number | null | undefined): Job | undefined {
+  const existing = txn.get("jobs", jobKey(job.Namespace, job.ID));
+  checkEnforceIndex(existing, enforceIndex);
+  if (!txn.get("namespaces", job.Namespace)) throw errors.namespaceMissing({ jobID: job.ID, namespace: job.Namespace });
+  const cycle = dependencyCycle(job, (namespace, id) => txn.get("jobs", jobKey(namespace, id)));
+  if (cycle !== undefined) throw errors.dependencyCycle({ jobID: job.ID, cycle });
+  const conflict = domainConflict(txn, job);
+  if (conflict) throw conflict;
+  return existing;
+}
 
 /**
  * Writes a job as its next version and moves the current one to `jobVersions`. A job with an unchanged specification is
@@ -84,7 +97,12 @@ export function upsertJob(txn: Txn, job: Job, submission?: JobSubmission | null)
   return putNextVersion(txn, job, submission, txn.uses("keepStable"));
 }
 
-function putNextVersion(txn: Txn, job: Job, submission: JobSubmission | null | undefined, keepStable: boolean): Job {
+export function putNextVersion(
+  txn: Txn,
+  job: Job,
+  submission: JobSubmission | null | undefined,
+  keepStable: boolean,
+): Job {
   const existing = txn.get("jobs", jobKey(job.Namespace, job.ID));
   job.JobModifyIndex = txn.index;
   job.Stable = false;
@@ -147,13 +165,23 @@ function stampScaling(index: number, job: Job, existing: Job | undefined): void 
 }
 
 export const jobDeregister = command<JobDeregisterPayload, JobWriteResult>({
-  fieldsSince: { submitter: JOB_HISTORY_LOG_VERSION },
-  apply: (txn, { namespace, jobID, purge, evaluation, submitTimeNs, submitter }) => {
-    const existing = txn.get("jobs", jobKey(namespace, jobID));
+  fieldsSince: {
+    submitter: JOB_HISTORY_LOG_VERSION,
+    globalStop: MULTIREGION_LOG_VERSION,
+    onlyAtIndex: MULTIREGION_LOG_VERSION,
+  },
+  apply: (txn, { namespace, jobID, purge, evaluation, submitTimeNs, submitter, globalStop, onlyAtIndex }) => {
+    const key = jobKey(namespace, jobID);
+    const existing = txn.get("jobs", key);
+    const nothing = { index: txn.index, jobModifyIndex: 0, evalCreateIndex: 0 };
+    if (onlyAtIndex !== undefined && (existing?.JobModifyIndex !== onlyAtIndex || txn.get("preparedJobs", key)))
+      return nothing;
+    supersedePreparedJob(txn, key);
+    if (globalStop) recordStop(txn, globalStop);
     // The runs of a collected job are still there.
     if (!existing && purge) forgetRuns(txn, namespace, jobID);
     // Deleting a missing job succeeds.
-    if (!existing) return { index: txn.index, jobModifyIndex: 0, evalCreateIndex: 0 };
+    if (!existing) return nothing;
     if (purge) deleteJob(txn, existing, "purge");
     else if (txn.uses("asVersion")) {
       // The source is carried over, because `job start` reads it from the current version.

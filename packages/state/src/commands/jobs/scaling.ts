@@ -1,5 +1,15 @@
-import { deploymentActive, findGroup, JOB_HISTORY_LOG_VERSION, type ScalingEvent } from "@steppe/structs";
+import {
+  deploymentActive,
+  findGroup,
+  isHeldUpByRegion,
+  isRolloutCoordinated,
+  JOB_HISTORY_LOG_VERSION,
+  type ScalingEvent,
+  withoutRolloutCoordination,
+} from "@steppe/structs";
 import { errors } from "../../errors.js";
+import { deploymentOf } from "../../rules/jobs/approved-versions.js";
+import { scalePreparedJob } from "../../rules/jobs/multiregion.js";
 import { runningSpecification } from "../../rules/jobs/rejected-versions.js";
 import { type Evaluation, type Job, jobKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
@@ -43,7 +53,10 @@ export const jobScale = command<JobScalePayload, JobScaleResult>({
     let written = job;
     let earlierVersion: number | undefined;
     if (count !== null) {
-      if (txn.byIndex("deployments", "byJob", key).some(deploymentActive)) throw errors.scalingBlocked();
+      const actsAlone = txn.uses("actAlone");
+      const active = txn.byIndex("deployments", "byJob", key).filter(deploymentActive);
+      // A rollout that merely waits for its turn is not given up, or an autoscaler would end most of them.
+      if (active.some((one) => !(actsAlone && isHeldUpByRegion(one)))) throw errors.scalingBlocked();
       const running = runningSpecification(txn, job);
       earlierVersion = running.earlierVersion;
       if (!findGroup(running.job, name)) throw errors.rejectedGroup({ group: name });
@@ -52,8 +65,11 @@ export const jobScale = command<JobScalePayload, JobScaleResult>({
       if (earlierVersion !== undefined && (count < min || count > max))
         throw errors.earlierScalingLimits({ version: earlierVersion, min, max });
       const TaskGroups = running.job.TaskGroups.map((one) => (one.Name === name ? { ...one, Count: count } : one));
+      const isLocal = actsAlone && count !== group.Count && !awaitsDeployment(txn, job);
+      const scaled = isLocal ? withoutRolloutCoordination(running.job) : running.job;
+      scalePreparedJob(txn, key, name, count);
       // Carry the submitted source text over to the new version: only a count differs.
-      written = upsertJob(txn, { ...running.job, TaskGroups, SubmitTime: submitTimeNs }, running.submission);
+      written = upsertJob(txn, { ...scaled, TaskGroups, SubmitTime: submitTimeNs }, running.submission);
       putSubmitter(txn, written, payload.submitter);
     }
     putEvent(txn, job, name, { ...event, PreviousCount: group.Count, CreateIndex: txn.index });
@@ -68,6 +84,18 @@ export const jobScale = command<JobScalePayload, JobScaleResult>({
     };
   },
 });
+
+/** Whether a multiregion version has not reached its deployment yet. A new count must not let it skip its turn. */
+function awaitsDeployment(txn: Txn, job: Job): boolean {
+  if (!isRolloutCoordinated(job) || job.Stable || deploymentOf(txn, job)) return false;
+  return txn
+    .byIndex("evaluations", "byJob", jobKey(job.Namespace, job.ID))
+    .some(({ Status, JobModifyIndex, AwaitedJobs }) =>
+      Status === "pending"
+        ? JobModifyIndex === job.JobModifyIndex
+        : Status === "blocked" && Boolean(AwaitedJobs?.length),
+    );
+}
 
 function putEvent(txn: Txn, { Namespace, ID }: Job, group: string, event: ScalingEvent): void {
   const row = txn.get("scalingEvents", jobKey(Namespace, ID));

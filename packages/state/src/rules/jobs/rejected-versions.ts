@@ -15,6 +15,7 @@ import {
   keepsFiles,
   lacksReplacement,
   PROJECT_META,
+  revertedLocally,
   type TaskGroup,
   terminalStatus,
   withoutRolloutCoordination,
@@ -52,7 +53,8 @@ export function runningSpecification(txn: Txn, current: Job): RunningSpecificati
   const TaskGroups = [...versions.keys()];
   // The settings of the job as a whole stay those of the current version if one of its groups runs with them.
   const base = earlier.size === TaskGroups.length ? newest : current;
-  const job = withoutRolloutCoordination(withOwnMeta({ ...base, TaskGroups, Stop: false }, [...versions.values()]));
+  const combined = withOwnMeta({ ...base, TaskGroups, Stop: false }, [...versions.values()]);
+  const job = txn.uses("actAlone") ? revertedLocally(combined, current) : withoutRolloutCoordination(combined);
   if (
     awaitsMissingGroup(job) ||
     domainConflict(txn, job) ||
@@ -107,7 +109,10 @@ function versionsStillRunning(txn: Txn, job: Job): Map<string, Job> {
   const versions = new Map<string, Job>();
   const deployment = job.Stop ? undefined : deploymentOf(txn, job);
   if (!deployment) return versions;
-  const held = job.TaskGroups.filter(({ Name }) => isHeldBack(deployment, deployment.TaskGroups[Name]));
+  const awaitsTurn = deployment.Status === DeploymentStatus.pending && txn.uses("actAlone");
+  const held = job.TaskGroups.filter(({ Name }) =>
+    awaitsTurn ? Object.hasOwn(deployment.TaskGroups, Name) : isHeldBack(deployment, deployment.TaskGroups[Name]),
+  );
   if (held.length === 0) return versions;
   const old = txn
     .byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID))

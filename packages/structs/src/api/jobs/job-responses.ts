@@ -1,5 +1,6 @@
 import type { Static, TObject } from "@sinclair/typebox";
 
+import { RegionOutcomeSchema } from "../../objects/jobs/multiregion.js";
 import { AllocMetricSchema } from "../../objects/allocations/alloc-metric.js";
 import { EvaluationSchema, PlanAnnotationsSchema } from "../../objects/evaluations/evaluation.js";
 import { AwaitedJobSchema } from "../../objects/jobs/dependency.js";
@@ -34,6 +35,8 @@ export const JobRegisterResponseSchema = struct("JobRegisterResponse", {
   ...evalFields,
   JobModifyIndex: uint(),
   Warnings: str(),
+  /** Not in Nomad: the regions of a multiregion job, in the order of its rollout. */
+  Regions: omit(list(RegionOutcomeSchema)),
   ...queryMeta,
 });
 export interface JobRegisterResponse extends Static<typeof JobRegisterResponseSchema> {}
@@ -135,6 +138,8 @@ export const JobPlanResponseSchema = struct("JobPlanResponse", {
   FailedTGAllocs: map(AllocMetricSchema),
   AwaitedJobs: omit(list(AwaitedJobSchema)),
   JobModifyIndex: uint(),
+  /** Not in Nomad: the region whose index a registration checks, if a multiregion job does not name this one. */
+  IndexRegion: omit(str()),
   CreatedEvals: list(EvaluationSchema),
   Diff: ptr(JobDiffSchema),
   NextPeriodicLaunch: ptr(str()),

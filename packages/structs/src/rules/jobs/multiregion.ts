@@ -1,4 +1,5 @@
 import type { Job, JobInput, Multiregion } from "../../objects/jobs/job.js";
+import type { MultiregionChange } from "../../objects/jobs/multiregion.js";
 
 /** Which regions fail when one fails. The default, "", fails that region and those after it. */
 export const OnFailure = { default: "", failAll: "fail_all", failLocal: "fail_local" } as const;
@@ -11,6 +12,33 @@ export function withoutRolloutCoordination(job: Job): Job {
   if (!job.Multiregion || !isRolloutCoordinated(job)) return job;
   const { Hash: _, ...multiregion } = job.Multiregion;
   return { ...job, Multiregion: multiregion };
+}
+
+export const regionsOf = (job: Pick<JobInput, "Multiregion"> | undefined): string[] =>
+  (job?.Multiregion?.Regions ?? []).map(({ Name }) => Name ?? "");
+
+export const regionBlock = (
+  job: Job | undefined,
+  region: string,
+): NonNullable<Multiregion["Regions"]>[number] | undefined =>
+  job?.Multiregion?.Regions?.find(({ Name }) => Name === region);
+
+/** An earlier version to which one region returns. That adds and removes no region, so it names those of `current`. */
+export function revertedLocally(earlier: Job, current: Job): Job {
+  if (!current.Multiregion) return withoutRolloutCoordination(earlier);
+  const Regions = (current.Multiregion.Regions ?? []).map((block) => regionBlock(earlier, block.Name) ?? block);
+  return { ...earlier, Multiregion: { Strategy: (earlier.Multiregion ?? current.Multiregion).Strategy, Regions } };
+}
+
+export const isStopChange = ({ Status }: MultiregionChange): boolean => Status === "stopping" || Status === "purging";
+
+export function newChange(
+  { Namespace, ID: JobID }: Pick<Job, "Namespace" | "ID">,
+  CreateTime: number,
+  fields: Pick<MultiregionChange, "ID" | "Status" | "Regions"> & Partial<MultiregionChange>,
+): MultiregionChange {
+  const defaults = { Hash: "", DecidingRegion: "", IsCallerGlobal: false, CreateIndex: 0, ModifyIndex: 0 };
+  return { Namespace, JobID, CreateTime, ...defaults, ...fields };
 }
 
 /** Returns one region's copy of a multiregion job. A group without a count gets the region's count. */

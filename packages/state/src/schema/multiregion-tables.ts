@@ -1,0 +1,32 @@
+import type { MultiregionChange } from "@steppe/structs";
+import { type Evaluation, type Job, jobKey, type JobSubmission } from "./rows.js";
+import { table } from "./table-spec.js";
+
+/** A region's admitted copy of a multiregion job. Nothing runs it before its coordinator has committed the change. */
+export interface PreparedJob {
+  ChangeID: string;
+  /** The region that has received the user's request. */
+  Coordinator: string;
+  Job: Job;
+  Evaluation: Evaluation | null;
+  Submission: JobSubmission | null;
+  /** Names the caller. Empty without ACLs. */
+  Submitter: string;
+  IsCallerGlobal: boolean;
+  CreateIndex: number;
+  ModifyIndex: number;
+}
+
+export const changeKey = (row: Pick<MultiregionChange, "Namespace" | "JobID" | "ID">): string =>
+  `${jobKey(row.Namespace, row.JobID)}\0${row.ID}`;
+
+/** Both tables are empty unless a multiregion job is being changed. */
+export const multiregionTables = {
+  multiregionChanges: table("multiregionChanges", (row: MultiregionChange) => changeKey(row), {}, { addedLater: true }),
+  preparedJobs: table(
+    "preparedJobs",
+    ({ Job: job }: PreparedJob) => jobKey(job.Namespace, job.ID),
+    {},
+    { addedLater: true },
+  ),
+} as const;
