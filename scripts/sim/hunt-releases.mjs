@@ -1,15 +1,5 @@
 // Like hunt-product.mjs, for the releases of a Compose project.
 import { releaseScriptOf, simulateReleases } from "@steppe/sim";
-import { processorMs } from "./processor-time.mjs";
+import { huntSeeds } from "./hunt-seeds.mjs";
 
-const budgetMs = Number(process.argv[4]);
-const { seeds = Array.from({ length: 100_000 }, (_, at) => at + 1) } = JSON.parse(process.argv[5]);
-const beganMs = processorMs();
-let found;
-for (const seed of seeds) {
-  if (found !== undefined || processorMs() - beganMs >= budgetMs) break;
-  const { violation } = await simulateReleases(releaseScriptOf(seed));
-  if (violation !== undefined) found = { seed, simulation: `seed ${seed}: ${violation.rule}` };
-}
-process.stdout.write(`${JSON.stringify({ ...found, seconds: (processorMs() - beganMs) / 1000 })}\n`);
-process.exit(0);
+await huntSeeds((seed) => simulateReleases(releaseScriptOf(seed)));

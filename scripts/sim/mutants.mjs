@@ -23,7 +23,7 @@ export async function runMutants(mutations, { only, budgetMs = BUDGET_MS }) {
   mkdirSync(directory, { recursive: true });
   const queue = [...chosen.entries()];
   const rows = [];
-  const soundSeeds = { product: new Set(), releases: new Set() };
+  const soundSeeds = { product: new Set(), releases: new Set(), regions: new Set() };
   const worker = async () => {
     for (let next = queue.shift(); next !== undefined; next = queue.shift()) {
       const [number, mutation] = next;
@@ -56,7 +56,7 @@ export async function runMutants(mutations, { only, budgetMs = BUDGET_MS }) {
 /** A seed that also fails without the planted bug has not found that bug. */
 async function requireSoundSeeds(suite, seeds, bundle) {
   const { seed, simulation } = await hunt({ suite, directed: { seeds } }, bundle, seeds.length * BUDGET_MS);
-  const flag = suite === "releases" ? " --releases" : "";
+  const flag = suite === "product" ? "" : ` --${suite}`;
   if (simulation !== undefined)
     throw new Error(`Without a mutation: ${simulation}. To see why: npm run sim --${flag} --seed ${seed} --replay`);
 }

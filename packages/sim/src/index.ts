@@ -14,3 +14,6 @@ export { CHANGES } from "./releases/project-file.js";
 export { simulateReleases } from "./releases/run.js";
 export { INTERRUPTIONS, type ReleaseScript, releaseScriptOf, type ScriptedRelease } from "./releases/script.js";
 export { BACKUP_SCRIPTS, simulateBackup } from "./backup/run.js";
+export { regionMutations } from "./regions/mutations.js";
+export { simulateRegions } from "./regions/run.js";
+export { REGION_FAULTS, REGION_STEPS, regionScriptOf } from "./regions/script.js";

@@ -100,6 +100,7 @@ const NOT_SIMULATED: Record<string, RegExp> = {
   "the Controller API has hosts of its own, which are not simulated":
     /^(host(Register|Mode|Remove|Reinstate)|instance|controller|engine|work)/,
   "`steppe migrate` needs a Nomad to read from": /^(objectsImport|importsForget)$/,
+  "regions.cluster.test.ts requires these of the simulation of several regions": /^multiregion/,
   "alerts need real sockets, so only the list of problems is simulated": /^(problemsUpdate|alertsSet)$/,
   "it changes nothing": /^noop$/,
 };

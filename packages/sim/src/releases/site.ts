@@ -42,6 +42,7 @@ export class Site {
     serverCount: number,
     observer: SiteObserver,
     backups?: NodesOptions["backups"] & ServersOptions["backups"],
+    options: Partial<Pick<ServersOptions, "region" | "logVersion">> = {},
   ) {
     const story = (this.story = new Story(world));
     const ignore = (): void => undefined;
@@ -63,6 +64,7 @@ export class Site {
       world,
       story,
       logVersion: LOG_VERSION,
+      ...options,
       nodeAgents: this.nodes,
       authority: new SimulatedAuthority({ nowMs: () => EPOCH_MS + world.nowMs, lifetimeMs: 0, broken: ignore }),
       backups,
@@ -107,10 +109,10 @@ export class Site {
     return condition();
   }
 
-  async request<T>(method: JsonRequest["method"], path: string, body?: object): Promise<T> {
+  async request<T>(method: JsonRequest["method"], path: string, body?: object, timeoutMs = TIMEOUT_MS): Promise<T> {
     const server = must(pick(this.#random, this.servers.all), "there are servers");
     const address = httpAddressOf(server.address);
-    return (await this.#client.request<T>({ method, path, body, address, timeoutMs: TIMEOUT_MS })).data;
+    return (await this.#client.request<T>({ method, path, body, address, timeoutMs })).data;
   }
 
   async createVolume(Name: string, { settings }: Machine): Promise<void> {

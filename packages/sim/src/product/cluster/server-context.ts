@@ -10,9 +10,10 @@ import {
   LeaderLoops,
   LogVersions,
   type MachineProbe,
+  MultiregionWatcher,
   VolumeHandovers,
 } from "@steppe/leader";
-import { type NomadContext, ProblemMonitor } from "@steppe/nomad";
+import { MultiregionChangeLoop, type NomadContext, ProblemMonitor } from "@steppe/nomad";
 import type { Members, Propose, RaftDriver, ServerAddress } from "@steppe/peers";
 import { type NodeAgents, SERVER_SETTINGS, withClusterID } from "@steppe/server-context";
 import type { Clock, Logger, Random } from "@steppe/shared";
@@ -49,6 +50,9 @@ export interface ContextParts {
   readonly nodeAgents: NodeAgents & { machineResponds(node: Node): boolean };
   readonly acme: Acme;
   readonly backups?: NomadContext["backups"];
+  /** Set if there are other regions. The loops call them with `token`. */
+  readonly region?:
+    { readonly name: string; readonly calls: NomadContext["regions"]; readonly token: string } | undefined;
   readonly hasFastCollector: boolean;
   readonly keys: ServerKeys;
   readonly clock: Clock;
@@ -58,18 +62,19 @@ export interface ContextParts {
 
 export const httpAddressOf = ({ address }: ServerAddress): string => address.replace(/\d+$/, "4646");
 
-/** The context of the real handlers, and the real loops, of a server without ACLs in a region of its own. */
+/** The context of the real handlers, and the real loops, of a server without ACLs. */
 export function makeContext(parts: ContextParts): { context: NomadContext; loops: LeaderLoops } {
   const { address, state, raft, clock, random } = parts;
+  const region = parts.region?.name ?? REGION;
   const keyring = new SimulatedKeyring(state, parts.keys);
   const lifetimeMaxMs = SETTINGS.root_key_rotation_threshold;
-  const signing = { view: state, keyring, clock, random, region: REGION, issuer: "", lifetimeMaxMs };
+  const signing = { view: state, keyring, clock, random, region, issuer: "", lifetimeMaxMs };
   const context: NomadContext = {
     ...parts,
     nodeAgents: withClusterID(parts.nodeAgents, state),
     config: {
       ...address,
-      region: REGION,
+      region,
       datacenter: "dc1",
       version: "simulated",
       settings: SETTINGS,
@@ -106,7 +111,7 @@ export function makeContext(parts: ContextParts): { context: NomadContext; loops
     },
     problems: { list: () => monitor.list(), ownList: () => monitor.ownList(), noteReport: ignore },
     oidcRequests: new OidcRequests(clock),
-    regions: { call: absent, names: () => [REGION] },
+    regions: parts.region?.calls ?? { call: absent, names: () => [REGION] },
     keyring,
     identities: new WorkloadIdentities(signing, { aud: [], ttl: 0, extra_claims: {} }),
     nodeIdentities: new NodeIdentities(signing),
@@ -119,7 +124,7 @@ export function makeContext(parts: ContextParts): { context: NomadContext; loops
 }
 
 function makeLoops(parts: ContextParts, context: NomadContext, monitor: ProblemMonitor): LeaderLoops {
-  const { raft, members } = parts;
+  const { raft, members, region } = parts;
   return new LeaderLoops(context, {
     pacesRounds: true,
     failoverHeartbeatTTLMs: FAILOVER_HEARTBEAT_TTL_MS,
@@ -135,6 +140,12 @@ function makeLoops(parts: ContextParts, context: NomadContext, monitor: ProblemM
       ...(context.backups ? [new BackupLoop(context), new VolumeHandovers(context)] : []),
       ...catalogLoops(context),
       new LogVersions(context, raft, members),
+      ...(region
+        ? [
+            new MultiregionChangeLoop(context, region.token),
+            new MultiregionWatcher(context, { regions: region.calls, region: region.name, token: region.token }),
+          ]
+        : []),
       // The list follows the changes as on a real leader. Nothing is recorded or sent.
       {
         name: "problems",

@@ -53,7 +53,7 @@ export interface Installation {
 
 export interface Surroundings extends Pick<
   ContextParts,
-  "acme" | "backups" | "hasFastCollector" | "members" | "nodeAgents" | "random"
+  "acme" | "backups" | "hasFastCollector" | "members" | "nodeAgents" | "random" | "region"
 > {
   readonly network: Network;
   readonly accepts: (peer: number) => boolean;

@@ -30,6 +30,8 @@ export interface ServersOptions {
   readonly nodeAgents: Surroundings["nodeAgents"];
   readonly authority: SimulatedAuthority;
   readonly backups?: { forServer(process: OpenedServer["process"]): Surroundings["backups"] } | undefined;
+  /** Set if there are other regions. */
+  readonly region?: { readonly name: string; forServer(process: OpenedServer["process"]): Surroundings["region"] };
   readonly hasFastCollector: boolean;
   /** Called once for each committed entry. `changes` is undefined if the whole state was replaced. */
   readonly onCommit: (state: StateStore, changes: readonly Change[] | undefined) => void;
@@ -67,6 +69,10 @@ export class Servers {
     for (let n = 1; n <= faults.options.servers; n++) this.#add(new SimulatedServer(n, this.environment));
     for (const installation of this.#installations.values()) installation.logVersion = options.logVersion;
     this.operator = new Operator(this.environment, (server) => this.#add(server));
+  }
+
+  get region(): string {
+    return this.#options.region?.name ?? REGION;
   }
 
   get all(): SimulatedServer[] {
@@ -141,6 +147,7 @@ export class Servers {
       nodeAgents,
       hasFastCollector: this.#options.hasFastCollector,
       backups: this.#options.backups?.forServer(opened.process),
+      region: this.#options.region?.forServer(opened.process),
       acme: this.#acmeOf(server, opened),
       members: {
         members: () => this.all.map((other) => this.#memberOf(other)),
@@ -212,8 +219,8 @@ export class Servers {
     const { id, name, address } = server.address;
     return {
       id,
-      name: `${name}.${REGION}`,
-      region: REGION,
+      name: `${name}.${this.region}`,
+      region: this.region,
       datacenter: "dc1",
       build: "simulated",
       expect: 0,

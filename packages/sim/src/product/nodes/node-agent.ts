@@ -18,7 +18,7 @@ import type { Node } from "@steppe/structs";
 
 import type { SimulatedProcess } from "../../process.js";
 import { SimulatedHttpClient } from "../cluster/http-client.js";
-import { httpAddressOf, REGION } from "../cluster/server-context.js";
+import { httpAddressOf } from "../cluster/server-context.js";
 import type { Servers } from "../cluster/servers.js";
 import { SimulatedJournal, simulatedRecords } from "./agent-disk.js";
 import { simulatedClusterNetwork } from "./cluster-network.js";
@@ -83,7 +83,7 @@ export class SimulatedNodeAgent {
     const context = {
       ...common,
       ...DIRECTORIES,
-      region: REGION,
+      region: servers.region,
       drivers: new Map([["raw_exec", new SimulatedDriver(machine, process)]]),
       hooks: [
         previousAllocationHook(hookContext),
