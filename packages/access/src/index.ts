@@ -12,7 +12,13 @@ export {
   type ReplicatedTable,
   type ReplicationResponse,
   type Row,
+  describeRow,
+  replicatedRows,
+  sameContent,
 } from "./acl/replicated-tables.js";
+export * from "./acl/replication-record.js";
+export { keptRows } from "./acl/source-change.js";
+export { regionCredential } from "./machines/region-credential.js";
 export { admitToken, checkedBootstrapSecret, copiedToken, expirationOf, newToken } from "./acl/token-admission.js";
 export { activeFromMs, retiredAtMs, signaturesEndMs } from "./keyring/key-periods.js";
 export { keyringErrors } from "./keyring/errors.js";

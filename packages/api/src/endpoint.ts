@@ -80,6 +80,8 @@ export interface Endpoint {
   readonly public?: boolean;
   /** A task's workload identity is authorized in its own namespace, without any policy. */
   readonly tasks?: boolean;
+  /** The servers of a federated region are authorized, whatever the capability. */
+  readonly regions?: boolean;
   /**
    * The namespace in which the capability is checked; by default the request's. With `object` it is the stored object's
    * (an allocation found by ID), which only the handler knows and checks with `requireNamespace`.

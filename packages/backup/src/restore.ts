@@ -1,7 +1,14 @@
 import type { KeyObject } from "node:crypto";
 import type { Readable } from "node:stream";
 
-import { clusterOf, hasUnrecordedRecovery, ORIGIN_KEY, originOf, recordClusterIdentity } from "@steppe/peers";
+import {
+  clusterOf,
+  hasUnrecordedRecovery,
+  ORIGIN_KEY,
+  originOf,
+  recordClusterIdentity,
+  rememberedLogVersions,
+} from "@steppe/peers";
 import type { ServerContext } from "@steppe/server-context";
 import { errorMessage, EventLoopSlices, SteppeError, yieldToEventLoop } from "@steppe/shared";
 import {
@@ -131,8 +138,8 @@ async function restore(
     throw archiveErrors.archiveInvalid({ reason: `its state has index ${saved.index}, not ${archive.metadata.Index}` });
   const { region } = context.config;
   const isForeign = saved.region !== undefined && saved.region !== region && !isOwnSnapshot(context, summary);
-  if (isForeign && state.count("jobs") > 0 && !force)
-    throw archiveErrors.otherRegion({ saved: String(saved.region), region });
+  const hasContent = (["jobs", "variables", "regions"] as const).some((table) => state.count(table) > 0);
+  if (isForeign && hasContent && !force) throw archiveErrors.otherRegion({ saved: String(saved.region), region });
   logger.warn(`restoring the snapshot of index ${saved.index}`);
   // These are staged last, and take rows from the live state as it is then.
   const replaced = async (): Promise<ReplacedTables> => {
@@ -149,6 +156,8 @@ async function restore(
     return {
       ...machineRows,
       ...volumeRows,
+      // An older table would undo a promotion, and a copy for a drill would take the place of its original.
+      regions: [...state.scan("regions")],
       imports: saved.imports,
       rootKeys: withLiveKeys(state, rootKeys, encrypted),
       meta,
@@ -184,13 +193,14 @@ const readSaved = async ({ clock }: ServerContext, view: ReadView, firstIndex: n
   csi: { volumes: [...view.scan("csiVolumes")], claims: [...view.scan("csiClaims")] },
   volumes: volumeRowsOf(view),
   problems: [...view.scan("problems")],
-  region: regionOfJobs(view),
+  region: regionOf(view),
 });
 
-/** An archive does not name its region, but each of its jobs does. */
-function regionOfJobs(view: ReadView): string | undefined {
+/** An archive does not name its region, but its table of regions does, and so does each job. */
+function regionOf(view: ReadView): string | undefined {
   const [job] = view.scan("jobs");
-  return job?.Region;
+  const servers = rememberedLogVersions(view);
+  return [...view.scan("regions")].find(({ Servers }) => Servers.some(({ ID }) => ID in servers))?.Name ?? job?.Region;
 }
 
 /**

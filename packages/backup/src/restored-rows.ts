@@ -105,6 +105,7 @@ const REPLACED_TABLES = [
   "machines",
   "machineAuthority",
   "joinTokens",
+  "regions",
   "aclTokens",
   "problems",
   "hostVolumes",

@@ -13,6 +13,7 @@ import { jobCommands } from "./commands/jobs/jobs.js";
 import { scalingCommands } from "./commands/jobs/scaling.js";
 import { keyringCommands } from "./commands/keyring.js";
 import { machineCommands } from "./commands/machines.js";
+import { regionCommands } from "./commands/regions.js";
 import { httpsCommands } from "./commands/https.js";
 import { problemCommands } from "./commands/problems.js";
 import { meshCommands } from "./commands/mesh.js";
@@ -42,6 +43,7 @@ export const commands: readonly Command[] = [
   ...meshCommands,
   ...clusterCommands,
   ...machineCommands,
+  ...regionCommands,
   ...contextCommands,
   ...backupCommands,
   ...keyringCommands,

@@ -27,7 +27,9 @@ export {
   requiredLogVersion,
   versionRefusal,
 } from "./membership/log-versions.js";
-export { type Member, type Members, regionsOf } from "./membership/member.js";
+export type { Member, Members } from "./membership/member.js";
+export { gossipedRegions, regionServerOf, regionsOf, respondingServers } from "./membership/regions.js";
+export { leadsToRoot, parseCertificates } from "./tls/chain.js";
 export { Membership } from "./membership/membership.js";
 export { RememberedPeers } from "./membership/remembered-peers.js";
 export { decrypt, encrypt, exportKey, fingerprintOf, importKey, seal, unseal } from "./membership/sealed-box.js";

@@ -54,7 +54,7 @@ export { type AnyRow, listSource, type ListSource } from "./lists/list-source.js
 export { EventLoopBudget } from "./event-loop-budget.js";
 export { type Metrics, isPublicSeries, seriesFilterFor, renderMetrics, type SeriesFilter } from "./dispatch/metrics.js";
 export type { ConsistencyMode, ParsedRequest } from "./messages/parsed-request.js";
-export { followedRegion, type PipelineContext } from "./dispatch/pipeline-context.js";
+export { authoritativeRegion, followedRegion, type PipelineContext } from "./dispatch/pipeline-context.js";
 export { Pipeline, type PipelineOptions } from "./dispatch/pipeline.js";
 export { Query, withoutParameters } from "./messages/query.js";
 export type { RequestServer, Responder } from "./messages/request-server.js";
@@ -78,5 +78,5 @@ export { isFromOtherRegion } from "./regions/forwarding-servers.js";
 export { probeResponse } from "./regions/server-probes.js";
 export { HttpHop } from "./regions/http-hop.js";
 export { type RegionCalls, regionCalls } from "./regions/region-calls.js";
-export { RegionForwarder } from "./regions/region-forwarder.js";
+export { RegionForwarder, type RegionServer } from "./regions/region-forwarder.js";
 export type { WireRequest, WireResponse } from "./messages/api-message.js";

@@ -48,7 +48,7 @@ export const SERVER_SETTINGS = block({
   }),
   server_join: block(joinSettings()),
   ...joinSettings(),
-  authoritative_region: text("", "The region that all regions copy ACLs and namespaces from"),
+  authoritative_region: text("", "The region that all regions copy ACLs and namespaces from, until a promotion"),
   num_schedulers: integer(undefined, "0: schedule nothing while this server leads", { minimum: 0, maximum: 1024 }),
   enabled_schedulers: texts(undefined, "Job types to schedule while this server leads", { otherwise: "all" }),
   data_dir: unused("anything", "a server keeps its state below the agent's data_dir"),

@@ -46,6 +46,7 @@ export const errors = defineErrors({
   alertsChanged: { message: "the settings of alerts have changed meanwhile: try again", status: 409 },
   ingressChanged: { message: "the ingress or its certificates were changed meanwhile: try again", status: 409 },
   joinTokenRefused: { message: "the join token {reason}: `steppe cluster token create` makes a new one", status: 403 },
+  regionsChanged: { message: "the regions have changed meanwhile: repeat the request", status: 409 },
   joinTokenRole: {
     message: "the join token is for a {allowed}, not for a {role}: use one from `steppe cluster token create {role}`",
     status: 403,

@@ -116,6 +116,7 @@ export {
 } from "./rules/services/service-owners.js";
 export type { JobWriteResult } from "./commands/jobs/jobs.js";
 export { certifiedMachine, MACHINE_DOMAIN, usableJoinToken } from "./rules/machines.js";
+export * from "./rules/regions.js";
 export { ACL_BOOTSTRAP_KEY, copiedBootstrapIndex } from "./commands/access/acl.js";
 export { httpsRowKey, type HttpsWrite } from "./commands/https.js";
 export { domainConflict, HTTPS_TABLES, jobsWithDomain } from "./rules/https.js";

@@ -13,6 +13,8 @@ export * from "./rules/https.js";
 export { NAMESPACE_DOMAINS_MAX } from "./validate/https.js";
 export * from "./objects/machines.js";
 export * from "./api/machines.js";
+export * from "./objects/regions.js";
+export * from "./api/regions.js";
 export * from "./api/client-responses.js";
 export * from "./objects/allocations/usage-history.js";
 export * from "./api/cluster/cluster-responses.js";

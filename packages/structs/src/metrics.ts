@@ -109,6 +109,7 @@ export const METRICS = {
   "nomad.nomad.heartbeat.invalidate": leaderTimer("time to mark a node whose heartbeat was late"),
   "nomad.heartbeat.invalidate": leaderCounter("nodes", "nodes whose heartbeat was late"),
   "nomad.nomad.autopilot.healthy": leader("0 or 1", "1 if all servers are healthy"),
+  "nomad.nomad.replication.lag": leader("ms", "for how long the copy from the authoritative region has failed"),
   "nomad.nomad.autopilot.failure_tolerance": leader("servers", "servers that can fail before the region stops"),
   "nomad.nomad.job_status.pending": leader("jobs", "pending jobs"),
   "nomad.nomad.job_status.running": leader("jobs", "running jobs"),

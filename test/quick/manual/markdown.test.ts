@@ -85,7 +85,9 @@ test.each(Object.values(PAGES).flat())("%s: its test can type every command", (p
     // These two show a placeholder for a token, and a login at an identity provider (see test/cluster/access).
     if (page === "docs/operating/security.md" && /SECRET_ID|auth-method/.test(lines)) return false;
     if (PAGES.guides.includes(page)) return language !== "sh";
-    return language !== "sh" || on.length > 0 !== [...PAGES.machines, ...PAGES.joining].includes(page);
+    return (
+      language !== "sh" || on.length > 0 !== [...PAGES.machines, ...PAGES.joining, ...PAGES.regions].includes(page)
+    );
   });
   expect(skipped.map(({ lines }) => lines)).toEqual([]);
 });

@@ -70,6 +70,8 @@ export const PAGES = {
   compose: ["docs/guides/compose-to-https.md"],
   /** test/release/backup/drill.test.ts, on server-1 of such a cluster, with a bucket on the desk. */
   backups: ["docs/operating/volume-backups.md"],
+  /** test/release/regions/two-regions.test.ts, where node-1 is the region eu. */
+  regions: ["docs/operating/regions.md"],
 };
 
 const HEADING_OR_BLOCK = /^#+ (.+)$|^(?: *<!-- ([^\n]+) -->\n\n)?( *)```(\w*)\n([^]*?)^ *```$/gm;

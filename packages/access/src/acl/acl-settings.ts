@@ -6,7 +6,7 @@ export interface AclSettings {
   /** How soon and how late tokens with an end may end. */
   readonly minExpirationMs: number;
   readonly maxExpirationMs: number;
-  /** The region that policies, roles, auth methods, global tokens and namespaces are written in. */
+  /** The setting. The function `authoritativeRegion` says which region is authoritative now. */
   readonly authoritativeRegion: string;
   /**
    * The index in the operator's file `acl-bootstrap-reset`, which is removed; 0 where there is none. Rejects if the

@@ -15,15 +15,24 @@ import {
   webSocketSecret,
 } from "@steppe/pipeline";
 import { tokenWithSecret } from "../keyring/snapshot-secrets.js";
+import { REGION_CREDENTIAL_PREFIX, verifyRegionCredential } from "../machines/region-credential.js";
 import { AccessList } from "./access-list.js";
 import { aclErrors } from "./errors.js";
-import { ANONYMOUS_TOKEN, type CompiledPolicies, PolicyIdentity, WorkloadIdentity } from "./identities.js";
+import {
+  ANONYMOUS_TOKEN,
+  type CompiledPolicies,
+  PolicyIdentity,
+  RegionIdentity,
+  WorkloadIdentity,
+} from "./identities.js";
 
 export interface AclSystemOptions {
   readonly state: StateStore;
   readonly clock: Clock;
   readonly raft: Pick<Raft, "isLeader" | "readIndex">;
   readonly verifier: IdentityVerifier;
+  /** This server's region, which the credentials of other regions must name. */
+  readonly region: string;
 }
 
 interface CachedIdentity {
@@ -66,6 +75,7 @@ export class AclSystem implements AccessControl {
 
   authorize(identity: Identity, endpoint: Endpoint, namespace: string): void {
     if (identity.management) return;
+    if (endpoint.regions === true && identity instanceof RegionIdentity) return;
     if (endpoint.tasks === true && identity.workload?.namespace === namespace) return;
     // Accept the capability in any namespace here. Lists of `*` are filtered by row, and a handler checks an object's
     // own namespace.
@@ -80,8 +90,16 @@ export class AclSystem implements AccessControl {
       this.#check(cached);
       return cached.identity;
     }
+    if (secret.startsWith(REGION_CREDENTIAL_PREFIX)) return this.#resolveRegion(secret);
     const token = tokenWithSecret(this.#options.state, secret);
     return token === undefined ? undefined : this.#addToCache(secret, this.#tokenIdentity(token));
+  }
+
+  #resolveRegion(credential: string): Identity {
+    const claims = verifyRegionCredential(this.#options.state, this.#options.region, credential);
+    if (claims === undefined) throw aclErrors.permissionDenied();
+    const identity = new RegionIdentity(claims.Region);
+    return this.#addToCache(credential, { identity, expiresAtMs: claims.ExpiryTimeMs });
   }
 
   /** Resolves a workload identity, or a token that this follower has not replicated yet. */
@@ -176,8 +194,7 @@ export class AclSystem implements AccessControl {
         if (isHashedSecret(change.before.SecretID)) return this.#clearCaches();
         this.#cache.delete(change.before.SecretID);
       }
-      if (change.table === "aclPolicies" || change.table === "aclRoles" || change.table === "rootKeys")
-        return this.#clearCaches();
+      if (PERMISSION_TABLES.has(change.table)) return this.#clearCaches();
     }
   }
 
@@ -188,6 +205,7 @@ export class AclSystem implements AccessControl {
   }
 }
 
+const PERMISSION_TABLES: ReadonlySet<string> = new Set(["aclPolicies", "aclRoles", "rootKeys", "regions"]);
 const TERMINAL_STATUSES: ReadonlySet<string> = new Set(["complete", "failed", "lost"]);
 
 /**

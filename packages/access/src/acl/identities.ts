@@ -1,7 +1,8 @@
 import { type AclToken, jobValuesPrefix } from "@steppe/structs";
 
 import { ANONYMOUS_ACCESSOR_ID, type Identity, placeholderToken, type WorkloadClaims } from "@steppe/pipeline";
-import type { AccessList } from "./access-list.js";
+import { AccessList } from "./access-list.js";
+import { parsePolicyRules } from "./policy-rules.js";
 import { type Capability, requirementOf } from "./requirement.js";
 
 /** The token of callers that send none. */
@@ -125,3 +126,18 @@ export class WorkloadIdentity extends PolicyIdentity {
 }
 
 const IMPLIED_OPERATIONS: ReadonlySet<string> = new Set(["read", "list"]);
+
+/** The servers of a federated region. They read jobs, list variables, and call the endpoints that are marked for them. */
+export class RegionIdentity extends PolicyIdentity {
+  constructor(region: string) {
+    const list = new AccessList([parsePolicyRules(REGION_RULES)]);
+    super({ key: "region", list, policies: [] }, undefined, `region\0${region}`);
+  }
+}
+
+const REGION_RULES = `namespace "*" {
+  capabilities = ["list-jobs", "read-job"]
+  variables {
+    path "*" { capabilities = ["list"] }
+  }
+}`;

@@ -42,10 +42,13 @@ export const isRotationDue = (authority: MachineAuthority, nowMs: number): boole
   Date.parse(new X509Certificate(activeRootOf(authority).Certificate).validTo) - nowMs < ROOT_LIFETIME_MS / 2;
 
 /** @throws `keyUnavailable` */
+export const activeKeyOf = (keyring: Keyring, { KeyID, Data }: MachineAuthority): KeyObject =>
+  createPrivateKey(keyring.decrypt(KeyID, Data, MACHINE_AUTHORITY_KEY));
+
+/** @throws `keyUnavailable` */
 export async function signerOf(keyring: Keyring, authority: MachineAuthority): Promise<Signer> {
   const { makeSigner, subjectOf } = await loadSigning();
-  const key = createPrivateKey(keyring.decrypt(authority.KeyID, authority.Data, MACHINE_AUTHORITY_KEY));
-  return makeSigner(subjectOf(activeRootOf(authority).Certificate), key);
+  return makeSigner(subjectOf(activeRootOf(authority).Certificate), activeKeyOf(keyring, authority));
 }
 
 interface Times {

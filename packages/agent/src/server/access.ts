@@ -40,9 +40,11 @@ export function aclSettings({ configuration, directory, logger }: AgentParts): A
 /** The server's access control. With ACLs off, it allows everything. */
 export function makeAccess(
   { configuration, clock }: AgentParts,
-  parts: Omit<AclSystemOptions, "clock">,
+  parts: Omit<AclSystemOptions, "clock" | "region">,
 ): AccessControl {
-  return configuration.settings.acl.enabled ? new AclSystem({ ...parts, clock }) : openAccess;
+  return configuration.settings.acl.enabled
+    ? new AclSystem({ ...parts, clock, region: configuration.region })
+    : openAccess;
 }
 
 /** The first log version of the releases that have today's meaning of policies. */

@@ -1,5 +1,5 @@
 import type { Client } from "@steppe/client";
-import { ACME, type Keyring, NodeIdentities, OidcRequests, WorkloadIdentities } from "@steppe/access";
+import { ACME, type Keyring, NodeIdentities, OidcRequests, regionCredential, WorkloadIdentities } from "@steppe/access";
 import { type ClusterOperations, type ServerContext, withClusterID } from "@steppe/server-context";
 import {
   type GossipKeys,
@@ -31,9 +31,10 @@ import {
   MachineManager,
   MultiregionWatcher,
   ProblemLoop,
+  RegionTable,
   VolumeHandovers,
 } from "@steppe/leader";
-import { type ApiRequest, type ApiResponse, followedRegion, type RegionCalls } from "@steppe/pipeline";
+import { type ApiRequest, type ApiResponse, type RegionCalls } from "@steppe/pipeline";
 
 import type { StateStore } from "@steppe/state";
 
@@ -199,6 +200,7 @@ function makeLoops(
 ): LeaderLoops {
   const { configuration } = parts;
   const { acl, server } = configuration.settings;
+  const tokenFor = (region: string): string => regionCredential(context, region) ?? acl.replication_token;
   return new LeaderLoops(context, {
     pacesRounds: true,
     failoverHeartbeatTTLMs: server.failover_heartbeat_ttl,
@@ -219,7 +221,8 @@ function makeLoops(
         region: configuration.region,
         token: acl.replication_token,
       }),
-      ...replicationOf(configuration, context, forwardToRegion),
+      new RegionTable(context, { membership, tokenFor }),
+      new AclReplication({ context, tokenFor, send: forwardToRegion }),
     ],
     tokenGarbageMs: server.acl_token_gc_threshold,
     garbage: {
@@ -231,18 +234,6 @@ function makeLoops(
       nodeMs: server.node_gc_threshold,
     },
   });
-}
-
-/** The loop that replicates from the authoritative region, unless this is that region. */
-function replicationOf(
-  { settings }: AgentParts["configuration"],
-  context: ServerContext,
-  send: ContextParts["forwardToRegion"],
-): AclReplication[] {
-  const authoritativeRegion = followedRegion(context);
-  return authoritativeRegion === undefined
-    ? []
-    : [new AclReplication({ context, authoritativeRegion, token: settings.acl.replication_token, send: send })];
 }
 
 /** The event broker, unless the configuration disables it. */

@@ -51,6 +51,8 @@ export function makeMembership(
     cluster: () => clusterOf(state),
     formerClusters: () => formerClusters(state, recovered),
     consulDatacenter: () => consulDatacenterOf(state),
+    // A region may be renamed to the name of a removed one.
+    regions: () => [...state.scan("regions")].filter(({ Name }) => Name !== configuration.region),
     raftPeers: () => raft.configuration(),
     leads: () => raft.hasLease(),
     exclusion,
@@ -67,7 +69,7 @@ export function makeMembership(
     retryJoin: settings.retryJoin,
     retryIntervalMs: settings.retryIntervalMs,
     remembered: peers,
-    peers: tls?.peerConnections(),
+    peers: tls?.gossipConnections(),
     keys: gossipKeys,
   });
 }

@@ -60,6 +60,7 @@ import { Bootstrap } from "./bootstrap.js";
 import { ForeignNodeGuard } from "./foreign-nodes.js";
 import { makeOperations, makeReconciler } from "./operations.js";
 import { LeaderOnlyServices, PauseWatch } from "./pause-watch.js";
+import { refuseLocalToken, serversOf, trustFederatedRegions } from "./regions.js";
 import { isNodeProof, RpcPortGuard } from "./rpc-port.js";
 
 import { webInterface } from "../apis/web-interface.js";
@@ -100,6 +101,7 @@ export async function startServer(given: AgentParts, client: () => Client | unde
       metrics.stop();
     });
     warnOfChangedPolicies(context);
+    trustFederatedRegions(context, parts.tls);
     await parts.renewal?.attachServer(context);
     await listen(http, configuration.bind.http.host, configuration.bind.http.port);
     stops.push(async () => {
@@ -247,15 +249,14 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
   const reconciler = makeReconciler({ parts, disk, raft, membership, stateComparison }, () => context);
   const operations = makeOperations({ parts, raft, membership, reconciler });
   const nodeAgents = makeNodeForwarder(parts, client);
-  const forwarder = new RegionForwarder({
+  const forwarder: RegionForwarder = new RegionForwarder({
     region: configuration.region,
-    regionServers: (region) => serversOf(membership, region),
+    regionServers: (region) => serversOf(context, region),
     random,
     tls,
     probes: true,
   });
-  const forwardToRegion = (request: ApiRequest, region: string) => forwarder.forward(request, region);
-  const regions = regionCalls(forwarder.own, () => regionsOf(membership));
+  const regions = regionCalls(forwarder.own, () => regionsOf(membership, disk.state));
   const { context, loops, problems } = makeContext({
     peers: { transport, routes: peerRoutes },
     parts,
@@ -278,7 +279,11 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
     context,
     access: makeAccess(parts, { state: disk.state, raft, verifier: context.identities }),
     callLeader: (request) => transport.call(raft.leaderId(), toWireRequest(request), request.signal),
-    forwardToRegion,
+    forwardToRegion: async (request, region) => {
+      const response = await forwarder.forward(request, region);
+      if (response.status === 403) refuseLocalToken(context, request, region);
+      return response;
+    },
   });
   const { telemetry } = parts.configuration.settings;
   const jobSummaries = { withoutDispatched: telemetry.disable_dispatched_job_summary_metrics };
@@ -326,7 +331,7 @@ function makeApis(
     foreignNodes.refuse(message) ??
     rpcPort.refuse(message) ??
     probeResponse(message, shared.context);
-  parts.listener.limiter?.exempt((message) => isFromOtherRegion(message, membership));
+  parts.listener.limiter?.exempt((message) => isFromOtherRegion(message, membership, parts.tls?.settings.managed));
   const http = createHttpServer({ ...api, refuse, mounts: webInterface() });
   return { consul, controller, apis, http, middleware: createEmbeddedMiddleware(api) };
 }
@@ -352,10 +357,3 @@ function followerRuns(raft: RaftDriver, membership: Membership | undefined): str
     .filter(({ id }) => id !== membership.self().id && progress?.get(raftIdOf(id))?.state === ProgressState.replicate)
     .map(({ id, incarnation }) => `${id} ${incarnation}`);
 }
-
-/** A region's servers, including failed ones, so that a region that is down is unreachable rather than unknown. */
-const serversOf = (membership: Membership, region: string) =>
-  membership
-    .members()
-    .filter((member) => member.region === region && member.status !== "left")
-    .map(({ httpAddress: address, status }) => ({ address, failed: status === "failed" }));

@@ -25,6 +25,7 @@ import { planEndpoints } from "./jobs/plans.js";
 import { whyEndpoints } from "./jobs/why.js";
 import { keyringEndpoints } from "./keyring.js";
 import { machineEndpoints } from "./machines.js";
+import { regionEndpoints } from "./regions.js";
 import { importEndpoints } from "./migration.js";
 import { namespaceEndpoints } from "./namespaces/namespaces.js";
 import { quotaEndpoints } from "./namespaces/quotas.js";
@@ -73,6 +74,7 @@ export const endpoints = {
   ...variableEndpoints,
   ...keyringEndpoints,
   ...machineEndpoints,
+  ...regionEndpoints,
   ...agentEndpoints,
   ...unsupportedEndpoints,
   ...volumeEndpoints,

@@ -63,7 +63,7 @@ export const machineEndpoints = defineEndpoints({
     body: "required",
     bodySchema: JoinTokenRequestSchema,
     responseSchema: NewJoinTokenSchema,
-    summary: "Creates a join token for the `Role` server or node.",
+    summary: "Creates a join token for the `Role` server, node or region.",
   },
   revokeJoinToken: {
     method: "DELETE",

@@ -41,7 +41,7 @@ export const machineCommands: readonly Command[] = [
   {
     name: "cluster token create",
     arguments: "ROLE",
-    summary: "prints the command with which a machine joins as a server or a node",
+    summary: "prints the command with which a machine joins as a server or a node, or a cluster as a region",
     flags: {
       ttl: flag.duration("how long the token is valid (1h)"),
       uses: flag.number("how many machines may join with it (1)"),
@@ -70,6 +70,7 @@ export const machineCommands: readonly Command[] = [
     summary: "prints the command that connects a person or a pipeline, with a new ACL token",
     flags: {
       policy: flag.list("a policy of the token"),
+      global: flag.switch("valid in all regions"),
       management: flag.switch("with all permissions"),
       ttl: flag.duration("how long the token is valid (without end)"),
       ...QUIET,

@@ -30,7 +30,7 @@ const errors = defineErrors({
 });
 
 export interface ClusterToken {
-  /** `server` or `node` with the secret of a join token, `user` with that of an ACL token. */
+  /** `server`, `node` or `region` with the secret of a join token, `user` with that of an ACL token. */
   readonly role: string;
   /** The `host:port` of servers' HTTP APIs. */
   readonly servers: readonly string[];
@@ -38,7 +38,7 @@ export interface ClusterToken {
   readonly secret: string;
 }
 
-const TOKEN = /^steppe1\.(server|node|user)\.([\w-]{1,4096})\.([0-9a-f]{32})\.([0-9a-f-]{36})$/;
+const TOKEN = /^steppe1\.(server|node|region|user)\.([\w-]{1,4096})\.([0-9a-f]{32})\.([0-9a-f-]{36})$/;
 const SERVER = /^([\w.-]+|\[[0-9a-f:.]+\]):\d{1,5}$/i;
 const SERVERS_MAX = 7;
 const TIMEOUT_MS = 10_000;
@@ -75,6 +75,8 @@ export interface VerifiedCluster {
   /** The first server that has proved to be of the cluster. */
   readonly server: string;
   readonly region: string;
+  /** The root that the token names, in PEM. */
+  readonly root: string;
   /** A connection that accepts only servers of the cluster. */
   connect(server: string, aclToken?: string): Connection;
 }
@@ -106,7 +108,7 @@ async function verifyServer(address: string, rootID: string, clockSkewMsMax: num
     try {
       // The root is public. Only this handshake shows that the server has a server's certificate from it.
       await connect(address).request("getClusterRoot", { id: rootID, timeoutMs: TIMEOUT_MS });
-      return { server: address, region, connect };
+      return { server: address, region, root: root.toString(), connect };
     } catch (error) {
       const reason = errorMessage((error as Error).cause ?? error);
       if (attempt === HANDSHAKES_MAX) throw errors.wrongServer({ address, reason }, error);

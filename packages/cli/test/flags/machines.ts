@@ -25,6 +25,7 @@ async function machinesAndContexts({ steppe }: Stage): Promise<void> {
     await steppe.fails(`${init} -name=renamed`, "already set up with another -name");
     await steppe.fails(`cluster init ${server.flags} -reset`, "would start an empty cluster");
     await joining(steppe, node);
+    await regions(steppe, server);
     await contexts(steppe, variables.NOMAD_ADDR);
   } finally {
     delete process.env.XDG_CONFIG_HOME;
@@ -53,6 +54,24 @@ async function joining(steppe: Caller, node: LocalMachine): Promise<void> {
   await steppe.shows("cluster machines", /second.*removed/);
   await steppe.ok("cluster ca rotate");
   expect((await steppe.ok("cluster ca show")).match(/BEGIN CERTIFICATE/g)).toHaveLength(2);
+}
+
+async function regions(steppe: Caller, server: LocalMachine): Promise<void> {
+  const other = await LocalMachine.create("other");
+  try {
+    await other.setUp("init -region=us");
+    await steppe.shows(`cluster federate ${await other.token("region")}`, "Region us is the authoritative one");
+    await steppe.formats("cluster region list", "Regions.1.Authoritative", true);
+    await steppe.shows("cluster region accept -yes", "keeps nothing");
+    await steppe.onTerminal("cluster region promote -yes -force");
+    const secret = (await steppe.ok("cluster invite -global -management ada")).trim().split(".").at(-1);
+    const headers = { "x-nomad-token": secret };
+    await until(async () => (await server.send("/v1/nodes?region=us", { headers })).status === 200, "the global token");
+    await steppe.onTerminal("cluster region remove -yes -force us");
+    await until(async () => (await server.json("/v1/regions")).join() === "global", "one region");
+  } finally {
+    await other.dispose();
+  }
 }
 
 async function contexts(steppe: Caller, plainAddress: string): Promise<void> {

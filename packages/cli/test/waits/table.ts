@@ -377,6 +377,7 @@ export const ELSEWHERE: Readonly<Record<string, readonly [reason: string, test: 
   "backup check": ["it needs root and restic", "packages/cli/test/backup.system.test.ts"],
   "setup ingress": ["it needs a container engine", "test/system/https/https.test.ts"],
   "job domains": ["it needs a certificate authority", "test/system/https/https.test.ts"],
+  "cluster federate": ["it needs two secured clusters", "test/release/regions/federation.test.ts"],
   "cluster init": ["it needs a machine with systemd", "test/release/machines/joining.test.ts"],
   "cluster join": ["it needs a machine with systemd", "test/release/machines/joining.test.ts"],
 };

@@ -81,8 +81,12 @@ export function nodeNameOf(member: Pick<Member, "name" | "region">): string {
 }
 
 /** The names of the other regions with known servers. */
-export function otherRegions({ config, members }: Pick<ServerContext, "config" | "members">): string[] {
-  return regionsOf(members).filter((region) => region !== config.region);
+export function otherRegions({
+  config,
+  members,
+  state,
+}: Pick<ServerContext, "config" | "members" | "state">): string[] {
+  return regionsOf(members, state).filter((region) => region !== config.region);
 }
 
 function splitPort(address: string): [string, string] {

@@ -1,10 +1,15 @@
 import { expect, test } from "@jest/globals";
 import type { ServerContext } from "@steppe/server-context";
 import { makeRequest } from "@steppe/pipeline";
+import { StateStore } from "@steppe/state";
 
 import { TokenRegion } from "../../src/access/token-region.js";
 
-const context = { acl: { authoritativeRegion: "eu" }, config: { region: "us" } } as unknown as ServerContext;
+const context = {
+  acl: { authoritativeRegion: "eu" },
+  config: { region: "us" },
+  state: new StateStore(),
+} as unknown as ServerContext;
 
 test.each([
   ["as it is", Buffer.from('{"Local": true}')],

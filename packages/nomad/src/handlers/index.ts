@@ -46,6 +46,7 @@ import { keyringHandlers } from "./keyring/keyring.js";
 import { recoveryKeyHandlers } from "./keyring/recovery-key.js";
 import { machineAuthorityHandlers } from "./machines/authority.js";
 import { joinTokenHandlers } from "./machines/join-tokens.js";
+import { regionHandlers } from "./regions/regions.js";
 import { joinHandlers } from "./machines/join.js";
 import { machineHandlers } from "./machines/machines.js";
 import { importHandlers } from "./migration/imports.js";
@@ -122,6 +123,7 @@ export const handlers: Handlers = {
   ...importHandlers,
   ...machineAuthorityHandlers,
   ...joinTokenHandlers,
+  ...regionHandlers,
   ...joinHandlers,
   ...machineHandlers,
   ...keyringHandlers,

@@ -1,3 +1,5 @@
+import { replicationHealth } from "@steppe/access";
+import { followedRegion } from "@steppe/pipeline";
 import { EventLoopSlices } from "@steppe/shared";
 import { JobType, type MetricName } from "@steppe/structs";
 
@@ -48,6 +50,7 @@ function leaderReadings({ context, loops }: GaugeSources): Readings {
   const { broker, blocked, heartbeats, applier } = loops;
   const queues = broker.counts();
   const servers = context.operations.serverHealth();
+  const failingSinceMs = replicationHealth(context.state, followedRegion(context))?.FailingSinceMs ?? 0;
   const byKind = SCHEDULER_KINDS.filter((kind) => kind !== JobType.core).flatMap((kind) =>
     Object.entries(broker.countsOf(kind)).map(([state, count]) => [`nomad.nomad.broker.${kind}_${state}`, count]),
   );
@@ -58,6 +61,7 @@ function leaderReadings({ context, loops }: GaugeSources): Readings {
     "nomad.nomad.broker.total_pending": queues.pending,
     "nomad.nomad.broker.total_waiting": queues.waiting,
     "nomad.nomad.blocked_evals.total_blocked": blocked.size,
+    "nomad.nomad.replication.lag": failingSinceMs && Math.max(0, context.clock.nowMs() - failingSinceMs),
     "nomad.nomad.plan.queue_depth": applier.depth,
     "nomad.nomad.heartbeat.active": heartbeats.size,
     "nomad.heartbeat.active": heartbeats.size,

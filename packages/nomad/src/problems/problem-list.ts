@@ -1,4 +1,4 @@
-import { recoveryStatus } from "@steppe/access";
+import { recoveryStatus, replicationStatus } from "@steppe/access";
 import {
   type AlertFailures,
   domainRows,
@@ -9,9 +9,10 @@ import {
   renewalTimeMs,
   usableCertificate,
 } from "@steppe/leader";
+import { regionsOf, respondingServers } from "@steppe/peers";
 import { followedRegion } from "@steppe/pipeline";
 import type { ServerContext } from "@steppe/server-context";
-import { compareTexts, groupBy, namespaceFlag } from "@steppe/shared";
+import { compareTexts, namespaceFlag } from "@steppe/shared";
 import type { ReadView } from "@steppe/state";
 import { domainsOf, DomainState, isUnresponsiveNode, isWorse, type Job, PROBLEM_KINDS } from "@steppe/structs";
 
@@ -71,7 +72,7 @@ export function* findProblems(context: ServerContext, view: ReadView, seen: Obse
       certificateProblems(seen.reports, managedTls !== undefined).filter(({ Subject }) => !wrongClocks.has(Subject)),
     () => snapshotProblems(view, seen.reports),
     () => backupProblems(view, clock.nowMs()),
-    () => regionProblems(context),
+    () => regionProblems(context, view),
     () => loopProblems(context),
     () => alertProblems(seen.alertFailures),
     () => multiregionProblems(view, clock.nowMs()),
@@ -119,24 +120,26 @@ function snapshotProblems(view: ReadView, reports: ReadonlyMap<string, Received>
 }
 
 /** Gossip notices a silent region within seconds, and the replication only when its blocking queries time out. */
-function regionProblems({ members, config }: ServerContext): Finding[] {
-  const others = members.members().filter(({ region, status }) => region !== config.region && status !== "left");
-  return [...groupBy(others, ({ region }) => region)]
-    .filter(([, servers]) => servers.every(({ status }) => status === "failed"))
-    .map(([region]) => {
-      const Summary = `No server of region ${region} responds`;
-      return finding("replication", region, { Severity: "warning", Summary, Command: "steppe server members" });
-    });
+function regionProblems(context: ServerContext, view: ReadView): Finding[] {
+  const { members, config } = context;
+  const problem = (subject: string, Summary: string): Finding =>
+    finding("replication", subject, { Severity: "warning", Summary, Command: "steppe cluster region list" });
+  const silent = regionsOf(members, view)
+    .filter((region) => region !== config.region && respondingServers(members, region).length === 0)
+    .map((region) => problem(region, `No server of region ${region} responds`));
+  const { Kept, AuthoritativeRegion } = replicationStatus(context, view);
+  const kept = `Tokens, policies or namespaces differ from those of region ${AuthoritativeRegion}: decide which stay`;
+  return Kept.length === 0 ? silent : [...silent, problem("", kept)];
 }
 
 function loopProblems(context: ServerContext): Finding[] {
   const { duties, config } = context;
-  const Command = agentLog(machineName(config.name, config.region));
   return Object.entries(duties.loopErrors()).map(([name, Detail]) => {
     const region = name === REPLICATION_LOOP ? followedRegion(context) : undefined;
     const Summary = region
       ? `Tokens, policies and namespaces are not being copied from region ${region}`
       : `The leader's loop ${name} fails`;
+    const Command = region ? "steppe cluster region list" : agentLog(machineName(config.name, config.region));
     return finding(region ? "replication" : "loop", region ?? name, { Severity: "warning", Summary, Detail, Command });
   });
 }

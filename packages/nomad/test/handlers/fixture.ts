@@ -214,7 +214,9 @@ export class TestServer {
     const nothing = () => Promise.resolve(undefined);
     Object.assign(context, { problems: new ProblemMonitor(context, { report: nothing, problemsOf: nothing }) });
     const { state } = this;
-    const access = options.acl ? new AclSystem({ state, clock, raft: context.raft, verifier: identities }) : openAccess;
+    const access = options.acl
+      ? new AclSystem({ state, clock, raft: context.raft, verifier: identities, region: context.config.region })
+      : openAccess;
     this.#pipeline = new Pipeline({ context, handlers, access, callLeader: unused, forwardToRegion: unused });
   }
 

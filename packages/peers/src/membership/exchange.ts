@@ -5,6 +5,7 @@ import { BACKGROUND, type Clock, defineErrors, errorMessage, type Logger, Mutex 
 import { reserveOpenFiles } from "../rpc/open-files.js";
 import { dial, listen, parseAddress } from "../rpc/sockets.js";
 import type { PeerConnections } from "../tls/agent-tls.js";
+import { isKeyRequest } from "./gossip-key-operations.js";
 import type { GossipKeys } from "./gossip-keys.js";
 
 /** The longest accepted line: enough for a full list of several hundred members. */
@@ -66,6 +67,10 @@ export interface Protection {
   readonly keys?: GossipKeys | undefined;
 }
 
+/** Federated regions share no gossip key, and rely on TLS alone. */
+const keysFor = (socket: Socket, { peers, keys }: Protection): GossipKeys | undefined =>
+  peers?.isFederated?.(socket) === true ? undefined : keys;
+
 /** Whether the peer lacks a valid certificate for a server of that region. */
 export type RejectsRegion = (region: string) => boolean;
 
@@ -74,12 +79,14 @@ export async function listenForMembers(
   host: string,
   port: number,
   handle: (request: unknown, refuses: RejectsRegion, remoteHost: string) => unknown,
-  { peers, keys, logger }: Protection & { readonly logger: Pick<Logger, "warn"> },
+  protection: Protection & { readonly logger: Pick<Logger, "warn"> },
 ): Promise<MemberListener> {
+  const { peers, logger } = protection;
   const listening = { host, port, purpose: "the exchange of members", setting: "ports.serf", peers };
   const { server, close } = await listen(listening, (socket) => {
     // Members are trusted, and not every holder of a certificate from the CA is a server.
     if (peers?.verifyServer(socket) !== undefined) return void socket.destroy();
+    const keys = keysFor(socket, protection);
     socket.setTimeout(60_000, () => socket.destroy());
     socket.on("error", () => socket.destroy());
     const send = (reply: unknown): void => {
@@ -93,6 +100,9 @@ export async function listenForMembers(
       socket,
       (line) => decodeLine(line, REQUEST, keys),
       (request) => {
+        // A federated region may have been removed since it connected, and it never gets the gossip keys.
+        if (peers?.isFederated?.(socket) === true && (isKeyRequest(request) || peers.verifyServer(socket)))
+          return void socket.destroy();
         const reply = handle(request, (region) => peers?.verifyServer(socket, region) !== undefined, remoteHost);
         replies.run(async () => send(await reply)).catch(() => void socket.destroy());
       },
@@ -116,6 +126,8 @@ export class MemberConnection {
   readonly #protection: Protection;
   #socket: Socket | undefined;
   #waiting: PendingRequest[] = [];
+  /** The messages that wait for the handshake, which shows how to encode them. Undefined after it. */
+  #unsent: unknown[] | undefined;
   /** Consecutive connection attempts that got no reply. */
   #failures = 0;
 
@@ -141,13 +153,21 @@ export class MemberConnection {
       };
       const socket = this.#open();
       this.#waiting.push({ resolve: settle(resolve), reject: settle(reject) });
-      socket.write(encodeLine(message, REQUEST, this.#protection.keys));
+      if (this.#unsent === undefined) this.#send(socket, message);
+      else this.#unsent.push(message);
     });
+  }
+
+  #send(socket: Socket, message: unknown): void {
+    const keys = keysFor(socket, this.#protection);
+    if (keys === undefined && isKeyRequest(message)) socket.destroy();
+    else socket.write(encodeLine(message, REQUEST, keys));
   }
 
   /** Whether the connected peer lacks a valid certificate for a server of the region. */
   refuses(region: string): boolean {
-    return this.#socket !== undefined && this.#protection.peers?.verifyServer(this.#socket, region) !== undefined;
+    const socket = this.#unsent === undefined ? this.#socket : undefined;
+    return socket !== undefined && this.#protection.peers?.verifyServer(socket, region) !== undefined;
   }
 
   close(): void {
@@ -158,8 +178,16 @@ export class MemberConnection {
     if (this.#socket !== undefined) return this.#socket;
     const target = parseAddress(this.#address);
     if (target === undefined) throw errors.memberAddress({ address: this.#address });
-    const { peers, keys } = this.#protection;
-    const socket = dial({ ...target, peers, failures: this.#failures++, onReady: () => undefined });
+    const { peers } = this.#protection;
+    const unsent: unknown[] = (this.#unsent = []);
+    const onReady = (): void => {
+      if (socket.destroyed) return;
+      const refusal = peers?.verifyServer(socket);
+      if (refusal !== undefined) return void socket.destroy(refusal);
+      this.#unsent = undefined;
+      for (const message of unsent) this.#send(socket, message);
+    };
+    const socket = dial({ ...target, peers, failures: this.#failures++, onReady });
     this.#socket = socket;
     socket.on("error", (error) => {
       if (this.#socket === socket)
@@ -170,7 +198,7 @@ export class MemberConnection {
     });
     readLines(
       socket,
-      (line) => decodeLine(line, REPLY, keys),
+      (line) => decodeLine(line, REPLY, keysFor(socket, this.#protection)),
       (reply) => {
         this.#failures = 0;
         this.#waiting.shift()?.resolve(reply);

@@ -18,6 +18,8 @@ export interface KeyRequest {
   readonly key: string;
 }
 
+export const isKeyRequest = (message: unknown): boolean => (message as Partial<KeyRequest> | null)?.type === "keys";
+
 interface KeyReply {
   readonly keys: readonly string[];
   /** "" on success. */

@@ -113,10 +113,11 @@ export class MemberList {
   }
 
   /** Marks a failed member as left, at an operator's request. Returns false if it is unknown or alive. */
-  forceLeave(name: string): boolean {
+  forceLeave(name: string, prune = false): boolean {
     const member = this.#members.get(name);
     if (member === undefined || member.status === "alive") return false;
-    this.#put({ ...member.record, left: true, incarnation: member.incarnation + 1 }, member.lastSeenMs);
+    const record = { ...member.record, left: true, incarnation: member.incarnation + 1 };
+    this.#put(prune ? { ...record, pruned: true } : record, member.lastSeenMs);
     return true;
   }
 

@@ -37,6 +37,8 @@ export interface MemberRecord {
   readonly incarnation: number;
   /** The server has left gracefully, or an operator has forced it to leave. */
   readonly left: boolean;
+  /** With `left`: lists omit the member. Its record stays, or another server would gossip the older one again. */
+  readonly pruned?: true;
 }
 
 export type MemberStatus = "alive" | "failed" | "left";
@@ -62,12 +64,6 @@ export interface Members {
   self(): Member;
   /** Set while this server or another is refused or misconfigured: what the operator can do. */
   conflict(): ClusterConflict | undefined;
-}
-
-/** The sorted names of the regions that have at least one server which has not left. */
-export function regionsOf(members: Pick<Members, "members">): string[] {
-  const present = members.members().filter((member) => member.status !== "left");
-  return [...new Set(present.map((member) => member.region))].sort();
 }
 
 const TEXT_FIELDS = [
@@ -122,6 +118,7 @@ export function parseRecord(value: unknown): MemberRecord | undefined {
     ...(Number.isSafeInteger(heapBudgetBytes) && { heapBudgetBytes: heapBudgetBytes as number }),
     incarnation,
     left,
+    ...(left && record["pruned"] === true && { pruned: true }),
   };
 }
 

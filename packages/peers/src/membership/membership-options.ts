@@ -1,4 +1,5 @@
 import type { Clock, Random } from "@steppe/shared";
+import type { Region } from "@steppe/structs";
 
 import type { ServerAddress } from "../raft/members.js";
 import type { PeerConnections } from "../tls/agent-tls.js";
@@ -14,7 +15,7 @@ export interface MembershipOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: { info(text: string): void; warn(text: string): void };
-  /** `host:port` of the servers to join; retried until one responds. */
+  /** `host:port` of the servers to join; each is retried until it responds. */
   readonly retryJoin: readonly string[];
   readonly retryIntervalMs: number;
   /** The servers known before the last restart, which are joined like those in `retryJoin`. */
@@ -29,6 +30,8 @@ export interface MembershipOptions {
   readonly cluster?: () => string;
   /** The alias of this server's region in Consul's API, or "". */
   readonly consulDatacenter?: () => string;
+  /** The table of regions. */
+  readonly regions?: () => readonly Region[];
   /** The servers in this server's Raft configuration. */
   readonly raftPeers?: () => readonly ServerAddress[];
   /** Whether a quorum has confirmed this server as the leader. Only the leader excludes a clone. */

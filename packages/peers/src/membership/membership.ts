@@ -1,4 +1,6 @@
 import { BACKGROUND, errorMessage, inBackground, type Timer } from "@steppe/shared";
+import { isFederated } from "@steppe/state";
+import type { Region } from "@steppe/structs";
 
 import {
   listenForMembers,
@@ -20,6 +22,7 @@ import {
 import {
   type GossipKeysResponse,
   handleKeyRequest,
+  isKeyRequest,
   type KeyRequest,
   runKeyOperation,
 } from "./gossip-key-operations.js";
@@ -29,6 +32,8 @@ import { IdentityHolders } from "./identity-holders.js";
 import { describeDetour, type Member, type MemberRecord, parseRecord, regionOf } from "./member.js";
 import { MemberList } from "./member-list.js";
 import type { MembershipOptions } from "./membership-options.js";
+import { unreachedAddresses } from "./regions.js";
+import { retryJoin } from "./retry-join.js";
 
 /** Bounds the set of logged warnings, because unknown peers can send arbitrary names. */
 const WARNINGS_MAX = 1000;
@@ -60,6 +65,7 @@ export class Membership {
   readonly #warnings = new Set<string>();
   #listener: MemberListener | undefined;
   #timers: Timer[] = [];
+  readonly #joining = new AbortController();
   #stopped = false;
 
   constructor(options: MembershipOptions) {
@@ -88,7 +94,9 @@ export class Membership {
     );
     this.#timers.push(clock.every(probeIntervalMs, () => this.#probeAll(), BACKGROUND));
     this.#timers.push(clock.every(NOTICE_INTERVAL_MS, () => this.#sendNotices(), BACKGROUND));
-    this.#retryJoin(0);
+    const joiner = { addresses: this.#joinAddresses, list: this.#list, signal: this.#joining.signal };
+    const exchange = (address: string): Promise<void> => this.#exchange(address);
+    if (this.#takesPart) inBackground(retryJoin(this.#options, { ...joiner, exchange }));
   }
 
   /** Stops gossip. With `leave`, first announces that this server is leaving permanently. */
@@ -102,14 +110,15 @@ export class Membership {
       this.#options.remembered?.save([]);
     }
     this.#stopped = true;
+    this.#joining.abort();
     for (const timer of this.#timers) timer.clear();
     for (const connection of this.#connections.values()) connection.close();
     await this.#listener?.close();
     await this.#options.remembered?.written();
   }
 
-  members(): Member[] {
-    return this.#list.all();
+  members({ withPruned = false } = {}): Member[] {
+    return this.#list.all().filter(({ pruned }) => withPruned || !pruned);
   }
 
   self(): Member {
@@ -159,10 +168,9 @@ export class Membership {
     };
   }
 
-  /** Marks a failed member as left. With `prune`, its record is also deleted. */
+  /** Marks a failed member as left. With `prune`, lists omit it too. */
   forceLeave(name: string, prune: boolean): boolean {
-    const left = this.#list.forceLeave(name);
-    if (left && prune) this.#list.remove(name);
+    const left = this.#list.forceLeave(name, prune);
     if (left) this.#changed();
     return left;
   }
@@ -201,33 +209,19 @@ export class Membership {
     return this.#options.keys !== undefined;
   }
 
-  /** Lists or changes the gossip keys on all servers of all regions, starting with this one. */
+  /** Lists or changes the gossip keys on all servers that share them, starting with this one. */
   gossipKeys(operation: GossipOperation, key: string): Promise<GossipKeysResponse> {
     const { keys, self } = this.#options;
-    const others = this.#others().map(({ name, serfAddress }) => ({
+    const sharing = this.#others().filter(({ region }) => region === self.region || !isFederated(this.#row(region)));
+    const others = sharing.map(({ name, serfAddress }) => ({
       name,
       request: (message: KeyRequest, timeoutMs: number) => this.#connection(serfAddress).request(message, timeoutMs),
     }));
     return runKeyOperation({ type: "keys", operation, key }, { name: self.name, keys }, others);
   }
 
-  #retryJoin(attempt: number): void {
-    const { clock, random, retryIntervalMs, logger } = this.#options;
-    const addresses = this.#joinAddresses;
-    if (addresses.length === 0 || !this.#takesPart) return;
-    inBackground(
-      this.join(addresses).then(({ joined, errors }) => {
-        if (this.#stopped) return;
-        // At startup the others may be only milliseconds behind, so quick first retries save a second of waiting.
-        const complete = joined === addresses.length || attempt > 20;
-        // A missing peer may have been recovered without this server, and then will not make contact by itself.
-        const knowsAllPeers = (this.#options.raftPeers?.() ?? []).every(({ id }) => this.#list.withId(id));
-        if (joined > 0 && complete && knowsAllPeers) return;
-        if (joined === 0 && attempt === 20) logger.warn(`No server could be joined yet: ${errors.join("; ")}`);
-        const delayMs = attempt < 20 ? 50 + random.next() * 50 : retryIntervalMs * (0.75 + random.next() / 2);
-        this.#timers.push(clock.after(delayMs, () => this.#retryJoin(attempt + 1), BACKGROUND));
-      }),
-    );
+  #row(region: string): Region | undefined {
+    return this.#options.regions?.().find(({ Name }) => Name === region);
   }
 
   #others(): Member[] {
@@ -239,7 +233,9 @@ export class Membership {
     const failed = this.#list.expire(clock.monotonicMs(), failAfterMs);
     if (!this.#takesPart) return;
     for (const name of failed) logger.warn(`Server ${name} does not answer`);
-    if (failed.length > 0) this.#changed();
+    const removed = this.#list.all().filter(({ region }) => this.#row(region)?.Removed === true);
+    for (const { name } of removed) this.#list.remove(name);
+    if (failed.length + removed.length > 0) this.#changed();
     this.#setCluster(this.#options.cluster?.() ?? "");
     const consulDatacenter = this.#options.consulDatacenter?.() ?? "";
     if (consulDatacenter !== (this.#list.self().consulDatacenter ?? "")) this.#list.updateSelf({ consulDatacenter });
@@ -248,7 +244,8 @@ export class Membership {
       this.#probing.add(member.name);
       inBackground(this.#probe(member).finally(() => this.#probing.delete(member.name)));
     }
-    for (const address of this.#conflicts.addresses()) {
+    const unreached = unreachedAddresses(this.#options.regions?.() ?? [], this.#list.all());
+    for (const address of [...this.#conflicts.addresses(), ...unreached]) {
       if (this.#probing.has(address)) continue;
       this.#probing.add(address);
       inBackground(this.join([address]).finally(() => this.#probing.delete(address)));
@@ -342,10 +339,10 @@ export class Membership {
    * Only servers in `retry_join` count: any other server could otherwise change this server's health by contacting it.
    */
   #noteConflict({ sender }: Received, address: string): void {
-    const { self, retryJoin, clock } = this.#options;
+    const { self, retryJoin: configured, clock } = this.#options;
     const record = parseRecord(sender);
     // A server without a cluster ID was upgraded a moment ago, and may still turn out to be a member.
-    if (record?.region !== self.region || record.cluster === undefined || !retryJoin.includes(address)) return;
+    if (record?.region !== self.region || record.cluster === undefined || !configured.includes(address)) return;
     // A server that the recovery left out must not make the recovered cluster unhealthy.
     if (this.#options.formerClusters?.().includes(record.cluster)) return;
     this.#conflicts.refused(address, record.name, clock.monotonicMs());
@@ -367,6 +364,7 @@ export class Membership {
   exclude(exclusion: Exclusion): void {
     if (!this.#takesPart) return;
     this.#exclusion = exclusion;
+    this.#joining.abort();
     this.#options.onExcluded?.(exclusion);
     this.#sendNotices();
   }
@@ -418,7 +416,7 @@ export class Membership {
 
   #handleRequest(request: unknown, refuses: RejectsRegion, host: string): unknown {
     if (!this.#takesPart || typeof request !== "object" || request === null) return undefined;
-    if ((request as Partial<KeyRequest>).type === "keys") return handleKeyRequest(request, this.#options.keys);
+    if (isKeyRequest(request)) return handleKeyRequest(request, this.#options.keys);
     const { type, from, reason } = request as Received;
     if (type !== "ping" && type !== "push-pull" && type !== "excluded") return undefined;
     if (this.#isImpostor(from, refuses)) return undefined;
@@ -472,7 +470,7 @@ export class Membership {
     const records = members
       .map(parseRecord)
       .filter((record) => record !== undefined)
-      .filter((record) => !this.#isOfAnotherCluster(record));
+      .filter((record) => !this.#isOfAnotherCluster(record) && this.#row(record.region)?.Removed !== true);
     const uncontested: MemberRecord[] = [];
     for (const record of records) {
       const rival = this.#holders.rivalOf(record);

@@ -2,6 +2,9 @@ import type { Socket } from "node:net";
 import {
   checkServerIdentity,
   connect as connectTls,
+  createSecureContext,
+  type SecureContext,
+  type SecureContextOptions,
   type PeerCertificate,
   type Server as TlsServer,
   type TlsOptions,
@@ -10,6 +13,7 @@ import {
 
 import { type OutboundTls, type PeerName, type PeerTls, splitAddress } from "@steppe/api";
 
+import { leadsToRoot, parseCertificates, peerChain } from "./chain.js";
 import { tlsErrors } from "./errors.js";
 import { type IssuedFiles, issuedKeyMaterial, type KeyMaterial, readKeyMaterial } from "./key-material.js";
 import type { TlsSettings } from "./settings.js";
@@ -45,7 +49,12 @@ export interface PeerConnections {
   dial(host: string, port: number, region?: string): TLSSocket;
   /** An error if the peer's certificate is not that of a server (of the region); otherwise undefined. */
   verifyServer(socket: Socket, region?: string): Error | undefined;
+  /** For gossip: whether the peer's certificate is from the authority of a federated region. */
+  isFederated?(socket: Socket): boolean;
 }
+
+/** Which authority has signed a peer's certificate. `other` is a region's, for a name that is not that region's. */
+type Issuer = "own" | "other" | { readonly region: string };
 
 /**
  * The agent's certificates and their uses. After `reload`, new connections use the new files, and existing connections
@@ -53,7 +62,13 @@ export interface PeerConnections {
  */
 export class AgentTls implements OutboundTls {
   readonly #options: AgentTlsOptions;
-  readonly #servers = new Set<TlsServer>();
+  /** Each listener, with the function that gives its present options. */
+  readonly #servers = new Map<TlsServer, () => SecureContextOptions>();
+  /** The roots of the federated regions. Undefined until there has been one. */
+  #regionRoots: ReadonlyMap<string, string> | undefined;
+  /** The contexts for connections to federated regions, by their roots. */
+  readonly #contexts = new Map<string, SecureContext>();
+  readonly #issuers = new WeakMap<Socket, Issuer>();
   #settings: TlsSettings;
   #material: KeyMaterial;
   #issued: IssuedFiles = { ca: "" };
@@ -102,9 +117,28 @@ export class AgentTls implements OutboundTls {
     this.#isRevoked = isRevoked;
   }
 
+  /**
+   * With `tls.managed`: trusts each region's roots for that region's servers, in gossip and in requests to them. The RPC
+   * and HTTP listeners never trust them, so another region cannot certify a Raft peer or a node of this one.
+   */
+  trustRegions(roots: ReadonlyMap<string, string>): void {
+    if ([...roots].join() === [...(this.#regionRoots ?? [])].join()) return;
+    this.#regionRoots = roots;
+    this.#use(this.#material);
+  }
+
   #use(material: KeyMaterial): void {
     this.#material = material;
-    for (const server of this.#servers) server.setSecureContext(material.options);
+    this.#contexts.clear();
+    for (const [server, options] of this.#servers) server.setSecureContext(options());
+  }
+
+  /** The agent's context, with other roots if they are given. */
+  #context(ca: string | undefined): SecureContext {
+    if (ca === undefined) return this.#material.context;
+    let context = this.#contexts.get(ca);
+    if (!context) this.#contexts.set(ca, (context = createSecureContext({ ...this.#material.options, ca })));
+    return context;
   }
 
   /** For the HTTP API's listeners; undefined if they are plaintext. */
@@ -113,7 +147,7 @@ export class AgentTls implements OutboundTls {
     return http ? this.#server(verifyHttpsClient, this.#options.timeouts.httpsMs) : undefined;
   }
 
-  /** For the RPC and gossip ports; undefined if they are plaintext. */
+  /** For the RPC port; undefined if it is plaintext. */
   peerConnections(): PeerConnections | undefined {
     const { rpc, rpcUpgradeMode } = this.#settings;
     if (!rpc) return undefined;
@@ -123,6 +157,47 @@ export class AgentTls implements OutboundTls {
       dial: (host, port, region) => this.#dial(host, port, region),
       verifyServer: (socket, region) => this.#verifyServer(socket, region),
     };
+  }
+
+  /** For the gossip port, which also admits the servers of federated regions. */
+  gossipConnections(): PeerConnections | undefined {
+    const own = this.peerConnections();
+    if (own === undefined) return undefined;
+    const allRoots = (): string | undefined =>
+      this.#regionRoots?.size ? [this.#issued.ca, ...this.#regionRoots.values()].join("\n") : undefined;
+    const options = (): SecureContextOptions => ({
+      ...this.#material.options,
+      ca: allRoots() ?? this.#material.options.ca,
+    });
+    return {
+      ...own,
+      server: this.#server(true, this.#options.timeouts.rpcMs, options),
+      dial: (host, port, region) => this.#dial(host, port, region, allRoots()),
+      verifyServer: (socket, region) => {
+        const issuer = this.#issuerOf(socket);
+        if (issuer === "own") return own.verifyServer(socket, region);
+        const isTrusted = issuer !== "other" && this.#regionRoots?.has(issuer.region) === true;
+        if (isTrusted && (region ?? issuer.region) === issuer.region) return undefined;
+        return tlsErrors.otherAuthority({ address: socket.remoteAddress ?? "?" });
+      },
+      isFederated: (socket) => this.#issuerOf(socket) !== "own",
+    };
+  }
+
+  /** The handshake has only shown that one of all the roots has signed the certificate. */
+  #issuerOf(socket: Socket): Issuer {
+    let issuer = this.#issuers.get(socket);
+    if (issuer === undefined) this.#issuers.set(socket, (issuer = this.#findIssuer(socket)));
+    return issuer;
+  }
+
+  #findIssuer(socket: Socket): Issuer {
+    if (this.#regionRoots === undefined || !(socket instanceof TLSSocket)) return "own";
+    const [names, chain] = [certifiedNames(socket), peerChain(socket)];
+    for (const [region, roots] of this.#regionRoots)
+      if (names.includes(serverName("server", region)) && leadsToRoot(chain, parseCertificates(roots)))
+        return { region };
+    return leadsToRoot(chain, parseCertificates(this.#issued.ca)) ? "own" : "other";
   }
 
   optionsFor(address: string, peer: PeerName): PeerTls | undefined {
@@ -144,28 +219,32 @@ export class AgentTls implements OutboundTls {
   }
 
   /** Always requests a client certificate, which identifies node agents. `rejectUnauthorized` makes it mandatory. */
-  #server(rejectUnauthorized: boolean, handshakeTimeout: number): ServerTls {
-    const options: TlsOptions = { ...this.#material.options, requestCert: true, rejectUnauthorized };
+  #server(
+    rejectUnauthorized: boolean,
+    handshakeTimeout: number,
+    current = (): SecureContextOptions => this.#material.options,
+  ): ServerTls {
+    const options: TlsOptions = { ...current(), requestCert: true, rejectUnauthorized };
     // Node takes zero for "at once"; in the configuration it means "no limit".
     if (handshakeTimeout > 0) options.handshakeTimeout = handshakeTimeout;
     return {
       options,
       attach: (server) => {
-        this.#servers.add(server);
+        this.#servers.set(server, current);
         // The certificates may have been reloaded since the options were created.
-        server.setSecureContext(this.#material.options);
+        server.setSecureContext(current());
         server.once("close", () => this.#servers.delete(server));
       },
     };
   }
 
-  #dial(host: string, port: number, region: string | undefined): TLSSocket {
+  #dial(host: string, port: number, region: string | undefined, roots?: string): TLSSocket {
     const check = (_: string, certificate: PeerCertificate) =>
       this.#wrongServer(`${host}:${port}`, certificate, region);
     return connectTls({
       host,
       port,
-      secureContext: this.#material.context,
+      secureContext: this.#context(roots),
       servername: region === undefined ? ANY_SERVER : serverName("server", region),
       checkServerIdentity: check,
     });
@@ -189,7 +268,7 @@ export class AgentTls implements OutboundTls {
   #peerTls({ role, region }: PeerName): PeerTls {
     const servername = serverName("server", region);
     return {
-      secureContext: this.#material.context,
+      secureContext: this.#context(this.#regionRoots?.get(region)),
       servername,
       checkServerIdentity: (_, certificate) => {
         if (!this.#settings.verifyServerHostname) return undefined;

@@ -10,6 +10,7 @@ export const tlsErrors = defineErrors({
     message:
       "The certificate {certFile} is not for {name}, so that no agent would take this one for a server: `steppe tls cert create -server -region {region}` makes one that is",
   },
+  otherAuthority: { message: "The certificate of {address} is not from the authority of the region that it names" },
   removedPeer: { message: "the machine at {address} was removed from the cluster" },
   wrongPeer: { message: "the certificate of {address} is for {names}, not for {expected}" },
 });

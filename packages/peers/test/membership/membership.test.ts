@@ -98,6 +98,31 @@ describe("membership", () => {
     expect(names(a)).toContain("b.global:left");
   });
 
+  test("a pruned member leaves every server's list, until it runs again", async () => {
+    const a = await start("a", "global", []);
+    const [b, c] = [await start("b", "global", [a.self().serfAddress]), await start("c", "eu", [a.self().serfAddress])];
+    await until(() => names(b).includes("c.eu:alive"));
+    await c.stop(false);
+    await until(() => a.forceLeave("c.eu", true));
+    await until(() => names(b).length === 2 && names(a).length === 2);
+    await start("c", "eu", [a.self().serfAddress]);
+    await until(() => names(b).includes("c.eu:alive"));
+  });
+
+  test("retry_join goes on with an address that has never responded, after another has", async () => {
+    const [a, port, lines] = [await start("a", "eu", []), await freePorts(), []];
+    const serfAddress = `127.0.0.1:${port}`;
+    let pauses = 0;
+    const counting = { ...random, next: () => ++pauses * 0 };
+    const logger = { info: (line) => lines.push(line), warn: () => undefined };
+    await start("b", "eu", [a.self().serfAddress, serfAddress], { logger, random: counting, retryIntervalMs: 10 });
+    await until(() => pauses > 25, "the quick attempts to be over");
+    expect(lines).toContain(`Not joined yet, and still retried: ${serfAddress}`);
+    const self = { ...a.self(), name: "c.us", id: random.uuid(), region: "us", serfAddress };
+    await start("c", "us", [], { bindPort: port, self });
+    await until(() => names(a).includes("c.us:alive"));
+  });
+
   test("a stranger's bytes close that connection and nothing else", async () => {
     const a = await start("a", "global", []);
     const port = Number(a.self().serfAddress.split(":")[1]);

@@ -1,5 +1,5 @@
 import type { Clock, Logger, Random } from "@steppe/shared";
-import type { StateStore } from "@steppe/state";
+import { promotedRegion, type StateStore } from "@steppe/state";
 
 import type { Propose, Raft } from "@steppe/peers";
 
@@ -20,8 +20,14 @@ export interface PipelineContext {
   readonly hasCaughtUp?: () => boolean;
 }
 
+type RegionContext = Pick<PipelineContext, "acl" | "config" | "state">;
+
+/** The region that writes what all regions share, or "". The setting counts until a federation or a promotion. */
+export const authoritativeRegion = ({ acl, state }: RegionContext): string =>
+  promotedRegion(state.scan("regions"))?.Name ?? acl.authoritativeRegion;
+
 /** The authoritative region that this region replicates from, or undefined if there is none or it is this one. */
-export function followedRegion({ acl, config }: Pick<PipelineContext, "acl" | "config">): string | undefined {
-  const { authoritativeRegion: region } = acl;
-  return region === "" || region === config.region ? undefined : region;
+export function followedRegion(context: RegionContext): string | undefined {
+  const region = authoritativeRegion(context);
+  return region === "" || region === context.config.region ? undefined : region;
 }

@@ -14,12 +14,13 @@ export const FORWARDED_REGION_HEADER = "x-steppe-forwarded-region";
 export function isFromOtherRegion(
   { headers, socket }: IncomingMessage,
   members: Pick<Members, "members" | "self">,
+  regionsHaveOwnAuthorities = false,
 ): boolean {
   const passed = headers[FORWARDED_REGION_HEADER];
   if (typeof passed !== "string") return false;
   const region = passed.slice(passed.lastIndexOf(",") + 1);
   if (region === members.self().region) return false;
-  if (socket instanceof TLSSocket && !socket.authorized) return false;
+  if (socket instanceof TLSSocket && !socket.authorized && !regionsHaveOwnAuthorities) return false;
   if (certifiedNames(socket).includes(`server.${region}.nomad`)) return true;
   const host = (socket.remoteAddress ?? "").replace(/^::ffff:/, "");
   const hasHost = ({ httpAddress, rpcAddress, serfAddress }: Member): boolean =>

@@ -139,4 +139,5 @@ export const COMMAND_IDS = {
   207: "multiregionPrepare",
   208: "multiregionUpdate",
   209: "multiregionFinish",
+  210: "regionsSet",
 } as const;

@@ -72,6 +72,7 @@ import {
   machinesCollect,
   machineSet,
 } from "./machines.js";
+import { regionsSet } from "./regions.js";
 import { clusterNetworkUpdate } from "./cluster-network.js";
 import { meshAuthoritySet, virtualAddressesAssign } from "./mesh/authority.js";
 import { configEntryDelete, configEntrySet } from "./mesh/config-entries.js";
@@ -142,6 +143,7 @@ export const commands = {
   configEntrySet,
   configEntryDelete,
   machineAuthoritySet,
+  regionsSet,
   joinTokenSet,
   machineJoin,
   machineReplace,

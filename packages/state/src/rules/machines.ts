@@ -1,4 +1,4 @@
-import type { JoinToken, Machine } from "@steppe/structs";
+import { type JoinToken, type Machine, REGION_ROLE } from "@steppe/structs";
 import { errors } from "../errors.js";
 import type { ReadView } from "../schema/read-view.js";
 
@@ -19,7 +19,8 @@ export function usableJoinToken(view: Pick<ReadView, "get">, id: string, role: s
   if (token.Revoked) throw refuse("was revoked");
   if (token.ExpiryTimeMs <= nowMs) throw refuse("has expired");
   if (token.Role !== role) throw errors.joinTokenRole({ allowed: token.Role, role });
+  const user = role === REGION_ROLE ? "cluster" : "machine";
   if (token.UsesMax > 0 && token.Uses >= token.UsesMax)
-    throw refuse(`has already been used by ${token.Uses === 1 ? "another machine" : `${token.Uses} machines`}`);
+    throw refuse(`has already been used by ${token.Uses === 1 ? `another ${user}` : `${token.Uses} ${user}s`}`);
   return token;
 }

@@ -52,6 +52,7 @@ import {
   type VersionSubmitter,
   type VirtualAddress,
   type VolumeClaim,
+  type Region,
 } from "@steppe/structs";
 import { allocationText, compactAllocation, compactRestorePart } from "./compact-allocation.js";
 import { controllerTables } from "./controller-tables.js";
@@ -276,6 +277,7 @@ export const tables = {
   meshAuthority: table("meshAuthority", (_: MeshAuthority) => MESH_AUTHORITY_KEY, {}, { addedLater: true }),
   machines: table("machines", (row: Machine) => row.ID, {}, { addedLater: true }),
   joinTokens: table("joinTokens", (row: JoinToken) => row.ID, {}, { addedLater: true }),
+  regions: table("regions", (row: Region) => row.Name, {}, { addedLater: true }),
   machineAuthority: table("machineAuthority", (_: MachineAuthority) => MACHINE_AUTHORITY_KEY, {}, { addedLater: true }),
   virtualAddresses: table("virtualAddresses", (row: VirtualAddress) => row.Service, {}, { addedLater: true }),
   clusterNetwork: table(

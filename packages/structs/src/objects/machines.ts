@@ -1,5 +1,6 @@
 import type { Static } from "@sinclair/typebox";
 import { bool, int, omit, str, struct, uint, word } from "../schema/builders.js";
+import { REGION_ROLE } from "./regions.js";
 
 /** The log version from which servers know machines, join tokens and their certificate authority. */
 export const MACHINES_LOG_VERSION = 7;
@@ -37,7 +38,7 @@ export type Machine = Static<typeof MachineSchema>;
 export const JoinTokenSchema = struct("JoinToken", {
   /** The SHA-256 of the token's secret, which is not stored. */
   ID: str(),
-  Role: word(Object.values(MachineRole)),
+  Role: word([...Object.values(MachineRole), REGION_ROLE]),
   NodePool: str(),
   Ephemeral: bool(),
   /** How many machines may join with it. 0 is any number. */

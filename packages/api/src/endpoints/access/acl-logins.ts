@@ -163,6 +163,7 @@ export const aclLoginEndpoints = defineEndpoints({
     kind: "read",
     blocking: true,
     capability: "management",
+    regions: true,
     responseSchema: ReplicationResponseSchema,
     summary: "Replicates a table: all keys, and rows changed since `after`.",
   },

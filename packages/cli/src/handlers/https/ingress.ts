@@ -32,8 +32,17 @@ export async function setUpIngress(invocation: Invocation): Promise<number> {
   out.line(`Certificates come from ${Directory}${Email && `, for the account of ${Email}`}.`);
   out.line(`This accepts the authority's terms of service${TermsOfService && `: ${TermsOfService}`}`);
   const { Namespace: name } = INGRESS_JOB;
-  if (!(await api.find("getNamespace", { name })))
+  if (!(await api.find("getNamespace", { name }))) {
     await api.request("putNamespace", { name, body: { Name: name, Description: "The proxies that serve HTTPS" } });
+    // The authoritative region has stored it, and another region copies it a moment later.
+    await wait(
+      invocation,
+      async (state) =>
+        (await api.find("getNamespace", { name })) ||
+        state.hasLasted(PROXY_WAIT_MS) ||
+        waitingFor(`the namespace ${name}`),
+    );
+  }
   const { EvalID, Warnings } = await api.request("registerJob", { query: { namespace: name }, body: { Job: job } });
   if (Warnings !== "") out.line(out.colour("yellow", `Job Warnings:\n${Warnings}\n`));
   if (flags.switch("detach")) return 0;

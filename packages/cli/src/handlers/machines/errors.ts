@@ -7,7 +7,7 @@ export const setupErrors = defineErrors({
   notWritable: { message: "{path} is not writable: run this command as root" },
   alreadyRunning: { message: "another `steppe cluster init` or `join` is running on this machine" },
   otherData: {
-    message: `this machine has other data in {path}, which is not of this cluster. If this cluster is to replace the machine's own, restore the snapshot first. ${RESET}`,
+    message: `this machine has other data in {path}, which is not of this cluster. If this cluster is to replace the machine's own, restore the snapshot first. To keep both as two regions, use \`steppe cluster token create region\`. ${RESET}`,
   },
   hasJoined: {
     message:
@@ -53,7 +53,11 @@ export const setupErrors = defineErrors({
   wrongRole: {
     message: "the token is for a {role}, not for a {wanted}: use one from `steppe cluster token create {wanted}`",
   },
-  otherRegion: { message: "the token is for the region {region}, and a machine cannot join another one with it" },
+  otherRegion: {
+    message:
+      "the token is for the region {region}, and a machine cannot join another one with it. For a new region, run `steppe cluster init -region NAME`, and then `steppe cluster federate`",
+  },
+  regionToken: { message: "the token is for a whole cluster: `steppe cluster federate TOKEN` takes it" },
   userToken: { message: "the token is for a workstation: `steppe context add NAME TOKEN` takes it" },
   serviceFailed: {
     message: "`systemctl {action} steppe` failed: `journalctl -u steppe` says why. Then run this command again",

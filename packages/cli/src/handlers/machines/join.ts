@@ -32,6 +32,7 @@ export const joinCluster = (invocation: Invocation): Promise<number> =>
 async function joinMachine(invocation: Invocation, machine: LocalMachine): Promise<number> {
   const { flags, out } = invocation;
   const token = clusterTokenOf(invocation, invocation.arg(0));
+  if (token.role === "region") throw setupErrors.regionToken();
   if (!Object.hasOwn(MachineRole, token.role)) throw setupErrors.userToken();
   for (const wanted of Object.values(MachineRole))
     if (flags.switch(wanted) && token.role !== wanted) throw setupErrors.wrongRole({ role: token.role, wanted });

@@ -35,7 +35,9 @@ export async function createJoinToken(invocation: Invocation): Promise<number> {
   const pool = flags.text("node-pool");
   if (pool && (await api.find("getNodePool", { name: pool })) === undefined)
     invocation.note(`Warning: there is no node pool "${pool}" yet. The first machine creates it`);
-  out.line(flags.switch("quiet") ? token : `steppe cluster join ${token}`);
+  out.line(
+    flags.switch("quiet") ? token : `steppe cluster ${invocation.arg(0) === "region" ? "federate" : "join"} ${token}`,
+  );
   return 0;
 }
 
@@ -85,7 +87,13 @@ export async function invite(invocation: Invocation): Promise<number> {
     if ((await api.find("getAclPolicy", { name })) === undefined)
       throw errors.invalid({ reason: `there is no policy "${name}"` });
   const Type = isManagement ? "management" : "client";
-  const body = { Name: invocation.arg(0), Type, Policies, ExpirationTTL: flags.text("ttl") ?? "" };
+  const body = {
+    Name: invocation.arg(0),
+    Type,
+    Policies,
+    Global: flags.switch("global"),
+    ExpirationTTL: flags.text("ttl") ?? "",
+  };
   const token = await withClusterToken(
     api,
     "user",

@@ -1,4 +1,4 @@
-import { checkedBootstrapSecret, expirationOf, newToken } from "@steppe/access";
+import { checkedBootstrapSecret, expirationOf, newToken, replicationRecord, replicationStatus } from "@steppe/access";
 import type { HandlersOf, ServerContext } from "@steppe/server-context";
 import { followedRegion, type ParsedRequest, placeholderToken, type WriteResult } from "@steppe/pipeline";
 import { isUUID, SteppeError } from "@steppe/shared";
@@ -38,7 +38,11 @@ export const aclTokenHandlers: Pick<HandlersOf<typeof aclEndpoints>, Names> = {
   },
 
   readAclReplication: (context) => {
-    const region = followedRegion(context);
+    const [region, nowMs] = [followedRegion(context), context.clock.nowMs()];
+    const { UpToDate, Error: message, FailingSinceMs, LastErrorMs } = replicationStatus(context);
+    const { SourceID, Seen } = replicationRecord(context.state);
+    const indexOf = (table: string): number => Seen[table]?.[SourceID] ?? 0;
+    const timeText = (ms: number): string => (ms === 0 ? "0001-01-01T00:00:00Z" : new Date(ms).toISOString());
     return {
       data: {
         Enabled: region !== undefined,
@@ -46,11 +50,12 @@ export const aclTokenHandlers: Pick<HandlersOf<typeof aclEndpoints>, Names> = {
         Running: region !== undefined && context.raft.leaderId() !== 0,
         SourceDatacenter: region ?? context.config.region,
         ReplicationType: "tokens",
-        ReplicatedIndex: 0,
-        ReplicatedRoleIndex: 0,
-        ReplicatedTokenIndex: 0,
-        LastSuccess: "0001-01-01T00:00:00Z",
-        LastError: "0001-01-01T00:00:00Z",
+        ReplicatedIndex: indexOf("consul-policies"),
+        ReplicatedRoleIndex: indexOf("consul-roles"),
+        ReplicatedTokenIndex: indexOf("tokens"),
+        LastSuccess: timeText(region !== undefined && UpToDate ? nowMs : SourceID === "" ? 0 : FailingSinceMs),
+        LastError: timeText(message === "" ? LastErrorMs : nowMs),
+        LastErrorMessage: message,
       },
     };
   },

@@ -1,22 +1,29 @@
+import { originOf } from "@steppe/peers";
 import type { ReadView } from "@steppe/state";
 
-import { aclErrors, REPLICATED_TABLES, type ReplicationResponse, type Row } from "@steppe/access";
+import {
+  aclErrors,
+  REPLICATED_TABLES,
+  replicatedRows,
+  replicationRecord,
+  type ReplicationResponse,
+} from "@steppe/access";
 import type { Handlers } from "../nomad-context.js";
 
-/** The source of ACL replication to other regions. It returns whole rows with secrets, and needs a management token. */
+/** The source of ACL replication to other regions. It returns whole rows with secrets. */
 export const aclReplicationHandlers = {
-  readReplicated: (view: ReadView, { params, query }) => {
+  readReplicated: (view: ReadView, { params, query }, { state }) => {
     const replicated = Object.hasOwn(REPLICATED_TABLES, params.table) ? REPLICATED_TABLES[params.table] : undefined;
     if (replicated === undefined) throw aclErrors.notReplicated({ table: params.table });
     const after = Number(query.get("after") ?? 0);
-    const rows: Row[] = [];
-    const keys: string[] = [];
-    for (const row of view.scan(replicated.table) as Iterable<unknown> as Iterable<Row>) {
-      if (!replicated.includes(row, view)) continue;
-      keys.push(replicated.keyOf(row));
-      if (!(row.ModifyIndex <= after)) rows.push(row);
-    }
-    const data: ReplicationResponse = { Rows: rows, Keys: keys };
+    const rows = replicatedRows(view, replicated);
+    // Not from the view: a change of these must not wake the query.
+    const { Seen, CopiedUntil } = replicationRecord(state);
+    const data: ReplicationResponse = {
+      Rows: [...rows.values()].filter((row) => !(row.ModifyIndex <= after)),
+      Keys: [...rows.keys()],
+      Source: { ID: originOf(state), Seen: Seen[params.table] ?? {}, CopiedUntil },
+    };
     return { data, index: view.tableIndex(replicated.table) };
   },
 } satisfies Partial<Handlers>;

@@ -8,15 +8,19 @@ import {
   OneTimeExchangeRequestSchema,
   type OneTimeToken,
   redacted,
+  REGIONS_LOG_VERSION,
   TokenType,
 } from "@steppe/structs";
 
-import { aclErrors, admitToken, newToken } from "@steppe/access";
-import { isUUID } from "@steppe/shared";
+import { aclErrors, admitToken, newToken, replicationRecord } from "@steppe/access";
+import { requiredLogVersion } from "@steppe/peers";
+import { errorMessage, isUUID } from "@steppe/shared";
 import type { ServerContext } from "@steppe/server-context";
 import { followedRegion, listSource, type ParsedRequest, type WriteResult } from "@steppe/pipeline";
 import { errors } from "../../errors.js";
 import type { Handlers } from "../nomad-context.js";
+import { errors as regionErrors } from "../regions/errors.js";
+import { blockToken } from "../regions/regions.js";
 import { writeResult } from "../response-meta.js";
 import { forwardWrite } from "./forward-write.js";
 
@@ -122,11 +126,31 @@ export const aclTokenHandlers = {
     const existing = context.state.get("aclTokens", accessor);
     if (!existing) throw aclErrors.tokensMissing({ ids: accessor });
     const region = existing.Global ? followedRegion(context) : undefined;
-    if (region !== undefined) return forwardWrite(context, request, region);
+    if (region !== undefined) return deleteInRegion(context, request, region);
     const { index } = await context.propose("aclTokenDelete", { accessorIDs: [accessor] });
     return { index };
   },
 } satisfies Partial<Handlers>;
+
+/** A token that has leaked must not stay valid here only because the authoritative region is down, or lacks it. */
+async function deleteInRegion(
+  context: ServerContext,
+  request: ParsedRequest<"accessor">,
+  region: string,
+): Promise<WriteResult> {
+  const { state, config } = context;
+  const { accessor } = request.params;
+  if (replicationRecord(state).Kept["tokens"]?.includes(accessor) === true) {
+    await blockToken(context, accessor);
+    return { index: state.index };
+  }
+  const failed = (error: unknown): WriteResult => ({ status: 502, text: errorMessage(error) });
+  const result = await forwardWrite(context, request, region).catch(failed);
+  const canBlock = requiredLogVersion(state) >= REGIONS_LOG_VERSION && state.get("aclTokens", accessor) !== undefined;
+  if ((result.status ?? 200) < 500 || !canBlock) return result;
+  await blockToken(context, accessor);
+  throw regionErrors.onlyBlocked({ own: config.region, region, reason: result.text ?? "" });
+}
 
 /** Creates a token, or updates the one that the body or the path names. */
 async function putToken(

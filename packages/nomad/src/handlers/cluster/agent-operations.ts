@@ -36,10 +36,11 @@ export const agentOperationHandlers = {
     return {};
   },
 
-  joinServers: async ({ agent }, { query }) => {
+  joinServers: async ({ agent, managedTls }, { query }) => {
     const addresses = query.getAll("address").filter((address) => address !== "");
     if (addresses.length === 0) throw errors.addressMissing();
     const { joined, errors: failures } = await agent.join(addresses.map((address) => withPort(address, SERF_PORT)));
+    if (managedTls !== undefined) failures.push("to connect two clusters, use `steppe cluster token create region`");
     return { data: { num_joined: joined, error: joined > 0 ? "" : failures.join("; ") } };
   },
 

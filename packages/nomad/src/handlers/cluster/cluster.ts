@@ -18,7 +18,7 @@ export const clusterHandlers = {
     data: { Index: state.appliedIndex, Hash: await new EventLoopSlices(clock).run(state.hashInSteps()) },
   }),
 
-  listRegions: ({ members }) => ({ data: regionsOf(members) }),
+  listRegions: ({ members, state }) => ({ data: regionsOf(members, state) }),
 
   collectGarbage: async ({ duties }) => {
     await duties.collectGarbage();

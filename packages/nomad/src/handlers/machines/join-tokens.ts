@@ -1,8 +1,9 @@
 import { joinTokenID, requireManagedTls } from "@steppe/access";
 import { NS_PER_MS } from "@steppe/shared";
-import { decode, type JoinToken, JoinTokenRequestSchema, MachineRole } from "@steppe/structs";
+import { decode, type JoinToken, JoinTokenRequestSchema, MachineRole, REGION_ROLE } from "@steppe/structs";
 
 import type { Handlers } from "../nomad-context.js";
+import { requireAdmittingRegion } from "../regions/federation-checks.js";
 import { errors } from "./errors.js";
 
 const HOUR_MS = 3_600_000;
@@ -16,7 +17,12 @@ export const joinTokenHandlers = {
     requireManagedTls(context);
     const { Role, NodePool, Ephemeral, UsesMax, TTL } = decode(JoinTokenRequestSchema, body ?? {});
     const lifetimeMs = TTL === 0 ? HOUR_MS : TTL / NS_PER_MS;
-    if (!Object.hasOwn(MachineRole, Role)) throw errors.invalidField({ field: "the role", expected: "server or node" });
+    if (Role === REGION_ROLE) {
+      requireAdmittingRegion(context);
+      if (UsesMax !== 1 || NodePool !== "")
+        throw errors.invalidField({ field: "a token for a region", expected: "for one use, and without a node pool" });
+    } else if (!Object.hasOwn(MachineRole, Role))
+      throw errors.invalidField({ field: "the role", expected: "server or node, or region for another cluster" });
     if (!POOL_NAME.test(NodePool)) throw errors.invalidField({ field: "the node pool", expected: "a pool's name" });
     if (!(lifetimeMs >= 1000 && lifetimeMs <= LIFETIME_MS_MAX))
       throw errors.invalidField({ field: "the TTL", expected: "between 1s and 8760h" });

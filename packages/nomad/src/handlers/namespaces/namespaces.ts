@@ -2,9 +2,9 @@ import { errorMessage } from "@steppe/shared";
 import { findReopenedName, stateErrors } from "@steppe/state";
 import { decode, type Namespace, NamespaceSchema, JobStatus, ownedName } from "@steppe/structs";
 
-import { contentHash, secretOf } from "@steppe/access";
+import { contentHash, regionCredential, secretOf } from "@steppe/access";
 import type { ServerContext } from "@steppe/server-context";
-import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
+import { authoritativeRegion, type ParsedRequest, type WriteResult } from "@steppe/pipeline";
 import { checkLengths, NAMESPACE_FIELDS } from "@steppe/structs/fields";
 import { errors } from "../../errors.js";
 import type { Handlers } from "../nomad-context.js";
@@ -92,11 +92,12 @@ async function checkUnusedInOtherRegions(
   { source }: ParsedRequest,
   name: string,
 ): Promise<void> {
-  const { regions, config, acl, logger } = context;
-  if (acl.authoritativeRegion !== config.region) return;
-  const token = secretOf(source);
+  const { regions, config, logger } = context;
+  if (authoritativeRegion(context) !== config.region) return;
   const hasAny = async (region: string, list: string): Promise<boolean> => {
     const url = `/v1/${list}&namespace=${encodeURIComponent(name)}&per_page=1`;
+    // The caller's token may be a local one, as that of root on a server is.
+    const token = regionCredential(context, region) ?? secretOf(source);
     const { status, text } = await regions.call(region, { url, token });
     if (status === 200) return (JSON.parse(text) as unknown[]).length > 0;
     throw errors.regionRefused({ region, reason: text });

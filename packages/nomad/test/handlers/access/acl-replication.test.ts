@@ -1,8 +1,9 @@
 import { afterEach, beforeEach, expect, test } from "@jest/globals";
 
 import type { ApiRequest, ApiResponse } from "@steppe/pipeline";
-import { REPLICATED_TABLES } from "@steppe/access";
+import { REPLICATED_TABLES, replicationStatus } from "@steppe/access";
 import { AclReplication } from "@steppe/leader";
+import { canonicalizeJob } from "@steppe/structs";
 import { TestServer, uuid } from "../fixture.js";
 import { until } from "../../../../../test/support/until.js";
 
@@ -42,13 +43,20 @@ beforeEach(async () => {
   near = new TestServer(undefined, { acl: true });
   const token = (await far.ask("PUT", "/v1/acl/bootstrap")).json as Token;
   root = { "x-nomad-token": token.SecretID };
-  const { state, propose, clock, random } = near.context;
+  for (const [server, value] of [
+    [far, "far"],
+    [near, "near"],
+  ] as const)
+    server.apply("metaSet", { key: "cluster", value });
+  near.apply("metaSet", { key: "log-versions", value: { near: 8 } });
+  Object.assign(near.context.acl, { authoritativeRegion: "far" });
+  const { clock } = near.context;
   const log = (text: string): unknown => logged.push(text);
   const logger = { debug: log, info: log, warn: log, error: log } as typeof near.context.logger;
   // Retries come at once.
   const quick = { ...clock, after: (_: number, fn: () => void) => clock.after(1, fn, true) };
-  const context = { state, logger, propose, random, clock: quick };
-  replication = new AclReplication({ context, authoritativeRegion: "far", token: token.SecretID, send: ask });
+  const context = { ...near.context, logger, clock: quick };
+  replication = new AclReplication({ context, tokenFor: () => token.SecretID, send: ask });
 });
 
 afterEach(() => replication.stop());
@@ -61,6 +69,7 @@ async function put(path: string, body: object): Promise<Record<string, unknown>>
 
 const policy = (name: string, text = "read") =>
   put(`/v1/acl/policy/${name}`, { Name: name, Rules: `namespace "default" { policy = "${text}" }` });
+const status = () => replicationStatus(near.context);
 const rulesOf = (name: string): string | undefined => near.state.get("aclPolicies", name)?.Rules;
 
 test("what is there is copied, with its secrets, and then whatever changes", async () => {
@@ -142,7 +151,7 @@ test("what keeps all tables from being copied is said once, and so is that it is
 test("a look at rows that are the same as here writes nothing", async () => {
   await policy("a");
   replication.start();
-  await until(() => rulesOf("a") !== undefined && near.state.tableIndex("aclTokens") > 1);
+  await until(() => rulesOf("a") !== undefined && status().UpToDate);
   replication.stop();
   const { index } = near.state;
   asked = [];
@@ -180,9 +189,83 @@ test("a region that has copied tokens gives nobody a management token once it is
   replication.start();
   const [copied] = await until(() => near.state.count("aclTokens") > 0 && [...near.state.scan("aclTokens")]);
   replication.stop();
+  Object.assign(near.context.acl, { authoritativeRegion: "" });
   const { status, text } = await near.ask("PUT", "/v1/acl/bootstrap");
   expect([status, text]).toEqual([400, expect.stringContaining(`reset index: ${copied.CreateIndex}`)]);
   const token = { ...copied, AccessorID: "new", SecretID: "new" };
   await near.context.propose("aclBootstrap", { token, resetIndex: copied.CreateIndex });
   expect(near.state.get("aclTokens", "new")).toBeDefined();
+});
+
+/** As the runner of the leader's loops does. */
+function startObserving(): void {
+  near.state.subscribe((changes) => replication.observe(changes));
+  replication.start();
+}
+
+test("a cluster that begins to follow keeps its own objects, until they are equal or given up", async () => {
+  await policy("a");
+  await policy("b");
+  const [template, [manager]] = [far.state.get("aclPolicies", "a"), far.state.scan("aclTokens")];
+  near.apply("aclPolicyUpsert", {
+    policies: [
+      { ...template, Rules: "own" },
+      { ...template, Name: "team" },
+    ],
+  });
+  near.apply("aclTokenUpsert", { tokens: [{ ...manager, Name: "", AccessorID: "own", SecretID: uuid("9") }] });
+  startObserving();
+  await until(() => status().UpToDate);
+  expect(status().Kept).toEqual(["policy a", "policy team", "token own"]);
+  expect([rulesOf("a"), rulesOf("b")]).toEqual(["own", template.Rules]);
+  expect((await near.ask("GET", "/v1/problems", undefined, root)).text).toContain("differ from those of region far");
+  far.apply("aclPolicyUpsert", { policies: [{ ...template, Name: "team" }] });
+  await until(() => status().Kept.length === 2);
+  await near.ask("PUT", "/v1/cluster/replication/accept", undefined, { "x-nomad-token": uuid("9") });
+  await until(() => rulesOf("a") === template.Rules && near.state.get("aclTokens", "own") === undefined);
+});
+
+test("an authority that was rebuilt empty, with its usual secret, deletes nothing", async () => {
+  await policy("a");
+  replication.start();
+  await until(() => status().UpToDate);
+  replication.stop();
+  const [manager] = far.state.scan("aclTokens");
+  far = new TestServer(undefined, { acl: true });
+  far.apply("metaSet", { key: "cluster", value: "rebuilt" });
+  far.apply("aclTokenUpsert", { tokens: [{ ...manager, AccessorID: uuid("8") }] });
+  await policy("b");
+  replication.start();
+  await until(() => rulesOf("b") !== undefined);
+  expect(rulesOf("a")).toBeDefined();
+  expect(status().Kept).toEqual(["policy a", `token ${manager.AccessorID} (Bootstrap Token)`]);
+});
+
+test("a namespace that cannot be deleted is reported, and holds up no other", async () => {
+  await put("/v1/namespace/old", { Name: "old" });
+  replication.start();
+  await until(() => status().UpToDate);
+  await near.context.propose("jobRegister", {
+    job: canonicalizeJob({ ID: "web", Namespace: "old", TaskGroups: [] }, { region: "global" }),
+    evaluation: null,
+  });
+  far.apply("namespaceDelete", { names: ["old"] });
+  await until(() => status().Error.startsWith("namespace old: "));
+  expect(status().FailingSinceMs).toBeGreaterThan(0);
+  await put("/v1/namespace/new", { Name: "new" });
+  await until(() => near.state.get("namespaces", "new"));
+});
+
+test("a token that cannot be deleted in the authoritative region is blocked, until that region has deleted it", async () => {
+  const { AccessorID, SecretID } = await put("/v1/acl/token", { Type: "management", Global: true });
+  replication.start();
+  await until(() => status().UpToDate);
+  const refusal = await near.ask("DELETE", `/v1/acl/token/${AccessorID}`, undefined, root);
+  expect([refusal.status, refusal.text]).toEqual([502, expect.stringContaining("blocked in region global")]);
+  await put(`/v1/acl/token/${AccessorID}`, { AccessorID, Name: "changed", Type: "management", Global: true });
+  const later = await put("/v1/acl/token", { Type: "management", Global: true });
+  await until(() => near.state.get("aclTokens", later.AccessorID));
+  expect((await near.ask("GET", "/v1/jobs", undefined, { "x-nomad-token": SecretID })).status).toBe(403);
+  far.apply("aclTokenDelete", { accessorIDs: [AccessorID] });
+  await until(() => near.state.get("regions", "global").BlockedTokens.length === 0);
 });

@@ -296,4 +296,5 @@ export const OidcAuthUrlResponseSchema = struct("ACLOIDCAuthURLResponse", { Auth
 export const ReplicationResponseSchema = struct("ReplicationAnswer", {
   Rows: always(list(any()), []),
   Keys: always(list(str()), []),
+  Source: omit(struct("ReplicationSource", { ID: str(), Seen: always(map(uint()), {}), CopiedUntil: uint() })),
 });

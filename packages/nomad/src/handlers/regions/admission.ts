@@ -1,0 +1,101 @@
+// The authoritative region's side of `cluster federate`.
+import { describeRow, joinTokenID } from "@steppe/access";
+import { proposeRows, updateRegions } from "@steppe/leader";
+import { regionServerOf, respondingServers } from "@steppe/peers";
+import type { ServerContext } from "@steppe/server-context";
+import { isFederated, newRegion, presentRegions, promotedRegion, usableJoinToken } from "@steppe/state";
+import { type Region, REGION_ROLE, type RegionAdmission, type RegionAdmissionRequest } from "@steppe/structs";
+
+import { errors } from "./errors.js";
+import { addressesOf, checkReachable, checkRegion, ownRegion, requireAdmittingRegion } from "./federation-checks.js";
+import { compareOfferedRows } from "./shared-rows.js";
+
+/** Every server probes every other, so gossip suits some dozens of them. */
+const REGIONS_MAX = 32;
+const CLOCK_SKEW_MS_MAX = 60_000;
+
+/** Checks a joining region, stores its objects, and then adds its row. Each step can be repeated. */
+export async function admitRegion(context: ServerContext, request: RegionAdmissionRequest): Promise<RegionAdmission> {
+  const { state, clock, logger } = context;
+  const { Region: joiner, CheckOnly } = request;
+  const token = { id: joinTokenID(request.Secret), nowMs: Math.floor(clock.nowMs()) };
+  const isKnown = isSameCluster(state.get("regions", joiner.Name), joiner);
+  const stored = state.get("joinTokens", token.id);
+  // A repeated command has a token that is used up. It changes nothing here, and only completes the other side.
+  if (isKnown && stored?.Role === REGION_ROLE && stored.Uses > 0 && !stored.Revoked)
+    return { Regions: CheckOnly ? aliveRegions(context) : [...state.scan("regions")], IsReturning: true, Shared: [] };
+  usableJoinToken(state, token.id, REGION_ROLE, token.nowMs);
+  requireAdmittingRegion(context);
+  const own = ownRegion(context);
+  const asJoinerKnowsIt = request.Regions.find((region) => isSameCluster(region, own));
+  checkJoiner(context, request, own, asJoinerKnowsIt !== undefined);
+  await checkReachable(context, joiner);
+  const IsReturning = isKnown || asJoinerKnowsIt !== undefined;
+  const { missing = [], clashes = [] } = IsReturning ? {} : compareOfferedRows(state, request.Rows);
+  if (clashes.length > 0) throw errors.clashes({ list: clashes.map((text) => `  ${text}`).join("\n") });
+  const Shared = missing.flatMap(({ replicated, rows }) =>
+    rows.map((row) => describeRow(replicated, replicated.keyOf(row), row)),
+  );
+  if (CheckOnly) return { Regions: aliveRegions(context), IsReturning, Shared };
+
+  for (const { replicated, rows } of missing) {
+    const [reason] = await proposeRows(context, replicated, rows, replicated.upsert);
+    if (reason !== undefined) throw errors.notShared({ reason });
+  }
+  await updateRegions(context, (regions) => withJoiner(regions, ownRegion(context), joiner, asJoinerKnowsIt), token);
+  logger.info(`the cluster ${joiner.ClusterID} has joined as the region ${joiner.Name}`);
+  return { Regions: [...state.scan("regions")], IsReturning, Shared };
+}
+
+export const isSameCluster = (row: Region | undefined, other: Region): boolean =>
+  isFederated(row) && row?.Name === other.Name && row.ClusterID === other.ClusterID;
+
+function aliveRegions(context: ServerContext): Region[] {
+  const others = presentRegions(context.state).filter(({ Name }) => Name !== context.config.region);
+  const alive = (name: string): Region["Servers"] => respondingServers(context.members, name).map(regionServerOf);
+  return [ownRegion(context), ...others.map((row) => ({ ...row, Servers: alive(row.Name) }))];
+}
+
+/** @throws 400, 409 */
+function checkJoiner(
+  { state, clock, members, config }: ServerContext,
+  { Region: joiner, Regions, TimeMs }: RegionAdmissionRequest,
+  own: Region,
+  knowsThisCluster: boolean,
+): void {
+  const { Name: region } = joiner;
+  checkRegion(joiner, addressesOf(joiner));
+  const hasServer = (id: string): boolean => joiner.Servers.some(({ ID }) => ID === id);
+  if (region === own.Name) throw hasServer(config.id) ? errors.ownToken() : errors.sameName({ region });
+  const [holder, alive] = [state.get("regions", region), respondingServers(members, region)];
+  // A copy that was restored for a drill has the ID of the cluster that still runs.
+  const isCopy = alive.length > 0 && !alive.some(({ id }) => hasServer(id));
+  if (isFederated(holder) && (isCopy || !isSameCluster(holder, joiner)))
+    throw errors.nameTaken({ region, authority: own.Name });
+  if (!isFederated(holder) && presentRegions(state).length >= REGIONS_MAX)
+    throw errors.tooManyRegions({ max: REGIONS_MAX });
+  const theirAuthority = promotedRegion(Regions);
+  if (knowsThisCluster && theirAuthority && theirAuthority.Name !== own.Name && theirAuthority.Epoch > own.Epoch)
+    throw errors.notAuthoritative({ authority: theirAuthority.Name });
+  const others = Regions.filter((row) => isFederated(row) && row.Name !== region);
+  if (!knowsThisCluster && others.length > 0 && !isSameCluster(holder, joiner))
+    throw errors.hasRegions({ regions: others.map(({ Name }) => Name).join(", ") });
+  const skewMs = Math.abs(clock.nowMs() - TimeMs);
+  if (skewMs > CLOCK_SKEW_MS_MAX) throw errors.clockSkew({ seconds: Math.round(skewMs / 1000) });
+}
+
+/** A cluster that was restored into new servers has no table, and continues from the numbers that the joiner has. */
+function withJoiner(regions: Region[], own: Region, joiner: Region, asJoinerKnowsIt: Region | undefined): Region[] {
+  const { Name, ClusterID, Servers, Roots } = joiner;
+  const { Epoch = 1, Generation = 0 } = asJoinerKnowsIt ?? {};
+  const earlier = Math.max(regions.find((row) => row.Name === Name)?.Generation ?? 0, joiner.Generation);
+  return [
+    ...regions.filter((row) => row.Name !== Name && row.Name !== own.Name),
+    {
+      ...own,
+      Epoch: Math.max(own.Epoch, Epoch, 1),
+      Generation: Math.max(own.Generation || Generation + 1, Generation),
+    },
+    { ...newRegion(Name), ClusterID, Servers, Roots, Generation: earlier + 1 },
+  ];
+}

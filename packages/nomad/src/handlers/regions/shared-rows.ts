@@ -1,0 +1,59 @@
+// A joining cluster's policies, namespaces and the like become the federation's. Its tokens stay its own.
+import {
+  describeRow,
+  REPLICATED_TABLES,
+  type ReplicatedTable,
+  replicatedRows,
+  type Row,
+  sameContent,
+} from "@steppe/access";
+import type { ReadView } from "@steppe/state";
+import { CONSUL_ANONYMOUS_ACCESSOR } from "@steppe/structs";
+
+type View = Pick<ReadView, "get" | "scan">;
+
+/** These grant rights to callers without a token, so neither cluster may get them from the other unasked. */
+const ANONYMOUS_KEYS: Readonly<Record<string, string>> = {
+  policies: "anonymous",
+  "consul-token-grants": CONSUL_ANONYMOUS_ACCESSOR,
+};
+
+const isOffered = (name: string, key: string): boolean =>
+  name !== "tokens" && (name !== "consul-token-grants" || key === CONSUL_ANONYMOUS_ACCESSOR);
+
+export const offeredRows = (view: View): Record<string, Row[]> =>
+  Object.fromEntries(
+    Object.entries(REPLICATED_TABLES).map(([name, replicated]) => [
+      name,
+      [...replicatedRows(view, replicated)].filter(([key]) => isOffered(name, key)).map(([, row]) => row),
+    ]),
+  );
+
+export interface RowComparison {
+  /** The offered rows that this region lacks, in an order in which they can be stored. */
+  readonly missing: { readonly replicated: ReplicatedTable; readonly rows: Row[] }[];
+  readonly clashes: string[];
+}
+
+export function compareOfferedRows(view: View, offered: Readonly<Record<string, readonly unknown[]>>): RowComparison {
+  const comparison: RowComparison = { missing: [], clashes: [] };
+  for (const [name, replicated] of Object.entries(REPLICATED_TABLES)) {
+    const { keyOf, includes, uniqueValue, isBlank } = replicated;
+    const local = replicatedRows(view, replicated);
+    const taken = new Set([...local.values()].flatMap((row) => uniqueValue?.(row) ?? []));
+    const remote = ((offered[name] ?? []) as Row[]).filter((row) => includes(row, view) && isOffered(name, keyOf(row)));
+    const rows: Row[] = [];
+    for (const row of remote) {
+      const [key, ours] = [keyOf(row), local.get(keyOf(row))];
+      if (ours !== undefined && (sameContent(ours, row) || isBlank?.(row) === true)) continue;
+      const clashes = ours !== undefined || key === ANONYMOUS_KEYS[name] || taken.has(uniqueValue?.(row) ?? "");
+      if (clashes) comparison.clashes.push(describeRow(replicated, key, row));
+      else rows.push(row);
+    }
+    const anonymous = ANONYMOUS_KEYS[name] ?? "";
+    if (local.has(anonymous) && !remote.some((row) => keyOf(row) === anonymous))
+      comparison.clashes.push(describeRow(replicated, anonymous, undefined));
+    comparison.missing.push({ replicated, rows });
+  }
+  return comparison;
+}

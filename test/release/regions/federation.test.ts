@@ -1,0 +1,150 @@
+// Tags: never-repeat
+import { once } from "node:events";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { connect } from "node:tls";
+
+import { afterAll, beforeAll, expect, test } from "@jest/globals";
+
+import { LocalMachine } from "../../support/processes/local-machines.js";
+import { until } from "../../support/until.js";
+
+const machines: LocalMachine[] = [];
+let us, eu, ap, everywhere;
+
+async function region(name, settings = {}) {
+  const machine = await LocalMachine.create(name);
+  machines.push(machine);
+  writeFileSync(join(machine.configDir, "more.json"), JSON.stringify(settings));
+  await machine.setUp(`init -region=${name}`);
+  return machine;
+}
+
+const status = async (machine, path, { SecretID } = everywhere) =>
+  (await machine.send(path, { headers: { "x-nomad-token": SecretID } })).status;
+const answers = (machine, path, expected, token?) =>
+  until(async () => (await status(machine, path, token)) === expected, `${expected} for ${path} in ${machine.name}`);
+const policy = (machine, Name, right = "read") =>
+  machine.json(`/v1/acl/policy/${Name}`, "PUT", { Name, Rules: `namespace "default" { policy = "${right}" }` });
+const globalToken = (machine, Name) => machine.json("/v1/acl/token", "PUT", { Name, Type: "management", Global: true });
+const replication = (machine) => machine.json("/v1/cluster/replication");
+const federate = async (joiner, authority) => joiner.run(`cluster federate ${await authority.token("region")}`);
+
+beforeAll(async () => {
+  [us, eu] = [await region("us"), await region("eu")];
+  // A server chooses its own names, so this region's authority certifies a server of the first region.
+  ap = await region("ap", { tls: { additional_names: ["server.us.nomad"] } });
+  everywhere = await globalToken(us, "everywhere");
+});
+
+afterAll(() => Promise.all(machines.map((machine) => machine.dispose())));
+
+test("a working cluster joins without losing anything, once its policies agree", async () => {
+  await Promise.all([policy(us, "dev"), policy(eu, "dev", "write"), policy(eu, "team"), policy(eu, "anonymous")]);
+  await eu.json("/v1/namespace/billing", "PUT", { Name: "billing" });
+  const [own, token] = [await globalToken(eu, "own"), await us.token("region")];
+  await expect(us.run(`cluster federate ${token}`)).rejects.toThrow("this cluster has made the token");
+  await expect(eu.run(`cluster federate ${token}`)).rejects.toThrow("policy anonymous\n  policy dev\n");
+  expect([await us.json("/v1/cluster/regions"), await eu.json("/v1/cluster/regions")]).toEqual([[], []]);
+  expect(await status(us, "/v1/namespace/billing")).toBe(404);
+
+  await Promise.all([policy(eu, "dev"), eu.json("/v1/acl/policy/anonymous", "DELETE")]);
+  expect(await eu.run(`cluster federate ${token}`)).toMatch(/namespace billing\s+policy team[^]*only:\s+own/);
+  for (const machine of [us, eu]) expect(await status(machine, "/v1/acl/policy/team")).toBe(200);
+  expect([await status(eu, "/v1/jobs", own), await status(us, "/v1/jobs", own)]).toEqual([200, 403]);
+  await answers(us, "/v1/nodes?region=eu", 200);
+  await answers(eu, "/v1/nodes?region=us", 200);
+  await expect(eu.run("namespace apply more")).rejects.toThrow("valid only in region eu");
+
+  const before = await us.json("/v1/cluster/regions");
+  expect(await eu.run(`cluster federate ${token}`)).toContain("are federated");
+  expect(await us.json("/v1/cluster/regions")).toEqual(before);
+  expect(await replication(eu)).toMatchObject({ UpToDate: true, Kept: [] });
+  await expect(ap.run(`cluster federate ${token}`)).rejects.toThrow("already been used");
+});
+
+test("a third region meets the second", async () => {
+  await expect(eu.token("region")).rejects.toThrow("region us is the authoritative one");
+  await expect(federate(eu, ap)).rejects.toThrow("already federated with us");
+  await federate(ap, us);
+  await answers(ap, "/v1/nodes?region=eu", 200);
+  await answers(eu, "/v1/nodes?region=ap", 200);
+  expect((await us.json("/v1/agent/keyring/list")).NumNodes).toBe(1);
+});
+
+test("a region's certificate counts for nothing but its own gossip, and lends anonymous callers no right", async () => {
+  const identity = { cert: ap.certificate.Chain, key: ap.file("key.pem") };
+  const reply = (port, message) => {
+    const socket = connect({ host: "127.0.0.1", port, ca: us.file("ca.pem"), ...identity });
+    socket.write(`${JSON.stringify(message)}\n`);
+    const ended = once(socket, "close").then(() => "closed");
+    return Promise.race([once(socket, "data").then(String), ended])
+      .catch(() => "closed")
+      .finally(() => socket.destroy());
+  };
+  expect(await reply(us.port + 2, { type: "ping", from: "ap.ap" })).toContain('"from":"us.us"');
+  expect(await reply(us.port + 2, { type: "ping", from: "other.us" })).toBe("closed");
+  expect(await reply(us.port + 2, { type: "keys", operation: "list", key: "" })).toBe("closed");
+  await expect(us.send("/v1/regions", { ...identity, port: us.port + 1 })).rejects.toThrow();
+  expect((await us.send("/v1/regions", identity)).status).toBe(403);
+  expect((await ap.send("/v1/acl/replication/tokens?region=us")).status).toBe(403);
+});
+
+test("another region's snapshot is refused, though neither has a job", async () => {
+  await eu.run("operator snapshot save eu.snap");
+  await expect(us.run(`operator snapshot restore ${eu.home}/eu.snap`)).rejects.toThrow('of the region "eu"');
+});
+
+test("an authority that is restored into a new server is alone, until one region federates with it again", async () => {
+  await us.run("operator snapshot save us.snap");
+  const { home } = us;
+  await us.kill();
+  us = await region("us");
+  await us.run(`operator snapshot restore -key=${home}/steppe-recovery.key ${home}/us.snap`);
+  expect(await us.json("/v1/regions")).toEqual(["us"]);
+  await federate(eu, us);
+  await policy(us, "restored");
+  for (const machine of [eu, ap]) await answers(machine, "/v1/acl/policy/restored", 200);
+});
+
+test("an old authority follows the promoted region, and keeps only what that one has never seen", async () => {
+  const [revokedThere, revokedHere] = [await globalToken(us, "there"), await globalToken(us, "here")];
+  for (const machine of [eu, ap]) await answers(machine, "/v1/jobs", 200, revokedHere);
+  await expect(eu.run("cluster region promote")).rejects.toThrow("still responds");
+  await Promise.all([eu.kill(), ap.kill()]);
+  await policy(us, "unseen");
+  await us.json(`/v1/acl/token/${revokedHere.AccessorID}`, "DELETE");
+  await us.kill();
+  eu.start();
+  await answers(eu, "/v1/jobs", 200);
+  expect(await status(eu, "/v1/job/web?region=us")).toBe(502);
+  await eu.run("cluster region promote");
+  await eu.json(`/v1/acl/token/${revokedThere.AccessorID}`, "DELETE");
+  await policy(eu, "later");
+  for (const machine of [us, ap]) machine.start();
+  for (const machine of [us, ap]) {
+    await answers(machine, "/v1/acl/policy/later", 200);
+    await answers(machine, "/v1/jobs", 403, revokedThere);
+  }
+  expect([await status(us, "/v1/jobs", revokedHere), await status(eu, "/v1/acl/policy/unseen")]).toEqual([403, 404]);
+  expect(await us.run("cluster region list")).toMatch(/policy unseen\s+token .*deleted here/);
+  await expect(us.run("cluster health")).rejects.toThrow("differ from those of region eu");
+  await eu.json(`/v1/acl/token/${revokedHere.AccessorID}`, "DELETE");
+  await until(async () => (await replication(us)).Kept.join() === "policy unseen", "one kept object");
+  await us.run("cluster region accept -yes");
+  await answers(us, "/v1/acl/policy/unseen", 404);
+});
+
+test("a removed region gets nothing more from any region, and can join again", async () => {
+  await expect(ap.run("cluster region remove -force eu")).rejects.toThrow("is the authoritative one");
+  await expect(ap.run("cluster region remove us")).rejects.toThrow("still responds");
+  await ap.run("cluster region remove -force us");
+  for (const machine of [eu, ap]) await until(async () => (await machine.json("/v1/regions")).join() === "ap,eu");
+  const secret = await globalToken(eu, "secret");
+  await answers(ap, "/v1/jobs", 200, secret);
+  await until(async () => (await replication(us)).Error !== "", "the removed region's error");
+  expect(await status(us, "/v1/jobs", secret)).toBe(403);
+  await federate(us, eu);
+  expect(await status(us, "/v1/jobs", secret)).toBe(200);
+  await answers(ap, "/v1/nodes?region=us", 200);
+});
