@@ -106,12 +106,16 @@ class MultiregionRegistration {
         .map((region) =>
           this.#registerDirectly(region).catch((error: unknown) => outcome(region, { Error: errorMessage(error) })),
         ),
-      ...removed.map((region) => this.#remove(region, [...earlier])),
     ]);
-    if (rest.every(({ Region, Error }) => Error === "" || removed.includes(Region))) await this.#forget();
+    if (rest.every(({ Error }) => Error === "")) await this.#forget();
     const missed = rest.find(({ Region, Error }) => Error !== "" && direct.includes(Region));
     if (missed) throw errors.registeredPartly({ reason: missed.Error });
-    return this.#respond([...first, ...rest], [...this.#named, this.#own, ...removed]);
+    // The job stops in a removed region only once the others are certain to get it.
+    const leaves = this.#admission && !this.#copies.has(this.#own) && !this.#prepared.has(this.#own);
+    const stopped = await Promise.all(
+      [...(leaves ? [this.#own] : []), ...removed].map((region) => this.#remove(region, [...earlier])),
+    );
+    return this.#respond([...first, ...rest, ...stopped], [...this.#named, this.#own, ...removed]);
   }
 
   /** A job that is written back as it was read makes no version anywhere. */
@@ -158,7 +162,7 @@ class MultiregionRegistration {
     const others = this.#named.filter((name) => name !== this.#own);
     if (this.#isRecorded)
       for (const regions of [own, others]) await allEnded(regions.map((region) => this.#prepare(region)));
-    const direct = [...own, ...others].filter((region) => !this.#prepared.has(region));
+    const direct = [...own, ...others].filter((region) => this.#copies.has(region) && !this.#prepared.has(region));
     // The first may still refuse the registration itself. For the others a plan is the only check that stores nothing.
     const path = `${jobPath(this.#change.JobID)}/plan`;
     await allEnded(
@@ -258,6 +262,7 @@ class MultiregionRegistration {
   async #remove(region: string, earlier: readonly string[]): Promise<RegionOutcome> {
     const { JobID } = this.#change;
     try {
+      if (region === this.#own) return await this.#registerDirectly(region);
       const job = await this.#client.job(region, JobID);
       if (job?.Stop === false && regionsOf(job).some((name) => name !== region && earlier.includes(name)))
         await this.#client.send(region, "DELETE", jobPath(JobID), {});

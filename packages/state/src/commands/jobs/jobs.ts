@@ -3,6 +3,7 @@ import {
   findGroup,
   isParameterized,
   isPeriodic,
+  isRolloutCoordinated,
   newestFeatureOf,
   JOB_HISTORY_LOG_VERSION,
   jobSpecEqual,
@@ -16,7 +17,7 @@ import { errors } from "../../errors.js";
 import { domainConflict } from "../../rules/https.js";
 import { recordApprovedVersions } from "../../rules/jobs/approved-versions.js";
 import { forgetChildRun, forgetRuns } from "../../rules/jobs/job-history.js";
-import { recordStop, supersedePreparedJob } from "../../rules/jobs/multiregion.js";
+import { recordStop, requireNoPreparedJob, supersedePreparedJob } from "../../rules/jobs/multiregion.js";
 import { runningSpecification } from "../../rules/jobs/rejected-versions.js";
 import { changedSince, type LeaderDecision } from "../../rules/retention.js";
 import { deleteVolumeClaims } from "../../rules/volumes/volume-claims.js";
@@ -65,7 +66,11 @@ export const jobRegister = command<JobRegisterPayload, JobWriteResult>({
     const existing = checkRegistration(txn, job, enforceIndex);
     if (existing && preserveCounts) keepCounts(job, existing);
     const written = upsertJob(txn, job, submission);
-    if (written !== existing) supersedePreparedJob(txn, jobKey(job.Namespace, job.ID));
+    if (written !== existing) {
+      // A coordinator of an older release sends its copy unprepared. It has to wait like any other.
+      if (isRolloutCoordinated(job)) requireNoPreparedJob(txn, job);
+      supersedePreparedJob(txn, jobKey(job.Namespace, job.ID));
+    }
     putSubmitter(txn, written, submitter);
     if (evaluation) {
       evaluation.JobModifyIndex = written.JobModifyIndex;

@@ -8,9 +8,8 @@ import {
   newestFeatureOf,
   regionsOf,
 } from "@steppe/structs";
-import { errors } from "../../errors.js";
 import { deploymentOf } from "../../rules/jobs/approved-versions.js";
-import { recordStop, supersedeStops } from "../../rules/jobs/multiregion.js";
+import { recordStop, requireNoPreparedJob, supersedeStops } from "../../rules/jobs/multiregion.js";
 import { changeKey, type PreparedJob } from "../../schema/multiregion-tables.js";
 import { jobKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
@@ -35,8 +34,7 @@ export const multiregionPrepare = command<{ prepared: PreparedJob; enforceIndex:
   apply: (txn, { prepared, enforceIndex }) => {
     const { Job: job } = prepared;
     checkRegistration(txn, job, enforceIndex);
-    const other = txn.get("preparedJobs", jobKey(job.Namespace, job.ID));
-    if (other) throw errors.changeUnderWay({ jobID: job.ID, region: other.Coordinator });
+    requireNoPreparedJob(txn, job);
     txn.put("preparedJobs", { ...prepared });
     return { index: txn.index };
   },

@@ -1,6 +1,7 @@
 import { isStopChange, type MultiregionChange, regionsOf } from "@steppe/structs";
+import { errors } from "../../errors.js";
 import { changeKey } from "../../schema/multiregion-tables.js";
-import { jobKey } from "../../schema/rows.js";
+import { type Job, jobKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
 
 /** Takes regions out of the job's unfinished stops, because a later change decides what they run. */
@@ -15,6 +16,12 @@ export function supersedeStops(txn: Txn, key: string, regions: readonly string[]
 export function recordStop(txn: Txn, stop: MultiregionChange): void {
   supersedeStops(txn, jobKey(stop.Namespace, stop.JobID), stop.Regions);
   if (stop.Regions.length > 0) txn.put("multiregionChanges", { ...stop });
+}
+
+/** @throws 409 */
+export function requireNoPreparedJob(txn: Txn, { Namespace, ID }: Job): void {
+  const other = txn.get("preparedJobs", jobKey(Namespace, ID));
+  if (other) throw errors.changeUnderWay({ jobID: ID, region: other.Coordinator });
 }
 
 /** A registration or a stop in this region is newer than a prepared copy, which must not overwrite it later. */
