@@ -105,8 +105,7 @@ export class ConsulApi {
       dialect,
       clock,
       random,
-      contact: (region) =>
-        (region || context.config.region) === context.config.region ? staleMeta(context.raft) : undefined,
+      contact: (region) => (!region || region === context.config.region ? staleMeta(context.raft) : undefined),
       silentMs: (region) => this.#silentMs(region),
     });
     this.middleware = new AgentMiddleware({
@@ -135,7 +134,7 @@ export class ConsulApi {
   #silentMs(region: string | undefined): number | undefined {
     const { members, clock } = this.#options.context;
     const seen = members.members().flatMap((member) => (member.region === region ? [member.lastSeenMs] : []));
-    return seen.length === 0 ? undefined : clock.monotonicMs() - Math.max(...seen);
+    return seen.length === 0 ? undefined : clock.monotonicMs() - seen.reduce((latest, ms) => Math.max(latest, ms));
   }
 
   #handlers(): ReturnType<typeof consulHandlers> {

@@ -11,14 +11,16 @@ import { waitForRegion } from "./reads.mjs";
 export const name = "regions";
 const JOBS = 100;
 const CONNECTIONS = 64;
-/** In multiples of the run's `seconds`, for the warm-up and again for the measurement. */
+/** In multiples of the run's `seconds`. */
 const LENGTH = 3;
+/** In multiples of the run's `few`. A compiler optimizes code after a number of calls, however long they take. */
+const WARM_UP_READS = 20;
 
 export async function run(context) {
   await alternate(context, { peer: NOMAD, stage: (cluster, sizes, record) => stage(context, cluster, sizes, record) });
 }
 
-async function stage({ basePort, directory }, cluster, { seconds }, record) {
+async function stage({ basePort, directory }, cluster, { seconds, few }, record) {
   await cluster.start();
   const { script, node, servers } = cluster;
   const place = { name: "other", region: "other", basePort: basePort + 100, directory };
@@ -36,7 +38,7 @@ async function stage({ basePort, directory }, cluster, { seconds }, record) {
     ]) {
       const load = { connections: CONNECTIONS, seconds: LENGTH * seconds, paths: jobPaths(JOBS, query) };
       await waitForRegion(entry.address, load.paths[0]);
-      await getLoad(entry.address, load);
+      for (let reads = 0; reads < WARM_UP_READS * few;) reads += (await getLoad(entry.address, load)).count;
       const beforeMs = usedMs();
       const { perSecond, count } = await getLoad(entry.address, load);
       const thousandMs = (1000 * (usedMs() - beforeMs)) / count;

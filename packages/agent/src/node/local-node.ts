@@ -52,7 +52,7 @@ function namesOwnNode(client: Client, { query }: ApiRequest, allocationId: strin
 }
 
 /** Nomad's command line adds `region=global` when it calls a node's own address, whatever that node's region is. */
-const withoutRegion = (request: ApiRequest): ApiRequest =>
+export const withoutRegion = (request: ApiRequest): ApiRequest =>
   withChanges(request, { query: new Query(withoutParameters(request.query.text, ["region"])) });
 
 /** Middleware for an agent that is a server and also a node. `client` returns undefined if it has no node. */

@@ -25,7 +25,7 @@ import { followLog } from "../logging/log-stream.js";
 import type { AgentParts } from "../parts.js";
 import { clientHealth, clientStatistics } from "./client-report.js";
 import type { ClusterAccess } from "./cluster-access.js";
-import { hasNodeSecret, serveOnNode } from "./local-node.js";
+import { hasNodeSecret, serveOnNode, withoutRegion } from "./local-node.js";
 
 interface NodeContext {
   readonly parts: AgentParts;
@@ -99,7 +99,9 @@ function authorizedByServer({ client, access, forward }: NodeContext, handler: N
     }
     if (!client.started && route.params["id"] === undefined) return forward(withDefaultNode(client, request));
     if (!isAboutThisNode(client, request, route.params["id"])) return forward(request);
-    return (await access.aclEnabled()) ? forward(withDefaultNode(client, request)) : handler(request, route);
+    if (!(await access.aclEnabled())) return handler(request, route);
+    // The request names no node, so a server must not look for this one in another region.
+    return forward(request.query.get("node_id") ? request : withNode(withoutRegion(request), client.nodeId));
   };
 }
 
@@ -113,9 +115,7 @@ function isAboutThisNode(client: Client, { query }: ApiRequest, allocationID: st
 function withDefaultNode(client: Client, request: ApiRequest): ApiRequest {
   if (request.query.get("node_id")) return request;
   if (!client.started) throw httpErrors.nodeStarting();
-  // With the ID, a server would otherwise look for this node in the region that the query names.
-  const query = new Query(withoutParameters(request.query.text, ["region"]));
-  return withNode(withChanges(request, { query }), client.nodeId);
+  return withNode(request, client.nodeId);
 }
 
 /** A change of metadata can name its node in the body. This copies the node's ID to the query. */

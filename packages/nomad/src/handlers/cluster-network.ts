@@ -16,9 +16,13 @@ import type { Handlers } from "./nomad-context.js";
 export const clusterNetworkHandlers = {
   listJobNames: (view, { params, namespace }) => {
     const key = jobKey(namespace, params.id);
-    if (!view.get("jobs", key)) return { missing: "job not found", index: view.rowIndex("jobs", key) };
+    const job = view.get("jobs", key);
+    if (!job) return { missing: "job not found", index: view.rowIndex("jobs", key) };
     const groups = view.withPrefix("clusterNetwork", NETWORK_KEYS.groups(namespace, params.id)) as GroupEntry[];
-    return { data: groups.map(groupNames), index: view.rowIndex("clusterNetworkScopes", namespace) };
+    return {
+      data: groups.map(groupNames),
+      index: Math.max(job.CreateIndex, view.rowIndex("clusterNetworkScopes", namespace)),
+    };
   },
 
   /**

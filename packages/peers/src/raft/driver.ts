@@ -189,6 +189,8 @@ export class RaftDriver implements Raft {
 
   readIndex(): Promise<void> {
     if (this.#loop.stopped) return Promise.reject(raftErrors.stopped());
+    // Before the start, no tick would end the wait.
+    if (this.#loop.node === undefined) return Promise.reject(raftErrors.noLeader());
     const result = this.#reads.wait(this.#options.clock.monotonicMs());
     this.#loop.schedule();
     return result;

@@ -8,7 +8,7 @@ import type { AnyHandlers, LocalHandler, LocalResult } from "./handler.js";
 import { parseJsonBody } from "../messages/json-body.js";
 import type { ParsedRequest } from "../messages/parsed-request.js";
 import { parseMode } from "./reads.js";
-import { bodyResponse, compressedResponse, jsonResponse, TEXT_TYPE } from "../messages/response.js";
+import { bodyResponse, compressedResponse, jsonResponse, TEXT_TYPE, wantsPretty } from "../messages/response.js";
 
 export type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 
@@ -147,5 +147,7 @@ function localResponse(source: ApiRequest, result: LocalResult): ApiResponse | P
   if (data !== undefined) return jsonResponse(source, status, data, headers);
   const body = bytes ?? (text === undefined ? undefined : Buffer.from(text));
   if (body === undefined) return bodyResponse(status, Buffer.alloc(0), "", headers);
+  // The listener indents these bytes, and then compresses them.
+  if (wantsPretty(source)) return bodyResponse(status, body, contentType, headers);
   return compressedResponse(source, status, body, contentType, headers);
 }

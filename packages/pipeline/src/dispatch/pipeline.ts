@@ -369,12 +369,7 @@ export class Pipeline implements RequestServer {
   }
 
   async #stream(request: Mutable<ParsedRequest>): Promise<ApiResponse> {
-    try {
-      await checkAccess(this.#localDispatch, request);
-    } catch (error) {
-      // The token may be among the rows that have not arrived yet.
-      throw this.#context.hasCaughtUp?.() === false ? httpErrors.noState({}, error) : error;
-    }
+    await checkAccess(this.#localDispatch, request);
     const identity = new RevalidatedIdentity(request.identity, () => this.#access.authenticate(request.source));
     request.identity = identity;
     if (request.endpoint.body === "required" || request.endpoint.body === "optional")
@@ -401,7 +396,10 @@ export class Pipeline implements RequestServer {
     longLived.once("close", () => timer.clear());
   }
 
-  #failed(request: ApiRequest, error: unknown): ApiResponse {
+  #failed(request: ApiRequest, thrown: unknown): ApiResponse {
+    // The token may be among the rows that have not arrived yet.
+    const isUnfounded = refusesReadersToken(request, thrown) && this.#context.hasCaughtUp?.() === false;
+    const error = isUnfounded ? httpErrors.noState({}, thrown) : thrown;
     // A broken invariant stops the process, rather than letting it continue with a corrupt state.
     if (error instanceof InvariantError)
       process.nextTick(() => {
@@ -414,6 +412,12 @@ export class Pipeline implements RequestServer {
     return withErrorHeaders(this.#dialect.error(error, request.path), error, this.#context.config.region);
   }
 }
+
+const refusesReadersToken = (request: ApiRequest, error: unknown): boolean =>
+  request.method === "GET" &&
+  error instanceof SteppeError &&
+  (error.status === 401 || error.status === 403) &&
+  ["x-nomad-token", "x-consul-token", "authorization"].some((name) => Boolean(request.header(name)));
 
 const isRegional = ({ regional = true }: Endpoint, query: Query): boolean =>
   typeof regional === "boolean" ? regional : regional.some((name) => Boolean(query.get(name)));

@@ -112,7 +112,7 @@ export class Reads {
     const source = handled as ListSource;
     const index =
       source.join === undefined ? view.tableIndex(source.table) : view.tableIndex(source.table, source.join);
-    return { index, result: undefined, source, json: undefined };
+    return { index: Math.max(index, source.index ?? 0), result: undefined, source, json: undefined };
   }
 
   /** Blocks until the result's index exceeds the client's, or until the timeout. */

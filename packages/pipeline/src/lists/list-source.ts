@@ -35,6 +35,8 @@ export interface ListSource<Row = AnyRow, Joined = AnyRow> {
   where?(row: Row): boolean;
   /** Part of the cache key. It distinguishes sources of one endpoint whose `stub`, `datum` or `where` differ. */
   readonly variant?: string;
+  /** The index of the last change to what the entries take from other tables than `table` and `join`. */
+  readonly index?: number;
 }
 
 /** Infers a list source's row types from `table` and `join`. */

@@ -87,6 +87,8 @@ export class RegionForwarder {
       try {
         const statusOf = this.#statusFunction(region, address, isRead);
         const response = await hop.forward(attempt, address, mark, { role: "server", region }, statusOf);
+        // A server that has returned must not lose reads until its next probe.
+        if (this.#probes !== undefined) this.#probes.use(region, address).silentRounds = 0;
         if (response.status < 500 || !isRead) return response;
         // That server has already waited for an election. The client must not wait for it at each of the others.
         if (response.headers[NO_LEADER_HEADER] === region)
@@ -113,7 +115,8 @@ export class RegionForwarder {
     const { method, query } = request;
     const prefersLeader = method === "GET" && !query.has("stale") && !query.has("consistent") && !mayWait(request);
     const ranks = addresses.map((address) => probes.use(region, address).rank(prefersLeader));
-    return addresses.splice(ranks.indexOf(Math.min(...ranks)), 1)[0];
+    const best = ranks.reduce((lowest, rank) => Math.min(lowest, rank), Infinity);
+    return addresses.splice(ranks.indexOf(best), 1)[0];
   }
 
   /** A write is abandoned only when gossip says that its server has failed, because it cannot be repeated. */

@@ -32,6 +32,7 @@ export interface ApiOptions {
 }
 
 const BODY_BYTES_MAX = 16 * 1024 * 1024;
+const BATCHED_BYTES_MAX = 8 * 1024;
 
 /**
  * The whole API as one middleware with its own router. Express would try hundreds of routes one by one, and supports
@@ -112,12 +113,19 @@ function routeRequests(options: ApiOptions): Middleware {
         onError(error);
       }
     };
-    if (result instanceof Promise) result.then(write, onError);
+    // The responses to forwarded reads arrive one by one, each in its own callback.
+    if (result instanceof Promise)
+      result.then(
+        (ready) => (request.method === "GET" && isShort(ready) ? batch.add(() => write(ready)) : write(ready)),
+        onError,
+      );
     // Only short bodies are strings.
     else if (typeof result.body === "string") batch.add(() => write(result));
     else write(result);
   };
 }
+
+const isShort = ({ body }: ApiResponse): boolean => body instanceof Uint8Array && body.length <= BATCHED_BYTES_MAX;
 
 /** Logs one debug line per completed request, to show what a client really sends. Secrets in the query are hidden. */
 function logRequest({ method, url = "" }: IncomingMessage, response: ServerResponse, logger: Logger): void {

@@ -2,6 +2,8 @@ import { afterEach, expect, test } from "@jest/globals";
 
 import { until } from "../../../../test/support/until.js";
 import { ManualClock } from "../../../shared/test/manual-clock.js";
+import { httpErrors } from "../../src/errors.js";
+import { openAccess } from "../../src/messages/access.js";
 import { textResponse } from "../../src/messages/response.js";
 import { run, type Running } from "./fixture.js";
 
@@ -19,6 +21,16 @@ test("a server that has never caught up forwards a stale read, or catches up fir
   server.raft.follow(0);
   for (const path of ["/v1/jobs?stale", "/v1/operator/snapshot?stale"])
     expect(await server.get(path)).toMatchObject({ status: 500, headers: { "x-steppe-no-state": "global" } });
+});
+
+test("it does not call a token invalid either", async () => {
+  const access = { ...openAccess, authenticate: () => Promise.reject(httpErrors.permissionDenied()) };
+  let hasCaughtUp = false;
+  server = await run({ hasCaughtUp: () => hasCaughtUp, access });
+  const status = async () => (await server.get("/v1/client/stats", { "X-Nomad-Token": "t" })).status;
+  expect(await status()).toBe(500);
+  hasCaughtUp = true;
+  expect(await status()).toBe(403);
 });
 
 test("a default blocking query ends at a leader that is cut off, and a stale one goes on", async () => {

@@ -19,6 +19,7 @@ export const clusterEndpoints = defineEndpoints({
     method: "GET",
     path: "/v1/operator/raft/configuration",
     kind: "local",
+    readsState: "current",
     capability: "operator:read",
     summary: "The servers of Raft's configuration.",
   },

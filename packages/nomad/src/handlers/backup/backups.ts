@@ -13,7 +13,7 @@ import { isNamed, selectVolumes, storedBackups } from "./selection.js";
 import { setUpBackups } from "./setup.js";
 import { backupStatus } from "./status.js";
 
-const STATUS_TABLES = ["backupSettings", "backupSets", "hostVolumes"] as const;
+const STATUS_TABLES = ["jobs", "backupSettings", "backupSets", "hostVolumes"] as const;
 
 export const backupHandlers = {
   saveSnapshot,

@@ -7,6 +7,7 @@ import type { AgentOperations, ServerContext } from "@steppe/server-context";
 import {
   type ApiRequest,
   type ApiResponse,
+  httpErrors,
   type LocalResult,
   type ParsedRequest,
   type StreamResult,
@@ -173,7 +174,7 @@ function forwarderFor(
   const self = members.self();
   if (nodeID !== "") {
     const node = state.get("nodes", nodeID);
-    if (node === undefined) throw errors.nodeNotFound();
+    if (node === undefined) throw context.hasCaughtUp?.() === false ? httpErrors.noState() : errors.nodeNotFound();
     if (node.ID === context.client?.nodeID()) return undefined;
     // A server authorizes the request again, and so needs the token.
     const server = members.members().find(({ id, httpAddress }) => httpAddress === node.HTTPAddr && id !== self.id);

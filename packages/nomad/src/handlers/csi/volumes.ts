@@ -94,6 +94,7 @@ export function csiVolumeList(view: ReadView, { query }: ParsedRequest): ReturnT
     allowed: (caller, { Namespace }) => caller.allows(CSI_LIST_CAPABILITY, Namespace),
     where: ({ Namespace, ID, PluginID }) =>
       (pluginID === "" || PluginID === pluginID) && (nodeID === "" || onNode.has(jobKey(Namespace, ID))),
+    index: Math.max(csiPluginsIndex(view), view.tableIndex("csiClaims")),
     // The entries are cached, so the variant has everything in them that does not come from the row.
     variant: JSON.stringify(["csi", pluginID, nodeID, [...onNode], [...plugins].map(([id, p]) => [id, healthOf(p)])]),
   });

@@ -45,7 +45,8 @@ export const jobReadHandlers = {
         const isPaged = query.has("per_page") || query.has("reverse");
         const ordered = isPaged ? [...wanted].sort((a, b) => (pageKey(a) < pageKey(b) ? -1 : 1)) : wanted;
         const { rows, ...next } = pageOf(ordered, query, pageKey);
-        return { data: rows.map(render), index: view.valueIndex("allocations", "byJob", key), ...next };
+        const index = Math.max(view.valueIndex("allocations", "byJob", key), identityIndex(view, key));
+        return { data: rows.map(render), index, ...next };
       },
     });
   },

@@ -16,16 +16,18 @@ interface PredecessorWait {
   readonly index: number;
 }
 
-export function predecessorWait(view: ReadView, alloc: Allocation): PredecessorWait | undefined {
-  if (alloc.ClientStatus !== AllocClientStatus.pending || serverTerminal(alloc)) return undefined;
+export function predecessorWait(view: ReadView, alloc: Allocation): PredecessorWait {
+  const isPending = alloc.ClientStatus === AllocClientStatus.pending && !serverTerminal(alloc);
   let index = 0;
+  let awaitedID: string | undefined;
   for (const id of predecessorsOf(alloc)) {
     const previous = view.get("allocations", id);
     // With `start_first` or a `disconnect` block, the predecessor is meant to run beside its replacement.
     if (!previous || previous.NodeID === alloc.NodeID || !serverTerminal(previous)) continue;
     const node = clientTerminal(previous) ? undefined : view.get("nodes", previous.NodeID);
-    if (node && !isUnreachableNode(node)) return { awaitedID: id, index };
+    if (isPending && node && !isUnreachableNode(node)) awaitedID ??= id;
+    // These count during and after the wait too, or the index would fall when the allocation starts.
     index = Math.max(index, previous.ModifyIndex, node?.ModifyIndex ?? 0);
   }
-  return { index };
+  return awaitedID === undefined ? { index } : { awaitedID, index };
 }

@@ -119,14 +119,15 @@ export const nodeAgentHandlers = {
     // Send only stubs of allocations that the agent already has, so that a placement on a full node stays cheap.
     const seenIndex = request.query.integer("index") ?? 0;
     const full = request.query.get("jobs") === "once" ? withJobsOnce() : (alloc: Allocation) => alloc;
-    const data = all.filter(isAssigned).map((alloc) => {
+    const data = all.flatMap((alloc) => {
+      const wait = predecessorWait(view, alloc);
+      index = Math.max(index, wait.index);
+      if (!isAssigned(alloc)) return [];
       const row = alloc.AllocModifyIndex > seenIndex ? full(alloc) : assignmentStub(alloc);
       const disk = assignedDisk(view, alloc);
       if (disk?.DiskReleased) index = Math.max(index, releaseIndex(view, alloc));
       const confinement = assignedConfinement(view, alloc, config.settings.cluster_network_range);
-      const wait = predecessorWait(view, alloc);
-      index = Math.max(index, wait?.index ?? 0);
-      const awaited = wait?.awaitedID === undefined ? undefined : { AwaitedAllocation: wait.awaitedID };
+      const awaited = wait.awaitedID === undefined ? undefined : { AwaitedAllocation: wait.awaitedID };
       return disk || confinement || awaited ? { ...row, ...disk, ...confinement, ...awaited } : row;
     });
     return { data, index };

@@ -7,7 +7,6 @@ import {
   clientTerminal,
   DISK_ATTRIBUTES,
   diskReceivedMessage,
-  type Evaluation,
   findGroup,
   keepsDisk,
   type Node,
@@ -63,9 +62,8 @@ export function assignedDisk(view: ReadView, alloc: Allocation): AssignedDisk | 
 export function releaseIndex(view: ReadView, alloc: Allocation): number {
   if (!isPurged(view, alloc)) return view.get("allocations", alloc.NextAllocation ?? "")?.ModifyIndex ?? 0;
   const key = jobKey(alloc.Namespace, alloc.JobID);
-  const newest = (highest: number, { CreateIndex }: Evaluation): number => Math.max(highest, CreateIndex);
   // A purge leaves only its evaluation. The index of the table of jobs would wake the node for every other job.
-  return view.get("jobs", key)?.CreateIndex ?? view.byIndex("evaluations", "byJob", key).reduce(newest, 0);
+  return view.get("jobs", key)?.CreateIndex ?? view.valueIndex("evaluations", "byJob", key);
 }
 
 /** The collector deletes such allocations before their job, so only a purge leaves them without it. */

@@ -68,9 +68,11 @@ export const serviceHandlers = {
 
   listJobServices: (view, { params, namespace }) => {
     const key = jobKey(namespace, params.id);
-    if (!view.get("jobs", key)) return { missing: "job not found", index: view.rowIndex("jobs", key) };
+    const job = view.get("jobs", key);
+    if (!job) return { missing: "job not found", index: view.rowIndex("jobs", key) };
     const rows = view.byIndex("serviceRegistrations", "byJob", key).filter(isNomadService);
-    return { rows, render: toNomadService, index: view.valueIndex("serviceRegistrations", "byJob", key) };
+    const index = Math.max(job.CreateIndex, view.valueIndex("serviceRegistrations", "byJob", key));
+    return { rows, render: toNomadService, index };
   },
 
   listAllocationServices: (view, request) => {
@@ -79,7 +81,8 @@ export const serviceHandlers = {
     if (!alloc) return { missing: "alloc not found", index: view.rowIndex("allocations", id) };
     requireNamespace(request, alloc);
     const rows = view.byIndex("serviceRegistrations", "byAlloc", id).filter(isNomadService);
-    return { rows, render: toNomadService, index: view.valueIndex("serviceRegistrations", "byAlloc", id) };
+    const index = Math.max(alloc.CreateIndex, view.valueIndex("serviceRegistrations", "byAlloc", id));
+    return { rows, render: toNomadService, index };
   },
 
   updateNodeServices: async (context, request) => {

@@ -44,7 +44,8 @@ export const hostVolumeHandlers = {
     if (row === undefined) return { missing: "volume not found", index: view.tableIndex("hostVolumes") };
     requireNamespace(request, row);
     const users = usersOf(view, row).map((alloc) => allocListStub(alloc, { resources: false, taskStates: true }));
-    return { data: { ...row, Allocations: users }, index: row.ModifyIndex };
+    const index = Math.max(row.ModifyIndex, view.valueIndex("allocations", "byNode", row.NodeID));
+    return { data: { ...row, Allocations: users }, index };
   },
 
   createHostVolume: (context, request) => putVolume(context, request, "create"),
