@@ -1,7 +1,7 @@
 import type { Server } from "node:http";
 
 import type { LeaderLoop } from "@steppe/leader";
-import { type AccessControl, closeServer, createHttpServer, listen, Pipeline } from "@steppe/pipeline";
+import { type AccessControl, closeServer, createHttpServer, listen, Pipeline, withChanges } from "@steppe/pipeline";
 import type { SideApiOptions } from "@steppe/server-context";
 
 import { controllerAccess } from "./access.js";
@@ -51,7 +51,11 @@ export class ControllerApi {
       access: this.#access,
       handlers: controllerHandlers({ settings, reports, statuses, hosts, instances, leases }),
       callLeader: options.callLeader,
-      forwardToRegion: options.forwardToRegion,
+      // The body is read first, because the middleware's timeout and the limit on its size do not apply to a stream.
+      forwardToRegion: async (request, region) => {
+        const whole = request.method === "GET" ? request : withChanges(request, { body: await request.readBody() });
+        return options.forwardToRegion(whole, region);
+      },
       ...(options.leaderWaitMs === undefined ? {} : { leaderWaitMs: options.leaderWaitMs }),
     });
     this.middleware = new ControllerMiddleware({

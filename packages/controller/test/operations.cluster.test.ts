@@ -396,7 +396,12 @@ describe("the codes of the seed", () => {
       ["", "ErrorId"],
       ["/edge/v1", "errorId"],
     ] as const)
-      for (const path of ["/host/register", `/host/${host.id}/updatestatus`, "/engine/create"]) {
+      for (const path of [
+        "/host/register",
+        `/host/${host.id}/updatestatus`,
+        "/engine/create",
+        "/host/register?region=eu",
+      ]) {
         const headers = ["Host: h", `Authorization: Bearer ${host.token}`, "Content-Type: application/json"];
         const socket = connect(world.api.address?.port ?? 0, "127.0.0.1");
         let [answer, closed] = ["", false];

@@ -172,6 +172,17 @@ async function checkWatchers(blocking: readonly Read[]): Promise<void> {
   for (const read of blocking) check("changes", read, changed.has(read), "no step has changed it");
 }
 
+test("the DNS of a server without state does not deny that a name exists", async () => {
+  for (const kind of ["service", "node", "query"]) expect(await resolveAt("new", `x.${kind}.consul`)).toBe("ESERVFAIL");
+  expect(await resolveAt(site.leader, "none.service.consul")).toBe("ENOTFOUND");
+});
+
+test("`server_id=leader` is the leader of the region, and without an ID the agent means itself", async () => {
+  const idOf = async (agent: string, query: string) =>
+    (await site.cluster.json<{ AgentID: string }>(agent, `/v1/agent/host?${query}`)).AgentID;
+  expect(await idOf("eu-1", "region=us&server_id=leader")).toBe(await idOf(site.leader, "region=eu"));
+});
+
 test("every read keeps the common rules, or has a reason not to", async () => {
   ids["storage"] = FAKE_NODE;
   await withFakeNode({ address: `http://${site.cluster.agent(site.leader).http}`, token: ROOT }, async () => {
@@ -188,15 +199,4 @@ test("every read keeps the common rules, or has a reason not to", async () => {
     unexplained: [],
     needless: [],
   });
-});
-
-test("the DNS of a server without state does not deny that a name exists", async () => {
-  for (const kind of ["service", "node", "query"]) expect(await resolveAt("new", `x.${kind}.consul`)).toBe("ESERVFAIL");
-  expect(await resolveAt(site.leader, "none.service.consul")).toBe("ENOTFOUND");
-});
-
-test("`server_id=leader` is the leader of the region, and without an ID the agent means itself", async () => {
-  const idOf = async (agent: string, query: string) =>
-    (await site.cluster.json<{ AgentID: string }>(agent, `/v1/agent/host?${query}`)).AgentID;
-  expect(await idOf("eu-1", "region=us&server_id=leader")).toBe(await idOf(site.leader, "region=eu"));
 });

@@ -2,7 +2,7 @@
 import { generateKeyPairSync } from "node:crypto";
 
 import { startMockAuthority } from "../../../packages/access/test/https/mock-authority.js";
-import { until } from "../until.js";
+import { notYet, until } from "../until.js";
 import type { Api, Site } from "./site.js";
 
 /** By the name that a path has in angle brackets. */
@@ -243,6 +243,10 @@ export const CHANGES: readonly Step[] = [
   ["consul", "PUT /v1/catalog/deregister", { Node: "x", CheckID: "x" }],
   ["consul", "PUT /v1/catalog/deregister", { Node: "x", ServiceID: "x" }],
   ["consul", "PUT /v1/catalog/deregister", { Node: "x" }],
+  async (site) => {
+    await site.cluster.kill("eu-1", "SIGKILL");
+    await until(() => site.write("http", "DELETE /v1/cluster/region/eu").catch(notYet), "the removal of eu", 60_000);
+  },
   // The objects that have a name, and no ID, come back.
   ...upserts(1).filter(([, line]) => !line.includes("<")),
   (site) => site.cluster.kill("node", "SIGKILL"),
