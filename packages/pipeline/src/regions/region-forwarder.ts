@@ -80,10 +80,12 @@ export class RegionForwarder {
     const startMs = this.#clock.monotonicMs();
     let failure: unknown = "all its known servers have failed";
     let refusal: ApiResponse | undefined;
-    let untried = known.filter(({ failed }) => failed !== true).map(({ address }) => address);
+    let untried = known.map(({ address }) => address);
+    let usable = known.filter(({ failed }) => failed !== true).map(({ address }) => address);
     for (let attempt = request; ; attempt = withRemainingWait(request, this.#clock.monotonicMs() - startMs)) {
-      const address = this.#takeBest(untried, request, region);
+      const address = this.#chooseServer(usable, request, region);
       if (address === undefined) break;
+      untried.splice(untried.indexOf(address), 1);
       try {
         const statusOf = this.#statusFunction(region, address, isRead);
         const response = await hop.forward(attempt, address, mark, { role: "server", region }, statusOf);
@@ -99,24 +101,25 @@ export class RegionForwarder {
         if (error instanceof SteppeError) throw error;
         failure = error;
       }
-      untried = untried.filter((other) => !this.#hasFailed(region, other));
+      // A server that had failed at first may have returned during a blocking query.
+      usable = untried.filter((other) => !this.#hasFailed(region, other));
     }
     if (refusal !== undefined) return refusal;
     throw httpErrors.regionUnreachable({ region, reason: errorMessage(failure) }, failure);
   }
 
-  /** Removes the server that is to be tried next from the list, and returns it. */
-  #takeBest(addresses: string[], request: ApiRequest, region: string): string | undefined {
+  /** The server that is to be tried next. It reorders the list. */
+  #chooseServer(addresses: string[], request: ApiRequest, region: string): string | undefined {
     const { random } = this.#options;
     const probes = this.#probes;
     if (random !== undefined) shuffle(addresses, random);
-    if (probes === undefined) return addresses.shift();
+    if (probes === undefined) return addresses[0];
     // A follower would pass such a read on to the leader. The connections of watchers are spread over all servers.
     const { method, query } = request;
     const prefersLeader = method === "GET" && !query.has("stale") && !query.has("consistent") && !mayWait(request);
     const ranks = addresses.map((address) => probes.use(region, address).rank(prefersLeader));
     const best = ranks.reduce((lowest, rank) => Math.min(lowest, rank), Infinity);
-    return addresses.splice(ranks.indexOf(best), 1)[0];
+    return addresses[ranks.indexOf(best)];
   }
 
   /** A write is abandoned only when gossip says that its server has failed, because it cannot be repeated. */

@@ -76,6 +76,15 @@ test.each([
   expect(bad.requests).toHaveLength(1);
 });
 
+test("a read moves to a server that has returned while it waited", async () => {
+  const first = { ...(await remote("first", "", hold)), failed: false };
+  const second = { ...(await remote("second", "")), failed: true };
+  const { send, finish } = forwarderTo([first, second], { probes: false });
+  const pending = send("/v1/jobs?index=5");
+  [first.failed, second.failed] = [true, false];
+  expect((await finish(pending)).text).toBe("second");
+});
+
 test("a write stays at its silent server", async () => {
   const [bad, good] = [await remote("bad", undefined, hold), await remote("good", "leader")];
   const { send, finish } = forwarderTo([bad, good]);
