@@ -19,7 +19,7 @@ interface Link {
   readonly mtu: number;
   readonly address?: string;
   readonly flags: readonly string[];
-  readonly linkinfo?: { readonly info_data?: { readonly local?: string } };
+  readonly ifalias?: string;
   readonly addr_info?: readonly { readonly local?: string }[];
 }
 interface Route {
@@ -90,24 +90,35 @@ export async function syncLinks(layout: Layout, peers: readonly NodeEntry[], und
 }
 
 async function syncDevice({ subnet, gateway }: Layout, underlay: Underlay): Promise<number> {
-  const links = await list<Link>("ip", "-details address show");
+  const links = await list<Link>("ip", "link show");
   const underlayMtu = links.find(({ ifname }) => ifname === underlay.device)?.mtu ?? MTU_MAX;
   const mtu = Math.min(MTU_MAX, underlayMtu - OVERHEAD_BYTES);
   const found = links.find(({ ifname }) => ifname === VXLAN_DEVICE);
-  const kept = found?.address === macOf(subnet) && found.linkinfo?.info_data?.local === underlay.address && found;
+  const kept = found?.address === macOf(subnet) && (await localAddressOf(found)) === underlay.address && found;
+  const [addresses] = kept ? await list<Link>("ip", `address show dev ${VXLAN_DEVICE}`) : [];
   const options = `id 1 local ${underlay.address} dstport ${VXLAN_PORT} nolearning gbp`;
   const commands = [
     found && !kept && `link del ${VXLAN_DEVICE}`,
     !kept && `link add ${VXLAN_DEVICE} address ${macOf(subnet)} type vxlan ${options}`,
+    !(kept && kept.ifalias) && `link set ${VXLAN_DEVICE} alias ${underlay.address}`,
     !(kept && kept.mtu === mtu && kept.flags.includes("UP")) && `link set ${VXLAN_DEVICE} mtu ${mtu} up`,
-    !(kept && kept.addr_info?.some(({ local }) => local === gateway)) &&
-      `address add ${gateway}/32 dev ${VXLAN_DEVICE}`,
+    !addresses?.addr_info?.some(({ local }) => local === gateway) && `address add ${gateway}/32 dev ${VXLAN_DEVICE}`,
   ];
   await runBatch(
     "ip",
     commands.filter((command) => typeof command === "string"),
   );
   return mtu;
+}
+
+/**
+ * The device's alias repeats its local address, because on Ubuntu 24.04 with Linux 6.14 or later, `ip -details` prints
+ * invalid JSON for a VXLAN device, or crashes. A device from 0.2.0 has no alias, and is replaced if `ip` crashes.
+ */
+async function localAddressOf({ ifalias }: Link): Promise<string | undefined> {
+  if (ifalias) return ifalias;
+  const text = await runProgram("ip", ["-details", "link", "show", "dev", VXLAN_DEVICE]).catch(() => "");
+  return /\blocal (\S+)/.exec(text)?.[1];
 }
 
 /** The routes and entries go with the device. @throws `networkFailed` */
