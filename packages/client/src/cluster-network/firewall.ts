@@ -15,6 +15,7 @@ import {
   SUBNETS_PER_VIRTUAL,
 } from "@steppe/structs";
 
+import { DOCKER_USER_CHAIN } from "../network/iptables.js";
 import { chainByAddress, type Chains, type OwnedTable, type OwnedTables } from "../network/owned-chains.js";
 import { type Layout, VXLAN_DEVICE, VXLAN_PORT } from "./layout.js";
 import type { Member } from "./members.js";
@@ -141,7 +142,7 @@ function forwarding({ layout, deadTargets }: FirewallInput): OwnedTable {
   ];
   return {
     jumps: { INPUT: `${CHAIN_PREFIX}INPUT`, FORWARD: `${CHAIN_PREFIX}FORWARD`, OUTPUT: `${CHAIN_PREFIX}OUTPUT` },
-    shared: [ADMIN_CHAIN],
+    shared: [ADMIN_CHAIN, DOCKER_USER_CHAIN],
     chains: {
       ...chainByAddress(
         `${CHAIN_PREFIX}DEAD`,
@@ -157,6 +158,7 @@ function forwarding({ layout, deadTargets }: FirewallInput): OwnedTable {
         ...rejections,
         `-s ${subnet} -j ${ADMIN_CHAIN}`,
         `! -s ${subnet} -d ${subnet} -j ${ADMIN_CHAIN}`,
+        `! -s ${range} -d ${subnet} -m conntrack --ctstate DNAT --ctdir ORIGINAL -j ${DOCKER_USER_CHAIN}`,
         `-s ${subnet} -j ACCEPT`,
         `-i ${VXLAN_DEVICE} -s ${range} -d ${subnet} -j ACCEPT`,
         `-d ${subnet} -m conntrack --ctstate ESTABLISHED,RELATED,DNAT -j ACCEPT`,

@@ -11,6 +11,7 @@ import {
 } from "./attachment.js";
 import {
   deleteRule,
+  DOCKER_USER_CHAIN,
   ensureChain,
   ensureRule,
   FAMILIES,
@@ -25,7 +26,7 @@ import {
  * - `portmap`: the rules of that plugin, which translate the node's ports to the allocation's.
  * - `portRanges`: our rules, which do the same for an allocation with many ports.
  * - `masquerade`: the rules of a plugin with `ipMasq`, which give outgoing connections the node's address.
- * - `publishedPorts`: our rule, which accepts the connections that `portmap` has translated.
+ * - `publishedPorts`: our rules, which accept the connections that `portmap` has translated, after `DOCKER-USER`.
  * - `loopbackPorts`: our rule, which keeps other machines from ports on 127.0.0.1.
  */
 export type RuleKind = "firewall" | "portmap" | "portRanges" | "masquerade" | "publishedPorts" | "loopbackPorts";
@@ -51,6 +52,8 @@ const SAVED_RULES: Readonly<Record<RuleKind, RegExp>> = {
   loopbackPorts: new RegExp(`^-A PREROUTING .*${LOOPBACK_PORTS}([\\d.]+)`, "gm"),
 };
 
+const SAVED_DOCKER_USER_RULES = new RegExp(`^-A CNI-FORWARD -d (\\S+)/\\d+ .*-j ${DOCKER_USER_CHAIN}$`, "gm");
+
 /** The rules of a kind have no effect without these jumps, which all allocations share. */
 const SAVED_JUMPS: Readonly<Partial<Record<RuleKind, readonly RegExp[]>>> = {
   firewall: [/^-A FORWARD .*-j CNI-FORWARD$/m],
@@ -60,7 +63,9 @@ const SAVED_JUMPS: Readonly<Partial<Record<RuleKind, readonly RegExp[]>>> = {
 /** The addresses that have working rules of a kind, by the output of `iptables-save` or `ip6tables-save`. */
 export function addressesWithRules(saved: string, kind: RuleKind): Set<string> {
   if (SAVED_JUMPS[kind]?.some((jump) => !jump.test(saved))) return new Set();
-  return new Set([...saved.matchAll(SAVED_RULES[kind])].map(([, address = ""]) => address));
+  const addressesIn = (rules: RegExp): string[] => [...saved.matchAll(rules)].map(([, address = ""]) => address);
+  const checked = kind === "publishedPorts" ? new Set(addressesIn(SAVED_DOCKER_USER_RULES)) : undefined;
+  return new Set(addressesIn(SAVED_RULES[kind]).filter((address) => checked?.has(address) !== false));
 }
 
 /** The addresses of an allocation that need rules, for each kind. Backends other than iptables are left out. */
@@ -126,14 +131,29 @@ function publishedPortsRule(address: string): Rule {
   return { family: familyOf(address), table: "filter", chain: "CNI-FORWARD", words };
 }
 
+/** It precedes `publishedPortsRule`. The plugin's jump stands above Docker's own jump to that chain. */
+function dockerUserRule(address: string): Rule {
+  const matches = ["-d", address, "-m", "conntrack", "--ctstate", "DNAT", "--ctdir", "ORIGINAL"];
+  return { ...publishedPortsRule(address), words: [...matches, "-j", DOCKER_USER_CHAIN] };
+}
+
 /** @throws `networkFailed` */
 export async function openPublishedPorts(attachment: Attachment, result: AttachmentResult): Promise<void> {
-  for (const address of neededRules(attachment, result).publishedPorts) await ensureRule(publishedPortsRule(address));
+  for (const address of neededRules(attachment, result).publishedPorts) {
+    const [check, accept] = [dockerUserRule(address), publishedPortsRule(address)];
+    if (!(await hasRule(check))) {
+      await ensureChain({ ...check, chain: DOCKER_USER_CHAIN });
+      await deleteRule(accept);
+      await ensureRule(check);
+    }
+    await ensureRule(accept);
+  }
 }
 
 /** @throws `networkFailed` */
 export async function closePublishedPorts(attachment: Attachment, result: AttachmentResult): Promise<void> {
-  for (const address of neededRules(attachment, result).publishedPorts) await deleteRule(publishedPortsRule(address));
+  for (const address of neededRules(attachment, result).publishedPorts)
+    for (const rule of [publishedPortsRule(address), dockerUserRule(address)]) await deleteRule(rule);
 }
 
 /**

@@ -5,6 +5,9 @@ import { runProgram } from "./run-program.js";
 export const FAMILIES = ["iptables", "ip6tables"] as const;
 export type Family = (typeof FAMILIES)[number];
 
+/** Where operators close the published ports of containers, as Docker's manual tells them to. */
+export const DOCKER_USER_CHAIN = "DOCKER-USER";
+
 export interface Rule {
   readonly family: Family;
   readonly table: "filter" | "nat" | "raw";
@@ -33,7 +36,12 @@ export async function deleteRule(rule: Rule): Promise<void> {
 /** Creates the chain of the rule, unless it exists. @throws `networkFailed` */
 export async function ensureChain(rule: Rule): Promise<void> {
   const chain = { ...rule, words: [] };
-  if (!(await succeeds(run("--list-rules", chain)))) await run("--new-chain", chain);
+  const exists = (): Promise<boolean> => succeeds(run("--list-rules", chain));
+  if (await exists()) return;
+  await run("--new-chain", chain).catch(async (error: unknown) => {
+    // Another allocation, or Docker, may have created it meanwhile.
+    if (!(await exists())) throw error;
+  });
 }
 
 /** Deletes and adds rules in one transaction. Rules are lines of `iptables-save`. @throws `networkFailed` */
