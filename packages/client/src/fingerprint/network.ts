@@ -19,6 +19,8 @@ const DEFAULT_MBITS = 1_000;
 
 export interface NetworkOptions {
   interfaceName: string | undefined;
+  /** Ports get this address if the interface has several. Some providers add the private one after the public one. */
+  advertised: string;
   speedMBits: number | undefined;
   /** The network modes that groups can use besides `host`. */
   modes: readonly string[];
@@ -36,7 +38,9 @@ export async function fingerprintNetwork(options: NetworkOptions): Promise<Netwo
   const mbits = options.speedMBits || (await linkSpeed(device)) || DEFAULT_MBITS;
   // Link-local addresses are skipped: they need a zone ID, so a service cannot advertise them.
   const found = (interfaces[device] ?? []).filter((address) => !/^fe80:/i.test(address.address));
-  const addresses = found.sort((a, b) => Number(a.family === "IPv6") - Number(b.family === "IPv6"));
+  const rank = ({ family, address }: os.NetworkInterfaceInfo): number =>
+    (family === "IPv6" ? 2 : 0) + (address === options.advertised ? 0 : 1);
+  const addresses = found.sort((a, b) => rank(a) - rank(b));
   return {
     attributes: addresses[0] ? { "unique.network.ip-address": addresses[0].address } : {},
     networks: [

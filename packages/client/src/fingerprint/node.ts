@@ -1,3 +1,4 @@
+import { splitAddress } from "@steppe/api";
 import type { Driver } from "@steppe/drivers";
 import { type Node, NODE_FEATURES, NodeEligibility, NodeStatus } from "@steppe/structs";
 
@@ -50,6 +51,8 @@ export async function fingerprintNode(description: NodeDescription): Promise<Nod
   const networks = await description.networks;
   const network = await fingerprintNetwork({
     interfaceName: settings.network_interface,
+    // Without `network_interface`, the agent may have chosen the advertised address by itself.
+    advertised: settings.network_interface ? splitAddress(description.httpAddress).host : "",
     speedMBits: settings.network_speed,
     modes: [...networks.lists.keys()],
     hostNetworks: settings.host_network,
