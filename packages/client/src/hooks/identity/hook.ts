@@ -30,7 +30,7 @@ class IdentityHook implements TaskHook, TaskCredentials {
   readonly #node: NodeContext;
   readonly #context: TaskContext;
   readonly #tokens: RecordPart<Readonly<Record<string, { readonly jwt: string; readonly renewAt: Deadline }>>>;
-  /** Tokens whose signing key has been removed. */
+  /** Tokens that have expired, or whose signing key has been removed. */
   readonly #revoked = new Set<string>();
   #keysCheckedAtMs = -Infinity;
 
@@ -75,18 +75,22 @@ class IdentityHook implements TaskHook, TaskCredentials {
     throw Object.assign(failure.reason as Error, { recoverable: true });
   }
 
-  /** Renews only tokens whose signing key is gone: a policy may be the cause, and a renewal can restart the task. */
+  /** Renews only tokens that are invalid: a policy may be the cause, and a renewal can restart the task. */
   async renewRevoked(): Promise<boolean> {
     const { signer, clock, logger } = this.#node;
     if (this.#revoked.size > 0 || clock.monotonicMs() - this.#keysCheckedAtMs < KEY_CHECK_INTERVAL_MS)
       return this.#revoked.size > 0;
     this.#keysCheckedAtMs = clock.monotonicMs();
     try {
-      const keyIDs = await signer.keyIDs();
+      const [keyIDs, serverTimeMs] = [await signer.keyIDs(), await this.#serverTimeMs()];
       for (const [identity, { jwt }] of Object.entries(this.#tokens.value ?? {})) {
-        if (keyIDs.has(keyIdOf(jwt))) continue;
+        const hasExpired = claimedTimeMs(jwt, "exp") <= serverTimeMs;
+        if (keyIDs.has(keyIdOf(jwt)) && !hasExpired) continue;
         const fields = { allocation: this.#context.allocation.ID, task: this.#context.task.Name, identity };
-        logger.warn("renewing a task's identity, because its signing key was removed", fields);
+        logger.warn(
+          `renewing a task's identity, because ${hasExpired ? "it has expired" : "its signing key was removed"}`,
+          fields,
+        );
         this.#revoked.add(jwt);
         this.#context.ensureAgain(this);
       }
@@ -94,6 +98,19 @@ class IdentityHook implements TaskHook, TaskCredentials {
       logger.debug("cannot check the keys of a task's identities", { error: errorMessage(error) });
     }
     return this.#revoked.size > 0;
+  }
+
+  /**
+   * A step of the clocks can end a token long before its renewal. This machine's clock may be the wrong one, so it only
+   * raises the suspicion, and a new signature shows the servers' time. NaN without a suspicion.
+   */
+  async #serverTimeMs(): Promise<number> {
+    const { signer, clock } = this.#node;
+    const { allocation, task } = this.#context;
+    const tokens = Object.entries(this.#tokens.value ?? {});
+    const [IdentityName] = tokens.find(([, { jwt }]) => claimedTimeMs(jwt, "exp") <= clock.nowMs()) ?? [];
+    if (IdentityName === undefined) return NaN;
+    return claimedTimeMs((await signer.sign({ AllocID: allocation.ID, TaskName: task.Name, IdentityName })).JWT, "iat");
   }
 
   #all(): [string, Identity][] {
@@ -112,8 +129,7 @@ class IdentityHook implements TaskHook, TaskCredentials {
     const { JWT: jwt, Expiration: expiration } = await waitUnlessAborted(context.signal, () => signer.sign(request));
     if (identity.File) await this.#write(name, identity, jwt);
     // The lifetime is measured by the clock that signed the identity, because this machine's clock may be wrong.
-    const issuedAt = decodeIdentity(jwt)?.claims["iat"];
-    const lifetimeMs = Date.parse(expiration) - (typeof issuedAt === "number" ? issuedAt * 1000 : clock.nowMs());
+    const lifetimeMs = Date.parse(expiration) - (claimedTimeMs(jwt, "iat") || clock.nowMs());
     // Renew at half of the lifetime, with jitter. A running task without a record holds a token that may be that old.
     const share = (!known && context.running ? 0.25 : 0.5) + 0.1 * random.next();
     const renewAt = deadlineIn(clock, Math.min(RENEWAL_MAX_MS, Math.max(RENEWAL_MIN_MS, lifetimeMs * share)));
@@ -138,6 +154,9 @@ class IdentityHook implements TaskHook, TaskCredentials {
     });
   }
 }
+
+/** NaN if the token lacks the claim. */
+const claimedTimeMs = (jwt: string, claim: "iat" | "exp"): number => Number(decodeIdentity(jwt)?.claims[claim]) * 1000;
 
 function keyIdOf(jwt: string): string {
   const [header = ""] = jwt.split(".", 1);
