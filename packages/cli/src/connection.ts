@@ -1,4 +1,5 @@
 import { type IncomingMessage, request as openHttp, type RequestOptions as HttpOptions } from "node:http";
+import { isIP } from "node:net";
 import type { Readable } from "node:stream";
 import type { TLSSocketOptions } from "node:tls";
 
@@ -7,7 +8,7 @@ import { acceptProgress, errorMessage, StatusError } from "@steppe/shared";
 
 import { type ConnectionSettings, tlsOptions } from "./connection-settings.js";
 import { errors, fileReason, unreachable } from "./errors.js";
-import { acceptsConnection } from "./reachability.js";
+import { acceptsConnection, completesHandshake } from "./reachability.js";
 import { type ApiRequest, type Query, type RequestArgument, type RequestOptions, route } from "./request.js";
 
 /** A response body with the headers that commands use. */
@@ -57,7 +58,7 @@ export class Connection {
     this.#tls = this.address.startsWith("https:") ? tlsOptions(settings) : undefined;
   }
 
-  /** Of several addresses, takes the first that accepts a connection. It stays in use until a request to it fails. */
+  /** Of several addresses, takes the first that completes a handshake. It stays in use until a request to it fails. */
   async chooseAddress(): Promise<string> {
     if (this.settings.addresses.length > 1) await (this.#choice ??= this.#raceAddresses());
     return this.address;
@@ -67,7 +68,12 @@ export class Connection {
     const done = new AbortController();
     const attempts = this.settings.addresses.map(async (address) => {
       const { hostname, port } = target(address);
-      if (await acceptsConnection(hostname ?? "", Number(port), done.signal)) return address;
+      const to = { host: hostname ?? "", port: Number(port) };
+      // A server with a wrong clock has a certificate that is not valid, and a frozen one still accepts connections.
+      const isUsable = this.#tls
+        ? completesHandshake({ ...to, servername: isIP(to.host) ? "" : to.host, ...this.#tls }, done.signal)
+        : acceptsConnection(to.host, to.port, done.signal);
+      if (await isUsable) return address;
       throw new Error(`${address} is unreachable`);
     });
     // If none is reachable, the request reports why.

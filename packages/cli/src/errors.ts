@@ -57,6 +57,7 @@ export const fileReason = (error: unknown): string =>
 /** Advice for a failed connection, matched against the error's code and message. The first match is used. */
 const HINTS: readonly (readonly [failure: RegExp, scheme: string, hint: string])[] = [
   [/SELF_SIGNED|UNABLE_TO_(GET|VERIFY)/, "https:", "set -ca-cert or NOMAD_CACERT to the CA certificate"],
+  [/CERT_NOT_YET_VALID/, "https:", "compare the clocks of this machine and that agent"],
   [/ALTNAME_INVALID/, "https:", "set -tls-server-name or NOMAD_TLS_SERVER_NAME to the name in the certificate"],
   [/CERTIFICATE_REQUIRED/, "https:", "set -client-cert and -client-key, or NOMAD_CLIENT_CERT and NOMAD_CLIENT_KEY"],
   [/WRONG_VERSION_NUMBER|EPROTO/, "https:", "if the agent does not use TLS, use http://"],
