@@ -16,7 +16,13 @@ export async function install() {
     process.exit(1);
   }
   if (isOlder(join(root, "node_modules/.package-lock.json"), [join(root, "package-lock.json")])) {
-    await step("Installing the dependencies", "npm", ["ci", "--no-audit", "--no-fund", "--loglevel=error"]);
+    await step("Installing the dependencies", "npm", [
+      "ci",
+      "--include=dev",
+      "--no-audit",
+      "--no-fund",
+      "--loglevel=error",
+    ]);
   }
 }
 

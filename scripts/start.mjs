@@ -14,6 +14,8 @@ const httpPort = Number(args.find((arg) => /^--?http-port=/.test(arg))?.split("=
 const address = `127.0.0.1:${httpPort}`;
 const stopping = stopOnSignals(() => console.log("\nStopping the agent and its tasks ..."));
 
+const runsTasks = process.platform === "linux";
+
 console.log("Starting a development agent (server and client in one process) ...");
 startAgent(["agent", "-dev", "-log-level=WARN", ...args], {
   onExit: (code) => {
@@ -21,18 +23,31 @@ startAgent(["agent", "-dev", "-log-level=WARN", ...args], {
   },
 });
 
-await waitFor("the agent", async () => (await request(address, "/v1/nodes")).some((node) => node.Status === "ready"));
+await (runsTasks ? runSampleJob() : describeLimits());
 
-const hello = JSON.parse(readFileSync(join(root, "cluster/jobs/hello.json"), "utf8"));
-await request(address, "/v1/jobs", { method: "PUT", body: hello });
-console.log("Registered cluster/jobs/hello.json; waiting for its process ...");
-const allocation = await waitFor(`the job (see http://${address}/ui/)`, async () => {
-  const allocations = await request(address, "/v1/job/hello/allocations");
-  return allocations.find((candidate) => candidate.ClientStatus === "running");
-});
-const job = await request(address, "/v1/job/hello");
+async function describeLimits() {
+  await waitFor("the agent", () => request(address, "/v1/jobs"));
+  console.log(`
+  Web UI      http://${address}/ui/
+  API         http://${address}/v1/jobs
 
-console.log(`
+Tasks need Linux, so the sample job is left out. The API and the command line work here.
+Ctrl-C stops the agent.`);
+}
+
+async function runSampleJob() {
+  await waitFor("the agent", async () => (await request(address, "/v1/nodes")).some((node) => node.Status === "ready"));
+
+  const hello = JSON.parse(readFileSync(join(root, "cluster/jobs/hello.json"), "utf8"));
+  await request(address, "/v1/jobs", { method: "PUT", body: hello });
+  console.log("Registered cluster/jobs/hello.json; waiting for its process ...");
+  const allocation = await waitFor(`the job (see http://${address}/ui/)`, async () => {
+    const allocations = await request(address, "/v1/job/hello/allocations");
+    return allocations.find((candidate) => candidate.ClientStatus === "running");
+  });
+  const job = await request(address, "/v1/job/hello");
+
+  console.log(`
   Job         ${job.ID} (${job.Type}, version ${job.Version}): ${job.Status}
   Allocation  ${allocation.ID.slice(0, 8)} on ${allocation.NodeName}: ${allocation.ClientStatus}
   Web UI      http://${address}/ui/
@@ -46,3 +61,4 @@ Try next, in another terminal:
   npm run cluster                                         two regions, seven processes
 
 Ctrl-C stops the agent and its tasks.`);
+}

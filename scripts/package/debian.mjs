@@ -35,7 +35,7 @@ export function assembleDebian(tree, directory, version = manifest.version, arch
     Maintainer: "The Steppe maintainers",
     "Installed-Size": sizeKiB,
     Depends: "libc6, libstdc++6, util-linux, passwd",
-    Recommends: "ca-certificates, conntrack, iproute2",
+    Recommends: "ca-certificates, conntrack, containernetworking-plugins, iproute2, iptables",
     Section: "admin",
     Priority: "optional",
     Description: `${manifest.description}\n It runs jobs on a fleet of machines, and brings its own Node.`,

@@ -7,4 +7,4 @@ if [ "$1" = agent ]; then
   . "$steppe_program/node-flags.sh"
   steppe_choose_flags ""
 fi
-exec "$here/node" $steppe_flags "$steppe_program/steppe.js" "$@"
+exec "$here/node" --use-system-ca $steppe_flags "$steppe_program/steppe.js" "$@"
