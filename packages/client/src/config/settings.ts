@@ -163,7 +163,7 @@ export const CLIENT = block({
   ),
   chroot_env: textMap("What `exec` and `java` tasks see of the machine: path on the node = path in the task"),
   cgroup_parent: unused("text", WITHOUT_SUCH),
-  cni_path: text("/opt/cni/bin:/usr/lib/cni", "Directories of CNI plugins"),
+  cni_path: text("/opt/cni/bin:/usr/lib/cni:/usr/libexec/cni", "Directories of CNI plugins"),
   cni_config_dir: text("/opt/cni/config", 'The directory for networks of `mode = "cni/NAME"`'),
   bridge_network_name: text("nomad", 'The bridge for groups with `mode = "bridge"`'),
   bridge_network_subnet: text(DEFAULT_BRIDGE_SUBNETS.ipv4, "The bridge's IPv4 addresses"),

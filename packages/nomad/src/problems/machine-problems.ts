@@ -157,11 +157,13 @@ export function certificateProblems(reports: ReadonlyMap<string, Received>, isMa
 
 /** `nodes` are those that respond: that the others cannot be reached is no news. */
 export function networkProblems(nodes: readonly Node[]): Finding[] {
-  const { address, missing, nameServerFailure, unreachable } = NETWORK_ATTRIBUTES;
+  const { address, missing, nameServerFailure, subnet, unreachable } = NETWORK_ATTRIBUTES;
   const members = nodes.filter(({ Attributes }) => Attributes[address]);
-  const found = members.flatMap(({ ID, Name, Attributes }): Finding[] => {
+  const isInUse = members.some(({ Attributes }) => Attributes[subnet]);
+  const found = nodes.flatMap(({ ID, Name, Attributes }): Finding[] => {
     const Detail = Attributes[missing];
-    if (!Detail) return [];
+    // Nobody has chosen to keep out a node with a public address, and it can take over no service of the others.
+    if (!Detail || !(Attributes[address] || (isInUse && Detail.includes("allow_public")))) return [];
     const parts = { Summary: `Node ${Name} cannot set up the cluster network`, Detail };
     return [
       finding("network", Name, { Severity: "warning", ...parts, Command: `steppe node status ${ID.slice(0, 8)}` }),

@@ -6,6 +6,7 @@ const RESET = "To give up the data, stop the agent, and move that directory away
 export const setupErrors = defineErrors({
   notWritable: { message: "{path} is not writable: run this command as root" },
   alreadyRunning: { message: "another `steppe cluster init` or `join` is running on this machine" },
+  wrongDate: { message: "this machine's clock shows {date}: set it, for example with `timedatectl set-ntp true`" },
   otherData: {
     message: `this machine has other data in {path}, which is not of this cluster. If this cluster is to replace the machine's own, restore the snapshot first. To keep both as two regions, use \`steppe cluster token create region\`. ${RESET}`,
   },

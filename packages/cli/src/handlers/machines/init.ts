@@ -21,11 +21,15 @@ import type { Invocation } from "../../invocation.js";
 import { readPrivateKey } from "../keyring/recovery-key.js";
 import type { MachinePlan } from "./configuration-text.js";
 import { setupErrors } from "./errors.js";
+import { hostWarnings, isPublicIPv4 } from "./host-checks.js";
 import { startLocalAgent, stopService } from "./local-agent.js";
-import { checkWritable, type LocalMachine, withLocalMachine } from "./local-machine.js";
+import { checkWritable, LocalMachine, withLocalMachine } from "./local-machine.js";
 import { withPortsOpen } from "./ports.js";
 import { resetToFirstServer } from "./reset.js";
 import { newJoinToken } from "./tokens.js";
+
+/** Before this program was written. An authority from such a date may have expired once the clock is right. */
+const YEAR_MIN = 2025;
 
 /** Makes this machine the first server and node. Every step can be repeated, so a second run completes the first. */
 export const initCluster = (invocation: Invocation): Promise<number> =>
@@ -33,12 +37,14 @@ export const initCluster = (invocation: Invocation): Promise<number> =>
 
 async function initMachine(invocation: Invocation, machine: LocalMachine): Promise<number> {
   const { flags, out } = invocation;
+  if (new Date().getUTCFullYear() < YEAR_MIN) throw setupErrors.wrongDate({ date: new Date().toISOString() });
   if (flags.switch("reset")) return prepareRestore(invocation, machine);
   refuseDash(flags.text("recovery-key"), "-recovery-key");
   const keyFile = resolve(flags.text("recovery-key") ?? join(homedir(), "steppe-recovery.key"));
   if (existsSync(keyFile)) readPrivateKey(keyFile);
   else checkWritable(keyFile);
   const configuration = await configureFirstServer(invocation, machine);
+  for (const warning of hostWarnings(configuration)) invocation.note(warning);
   const api = await startLocalAgent(invocation, machine, configuration);
   if (api === undefined) return 0;
   await ensureRecoveryKey(api, keyFile);
@@ -93,8 +99,9 @@ async function configureFirstServer(invocation: Invocation, machine: LocalMachin
   await withPortsOpen(configuration);
   invocation.note(`Writing ${machine.configFile}, with the address ${plan.address}`);
   await machine.configure(plan);
+  if (isPublicIPv4(plan.address)) await machine.allowOwnPublicAddress();
   await machine.files.ensureIdentity();
-  return configuration;
+  return new LocalMachine(invocation.flags).current();
 }
 
 /** Unless the operator chooses: the machine's only private address, or else its only address. IPv4 is preferred. */

@@ -15,6 +15,7 @@ import type { Invocation } from "../../invocation.js";
 import { type ClusterToken, clusterTokenOf, type VerifiedCluster, verifyCluster } from "../../objects/cluster-token.js";
 import { JOINING_SERVER, type MachinePlan } from "./configuration-text.js";
 import { setupErrors } from "./errors.js";
+import { hostWarnings } from "./host-checks.js";
 import { type Applicant, checkPorts, noteCheck } from "./join-checks.js";
 import { startLocalAgent, stopService, waitFor } from "./local-agent.js";
 import { type LocalMachine, withLocalMachine } from "./local-machine.js";
@@ -50,6 +51,7 @@ async function joinMachine(invocation: Invocation, machine: LocalMachine): Promi
       await verifyCluster({ ...token, servers: others }, CLOCK_SKEW_MS_MAX),
     ),
   );
+  for (const warning of hostWarnings(configuration)) invocation.note(warning);
   const api = await startLocalAgent(invocation, machine, configuration);
   if (api === undefined) return 0;
   const voters = configuration.server && (await waitForVote(invocation, api, machine));

@@ -177,6 +177,18 @@ export class LocalMachine {
     if (this.earlier !== undefined) await writeDurably(this.configFile, `data_dir = ${JSON.stringify(this.dataDir)}\n`);
   }
 
+  /**
+   * Lets the first machine run Compose files on its public address. It sends no packet to a later machine, unless that
+   * one allows it too. The setting has its own file, which a reset leaves alone.
+   */
+  async allowOwnPublicAddress(): Promise<void> {
+    if (valueAt(this.#operators, "client.cluster_network") !== undefined) return;
+    const comment =
+      "# Written by `steppe cluster init`, so that a single machine with a public address runs Compose files.";
+    const text = `${comment}\nclient {\n  cluster_network {\n    allow_public = true\n  }\n}\n`;
+    await writeDurably(join(this.configDir, "01-public-address.hcl"), text);
+  }
+
   async configure(plan: MachinePlan): Promise<void> {
     await mkdir(this.configDir, { recursive: true, mode: 0o750 });
     await this.removeConfiguration();

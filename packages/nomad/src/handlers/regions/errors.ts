@@ -1,7 +1,7 @@
 import { defineErrors } from "@steppe/shared";
 
 export const errors = defineErrors({
-  invalidRegion: { message: "the request must name a region, with its roots and at most {max} servers", status: 400 },
+  invalidRegion: { message: "a region needs a name without dots, its roots, and at most {max} servers", status: 400 },
   needsUpgrade: { message: "upgrade all servers of region {region} first", status: 400 },
   notAuthoritative: {
     message: "region {authority} is the authoritative one: run `steppe cluster token create region` there",
