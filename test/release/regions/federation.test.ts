@@ -72,6 +72,20 @@ test("a third region meets the second", async () => {
   expect((await us.json("/v1/agent/keyring/list")).NumNodes).toBe(1);
 });
 
+test("a multiregion job is rolled out without a replication token, and a region catches up with its stop", async () => {
+  const Tasks = [{ Name: "t", Driver: "mock_driver", Config: { run_for: "1h" }, Resources: { CPU: 20, MemoryMB: 16 } }];
+  const Multiregion = { Strategy: { MaxParallel: 1 }, Regions: [{ Name: "us" }, { Name: "ap" }] };
+  const Job = { ID: "wide", Multiregion, Update: { MinHealthyTime: 1e8 }, TaskGroups: [{ Name: "g", Tasks }] };
+  writeFileSync(join(us.home, "wide.json"), JSON.stringify({ Job }));
+  await expect(us.run("job run -json wide.json")).rejects.toThrow("403");
+  await us.run(`job run -token=${everywhere.SecretID} -json wide.json`);
+  await until(async () => (await ap.json("/v1/job/wide/deployment")).Status === "successful", "the rollout");
+  await ap.kill();
+  await expect(us.run(`job stop -token=${everywhere.SecretID} -global -purge wide`)).rejects.toThrow("region ap");
+  ap.start();
+  for (const machine of [ap, us]) await answers(machine, "/v1/job/wide", 404);
+});
+
 test("a region's certificate counts for nothing but its own gossip, and lends anonymous callers no right", async () => {
   const identity = { cert: ap.certificate.Chain, key: ap.file("key.pem") };
   const reply = (port, message) => {

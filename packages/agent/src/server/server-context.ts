@@ -201,6 +201,11 @@ function makeLoops(
   const { configuration } = parts;
   const { acl, server } = configuration.settings;
   const tokenFor = (region: string): string => regionCredential(context, region) ?? acl.replication_token;
+  // Only for loops. A handler calls with its caller's token, and an anonymous caller must not get the region's.
+  const asRegion: RegionCalls = {
+    names: () => regions.names(),
+    call: async (region, call) => await regions.call(region, { ...call, token: tokenFor(region) }),
+  };
   return new LeaderLoops(context, {
     pacesRounds: true,
     failoverHeartbeatTTLMs: server.failover_heartbeat_ttl,
@@ -215,9 +220,9 @@ function makeLoops(
       new BackupLoop(context),
       new VolumeHandovers(context),
       new LogVersions(context, raft, membership),
-      new MultiregionChangeLoop(context, acl.replication_token),
+      new MultiregionChangeLoop({ ...context, regions: asRegion }, acl.replication_token),
       new MultiregionWatcher(context, {
-        regions,
+        regions: asRegion,
         region: configuration.region,
         token: acl.replication_token,
       }),
