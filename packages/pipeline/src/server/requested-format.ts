@@ -2,11 +2,14 @@ import { pipeline as pipeStream, Readable } from "node:stream";
 import { createGzip } from "node:zlib";
 
 import { NODE_TARGET_HEADER } from "@steppe/api";
+import { EventLoopSlices, systemClock } from "@steppe/shared";
 
 import type { ApiRequest, ApiResponse } from "../messages/api-message.js";
 import { acceptsGzip, gzip, GZIP_MIN_BYTES, JSON_TYPE, wantsPretty } from "../messages/response.js";
 
 const NEWLINE = 0x0a;
+const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|\{\}|\[\]|[{}[\],:]|[^"{}[\],:]+/g;
+const PIECE_CHARACTERS = 16 * 1024;
 /** Lets the hits of an agent's cache share one compression. */
 const compressedBodies = new WeakMap<Buffer, Buffer>();
 
@@ -20,29 +23,42 @@ export function inRequestedFormat(request: ApiRequest, given: ApiResponse): ApiR
   const isJson = type.startsWith(JSON_TYPE);
   // The query of a request that has failed may be malformed.
   if (given.status !== 200 || !(isJson || type.startsWith("text/plain"))) return given;
-  const response = isJson && request.query.text.includes("pretty") && wantsPretty(request) ? indented(given) : given;
+  return isJson && request.query.text.includes("pretty") && wantsPretty(request)
+    ? indented(given).then((response) => inRequestedEncoding(request, response))
+    : inRequestedEncoding(request, given);
+}
+
+function inRequestedEncoding(request: ApiRequest, response: ApiResponse): ApiResponse | Promise<ApiResponse> {
   // A stream without a length may pause, and its client must get each piece at once.
   if (!acceptsGzip(request) || Number(response.headers["Content-Length"] ?? 0) < GZIP_MIN_BYTES) return response;
   // A server may read a node's response itself, although it has passed its client's headers on.
   return request.header(NODE_TARGET_HEADER) === undefined ? compressed(response) : response;
 }
 
-function indented(response: ApiResponse): ApiResponse {
+async function indented(response: ApiResponse): Promise<ApiResponse> {
   const { status, headers, body } = response;
   if (!Buffer.isBuffer(body) || body.length === 0 || body[1] === NEWLINE) return response;
-  const printed = Buffer.from(indentJson(body.toString()));
+  const printed = await new EventLoopSlices(systemClock).run(indentJson(body.toString()));
   return { status, headers: { ...headers, "Content-Length": String(printed.length) }, body: printed };
 }
 
 /** Works on the text, because parsing would round the 64-bit flags of a key. */
-function indentJson(text: string): string {
+function* indentJson(text: string): Generator<void, Buffer> {
   let depth = 0;
   const newLine = (step: number): string => `\n${"    ".repeat((depth = Math.max(0, depth + step)))}`;
-  return text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|\{\}|\[\]|[{}[\],:]/g, (token) => {
-    if (token.length > 1) return token;
-    if (token === ":") return ": ";
-    return token === "}" || token === "]" ? newLine(-1) + token : token + newLine(token === "," ? 0 : 1);
-  });
+  const pieces: Buffer[] = [];
+  let piece = "";
+  for (const [token] of text.matchAll(JSON_TOKEN)) {
+    if (token === "{" || token === "[") piece += token + newLine(1);
+    else if (token === "}" || token === "]") piece += newLine(-1) + token;
+    else if (token === ",") piece += token + newLine(0);
+    else piece += token === ":" ? ": " : token;
+    if (piece.length < PIECE_CHARACTERS) continue;
+    pieces.push(Buffer.from(piece));
+    piece = "";
+    yield;
+  }
+  return Buffer.concat([...pieces, Buffer.from(piece)]);
 }
 
 async function compressed(response: ApiResponse): Promise<ApiResponse> {

@@ -18,6 +18,8 @@ test("any JSON is indented once, and keeps its 64-bit numbers", async () => {
       expect(await pretty(await pretty(JSON.stringify(value)))).toBe(JSON.stringify(value, null, 4));
     }),
   );
+  const long = Array.from({ length: 5000 }, (_, id) => ({ id }));
+  expect(await pretty(JSON.stringify(long))).toBe(JSON.stringify(long, null, 4));
   expect(await pretty("[18446744073709551615]")).toBe("[\n    18446744073709551615\n]");
 });
 
