@@ -1,6 +1,6 @@
 import { readFile } from "node:fs/promises";
 
-import { errorMessage } from "@steppe/shared";
+import { errorMessage, sleep, systemClock } from "@steppe/shared";
 
 import type { SandboxRequest } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
@@ -20,6 +20,7 @@ export interface SandboxRules {
  * An environment variable that proves a PID is the pause container's. With a remote engine it would be another process.
  */
 const MARK = "STEPPE_SANDBOX";
+const EXEC_WAIT_MS = { step: 20, total: 2000 };
 
 /**
  * Starts a pause container without a network. The agent then connects its namespace, and the containers of the tasks
@@ -52,12 +53,22 @@ export async function createSandbox(
     });
     await engine.json({ method: "POST", path: `/containers/${id}/start` });
     const pid = (await inspectContainer(engine, id))?.State.Pid ?? 0;
-    const environment = await readFile(`/proc/${pid}/environ`, "latin1").catch(() => "");
-    if (!environment.split("\0").includes(`${MARK}=${allocationId}`))
+    if (!(await hasVariable(pid, `${MARK}=${allocationId}`)))
       throw new Error(`${image} does not run on this machine, where its network is to be set up`);
     return { id, pid };
   } catch (error) {
     await removeContainer(engine, name).catch(() => undefined);
     throw errors.containerFailed({ reason: errorMessage(error) }, error);
   }
+}
+
+/** The engine reports a start before its runtime has executed the program, and only that has the environment. */
+async function hasVariable(pid: number, variable: string): Promise<boolean> {
+  for (let waitedMs = 0; waitedMs < EXEC_WAIT_MS.total; waitedMs += EXEC_WAIT_MS.step) {
+    const environment = await readFile(`/proc/${pid}/environ`, "latin1").catch(() => undefined);
+    if (environment === undefined) return false;
+    if (environment.split("\0").includes(variable)) return true;
+    await sleep(systemClock, EXEC_WAIT_MS.step);
+  }
+  return false;
 }
