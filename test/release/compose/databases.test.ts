@@ -128,6 +128,27 @@ unlessMissing(missing).describe("the directory of a running database", () => {
     expect(await read("problems")).not.toContain("has a database");
   });
 
+  test("a Redis with a password is stopped outside its volume, unless it saves nothing", async () => {
+    addImage("redis", "keys:1", "true");
+    const keys = (more) =>
+      `image: "keys:1", volumes: ["data:/data"], command: [redis-server, --requirepass, pw, --dir, /etc${more}]`;
+    expect(await run("secret", keys(""), 1)).toContain("data in /etc, which is in no volume");
+    await run("secret", keys(', --save, ""'), 0);
+  });
+
+  test("a Redis keeps its data through a new appendonly, and through a script that moves it late", async () => {
+    const keys = (command) => `image: "redis:7", volumes: ["data:/data"], command: ${command}`;
+    await run("store", keys("redis-server --dir /data"), 0);
+    inside("store", "redis-cli", "set", "order", "7");
+    const withLog = keys("redis-server --dir /data --appendonly yes");
+    expect(await run("store", withLog, 1)).toContain("config set appendonly yes");
+    inside("store", "redis-cli", "config", "set", "appendonly", "yes");
+    await run("store", withLog, 0, "-allow unused-volume");
+    addImage("redis", "redis:8", "sleep 38; mkdir -p /data/new; exec redis-server --dir /data/new", "VOLUME /data");
+    expect(await run("store", 'image: "redis:8", volumes: ["data:/data"]', 1)).toContain("has started in /data/new");
+    expect(inside("store", "redis-cli", "get", "order")).toBe("7");
+  });
+
   test("a cache runs anywhere, moved files are followed, and a move while it runs is only reported", async () => {
     await run("cache", redis("/srv", ""), 0);
     await run("cache", redis("/data/a"), 0);

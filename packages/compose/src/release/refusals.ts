@@ -17,7 +17,7 @@ import { faultsOf } from "./databases.js";
 import { imagesOf, isSameGroup, named, namesOf, nodeOf, repositoryOf, volumesOf } from "./groups.js";
 import type { Observed, Risk, Step } from "./model.js";
 import type { Situation, Stage } from "./situation.js";
-import { registeredDirectory, registeredPlaces } from "./storage-places.js";
+import { registeredPlaces, registeredServer } from "./storage-places.js";
 import { hasVolume, mayHaveData, type Mount, mountsOf, oldDatabasePlaces, oldMounts } from "./storage-record.js";
 import { missingVolumes, mountedVolumes } from "./storage.js";
 
@@ -158,7 +158,20 @@ function unusedVolume(situation: Situation): string | undefined {
   const stays = ({ task }: Mount): boolean => groups.some(({ Tasks }) => Tasks.some(({ Name }) => Name === task));
   const left = before.find((old) => stays(old) && old.writes && !isMounted(old));
   if (left) return `${left.task} would lose the volume ${left.volume} at ${left.target}. ${keepAdvice(left.volume)}`;
-  return movedDatabase(situation) ?? abandonedDatabase(situation);
+  return movedDatabase(situation) ?? abandonedDatabase(situation) ?? otherRedisFile(situation);
+}
+
+function otherRedisFile(situation: Situation): string | undefined {
+  const { wanted, main } = situation;
+  for (const [name, { redisFile, databasePlaces }] of wanted.translation.traits) {
+    if (redisFile === undefined) continue;
+    const written = (main.versions[0]?.TaskGroups ?? [])
+      .filter((old) => writtenPlaces(old).some((place) => databasePlaces.has(place)))
+      .flatMap((old) => old.Tasks.flatMap((task) => registeredServer(situation, old, task)?.redis?.writes ?? []));
+    if (written.length > 0 && !written.includes(redisFile))
+      return `${name} would load ${printable(redisFile)}, which it has not written so far, and start empty. First give the running server the new setting, as with \`redis-cli config set appendonly yes\``;
+  }
+  return undefined;
 }
 
 const KEEP_DIRECTORY = "Keep its mount and the setting of its directory, such as PGDATA, or move the files first";
@@ -265,7 +278,7 @@ function unmountedDatabase(situation: Situation): string | undefined {
   for (const [name, { unmountedDirectories }] of situation.wanted.translation.traits) {
     const old = findGroup(situation.main.versions[0], name);
     const isNew = (directory: string): boolean =>
-      !old?.Tasks.some((task) => registeredDirectory(situation, old, task) === directory);
+      !old?.Tasks.some((task) => registeredServer(situation, old, task)?.directory === directory);
     const directory = unmountedDirectories.find(isNew);
     if (directory !== undefined)
       return `${name} would keep its data in ${printable(directory)}, where nothing is mounted, so each restart would delete it.${originText(situation, name)} Mount a named volume there, or a \`tmpfs\` if it needs no storage`;

@@ -1,7 +1,7 @@
 // Reads from a registered job where its databases have their files.
 import { type Task, type TaskGroup, writtenPlaces } from "@steppe/structs";
 
-import { dataDirectoryOf, isDatabaseImage, placesOf } from "../translation/databases.js";
+import { type DatabaseServer, databaseServerOf, isDatabaseImage, placesOf } from "../translation/databases.js";
 import { registeredFiles } from "../translation/file-copies.js";
 import { knownImagesOf } from "../translation/images.js";
 import { revealed } from "../translation/values.js";
@@ -21,13 +21,17 @@ export function registeredPlaces(situation: Situation, group: TaskGroup): [strin
   return group.Tasks.flatMap((task) => taskPlaces(situation, group, task)).filter(([place]) => written.includes(place));
 }
 
-/** Whether `registeredDirectory` may need the task's copied files. */
+/** Whether `registeredServer` may need the task's copied files. */
 export function mayRunDatabase(group: TaskGroup, task: Task): boolean {
   const image = knownImagesOf([{ TaskGroups: [group] }]).get(task.Name);
   return image === undefined || isDatabaseImage(image);
 }
 
-export function registeredDirectory({ observed, groups }: Situation, group: TaskGroup, task: Task): string | undefined {
+export function registeredServer(
+  { observed, groups }: Situation,
+  group: TaskGroup,
+  task: Task,
+): DatabaseServer | undefined {
   const config = (task.Config ?? {}) as RegisteredConfig;
   const reveal = (text = ""): string => revealed(text, task, observed.values ?? []);
   const service = {
@@ -46,13 +50,13 @@ export function registeredDirectory({ observed, groups }: Situation, group: Task
   // Another tag may have another directory, so the old one counts as having the usual one.
   const DataDirectory = image?.name === service.image ? image.DataDirectory : undefined;
   const files = registeredFiles(task, observed.values ?? []);
-  return dataDirectoryOf({ service, image: image && { ...image, DataDirectory } }, files);
+  return databaseServerOf({ service, image: image && { ...image, DataDirectory } }, files);
 }
 
 function taskPlaces(situation: Situation, group: TaskGroup, task: Task): [string, string][] {
   const config = (task.Config ?? {}) as RegisteredConfig;
   const reveal = (text = ""): string => revealed(text, task, situation.observed.values ?? []);
-  const directory = registeredDirectory(situation, group, task);
+  const directory = registeredServer(situation, group, task)?.directory;
   if (directory === undefined) return [];
   return placesOf(directory, [
     ...(task.VolumeMounts ?? []).map(({ Volume, Destination }) => [Volume, reveal(Destination)]),

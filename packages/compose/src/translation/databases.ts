@@ -1,6 +1,7 @@
 import { posix } from "node:path";
 
 import type { KnownImage } from "./context.js";
+import { type RedisFiles, redisFilesOf } from "./redis-files.js";
 import { type Launch, type MountedFiles, type Start, startOf } from "./start-files.js";
 
 interface Database {
@@ -108,11 +109,19 @@ export function isDatabaseImage(image: KnownImage): boolean {
   return DATABASES.some((database) => database.image.test(name) || volumeOf(database, image) !== undefined);
 }
 
-/** The directory with the files of a database server, also if only its image or a script shows that it is one. */
-export function dataDirectoryOf(
+export interface DatabaseServer {
+  readonly directory: string;
+  readonly redis: RedisFiles | undefined;
+}
+
+export const dataDirectoryOf = (...service: Parameters<typeof databaseServerOf>): string | undefined =>
+  databaseServerOf(...service)?.directory;
+
+/** Where a database server has its files, also if only its image or a script shows that it is one. */
+export function databaseServerOf(
   { service, image }: { service: Launch; image?: KnownImage | undefined },
   files: MountedFiles,
-): string | undefined {
+): DatabaseServer | undefined {
   const name = NAME_AND_TAG.exec(service.image ?? "")?.[1] ?? "";
   const runsDefault = [service.entrypoint ?? [], service.command ?? []].flat()[0]?.startsWith("-") ?? true;
   for (const database of DATABASES) {
@@ -134,9 +143,11 @@ export function dataDirectoryOf(
     const chosen = chosenDirectory(database, start, [...words, ...passed].join(" "));
     const first = service.working_dir || (database.workingDirectory ?? "");
     const workingDirectory = posix.resolve("/", first, ...start.directories);
+    const redis = database === REDIS ? redisFilesOf([...words, ...passed], start.settings) : undefined;
     // A name that a script computes stays as it is written, so that a change of it counts as a move.
-    if (chosen) return posix.resolve("/", /^[$`]/.test(chosen) ? usual : workingDirectory, chosen);
-    return posix.resolve("/", database === REDIS ? workingDirectory : usual);
+    if (chosen)
+      return { directory: posix.resolve("/", /^[$`]/.test(chosen) ? usual : workingDirectory, chosen), redis };
+    return { directory: posix.resolve("/", redis ? workingDirectory : usual), redis };
   }
   return undefined;
 }

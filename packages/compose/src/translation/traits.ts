@@ -3,7 +3,14 @@ import { posix } from "node:path";
 
 import { SCRATCH_DIRECTORY } from "@steppe/structs";
 
-import { dataDirectoryOf, overlaps, placesOf, usualDirectory } from "./databases.js";
+import {
+  type DatabaseServer,
+  databaseServerOf,
+  dataDirectoryOf,
+  overlaps,
+  placesOf,
+  usualDirectory,
+} from "./databases.js";
 import { mountedFiles } from "./file-copies.js";
 import type { Mounts } from "./mounts.js";
 import type { Unit } from "./roles.js";
@@ -21,20 +28,20 @@ export interface Traits {
   readonly unmountedDirectories: readonly string[];
   /** The copied file that chooses a database's directory, by its path in the container. */
   readonly directoryFile: string | undefined;
+  /** The file from which its Redis loads the data. */
+  readonly redisFile: string | undefined;
   readonly unkept: Readonly<Mounts["unkept"]>;
   /** The ports in a database's container that are published on all addresses only by default. */
   readonly databasePortsWithoutAddress: readonly number[];
 }
 
-interface Database extends Member {
-  readonly directory: string;
-}
+type Database = Member & DatabaseServer;
 
 export function traitsOf({ owner }: Unit, members: readonly Member[]): Traits {
   const { deploy, ports = [] } = owner.service;
   const databases = members.flatMap((member): Database[] => {
-    const directory = dataDirectoryOf(member.subject, mountedFiles(member.mounts.copies));
-    return directory === undefined ? [] : [{ ...member, directory }];
+    const server = databaseServerOf(member.subject, mountedFiles(member.mounts.copies));
+    return server === undefined ? [] : [{ ...member, ...server }];
   });
   databases.forEach(refuseLiveBackup);
   const isOpenDatabase = databases.some(({ subject }) => subject === owner) && owner.service["x-ports"] === undefined;
@@ -46,6 +53,7 @@ export function traitsOf({ owner }: Unit, members: readonly Member[]): Traits {
     ),
     unmountedDirectories: databases.filter(isUnmounted).map(({ directory }) => directory),
     directoryFile: databases.map(directoryFileOf).find(Boolean),
+    redisFile: databases.find(({ redis }) => redis)?.redis?.loads,
     unkept: members.flatMap(({ mounts }) => mounts.unkept),
     databasePortsWithoutAddress: ports.flatMap(({ host_ip, target }) =>
       isOpenDatabase && !host_ip ? (target ?? []) : [],
@@ -74,7 +82,8 @@ const sourcesAndTargets = ({ volumes, binds, blocks }: Mounts): (string | undefi
 ];
 
 /** A `tmpfs` or a scratch directory says that the data is not to be kept. */
-function isUnmounted({ directory, mounts, subject }: Database): boolean {
+function isUnmounted({ directory, mounts, subject, redis }: Database): boolean {
+  if (redis?.writes.length === 0) return false;
   const targets = [
     ...sourcesAndTargets(mounts).map(([, target]) => target),
     ...mounts.tmpfs.map((entry) => entry.split(":")[0]),

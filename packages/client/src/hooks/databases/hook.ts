@@ -24,10 +24,11 @@ import { type Container, inspectContainer } from "./servers.js";
 import { type Facts, type Verdict, verdictOf } from "./verdict.js";
 
 const POLL_MS = { min: 200, max: 60_000 };
-/** How long a start's health waits for a server that is expected. A release allows a start a minute. */
+/** How long a start's health waits for a server that is expected, unless a script still runs. */
 const SERVER_PATIENCE_MS = 30_000;
 const ASK_TIMEOUT_MS = 3000;
 const ASK_REDIS = ["sh", "-c", "redis-cli config get save || valkey-cli config get save"];
+const NO_SNAPSHOTS = /--save *(""|''|--|$)/;
 const MESSAGE_CHARACTERS_MAX = 1000;
 const OUTCOMES_BY_WEIGHT = ["stopped", "reported", "allowed"];
 
@@ -62,6 +63,7 @@ interface Run {
   pid?: number | undefined;
   /** An initialization was seen, so a server will follow. */
   hasInitialized?: boolean;
+  hasAnnouncedWait?: boolean;
   savesSnapshots?: boolean;
   /** The products whose servers were left running. They may have taken writes since. */
   readonly passed: Set<string>;
@@ -148,10 +150,21 @@ class DatabaseWatch implements TaskHook {
     run.hasInitialized ||= look?.isInitializing === true;
     const isAwaited = look?.servers.length === 0 && (run.hasInitialized || look.known.some(({ user }) => user));
     const isFaulty = verdict?.Outcome === "stopped";
-    this.#setUndecided(isFaulty || (isAwaited && ageMs < SERVER_PATIENCE_MS));
-    if (isFaulty || isAwaited) lookAgain(ageMs / 200);
+    const isTemporary = run.hasInitialized && look?.isServing === false && ageMs < SERVER_PATIENCE_MS;
+    this.#setUndecided(isFaulty || isTemporary || (isAwaited && this.#keepsWaiting(run, look, ageMs)));
+    if (isFaulty || isTemporary || isAwaited) lookAgain(ageMs / 200);
     if (look?.isServing && !isFaulty) for (const { product } of look.servers) run.passed.add(product);
     if (look && !isFaulty) await this.#remember(run, look, look.isServing && verdict?.Kind !== "moved");
+  }
+
+  /** A script can start the server at any later time, and a release that has succeeded is no longer reverted. */
+  #keepsWaiting(run: Run, { hasScript }: Look, ageMs: number): boolean {
+    if (ageMs < SERVER_PATIENCE_MS) return true;
+    const isChecked = this.context.task.Config?.["like_compose"] === true;
+    if (!hasScript || !isChecked || this.owner.allocation.Job.ComposeDatabases?.MayMove === true) return false;
+    if (run.hasAnnouncedWait !== true) this.context.emit(events.waitingForDatabase());
+    run.hasAnnouncedWait = true;
+    return true;
   }
 
   /** Undefined if the container's processes cannot be seen. */
@@ -183,7 +196,9 @@ class DatabaseWatch implements TaskHook {
         allowsMove: MayMove,
         allowsLoss: MayLose || Unkept?.includes(TaskGroup) === true,
       };
-      verdicts.push(verdictOf(facts) && verdictOf({ ...facts, isCache: await isCache(run, look, server) }));
+      verdicts.push(
+        verdictOf(facts) && verdictOf({ ...facts, isCache: await isCache(run, look, server, this.context) }),
+      );
     }
     return OUTCOMES_BY_WEIGHT.flatMap((outcome) => verdicts.filter((each) => each?.Outcome === outcome))[0];
   }
@@ -233,11 +248,22 @@ async function placesLeft({ pid, servers, volumes, known }: Look, product: strin
   return left;
 }
 
-/** A Redis that demands a password does not say whether it saves, so only its first file shows that. */
-async function isCache(run: Run, { pid, isDedicated, isServing }: Look, server: LocatedServer): Promise<boolean> {
+/** A Redis that demands a password does not say whether it saves, so its arguments decide. */
+async function isCache(
+  run: Run,
+  { pid, isDedicated, isServing }: Look,
+  server: LocatedServer,
+  { task, environment }: TaskContext,
+): Promise<boolean> {
   if (server.product !== "redis") return false;
   if (!isDedicated || !isServing) return true;
   if (await hasFiles(pid, server)) return false;
-  run.savesSnapshots ??= /^save\n\d/m.test((await execInTask(run.handle, ASK_REDIS, ASK_TIMEOUT_MS)).output);
+  if (run.savesSnapshots === undefined) {
+    const { output } = await execInTask(run.handle, ASK_REDIS, ASK_TIMEOUT_MS);
+    const words = [environment.interpolateValue([task.Config?.["entrypoint"], task.Config?.["args"]])]
+      .flat(2)
+      .join(" ");
+    run.savesSnapshots = output.includes("NOAUTH") ? !NO_SNAPSHOTS.test(words) : /^save\n\d/m.test(output);
+  }
   return !run.savesSnapshots;
 }

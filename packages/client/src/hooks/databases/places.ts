@@ -33,6 +33,8 @@ export interface LocatedServer extends Server {
   readonly place: Place | undefined;
   /** Its files end with the container, and nothing says that they should. */
   readonly isUnkept: boolean;
+  /** It runs in a place like /tmp, although the service has a named volume. */
+  readonly isScratchBesideVolume: boolean;
 }
 
 interface MountSettings {
@@ -71,9 +73,11 @@ export async function locate(
   const volume =
     above.sort((a, b) => b.target.length - a.target.length)[0] ?? (await linkedVolume(pid, mount.point, volumes));
   const place = volume && { product, source: volume.source, path: posix.relative(volume.target, directory) };
-  const isScratch = mount.type === "tmpfs" || SCRATCH_DIRECTORY.test(directory);
+  const isScratch = SCRATCH_DIRECTORY.test(directory);
   const hasVolumeInside = volumes.some(({ target }) => isWithin(directory, target));
-  return { ...server, place, isUnkept: !place && !isScratch && !hasVolumeInside };
+  const isOutside = !place && !hasVolumeInside && mount.type !== "tmpfs";
+  const isScratchBesideVolume = isOutside && isScratch && volumes.some(({ isHostVolume }) => isHostVolume);
+  return { ...server, place, isUnkept: isOutside && !isScratch, isScratchBesideVolume };
 }
 
 /** If a volume's target is a link in the image, the engine mounts it where that leads. */

@@ -27,6 +27,7 @@ const INITIALIZER = /^(initdb|mysql_install_d|mariadb-install)$/;
 /** These only start a server, or wait beside it. */
 const WRAPPER =
   /^((a|ba|da)?sh|.*\.sh|.*entrypoi.*|.*init|tini|su|sudo|runuser|.*d[-_]safe|rabbitmq-.*|epmd|sleep|tail|tee)$/;
+const SCRIPT = /^((a|ba|da)?sh|.*\.sh|.*entrypoi.*)$/;
 const PROCESSES_MAX = 64;
 const THREADS_MAX = 32;
 const DESCRIPTORS_MAX = 256;
@@ -40,6 +41,8 @@ export interface Server {
 export interface Container {
   readonly servers: readonly Server[];
   readonly isInitializing: boolean;
+  /** A shell runs, which may yet start a server. */
+  readonly hasScript: boolean;
   /** It runs one server, and no application beside it. */
   readonly isDedicated: boolean;
   /** False for the temporary server of an entrypoint, which others cannot reach. */
@@ -65,6 +68,7 @@ export async function inspectContainer(root: number): Promise<Container> {
   return {
     servers,
     isInitializing: others.some((name) => INITIALIZER.test(name) || PRODUCTS["mysql"]?.program.test(name)),
+    hasScript: others.some((name) => SCRIPT.test(name)),
     isDedicated: servers.length === 1 && others.every((name) => WRAPPER.test(name)),
     isServing: servers.length > 0 && (others.length === 0 || (await isReachable(root))),
   };

@@ -38,10 +38,10 @@ export function verdictOf(facts: Facts): Verdict | undefined {
       Message: `the database has started in ${server.directory}, but its data is in ${old.directory}. Set the directory back in its image, configuration or start script, or move the files first. If it is intended, run the file with -allow ${flags}`,
     };
   }
-  if (!isUnkept) return undefined;
+  if (!isUnkept && !(server.isScratchBesideVolume && facts.isDedicated && !isCache)) return undefined;
   return {
     Kind: "unkept",
-    Outcome: facts.allowsLoss ? "allowed" : mayStop && isStarting && hasVolumes ? "stopped" : "reported",
+    Outcome: facts.allowsLoss ? "allowed" : isUnkept && mayStop && isStarting && hasVolumes ? "stopped" : "reported",
     Message: `the database keeps its data in ${server.directory}, which is in no volume, so a restart or a release deletes it. Mount a named volume there, or a \`tmpfs\` if it needs no storage. If it is intended, run the file with -allow lost-writes`,
   };
 }

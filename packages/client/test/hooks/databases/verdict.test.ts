@@ -40,6 +40,11 @@ test.each<[string, Partial<Facts>, string | undefined]>([
   ["outside its volume", { server: OUTSIDE }, "unkept stopped"],
   ["whose stop would delete an hour's data", { server: OUTSIDE, ageMs: HOUR_MS }, "unkept reported"],
   ["that may lose data", { server: OUTSIDE, allowsLoss: true }, "unkept allowed"],
+  [
+    "in /tmp beside its volume",
+    { server: { ...OUTSIDE, isUnkept: false, isScratchBesideVolume: true } },
+    "unkept reported",
+  ],
   ["without any volume", { server: OUTSIDE, hasVolumes: false }, "unkept reported"],
   ["that is a Redis without any volume", { server: REDIS, hasVolumes: false }, undefined],
   ["that is a cache", { server: REDIS, isCache: true }, undefined],
