@@ -122,10 +122,11 @@ export class RegionForwarder {
     return addresses[ranks.indexOf(best)];
   }
 
-  /** A write is abandoned only when gossip says that its server has failed, because it cannot be repeated. */
+  /** A write is abandoned only when its server has failed, or has been silent for long, because it cannot be repeated. */
   #statusFunction(region: string, address: string, isRead: boolean): () => PeerStatus {
     const probes = this.#probes;
-    if (probes === undefined || !isRead) return () => (this.#hasFailed(region, address) ? "lost" : "unknown");
+    const isLost = (): boolean => this.#hasFailed(region, address) || probes?.use(region, address).isLost === true;
+    if (probes === undefined || !isRead) return () => (isLost() ? "lost" : "unknown");
     const server = probes.use(region, address);
     let statusOf = this.#readStatuses.get(server);
     if (statusOf === undefined) this.#readStatuses.set(server, (statusOf = () => this.#readStatus(probes, server)));
