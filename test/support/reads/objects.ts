@@ -162,7 +162,8 @@ export const CREATIONS: readonly Step[] = [
   ["consul", "PUT /v1/acl/role", { Name: "y" }, "consulRole=ID"],
   ["consul", "PUT /v1/acl/auth-method", { Name: "y", Type: "jwt", Config }],
   ["consul", "PUT /v1/acl/binding-rule", { AuthMethod: "y", BindType: "role", BindName: "y" }, "consulRule=ID"],
-  ["consul", "GET /v1/connect/ca/roots"],
+  // The first read creates the authority, which fails until the leader has made its root key.
+  (site) => until(() => site.write("consul", "GET /v1/connect/ca/roots"), "the mesh's authority"),
   setIngress(false),
   ["http", "PUT /v1/namespace/steppe-ingress", { Name: "steppe-ingress" }],
   [

@@ -127,7 +127,7 @@ export class WorkloadIdentity extends PolicyIdentity {
 
 const IMPLIED_OPERATIONS: ReadonlySet<string> = new Set(["read", "list"]);
 
-/** The servers of a federated region. They read jobs, list variables, and call the endpoints that are marked for them. */
+/** The servers of a federated region. They read jobs, list variables, and call endpoints with `regions`. */
 export class RegionIdentity extends PolicyIdentity {
   constructor(region: string) {
     const list = new AccessList([parsePolicyRules(REGION_RULES)]);

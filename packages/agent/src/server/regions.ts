@@ -39,7 +39,7 @@ export function serversOf(context: ServerContext, region: string): RegionServer[
   return row !== undefined || region === followedRegion(context) ? [{ address: "", failed: true }] : [];
 }
 
-/** Explains the 403 with which a federated region has refused a local token. Root's token on a server is one. @throws 403 */
+/** Explains the 403 with which a federated region has refused a local token, such as root's. @throws 403 */
 export function refuseLocalToken(context: ServerContext, request: ApiRequest, region: string): void {
   const { state, config } = context;
   if (!isFederated(state.get("regions", region))) return;

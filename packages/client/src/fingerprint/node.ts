@@ -9,7 +9,7 @@ import type { NodeIdentity } from "../servers/node-identity.js";
 import { computedClass } from "./computed-class.js";
 import { customResources } from "./custom-resources.js";
 import { fingerprintHost, type HostFingerprint } from "./host.js";
-import { fingerprintNetwork } from "./network.js";
+import { fingerprintNetwork, type NetworkOptions } from "./network.js";
 import { type AgentNeeds, reservedResources } from "./reservations.js";
 import { secretProviders } from "./secret-providers.js";
 
@@ -42,21 +42,27 @@ function versionAttributes({ versions, revision }: NodeDescription): Record<stri
   return attributes;
 }
 
+const networkOptions = (
+  settings: ReturnType<typeof CLIENT.settle>,
+  httpAddress: string,
+  modes: string[],
+): NetworkOptions => ({
+  interfaceName: settings.network_interface,
+  // Without `network_interface`, the agent may have chosen the advertised address by itself.
+  advertised: settings.network_interface ? splitAddress(httpAddress).host : "",
+  speedMBits: settings.network_speed,
+  modes,
+  hostNetworks: settings.host_network,
+});
+
 /** Fingerprints the machine and builds the node's row. The servers fill in its indexes. */
 export async function fingerprintNode(description: NodeDescription): Promise<Node> {
-  const { identity } = description;
+  const { identity, httpAddress } = description;
   const settings = CLIENT.settle(description.config);
   const host = await fingerprintHost(description.allocationsDirectory);
   const drivers = await fingerprintDrivers(description);
   const networks = await description.networks;
-  const network = await fingerprintNetwork({
-    interfaceName: settings.network_interface,
-    // Without `network_interface`, the agent may have chosen the advertised address by itself.
-    advertised: settings.network_interface ? splitAddress(description.httpAddress).host : "",
-    speedMBits: settings.network_speed,
-    modes: [...networks.lists.keys()],
-    hostNetworks: settings.host_network,
-  });
+  const network = await fingerprintNetwork(networkOptions(settings, httpAddress, [...networks.lists.keys()]));
   const totalMHz = settings.cpu_total_compute || host.processors.reduce((sum, { baseMHz }) => sum + baseMHz, 0);
   const reserved = reservedResources(settings, { ...host, cpuShares: totalMHz }, description.needs);
   const attributes: Record<string, string> = {
@@ -72,7 +78,7 @@ export async function fingerprintNode(description: NodeDescription): Promise<Nod
     // The datacenter and node name in the built-in Consul catalog.
     "consul.datacenter": description.region,
     "unique.consul.name": description.name,
-    "unique.advertise.address": description.httpAddress,
+    "unique.advertise.address": httpAddress,
     ...versionAttributes(description),
   };
   const row = {

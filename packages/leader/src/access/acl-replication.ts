@@ -65,8 +65,8 @@ const TABLE_NAMES = Object.keys(REPLICATED_TABLES);
 
 /**
  * Replicates ACL objects, namespaces and node pools from the authoritative region. Each table has one blocking query,
- * which returns the changed rows and the keys of all rows. While the authoritative region is unreachable, the local copy
- * stays unchanged.
+ * which returns the changed rows and the keys of all rows. While the authoritative region is unreachable, the local
+ * copy stays unchanged.
  */
 export class AclReplication implements LeaderLoop {
   readonly name = "acl-replication";

@@ -21,7 +21,7 @@ interface RegionTableOptions {
 }
 
 /**
- * Keeps the table of regions: `TICK` records the servers that gossip reports and this region's roots, and each other key
+ * Keeps the table of regions: `TICK` records the servers that gossip reports and this region's roots, and any other key
  * follows the table of one region. All regions read each other, so a promotion spreads without the old authority.
  */
 export class RegionTable implements Reconciler {

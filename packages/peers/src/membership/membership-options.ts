@@ -1,11 +1,11 @@
 import type { Clock, Random } from "@steppe/shared";
-import type { Region } from "@steppe/structs";
 
 import type { ServerAddress } from "../raft/members.js";
 import type { PeerConnections } from "../tls/agent-tls.js";
 import type { Exclusion } from "./exclusion.js";
 import type { GossipKeys } from "./gossip-keys.js";
 import type { MemberRecord } from "./member.js";
+import type { Region } from "./regions.js";
 import type { RememberedPeers } from "./remembered-peers.js";
 
 export interface MembershipOptions {

@@ -1,6 +1,5 @@
 import { BACKGROUND, errorMessage, inBackground, type Timer } from "@steppe/shared";
 import { isFederated } from "@steppe/state";
-import type { Region } from "@steppe/structs";
 
 import {
   listenForMembers,
@@ -32,7 +31,7 @@ import { IdentityHolders } from "./identity-holders.js";
 import { describeDetour, type Member, type MemberRecord, parseRecord, regionOf } from "./member.js";
 import { MemberList } from "./member-list.js";
 import type { MembershipOptions } from "./membership-options.js";
-import { unreachedAddresses } from "./regions.js";
+import { type Region, unreachedAddresses } from "./regions.js";
 import { retryJoin } from "./retry-join.js";
 
 /** Bounds the set of logged warnings, because unknown peers can send arbitrary names. */

@@ -1,8 +1,9 @@
 // Gossip knows which servers respond, and forgets all at a restart. The table of regions knows which regions exist.
-import { isFederated, newRegion, presentRegions, type ReadView } from "@steppe/state";
-import type { Region } from "@steppe/structs";
+import { isFederated, newRegion, presentRegions, type ReadView, type RowOf } from "@steppe/state";
 
 import type { Member, Members } from "./member.js";
+
+export type Region = RowOf<"regions">;
 
 /** The sorted names of the known regions, with this one and those that are down. */
 export function regionsOf(members: Pick<Members, "members">, view: Pick<ReadView, "scan">): string[] {

@@ -118,7 +118,7 @@ export class AgentTls implements OutboundTls {
   }
 
   /**
-   * With `tls.managed`: trusts each region's roots for that region's servers, in gossip and in requests to them. The RPC
+   * With `tls.managed`: trusts each region's roots for that region's servers, in gossip and requests to them. The RPC
    * and HTTP listeners never trust them, so another region cannot certify a Raft peer or a node of this one.
    */
   trustRegions(roots: ReadonlyMap<string, string>): void {

@@ -18,18 +18,29 @@ export const blockedTokens = (view: Pick<ReadView, "scan">): Set<string> =>
   new Set(presentRegions(view).flatMap(({ BlockedTokens }) => BlockedTokens));
 
 export const newRegion = (Name: string): Region => ({
-  ...{ Name, ClusterID: "", Servers: [], Roots: "", Epoch: 0, Generation: 0, Removed: false, BlockedTokens: [] },
-  ...{ CreateIndex: 0, ModifyIndex: 0 },
+  Name,
+  ClusterID: "",
+  Servers: [],
+  Roots: "",
+  Epoch: 0,
+  Generation: 0,
+  Removed: false,
+  BlockedTokens: [],
+  CreateIndex: 0,
+  ModifyIndex: 0,
 });
 
 export const removedRegion = (region: Region): Region => ({
   ...region,
-  ...{ Removed: true, Servers: [], Roots: "", BlockedTokens: [] },
+  Removed: true,
+  Servers: [],
+  Roots: "",
+  BlockedTokens: [],
 });
 
 /**
- * The table of the region `own` after it has read that of the region `sender`. Regions have no common log, so epochs and
- * generations only rise, and the order in which tables are read does not matter.
+ * The table of the region `own` after it has read that of the region `sender`. Regions have no common log, so epochs
+ * and generations only rise, and the order in which tables are read does not matter.
  */
 export function mergedRegions(
   local: readonly Region[],

@@ -25,8 +25,12 @@ test.each([
     random: seededRandom(1),
     logger: { warn: nothing },
   }).forTask({
-    ...{ allocation: { ID: "a" }, task: { Name: "t", Identity: { Env: true } }, signal: new AbortController().signal },
-    ...{ record: () => record, ensureAgain: nothing, applyNewToken: nothing },
+    allocation: { ID: "a" },
+    task: { Name: "t", Identity: { Env: true } },
+    signal: new AbortController().signal,
+    record: () => record,
+    ensureAgain: nothing,
+    applyNewToken: nothing,
   });
   await hook.ensure();
   const first = hook.token;

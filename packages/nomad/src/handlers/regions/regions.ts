@@ -63,7 +63,9 @@ export const regionHandlers = {
     if (region === undefined) return done(context);
     if (respondingServers(context.members, region).length > 0 && !query.bool("force"))
       throw errors.stillResponds({ region, advice: "add -force to take over from it nevertheless" });
-    await updateOwnRegion(context, (_, all) => ({ Epoch: Math.max(0, ...all.map(({ Epoch }) => Epoch)) + 1 }));
+    await updateOwnRegion(context, (_, all) => ({
+      Epoch: all.reduce((max, { Epoch }) => Math.max(max, Epoch), 0) + 1,
+    }));
     context.logger.warn(`this region is now the authoritative one, in place of region ${region}`);
     return done(context);
   },
