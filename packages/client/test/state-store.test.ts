@@ -4,7 +4,7 @@ import * as path from "node:path";
 import { afterEach, expect, test } from "@jest/globals";
 
 import { StateStore } from "../src/state/state-store.js";
-import { NEW_TASK_STATE } from "../src/runners/task-runner.js";
+import { NEW_TASK_STATE } from "../src/runners/allocation-tasks.js";
 import { allocation, mockTask, quietLogger, removeTemporaryDirectories, temporaryDirectory } from "./fixtures.js";
 
 afterEach(removeTemporaryDirectories);

@@ -38,6 +38,7 @@ export { bootId, isAlive, parseProcessStat, type ProcessIdentity, readProcessSta
 export { listPids, ProcessTable, type ProcessUsage } from "./process-table.js";
 export { findPrograms, findLimitedProgram, findSetsid, isExecutable } from "./programs.js";
 export { quoted } from "./shell-words.js";
+export { syncTree } from "./sync-tree.js";
 export {
   assertResolvesInside,
   assertRealPathInside,

@@ -224,6 +224,8 @@ export interface TaskFile {
   readonly owner?: TaskOwner | undefined;
   /** Keeps the inode of an existing file, because a bind mount does not follow a rename. This is not atomic. */
   readonly inPlace?: boolean;
+  /** The file must survive a power cut, because nothing writes it again after a boot. */
+  readonly isDurable?: boolean;
 }
 
 /** Writes a file for a task atomically, because the task may read it at any moment. @throws `escapesDirectory` */
@@ -242,17 +244,19 @@ export async function writeTaskFile(file: TaskFile): Promise<void> {
       await handle.writeFile(content);
       await handle.chmod(mode);
       if (owner) await handle.chown(owner.uid, owner.gid);
+      if (file.isDurable) await handle.sync();
     } finally {
       await handle.close();
     }
     await rename(temporary, target);
+    if (file.isDurable) await directory.sync();
   } finally {
     await directory.close();
   }
 }
 
 /** Returns false unless the target is a regular file without other names. */
-async function overwrite(target: string, { content, mode, owner }: TaskFile): Promise<boolean> {
+async function overwrite(target: string, { content, mode, owner, isDurable }: TaskFile): Promise<boolean> {
   const found = await openFileNoFollow(target, constants.O_RDONLY).catch(() => undefined);
   if (!found) return false;
   try {
@@ -269,6 +273,7 @@ async function overwrite(target: string, { content, mode, owner }: TaskFile): Pr
       await writer.close();
     }
     await found.chmod(mode);
+    if (isDurable) await found.sync();
     return true;
   } finally {
     await found.close();

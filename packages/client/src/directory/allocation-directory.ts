@@ -3,7 +3,15 @@ import * as path from "node:path";
 import type { Readable } from "node:stream";
 
 import type { TaskDirectories } from "@steppe/drivers";
-import { chownTree, joinInside, linuxErrors, openDirectory, type TaskOwner, writeTaskFile } from "@steppe/linux";
+import {
+  chownTree,
+  joinInside,
+  linuxErrors,
+  openDirectory,
+  syncTree,
+  type TaskOwner,
+  writeTaskFile,
+} from "@steppe/linux";
 import { Mutex } from "@steppe/shared";
 import type { Task } from "@steppe/structs";
 
@@ -171,6 +179,12 @@ export class AllocationDirectory {
     await this.#makeRoot();
     await this.#move(path.join(previous.shared, "data"), path.join(this.shared, "data"));
     for (const task of tasks) await this.#move(previous.task(task).local, this.task(task).local);
+    await this.sync();
+  }
+
+  /** Call this before recording that files are here, or in a volume: the record could reach the disk before them. */
+  sync(volume?: string): Promise<void> {
+    return syncTree(volume ?? this.root);
   }
 
   /** Adopts the disk that `unpack` writes from another node's stream into a staging directory. */
@@ -190,6 +204,7 @@ export class AllocationDirectory {
     try {
       await staging.#makeRoot();
       await unpack(source, staging);
+      await staging.sync();
       await this.adopt(staging, tasks);
     } finally {
       // Retry, because writes that were in flight when the stream failed can still create files.

@@ -409,7 +409,7 @@ export class AllocationRunner implements AllocationContext {
 
   #createTask(options: Parameters<AllocationTasksOptions["createTask"]>[0]): TaskRunner {
     const { drivers, records } = this.#context;
-    return new TaskRunner({
+    const runner: TaskRunner = new TaskRunner({
       ...this.#context,
       ...options,
       allocation: this.#allocation,
@@ -420,11 +420,12 @@ export class AllocationRunner implements AllocationContext {
       networkStatus: () => this.networkStatus,
       createHooks: (context) => this.#hooks.forTask(context),
       isStopped: () => this.#tasks.intention === "stop",
-      onStopping: (runner) => this.#beforeTaskStops(runner),
-      onRollingChange: (runner, reason) => this.#rolling.request(runner, reason),
+      onStopping: () => this.#beforeTaskStops(runner),
+      onRollingChange: (reason) => this.#rolling.request(runner, reason),
       onChange: () => this.#tasksChanged(),
       saved: () => this.#saved(),
     });
+    return runner;
   }
 
   #tasksChanged(): void {

@@ -5,7 +5,8 @@ import { errors } from "../errors/index.js";
 import type { StoredProgress, StoredTask } from "../state/state-store.js";
 import * as events from "../tasks/task-events.js";
 import { newGate, type PhaseGate, type StopCause, taskOrder, type TaskPhase, taskPhase } from "../tasks/task-order.js";
-import { NEW_TASK_STATE, type TaskRunner, type TaskRunnerOptions } from "./task-runner.js";
+import type { TaskRunnerOptions } from "./task-runner-options.js";
+import type { TaskRunner } from "./task-runner.js";
 
 export interface AllocationTasksOptions {
   /** The current version. Undefined if the allocation's job lacks its group. */
@@ -16,6 +17,18 @@ export interface AllocationTasksOptions {
   /** What an earlier agent stored. */
   readonly stored: StoredProgress | undefined;
 }
+
+/** The state of a task that has no events yet. */
+export const NEW_TASK_STATE: TaskState = {
+  State: TaskStateName.pending,
+  Failed: false,
+  Restarts: 0,
+  LastRestart: null,
+  StartedAt: null,
+  FinishedAt: null,
+  Events: [],
+  Paused: "",
+};
 
 const NEW_TASK: StoredTask = { state: NEW_TASK_STATE, handle: null, ended: false };
 

@@ -4,10 +4,9 @@ import { type Driver, type ExitResult, isRecoverable, type TaskHandle } from "@s
 import { Backoff, errorMessage, inBackground, NS_PER_MS, pause } from "@steppe/shared";
 import { type RollingRestart, type Task, type TaskState, TaskStateName, USER_RESTART_REASON } from "@steppe/structs";
 
-import type { LogRotator } from "../directory/log-files.js";
-import type { LogTimeRecorder } from "../directory/log-time-recorder.js";
 import { errors } from "../errors/index.js";
 import type { StoredTask } from "../state/state-store.js";
+import { aborted } from "../tasks/abortable-wait.js";
 import { deadlineIn, remainingMs } from "../tasks/deadline.js";
 import { execInTask } from "../tasks/exec-in-task.js";
 import type { TaskChange } from "../tasks/task-change.js";
@@ -16,42 +15,12 @@ import * as events from "../tasks/task-events.js";
 import { newGate } from "../tasks/task-order.js";
 import { type RestartDecision, RestartTracker } from "./restart-tracker.js";
 import { logTaskEvent } from "./task-log.js";
-import { TaskSetup, type TaskSetupOptions } from "./task-setup.js";
-import { stopTask, type TaskStopOptions } from "./task-stop.js";
-
-export interface TaskRunnerOptions
-  extends TaskSetupOptions, Pick<TaskStopOptions, "maxKillTimeoutMs" | "isKillLimitSet" | "servicesSent"> {
-  rotator: Pick<LogRotator, "add" | "remove">;
-  logTimes: Pick<LogTimeRecorder, "add" | "remove">;
-  /** Resolves when the task may start: the servers want it, and its lifecycle phase has begun. */
-  mayStart: Promise<void>;
-  /** Called before the running task is killed or restarted. Returns its shutdown delay in nanoseconds. */
-  onStopping: (runner: TaskRunner) => number;
-  /** Called when a change with `change_mode = "rolling"` asks for a restart. */
-  onRollingChange: (runner: TaskRunner, reason: string) => void;
-  /** Called after each change of `stored`. */
-  onChange: () => void;
-  /** Resolves when the journal has every change so far, or has failed to take them. */
-  saved: () => Promise<void>;
-  stored: StoredTask;
-  /** `stored` is an earlier agent's, which may have left a process. */
-  isRestored: boolean;
-}
+import type { TaskRunnerOptions } from "./task-runner-options.js";
+import { TaskSetup } from "./task-setup.js";
+import { stopTask } from "./task-stop.js";
 
 /** How long a task that fills the disk keeps running while its eviction is being recorded. */
 const EVICTION_SAVE_MS = 100;
-
-/** The state of a task that has no events yet. */
-export const NEW_TASK_STATE: TaskState = {
-  State: TaskStateName.pending,
-  Failed: false,
-  Restarts: 0,
-  LastRestart: null,
-  StartedAt: null,
-  FinishedAt: null,
-  Events: [],
-  Paused: "",
-};
 
 /**
  * Runs one task from its first start to its last exit. Each step of `run` follows from what is stored and from whether
@@ -215,7 +184,7 @@ export class TaskRunner {
   async applyChange({ mode, signal, script, reason }: TaskChange): Promise<void> {
     const handle = this.#handle;
     try {
-      if (mode === "rolling") this.#options.onRollingChange(this, reason);
+      if (mode === "rolling") this.#options.onRollingChange(reason);
       else if (mode === "restart") this.restart(reason);
       else if (mode === "signal") {
         this.emit(events.signaling(signal, reason));
@@ -353,7 +322,7 @@ export class TaskRunner {
     if (!exit && !this.#detached) {
       if (!this.#stored.stopping) this.#change({ stopping: "kill" }, this.#killed?.reason);
       const signal = this.#nextWait();
-      const shutdownDelayNs = this.#options.onStopping(this);
+      const shutdownDelayNs = this.#options.onStopping();
       await this.#options.saved();
       await stopTask({
         ...this.#options,
@@ -401,6 +370,12 @@ export class TaskRunner {
   }
 
   async #recordExit(handle: TaskHandle | undefined, exit: ExitResult): Promise<void> {
+    // Finished work does not run again after a power cut.
+    if (isSuccess(exit) && !this.#stored.stopping && (exit.isFinal || !this.#restarts.restartsOnSuccess))
+      await this.#setup.syncOutput().catch((error: unknown) => {
+        exit = { ...exit, isFinal: false, message: `cannot write its files to the disk: ${errorMessage(error)}` };
+      });
+    if (this.#detached) return;
     this.#handle = undefined;
     this.#change({ ended: true, exit }, events.terminated(exit));
     await this.#dispose(handle);
@@ -489,6 +464,3 @@ export class TaskRunner {
 }
 
 const isSuccess = ({ exitCode, signal, message }: ExitResult): boolean => exitCode === 0 && signal === 0 && !message;
-
-const aborted = (signal: AbortSignal): Promise<void> =>
-  new Promise((resolve) => (signal.aborted ? resolve() : signal.addEventListener("abort", () => resolve())));

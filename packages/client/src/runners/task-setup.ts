@@ -1,7 +1,15 @@
 import type { Driver, TaskConfig, TaskDirectories } from "@steppe/drivers";
 import type { TaskOwner } from "@steppe/linux";
 import { type Clock, errorMessage, inBackground, type Logger, type Random } from "@steppe/shared";
-import type { Allocation, AllocNetworkStatus, Node, Task, TaskGroup, TaskState } from "@steppe/structs";
+import {
+  type Allocation,
+  type AllocNetworkStatus,
+  keepsDisk,
+  type Node,
+  type Task,
+  type TaskGroup,
+  type TaskState,
+} from "@steppe/structs";
 
 import type { AllocationDirectory } from "../directory/allocation-directory.js";
 import { currentLogFile } from "../directory/log-files.js";
@@ -249,6 +257,24 @@ export class TaskSetup implements TaskContext {
 
   beforeKill(): Promise<unknown> {
     return Promise.all(this.#hooks.all.flatMap((hook) => hook.beforeKill?.() ?? []));
+  }
+
+  /** Brings to the disk what the task may have written for others: for its group, a replacement, or in a volume. */
+  async syncOutput(): Promise<void> {
+    if (!this.needsDirectory) return;
+    if (this.group.Tasks.length > 1 || keepsDisk(this.group)) await this.directory.sync();
+    for (const { hostPath, readOnly } of this.#knownMounts()) if (!readOnly) await this.directory.sync(hostPath);
+  }
+
+  /** A volume that the node's configuration no longer has must not fail work that has finished. */
+  #knownMounts(): TaskConfig["mounts"] {
+    return this.#hooks.all.flatMap((hook) => {
+      try {
+        return hook.mounts ?? [];
+      } catch {
+        return [];
+      }
+    });
   }
 
   /** Cancels a start that is in progress. */

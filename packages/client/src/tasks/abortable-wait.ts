@@ -8,3 +8,6 @@ export async function waitUnlessAborted<T>(signal: AbortSignal, work: () => Prom
   signal.throwIfAborted();
   return result as T;
 }
+
+export const aborted = (signal: AbortSignal): Promise<void> =>
+  new Promise((resolve) => (signal.aborted ? resolve() : signal.addEventListener("abort", () => resolve())));

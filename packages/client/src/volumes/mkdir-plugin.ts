@@ -1,4 +1,4 @@
-import { chmod, chown, mkdir, rm, stat, statfs } from "node:fs/promises";
+import { chmod, chown, mkdir, open, rm, stat, statfs } from "node:fs/promises";
 import * as path from "node:path";
 
 import type { HostVolumeOperation, HostVolumeReport } from "@steppe/structs";
@@ -30,6 +30,9 @@ export class MkdirPlugin {
     }
     // Set separately, because mkdir's mode is subject to the umask.
     await chmod(hostPath, parseInt(mode, 8));
+    // The record of the volume can be on another file system.
+    const parent = await open(this.#directory);
+    await parent.sync().finally(() => parent.close());
     return { HostPath: hostPath, CapacityBytes: await freeBytes(hostPath) };
   }
 

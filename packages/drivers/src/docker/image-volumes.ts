@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import { chmod, chown, lstat, mkdir, opendir, readdir, rename, rm, stat } from "node:fs/promises";
 import * as path from "node:path";
 
+import { syncTree } from "@steppe/linux";
 import { errorMessage, KeyedMutex } from "@steppe/shared";
 
 import type { ContainerSpec } from "../container/container-spec.js";
@@ -64,6 +65,7 @@ async function copyIfNew(engine: Engine, spec: ContainerSpec, task: TaskConfig, 
     const headers = { "Content-Type": "application/x-tar" };
     const upload = `${archivePath(target, STAGING)}&copyUIDGID=false`;
     await engine.json({ method: "PUT", path: upload, headers, body, ...transfer }).finally(() => body.destroy());
+    await syncTree(staging);
     await moveContents(path.join(staging, "files", path.basename(mount.taskPath)), mount.hostPath);
     await rm(staging, { recursive: true });
   } finally {

@@ -1,7 +1,8 @@
-import { mkdir, writeFile } from "node:fs/promises";
+import { mkdir } from "node:fs/promises";
 import * as path from "node:path";
 
 import { chownTree, isWithin } from "@steppe/linux";
+import { writeDurably } from "@steppe/shared/small-file";
 import type { Artifact } from "@steppe/structs";
 
 import { exists } from "../../directory/allocation-directory.js";
@@ -43,8 +44,10 @@ async function fetchAll(context: TaskContext, settings: ArtifactSettings): Promi
   const owner = await context.owner();
   const limited = { ...settings, destinationRule: destinationRuleOf(context.allocation) };
   for (const artifact of artifacts) await fetchArtifact(artifact, context, limited, owner);
-  if (owner && isFirst) await chownTree(owner, directories.local);
+  if (!isFirst) return fetched.set(true);
+  if (owner) await chownTree(owner, directories.local);
+  await directory.sync();
   await mkdir(path.dirname(marker), { recursive: true, mode: 0o700 });
-  await writeFile(marker, "");
+  await writeDurably(marker, "");
   fetched.set(true);
 }

@@ -60,12 +60,13 @@ export class TemplateFiles {
     return existsSync(this.#resolve(DestPath));
   }
 
-  write({ DestPath, Perms, Uid: uid, Gid: gid }: Template, text: string): Promise<void> {
+  write({ DestPath, Perms, Once, Uid: uid, Gid: gid }: Template, text: string): Promise<void> {
     const isOwned = (uid ?? -1) >= 0 || (gid ?? -1) >= 0;
     return writeTaskFile({
       root: this.#root,
       path: this.#resolve(DestPath),
       inPlace: this.#isMounted(this.#resolve(DestPath)),
+      isDurable: Once,
       content: bytesOf(text),
       mode: Number.parseInt(Perms || "0644", 8) & 0o7777,
       owner: isOwned ? { uid: Math.max(0, uid ?? 0), gid: Math.max(0, gid ?? 0) } : undefined,

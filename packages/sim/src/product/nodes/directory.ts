@@ -46,6 +46,10 @@ export class SimulatedDirectory extends AllocationDirectory {
     if (contents !== "") this.#machine.disks.set(this.#id, contents);
   }
 
+  override sync(): Promise<void> {
+    return Promise.resolve();
+  }
+
   override resolveRoot(): Promise<undefined> {
     return Promise.resolve(undefined);
   }
