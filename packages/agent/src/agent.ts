@@ -41,6 +41,8 @@ export interface RunningAgent {
    * Migrates the node's allocations, if the configuration enables that. Call it before `stop` when leaving the cluster.
    */
   drain(): Promise<void>;
+  /** Call it before `stop` if the machine shuts down. The tasks stop, and start again after the boot. */
+  interruptTasks(): Promise<void>;
   stop(options: StopOptions): Promise<void>;
 }
 
@@ -67,6 +69,7 @@ export interface AgentOptions {
 export async function startAgent(resolved: Configuration, options: AgentOptions): Promise<RunningAgent> {
   const parts = await openParts(resolved, options);
   const { configuration, directory, audit, tls, renewal, logger } = parts;
+  const endsTasks = configuration.devMode || configuration.settings.client.stop_tasks_on_shutdown;
   const stops: ((options: StopOptions) => Promise<void>)[] = [() => directory.close(), async () => audit?.close()];
   if (renewal !== undefined) {
     renewal.start();
@@ -97,7 +100,7 @@ export async function startAgent(resolved: Configuration, options: AgentOptions)
       }
       await client.start();
       await gateway?.startConsulApi();
-      stops.push(({ killTasks = configuration.devMode || configuration.settings.client.stop_tasks_on_shutdown }) =>
+      stops.push(({ killTasks = endsTasks }) =>
         must(client, "it has just been started").stop({ leaveTasksRunning: !killTasks }),
       );
       if (configuration.server !== undefined) {
@@ -113,6 +116,7 @@ export async function startAgent(resolved: Configuration, options: AgentOptions)
       metrics: () => must(server?.context.metrics ?? gateway?.metrics, "one of both has been started").prometheus(),
       clientStats: () => (client?.started === true ? client.stats() : undefined),
       drain: () => client?.drain() ?? Promise.resolve(),
+      interruptTasks: async () => (endsTasks ? undefined : await client?.interruptTasks()),
       stop,
       reload: (changed) => reload(parts, changed),
     };

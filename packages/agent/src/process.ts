@@ -5,6 +5,7 @@ import { setFlagsFromString } from "node:v8";
 
 import { BACKGROUND, errorMessage, inBackground, onBackgroundError, systemClock } from "@steppe/shared";
 import { machineErrors } from "@steppe/access";
+import { SHUTDOWN_MAX_MS } from "@steppe/client";
 
 import { type RunningAgent, startAgent } from "./agent.js";
 import {
@@ -93,6 +94,11 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
       const { leaveOnInterrupt, leaveOnTerminate } = configuration;
       const leavesCluster = { leave: true, SIGINT: leaveOnInterrupt, SIGTERM: leaveOnTerminate }[reason];
       if (leavesCluster) await agent.drain();
+      if (await serviceManager.isShuttingDown()) {
+        logger.info("The machine shuts down");
+        serviceManager.waiting("stops the tasks", SHUTDOWN_MAX_MS + 3 * STOP_TIMEOUT_MS);
+        await agent.interruptTasks();
+      }
       return stopOrTimeOut(agent, leavesCluster);
     });
     return await Promise.race([stopped, failed]);

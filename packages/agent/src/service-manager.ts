@@ -5,6 +5,7 @@ import { BACKGROUND, systemClock, type Timer } from "@steppe/shared";
 
 /** The timeout for sending one notification. */
 const SEND_MAX_MS = 5_000;
+const QUERY_MAX_MS = 20_000;
 const WAIT_EXTENSION_MS = 120_000;
 
 /**
@@ -35,9 +36,9 @@ export class ServiceManager {
     this.#send("READY=1", `STATUS=${status}`);
   }
 
-  /** Shows what the start waits for, and keeps systemd from ending it. Call this again within a minute. */
-  waiting(status: string): void {
-    this.#send(`STATUS=${status}`, `EXTEND_TIMEOUT_USEC=${WAIT_EXTENSION_MS * 1000}`);
+  /** Shows what the start or the stop waits for, and keeps systemd from ending it for this long. */
+  waiting(status: string, extensionMs = WAIT_EXTENSION_MS): void {
+    this.#send(`STATUS=${status}`, `EXTEND_TIMEOUT_USEC=${extensionMs * 1000}`);
   }
 
   reloading(): void {
@@ -47,6 +48,19 @@ export class ServiceManager {
   stopping(): void {
     this.#watchdog?.clear();
     this.#send("STOPPING=1");
+  }
+
+  /** Whether the whole machine stops, and not only this service. The signal is the same. False if that is unknown. */
+  isShuttingDown(): Promise<boolean> {
+    if (this.#environment === undefined) return Promise.resolve(false);
+    const options = { env: { PATH: this.#environment["PATH"] }, timeout: QUERY_MAX_MS };
+    return new Promise((resolve) => {
+      // The exit code is 0 only for the state "running".
+      execFile("systemctl", ["is-system-running"], options, (error, state) => {
+        if (error && state === "") this.#logger.warn(`Cannot tell whether the machine shuts down: ${error.message}`);
+        resolve(state.trim() === "stopping");
+      });
+    });
   }
 
   #send(...assignments: string[]): void {

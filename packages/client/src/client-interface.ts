@@ -82,6 +82,8 @@ export interface Client {
    * passed.
    */
   drain(): Promise<void>;
+  /** Before `stop`, if the machine shuts down: stops the tasks so that the next agent starts them again. */
+  interruptTasks(): Promise<void>;
   /** Either leaves the tasks running, or kills them and waits until they have exited. */
   stop(options: { leaveTasksRunning: boolean }): Promise<void>;
   /** The members below can be used once this is true. */

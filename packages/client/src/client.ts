@@ -26,6 +26,7 @@ import { agentNeeds } from "./node/agent-needs.js";
 import { AllocationSet } from "./node/allocation-set.js";
 import { DeletedLogs } from "./node/deleted-logs.js";
 import { followServers } from "./node/follow-servers.js";
+import { interruptAllocations } from "./node/machine-shutdown.js";
 import { createMonitors } from "./node/monitors.js";
 import { NodeMetadata } from "./node/node-metadata.js";
 import type { AllocationRunner } from "./runners/allocation-runner.js";
@@ -42,7 +43,7 @@ import { UsageHistory } from "./usage/usage-history.js";
 import { UsageSampler } from "./usage/usage-sampler.js";
 import { HostVolumes, type HostVolumesOptions } from "./volumes/host-volumes.js";
 
-/** How long a `pre_stop` command waits for servers that cannot be reached. */
+/** How long a `pre_stop` command or a shutdown waits for servers that cannot be reached. */
 const DEREGISTRATION_WAIT_MS = 5000;
 
 /** The agent serves HTTP requests before its client has started. */
@@ -184,6 +185,16 @@ class NodeAgent implements Client {
       hooks.some((hook) => hook.isReleasing?.((id) => allocations.get(id)));
     // After the deadline the servers stop the remaining allocations.
     while (isBusy() && clock.monotonicMs() - startedMs < deadlineMs + DRAIN_GRACE_MS) await sleep(clock, DRAIN_POLL_MS);
+  }
+
+  async interruptTasks(): Promise<void> {
+    if (!this.#parts) return;
+    const { watch, backups, allocations, queue, services } = this.#parts;
+    await watch.stop();
+    // A backup may have paused tasks.
+    await backups.slots.stop();
+    const reported = () => Promise.all([queue, services].map((sender) => sender.drain(DEREGISTRATION_WAIT_MS)));
+    await interruptAllocations(allocations.values(), { ...this.#options, reported });
   }
 
   async stop(options: { leaveTasksRunning: boolean }): Promise<void> {

@@ -26,15 +26,47 @@ const JOB = `job "work" {
   }
 }`;
 
+/** It needs longer to stop than Docker would wait, and then reads its secrets directory. */
+const SLOW = [
+  "exec >>/local/notes; echo stopped >/secrets/word",
+  "trap 'sleep 12; cat /secrets/word; exit 0' USR1; echo started; while sleep 0.5; do :; done",
+].join("; ");
+const slowTask = (driver: string, config: string): string => `task "${driver}" {
+  driver       = "${driver}"
+  kill_signal  = "SIGUSR1"
+  kill_timeout = "30s"
+  config {
+    ${config}
+    command = "/bin/sh"
+    args    = ["-c", "${SLOW}"]
+  }
+}`;
+const SERVICE = `job "slow" {
+  constraint {
+    attribute = "\${node.unique.name}"
+    value     = "node-1"
+  }
+  group "g" {
+    ${slowTask("docker", `image = "${IMAGE}"`)}
+    ${slowTask("exec", "")}
+  }
+}`;
+
 let cluster: ProductionCluster;
 afterAll(() => cluster?.destroy());
 
-test("at a shutdown the agent stops before the containers, and their work runs again after the boot", async () => {
+test("at a shutdown tasks get their signal and their time before the engines stop, and run again after the boot", async () => {
   cluster = await ProductionCluster.start({ setup: "commands" });
   const node = await cluster.addNode();
   const allocations = (): Promise<Allocation[]> => cluster.request("/v1/job/work/allocations");
   await cluster.runJob(JOB);
   await until(async () => (await allocations()).some(({ ClientStatus }) => ClientStatus === "running"), "the task");
+  await cluster.runJob(SERVICE);
+  const notes = async (): Promise<string[]> =>
+    (await node.type("cat /var/lib/steppe/alloc/*/*/local/notes || true")).split("\n").slice(0, -1);
+  await until(async () => (await notes()).length === 2, "the slow tasks");
+  const timeout = "docker inspect -f '{{.Config.StopTimeout}}' $(docker ps -q --filter name=^docker-)";
+  expect(await node.type(timeout)).toBe("30\n");
   const note = (name: string): string => `echo ${name} >>/root/order`;
   // The agent's stop is slow, so that an engine that does not wait for it comes first.
   const slow = `[Service]\nExecStop=/bin/sleep 3\nExecStopPost=/bin/sh -c '${note("agent")}'\n`;
@@ -53,19 +85,17 @@ test("at a shutdown the agent stops before the containers, and their work runs a
     $run $run --scope --slice=machine --unit=libpod-c0ffee sh /root/container`);
   await until(() => node.type("ls /root/order 2>/dev/null || true"), "the scope");
 
-  await node.type("systemctl poweroff --no-block");
-  await until(
-    () =>
-      node.type("true").then(
-        () => false,
-        (error: unknown) => String(error).includes("is off"),
-      ),
-    "the end of the shutdown",
-  );
-  await node.reboot();
+  await cluster.restartAgent(node);
+  await node.type(": >/root/order");
+  expect(await notes()).toEqual(["started", "started"]);
+
+  await node.shutDown();
+  await node.powerOn();
 
   const [first, ...engines] = (await node.type("cat /root/order")).trim().split("\n");
   expect([first, engines.sort()]).toEqual(["agent", ["docker", "podman"]]);
-  await until(() => node.type(`docker ps --quiet --filter ancestor=${IMAGE}`), "the work to run again");
+  await until(() => node.type("docker ps --quiet --filter name=^t-"), "the work to run again");
   expect((await allocations()).map(({ ClientStatus }) => ClientStatus)).not.toContain("complete");
+  await until(async () => (await notes()).filter((line) => line === "started").length === 4, "the slow tasks");
+  expect(await notes()).toEqual(["started", "stopped", "started", "started", "stopped", "started"]);
 });

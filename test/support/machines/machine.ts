@@ -89,6 +89,18 @@ export class Machine {
     await power?.closed;
   }
 
+  /** An orderly shutdown by the machine's systemd. */
+  async shutDown(): Promise<void> {
+    await this.type("systemctl poweroff --no-block");
+    const isOff = (): Promise<boolean> =>
+      this.type("true").then(
+        () => false,
+        (error: unknown) => String(error).includes("is off"),
+      );
+    await until(isOff, `the end of the shutdown of ${this.name}`);
+    await this.powerOff();
+  }
+
   /** A power cut, and a boot with a new boot ID and new network cards. */
   async reboot(): Promise<void> {
     await this.powerOff();

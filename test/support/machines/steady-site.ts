@@ -29,14 +29,14 @@ http {
 }
 `;
 
-const COMPOSE_FILE = {
+const composeFile = (replicas: number): object => ({
   name: "site",
   services: {
     app: {
       image: IMAGE,
       command: ["sh", "-c", "mkdir -p /site; echo app >/site/index.html; exec httpd -f -p 8000 -h /site"],
       stop_signal: "SIGKILL",
-      deploy: { replicas: COPIES },
+      deploy: { replicas },
     },
     nginx: {
       image: "nginx:1",
@@ -44,10 +44,10 @@ const COMPOSE_FILE = {
       volumes: ["./nginx.conf:/nginx.conf:ro"],
       depends_on: ["app"],
       "x-https": `${DOMAIN}:80`,
-      deploy: { replicas: COPIES },
+      deploy: { replicas },
     },
   },
-};
+});
 
 export const missingForSite = missingForMachines ?? missingPrograms("busybox", "caddy", "nginx", "pebble");
 
@@ -60,17 +60,22 @@ export interface Call {
 
 /**
  * A site under steady calls, on three machines with exactly the settings that `cluster init` and `join` write. The desk
- * calls each machine's ingress, which calls nginx, which calls `app:8000`. Each machine has a copy of both services.
+ * calls each machine's ingress, which calls nginx, which calls `app:8000`. By default each machine has a copy of both.
  */
 export class SteadySite {
   readonly cluster: ProductionCluster;
+  readonly #copies: number;
 
-  private constructor(cluster: ProductionCluster) {
+  private constructor(cluster: ProductionCluster, copies: number) {
+    this.#copies = copies;
     this.cluster = cluster;
   }
 
-  static async start(options: { readonly release?: string } = {}): Promise<SteadySite> {
-    const site = new SteadySite(await ProductionCluster.start({ ...options, setup: "commands" }));
+  static async start(options: { readonly release?: string; readonly copies?: number } = {}): Promise<SteadySite> {
+    const site = new SteadySite(
+      await ProductionCluster.start({ ...options, setup: "commands" }),
+      options.copies ?? COPIES,
+    );
     try {
       await site.#setUp();
     } catch (error) {
@@ -93,7 +98,7 @@ export class SteadySite {
   }
 
   async isComplete(): Promise<boolean> {
-    return (await this.containers()).length === SERVICES.length * COPIES;
+    return (await this.containers()).length === SERVICES.length * this.#copies;
   }
 
   /** The calls to the living machines that have begun since then. Waits until each of them has served a later one. */
@@ -131,7 +136,7 @@ export class SteadySite {
     await cluster.waitUntilHealthy();
     await desk.type(`steppe setup ingress -email ops@example.com ${await authority.flagsOn(desk)}`);
     await desk.write("/root/site/nginx.conf", NGINX_CONFIGURATION);
-    await desk.write("/root/site/compose.yaml", JSON.stringify(COMPOSE_FILE));
+    await desk.write("/root/site/compose.yaml", JSON.stringify(composeFile(this.#copies)));
     const caller = `${process.execPath} ${join(ROOT, "test/support/machines/https-caller.mjs")} ${DOMAIN} ${ROOTS} ${CALLS}`;
     const addresses = servers.map((server) => cluster.addresses(server).public);
     await desk.type(`touch ${CALLS}; systemd-run ${caller} ${addresses.join(" ")}`);
@@ -140,7 +145,7 @@ export class SteadySite {
 
   async #run(): Promise<void> {
     await this.cluster.desk.type("steppe job run site/compose.yaml 2>&1");
-    for (const machine of this.living)
+    for (const machine of this.#copies === COPIES ? this.living : [])
       if ((await this.containers([machine])).length !== SERVICES.length)
         throw new Error(`${machine.name} does not have one copy of each service`);
     await this.callsSince(0);

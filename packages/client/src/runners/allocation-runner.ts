@@ -1,14 +1,4 @@
-import type { Driver } from "@steppe/drivers";
-import {
-  type Clock,
-  errorMessage,
-  inBackground,
-  type Logger,
-  must,
-  nowNs,
-  NS_PER_MS,
-  type Random,
-} from "@steppe/shared";
+import { errorMessage, inBackground, must, nowNs, NS_PER_MS } from "@steppe/shared";
 import {
   type Allocation,
   AllocClientStatus,
@@ -17,7 +7,7 @@ import {
   clientTerminal,
   findGroup,
   keepsDisk,
-  type Node,
+  PresentHealth,
   type TaskGroup,
   TaskStateName,
   wasEvicted,
@@ -26,12 +16,9 @@ import {
 
 import { AllocationDirectory } from "../directory/allocation-directory.js";
 import { removeEvictedFiles } from "../directory/evicted-files.js";
-import type { LogRotator } from "../directory/log-files.js";
-import type { LogTimeRecorder } from "../directory/log-time-recorder.js";
 import { errors } from "../errors/index.js";
-import type { AllocationContext, HookProvider } from "../hooks/hook.js";
-import type { StateStore, StoredProgress } from "../state/state-store.js";
-import type { TaskRecords } from "../state/task-records.js";
+import type { AllocationContext } from "../hooks/hook.js";
+import type { StoredProgress } from "../state/state-store.js";
 import type { CheckResult } from "../tasks/check-result.js";
 import * as events from "../tasks/task-events.js";
 import { newGate } from "../tasks/task-order.js";
@@ -41,36 +28,14 @@ import { type ClientStatus, clientStatus } from "./client-status.js";
 import { isLongRunning } from "./allocation-health.js";
 import { DeploymentHealth } from "./deployment-health.js";
 import { HealthMonitor } from "./health-monitor.js";
+import type { NodeFacilities } from "./node-facilities.js";
 import { RollingRestarts } from "./rolling-restart.js";
 import { RunLimit } from "./run-limit.js";
 import { shutdownDelayNs } from "./shutdown-delay.js";
 import { TaskRunner } from "./task-runner.js";
 
 /** What all allocation runners of a node share. */
-export interface RunnerContext {
-  /** The node as it was last registered. */
-  node: () => Node;
-  region: string;
-  drivers: ReadonlyMap<string, Driver>;
-  hooks: readonly HookProvider[];
-  allocationsDirectory: string;
-  driversDirectory: string;
-  maxKillTimeoutMs: number;
-  isKillLimitSet?: boolean;
-  hostVariables: Readonly<Record<string, string | undefined>>;
-  /** Resolves when the servers have the node's current services, or after a few seconds. */
-  servicesSent: () => Promise<void>;
-  /** `Registration.outageMs` */
-  outageMs: () => number;
-  rotator: Pick<LogRotator, "add" | "remove">;
-  logTimes: Pick<LogTimeRecorder, "add" | "remove">;
-  store: Pick<StateStore, "putAllocation" | "putProgress" | "remove" | "removeNetwork" | "flush" | "copied">;
-  records: Pick<TaskRecords, "of" | "sweep">;
-  /** For a machine without a file system. */
-  directoryOf?: (allocationId: string) => AllocationDirectory;
-  clock: Clock;
-  random: Random;
-  logger: Logger;
+export interface RunnerContext extends NodeFacilities {
   /** Called when the allocation's state has changed and must be reported to the servers. */
   onChange: (runner: AllocationRunner) => void;
   /** The runner of another allocation on this node, if there is one. */
@@ -136,11 +101,7 @@ export class AllocationRunner implements AllocationContext {
     });
     this.#runLimit = new RunLimit(clock, stored?.startedAtMs, (limitNs) => this.#timeOut(limitNs));
     this.#rolling = new RollingRestarts(this, clock, checksHealthy);
-    this.signal.addEventListener("abort", () => {
-      this.#rolling.stop();
-      this.#health.stop();
-      this.#monitor.stop();
-    });
+    this.signal.addEventListener("abort", () => this.#stopWatching());
     // An allocation whose job lacks its group fails at once, and needs no hooks.
     this.#hooks = new AllocationHooks(this.#group ? context.hooks : [], this, context);
     this.#tasks.create();
@@ -180,7 +141,11 @@ export class AllocationRunner implements AllocationContext {
       };
     if (this.#tasks.intention === "restart")
       return { status: AllocClientStatus.running, description: "Tasks are being restarted" };
-    return clientStatus(this.#tasks.all.map((task) => task.state));
+    const found = clientStatus(this.#tasks.all.map((task) => task.state));
+    // The servers apply the `disconnect` block only to a running allocation, and would replace a pending one.
+    if (this.#tasks.halted && this.started && !clientTerminal({ ClientStatus: found.status }))
+      return { status: AllocClientStatus.running, description: "Interrupted by a shutdown of the node" };
+    return found;
   }
 
   /**
@@ -311,6 +276,18 @@ export class AllocationRunner implements AllocationContext {
     this.#tasks.restart();
   }
 
+  /** The machine shuts down: withdraws the services, and starts no further task. The next agent continues. */
+  halt(): void {
+    this.#stopWatching();
+    this.#hooks.update({ kind: "stopping" });
+    this.#tasks.shutDown("halted");
+  }
+
+  /** After `halt`: stops the tasks in their order. */
+  stopForShutdown(): void {
+    this.#tasks.shutDown("stopping");
+  }
+
   /** Stops supervising the tasks and leaves them running. Called when the agent exits. */
   detach(): void {
     this.#detached = true;
@@ -346,7 +323,8 @@ export class AllocationRunner implements AllocationContext {
   /** The update that reports the allocation's state to the servers. */
   clientUpdate(): AllocClientUpdate {
     const { status, description } = this.status;
-    const Health = this.signal.aborted ? undefined : this.#monitor.health;
+    const health = this.#tasks.halted ? PresentHealth.unhealthy : this.#monitor.health;
+    const Health = this.signal.aborted ? undefined : health;
     const states = [...this.#tasks.states()].map(([name, state]) => [name, { ...state, Health }] as const);
     return {
       ID: this.id,
@@ -383,7 +361,7 @@ export class AllocationRunner implements AllocationContext {
     const { all } = this.#tasks;
     if (all.some((task) => task.recovering)) return;
     this.recovery.open();
-    if (this.#begun || this.terminal || this.awaitsServers) return;
+    if (this.#begun || this.terminal || this.awaitsServers || this.#tasks.halted) return;
     this.#begun = true;
     this.#watchHealth();
     if (all.some((task) => task.running)) {
@@ -392,6 +370,7 @@ export class AllocationRunner implements AllocationContext {
     }
     inBackground(
       this.#hooks.ensureInOrder().then((failure) => {
+        if (this.#tasks.halted) return;
         const event = failure && !this.signal.aborted && events.setupFailure(errorMessage(failure.error));
         if (event) for (const task of this.#tasks.all) task.kill(event, { Failed: true });
         // Poststop tasks would run without the disk and the volumes, beside a predecessor that is still stopping.
@@ -400,6 +379,12 @@ export class AllocationRunner implements AllocationContext {
         this.#tasks.allowStarts();
       }),
     );
+  }
+
+  #stopWatching(): void {
+    this.#rolling.stop();
+    this.#health.stop();
+    this.#monitor.stop();
   }
 
   #beginStop(): void {
@@ -482,9 +467,13 @@ export class AllocationRunner implements AllocationContext {
     if (this.#allocation.DesiredTransition?.NoShutdownDelay === true) return 0;
     const definition = this.#tasks.definitionOf(task.name);
     if (!definition) return 0;
+    const { halted, intention } = this.#tasks;
+    const hasExited = (other: TaskRunner | undefined): boolean => (halted ? !other?.running : other?.dead === true);
     return shutdownDelayNs(this.group, definition, {
-      isAllocationStopped: this.#tasks.intention === "stop",
-      haveMainTasksExited: this.group.Tasks.every(({ Name, Lifecycle }) => Lifecycle || this.tasks.get(Name)?.dead),
+      isAllocationStopped: halted || intention === "stop",
+      haveMainTasksExited: this.group.Tasks.every(
+        ({ Name, Lifecycle }) => Lifecycle || hasExited(this.tasks.get(Name)),
+      ),
     });
   }
 

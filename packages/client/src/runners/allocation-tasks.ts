@@ -42,6 +42,7 @@ export class AllocationTasks {
   #isEnding = false;
   #mayStart = false;
   #detached = false;
+  #shutdown: "halted" | "stopping" | undefined;
 
   constructor(options: AllocationTasksOptions) {
     this.#options = options;
@@ -68,6 +69,10 @@ export class AllocationTasks {
   /** The tasks are being stopped for good, or have ended. */
   get ending(): boolean {
     return this.#intention === "stop" || (this.#isEnding && this.#intention === undefined);
+  }
+
+  get halted(): boolean {
+    return this.#shutdown !== undefined;
   }
 
   get all(): TaskRunner[] {
@@ -117,6 +122,12 @@ export class AllocationTasks {
     this.#intend("restart");
   }
 
+  /** The steps of the machine's shutdown. No task ends for good by them, and so no poststop task runs. */
+  shutDown(step: "halted" | "stopping"): void {
+    this.#shutdown = step;
+    this.#options.onChange();
+  }
+
   detach(): void {
     this.#detached = true;
     for (const task of this.all) task.detach();
@@ -125,6 +136,7 @@ export class AllocationTasks {
   /** Lets the phases start whose time has come, and kills the tasks that must end. Call this after every change. */
   coordinate(): void {
     const { all } = this;
+    if (this.halted) for (const task of all) task.halt();
     // A lost task counts as not started, so that its phase runs again.
     const states = new Map(all.map(({ name, state, stored }) => [name, stored.lost ? NEW_TASK_STATE : state]));
     const { open, end } = taskOrder(this.#options.group()?.Tasks ?? [], states);
@@ -137,7 +149,14 @@ export class AllocationTasks {
       if (leader && !end) leader.kill();
       else this.#killAll();
     } else if (end) this.#killAll(end);
+    if (this.#shutdown === "stopping") this.#stopForShutdown();
     if (this.#mayStart) for (const phase of open) this.#gates.get(phase)?.open();
+  }
+
+  #stopForShutdown(): void {
+    const ready = this.all.filter((task) => task.running && !this.#isStillNeeded(task));
+    const leader = ready.find((task) => this.definitionOf(task.name)?.Leader);
+    for (const task of leader ? [leader] : ready) task.stopForShutdown();
   }
 
   #intend(intention: "stop" | "restart"): void {
@@ -178,7 +197,8 @@ export class AllocationTasks {
     const task = this.definitionOf(name);
     if (!task?.Lifecycle?.Sidecar) return false;
     const needsIt = (other: Task): boolean => (isMeshSidecar(task) ? !isMeshSidecar(other) : !other.Lifecycle);
-    return (this.#options.group()?.Tasks ?? []).some((other) => needsIt(other) && !this.runners.get(other.Name)?.dead);
+    const isLive = (other: TaskRunner | undefined): boolean => (this.halted ? other?.running === true : !other?.dead);
+    return (this.#options.group()?.Tasks ?? []).some((other) => needsIt(other) && isLive(this.runners.get(other.Name)));
   }
 }
 

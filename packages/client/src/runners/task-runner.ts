@@ -8,11 +8,11 @@ import { errors } from "../errors/index.js";
 import type { StoredTask } from "../state/state-store.js";
 import { aborted } from "../tasks/abortable-wait.js";
 import { deadlineIn, remainingMs } from "../tasks/deadline.js";
-import { execInTask } from "../tasks/exec-in-task.js";
 import type { TaskChange } from "../tasks/task-change.js";
 import type { TaskEnvironment } from "../tasks/task-environment.js";
 import * as events from "../tasks/task-events.js";
 import { newGate } from "../tasks/task-order.js";
+import { applyChangeMode } from "./change-mode.js";
 import { type RestartDecision, RestartTracker } from "./restart-tracker.js";
 import { logTaskEvent } from "./task-log.js";
 import type { TaskRunnerOptions } from "./task-runner-options.js";
@@ -44,6 +44,7 @@ export class TaskRunner {
   /** Set by `kill`: the event that says why, and what differs in the final state of a task that is not running. */
   #killed: { reason: events.EventDraft | undefined; outcome: Partial<TaskState> } | undefined;
   #detached = false;
+  #isHalted = false;
   /** Ends the current wait of `run`. */
   #interrupt = new AbortController();
 
@@ -82,6 +83,10 @@ export class TaskRunner {
 
   get running(): boolean {
     return this.#handle !== undefined;
+  }
+
+  get starting(): boolean {
+    return this.#isStarting;
   }
 
   get hasRun(): boolean {
@@ -157,7 +162,7 @@ export class TaskRunner {
   /** Restarts a running task now, regardless of its restart policy. @throws `taskNotRunning` */
   restart(reason = USER_RESTART_REASON): void {
     if (this.state.State !== TaskStateName.running) throw errors.taskNotRunning();
-    this.#requestStop("restart", reason);
+    this.#requestStop("restart", events.restartSignaled(reason));
   }
 
   /** Starts a task again that has finished with `end_on_success`. Returns false for any other. */
@@ -170,7 +175,7 @@ export class TaskRunner {
 
   /** Kills a running task and applies its restart policy, as if it had failed. */
   fail(reason: string): void {
-    if (this.state.State === TaskStateName.running) this.#requestStop("fail", reason);
+    if (this.state.State === TaskStateName.running) this.#requestStop("fail", events.restartSignaled(reason));
   }
 
   /** Sends a signal on a user's behalf; throws `taskNotRunning`, `unknownSignal`. */
@@ -180,26 +185,21 @@ export class TaskRunner {
     await this.#handle.signal(signal);
   }
 
-  /** Applies a `change_mode`. */
-  async applyChange({ mode, signal, script, reason }: TaskChange): Promise<void> {
-    const handle = this.#handle;
-    try {
-      if (mode === "rolling") this.#options.onRollingChange(reason);
-      else if (mode === "restart") this.restart(reason);
-      else if (mode === "signal") {
-        this.emit(events.signaling(signal, reason));
-        return await handle?.signal(signal);
-      } else if (mode === "script" && script && handle) {
-        const { Command: command, Args: args, Timeout: timeoutNs, FailOnError: failing } = script;
-        const { output, code } = await execInTask(handle, [command, ...(args ?? [])], timeoutNs / NS_PER_MS);
-        const text = code === 0 ? `Script ${command} ran: ${reason}` : `Script ${command} failed: ${output}`;
-        this.emit(events.templateMessage(text));
-        if (code !== 0 && failing) this.fail(text);
-      }
-      await this.#options.saved();
-    } catch (error) {
-      this.emit(events.templateMessage(`${reason}, but: ${errorMessage(error)}`));
-    }
+  applyChange(change: TaskChange): Promise<void> {
+    return applyChangeMode(change, this, this.#options);
+  }
+
+  /** The machine shuts down. This agent starts the task no more, and takes any exit for an interruption. */
+  halt(): void {
+    if (this.#isHalted) return;
+    this.#isHalted = true;
+    if (this.#isStarting) this.#setup.abort();
+    if (!this.#handle) this.#interrupt.abort();
+  }
+
+  /** Stops a halted task in the ordinary way. */
+  stopForShutdown(): void {
+    if (this.#handle) this.#requestStop("shutdown", events.shuttingDown());
   }
 
   /** Stops supervising the task and leaves it running. Called when the agent exits. */
@@ -225,6 +225,7 @@ export class TaskRunner {
         else if (this.#isFinished) await this.#rest();
         else if (this.#stored.exit) this.#conclude(this.#stored.exit);
         else if (this.#killed) this.#die(this.#killed.outcome, this.#killed.reason);
+        else if (this.#isHalted) await aborted(this.#nextWait());
         else await this.#start(mayStart);
       }
     } catch (error) {
@@ -334,15 +335,21 @@ export class TaskRunner {
         killAt: this.#stored.killAt,
         onSignalled: (killAt) => this.#change({ killAt }),
         signal,
+      }).catch(async (error: unknown) => {
+        if (!this.#isHalted) throw error;
+        // A broken engine, which may be the reason for the reboot, must neither fail the task nor delay the shutdown.
+        await handle.detach();
+        this.#handle = undefined;
+        this.emit(events.driverMessage(`Cannot stop the task: ${errorMessage(error)}`));
       });
-      if (!this.#detached) await exited;
+      if (this.#handle && !this.#detached) await exited;
     }
     if (exit && !this.#detached) await this.#recordExit(handle, exit);
   }
 
-  #requestStop(stopping: "restart" | "fail", reason: string): void {
+  #requestStop(stopping: "restart" | "fail" | "shutdown", reason: events.EventDraft): void {
     if (this.#killed || this.#stored.stopping || this.#stored.exit) return;
-    this.#change({ stopping }, events.restartSignaled(reason));
+    this.#change({ stopping }, reason);
     this.#interrupt.abort();
   }
 
@@ -370,8 +377,11 @@ export class TaskRunner {
   }
 
   async #recordExit(handle: TaskHandle | undefined, exit: ExitResult): Promise<void> {
+    const { stopping } = this.#stored;
+    if (stopping === "shutdown" || (this.#isHalted && stopping !== "kill"))
+      return await this.#recordLoss(handle, events.terminated(exit));
     // Finished work does not run again after a power cut.
-    if (isSuccess(exit) && !this.#stored.stopping && (exit.isFinal || !this.#restarts.restartsOnSuccess))
+    if (isSuccess(exit) && !stopping && (exit.isFinal || !this.#restarts.restartsOnSuccess))
       await this.#setup.syncOutput().catch((error: unknown) => {
         exit = { ...exit, isFinal: false, message: `cannot write its files to the disk: ${errorMessage(error)}` };
       });
@@ -382,6 +392,7 @@ export class TaskRunner {
   }
 
   async #recordLoss(handle: TaskHandle | undefined, event: events.EventDraft): Promise<void> {
+    this.#handle = undefined;
     if (this.#stored.stopping === "kill") this.kill();
     this.#change({ state: { State: TaskStateName.pending }, ended: true, lost: true, stopping: undefined }, event);
     await this.#dispose(handle);

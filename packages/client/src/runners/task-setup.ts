@@ -1,6 +1,6 @@
 import type { Driver, TaskConfig, TaskDirectories } from "@steppe/drivers";
 import type { TaskOwner } from "@steppe/linux";
-import { type Clock, errorMessage, inBackground, type Logger, type Random } from "@steppe/shared";
+import { type Clock, errorMessage, inBackground, type Logger, NS_PER_MS, type Random } from "@steppe/shared";
 import {
   type Allocation,
   type AllocNetworkStatus,
@@ -63,6 +63,9 @@ interface Given {
  * it lacks may never come, and other allocations wait for this one's ports and memory.
  */
 const STOPPED_WAIT_MS = 60_000;
+
+/** A job must not hold up a restart of its container engine until systemd kills that, after 90 seconds. */
+const ENGINE_WAIT_MAX_MS = 60_000;
 
 const ANONYMOUS: TaskCredentials = { token: "", renewRevoked: () => Promise.resolve(false) };
 
@@ -331,6 +334,7 @@ export class TaskSetup implements TaskContext {
       nodeID: node.ID,
       nodeName: node.Name,
       killSignal: task.KillSignal,
+      killTimeoutMs: Math.min(task.KillTimeout / NS_PER_MS, ENGINE_WAIT_MAX_MS),
       notify: (message) => this.emit(events.driverMessage(message)),
       abort: this.signal,
     };

@@ -22,7 +22,7 @@ export interface StoredTask {
   /** The exit of the latest run has been recorded, so it is not reported again if the driver recovers it. */
   ended: boolean;
   /** Why the agent is stopping the latest run. Its exit then does not count as a crash, whichever agent sees it. */
-  stopping?: "kill" | "restart" | "fail" | undefined;
+  stopping?: "kill" | "restart" | "fail" | "shutdown" | undefined;
   /** The latest run has received its kill signal, and gets SIGKILL at this time. */
   killAt?: Deadline | undefined;
   /** The exit, from its recording until the restart decision. */

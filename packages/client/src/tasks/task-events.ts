@@ -107,6 +107,11 @@ export const rebooted = (): EventDraft => ({
   DisplayMessage: "The task ended when its node was rebooted, which uses no restart attempt",
 });
 
+export const shuttingDown = (): EventDraft => ({
+  Type: "Node Shutting Down",
+  DisplayMessage: "The task is interrupted because its machine shuts down, which uses no restart attempt",
+});
+
 export const lost = (): EventDraft => ({
   Type: "Failed Restoring Task",
   DisplayMessage: "The task ended without an exit code while its node agent was down, which uses no restart attempt",

@@ -7,6 +7,9 @@ import { assertVolumes, binds, mounts } from "./container-mounts.js";
 import type { ContainerRules } from "./container-rules.js";
 import { ALLOCATION_LABEL, OWNER_LABEL } from "./containers.js";
 
+/** How long an engine waits for a container by default. */
+const ENGINE_STOP_SECONDS = 10;
+
 /** The capabilities that engines give a container by default. */
 const ENGINE_CAPABILITIES = [...DEFAULT_CAPABILITIES, "net_raw"];
 const NO_OWN_NETWORK = /^(container:|ns:|none$)/;
@@ -41,6 +44,7 @@ export function containerSpec(
   const joined = reader.string("network_mode") === "" ? groupMode : undefined;
   const networkMode = joined ?? ownNetwork(reader, task, rules);
   const published = joined === undefined ? publishedPorts(reader, task) : {};
+  const stopSeconds = Math.ceil((task.killTimeoutMs ?? 0) / 1000);
   return {
     Image: image,
     ...(command.length > 0 && { Cmd: command }),
@@ -53,6 +57,7 @@ export function containerSpec(
     Tty: reader.boolean("tty"),
     OpenStdin: reader.boolean("interactive"),
     StopSignal: task.killSignal,
+    ...(stopSeconds > ENGINE_STOP_SECONDS && { StopTimeout: stopSeconds }),
     Labels: labels(reader, task, rules, owner),
     ...(disablesHealthchecks(reader) && { Healthcheck: { Test: ["NONE"] } }),
     ExposedPorts: Object.fromEntries(Object.keys(published).map((port) => [port, {}])),

@@ -67,6 +67,8 @@ export interface TaskConfig {
   nodeName: string;
   /** The signal that stops the task. Empty for the driver's default. */
   killSignal: string;
+  /** For an engine that stops the task while no agent runs. */
+  killTimeoutMs?: number;
   /** Reports the progress of a slow start as a task event. */
   notify: (message: string) => void;
   /** Aborted if the task is killed, or the agent exits, during the start. */
