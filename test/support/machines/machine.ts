@@ -40,6 +40,7 @@ export class Machine {
   readonly #options: MachineOptions;
   readonly #cgroup = `steppe-machine-${randomUUID()}`;
   #power: { readonly process: ChildProcess; readonly closed: Promise<unknown> } | undefined;
+  #pid = 0;
   #pluggedIn: Card[] = [];
 
   /** The machine is off until `powerOn`. */
@@ -70,7 +71,8 @@ export class Machine {
       await this.powerOff();
       throw new Error(`${name} does not boot: ${await errors}`);
     }
-    this.#writeEnter(Number(pid));
+    this.#pid = Number(pid);
+    this.#writeEnter(this.#pid);
     for (const [index, card] of cards.entries()) {
       card.network.plugIn(card.host, Number(pid), `eth${index}`);
       this.#pluggedIn.push(card);
@@ -92,12 +94,8 @@ export class Machine {
   /** An orderly shutdown by the machine's systemd. */
   async shutDown(): Promise<void> {
     await this.type("systemctl poweroff --no-block");
-    const isOff = (): Promise<boolean> =>
-      this.type("true").then(
-        () => false,
-        (error: unknown) => String(error).includes("is off"),
-      );
-    await until(isOff, `the end of the shutdown of ${this.name}`);
+    // A command must not probe this: systemd's last sweep sends SIGSTOP, from which `nsenter` never continues.
+    await until(() => !existsSync(`/proc/${this.#pid}/ns/mnt`), `the end of the shutdown of ${this.name}`);
     await this.powerOff();
   }
 
