@@ -69,6 +69,17 @@ unlessMissing(offered.detected ? undefined : offered.description).describe("exec
     expect(await stat(path.join(task.taskDirectory, "usr", "bin")).catch(() => undefined)).toBeUndefined();
   });
 
+  test("memory that its processes share counts once", async () => {
+    const forks = "for n in $(seq 20); do (sleep 999; :) & done";
+    const task = await prepare(`big=$(head -c 4M /dev/zero | tr '\\0' x); ${forks}; echo ready; wait`);
+    const handle = await start(task);
+    await until(() => output(task), "the children");
+    const { rssBytes, usageBytes } = (await handle.usage()).memory;
+    expect(rssBytes).toBeGreaterThan(4 * 2 ** 20);
+    expect(usageBytes).toBeGreaterThanOrEqual(rssBytes);
+    expect(usageBytes).toBeLessThan(60 * 2 ** 20);
+  });
+
   test("has the device files of its own GPU, and no others", async () => {
     const cards = await temporaryDirectory();
     for (const name of ["nvidia0", "nvidia1", "nvidiactl"]) await writeFile(path.join(cards, name), `${name}\n`);

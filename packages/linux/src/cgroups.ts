@@ -2,8 +2,9 @@ import { createHash } from "node:crypto";
 import { access, constants, mkdir, readdir, readFile, rmdir, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
-import { type Clock, errorMessage, sleep, systemClock } from "@steppe/shared";
+import { type Clock, errorMessage, Mutex, sleep, systemClock } from "@steppe/shared";
 
+import { type CgroupUsage, usageInV1, usageInV2 } from "./cgroup-usage.js";
 import { errors } from "./errors.js";
 import { limitProcesses } from "./process-limits.js";
 
@@ -39,6 +40,7 @@ export interface Cgroup {
   adopt(): Promise<void>;
   /** Whether the OOM killer has killed one of its processes. */
   oomKilled(): Promise<boolean>;
+  usage(): Promise<CgroupUsage>;
   /** Kills the processes that are left in it, and removes it. Succeeds if it does not exist. */
   remove(): Promise<void>;
 }
@@ -174,8 +176,8 @@ export async function findTrackingCgroup(
     for (const group of groups) await mkdir(group, { recursive: true });
     // A cgroup with processes of its own would become threaded, and no task could join its children.
     const canEnable = isUnified && base === root && (await isMachineRoot(root));
-    if (canEnable) await enableControllers(root, ["cpu", "pids"]);
-    if (isUnified) await enableControllers(path.dirname(directory), ["cpu", "pids"]);
+    if (canEnable) await enableControllers(root, ["cpu", "memory", "pids"]);
+    if (isUnified) await enableControllers(path.dirname(directory), ["cpu", "memory", "pids"]);
     // The default weight would starve the isolated tasks.
     const [file, weight] = isUnified ? ["cpu.weight", weightOf(cpuShares)] : ["cpu.shares", Math.max(2, cpuShares)];
     if (cpu) await writeFile(path.join(cpu, file), `${weight}`).catch(() => undefined);
@@ -186,7 +188,15 @@ export async function findTrackingCgroup(
     directories: {},
     // The process that joins has one thread. In version 1, moving a thread avoids a lock that takes milliseconds.
     joinFiles: groups.map((group) => path.join(group, isUnified ? "cgroup.procs" : "tasks")),
-    oomKilled: () => Promise.resolve(false),
+    // The freezer of version 1 has none of these files.
+    oomKilled: () => hasOomKills(path.join(directory, "memory.events")),
+    usage: async () => {
+      // A task also runs if it could not join.
+      if ((await processesOf(directory)).length === 0) return { cpu: undefined, memory: undefined };
+      const { cpu, memory } = await usageInV2(directory);
+      // Without a limit the cache can fill the machine, so the total says nothing about what the task needs.
+      return { cpu, memory: memory && { ...memory, usageBytes: 0, maxUsageBytes: 0 } };
+    },
     remove: () => removeGroups(groups, systemClock),
     create,
     adopt: async () => {
@@ -244,20 +254,25 @@ class CgroupV2Tree implements CgroupTree {
         // Not every kernel accounts for swap.
         await writeFile(path.join(group, "memory.swap.max"), "0").catch(() => undefined);
       }
-      await this.#limitProcesses(group);
-      return this.open(name);
+      const created = this.open(name, limits);
+      await created.adopt();
+      return created;
     });
   }
 
-  open(name: string): Cgroup {
+  open(name: string, limits: TaskLimits): Cgroup {
+    const protect = async (): Promise<void> => {
+      if (hardMB(limits) > limits.memoryMB) await protectChildren(path.join(this.#root, PARENT));
+    };
     const group = path.join(this.#root, PARENT, name);
     return {
       directory: group,
       directories: { "": group },
       joinFiles: [path.join(group, "cgroup.procs")],
-      adopt: () => this.#limitProcesses(group),
+      adopt: () => this.#limitProcesses(group).then(protect),
+      usage: () => usageInV2(group),
       oomKilled: () => hasOomKills(path.join(group, "memory.events")),
-      remove: () => removeGroups([group], this.#clock),
+      remove: () => removeGroups([group], this.#clock).then(protect),
     };
   }
 
@@ -265,6 +280,20 @@ class CgroupV2Tree implements CgroupTree {
     for (const ancestor of [this.#root, path.dirname(group)]) await enableControllers(ancestor, ["pids"]);
     await limitProcesses(group, this.#root);
   }
+}
+
+const protectionUpdates = new Mutex();
+
+/** A cgroup's `memory.low` counts only as far as that of its parent covers it. Never rejects. */
+function protectChildren(parent: string): Promise<void> {
+  const update = async (): Promise<void> => {
+    let bytes = 0;
+    for (const child of await readdir(parent, { withFileTypes: true }))
+      if (child.isDirectory())
+        bytes += Number(await readFile(path.join(parent, child.name, "memory.low"), "utf8").catch(() => "")) || 0;
+    await writeFile(path.join(parent, "memory.low"), String(bytes));
+  };
+  return protectionUpdates.run(update).catch(() => undefined);
 }
 
 /** Version 1: a hierarchy for each controller. */
@@ -315,6 +344,7 @@ class CgroupV1Tree implements CgroupTree {
         await copyMembers(groups.memory, await this.#createHidden(name).catch(() => []));
       },
       oomKilled: () => hasOomKills(path.join(groups.memory, "memory.oom_control")),
+      usage: () => usageInV1(groups),
       remove: () => removeGroups(Object.values(groups), this.#clock),
     };
   }

@@ -9,6 +9,7 @@ export {
   type TaskLimits,
   type TrackingCgroup,
 } from "./cgroups.js";
+export type { CgroupUsage } from "./cgroup-usage.js";
 export { type Compression, compressionOf, DECOMPRESSORS } from "./decompression.js";
 export {
   type DiskSpace,

@@ -72,3 +72,21 @@ test("different tasks get different cgroups", () => {
   expect(names.filter((name) => !/^[\w.-]{1,200}$/.test(name))).toEqual([]);
   expect(names[1]).toBe("id.a_b");
 });
+
+test("the parent of the tasks protects as much memory as they do together", async () => {
+  const tree = (await findCgroupTree(systemClock, root)) as CgroupTree;
+  const [first] = await Promise.all(["a", "b"].map((name) => tree.create(name, { ...LIMITS, memoryMaxMB: 256 })));
+  expect(await read("steppe", "memory.low")).toBe(String(128 * 2 ** 20));
+  await rm(first.directory, { recursive: true });
+  await first.remove();
+  expect(await read("steppe", "memory.low")).toBe(String(64 * 2 ** 20));
+});
+
+test("a tracking cgroup reports kills for memory, and counts shared memory as resident", async () => {
+  const group = await findTrackingCgroup("a.t", LIMITS, root);
+  await group.create();
+  const files = { "cgroup.procs": "41", "memory.events": "oom_kill 1", "memory.stat": "anon 10\nfile 50\nshmem 20" };
+  for (const [name, text] of Object.entries(files)) await writeFile(at("steppe", "a.t", name), `${text}\n`);
+  expect(await group.oomKilled()).toBe(true);
+  expect((await group.usage()).memory).toMatchObject({ rssBytes: 30, cacheBytes: 30 });
+});

@@ -147,7 +147,7 @@ export class Isolation {
       clock: this.#clock,
       logger: this.#logger,
       exec: (request, pid) => this.#exec(task, group, request, pid),
-      oomKilled: () => group.oomKilled(),
+      cgroup: group,
       dispose: () => group.remove(),
     };
   }

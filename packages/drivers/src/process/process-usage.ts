@@ -1,4 +1,4 @@
-import { ProcessTable } from "@steppe/linux";
+import { type CgroupUsage, ProcessTable } from "@steppe/linux";
 
 import type { TaskUsage } from "../contract/driver.js";
 
@@ -6,8 +6,11 @@ import type { TaskUsage } from "../contract/driver.js";
 const TABLE_AGE_MS = 100;
 let shared: { readonly table: Promise<ProcessTable>; readonly atMs: number } | undefined;
 
-/** The total usage of a process and its descendants. */
-export async function processUsage(root: number): Promise<TaskUsage | undefined> {
+/**
+ * The total usage of a process and its descendants. What their cgroup was `charged` takes precedence, because a sum
+ * counts shared pages once for each process, and misses the time of processes that have exited.
+ */
+export async function processUsage(root: number, charged?: CgroupUsage): Promise<TaskUsage | undefined> {
   const nowMs = performance.now();
   if (!shared || nowMs - shared.atMs > TABLE_AGE_MS) shared = { table: ProcessTable.read(), atMs: nowMs };
   const pids = await (await shared.table).usageOf(root);
@@ -15,14 +18,19 @@ export async function processUsage(root: number): Promise<TaskUsage | undefined>
   if (all.length === 0) return undefined;
   const sum = (field: "userSeconds" | "systemSeconds" | "residentBytes" | "swapBytes"): number =>
     all.reduce((total, usage) => total + usage[field], 0);
+  const measured = ["RSS", "Swap"];
+  if (charged?.memory) measured.push("Cache", "Mapped File");
+  if (charged?.memory?.usageBytes) measured.push("Usage");
+  if (charged?.memory?.maxUsageBytes) measured.push("Max Usage");
   return {
     cpu: {
       userSeconds: sum("userSeconds"),
       systemSeconds: sum("systemSeconds"),
       throttledPeriods: 0,
       throttledNs: 0,
+      ...charged?.cpu,
     },
-    memory: {
+    memory: charged?.memory ?? {
       rssBytes: sum("residentBytes"),
       cacheBytes: 0,
       swapBytes: sum("swapBytes"),
@@ -30,7 +38,7 @@ export async function processUsage(root: number): Promise<TaskUsage | undefined>
       usageBytes: 0,
       maxUsageBytes: 0,
     },
-    measured: { cpu: ["System Mode", "User Mode", "Percent"], memory: ["RSS", "Swap"] },
+    measured: { cpu: ["System Mode", "User Mode", "Percent"], memory: measured },
     pids,
   };
 }

@@ -145,7 +145,7 @@ function removingGroup(options: SupervisedOptions, group: Cgroup | undefined): S
     await options.dispose?.();
     await group?.remove();
   };
-  return { ...options, dispose };
+  return { ...options, cgroup: group, dispose };
 }
 
 /** Starts a command under a supervisor, without isolation. */

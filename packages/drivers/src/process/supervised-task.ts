@@ -1,6 +1,6 @@
 import * as os from "node:os";
 
-import { isAlive, type ProcessIdentity } from "@steppe/linux";
+import { type Cgroup, isAlive, type ProcessIdentity } from "@steppe/linux";
 import { BACKGROUND, type Clock, inBackground, type Logger, type Timer } from "@steppe/shared";
 
 import type {
@@ -31,8 +31,7 @@ export interface SupervisedOptions {
   readonly logger: Logger;
   /** Runs a command in the task's context. `pid` is the task's PID on the host. */
   readonly exec: (request: ExecRequest, pid: number) => Promise<ExecProcess>;
-  /** Whether the OOM killer has killed any process of the task. */
-  readonly oomKilled?: () => Promise<boolean>;
+  readonly cgroup?: Pick<Cgroup, "oomKilled" | "usage"> | undefined;
   readonly dispose?: () => Promise<void>;
 }
 
@@ -180,7 +179,7 @@ class SupervisedHandle implements TaskHandle {
     for (const command of this.#commands) command.kill();
     // The kernel counts every process of the cgroup, also a child whose death the task has survived.
     if (result.signal !== os.constants.signals.SIGKILL || this.#sentSigkill) return result;
-    const oomKilled = (await this.#options.oomKilled?.().catch(() => false)) ?? false;
+    const oomKilled = (await this.#options.cgroup?.oomKilled().catch(() => false)) ?? false;
     return oomKilled ? { ...result, oomKilled, message: "OOM Killed" } : result;
   }
 
@@ -221,7 +220,8 @@ class SupervisedHandle implements TaskHandle {
   }
 
   async usage(): Promise<TaskUsage | undefined> {
-    return (await isAlive(this.#identity)) ? await processUsage(this.#identity.pid) : undefined;
+    if (!(await isAlive(this.#identity))) return undefined;
+    return await processUsage(this.#identity.pid, await this.#options.cgroup?.usage());
   }
 
   async storage(): Promise<TaskStorage> {
