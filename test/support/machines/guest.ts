@@ -5,7 +5,7 @@ import { basename, dirname, join } from "node:path";
 import { missingPrograms, missingRoot } from "../prerequisite.js";
 
 /** `.ci/install` unpacks Debian's cloud kernel here. */
-const KERNEL = "/var/cache/steppe-tests/kernel";
+export const KERNEL = "/var/cache/steppe-tests/kernel";
 /** In the order of their dependencies: the network card, then the power button. */
 const MODULES = [
   "virtio_ring",
