@@ -226,7 +226,10 @@ export const errors = defineErrors({
   namespaceDefault: { message: "can not delete default namespace", status: 400 },
   regionUnknown: { message: 'No server of region "{region}" is known; known are: {known}', status: 400 },
   regionRefused: { message: "Region {region} refuses: {reason}", status: 400 },
-  regionForbids: { message: "Region {region} refuses: {reason}", status: 403 },
+  regionForbids: {
+    message: "Region {region} refuses: {reason}. A job in several regions needs a global token",
+    status: 403,
+  },
   regionConflict: { message: "Region {region} refuses: {reason}", status: 409 },
   regionalCopy: {
     message:

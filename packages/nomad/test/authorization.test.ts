@@ -141,7 +141,7 @@ const NOTHING = 'host_volume "unused" { policy = "read" }';
 
 /** What is open to everybody, or looks for itself (events, by topic): a new endpoint that is comes here, by somebody's decision. */
 const OPEN =
-  /^(\/v1\/status\/|\/v1\/regions$|\/v1\/agent\/health$|\/v1\/metrics$|\/v1\/event\/stream$|\/v1\/search|\/v1\/var\/$|\/v1\/acl\/|\/v1\/cluster\/(authority$|root\/|join|certificate$)|\/\.well-known\/|\/v1\/openapi|\/docs)/;
+  /^(\/v1\/status\/|\/v1\/regions$|\/v1\/agent\/health$|\/v1\/metrics$|\/v1\/event\/stream$|\/v1\/search|\/v1\/var\/$|\/v1\/acl\/|\/v1\/cluster\/(authority$|root\/|join|certificate$|regions$|federate\/admit$)|\/\.well-known\/|\/v1\/openapi|\/docs)/;
 
 /** What node agents call proves itself by the node's secret, which its handler compares. */
 const ofNodeAgent = ({ path, capability }: Endpoint): boolean => capability === "none" && path.startsWith("/v1/node/");

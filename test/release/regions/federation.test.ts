@@ -109,6 +109,17 @@ test("another region's snapshot is refused, though neither has a job", async () 
   await expect(us.run(`operator snapshot restore ${eu.home}/eu.snap`)).rejects.toThrow('of the region "eu"');
 });
 
+test("a blocked token stays deleted through a restore of the authority", async () => {
+  const token = await globalToken(us, "leaked");
+  await answers(eu, "/v1/jobs", 200, token);
+  await us.run("operator snapshot save us.snap");
+  await eu.run(`acl token block ${token.AccessorID}`);
+  await answers(us, "/v1/jobs", 403, token);
+  await us.run("operator snapshot restore us.snap");
+  await answers(ap, "/v1/jobs", 200, await globalToken(us, "afterwards"));
+  for (const machine of [us, eu, ap]) expect(await status(machine, "/v1/jobs", token)).toBe(403);
+});
+
 test("an authority that is restored into a new server is alone, until one region federates with it again", async () => {
   await us.run("operator snapshot save us.snap");
   const { home } = us;
@@ -122,11 +133,13 @@ test("an authority that is restored into a new server is alone, until one region
 });
 
 test("an old authority follows the promoted region, and keeps only what that one has never seen", async () => {
+  const blocked = await globalToken(us, "blocked");
   const [revokedThere, revokedHere] = [await globalToken(us, "there"), await globalToken(us, "here")];
   for (const machine of [eu, ap]) await answers(machine, "/v1/jobs", 200, revokedHere);
   await expect(eu.run("cluster region promote")).rejects.toThrow("still responds");
   await Promise.all([eu.kill(), ap.kill()]);
   await policy(us, "unseen");
+  await us.run(`acl token block ${blocked.AccessorID}`);
   await us.json(`/v1/acl/token/${revokedHere.AccessorID}`, "DELETE");
   await us.kill();
   eu.start();
@@ -140,6 +153,7 @@ test("an old authority follows the promoted region, and keeps only what that one
     await answers(machine, "/v1/acl/policy/later", 200);
     await answers(machine, "/v1/jobs", 403, revokedThere);
   }
+  for (const machine of [eu, ap]) await answers(machine, "/v1/jobs", 403, blocked);
   expect([await status(us, "/v1/jobs", revokedHere), await status(eu, "/v1/acl/policy/unseen")]).toEqual([403, 404]);
   expect(await us.run("cluster region list")).toMatch(/policy unseen\s+token .*deleted here/);
   await expect(us.run("cluster health")).rejects.toThrow("differ from those of region eu");

@@ -106,6 +106,11 @@ unlessMissing(missingForMachines).describe("two regions", () => {
     await worksBothWays();
     await answers(first, "/v1/namespace/later", 200);
     await answers(first, "/v1/jobs", 403, revoked.SecretID);
+    // Its leader alone loses the link, and copies through another server.
+    const [leader] = (await cluster.request("/v1/status/leader")).split(":");
+    await eu.type(`iptables -I INPUT -s ${leader} -j DROP; iptables -I OUTPUT -d ${leader} -j DROP`);
+    await eu.type("steppe namespace apply indirect");
+    await answers(first, "/v1/namespace/indirect", 200);
     await Promise.all(cluster.servers.map((server) => server.powerOff()));
     await cluster.follow("regions.md", "Retire a region");
     await answers(eu, "/v1/jobs?region=global", 404);

@@ -11,7 +11,7 @@ export const REPLICATION_HEALTH_KEY = "replication-health";
 export interface ReplicationRecord {
   /** The origin of the state that this region copies. Empty while it writes these tables itself. */
   readonly SourceID: string;
-  /** For each table, the index up to which it has the writes of each cluster that has been authoritative. */
+  /** For each table, the index up to which it has the writes of its source, and of that one's predecessors. */
   readonly Seen: Readonly<Record<string, Readonly<Record<string, number>>>>;
   /** This region's own index at its last copy. It has written later rows itself. */
   readonly CopiedUntil: number;

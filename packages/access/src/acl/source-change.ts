@@ -55,21 +55,19 @@ function unseenWrites(
   const [ownID, record] = [originOf(view), replicationRecord(view)];
   const { Seen: theySaw = {}, CopiedUntil: theirLastCopy = 0 } = response.Source ?? {};
   const weSaw = record.Seen[name] ?? {};
-  const isTheirOwn = (theirs: Row | undefined): boolean => theirs !== undefined && theirs.ModifyIndex > theirLastCopy;
   // Two clusters that were restored from one snapshot have the same origin, and nothing says how they have diverged.
   if (sourceID === ownID) return (ours) => ours !== undefined;
-  if (record.SourceID === "" && (ownID in theySaw || sourceID in weSaw)) {
-    const commonIndex = Math.max(theySaw[ownID] ?? 0, record.CopiedUntil);
-    // A restore raises the ModifyIndex of every row.
-    const lastIndex = Math.max(commonIndex, restoredAt(view));
-    return (ours, theirs) =>
-      ours === undefined
-        ? view.tableIndex(replicated.table) > lastIndex && !isTheirOwn(theirs)
-        : ours.CreateIndex > commonIndex || ours.ModifyIndex > lastIndex;
-  }
-  if (record.SourceID in theySaw) {
-    const isAhead = (weSaw[record.SourceID] ?? 0) > (theySaw[record.SourceID] ?? 0);
-    return (_, theirs) => isAhead && !isTheirOwn(theirs);
-  }
-  return (ours) => ours !== undefined && !sharesToken;
+  const isRelated = ownID in theySaw || Object.keys(weSaw).some((id) => id === sourceID || id in theySaw);
+  const isAhead = Object.entries(weSaw).some(([id, index]) => id !== sourceID && index > (theySaw[id] ?? 0));
+  const commonIndex = Math.max(theySaw[ownID] ?? 0, record.CopiedUntil);
+  const wasAuthority = record.SourceID === "" && (isRelated || record.CopiedUntil > 0);
+  // A restore raises the ModifyIndex of every row.
+  const lastIndex = Math.max(commonIndex, restoredAt(view));
+  const hasWritten = wasAuthority && view.tableIndex(replicated.table) > lastIndex;
+  return (ours, theirs) => {
+    // A row that the source has only copied, and that this region lacks, was deleted by a write that it has missed.
+    if (ours === undefined) return isRelated && (hasWritten || isAhead) && (theirs?.CreateIndex ?? 0) <= theirLastCopy;
+    if (wasAuthority && (ours.CreateIndex > commonIndex || ours.ModifyIndex > lastIndex)) return true;
+    return isRelated ? isAhead && (theirs?.ModifyIndex ?? 0) <= theirLastCopy : !sharesToken;
+  };
 }

@@ -1,7 +1,14 @@
 // Connects the table of regions to TLS and to the forwarding of requests.
 import { secretOf } from "@steppe/access";
-import type { AgentTls } from "@steppe/peers";
-import { type ApiRequest, followedRegion, type RegionServer } from "@steppe/pipeline";
+import { type AgentTls, respondingServers } from "@steppe/peers";
+import {
+  type ApiRequest,
+  type ApiResponse,
+  followedRegion,
+  Query,
+  type RegionServer,
+  withChanges,
+} from "@steppe/pipeline";
 import type { ServerContext } from "@steppe/server-context";
 import { defineErrors } from "@steppe/shared";
 import { isFederated, presentRegions } from "@steppe/state";
@@ -45,4 +52,24 @@ export function refuseLocalToken(context: ServerContext, request: ApiRequest, re
   if (!isFederated(state.get("regions", region))) return;
   if (state.byIndex("aclTokens", "bySecret", secretOf(request))[0]?.Global === false)
     throw errors.localToken({ region, own: config.region, authority: followedRegion(context) ?? config.region });
+}
+
+/** Sends a read through another server of this region, if this one alone is cut off from the other region. */
+export async function readThroughAnyServer(
+  { members, config, agent }: ServerContext,
+  forward: (request: ApiRequest, region: string) => Promise<ApiResponse>,
+  request: ApiRequest,
+  region: string,
+): Promise<ApiResponse> {
+  try {
+    return await forward(request, region);
+  } catch (error) {
+    const query = new Query(`${request.query.text}&region=${encodeURIComponent(region)}`);
+    for (const { id, httpAddress } of respondingServers(members, config.region)) {
+      if (id === config.id || request.signal?.aborted === true) continue;
+      const response = await agent.forwardTo(withChanges(request, { query }), httpAddress).catch(() => undefined);
+      if (response?.status === 200) return response;
+    }
+    throw error;
+  }
 }

@@ -47,6 +47,7 @@ import type { ServerConfiguration } from "../configuration/index.js";
 import { machineProbe } from "./machine-probe.js";
 import { makeAgentOperations } from "./operations.js";
 import { type PeerChannel, ServerProblems } from "./problems.js";
+import { readThroughAnyServer } from "./regions.js";
 import { clientHealth, clientStatistics } from "../node/client-report.js";
 import { describeConfiguration } from "../apis/description.js";
 import { version } from "../version.js";
@@ -227,7 +228,11 @@ function makeLoops(
         token: acl.replication_token,
       }),
       new RegionTable(context, { membership, tokenFor }),
-      new AclReplication({ context, tokenFor, send: forwardToRegion }),
+      new AclReplication({
+        context,
+        tokenFor,
+        send: (request, region) => readThroughAnyServer(context, forwardToRegion, request, region),
+      }),
     ],
     tokenGarbageMs: server.acl_token_gc_threshold,
     garbage: {

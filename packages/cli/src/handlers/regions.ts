@@ -76,8 +76,6 @@ export async function listRegions(invocation: Invocation): Promise<number> {
   const { Region: own, AuthoritativeRegion: authority } = Replication;
   if (authority === "" || authority === own) return 0;
   out.line(`\nThe copy of tokens, policies and namespaces in region ${own} ${copyText(Replication)}`);
-  const blocked = Regions.find(({ Name }) => Name === own)?.BlockedTokens ?? [];
-  printList(invocation, `\nThese tokens are blocked here, and region ${authority} has not deleted them yet:`, blocked);
   printKept(invocation, Replication);
   return 0;
 }
@@ -132,6 +130,7 @@ export async function acceptReplication(invocation: Invocation): Promise<number>
     `In region ${own}, these will be as in region ${authority}, or deleted if it lacks them:`,
     Kept,
   );
+  out.line("A token that was deleted only here will work again.");
   if (!isConfirmed && !(await prompt("Continue?"))) throw errors.declined({ id: own });
   await api.request("acceptReplication");
   out.line("They are replaced with the next copy, which `steppe cluster region list` shows.");

@@ -16,8 +16,6 @@ import type { ServerContext } from "@steppe/server-context";
 import { errorMessage, mutexesOf } from "@steppe/shared";
 import { blockedTokens } from "@steppe/state";
 
-import { updateRegion } from "../regions/region-updates.js";
-
 export type ReplicaContext = Pick<ServerContext, "state" | "config" | "logger" | "propose">;
 
 /** A response, with the index and the origin of the state that it is from. */
@@ -89,18 +87,13 @@ export async function copyTable(
   const differs = (key: string): boolean => !equal.has(key) && (local.has(key) || remoteKeys.has(key));
   await updateReplicationRecord(context, ({ Seen, Kept, CopiedUntil }) => {
     const { [name]: kept = [], ...otherTables } = Kept;
-    const seen = { ...Seen[name], ...fetched.Source?.Seen, [fetched.sourceID]: fetched.index };
+    const seen = { ...fetched.Source?.Seen, [fetched.sourceID]: fetched.index };
     return {
       Seen: { ...Seen, [name]: seen },
       Kept: kept.some(differs) ? { ...otherTables, [name]: kept.filter(differs) } : otherTables,
       CopiedUntil: changed.length > failures.length || !isDeepStrictEqual(seen, Seen[name]) ? state.index : CopiedUntil,
     };
   });
-  if (name === "tokens")
-    await updateRegion(context, config.region, (row) => ({
-      ...row,
-      BlockedTokens: row.BlockedTokens.filter((id) => remoteKeys.has(id)),
-    }));
   return failures;
 }
 

@@ -22,7 +22,7 @@ export const RegionSchema = struct("Region", {
   Generation: uint(),
   /** The row of a removed region stays, so that a region which has not heard of the removal cannot add it again. */
   Removed: bool(),
-  /** The accessor IDs of the global tokens that it has blocked, until the authoritative region has deleted them. */
+  /** The accessor IDs of the global tokens that it has blocked last. They outlast a promotion and a restore. */
   BlockedTokens: always(list(str()), []),
   CreateIndex: uint(),
   ModifyIndex: uint(),

@@ -1,4 +1,4 @@
-import { formatTimestamp, type ReadView } from "@steppe/state";
+import { blockedTokens, formatTimestamp, type ReadView } from "@steppe/state";
 import {
   AclBootstrapRequestSchema,
   type AclToken,
@@ -165,6 +165,7 @@ async function putToken(
   // A token that is imported from elsewhere keeps both of its IDs, so that its users need no new secret.
   const imported = accessor !== undefined && !existing && input.SecretID !== "";
   if (input.AccessorID !== "" && !existing && !imported) throw aclErrors.tokenNotFound();
+  if (imported && blockedTokens(context.state).has(input.AccessorID)) throw regionErrors.tokenBlocked();
   const region = (existing?.Global ?? input.Global) ? followedRegion(context) : undefined;
   if (region !== undefined) return forwardWrite(context, request, region);
   const { state, clock, random, acl } = context;

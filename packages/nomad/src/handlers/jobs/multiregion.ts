@@ -93,7 +93,7 @@ class MultiregionRegistration {
     const direct = await this.#prepareAll().catch(async (error: unknown) => {
       await this.#undo();
       throw error instanceof SteppeError && error.code === "regionFailed"
-        ? errors.registeredNowhere({ reason: error.message })
+        ? errors.registeredNowhere({ reason: error.message.replace(/: it may or may not have been done.*/, "") })
         : error;
     });
     const first = await this.#decide(direct[0]);

@@ -1,5 +1,5 @@
 // The authoritative region's side of `cluster federate`.
-import { describeRow, joinTokenID } from "@steppe/access";
+import { describeRow, joinTokenID, requireManagedTls } from "@steppe/access";
 import { proposeRows, updateRegions } from "@steppe/leader";
 import { regionServerOf, respondingServers } from "@steppe/peers";
 import type { ServerContext } from "@steppe/server-context";
@@ -16,6 +16,7 @@ const CLOCK_SKEW_MS_MAX = 60_000;
 
 /** Checks a joining region, stores its objects, and then adds its row. Each step can be repeated. */
 export async function admitRegion(context: ServerContext, request: RegionAdmissionRequest): Promise<RegionAdmission> {
+  requireManagedTls(context);
   const { state, clock, logger } = context;
   const { Region: joiner, CheckOnly } = request;
   const token = { id: joinTokenID(request.Secret), nowMs: Math.floor(clock.nowMs()) };

@@ -35,7 +35,7 @@ export const errors = defineErrors({
   },
   clashes: {
     message:
-      "regions share their policies and namespaces, and these differ between the two clusters:\n{list}\nMake them equal, or rename or delete them on one side. Nothing was changed",
+      "regions share their policies and namespaces, and these differ between the two clusters:\n{list}\nMake them equal, or rename or delete them on one side. One with an ID differs by that, and needs another name. Nothing was changed",
     status: 409,
   },
   notShared: { message: "the authoritative region cannot store the {reason}", status: 409 },
@@ -52,7 +52,11 @@ export const errors = defineErrors({
   },
   stillResponds: { message: "region {region} still responds: {advice}", status: 409 },
   nothingShared: { message: "this region follows no other, so it needs no promotion", status: 400 },
-  tooManyBlocked: { message: "this region has blocked {max} tokens that the authoritative one still has", status: 409 },
+  tooManyBlocked: {
+    message: "a region that is cut off blocks at most {max} tokens: promote it, and delete the token",
+    status: 409,
+  },
+  tokenBlocked: { message: "this token is blocked: create a new one", status: 400 },
   onlyBlocked: {
     message:
       "the token is blocked in region {own}, but may be valid in region {region} until that one responds again: {reason}",

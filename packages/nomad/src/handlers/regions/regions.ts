@@ -12,7 +12,7 @@ import { errors } from "./errors.js";
 import { federate } from "./federation.js";
 import { requireRegionTable } from "./federation-checks.js";
 
-const BLOCKED_TOKENS_MAX = 10_000;
+const BLOCKED_TOKENS_MAX = 1000;
 
 const done = ({ state }: ServerContext): WriteResult => ({ data: { Index: state.index }, index: state.index });
 
@@ -87,10 +87,12 @@ export async function blockToken(context: ServerContext, accessor: string): Prom
   const token = context.state.get("aclTokens", accessor);
   if (token === undefined && blockedTokens(context.state).has(accessor)) return;
   if (token === undefined) throw aclErrors.tokensMissing({ ids: accessor });
-  if (token.Global && followedRegion(context) !== undefined)
+  // The authoritative region records it too, because another may have been promoted without its knowledge.
+  if (token.Global && (followedRegion(context) !== undefined || context.state.count("regions") > 0))
     await updateOwnRegion(context, ({ BlockedTokens }) => {
-      if (BlockedTokens.length >= BLOCKED_TOKENS_MAX) throw errors.tooManyBlocked({ max: BLOCKED_TOKENS_MAX });
-      return { BlockedTokens: [...BlockedTokens, accessor] };
+      if (BlockedTokens.length >= BLOCKED_TOKENS_MAX && !replicationStatus(context).UpToDate)
+        throw errors.tooManyBlocked({ max: BLOCKED_TOKENS_MAX });
+      return { BlockedTokens: [...BlockedTokens, accessor].slice(-BLOCKED_TOKENS_MAX) };
     });
   else await context.propose("aclTokenDelete", { accessorIDs: [accessor] });
 }

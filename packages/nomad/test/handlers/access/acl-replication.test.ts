@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from "@jest/globals";
 
 import type { ApiRequest, ApiResponse } from "@steppe/pipeline";
-import { REPLICATED_TABLES, replicationStatus } from "@steppe/access";
+import { REPLICATED_TABLES, replicationRecord, replicationStatus } from "@steppe/access";
 import { AclReplication } from "@steppe/leader";
 import { canonicalizeJob } from "@steppe/structs";
 import { TestServer, uuid } from "../fixture.js";
@@ -256,7 +256,7 @@ test("a namespace that cannot be deleted is reported, and holds up no other", as
   await until(() => near.state.get("namespaces", "new"));
 });
 
-test("a token that cannot be deleted in the authoritative region is blocked, until that region has deleted it", async () => {
+test("a token that cannot be deleted in the authoritative region is blocked, and is not copied again", async () => {
   const { AccessorID, SecretID } = await put("/v1/acl/token", { Type: "management", Global: true });
   replication.start();
   await until(() => status().UpToDate);
@@ -266,6 +266,38 @@ test("a token that cannot be deleted in the authoritative region is blocked, unt
   const later = await put("/v1/acl/token", { Type: "management", Global: true });
   await until(() => near.state.get("aclTokens", later.AccessorID));
   expect((await near.ask("GET", "/v1/jobs", undefined, { "x-nomad-token": SecretID })).status).toBe(403);
-  far.apply("aclTokenDelete", { accessorIDs: [AccessorID] });
-  await until(() => near.state.get("regions", "global").BlockedTokens.length === 0);
+});
+
+/** Makes `far` a region that was promoted when it had the same copy as this one, which is promoted too. */
+async function promoteBoth(): Promise<void> {
+  await until(() => status().UpToDate);
+  replication.stop();
+  const { Seen } = replicationRecord(near.state);
+  far.apply("metaSet", { key: "cluster", value: "winner" });
+  for (const server of [far, near])
+    server.apply("metaSet", {
+      key: "replication",
+      value: { SourceID: "", Seen, CopiedUntil: server.state.index, Kept: {} },
+    });
+}
+
+test("the loser of two promotions keeps its own changes and deletions, and takes the winner's", async () => {
+  for (const name of ["here", "there"]) await policy(name);
+  const { AccessorID } = await put("/v1/acl/token", { Type: "management", Global: true });
+  replication.start();
+  await promoteBoth();
+  const template = near.state.get("aclPolicies", "here");
+  near.apply("aclPolicyUpsert", {
+    policies: [
+      { ...template, Rules: "own" },
+      { ...template, Name: "new" },
+    ],
+  });
+  near.apply("aclTokenDelete", { accessorIDs: [AccessorID] });
+  await put(`/v1/acl/token/${AccessorID}`, { AccessorID, Name: "renamed", Type: "management", Global: true });
+  far.apply("aclPolicyDelete", { names: ["there"] });
+  await policy("theirs");
+  replication.start();
+  await until(() => rulesOf("theirs") !== undefined && rulesOf("there") === undefined);
+  expect(status().Kept).toEqual(["policy here", "policy new", `token ${AccessorID}, which was deleted here`]);
 });
