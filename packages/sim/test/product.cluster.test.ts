@@ -96,6 +96,7 @@ const NOT_SIMULATED: Record<string, RegExp> = {
   "only clients of the Consul API write these, and no job depends on them":
     /^(keyValue|transaction|session|preparedQuery|configEntry|nodeCoordinates|userEvent|catalogIndexCollect)/,
   "machines join and authenticate by TLS, which needs real sockets": /^(machine|joinToken)/,
+  "the table of regions follows gossip and TLS, which need real sockets": /^regionsSet$/,
   "the mesh needs real sockets": /^(meshAuthority|virtualAddresses)/,
   "the Controller API has hosts of its own, which are not simulated":
     /^(host(Register|Mode|Remove|Reinstate)|instance|controller|engine|work)/,
