@@ -142,6 +142,14 @@ unlessMissing(missing).describe("the directory of a running database", () => {
     inside("store", "redis-cli", "set", "order", "7");
     const withLog = keys("redis-server --dir /data --appendonly yes");
     expect(await run("store", withLog, 1)).toContain("config set appendonly yes");
+    addImage("redis", "redis:7-log", "exec redis-server --dir /data --appendonly yes", "VOLUME /data");
+    // The second attempt finds the empty log of the first.
+    for (let attempt = 0; attempt < 2; attempt++) {
+      expect(await run("store", 'image: "redis:7-log", volumes: ["data:/data"]', 1)).toContain(
+        "not loaded its snapshot",
+      );
+      expect(inside("store", "redis-cli", "get", "order")).toBe("7");
+    }
     inside("store", "redis-cli", "config", "set", "appendonly", "yes");
     await run("store", withLog, 0, "-allow unused-volume");
     addImage("redis", "redis:8", "sleep 38; mkdir -p /data/new; exec redis-server --dir /data/new", "VOLUME /data");

@@ -19,13 +19,25 @@ import {
 } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
 import { PlaceRecord } from "./place-record.js";
-import { hasData, hasFiles, locate, type LocatedServer, type Place, survey, type Volume, volumesOf } from "./places.js";
+import {
+  hasData,
+  hasFiles,
+  hasSnapshot,
+  locate,
+  type LocatedServer,
+  type Place,
+  survey,
+  type Volume,
+  volumesOf,
+} from "./places.js";
 import { type Container, inspectContainer } from "./servers.js";
-import { type Facts, type Verdict, verdictOf } from "./verdict.js";
+import { type Facts, SKIPPED_SNAPSHOT, type Verdict, verdictOf } from "./verdict.js";
 
 const POLL_MS = { min: 200, max: 60_000 };
 /** How long a start's health waits for a server that is expected, unless a script still runs. */
 const SERVER_PATIENCE_MS = 30_000;
+/** Redis opens its append-only file a moment after its sockets. Later it is a `CONFIG SET`, which keeps the data. */
+const LOG_OPENING_MS = 1000;
 const ASK_TIMEOUT_MS = 3000;
 const ASK_REDIS = ["sh", "-c", "redis-cli config get save || valkey-cli config get save"];
 const NO_SNAPSHOTS = /--save *(""|''|--|$)/;
@@ -64,6 +76,8 @@ interface Run {
   /** An initialization was seen, so a server will follow. */
   hasInitialized?: boolean;
   hasAnnouncedWait?: boolean;
+  /** Its age when a Redis was first seen where the allocation before had written only snapshots. */
+  followsSnapshotsSinceMs?: number;
   savesSnapshots?: boolean;
   /** The products whose servers were left running. They may have taken writes since. */
   readonly passed: Set<string>;
@@ -94,6 +108,11 @@ class DatabaseWatch implements TaskHook {
   ) {
     const { Namespace, Name } = owner.allocation;
     this.#record = new PlaceRecord(path.join(node.clientDirectory, "databases"), [Namespace, Name, context.task.Name]);
+  }
+
+  /** False for a task that 0.2.0 has released, whose faults are only reported. */
+  get #isChecked(): boolean {
+    return this.context.task.Config?.["like_compose"] === true;
   }
 
   noticeStart(): void {
@@ -145,7 +164,7 @@ class DatabaseWatch implements TaskHook {
     const look = await this.#look(run);
     const verdict = look && (await this.#judge(run, look, ageMs));
     if (run.handle !== run.task.handle) return;
-    if (look?.isServing) this.#report(run, look, verdict);
+    if (look?.isServing) await this.#report(run, look, verdict);
     else if (run.task.state.DatabaseFault?.Outcome === "stopped") run.task.setDatabaseFault(undefined);
     run.hasInitialized ||= look?.isInitializing === true;
     const isAwaited = look?.servers.length === 0 && (run.hasInitialized || look.known.some(({ user }) => user));
@@ -160,8 +179,7 @@ class DatabaseWatch implements TaskHook {
   /** A script can start the server at any later time, and a release that has succeeded is no longer reverted. */
   #keepsWaiting(run: Run, { hasScript }: Look, ageMs: number): boolean {
     if (ageMs < SERVER_PATIENCE_MS) return true;
-    const isChecked = this.context.task.Config?.["like_compose"] === true;
-    if (!hasScript || !isChecked || this.owner.allocation.Job.ComposeDatabases?.MayMove === true) return false;
+    if (!hasScript || !this.#isChecked || this.owner.allocation.Job.ComposeDatabases?.MayMove === true) return false;
     if (run.hasAnnouncedWait !== true) this.context.emit(events.waitingForDatabase());
     run.hasAnnouncedWait = true;
     return true;
@@ -181,8 +199,11 @@ class DatabaseWatch implements TaskHook {
   async #judge(run: Run, look: Look, ageMs: number): Promise<Verdict | undefined> {
     const { Job, TaskGroup } = this.owner.allocation;
     const { MayMove = false, MayLose = false, Unkept } = Job.ComposeDatabases ?? {};
+    const isChecked = this.#isChecked;
     const verdicts: (Verdict | undefined)[] = [];
     for (const server of look.servers) {
+      const isRefused = isChecked && !MayMove && this.#hasNewLog(run, look, server, ageMs);
+      if (isRefused && (await hasSnapshot(look.pid, server))) return SKIPPED_SNAPSHOT;
       const left = await placesLeft(look, server.product);
       const hasServed = run.passed.has(server.product) || left.some(({ user }) => user?.startedAt === run.startedAt);
       const facts: Facts = {
@@ -192,7 +213,7 @@ class DatabaseWatch implements TaskHook {
         isCache: false,
         isDedicated: look.isDedicated,
         hasVolumes: look.volumes.length > 0,
-        mayStop: this.context.task.Config?.["like_compose"] === true && !hasServed,
+        mayStop: isChecked && !hasServed,
         allowsMove: MayMove,
         allowsLoss: MayLose || Unkept?.includes(TaskGroup) === true,
       };
@@ -203,7 +224,14 @@ class DatabaseWatch implements TaskHook {
     return OUTCOMES_BY_WEIGHT.flatMap((outcome) => verdicts.filter((each) => each?.Outcome === outcome))[0];
   }
 
-  #report({ task }: Run, { known, isDedicated }: Look, verdict: Verdict | undefined): void {
+  #hasNewLog(run: Run, { known }: Look, { place, hasLog }: LocatedServer, ageMs: number): boolean {
+    const old = known.find((each) => isSamePlace(each, place));
+    if (old?.hasLog === false && old.user?.allocation !== this.owner.allocation.ID)
+      run.followsSnapshotsSinceMs ??= ageMs;
+    return hasLog === true && ageMs - (run.followsSnapshotsSinceMs ?? -Infinity) < LOG_OPENING_MS;
+  }
+
+  async #report({ task, handle }: Run, { known, isDedicated }: Look, verdict: Verdict | undefined): Promise<void> {
     const { ID, Job } = this.owner.allocation;
     const fault: DatabaseFault | undefined = verdict && {
       ...verdict,
@@ -212,7 +240,9 @@ class DatabaseWatch implements TaskHook {
       MayHaveUsedData: !isDedicated || known.some(({ user }) => user?.allocation === ID),
     };
     if (!isDeepStrictEqual(fault, task.state.DatabaseFault)) task.setDatabaseFault(fault);
-    if (fault?.Outcome === "stopped") task.fail(fault.Message);
+    // At an ordinary stop, Redis would overwrite the snapshot with its empty data.
+    if (verdict === SKIPPED_SNAPSHOT) await handle.signal("SIGKILL");
+    else if (fault?.Outcome === "stopped") task.fail(fault.Message);
   }
 
   /** Unless the servers' places are accepted, they replace no others, and only the use of known ones is recorded. */

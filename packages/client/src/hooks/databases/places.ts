@@ -24,6 +24,8 @@ export interface Place {
   readonly product: string;
   readonly source: string;
   readonly path: string;
+  /** See `Server`. */
+  readonly hasLog?: boolean | undefined;
   /** The allocation and the start whose server has used it last. Absent if only its files were found. */
   readonly user?: { readonly allocation: string; readonly startedAt: string };
 }
@@ -66,13 +68,13 @@ export async function locate(
   server: Server,
   volumes: readonly Volume[],
 ): Promise<LocatedServer | undefined> {
-  const { product, directory } = server;
+  const { product, directory, hasLog } = server;
   const mount = mountAt(await readMountTable(pid), directory);
   if (mount === undefined) return undefined;
   const above = volumes.filter(({ target }) => isWithin(target, directory));
   const volume =
     above.sort((a, b) => b.target.length - a.target.length)[0] ?? (await linkedVolume(pid, mount.point, volumes));
-  const place = volume && { product, source: volume.source, path: posix.relative(volume.target, directory) };
+  const place = volume && { product, source: volume.source, path: posix.relative(volume.target, directory), hasLog };
   const isScratch = SCRATCH_DIRECTORY.test(directory);
   const hasVolumeInside = volumes.some(({ target }) => isWithin(directory, target));
   const isOutside = !place && !hasVolumeInside && mount.type !== "tmpfs";
@@ -102,6 +104,9 @@ export const hasData = async (pid: number, { product, source, path }: Place, tar
 
 export const hasFiles = async (pid: number, { product, directory }: Server): Promise<boolean> =>
   isDataOf(product, await firstEntries(`/proc/${pid}/root${directory}`).catch(() => []));
+
+export const hasSnapshot = async (pid: number, { directory }: Server): Promise<boolean> =>
+  (await firstEntries(`/proc/${pid}/root${directory}`).catch(() => [])).some(({ name }) => name.endsWith(".rdb"));
 
 /** The data directories near the top of a volume in which this node has seen no server, as after a restore. */
 export async function survey(source: string): Promise<Place[]> {

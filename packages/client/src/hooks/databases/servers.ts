@@ -36,6 +36,8 @@ export interface Server {
   readonly product: string;
   /** In the container, without links. */
   readonly directory: string;
+  /** Whether a Redis has its append-only file open. */
+  readonly hasLog?: boolean;
 }
 
 export interface Container {
@@ -86,7 +88,8 @@ async function serverOf(pid: number, name: string): Promise<Server | undefined> 
     const directory = openFile
       ? files.map((file) => openFile.exec(file)?.[1]).find(Boolean)
       : await target(`/proc/${pid}/cwd`);
-    if (directory?.startsWith("/") && !directory.endsWith(" (deleted)")) return { product, directory };
+    const log = product === "redis" && { hasLog: files.some((file) => /\.aof\b/.test(file)) };
+    if (directory?.startsWith("/") && !directory.endsWith(" (deleted)")) return { product, directory, ...log };
   }
   return undefined;
 }

@@ -23,6 +23,13 @@ export interface Facts {
 
 export type Verdict = Pick<DatabaseFault, "Kind" | "Outcome" | "Message">;
 
+export const SKIPPED_SNAPSHOT: Verdict = {
+  Kind: "moved",
+  Outcome: "stopped",
+  Message:
+    "Redis has started with a new `appendonly yes`, so it has not loaded its snapshot. Run `redis-cli config set appendonly yes` in the old version first, and then the file with -allow unused-volume",
+};
+
 export function verdictOf(facts: Facts): Verdict | undefined {
   const { server, isCache, hasVolumes, mayStop } = facts;
   const isStarting = facts.ageMs < START_MS_MAX;
