@@ -404,6 +404,7 @@ async function accessControl({ transcript: t }: Stage): Promise<void> {
   await t.do("acl auth-method create -name ci -type JWT -token-locality local -max-token-ttl 1h -config @method.json");
   await t.do("acl auth-method delete ci");
   await t.do(`acl token delete ${accessor}`);
+  await t.do(`acl token block ${await t.quietly("acl token create -global -policy readers -t {{.AccessorID}}")}`);
   await t.do("acl policy delete readers");
   await t.do("job status -token 00000000-1111-2222-3333-444444444444");
 }
