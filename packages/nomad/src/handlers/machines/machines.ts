@@ -81,7 +81,7 @@ function checkNoVolumes({ state }: ServerContext, { ID, Name }: Machine): void {
 }
 
 /** This comes first: a server that is marked as removed stops, and the configuration change may need its vote. */
-export async function removeFromRaft({ operations, clock }: ServerContext, { ID, Name }: Machine): Promise<void> {
+export async function removeFromRaft({ operations, clock, raft }: ServerContext, { ID, Name }: Machine): Promise<void> {
   // A new leader needs a moment to hear from all its followers.
   const isSettled = (): boolean =>
     operations.serverHealth().every(({ healthy, memberStatus }) => healthy || memberStatus !== "alive");
@@ -94,7 +94,11 @@ export async function removeFromRaft({ operations, clock }: ServerContext, { ID,
   const [successor] = healthy;
   if (successor === undefined || healthy.length <= voters.length / 2)
     throw errors.quorumAtRisk({ name: Name, healthy: healthy.length, voters: voters.length });
-  if (!server.leader) return await operations.removePeer(ID);
+  if (!server.leader)
+    return await operations.removePeer(ID).catch((error: unknown) => {
+      // Autopilot may have removed a dead server meanwhile.
+      if (raft.configuration().some(({ id }) => id === ID)) throw error;
+    });
   await operations.transferLeadership(successor.id);
   throw errors.leaderChanged({ name: Name });
 }
