@@ -125,7 +125,8 @@ test("a new server invents nothing, before and while it catches up, and then ans
   const read = () => cluster.request("new", "/v1/var/x?stale");
   await until(async () => {
     const { status, text, headers } = await read();
-    if (status !== 500) expect(text).toContain("last");
+    // It fails with 503 for the moment in which it has the state, but not the root key.
+    if (status !== 500 && status !== 503) expect(text).toContain("last");
     // The leader's responses have 0.
     return Number(headers.get("x-nomad-lastcontact")) > 0;
   });
