@@ -145,8 +145,8 @@ unlessMissing(missing).describe("the directory of a running database", () => {
     addImage("redis", "redis:7-log", "exec redis-server --dir /data --appendonly yes", "VOLUME /data");
     // The second attempt finds the empty log of the first.
     for (let attempt = 0; attempt < 2; attempt++) {
-      expect(await run("store", 'image: "redis:7-log", volumes: ["data:/data"]', 1)).toContain(
-        "not loaded its snapshot",
+      expect(await run("store", 'image: "redis:7-log", volumes: ["data:/data"]', 1)).toMatch(
+        /not loaded its snapshot.*the version before it runs/s,
       );
       expect(inside("store", "redis-cli", "get", "order")).toBe("7");
     }

@@ -233,11 +233,13 @@ class DatabaseWatch implements TaskHook {
 
   async #report({ task, handle }: Run, { known, isDedicated }: Look, verdict: Verdict | undefined): Promise<void> {
     const { ID, Job } = this.owner.allocation;
+    // Such a Redis may have been seen in its directory before it opened its log, but it has read nothing there.
+    const hasUsedPlace = verdict !== SKIPPED_SNAPSHOT && known.some(({ user }) => user?.allocation === ID);
     const fault: DatabaseFault | undefined = verdict && {
       ...verdict,
       Message: verdict.Message.replace(/\p{C}/gu, "?").slice(0, MESSAGE_CHARACTERS_MAX),
       JobVersion: Job.Version,
-      MayHaveUsedData: !isDedicated || known.some(({ user }) => user?.allocation === ID),
+      MayHaveUsedData: !isDedicated || hasUsedPlace,
     };
     if (!isDeepStrictEqual(fault, task.state.DatabaseFault)) task.setDatabaseFault(fault);
     // At an ordinary stop, Redis would overwrite the snapshot with its empty data.
