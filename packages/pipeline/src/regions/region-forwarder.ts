@@ -122,7 +122,7 @@ export class RegionForwarder {
     return addresses[ranks.indexOf(best)];
   }
 
-  /** A write is abandoned only when its server has failed, or has been silent for long, because it cannot be repeated. */
+  /** A write is abandoned only after its server's failure or a long silence, because it cannot be repeated. */
   #statusFunction(region: string, address: string, isRead: boolean): () => PeerStatus {
     const probes = this.#probes;
     const isLost = (): boolean => this.#hasFailed(region, address) || probes?.use(region, address).isLost === true;
