@@ -10,6 +10,8 @@ export interface MountEntry {
   /** `MAJOR:MINOR`, which all mounts of one file system have in common. */
   readonly device: string;
   readonly type: string;
+  /** Such as `ro` and `noatime`. */
+  readonly options: readonly string[];
   /** Mounts below it propagate to and from its peers in other namespaces (mount_namespaces(7)). */
   readonly isShared: boolean;
   /** It receives the mounts of another namespace, and sends none back. */
@@ -22,13 +24,14 @@ export async function readMountTable(pid: number | "self" = "self"): Promise<Mou
   const unescape = (_match: string, octal: string): string => String.fromCharCode(Number.parseInt(octal, 8));
   return lines.map((line) => {
     const [mount = "", fileSystem = ""] = line.split(" - ");
-    const [device = "", , point = "/", , ...tags] = mount.split(" ").slice(2);
+    const [device = "", , point = "/", options = "", ...tags] = mount.split(" ").slice(2);
     const [type = ""] = fileSystem.split(" ");
     const has = (kind: string): boolean => tags.some((tag) => tag.startsWith(`${kind}:`));
     return {
       point: point.replace(/\\([0-7]{3})/g, unescape),
       device,
       type,
+      options: options.split(","),
       isShared: has("shared"),
       isSlave: has("master"),
     };

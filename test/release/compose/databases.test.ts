@@ -146,7 +146,7 @@ unlessMissing(missing).describe("the directory of a running database", () => {
     // The second attempt finds the empty log of the first.
     for (let attempt = 0; attempt < 2; attempt++) {
       expect(await run("store", 'image: "redis:7-log", volumes: ["data:/data"]', 1)).toMatch(
-        /not loaded its snapshot.*the version before it runs/s,
+        /not loaded its data, which is in dump.rdb.*the version before it runs/s,
       );
       expect(inside("store", "redis-cli", "get", "order")).toBe("7");
     }
@@ -155,6 +155,24 @@ unlessMissing(missing).describe("the directory of a running database", () => {
     addImage("redis", "redis:8", "sleep 38; mkdir -p /data/new; exec redis-server --dir /data/new", "VOLUME /data");
     expect(await run("store", 'image: "redis:8", volumes: ["data:/data"]', 1)).toContain("has started in /data/new");
     expect(inside("store", "redis-cli", "get", "order")).toBe("7");
+  });
+
+  test.each([
+    ["renamed", "", "--dbfilename new.rdb"],
+    ["locked", "--requirepass pw", "--dbfilename new.rdb"],
+    ["logged", "--appendonly yes", "--appendfilename new.aof"],
+    ["unlogged", "--appendonly yes --save ''", "--appendonly no --save 60 1"],
+  ])("the Redis %s (%s) keeps its data through an image with %s", async (name, settings, change) => {
+    for (const [tag, more] of ["", change, "--maxclients 99"].entries())
+      addImage("redis", `${name}:${tag}`, `exec redis-server --dir /data ${settings} ${more}`);
+    const release = (tag, code) => run(name, `image: "${name}:${tag}", volumes: ["data:/data"]`, code);
+    const login = name === "locked" ? ["--no-auth-warning", "-a", "pw"] : [];
+    await release(0, 0);
+    inside(name, "redis-cli", ...login, "set", "order", "7");
+    inside(name, "touch", "-t", "202001010000", "/data/copy.rdb");
+    expect(await release(1, 1)).toMatch(/not loaded its data.*the version before it runs/s);
+    await release(2, 0);
+    expect(inside(name, "redis-cli", ...login, "get", "order")).toBe("7");
   });
 
   test("a cache runs anywhere, moved files are followed, and a move while it runs is only reported", async () => {

@@ -7,7 +7,6 @@ import type { TaskHandle } from "@steppe/drivers";
 import { errorMessage } from "@steppe/shared";
 import { type DatabaseFault, JobType, PROJECT_META } from "@steppe/structs";
 
-import { execInTask } from "../../tasks/exec-in-task.js";
 import * as events from "../../tasks/task-events.js";
 import {
   type AllocationContext,
@@ -19,28 +18,14 @@ import {
 } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
 import { PlaceRecord } from "./place-record.js";
-import {
-  hasData,
-  hasFiles,
-  hasSnapshot,
-  locate,
-  type LocatedServer,
-  type Place,
-  survey,
-  type Volume,
-  volumesOf,
-} from "./places.js";
+import { hasData, hasFiles, locate, type LocatedServer, type Place, survey, type Volume, volumesOf } from "./places.js";
+import { askRedis, type RedisSettings, skippedFile } from "./redis.js";
 import { type Container, inspectContainer } from "./servers.js";
-import { type Facts, SKIPPED_SNAPSHOT, type Verdict, verdictOf } from "./verdict.js";
+import { type Facts, skippedFileVerdict, type Verdict, verdictOf } from "./verdict.js";
 
 const POLL_MS = { min: 200, max: 60_000 };
 /** How long a start's health waits for a server that is expected, unless a script still runs. */
 const SERVER_PATIENCE_MS = 30_000;
-/** Redis opens its append-only file a moment after its sockets. Later it is a `CONFIG SET`, which keeps the data. */
-const LOG_OPENING_MS = 1000;
-const ASK_TIMEOUT_MS = 3000;
-const ASK_REDIS = ["sh", "-c", "redis-cli config get save || valkey-cli config get save"];
-const NO_SNAPSHOTS = /--save *(""|''|--|$)/;
 const MESSAGE_CHARACTERS_MAX = 1000;
 const OUTCOMES_BY_WEIGHT = ["stopped", "reported", "allowed"];
 
@@ -76,9 +61,11 @@ interface Run {
   /** An initialization was seen, so a server will follow. */
   hasInitialized?: boolean;
   hasAnnouncedWait?: boolean;
-  /** Its age when a Redis was first seen where the allocation before had written only snapshots. */
-  followsSnapshotsSinceMs?: number;
-  savesSnapshots?: boolean;
+  /** Its age when a server was first seen. */
+  firstSeenMs?: number;
+  redis?: Promise<RedisSettings>;
+  /** The file that a Redis should have loaded. */
+  skippedFile?: string | undefined;
   /** The products whose servers were left running. They may have taken writes since. */
   readonly passed: Set<string>;
 }
@@ -100,6 +87,8 @@ class DatabaseWatch implements TaskHook {
   isUndecided = false;
   readonly #record: PlaceRecord;
   #run: Run | undefined;
+  /** Before the container's start, which is recorded only when its server may have written a file already. */
+  #preparedMs: number | undefined;
 
   constructor(
     private readonly node: Services,
@@ -135,6 +124,7 @@ class DatabaseWatch implements TaskHook {
       if (context.running) return context.fail(fault.Message);
       throw new NotReady(events.databaseStopped(fault.Message));
     }
+    if (!context.running) this.#preparedMs = this.node.clock.nowMs();
     try {
       if (!context.running) await this.#surveyVolumes();
       else if (this.#run && context.environmentKnown) await this.#watch(this.#run);
@@ -162,6 +152,10 @@ class DatabaseWatch implements TaskHook {
       this.context.ensureAgain(this, Math.min(Math.max(delayMs, POLL_MS.min), POLL_MS.max));
     lookAgain(ageMs / 10);
     const look = await this.#look(run);
+    if (look && this.#isLoading(run, look, ageMs)) {
+      lookAgain(0);
+      return this.#setUndecided(true);
+    }
     const verdict = look && (await this.#judge(run, look, ageMs));
     if (run.handle !== run.task.handle) return;
     if (look?.isServing) await this.#report(run, look, verdict);
@@ -202,8 +196,8 @@ class DatabaseWatch implements TaskHook {
     const isChecked = this.#isChecked;
     const verdicts: (Verdict | undefined)[] = [];
     for (const server of look.servers) {
-      const isRefused = isChecked && !MayMove && this.#hasNewLog(run, look, server, ageMs);
-      if (isRefused && (await hasSnapshot(look.pid, server))) return SKIPPED_SNAPSHOT;
+      run.skippedFile ??= await this.#findSkippedFile(run, look, server);
+      if (run.skippedFile !== undefined) return skippedFileVerdict(run.skippedFile);
       const left = await placesLeft(look, server.product);
       const hasServed = run.passed.has(server.product) || left.some(({ user }) => user?.startedAt === run.startedAt);
       const facts: Facts = {
@@ -224,17 +218,33 @@ class DatabaseWatch implements TaskHook {
     return OUTCOMES_BY_WEIGHT.flatMap((outcome) => verdicts.filter((each) => each?.Outcome === outcome))[0];
   }
 
-  #hasNewLog(run: Run, { known }: Look, { place, hasLog }: LocatedServer, ageMs: number): boolean {
+  /** What an earlier version's Redis has left in this server's place, until the server is accepted. */
+  #inheritedPlace(run: Run, { known, servers }: Look, { place }: LocatedServer): Place | undefined {
+    const { ComposeDatabases, JobModifyIndex } = this.owner.allocation.Job;
     const old = known.find((each) => isSamePlace(each, place));
-    if (old?.hasLog === false && old.user?.allocation !== this.owner.allocation.ID)
-      run.followsSnapshotsSinceMs ??= ageMs;
-    return hasLog === true && ageMs - (run.followsSnapshotsSinceMs ?? -Infinity) < LOG_OPENING_MS;
+    if (old?.product !== "redis" || !old.user || servers.length > 1 || run.passed.has("redis")) return undefined;
+    const isRelease = old.user.jobIndex !== JobModifyIndex && old.user.startedAt !== run.startedAt;
+    return isRelease && this.#isChecked && ComposeDatabases?.MayMove !== true ? old : undefined;
   }
 
-  async #report({ task, handle }: Run, { known, isDedicated }: Look, verdict: Verdict | undefined): Promise<void> {
+  async #findSkippedFile(run: Run, look: Look, server: LocatedServer): Promise<string | undefined> {
+    const old = this.#inheritedPlace(run, look, server);
+    if (!old || server.log === undefined) return undefined;
+    const startMs = this.#preparedMs ?? Date.parse(run.startedAt);
+    return await skippedFile(server, old, startMs, () => settingsOf(run, this.context));
+  }
+
+  /** Whether a Redis has yet to show which file it loads. One that is busy for long has loaded something. */
+  #isLoading(run: Run, look: Look, ageMs: number): boolean {
+    if (!look.servers.some((server) => server.log === undefined && this.#inheritedPlace(run, look, server)))
+      return false;
+    return ageMs - (run.firstSeenMs ??= ageMs) < SERVER_PATIENCE_MS;
+  }
+
+  async #report(run: Run, { known, isDedicated }: Look, verdict: Verdict | undefined): Promise<void> {
+    const { task, handle } = run;
     const { ID, Job } = this.owner.allocation;
-    // Such a Redis may have been seen in its directory before it opened its log, but it has read nothing there.
-    const hasUsedPlace = verdict !== SKIPPED_SNAPSHOT && known.some(({ user }) => user?.allocation === ID);
+    const hasUsedPlace = known.some(({ user }) => user?.allocation === ID);
     const fault: DatabaseFault | undefined = verdict && {
       ...verdict,
       Message: verdict.Message.replace(/\p{C}/gu, "?").slice(0, MESSAGE_CHARACTERS_MAX),
@@ -243,14 +253,15 @@ class DatabaseWatch implements TaskHook {
     };
     if (!isDeepStrictEqual(fault, task.state.DatabaseFault)) task.setDatabaseFault(fault);
     // At an ordinary stop, Redis would overwrite the snapshot with its empty data.
-    if (verdict === SKIPPED_SNAPSHOT) await handle.signal("SIGKILL");
+    if (run.skippedFile !== undefined) await handle.signal("SIGKILL");
     else if (fault?.Outcome === "stopped") task.fail(fault.Message);
   }
 
   /** Unless the servers' places are accepted, they replace no others, and only the use of known ones is recorded. */
   async #remember({ startedAt }: Run, { servers, known }: Look, isAccepted: boolean): Promise<void> {
     if (servers.length === 0) return;
-    const user = { allocation: this.owner.allocation.ID, startedAt: isAccepted ? startedAt : "" };
+    const { ID, Job } = this.owner.allocation;
+    const user = { allocation: ID, startedAt: isAccepted ? startedAt : "", jobIndex: Job.JobModifyIndex };
     const used = servers
       .flatMap(({ place }) => place ?? [])
       .filter((place) => isAccepted || known.some((old) => isSamePlace(old, place)));
@@ -258,7 +269,7 @@ class DatabaseWatch implements TaskHook {
       servers.some(({ product, place }) => (isAccepted ? product === old.product : isSamePlace(old, place)));
     await this.#record.write([
       ...known.filter((old) => !isReplaced(old)),
-      ...used.map((place) => ({ ...place, user })),
+      ...used.map((place) => ({ ...place, log: place.log ?? known.find((old) => isSamePlace(old, place))?.log, user })),
     ]);
   }
 
@@ -280,22 +291,17 @@ async function placesLeft({ pid, servers, volumes, known }: Look, product: strin
   return left;
 }
 
-/** A Redis that demands a password does not say whether it saves, so its arguments decide. */
+const settingsOf = (run: Run, context: TaskContext): Promise<RedisSettings> =>
+  (run.redis ??= askRedis(run.handle, context));
+
 async function isCache(
   run: Run,
   { pid, isDedicated, isServing }: Look,
   server: LocatedServer,
-  { task, environment }: TaskContext,
+  context: TaskContext,
 ): Promise<boolean> {
   if (server.product !== "redis") return false;
   if (!isDedicated || !isServing) return true;
   if (await hasFiles(pid, server)) return false;
-  if (run.savesSnapshots === undefined) {
-    const { output } = await execInTask(run.handle, ASK_REDIS, ASK_TIMEOUT_MS);
-    const words = [environment.interpolateValue([task.Config?.["entrypoint"], task.Config?.["args"]])]
-      .flat(2)
-      .join(" ");
-    run.savesSnapshots = output.includes("NOAUTH") ? !NO_SNAPSHOTS.test(words) : /^save\n\d/m.test(output);
-  }
-  return !run.savesSnapshots;
+  return (await settingsOf(run, context)).savesSnapshots !== true;
 }

@@ -25,9 +25,9 @@ export interface Place {
   readonly source: string;
   readonly path: string;
   /** See `Server`. */
-  readonly hasLog?: boolean | undefined;
-  /** The allocation and the start whose server has used it last. Absent if only its files were found. */
-  readonly user?: { readonly allocation: string; readonly startedAt: string };
+  readonly log?: string | undefined;
+  /** The allocation, the start and the job's JobModifyIndex whose server has used it last, if one was seen. */
+  readonly user?: { readonly allocation: string; readonly startedAt: string; readonly jobIndex: number };
 }
 
 export interface LocatedServer extends Server {
@@ -68,13 +68,13 @@ export async function locate(
   server: Server,
   volumes: readonly Volume[],
 ): Promise<LocatedServer | undefined> {
-  const { product, directory, hasLog } = server;
+  const { product, directory, log } = server;
   const mount = mountAt(await readMountTable(pid), directory);
   if (mount === undefined) return undefined;
   const above = volumes.filter(({ target }) => isWithin(target, directory));
   const volume =
     above.sort((a, b) => b.target.length - a.target.length)[0] ?? (await linkedVolume(pid, mount.point, volumes));
-  const place = volume && { product, source: volume.source, path: posix.relative(volume.target, directory), hasLog };
+  const place = volume && { product, source: volume.source, path: posix.relative(volume.target, directory), log };
   const isScratch = SCRATCH_DIRECTORY.test(directory);
   const hasVolumeInside = volumes.some(({ target }) => isWithin(directory, target));
   const isOutside = !place && !hasVolumeInside && mount.type !== "tmpfs";
@@ -102,11 +102,8 @@ export const hasData = async (pid: number, { product, source, path }: Place, tar
     ? isDataOf(product, await entriesOf(source, path))
     : await hasFiles(pid, { product, directory: posix.join(target, path) });
 
-export const hasFiles = async (pid: number, { product, directory }: Server): Promise<boolean> =>
+export const hasFiles = async (pid: number, { product, directory }: Omit<Server, "pid">): Promise<boolean> =>
   isDataOf(product, await firstEntries(`/proc/${pid}/root${directory}`).catch(() => []));
-
-export const hasSnapshot = async (pid: number, { directory }: Server): Promise<boolean> =>
-  (await firstEntries(`/proc/${pid}/root${directory}`).catch(() => [])).some(({ name }) => name.endsWith(".rdb"));
 
 /** The data directories near the top of a volume in which this node has seen no server, as after a restore. */
 export async function survey(source: string): Promise<Place[]> {
@@ -127,7 +124,7 @@ async function entriesOf(root: string, path: string): Promise<Dirent[]> {
   return await firstEntries(descriptorPath(handle)).finally(() => handle.close());
 }
 
-async function firstEntries(directory: string): Promise<Dirent[]> {
+export async function firstEntries(directory: string): Promise<Dirent[]> {
   const entries: Dirent[] = [];
   for await (const entry of await opendir(directory)) if (entries.push(entry) === ENTRIES_MAX) break;
   return entries;

@@ -1,5 +1,6 @@
 // Finds the database servers of a container in /proc. What cannot be read there counts as no server.
 import { readdir, readFile, readlink } from "node:fs/promises";
+import { posix } from "node:path";
 
 import { mountNamespaceOf, readListeners } from "@steppe/linux";
 
@@ -28,6 +29,8 @@ const INITIALIZER = /^(initdb|mysql_install_d|mariadb-install)$/;
 const WRAPPER =
   /^((a|ba|da)?sh|.*\.sh|.*entrypoi.*|.*init|tini|su|sudo|runuser|.*d[-_]safe|rabbitmq-.*|epmd|sleep|tail|tee)$/;
 const SCRIPT = /^((a|ba|da)?sh|.*\.sh|.*entrypoi.*)$/;
+/** Redis 7 splits its log into numbered parts. */
+const LOG_PART = /\.\d+\.(base|incr)\.(rdb|aof)$/;
 const PROCESSES_MAX = 64;
 const THREADS_MAX = 32;
 const DESCRIPTORS_MAX = 256;
@@ -36,8 +39,9 @@ export interface Server {
   readonly product: string;
   /** In the container, without links. */
   readonly directory: string;
-  /** Whether a Redis has its append-only file open. */
-  readonly hasLog?: boolean;
+  readonly pid: number;
+  /** The append-only file of a Redis, within `directory`: "" if it has none, and undefined while it starts or is busy. */
+  readonly log?: string | undefined;
 }
 
 export interface Container {
@@ -79,6 +83,8 @@ export async function inspectContainer(root: number): Promise<Container> {
 async function serverOf(pid: number, name: string): Promise<Server | undefined> {
   const candidates = Object.entries(PRODUCTS).filter(([, { program }]) => program.test(name));
   if (candidates.length === 0) return undefined;
+  // Before the files are listed: a Redis that waits for requests has loaded its data and opened its log.
+  const isIdle = (await read(`/proc/${pid}/wchan`)).includes("poll");
   const descriptors = (await list(`/proc/${pid}/fd`)).map(Number).sort((a, b) => a - b);
   const own = descriptors.filter((fd) => fd > 2).slice(0, DESCRIPTORS_MAX);
   const files = await Promise.all(own.map((fd) => target(`/proc/${pid}/fd/${fd}`)));
@@ -88,8 +94,11 @@ async function serverOf(pid: number, name: string): Promise<Server | undefined> 
     const directory = openFile
       ? files.map((file) => openFile.exec(file)?.[1]).find(Boolean)
       : await target(`/proc/${pid}/cwd`);
-    const log = product === "redis" && { hasLog: files.some((file) => /\.aof\b/.test(file)) };
-    if (directory?.startsWith("/") && !directory.endsWith(" (deleted)")) return { product, directory, ...log };
+    if (!directory?.startsWith("/") || directory.endsWith(" (deleted)")) continue;
+    if (product !== "redis") return { product, directory, pid };
+    const file = files.find((each) => (LOG_PART.test(each) || each.endsWith(".aof")) && !/\/temp-[^/]*$/.test(each));
+    const log = file && posix.relative(directory, file).replace(LOG_PART, "");
+    return { product, directory, pid, log: log ?? (isIdle ? "" : undefined) };
   }
   return undefined;
 }

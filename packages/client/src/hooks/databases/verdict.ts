@@ -23,12 +23,11 @@ export interface Facts {
 
 export type Verdict = Pick<DatabaseFault, "Kind" | "Outcome" | "Message">;
 
-export const SKIPPED_SNAPSHOT: Verdict = {
+export const skippedFileVerdict = (file: string): Verdict => ({
   Kind: "moved",
   Outcome: "stopped",
-  Message:
-    "Redis has started with a new `appendonly yes`, so it has not loaded its snapshot. Run `redis-cli config set appendonly yes` in the old version first, and then the file with -allow unused-volume",
-};
+  Message: `Redis has not loaded its data, which is in ${file}: its image or configuration changes \`appendonly\`, \`dbfilename\` or the name of its log. Set that back. Or give the old version the setting first, as with \`redis-cli config set appendonly yes\`, and then run the file with -allow unused-volume`,
+});
 
 export function verdictOf(facts: Facts): Verdict | undefined {
   const { server, isCache, hasVolumes, mayStop } = facts;
