@@ -72,4 +72,4 @@ export {
 export { ACME } from "./https/acme-client.js";
 export { type Acme, type AcmeAccount, AcmeProblem, type OrderProgress, type RenewalWindow } from "./https/acme.js";
 export { hasRootKey, httpsSecretOf, ingressKeysOf, withHttpsSecret } from "./https/https-cipher.js";
-export { isHashOf, sealSecret, unsealSecret } from "./keyring/snapshot-secrets.js";
+export { isHashOf, sealSecret, tokenWithSecret, unsealSecret } from "./keyring/snapshot-secrets.js";

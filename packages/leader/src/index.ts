@@ -1,7 +1,8 @@
 export { AclReplication } from "./access/acl-replication.js";
 export { proposeRows, updateReplicationRecord } from "./access/replica.js";
 export { RegionTable } from "./regions/region-table.js";
-export { updateRegion, updateRegions } from "./regions/region-updates.js";
+export { blockTokens, revokeTokens } from "./regions/token-blocks.js";
+export { updateOwnRegion, updateRegion, updateRegions } from "./regions/region-updates.js";
 export { awaitsPromotion, deploymentEvaluation, healthyCanaries } from "./deployments/deployment-progress.js";
 export { rangeInForce } from "./cluster-network/assignments.js";
 export { rollbackOf } from "./deployments/deployment-rollback.js";

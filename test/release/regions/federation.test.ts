@@ -48,7 +48,17 @@ test("a working cluster joins without losing anything, once its policies agree",
   expect([await us.json("/v1/cluster/regions"), await eu.json("/v1/cluster/regions")]).toEqual([[], []]);
   expect(await status(us, "/v1/namespace/billing")).toBe(404);
 
-  await Promise.all([policy(eu, "dev"), eu.json("/v1/acl/policy/anonymous", "DELETE")]);
+  await Promise.all([policy(eu, "dev"), eu.json("/v1/acl/policy/anonymous", "DELETE"), policy(us, "ops")]);
+  for (const [machine, name] of [
+    [us, "team"],
+    [eu, "ops"],
+  ]) {
+    const { AccessorID } = await machine.json("/v1/acl/token", "PUT", { Type: "client", Policies: [name] });
+    await expect(eu.run(`cluster federate ${token}`)).rejects.toThrow(
+      `of region ${machine.name} names the policy ${name}`,
+    );
+    await machine.json(`/v1/acl/token/${AccessorID}`, "DELETE");
+  }
   expect(await eu.run(`cluster federate ${token}`)).toMatch(/namespace billing\s+policy team[^]*only:\s+own/);
   for (const machine of [us, eu]) expect(await status(machine, "/v1/acl/policy/team")).toBe(200);
   expect([await status(eu, "/v1/jobs", own), await status(us, "/v1/jobs", own)]).toEqual([200, 403]);
@@ -109,19 +119,27 @@ test("another region's snapshot is refused, though neither has a job", async () 
   await expect(us.run(`operator snapshot restore ${eu.home}/eu.snap`)).rejects.toThrow('of the region "eu"');
 });
 
-test("a blocked token stays deleted through a restore of the authority", async () => {
-  const token = await globalToken(us, "leaked");
+test("a blocked or deleted token stays deleted through a restore of the authority", async () => {
+  const [deleted, token] = [await globalToken(us, "deleted"), await globalToken(us, "leaked")];
   await answers(eu, "/v1/jobs", 200, token);
   await us.run("operator snapshot save us.snap");
+  await us.run(`acl token delete ${deleted.AccessorID}`);
   await eu.run(`acl token block ${token.AccessorID}`);
   await answers(us, "/v1/jobs", 403, token);
   await us.run("operator snapshot restore us.snap");
   await answers(ap, "/v1/jobs", 200, await globalToken(us, "afterwards"));
-  for (const machine of [us, eu, ap]) expect(await status(machine, "/v1/jobs", token)).toBe(403);
+  for (const machine of [us, eu, ap])
+    for (const each of [token, deleted]) expect(await status(machine, "/v1/jobs", each)).toBe(403);
 });
 
 test("an authority that is restored into a new server is alone, until one region federates with it again", async () => {
+  const deleted = await globalToken(us, "deleted");
   await us.run("operator snapshot save us.snap");
+  await us.run(`acl token delete ${deleted.AccessorID}`);
+  await until(
+    async () => JSON.stringify(await eu.json("/v1/cluster/regions")).includes(deleted.AccessorID),
+    "the block",
+  );
   const { home } = us;
   await us.kill();
   us = await region("us");
@@ -130,6 +148,7 @@ test("an authority that is restored into a new server is alone, until one region
   await federate(eu, us);
   await policy(us, "restored");
   for (const machine of [eu, ap]) await answers(machine, "/v1/acl/policy/restored", 200);
+  for (const machine of [us, eu, ap]) expect(await status(machine, "/v1/jobs", deleted)).toBe(403);
 });
 
 test("an old authority follows the promoted region, and keeps only what that one has never seen", async () => {
@@ -153,11 +172,11 @@ test("an old authority follows the promoted region, and keeps only what that one
     await answers(machine, "/v1/acl/policy/later", 200);
     await answers(machine, "/v1/jobs", 403, revokedThere);
   }
-  for (const machine of [eu, ap]) await answers(machine, "/v1/jobs", 403, blocked);
+  for (const machine of [eu, ap])
+    for (const token of [blocked, revokedHere]) await answers(machine, "/v1/jobs", 403, token);
   expect([await status(us, "/v1/jobs", revokedHere), await status(eu, "/v1/acl/policy/unseen")]).toEqual([403, 404]);
-  expect(await us.run("cluster region list")).toMatch(/policy unseen\s+token .*deleted here/);
+  expect(await us.run("cluster region list")).toContain("policy unseen");
   await expect(us.run("cluster health")).rejects.toThrow("differ from those of region eu");
-  await eu.json(`/v1/acl/token/${revokedHere.AccessorID}`, "DELETE");
   await until(async () => (await replication(us)).Kept.join() === "policy unseen", "one kept object");
   await us.run("cluster region accept -yes");
   await answers(us, "/v1/acl/policy/unseen", 404);

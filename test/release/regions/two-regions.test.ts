@@ -111,6 +111,12 @@ unlessMissing(missingForMachines).describe("two regions", () => {
     await eu.type(`iptables -I INPUT -s ${leader} -j DROP; iptables -I OUTPUT -d ${leader} -j DROP`);
     await eu.type("steppe namespace apply indirect");
     await answers(first, "/v1/namespace/indirect", 200);
+    const { AccessorID } = JSON.parse(await eu.type("steppe acl token create -global -type=management -json"));
+    await eu.type(`steppe acl token block ${AccessorID}`);
+    await until(
+      async () => (await first.type("steppe operator api /v1/cluster/regions")).includes(AccessorID),
+      "the block",
+    );
     await Promise.all(cluster.servers.map((server) => server.powerOff()));
     await cluster.follow("regions.md", "Retire a region");
     await answers(eu, "/v1/jobs?region=global", 404);

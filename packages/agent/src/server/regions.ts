@@ -1,5 +1,5 @@
 // Connects the table of regions to TLS and to the forwarding of requests.
-import { secretOf } from "@steppe/access";
+import { secretOf, tokenWithSecret } from "@steppe/access";
 import { type AgentTls, respondingServers } from "@steppe/peers";
 import {
   type ApiRequest,
@@ -50,12 +50,12 @@ export function serversOf(context: ServerContext, region: string): RegionServer[
 export function refuseLocalToken(context: ServerContext, request: ApiRequest, region: string): void {
   const { state, config } = context;
   if (!isFederated(state.get("regions", region))) return;
-  if (state.byIndex("aclTokens", "bySecret", secretOf(request))[0]?.Global === false)
+  if (tokenWithSecret(state, secretOf(request))?.Global === false)
     throw errors.localToken({ region, own: config.region, authority: followedRegion(context) ?? config.region });
 }
 
-/** Sends a read through another server of this region, if this one alone is cut off from the other region. */
-export async function readThroughAnyServer(
+/** Sends this server's own request. If it alone is cut off from that region, a read goes through another server. */
+export async function sendThroughAnyServer(
   { members, config, agent }: ServerContext,
   forward: (request: ApiRequest, region: string) => Promise<ApiResponse>,
   request: ApiRequest,
@@ -64,10 +64,14 @@ export async function readThroughAnyServer(
   try {
     return await forward(request, region);
   } catch (error) {
-    const query = new Query(`${request.query.text}&region=${encodeURIComponent(region)}`);
+    if (request.method !== "GET") throw error;
+    const query = request.query.has("region")
+      ? request.query
+      : new Query(`${request.query.text}&region=${encodeURIComponent(region)}`);
     for (const { id, httpAddress } of respondingServers(members, config.region)) {
       if (id === config.id || request.signal?.aborted === true) continue;
       const response = await agent.forwardTo(withChanges(request, { query }), httpAddress).catch(() => undefined);
+      // A 404 can also mean that the other server does not know the region, which proves nothing about a job.
       if (response?.status === 200) return response;
     }
     throw error;

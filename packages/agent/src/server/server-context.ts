@@ -47,7 +47,6 @@ import type { ServerConfiguration } from "../configuration/index.js";
 import { machineProbe } from "./machine-probe.js";
 import { makeAgentOperations } from "./operations.js";
 import { type PeerChannel, ServerProblems } from "./problems.js";
-import { readThroughAnyServer } from "./regions.js";
 import { clientHealth, clientStatistics } from "../node/client-report.js";
 import { describeConfiguration } from "../apis/description.js";
 import { version } from "../version.js";
@@ -201,12 +200,8 @@ function makeLoops(
 ): LeaderLoops {
   const { configuration } = parts;
   const { acl, server } = configuration.settings;
-  const tokenFor = (region: string): string => regionCredential(context, region) ?? acl.replication_token;
   // Only for loops. A handler calls with its caller's token, and an anonymous caller must not get the region's.
-  const asRegion: RegionCalls = {
-    names: () => regions.names(),
-    call: async (region, call) => await regions.call(region, { ...call, token: tokenFor(region) }),
-  };
+  const tokenFor = (region: string): string => regionCredential(context, region) ?? acl.replication_token;
   return new LeaderLoops(context, {
     pacesRounds: true,
     failoverHeartbeatTTLMs: server.failover_heartbeat_ttl,
@@ -221,18 +216,10 @@ function makeLoops(
       new BackupLoop(context),
       new VolumeHandovers(context),
       new LogVersions(context, raft, membership),
-      new MultiregionChangeLoop({ ...context, regions: asRegion }, acl.replication_token),
-      new MultiregionWatcher(context, {
-        regions: asRegion,
-        region: configuration.region,
-        token: acl.replication_token,
-      }),
+      new MultiregionChangeLoop(context, tokenFor),
+      new MultiregionWatcher(context, { regions, region: configuration.region, tokenFor }),
       new RegionTable(context, { membership, tokenFor }),
-      new AclReplication({
-        context,
-        tokenFor,
-        send: (request, region) => readThroughAnyServer(context, forwardToRegion, request, region),
-      }),
+      new AclReplication({ context, tokenFor, send: forwardToRegion }),
     ],
     tokenGarbageMs: server.acl_token_gc_threshold,
     garbage: {

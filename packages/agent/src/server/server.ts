@@ -60,7 +60,7 @@ import { Bootstrap } from "./bootstrap.js";
 import { ForeignNodeGuard } from "./foreign-nodes.js";
 import { makeOperations, makeReconciler } from "./operations.js";
 import { LeaderOnlyServices, PauseWatch } from "./pause-watch.js";
-import { refuseLocalToken, serversOf, trustFederatedRegions } from "./regions.js";
+import { refuseLocalToken, sendThroughAnyServer, serversOf, trustFederatedRegions } from "./regions.js";
 import { isNodeProof, RpcPortGuard } from "./rpc-port.js";
 
 import { webInterface } from "../apis/web-interface.js";
@@ -256,7 +256,9 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
     tls,
     probes: true,
   });
-  const regions = regionCalls(forwarder.own, () => regionsOf(membership, disk.state));
+  const forward: RegionForwarder["forward"] = (request, region) =>
+    sendThroughAnyServer(context, forwarder.own.forward, request, region);
+  const regions = regionCalls({ forward }, () => regionsOf(membership, disk.state));
   const { context, loops, problems } = makeContext({
     peers: { transport, routes: peerRoutes },
     parts,
@@ -273,7 +275,7 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
     client,
     keyring: new Keyring(disk.state, disk.keys),
     gossipKeys: disk.gossipKeys,
-    forwardToRegion: forwarder.own.forward,
+    forwardToRegion: forward,
   });
   const { consul, controller, apis, http, middleware } = makeApis(parts, client, membership, {
     context,

@@ -14,7 +14,8 @@ import {
 } from "@steppe/access";
 import type { ServerContext } from "@steppe/server-context";
 import { errorMessage, mutexesOf } from "@steppe/shared";
-import { blockedTokens } from "@steppe/state";
+import { blockedAccessors, blockedTokens, tokenBlocks } from "@steppe/state";
+import type { AclToken } from "@steppe/structs";
 
 export type ReplicaContext = Pick<ServerContext, "state" | "config" | "logger" | "propose">;
 
@@ -66,7 +67,7 @@ export async function copyTable(
   const { keyOf, upsert, remove, mustKeep } = replicated;
   const local = replicatedRows(state, replicated);
   const remoteKeys = new Set(fetched.Keys);
-  const blocked = name === "tokens" || name === "consul-token-grants" ? blockedTokens(state) : [];
+  const blocked = blockedKeys(state, name, fetched.Rows);
   const skipped = new Set([...(replicationRecord(state).Kept[name] ?? []), ...blocked]);
   const deleted = [...local].filter(([key]) => !remoteKeys.has(key) && !skipped.has(key) && !mustKeep?.(state, key));
   // Keep the source's write order, so that a name that one row gave up is free before another takes it.
@@ -95,6 +96,12 @@ export async function copyTable(
     };
   });
   return failures;
+}
+
+function blockedKeys(state: ReplicaContext["state"], name: string, rows: readonly Row[]): string[] {
+  if (name !== "tokens") return name === "consul-token-grants" ? blockedAccessors(state) : [];
+  const byID = new Map((rows as readonly AclToken[]).map((token) => [token.AccessorID, token]));
+  return blockedTokens(tokenBlocks(state), (id) => byID.get(id));
 }
 
 /** Proposes in batches. A rejected batch is retried row by row, so that one bad row does not block the others. */

@@ -48,8 +48,8 @@ export interface MultiregionOptions {
   readonly regions: RegionCalls;
   /** The local region. */
   readonly region: string;
-  /** The token that authenticates this region to the others; "" if they have no ACLs. */
-  readonly token: string;
+  /** The token that authenticates this region to another; "" if they have no ACLs. */
+  readonly tokenFor: (region: string) => string;
   readonly intervalMs?: number;
 }
 
@@ -190,10 +190,12 @@ export class MultiregionWatcher implements Reconciler {
 
   /** Undefined on 404. */
   async #get<T>(region: string, path: string): Promise<T | undefined> {
-    const { regions, region: own, token } = this.#options;
-    const { status, text } = await regions.call(region, { url: path, token }).catch((cause: unknown) => {
-      throw new Error(`region ${region} does not answer`, { cause });
-    });
+    const { regions, region: own, tokenFor } = this.#options;
+    const { status, text } = await regions
+      .call(region, { url: path, token: tokenFor(region) })
+      .catch((cause: unknown) => {
+        throw new Error(`region ${region} does not answer`, { cause });
+      });
     if (status === 404) return undefined;
     if (status === 403)
       throw new Error(`region ${region} refuses the token of region ${own}: set acl.replication_token in ${own}`);

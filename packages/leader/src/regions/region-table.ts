@@ -2,7 +2,7 @@ import { machineAuthorityOf, trustedRoots } from "@steppe/access";
 import { gossipedRegions, type Membership, requiredLogVersion, respondingServers } from "@steppe/peers";
 import { authoritativeRegion } from "@steppe/pipeline";
 import type { ServerContext } from "@steppe/server-context";
-import { blockedTokens, type Change, isFederated, mergedRegions, presentRegions } from "@steppe/state";
+import { blockedTokens, type Change, isFederated, mergedRegions, presentRegions, tokenBlocks } from "@steppe/state";
 import { decode, RegionSchema, REGIONS_LOG_VERSION } from "@steppe/structs";
 
 import { type LoopQueue, type LoopRun, type Pace, type Reconciler, TICK } from "../loops/leader-loop.js";
@@ -12,6 +12,8 @@ import { updateRegion, updateRegions } from "./region-updates.js";
 const WAIT_S = 7;
 /** For a region of 0.2.0, which has no table, and for one that refuses `acl.replication_token`. */
 const REFUSED_RETRY_MS = 60_000;
+/** For a region that gossip reports as down. Another server of this one may reach it nevertheless. */
+const DOWN_RETRY_MS = 2000;
 const WATCHED: ReadonlySet<string> = new Set(["regions", "machineAuthority", "aclTokens"]);
 
 interface RegionTableOptions {
@@ -74,7 +76,7 @@ export class RegionTable implements Reconciler {
         if (TrustedUntilMs > nowMs) run.enqueue(TICK, Math.min(TrustedUntilMs - nowMs, 3_600_000));
     }
     // A restore, or a copy that was already proposed, can bring a blocked token back.
-    const accessorIDs = [...blockedTokens(state)].filter((id) => state.get("aclTokens", id)?.Global === true);
+    const accessorIDs = blockedTokens(tokenBlocks(state), (id) => state.get("aclTokens", id));
     if (accessorIDs.length > 0) await propose("aclTokenDelete", { accessorIDs });
     // A region that has no authoritative one shares nothing, and must not begin to at another's promotion.
     if (authoritativeRegion(this.#context) === "") return;
@@ -85,11 +87,17 @@ export class RegionTable implements Reconciler {
     const { state, regions, members, config } = this.#context;
     const lastIndex = this.#indexes.get(sender) ?? 0;
     this.#indexes.delete(sender);
-    // A region that is down is a problem of its own, and its return is a change of the members.
-    if (respondingServers(members, sender).length === 0) return;
+    if (state.get("regions", sender)?.Removed !== false) return;
     const url = `/v1/cluster/regions?index=${lastIndex}&wait=${WAIT_S}s`;
-    const { status, text, index } = await regions.call(sender, { url, token: this.#options.tokenFor(sender) });
+    const response = await regions
+      .call(sender, { url, token: this.#options.tokenFor(sender) })
+      .catch((error: unknown) => {
+        // A region that is down is a problem of its own.
+        if (respondingServers(members, sender).length > 0) throw error;
+      });
     if (run.signal.aborted) return;
+    if (!response) return run.enqueue(sender, DOWN_RETRY_MS);
+    const { status, text, index } = response;
     if (status >= 400 && status < 500 && !isFederated(state.get("regions", sender)))
       return run.enqueue(sender, REFUSED_RETRY_MS);
     if (status !== 200) throw new Error(`region ${sender} answers ${status}: ${text.slice(0, 200)}`);

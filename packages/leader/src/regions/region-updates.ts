@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 
 import type { ServerContext } from "@steppe/server-context";
 import { mutexesOf } from "@steppe/shared";
-import type { PayloadOf } from "@steppe/state";
+import { newRegion, type PayloadOf } from "@steppe/state";
 import type { Region } from "@steppe/structs";
 
 type Context = Pick<ServerContext, "state" | "propose">;
@@ -29,3 +29,15 @@ export function updateRegions(
 /** Changes one row, if it exists. */
 export const updateRegion = (context: Context, name: string, change: (row: Region) => Region): Promise<void> =>
   updateRegions(context, (regions) => regions.map((row) => (row.Name === name ? change(row) : row)));
+
+/** Changes this region's row. A region that was upgraded after the loss of the only other one has none yet. */
+export function updateOwnRegion(
+  context: Context & Pick<ServerContext, "config">,
+  change: (own: Region, all: readonly Region[]) => Partial<Region>,
+): Promise<void> {
+  const { region } = context.config;
+  return updateRegions(context, (all) => {
+    const own = all.find(({ Name }) => Name === region) ?? newRegion(region);
+    return [...all.filter((row) => row !== own), { ...own, ...change(own, all) }];
+  });
+}

@@ -28,7 +28,7 @@ const regions: RegionCalls = {
 beforeEach(() => {
   leader = new TestLeader();
   loops = new LeaderLoops(leader);
-  loops.add([new MultiregionWatcher(leader, { regions, region: "eu", token: "", intervalMs: 10 })]);
+  loops.add([new MultiregionWatcher(leader, { regions, region: "eu", tokenFor: () => "", intervalMs: 10 })]);
   loops.start();
   leader.addNode();
 });

@@ -14,8 +14,9 @@ import { MachineManager, rotateMachineAuthority, updateRegion, updateRegions } f
 import { systemClock } from "@steppe/shared";
 import { newRegion, removedRegion } from "@steppe/state";
 
-import { compareOfferedRows } from "../../src/handlers/regions/shared-rows.js";
-import { TestServer } from "./fixture.js";
+import { blockToken } from "../../src/handlers/regions/regions.js";
+import { compareOfferedRows, gainedRights, missingNames } from "../../src/handlers/regions/shared-rows.js";
+import { TestServer, uuid } from "./fixture.js";
 
 const TOKENS = "/v1/acl/replication/tokens";
 const machineKey = generateMachineKey();
@@ -92,4 +93,37 @@ test("a joiner's roles clash by name, and its tokens are never taken", () => {
     tokens: [{ AccessorID: "t", Global: true }],
   });
   expect([missing.flatMap(({ rows }) => rows), clashes]).toEqual([[roles[1]], ["role 2 (ops)"]]);
+});
+
+test("a token, role or binding rule would gain what it names, if only the other cluster has that", () => {
+  receiver.apply("aclPolicyUpsert", { policies: [{ Name: "both" }] });
+  receiver.apply("aclTokenUpsert", { tokens: [{ AccessorID: "t", SecretID: "s", Policies: ["a", "both", "none"] }] });
+  receiver.apply("aclRoleUpsert", {
+    roles: [{ ID: "1", Name: "ops", Policies: [{ Name: "b" }] }],
+    checkPolicies: false,
+  });
+  receiver.apply("authMethodUpsert", { methods: [{ Name: "m" }] });
+  receiver.apply("bindingRuleUpsert", { rules: [{ ID: "r", AuthMethod: "m", BindType: "role", BindName: "c" }] });
+  const rows = { policies: ["a", "b", "c", "both"].map((Name) => ({ Name })), roles: [{ Name: "c" }] };
+  expect(gainedRights("us", missingNames(receiver.state), rows)).toEqual([
+    "token t of region us names the policy a",
+    "role ops of region us names the policy b",
+    "binding rule r of region us names the role c",
+  ]);
+});
+
+test("the IDs of a deleted global token can be used again, but not those of a blocked one", async () => {
+  receiver.apply("metaSet", { key: "log-versions", value: { a: 8 } });
+  const root = { "x-nomad-token": (await receiver.ask("PUT", "/v1/acl/bootstrap")).json.SecretID };
+  const token = { AccessorID: uuid("a"), SecretID: uuid("b"), Type: "client", Policies: ["p"], Global: true };
+  const send = async (method, body?) =>
+    (await receiver.ask(method, `/v1/acl/token/${token.AccessorID}`, body, root)).status;
+  expect([await send("PUT", token), await send("DELETE"), await send("GET")]).toEqual([200, 200, 404]);
+  expect(receiver.state.get("regions", "global").BlockedTokens).toMatchObject([{ AccessorID: token.AccessorID }]);
+  nowMs++;
+  await send("PUT", token);
+  await updateRegion(receiver.context, "global", (row) => ({ ...row, Epoch: 1 }));
+  expect(await send("GET")).toBe(200);
+  await blockToken(receiver.context, token.AccessorID);
+  expect([await send("GET"), await send("PUT", token)]).toEqual([404, 400]);
 });

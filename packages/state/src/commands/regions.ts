@@ -1,6 +1,7 @@
 import { type Region, REGION_ROLE, REGIONS_LOG_VERSION } from "@steppe/structs";
 import { errors } from "../errors.js";
 import { usableJoinToken } from "../rules/machines.js";
+import { blockedTokens } from "../rules/regions.js";
 import { deleteTokens } from "./access/acl.js";
 import { command } from "./command.js";
 
@@ -24,10 +25,10 @@ export const regionsSet = command<RegionsPayload, { index: number }>({
     }
     for (const name of deleted) txn.delete("regions", name);
     for (const region of regions) txn.put("regions", { ...region });
-    const blocked = regions.flatMap(({ BlockedTokens }) => BlockedTokens);
+    const blocks = regions.flatMap(({ BlockedTokens }) => BlockedTokens);
     return deleteTokens(
       txn,
-      blocked.filter((id) => txn.get("aclTokens", id)?.Global === true),
+      blockedTokens(blocks, (id) => txn.get("aclTokens", id)),
     );
   },
 });

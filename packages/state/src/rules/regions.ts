@@ -1,4 +1,4 @@
-import type { Region } from "@steppe/structs";
+import type { AclToken, Region, TokenBlock } from "@steppe/structs";
 import type { ReadView } from "../schema/read-view.js";
 
 /** Whether `cluster federate` has added the region, and it has not been removed since. */
@@ -13,9 +13,32 @@ export function promotedRegion(regions: Iterable<Region>): Region | undefined {
   return candidates.sort((a, b) => b.Epoch - a.Epoch || (a.Name < b.Name ? -1 : 1))[0];
 }
 
-/** The accessor IDs of the global tokens that some region has blocked. */
-export const blockedTokens = (view: Pick<ReadView, "scan">): Set<string> =>
-  new Set(presentRegions(view).flatMap(({ BlockedTokens }) => BlockedTokens));
+export const TOKEN_BLOCKS_MAX = 1000;
+
+export const tokenBlocks = (view: Pick<ReadView, "scan">): TokenBlock[] =>
+  [...view.scan("regions")].flatMap(({ BlockedTokens }) => BlockedTokens);
+
+/** The IDs that no token may have again, after `acl token block`. */
+export const blockedAccessors = (view: Pick<ReadView, "scan">): string[] =>
+  tokenBlocks(view).flatMap(({ AccessorID, CreateTime }) => (CreateTime === "" ? AccessorID : []));
+
+/** The accessor IDs of the tokens that `find` returns, and to which one of the blocks applies. */
+export function blockedTokens(blocks: readonly TokenBlock[], find: (id: string) => AclToken | undefined): string[] {
+  const applies = ({ AccessorID, CreateTime }: TokenBlock): boolean => {
+    const token = find(AccessorID);
+    return token?.Global === true && (CreateTime === "" || CreateTime === token.CreateTime);
+  };
+  return [...new Set(blocks.filter(applies).map(({ AccessorID }) => AccessorID))];
+}
+
+/** Adds the blocks that other rows of the same name have. So they outlast the loss of the region that made them. */
+export const withBlocksOf = (regions: readonly Region[], others: readonly Region[]): Region[] =>
+  regions.map((region) => {
+    const all = [region, ...others.filter(({ Name }) => Name === region.Name)].flatMap((row) => row.BlockedTokens);
+    const unique = new Map(all.map((block) => [`${block.AccessorID} ${block.CreateTime} ${block.BlockTimeMs}`, block]));
+    const sorted = [...unique].sort(([keyA, a], [keyB, b]) => a.BlockTimeMs - b.BlockTimeMs || (keyA < keyB ? -1 : 1));
+    return { ...region, BlockedTokens: sorted.slice(-TOKEN_BLOCKS_MAX).map(([, block]) => block) };
+  });
 
 export const newRegion = (Name: string): Region => ({
   Name,
@@ -35,7 +58,6 @@ export const removedRegion = (region: Region): Region => ({
   Removed: true,
   Servers: [],
   Roots: "",
-  BlockedTokens: [],
 });
 
 /**
@@ -58,13 +80,13 @@ export function mergedRegions(
       // This region itself has been admitted again.
       rows.set(ours.Name, { ...ours, Generation: theirs.Generation });
     else if (ours?.Removed === false && !theirs.Removed && (!byTokens || isSameAdmission(theirs, ours))) {
-      // Only a region itself says what it trusts and blocks.
-      const { Roots, BlockedTokens } = theirs.Name === sender ? theirs : ours;
+      // Only a region itself says what it trusts.
+      const { Roots } = theirs.Name === sender ? theirs : ours;
       const Epoch = Math.max(ours.Epoch, theirs.Epoch);
-      rows.set(ours.Name, { ...ours, Epoch, BlockedTokens, Roots: byTokens ? Roots : "" });
+      rows.set(ours.Name, { ...ours, Epoch, Roots: byTokens ? Roots : "" });
     }
   }
-  return [...rows.values()];
+  return withBlocksOf([...rows.values()], [...local, ...remote]);
 }
 
 const isSameAdmission = (a: Region, b: Region): boolean => a.Generation === b.Generation && a.ClusterID === b.ClusterID;

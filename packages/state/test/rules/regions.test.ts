@@ -4,6 +4,7 @@ import fc from "fast-check";
 import { mergedRegions, newRegion, promotedRegion, removedRegion } from "../../src/rules/regions.js";
 
 const NAMES = ["ap", "eu", "us"];
+const block = (at) => ({ AccessorID: `t${at}`, CreateTime: "", BlockTimeMs: at });
 
 /** Three federated regions, of which us is authoritative. */
 function federation(fields = {}) {
@@ -26,14 +27,19 @@ function federation(fields = {}) {
   };
 }
 
-test("after any promotions and rotations in any partitions, one round of reads makes all tables equal", () => {
+test("after any promotions, blocks and rotations in any partitions, one round of reads makes all tables equal", () => {
   const name = fc.constantFrom(...NAMES);
   fc.assert(
-    fc.property(fc.array(fc.tuple(fc.constantFrom("read", "promote", "rotate"), name, name)), (steps) => {
+    fc.property(fc.array(fc.tuple(fc.constantFrom("read", "promote", "rotate", "block"), name, name)), (steps) => {
       const { tables, change, read, promote, row } = federation();
       for (const [step, own, other] of steps) {
         if (step === "read" && own !== other) read(own, other);
         if (step === "promote") promote(own);
+        if (step === "block")
+          change(own, own, (one) => ({
+            ...one,
+            BlockedTokens: [...one.BlockedTokens, block(one.BlockedTokens.length)],
+          }));
         if (step === "rotate") change(own, own, (one) => ({ ...one, Roots: `${one.Roots}+` }));
       }
       const asEachKnowsItself = NAMES.map((own) => row(own, own));
@@ -72,4 +78,17 @@ test("regions that their configuration connects take promotions from each other,
   read("us", "eu");
   expect(tables.us.map(({ Roots }) => Roots)).toEqual(["", "", ""]);
   expect(promotedRegion(tables.us).Name).toBe("eu");
+});
+
+test("a region's last 1,000 blocks outlast the loss of its table and its removal, and spread through a third", () => {
+  const { change, read, row } = federation();
+  const blocks = Array.from({ length: 1001 }, (_, at) => block(at));
+  change("us", "us", (one) => ({ ...one, BlockedTokens: blocks.slice(0, 1000) }));
+  read("eu", "us");
+  change("us", "us", (one) => ({ ...one, Generation: 2, BlockedTokens: blocks.slice(1000) }));
+  read("eu", "us");
+  read("us", "eu");
+  change("eu", "us", removedRegion);
+  read("ap", "eu");
+  for (const own of NAMES) expect(row(own, "us").BlockedTokens).toEqual(blocks.slice(1));
 });

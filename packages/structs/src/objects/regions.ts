@@ -1,5 +1,5 @@
 import type { Static } from "@sinclair/typebox";
-import { always, bool, list, str, struct, uint } from "../schema/builders.js";
+import { always, bool, int, list, str, struct, uint } from "../schema/builders.js";
 
 export const REGIONS_LOG_VERSION = 8;
 
@@ -7,6 +7,14 @@ export const REGIONS_LOG_VERSION = 8;
 export const REGION_ROLE = "region";
 
 const RegionServerSchema = struct("RegionServer", { ID: str(), HTTP: str(), Serf: str() });
+
+const TokenBlockSchema = struct("TokenBlock", {
+  AccessorID: str(),
+  /** That of the deleted token, whose IDs may be used again. Empty after `acl token block`, which forbids that. */
+  CreateTime: str(),
+  BlockTimeMs: int(),
+});
+export type TokenBlock = Static<typeof TokenBlockSchema>;
 
 /** A region of the federation, which includes this one. A cluster that has never met another has no rows. */
 export const RegionSchema = struct("Region", {
@@ -22,8 +30,8 @@ export const RegionSchema = struct("Region", {
   Generation: uint(),
   /** The row of a removed region stays, so that a region which has not heard of the removal cannot add it again. */
   Removed: bool(),
-  /** The accessor IDs of the global tokens that it has blocked last. They outlast a promotion and a restore. */
-  BlockedTokens: always(list(str()), []),
+  /** The global tokens that it has deleted or blocked last, oldest first. They outlast a promotion and a restore. */
+  BlockedTokens: always(list(TokenBlockSchema), []),
   CreateIndex: uint(),
   ModifyIndex: uint(),
 });

@@ -1,7 +1,7 @@
 import type { Allocation } from "./allocations/allocation.js";
 import type { Deployment } from "./deployments.js";
 import type { Evaluation } from "./evaluations/evaluation.js";
-import type { Job } from "./jobs/job.js";
+import type { Job, JobInput } from "./jobs/job.js";
 import { keepsFiles } from "./jobs/task-group.js";
 import type { Node } from "./nodes/node.js";
 
@@ -309,3 +309,6 @@ export const isHeldUpByRegion = ({ Status, StatusDescription }: DescribedStatus)
 
 export const hasFailedByPeer = (deployment: DescribedStatus | undefined): boolean =>
   deployment?.StatusDescription.startsWith(DeploymentStatusDescription.failedByPeer) === true;
+
+export const regionsOf = (job: Pick<JobInput, "Multiregion"> | undefined): string[] =>
+  (job?.Multiregion?.Regions ?? []).map(({ Name }) => Name ?? "");

@@ -1,7 +1,7 @@
 import type { BodyOf, ResponseOf } from "@steppe/api";
 import { namespaceFlag, StatusError } from "@steppe/shared";
 import type { TaskGroup } from "@steppe/structs";
-import { serverTerminal } from "@steppe/structs/status";
+import { serverTerminal, regionsOf } from "@steppe/structs/status";
 
 import { errors } from "../../errors.js";
 import { readFile } from "../../file.js";
@@ -16,7 +16,7 @@ import { byId, type NamespacedId } from "../../request.js";
 import { awaitCompletion, awaitStop } from "../../waiting/jobs.js";
 import { EXIT, report, worseCode } from "../../waiting/verdict.js";
 import { judgePlacement, lacksRoom, monitorDeployment, monitorEvaluation } from "../deployments/monitor.js";
-import { inRegion, regionsOf } from "./job-regions.js";
+import { inRegion } from "./job-regions.js";
 import { followEvaluation, printDiff } from "./job-run.js";
 
 type Submission = ResponseOf<"getJobSubmission">;

@@ -1,7 +1,7 @@
 // What the job commands do in the regions of a multiregion job.
 import { errorMessage } from "@steppe/shared";
 import type { Deployment, Job, RegionOutcome } from "@steppe/structs";
-import { deploymentActive } from "@steppe/structs/status";
+import { deploymentActive, regionsOf } from "@steppe/structs/status";
 
 import { nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
@@ -13,9 +13,6 @@ import { statusText } from "./job-overview.js";
 import type { ApiJob } from "./job-source.js";
 
 const STATUS_TIMEOUT_MS = 5000;
-
-export const regionsOf = (job: Pick<ApiJob, "Multiregion"> | undefined): string[] =>
-  (job?.Multiregion?.Regions ?? []).map(({ Name }) => Name ?? "");
 
 /** Sends the requests of `work` to a region. No other request may be made meanwhile. */
 export async function inRegion<T>({ api }: Invocation, region: string | undefined, work: () => Promise<T>): Promise<T> {

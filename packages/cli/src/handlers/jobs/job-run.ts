@@ -1,5 +1,6 @@
 import type { BodyOf, ResponseOf } from "@steppe/api";
 import { SteppeError } from "@steppe/shared";
+import { regionsOf } from "@steppe/structs/status";
 
 import { errorLine, errors } from "../../errors.js";
 import { nowText } from "../../formatting.js";
@@ -11,7 +12,7 @@ import { EXIT, report, worseCode } from "../../waiting/verdict.js";
 import { describeFailure, monitorEvaluation, monitorRelease, waitLines } from "../deployments/monitor.js";
 import { reportUrls } from "../https/domains.js";
 import { nextLaunchText } from "./job-launches.js";
-import { findOutcomes, inRegion, monitorRegions, regionsOf, reportOutcomes } from "./job-regions.js";
+import { findOutcomes, inRegion, monitorRegions, reportOutcomes } from "./job-regions.js";
 import { type ApiJob, readJob } from "./job-source.js";
 
 export async function runJob(invocation: Invocation): Promise<number> {

@@ -1,4 +1,5 @@
 import { admitAuthMethod } from "@steppe/access";
+import { revokeTokens } from "@steppe/leader";
 import type { HandlersOf, ServerContext } from "@steppe/server-context";
 import type { WriteResult } from "@steppe/pipeline";
 import type { ReadView } from "@steppe/state";
@@ -44,7 +45,11 @@ export const aclAuthMethodHandlers: Pick<HandlersOf<typeof aclEndpoints>, Names>
 
   deleteConsulAuthMethod: async (context, { params }) => {
     requireAcl(context);
-    await context.propose("consulAuthMethodDelete", { name: knownMethod(context.state, params.name).Name });
+    const { Name: name } = knownMethod(context.state, params.name);
+    const logins = context.state.byIndex("consulTokenGrants", "byMethod", name).map(({ AccessorID }) => AccessorID);
+    // The command deletes them too, but tells no other region.
+    if (logins.length > 0 && context.state.count("regions") > 0) await revokeTokens(context, logins);
+    await context.propose("consulAuthMethodDelete", { name });
     return { data: true };
   },
 

@@ -1,8 +1,9 @@
 import { checkedBootstrapSecret, expirationOf, newToken, replicationRecord, replicationStatus } from "@steppe/access";
+import { revokeTokens } from "@steppe/leader";
 import type { HandlersOf, ServerContext } from "@steppe/server-context";
 import { followedRegion, type ParsedRequest, placeholderToken, type WriteResult } from "@steppe/pipeline";
 import { isUUID, SteppeError } from "@steppe/shared";
-import type { ReadView } from "@steppe/state";
+import { blockedAccessors, type ReadView } from "@steppe/state";
 import { DESCRIPTION_CHARACTERS_MAX, type AclToken, type ConsulTokenGrants, TokenType } from "@steppe/structs";
 
 import { admitGrants, admitRoles, policyOf } from "../../access/admission.js";
@@ -76,6 +77,8 @@ export const aclTokenHandlers: Pick<HandlersOf<typeof aclEndpoints>, Names> = {
     const accessor = uuidOf(fields, "AccessorID");
     if (accessor !== undefined && (accessor === ANONYMOUS_ACCESSOR || context.state.get("aclTokens", accessor)))
       throw errors.invalidAcl({ kind: "token", reason: `AccessorID ${accessor} is already in use` });
+    if (accessor !== undefined && blockedAccessors(context.state).includes(accessor))
+      throw errors.invalidAcl({ kind: "token", reason: `AccessorID ${accessor} is blocked: use another` });
     return makeToken(context, fields, grantsIn(context.state, fields), accessor);
   },
 
@@ -108,7 +111,7 @@ export const aclTokenHandlers: Pick<HandlersOf<typeof aclEndpoints>, Names> = {
     if (params.accessor === ANONYMOUS_ACCESSOR)
       throw errors.aclImmutable({ kind: "token", name: "the anonymous token" });
     const { AccessorID } = storedToken(context.state, params.accessor);
-    await context.propose("aclTokenDelete", { accessorIDs: [AccessorID] });
+    await revokeTokens(context, [AccessorID]);
     return { data: true };
   },
 
@@ -130,7 +133,7 @@ export const aclTokenHandlers: Pick<HandlersOf<typeof aclEndpoints>, Names> = {
     if (!authenticated || token === undefined) throw errors.tokenUnknown();
     // Only a token from a login can log out. Any other token must be deleted.
     if (context.state.get("consulTokenGrants", token.AccessorID)?.AuthMethod === undefined) throw errors.notLoggedIn();
-    await context.propose("aclTokenDelete", { accessorIDs: [token.AccessorID] });
+    await revokeTokens(context, [token.AccessorID]);
     return { data: true };
   },
 };

@@ -1,4 +1,5 @@
-import { blockedTokens, formatTimestamp, type ReadView } from "@steppe/state";
+import { revokeTokens } from "@steppe/leader";
+import { blockedAccessors, formatTimestamp, type ReadView } from "@steppe/state";
 import {
   AclBootstrapRequestSchema,
   type AclToken,
@@ -127,8 +128,7 @@ export const aclTokenHandlers = {
     if (!existing) throw aclErrors.tokensMissing({ ids: accessor });
     const region = existing.Global ? followedRegion(context) : undefined;
     if (region !== undefined) return deleteInRegion(context, request, region);
-    const { index } = await context.propose("aclTokenDelete", { accessorIDs: [accessor] });
-    return { index };
+    return { index: await revokeTokens(context, [accessor]) };
   },
 } satisfies Partial<Handlers>;
 
@@ -165,7 +165,7 @@ async function putToken(
   // A token that is imported from elsewhere keeps both of its IDs, so that its users need no new secret.
   const imported = accessor !== undefined && !existing && input.SecretID !== "";
   if (input.AccessorID !== "" && !existing && !imported) throw aclErrors.tokenNotFound();
-  if (imported && blockedTokens(context.state).has(input.AccessorID)) throw regionErrors.tokenBlocked();
+  if (imported && blockedAccessors(context.state).includes(input.AccessorID)) throw regionErrors.tokenBlocked();
   const region = (existing?.Global ?? input.Global) ? followedRegion(context) : undefined;
   if (region !== undefined) return forwardWrite(context, request, region);
   const { state, clock, random, acl } = context;

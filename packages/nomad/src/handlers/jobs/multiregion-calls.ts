@@ -26,7 +26,7 @@ export class RegionClient {
   constructor(
     readonly context: ServerContext,
     readonly namespace: string,
-    private readonly token: string,
+    private readonly tokenFor: (region: string) => string,
   ) {}
 
   async job(region: string, jobID: string): Promise<Job | undefined> {
@@ -53,7 +53,7 @@ export class RegionClient {
     const parameters = Object.entries({ ...query, namespace: this.namespace });
     const url = `${path}?${parameters.map(([name, value]) => `${name}=${encodeURIComponent(value)}`).join("&")}`;
     const { status, text } = await this.context.regions
-      .call(region, { method, url, body, token: this.token })
+      .call(region, { method, url, body, token: this.tokenFor(region) })
       .catch((error: unknown) => {
         throw errors.regionFailed({ region, reason: errorMessage(error) }, error);
       });

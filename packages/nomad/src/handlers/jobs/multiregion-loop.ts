@@ -26,17 +26,17 @@ export class MultiregionChangeLoop implements Reconciler {
   /** A silent region holds a run until its call times out. */
   readonly pace: Pace = { intervalMs: POLL_INTERVAL_MS, concurrency: 64 };
   readonly #context: ServerContext;
-  readonly #token: string;
+  readonly #tokenFor: (region: string) => string;
   /** When this leader has first seen each undecided row. */
   #undecidedSinceMs = new WeakMap<MultiregionChange, number>();
   #queue: LoopQueue | undefined;
   #startIndex = 0;
   #polls = 0;
 
-  /** `token` authenticates this region to the others. */
-  constructor(context: ServerContext, token: string) {
+  /** `tokenFor` authenticates this region to the others. */
+  constructor(context: ServerContext, tokenFor: (region: string) => string) {
     this.#context = context;
-    this.#token = token;
+    this.#tokenFor = tokenFor;
   }
 
   start(queue: LoopQueue): void {
@@ -73,7 +73,7 @@ export class MultiregionChangeLoop implements Reconciler {
   }
 
   #client(namespace: string): RegionClient {
-    return new RegionClient(this.#context, namespace, this.#token);
+    return new RegionClient(this.#context, namespace, this.#tokenFor);
   }
 
   async #followDecision(key: string, signal: AbortSignal): Promise<void> {

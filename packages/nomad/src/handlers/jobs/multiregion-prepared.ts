@@ -68,7 +68,7 @@ export async function prepare(
   const { job, evaluation, submission = null, submitter = "", enforceIndex = null } = payload;
   const key = jobKey(job.Namespace, job.ID);
   const earlier = context.state.get("preparedJobs", key);
-  if (earlier) await makeWay(new RegionClient(context, job.Namespace, secretOf(request)), earlier);
+  if (earlier) await makeWay(new RegionClient(context, job.Namespace, () => secretOf(request)), earlier);
   const existing = context.state.get("jobs", key);
   if (existing && payload.preserveCounts) keepCounts(job, existing);
   const prepared = {

@@ -30,7 +30,7 @@ export async function stopInOtherRegions(
   request: ParsedRequest,
   stop: MultiregionChange,
 ): Promise<void> {
-  const client = new RegionClient(context, stop.Namespace, secretOf(request));
+  const client = new RegionClient(context, stop.Namespace, () => secretOf(request));
   const query = {
     purge: stop.Status === "purging",
     no_shutdown_delay: request.query.bool("no_shutdown_delay") ?? false,

@@ -74,7 +74,7 @@ class MultiregionRegistration {
     private readonly input: JobInput,
   ) {
     const job = { Namespace: request.namespace, ID: input.ID ?? "" };
-    this.#client = new RegionClient(context, job.Namespace, secretOf(request));
+    this.#client = new RegionClient(context, job.Namespace, () => secretOf(request));
     this.#own = context.config.region;
     this.#key = jobKey(job.Namespace, job.ID);
     this.#named = regionsOf(input);

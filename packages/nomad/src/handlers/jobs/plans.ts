@@ -39,7 +39,7 @@ export const planHandlers = {
     const isNamed = regions.includes(context.config.region);
     const own =
       isNamed && !request.query.has(COPY_PARAMETER)
-        ? await ownCopy(new RegionClient(context, request.namespace, secretOf(request)), input)
+        ? await ownCopy(new RegionClient(context, request.namespace, () => secretOf(request)), input)
         : input;
     const { job, warnings } = admit(context, request, own);
     const view = context.state.snapshotView();

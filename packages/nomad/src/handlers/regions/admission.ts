@@ -3,12 +3,12 @@ import { describeRow, joinTokenID, requireManagedTls } from "@steppe/access";
 import { proposeRows, updateRegions } from "@steppe/leader";
 import { regionServerOf, respondingServers } from "@steppe/peers";
 import type { ServerContext } from "@steppe/server-context";
-import { isFederated, newRegion, presentRegions, promotedRegion, usableJoinToken } from "@steppe/state";
+import { isFederated, newRegion, presentRegions, promotedRegion, usableJoinToken, withBlocksOf } from "@steppe/state";
 import { type Region, REGION_ROLE, type RegionAdmission, type RegionAdmissionRequest } from "@steppe/structs";
 
 import { errors } from "./errors.js";
 import { addressesOf, checkReachable, checkRegion, ownRegion, requireAdmittingRegion } from "./federation-checks.js";
-import { compareOfferedRows } from "./shared-rows.js";
+import { compareOfferedRows, gainedRights, missingNames, offeredRows } from "./shared-rows.js";
 
 /** Every server probes every other, so gossip suits some dozens of them. */
 const REGIONS_MAX = 32;
@@ -33,7 +33,8 @@ export async function admitRegion(context: ServerContext, request: RegionAdmissi
   await checkReachable(context, joiner);
   const IsReturning = isKnown || asJoinerKnowsIt !== undefined;
   const { missing = [], clashes = [] } = IsReturning ? {} : compareOfferedRows(state, request.Rows);
-  if (clashes.length > 0) throw errors.clashes({ list: clashes.map((text) => `  ${text}`).join("\n") });
+  if (clashes.length > 0) throw errors.clashes({ list: indented(clashes) });
+  if (!IsReturning) refuseGainedRights(context, request);
   const Shared = missing.flatMap(({ replicated, rows }) =>
     rows.map((row) => describeRow(replicated, replicated.keyOf(row), row)),
   );
@@ -43,9 +44,25 @@ export async function admitRegion(context: ServerContext, request: RegionAdmissi
     const [reason] = await proposeRows(context, replicated, rows, replicated.upsert);
     if (reason !== undefined) throw errors.notShared({ reason });
   }
-  await updateRegions(context, (regions) => withJoiner(regions, ownRegion(context), joiner, asJoinerKnowsIt), token);
+  await updateRegions(
+    context,
+    (regions) =>
+      withBlocksOf(withJoiner(regions, ownRegion(context), joiner, asJoinerKnowsIt), [...regions, ...request.Regions]),
+    token,
+  );
   logger.info(`the cluster ${joiner.ClusterID} has joined as the region ${joiner.Name}`);
   return { Regions: [...state.scan("regions")], IsReturning, Shared };
+}
+
+const indented = (lines: readonly string[]): string => lines.map((line) => `  ${line}`).join("\n");
+
+/** Deleting a policy is a way to take rights away, which the other cluster must not undo. @throws 409 */
+function refuseGainedRights({ state, config }: ServerContext, request: RegionAdmissionRequest): void {
+  const gains = [
+    ...gainedRights(config.region, missingNames(state), request.Rows),
+    ...gainedRights(request.Region.Name, request.MissingNames, offeredRows(state)),
+  ];
+  if (gains.length > 0) throw errors.gainedRights({ list: indented(gains) });
 }
 
 export const isSameCluster = (row: Region | undefined, other: Region): boolean =>

@@ -38,6 +38,11 @@ export const errors = defineErrors({
       "regions share their policies and namespaces, and these differ between the two clusters:\n{list}\nMake them equal, or rename or delete them on one side. One with an ID differs by that, and needs another name. Nothing was changed",
     status: 409,
   },
+  gainedRights: {
+    message:
+      "these name something that only the other cluster has, and would gain its rights:\n{list}\nChange or delete them, or create the same policy on both sides. Nothing was changed",
+    status: 409,
+  },
   notShared: { message: "the authoritative region cannot store the {reason}", status: 409 },
   admissionRefused: { message: "{reason}", status: 409 },
   admissionFailed: {

@@ -19,7 +19,7 @@ import {
 import { isSameCluster } from "./admission.js";
 import { errors } from "./errors.js";
 import { checkReachable, checkRegion, ownRegion, requireRegionTable } from "./federation-checks.js";
-import { offeredRows } from "./shared-rows.js";
+import { missingNames, offeredRows } from "./shared-rows.js";
 
 const ADMISSION_TIMEOUT_MS = 40_000;
 
@@ -68,6 +68,7 @@ async function requestAdmission(
     Region: ownRegion(context),
     Regions: [...state.scan("regions")],
     Rows: offeredRows(state),
+    MissingNames: missingNames(state),
   };
   const secureContext = createSecureContext({ ca: Root });
   const tls = { secureContext, servername: `server.${region}.nomad`, checkServerIdentity };

@@ -1,10 +1,24 @@
 import { aclErrors, replicationStatus } from "@steppe/access";
-import { updateRegion, updateRegions, updateReplicationRecord } from "@steppe/leader";
+import {
+  blockTokens,
+  revokeTokens,
+  updateOwnRegion,
+  updateRegion,
+  updateRegions,
+  updateReplicationRecord,
+} from "@steppe/leader";
 import { respondingServers } from "@steppe/peers";
 import { authoritativeRegion, followedRegion, type WriteResult } from "@steppe/pipeline";
 import type { ServerContext } from "@steppe/server-context";
-import { blockedTokens, isFederated, newRegion, removedRegion } from "@steppe/state";
-import { decode, FederateRequestSchema, type Region, RegionAdmissionRequestSchema } from "@steppe/structs";
+import {
+  blockedAccessors,
+  isFederated,
+  removedRegion,
+  TOKEN_BLOCKS_MAX,
+  tokenBlocks,
+  withBlocksOf,
+} from "@steppe/state";
+import { decode, FederateRequestSchema, RegionAdmissionRequestSchema } from "@steppe/structs";
 
 import type { Handlers } from "../nomad-context.js";
 import { admitRegion } from "./admission.js";
@@ -12,7 +26,8 @@ import { errors } from "./errors.js";
 import { federate } from "./federation.js";
 import { requireRegionTable } from "./federation-checks.js";
 
-const BLOCKED_TOKENS_MAX = 1000;
+/** Longer than the timeout of a query of the replication. */
+const UNNOTICED_PARTITION_MS = 120_000;
 
 const done = ({ state }: ServerContext): WriteResult => ({ data: { Index: state.index }, index: state.index });
 
@@ -51,7 +66,13 @@ export const regionHandlers = {
     if (isFederated(row)) await updateRegion(context, region, removedRegion);
     else {
       for (const member of members.members()) if (member.region === region) agent.forceLeave(member.name, true);
-      await updateRegions(context, (regions) => regions.filter(({ Name }) => Name !== region));
+      // Its row is deleted, so this region's takes over its blocks.
+      await updateRegions(context, (regions) =>
+        withBlocksOf(
+          regions.filter(({ Name }) => Name !== region),
+          [{ ...row, Name: config.region }],
+        ),
+      );
     }
     logger.info(`the region ${region} was removed`);
     return done(context);
@@ -63,6 +84,7 @@ export const regionHandlers = {
     if (region === undefined) return done(context);
     if (respondingServers(context.members, region).length > 0 && !query.bool("force"))
       throw errors.stillResponds({ region, advice: "add -force to take over from it nevertheless" });
+    requireRegionTable(context);
     await updateOwnRegion(context, (_, all) => ({
       Epoch: all.reduce((max, { Epoch }) => Math.max(max, Epoch), 0) + 1,
     }));
@@ -84,28 +106,18 @@ export const regionHandlers = {
 
 /** Deletes a token here. Each other region deletes a global one when it reads this region's row. */
 export async function blockToken(context: ServerContext, accessor: string): Promise<void> {
-  const token = context.state.get("aclTokens", accessor);
-  if (token === undefined && blockedTokens(context.state).has(accessor)) return;
-  if (token === undefined) throw aclErrors.tokensMissing({ ids: accessor });
-  // The authoritative region records it too, because another may have been promoted without its knowledge.
-  if (token.Global && (followedRegion(context) !== undefined || context.state.count("regions") > 0))
-    await updateOwnRegion(context, ({ BlockedTokens }) => {
-      if (BlockedTokens.length >= BLOCKED_TOKENS_MAX && !replicationStatus(context).UpToDate)
-        throw errors.tooManyBlocked({ max: BLOCKED_TOKENS_MAX });
-      return { BlockedTokens: [...BlockedTokens, accessor].slice(-BLOCKED_TOKENS_MAX) };
-    });
-  else await context.propose("aclTokenDelete", { accessorIDs: [accessor] });
-}
-
-/** A region that was upgraded after the loss of the only other one has no row yet. */
-function updateOwnRegion(
-  context: ServerContext,
-  change: (own: Region, all: readonly Region[]) => Partial<Region>,
-): Promise<void> {
+  const { state, config } = context;
+  const token = state.get("aclTokens", accessor);
+  if (token === undefined && !tokenBlocks(state).some(({ AccessorID }) => AccessorID === accessor))
+    throw aclErrors.tokensMissing({ ids: accessor });
+  if (token === undefined && blockedAccessors(state).includes(accessor)) return;
+  if (token?.Global === false || (followedRegion(context) === undefined && state.count("regions") === 0))
+    return void (await revokeTokens(context, [accessor]));
   requireRegionTable(context);
-  const { region } = context.config;
-  return updateRegions(context, (all) => {
-    const own = all.find(({ Name }) => Name === region) ?? newRegion(region);
-    return [...all.filter((row) => row !== own), { ...own, ...change(own, all) }];
-  });
+  // The new block displaces the oldest one, which no other region may have read yet.
+  const displaced = state.get("regions", config.region)?.BlockedTokens.at(-TOKEN_BLOCKS_MAX);
+  const { UpToDate, FailingSinceMs } = replicationStatus(context);
+  if (displaced && !UpToDate && displaced.BlockTimeMs >= FailingSinceMs - UNNOTICED_PARTITION_MS)
+    throw errors.tooManyBlocked({ max: TOKEN_BLOCKS_MAX });
+  await blockTokens(context, [{ AccessorID: accessor, CreateTime: "" }]);
 }

@@ -57,3 +57,41 @@ export function compareOfferedRows(view: View, offered: Readonly<Record<string, 
   }
   return comparison;
 }
+
+const NAMED_TABLES = {
+  policy: "policies",
+  role: "roles",
+  "Consul policy": "consul-policies",
+  "Consul role": "consul-roles",
+};
+
+/** The policies and roles among `rows`, such as `policy dev`. */
+const namesOf = (rows: Readonly<Record<string, readonly unknown[]>>): Set<string> =>
+  new Set(
+    Object.entries(NAMED_TABLES).flatMap(([kind, table]) =>
+      ((rows[table] ?? []) as Row[]).map(({ Name }) => `${kind} ${String(Name)}`),
+    ),
+  );
+
+/** The policies and roles that this cluster names but lacks, each with one of the objects that name it. */
+export function missingNames(view: View): Record<string, string> {
+  const holders = new Map<string, string>();
+  for (const { AccessorID, Policies } of view.scan("aclTokens"))
+    for (const name of Policies ?? []) holders.set(`policy ${name}`, `token ${AccessorID}`);
+  for (const role of view.scan("aclRoles"))
+    for (const { Name } of role.Policies) holders.set(`policy ${Name}`, `role ${role.Name}`);
+  for (const { ID, BindType, BindName } of view.scan("bindingRules"))
+    holders.set(`${BindType} ${BindName}`, `binding rule ${ID}`);
+  for (const { ID, BindType, BindName } of view.scan("consulBindingRules"))
+    holders.set(`Consul ${BindType} ${BindName}`, `Consul binding rule ${ID}`);
+  const present = namesOf(offeredRows(view));
+  return Object.fromEntries([...holders].filter(([name]) => !present.has(name)));
+}
+
+/** Describes the objects of a region that would gain rights, because `rows` have one of its `missingNames`. */
+export const gainedRights = (
+  region: string,
+  missing: Readonly<Record<string, string>>,
+  rows: Readonly<Record<string, readonly unknown[]>>,
+): string[] =>
+  [...namesOf(rows)].flatMap((name) => (missing[name] ? `${missing[name]} of region ${region} names the ${name}` : []));

@@ -42,7 +42,7 @@ beforeEach(() => federate());
 async function runLoops(): Promise<void> {
   const keys: string[] = [];
   const queue = { has: () => false, enqueue: (key) => keys.push(key), signal: new AbortController().signal };
-  const loops = names.map((name) => new MultiregionChangeLoop(servers[name].context, ROOT));
+  const loops = names.map((name) => new MultiregionChangeLoop(servers[name].context, () => ROOT));
   for (const loop of loops) loop.start(queue);
   for (let poll = 0; poll < 7; poll++, aheadMs += 30_000)
     for (const loop of loops) {

@@ -142,8 +142,12 @@ function makeLoops(parts: ContextParts, context: NomadContext, monitor: ProblemM
       new LogVersions(context, raft, members),
       ...(region
         ? [
-            new MultiregionChangeLoop(context, region.token),
-            new MultiregionWatcher(context, { regions: region.calls, region: region.name, token: region.token }),
+            new MultiregionChangeLoop(context, () => region.token),
+            new MultiregionWatcher(context, {
+              regions: region.calls,
+              region: region.name,
+              tokenFor: () => region.token,
+            }),
           ]
         : []),
       // The list follows the changes as on a real leader. Nothing is recorded or sent.

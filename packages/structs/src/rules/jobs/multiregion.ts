@@ -14,9 +14,6 @@ export function withoutRolloutCoordination(job: Job): Job {
   return { ...job, Multiregion: multiregion };
 }
 
-export const regionsOf = (job: Pick<JobInput, "Multiregion"> | undefined): string[] =>
-  (job?.Multiregion?.Regions ?? []).map(({ Name }) => Name ?? "");
-
 export const regionBlock = (
   job: Job | undefined,
   region: string,
