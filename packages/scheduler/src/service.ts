@@ -8,7 +8,6 @@ import {
   DeploymentStatusDescription,
   EvalTrigger,
   findGroup,
-  isUnresponsiveNode,
   type Job,
   nameIndex,
   type TaskGroup,
@@ -36,7 +35,7 @@ import { type GroupChanges, reconcileGroup, stopGroup, type UpdateClassifier } f
 import { presentGroup } from "./reconciliation/renamed-copies.js";
 import { queueBlockedGroup, placeAll } from "./reconciliation/replacements.js";
 import { withoutNeedlessCanaries } from "./reconciliation/reverts.js";
-import { chooseStandIns } from "./reconciliation/stand-ins.js";
+import { standInsOfRemovedGroup } from "./reconciliation/regrouping.js";
 import { StopReason } from "./reconciliation/stop-reasons.js";
 import { jsonEqual, needsReplacement } from "./reconciliation/task-changes.js";
 
@@ -57,7 +56,7 @@ export function* scheduleService(run: EvaluationRun): Generator<void, SchedulerR
   const job = run.activeJob;
   const groups = job?.TaskGroups ?? [];
   const keptGroups: TaskGroup[] = [];
-  const regrouped = regroupedStandIns(run, deployments);
+  const regrouped = regroupedStandIns(run, byGroup, deployments);
   for (const [name, allocs] of byGroup) {
     const kept = run.keptGroup(name);
     if (kept) keptGroups.push(kept);
@@ -90,18 +89,16 @@ export function* scheduleService(run: EvaluationRun): Generator<void, SchedulerR
   return run.finish();
 }
 
-/** After the promotion, the copies of split or merged groups stop as those of the new groups begin to serve. */
-function regroupedStandIns(run: EvaluationRun, { current }: JobDeployments): Set<Allocation> {
-  const { regrouping, allocs, view } = run;
-  if (!regrouping?.isPromoted || current?.Status === DeploymentStatus.successful) return new Set();
-  const old = allocs.filter(({ TaskGroup }) => regrouping.removed.has(TaskGroup) && !run.keptGroup(TaskGroup));
-  const copies = allocs.filter(({ TaskGroup }) => regrouping.added.some(({ Name }) => Name === TaskGroup));
-  const count = regrouping.added.reduce((sum, { Count }) => sum + Count, 0);
-  const silent = [...old, ...copies].filter(({ NodeID }) => {
-    const node = view.get("nodes", NodeID);
-    return !node || isUnresponsiveNode(node);
-  });
-  return new Set(chooseStandIns(old, copies, count, new Set(silent)));
+/** The copies of split or merged groups stop as those of the new groups begin to serve. */
+function regroupedStandIns(
+  run: EvaluationRun,
+  byGroup: Map<string, Allocation[]>,
+  { current }: JobDeployments,
+): Set<Allocation> {
+  const { activeJob: job, view } = run;
+  if (!job || current?.Status === DeploymentStatus.successful) return new Set();
+  const removed = [...byGroup.keys()].filter((name) => !findGroup(job, name) && !run.keptGroup(name));
+  return new Set(removed.flatMap((name) => standInsOfRemovedGroup(view, job, name, byGroup)));
 }
 
 export function groupAllocations(allocs: readonly Allocation[]): Map<string, Allocation[]> {

@@ -172,6 +172,28 @@ describe.each([
   });
 });
 
+describe("a group that is split without canaries", () => {
+  const Update = { MaxParallel: 1 };
+  const split = (count: number) => ({ count, group: { Update, Name: "h" }, idleGroup: "i" });
+
+  test("serves through a failed release and the next one, until the new copies do", () => {
+    const cluster = new Cluster({ count: 2, group: { Update } }, 3);
+    cluster.release("b", split(2));
+    expect(cluster.releases()).toBe("aabb");
+    cluster.setDeployment("failed");
+    cluster.release("c", split(2));
+    expect(cluster.releases()).toMatch(/^aa/);
+    for (let round = 0; round < 3; round++) cluster.becomeHealthy();
+    expect([cluster.releases(), cluster.deployment().Status]).toEqual(["cc", "successful"]);
+  });
+
+  test("stops first if it is a singleton", () => {
+    const cluster = new Cluster({ count: 1, group: { Update } }, 3);
+    cluster.release("b", split(1));
+    expect(cluster.releases()).toBe("b");
+  });
+});
+
 test("the rejected canaries of a system job give way to the old version, max_parallel at a time", () => {
   const cluster = new Cluster({ type: "system", group: { Update: { MaxParallel: 1, Canary: 60 } } }, 3);
   cluster.release("b");
