@@ -5,7 +5,7 @@ import { dirname } from "node:path";
 export const PROGRAM = "docker-compose-5";
 
 /** Returns `{ model }`, or `{ error }` if Compose refuses the file. It needs no engine. */
-export function referenceModel(file, environment) {
+export function referenceModel(file, environment, overrides = []) {
   const { PATH } = process.env;
   const options = {
     cwd: dirname(file),
@@ -14,7 +14,8 @@ export function referenceModel(file, environment) {
     maxBuffer: 1 << 28,
     timeout: 60_000,
   };
-  const run = spawnSync("nice", [PROGRAM, "--file", file, "config", "--format", "json"], options);
+  const files = [file, ...overrides].flatMap((each) => ["--file", each]);
+  const run = spawnSync("nice", [PROGRAM, ...files, "config", "--format", "json"], options);
   if (run.error !== undefined) throw run.error;
   if (run.status === 127) throw new Error(`${PROGRAM} is not on the PATH`);
   if (run.status !== 0) return { error: run.stderr.trim().split("\n").at(-1) };

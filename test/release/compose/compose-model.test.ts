@@ -22,3 +22,19 @@ for (const name of ["scalars.yaml", "forms.yaml"]) {
     expect(differences(project, model)).toEqual([]);
   });
 }
+
+for (const more of [[], ["deploy/production.yaml"]]) {
+  test(`a project with include, extends and ${more.length} further files is that of Docker Compose`, () => {
+    const files = ["compose.yaml", ...more].map((name) => join(directory, "several", name));
+    const [first, ...overrides] = files.map((file) => ({ content: readFileSync(file), file }));
+    const { project, problems } = loadProject({
+      ...first,
+      overrides,
+      directory: join(directory, "several"),
+      environment,
+    });
+    const { model, error } = referenceModel(files[0], environment, files.slice(1));
+    expect({ error, problems }).toEqual({ problems: [] });
+    expect(differences(project, model)).toEqual([]);
+  });
+}

@@ -12,19 +12,20 @@ function pathsOf(mount: Node): string[] {
 }
 
 /** Turns each mount of such a file into a config. It runs before interpolation, which must not change the text. */
-export function inlineFilesAsConfigs(document: Node, report: Report): Node {
+export function inlineFilesAsConfigs(document: Node, report: Report, taken: Set<string>): Node {
   const services = new Map(entriesOf(childOf(document, "services")));
   const configs = new Map(entriesOf(childOf(document, "configs")));
   /** The configs by their mount, and by its source, since other mounts of that source get the file too. */
   const names = new Map<Node | string, string>();
-  let counter = 0;
+  let counter = taken.size;
   for (const [serviceName, service] of services) {
     for (const mount of itemsOf(childOf(service, "volumes"))) {
       const content = childOf(mount, "content");
       const [source = ""] = pathsOf(mount);
       if (content?.written === undefined || source === "") continue;
-      while (configs.has(`content-${++counter}`));
+      while (configs.has(`content-${++counter}`) || taken.has(`content-${counter}`));
       const name = `content-${counter}`;
+      taken.add(name);
       configs.set(name, deriveMap(content, { content: content.written.split("$").join("$$") }));
       names.set(mount, name).set(source, name);
       const message = "Compose has no `content` in a mount. Steppe reads it as a config, which cannot keep changes.";

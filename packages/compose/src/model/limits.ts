@@ -2,6 +2,8 @@ import { FatalProblem, type Location } from "./problems.js";
 
 /** Of the Compose file, and of each env file. */
 export const FILE_BYTES_MAX = 1 << 20;
+/** The Compose files of one project. A file counts each time that it is included. */
+export const FILES_MAX = 200;
 /** Of lists and maps, of `${A:-${B}}`, and of a chain of `extends`. */
 export const DEPTH_MAX = 64;
 export const VALUES_MAX = 250_000;

@@ -1,18 +1,15 @@
-import { homedir } from "node:os";
-import { basename, isAbsolute, join, resolve, win32 } from "node:path";
+import { basename } from "node:path";
 
 import { compareTexts } from "@steppe/shared";
 
 import { checkDependencies, isActive } from "./dependencies.js";
-import { decodeFile, type ReadFile, readFileOrPipe, readRegularFile } from "./files.js";
-import { inlineFilesAsConfigs } from "./inline-files.js";
+import { type ReadFile, readFileOrPipe, readRegularFile } from "./files.js";
 import { interpolateTree } from "./interpolation.js";
 import { Budget } from "./limits.js";
-import { merge, resolveExtends } from "./merge.js";
 import { FatalProblem, type Location, type Problem, Report } from "./problems.js";
+import { ProjectFiles } from "./project-files.js";
 import type { Project } from "./project.js";
 import { RESOURCE_KINDS, usedResources } from "./resources.js";
-import { composeFile } from "./schema.js";
 import { checkService, completeService } from "./services.js";
 import {
   childOf,
@@ -27,7 +24,6 @@ import {
   toPlain,
 } from "./tree.js";
 import { Variables } from "./variables.js";
-import { readYaml } from "./yaml.js";
 
 export type { KeyPath };
 
@@ -36,6 +32,8 @@ export interface LoadOptions {
   readonly content: string | Uint8Array;
   /** The file's name in messages. */
   readonly file: string;
+  /** Further files, each of which is merged over those before it. */
+  readonly overrides?: readonly Pick<LoadOptions, "content" | "file">[];
   /** The absolute directory that relative paths start from, and that holds `.env`. */
   readonly directory: string;
   /** The variables of the process. They win over those of env files. */
@@ -46,7 +44,7 @@ export interface LoadOptions {
   readonly profiles?: readonly string[] | undefined;
   /** Wins over `COMPOSE_PROJECT_NAME`, `name` and the directory's name. */
   readonly projectName?: string | undefined;
-  /** Reads an env file, or returns undefined if there is none. The default reads regular files from the disk. */
+  /** Reads a file that the project names, or returns undefined if there is none. By default from the disk. */
   readonly readFile?: ReadFile;
 }
 
@@ -95,33 +93,26 @@ export function loadProject(options: LoadOptions): LoadedProject {
 function readProject(options: LoadOptions, report: Report): Node {
   const { file, directory, environment, envFiles = [] } = options;
   const { readFile = (path) => (envFiles.includes(path) ? readFileOrPipe(path) : readRegularFile(path)) } = options;
-  const documents = readYaml(decodeFile(options.content, file), file, report);
+  const files = new ProjectFiles(report);
+  const documents = [options, ...(options.overrides ?? [])].map((each) => files.parse(each.content, each.file));
   const variables = new Variables({ file, directory, environment, readFile }, report);
-  variables.readProjectFiles(options.envFiles ?? []);
-  const givenName = readName(options, documents, variables);
+  variables.readProjectFiles(envFiles, { file, line: 1 });
+  const givenName = readName(options, documents.flat(), variables);
   const projectName = givenName || normalizeName(basename(directory));
   if (projectName === "")
     report.refuse({ file, line: 1 }, "The directory's name cannot be the project's. Add a line `name: NAME`.");
   variables.set("COMPOSE_PROJECT_NAME", projectName);
 
-  const budget = new Budget("once its port ranges, commands and `extends` are expanded");
-  const resolvePath = (path: string): string => absolutePath(path, options);
-  let root: Node = { file, line: 1, value: new Map() };
-  for (const document of documents) {
-    refuseOtherFormats(document);
-    const interpolated = interpolateTree(inlineFilesAsConfigs(document, report), variables);
-    const read = composeFile(interpolated, { path: [], report, budget, resolvePath });
-    if (read !== undefined) root = merge(root, read, budget);
-  }
+  const root = files.read(documents, variables) ?? { file, line: 1, value: new Map<string, Node>() };
+  const variablesOf = (kind: string, name: string): Variables => files.includedVariables(kind, name) ?? variables;
   const all = entriesOf(childOf(root, "services"));
-  resolveExtends(all, report, budget);
 
   const profiles = activeProfiles(options, variables);
   const services: Entries = new Map();
   for (const [name, service] of all) {
     if (service.isOmitted === true || !isActive(service, profiles)) continue;
     checkService(name, service, report);
-    services.set(name, completeService(name, service, variables, directory));
+    services.set(name, completeService(name, service, variablesOf("services", name)));
   }
   checkDependencies(services, all, report);
 
@@ -129,30 +120,10 @@ function readProject(options: LoadOptions, report: Report): Node {
   model.set("name", { ...derive(model.get("name") ?? root, projectName), written: givenName });
   model.set("services", derive(model.get("services") ?? root, services));
   for (const kind of RESOURCE_KINDS) {
-    const used = usedResources(kind, entriesOf(model.get(kind)), services, {
-      projectName,
-      variables,
-      report,
-      resolvePath,
-    });
+    const used = usedResources(kind, entriesOf(model.get(kind)), services, { projectName, variablesOf, report });
     model.set(kind, { ...derive(model.get(kind) ?? root, used), isOmitted: used.size === 0 });
   }
   return derive(root, model);
-}
-
-/** One problem says more than a list of unknown keys. */
-function refuseOtherFormats(document: Node): void {
-  const entries = entriesOf(document);
-  if (entries.has("services")) return;
-  if (entries.has("apiVersion") && entries.has("kind"))
-    throw new FatalProblem(document, "This is a manifest of Kubernetes, not a Compose file.");
-  const isService = ([key, node]: [string, Node]): boolean =>
-    !key.startsWith("x-") && (childOf(node, "image") ?? childOf(node, "build")) !== undefined;
-  if ([...entries].some(isService))
-    throw new FatalProblem(
-      document,
-      "Compose no longer reads its first format. Indent the services under `services:`.",
-    );
 }
 
 const normalizeName = (name: string): string =>
@@ -178,11 +149,4 @@ function readName(options: LoadOptions, documents: Node[], variables: Variables)
 function activeProfiles({ profiles = [] }: LoadOptions, variables: Variables): Set<string> {
   const names = profiles.length > 0 ? profiles : (variables.lookUp("COMPOSE_PROFILES")?.split(",") ?? []);
   return new Set(names.map((name) => name.trim()));
-}
-
-/** Compose leaves an absolute path as it is, also one of Windows. */
-function absolutePath(path: string, { directory, environment }: LoadOptions): string {
-  if (path.startsWith("~")) return resolve(join(environment["HOME"] ?? homedir(), path.slice(1)));
-  const isOfWindows = win32.isAbsolute(path) && /^(.:|\\\\)/.test(path);
-  return path === "" || isAbsolute(path) || isOfWindows ? path : resolve(directory, path);
 }

@@ -1,12 +1,17 @@
-// Merging within one file: a service with the one that it extends, and a YAML document with the one before it.
+// Merges a service with the one that it extends, and a file or a YAML document with those before it.
 import { type Budget, DEPTH_MAX } from "./limits.js";
 import { hint, printable, type Report } from "./problems.js";
 import { distinct } from "./readers.js";
-import { childOf, type Entries, type Node, shown, textOf, withEntry } from "./tree.js";
+import { childOf, type Entries, type Node, present, shown, textOf, withEntry } from "./tree.js";
 
 /** Merges long forms: maps by key, and lists by appending. Any other value replaces the earlier one. */
 export function merge(base: Node | undefined, override: Node, budget: Budget): Node {
   if (base === undefined || override.isReplacement === true) return override;
+  const merged = mergeValues(base, override, budget);
+  return override.afterMerge?.(merged, base) ?? merged;
+}
+
+function mergeValues(base: Node, override: Node, budget: Budget): Node {
   const isOmitted = base.isOmitted === true && override.isOmitted === true;
   if (Array.isArray(base.value) && Array.isArray(override.value)) {
     budget.spend(override, base.value.length, 0);
@@ -20,26 +25,32 @@ export function merge(base: Node | undefined, override: Node, budget: Budget): N
   return { ...override, isOmitted, value: entries };
 }
 
-/** Replaces each service that extends another by the merged one. */
-export function resolveExtends(services: Entries, report: Report, budget: Budget): void {
-  const visited = new Set<string>();
-  const resolve = (name: string, service: Node, chain: readonly string[]): Node => {
-    const reference = childOf(service, "extends");
-    if (typeof reference?.value !== "string" || visited.has(name)) return service;
-    const baseName = textOf(reference);
-    const base = services.get(baseName);
-    const refuse = (reason: string): void => report.refuse(reference, `${printable(name)}: \`extends\` ${reason}`);
-    let resolved = service;
-    if (base === undefined) {
-      const advice = hint(baseName, services.keys(), "Name a service of this file.");
-      refuse(`names the unknown service ${shown(reference)}. ${advice}`);
-    } else if (chain.includes(baseName)) refuse("leads back to this service. Remove one `extends` of the cycle.");
+interface ExtendsContext {
+  readonly report: Report;
+  readonly budget: Budget;
+  /** The services of another file: the same map at every call. Undefined after it has reported a problem. */
+  readonly servicesIn: (path: Node) => Entries | undefined;
+}
+
+/** Replaces each service that extends another by the merged one, which has no `extends` unless that is invalid. */
+export function resolveExtends(own: Entries, { report, budget, servicesIn }: ExtendsContext): void {
+  const resolve = (services: Entries, name: string, service: Node, chain: readonly Node[]): Node => {
+    const reference = present(childOf(service, "extends"));
+    if (reference === undefined) return service;
+    const [baseName = reference, file] = [childOf(reference, "service"), present(childOf(reference, "file"))];
+    const others = file === undefined ? services : servicesIn(file);
+    const base = others?.get(textOf(baseName));
+    const refuse = (reason: string): void => report.refuse(baseName, `${printable(name)}: \`extends\` ${reason}`);
+    let merged: Node | undefined;
+    if (others === undefined || base === undefined) {
+      const advice = hint(textOf(baseName), others?.keys() ?? [], `Name a service of ${file ? "that" : "this"} file.`);
+      if (others) refuse(`names the unknown service ${shown(baseName)}. ${advice}`);
+    } else if (chain.includes(base)) refuse("leads back to this service. Remove one `extends` of the cycle.");
     else if (chain.length > DEPTH_MAX) refuse(`leads through more than ${DEPTH_MAX} services.`);
-    else resolved = merge(resolve(baseName, base, [...chain, baseName]), service, budget);
-    if (resolved === service) resolved = withEntry(service, "extends", { ...reference, isInvalid: true });
-    visited.add(name);
+    else merged = merge(resolve(others, textOf(baseName), base, [...chain, base]), service, budget);
+    const resolved = withEntry(merged ?? service, "extends", { ...reference, isOmitted: true, isInvalid: !merged });
     services.set(name, resolved);
     return resolved;
   };
-  for (const [name, service] of services) resolve(name, service, [name]);
+  for (const [name, service] of own) resolve(own, name, service, [service]);
 }

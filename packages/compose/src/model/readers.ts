@@ -185,6 +185,8 @@ export function object(fields: Readonly<Record<string, Reader>>, rules: ObjectRu
   return (node, context) => {
     if (!(node.value instanceof Map)) return refuse(node, context, "must be a map, with lines such as `key: value`.");
     const entries = deriveMap(node, defaults).value as Entries;
+    // A default does not replace what an earlier file has written.
+    for (const [key, value] of entries) entries.set(key, { ...value, afterMerge: (_, base) => base });
     let isComplete = true;
     for (const [key, child] of node.value) {
       const reader = readers.get(key);

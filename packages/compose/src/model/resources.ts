@@ -21,9 +21,8 @@ type Kind = (typeof RESOURCE_KINDS)[number];
 
 export interface ResourceContext {
   readonly projectName: string;
-  readonly variables: Variables;
+  readonly variablesOf: (kind: string, name: string) => Variables;
   readonly report: Report;
-  readonly resolvePath: (path: string) => string;
 }
 
 /** The names that a service uses, each with the place that has it. */
@@ -83,7 +82,7 @@ function complete(kind: Kind, key: string, resource: Node, context: ResourceCont
   const name = childOf(resource, "name") === undefined ? defaultName : undefined;
   const named = withDefaults(resource, { name, ipam: kind === "networks" ? deriveMap(resource, {}) : undefined });
   if (kind === "networks") return named;
-  if (kind === "volumes") return withAbsoluteDevice(named, context);
+  if (kind === "volumes") return withAbsoluteDevice(named, context.variablesOf(kind, key));
 
   const sources = kind === "configs" ? ["file", "environment", "content"] : ["file", "environment"];
   const given = sources.filter((source) => childOf(resource, source) !== undefined);
@@ -93,13 +92,13 @@ function complete(kind: Kind, key: string, resource: Node, context: ResourceCont
       `${quoted(`${kind}.${key}`)} needs exactly one of ${sources.map(quoted).join(", ")}.`,
     );
   const variable = childOf(resource, "environment");
-  const content = variable && context.variables.lookUp(textOf(variable));
+  const content = variable && context.variablesOf(kind, key).lookUp(textOf(variable));
   if (variable === undefined || content === undefined) return named;
   return withEntry(named, "content", { ...derive(variable, content), isInterpolated: true });
 }
 
 /** A local volume with the option `bind` is a directory, which may be relative. */
-function withAbsoluteDevice(volume: Node, { resolvePath }: ResourceContext): Node {
+function withAbsoluteDevice(volume: Node, variables: Variables): Node {
   const options = childOf(volume, "driver_opts");
   const device = childOf(options, "device");
   if (!options || !device || childOf(volume, "driver")?.value !== "local" || childOf(options, "o")?.value !== "bind")
@@ -107,6 +106,6 @@ function withAbsoluteDevice(volume: Node, { resolvePath }: ResourceContext): Nod
   return withEntry(
     volume,
     "driver_opts",
-    withEntry(options, "device", derive(device, resolvePath(textOf(device) || "."))),
+    withEntry(options, "device", derive(device, variables.absolutePath(textOf(device) || "."))),
   );
 }

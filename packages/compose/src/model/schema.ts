@@ -39,11 +39,10 @@ import {
   fileReferences,
   gpus,
   healthcheckTest,
+  logging,
   ulimits,
 } from "./service-fields.js";
 import { childOf, derive, deriveMap, entriesOf, type Node, textOf, withDefaults, withEntry } from "./tree.js";
-
-export const MERGE_ADVICE = "Steppe does not merge Compose files. Run `docker compose config > merged.yaml` first.";
 
 const beforeEquals = (item: Node): string => textOf(item).split("=", 1).join("");
 const texts = list(text);
@@ -170,14 +169,29 @@ const serviceNetwork = object({
   priority: integer,
 });
 
+const localPath = refine(text, (node, context) =>
+  /:\/\/|^git@/.test(textOf(node))
+    ? refuse(node, context, "names a remote file. Download it, and give its path.")
+    : filePath(node, context),
+);
+
 const extendsService = either(
   {
-    scalar: text,
-    map: refine(object({ service: text, file: text }, { required: ["service"] }), (node, context) =>
-      childOf(node, "file") ? refuse(node, context, `names a file. ${MERGE_ADVICE}`) : childOf(node, "service"),
-    ),
+    scalar: refine(text, (service) => deriveMap(service, { service })),
+    map: object({ service: text, file: localPath }, { required: ["service"] }),
   },
   "the name of a service",
+);
+
+const included = either(
+  {
+    scalar: refine(oneOrList(localPath), (path) => deriveMap(path, { path })),
+    map: object(
+      { path: oneOrList(localPath), project_directory: filePath, env_file: oneOrList(filePath) },
+      { required: ["path"] },
+    ),
+  },
+  "a list of paths",
 );
 
 const service = object(
@@ -248,7 +262,7 @@ const service = object(
     label_file: oneOrList(filePath),
     labels,
     links: distinctTexts,
-    logging: object({ driver: text, options }),
+    logging: refine(object({ driver: text, options }), logging),
     mac_address: text,
     mem_limit: size,
     mem_reservation: size,
@@ -346,7 +360,7 @@ function named(reader: Reader): Reader {
 export const composeFile = object(
   {
     configs: named(resource({ ...fileSource, content: text })),
-    include: (node, context) => refuse(node, context, `names other files. ${MERGE_ADVICE}`),
+    include: list(included),
     models: named(model),
     name: text,
     networks: named(network),

@@ -105,14 +105,24 @@ function hostsOfMap(node: Node, context: Context): Node {
   return derive(node, lines);
 }
 
+const sorted = (node: Node): Node => ({
+  ...node,
+  value: itemsOf(node).toSorted((a, b) => compareTexts(textOf(a), textOf(b))),
+});
+
 export const extraHosts = refine(
   either({ list: list(refine(text, hostLine)), map: refine(map(oneOrList(text)), hostsOfMap) }, "a list or a map"),
-  (node) =>
-    derive(
-      node,
-      itemsOf(node).toSorted((a, b) => compareTexts(textOf(a), textOf(b))),
-    ),
+  (node) => ({ ...sorted(derive(node, node.value)), identify: textOf, afterMerge: sorted }),
 );
+
+/** The options of one log driver do not pass to another. */
+export const logging: Reader = (node) => ({
+  ...node,
+  afterMerge(merged, base) {
+    const [before, after] = [base, node].map((each) => textOf(childOf(each, "driver")));
+    return before && after && before !== after ? node : merged;
+  },
+});
 
 export const ulimits = map(
   either(

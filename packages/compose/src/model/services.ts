@@ -26,7 +26,7 @@ const DUPLICATES = {
   pids_limit: "deploy.resources.limits.pids",
 };
 
-export function completeService(name: string, service: Node, variables: Variables, directory: string): Node {
+export function completeService(name: string, service: Node, variables: Variables): Node {
   const fields = new Map(entriesOf(service));
   const setMap = (key: string, entries: Entries): void => {
     const isOmitted = [...entries.values()].every((node) => node.isOmitted === true);
@@ -63,13 +63,13 @@ export function completeService(name: string, service: Node, variables: Variable
       ),
     );
   const build = present(fields.get("build"));
-  if (build !== undefined) fields.set("build", completeBuild(build, variables, directory));
+  if (build !== undefined) fields.set("build", completeBuild(build, variables));
   return derive(service, fields);
 }
 
-function completeBuild(build: Node, variables: Variables, directory: string): Node {
+function completeBuild(build: Node, variables: Variables): Node {
   const dockerfile = (childOf(build, "dockerfile") ?? childOf(build, "dockerfile_inline")) ? undefined : "Dockerfile";
-  const completed = withDefaults(build, { context: directory, dockerfile });
+  const completed = withDefaults(build, { context: variables.directory, dockerfile });
   const args = [...variables.resolve(childOf(build, "args"))].filter(([, node]) => node.value !== null);
   entriesOf(completed).set("args", { ...derive(build, new Map(args)), isOmitted: args.length === 0 });
   return completed;

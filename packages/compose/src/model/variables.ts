@@ -1,4 +1,5 @@
-import { isAbsolute, join, relative, dirname } from "node:path";
+import { homedir } from "node:os";
+import { dirname, isAbsolute, join, relative, resolve, win32 } from "node:path";
 
 import { errorMessage } from "@steppe/shared";
 
@@ -16,7 +17,7 @@ interface Sources {
   readonly readFile: ReadFile;
 }
 
-interface EnvFile {
+interface NamedFile {
   readonly path: string;
   /** The place that names the file, and the beginning of a message about it. */
   readonly at: Location;
@@ -27,12 +28,14 @@ interface EnvFile {
 
 /** The variables of the project, from the process and from env files, and those that its services get. */
 export class Variables implements InterpolationContext {
-  readonly budget = new Budget("once its variables and env files are filled in");
   readonly #values = new Map<string, string>();
 
   constructor(
     private readonly sources: Sources,
     readonly report: Report,
+    /** Relative paths start here. An included project has its own. */
+    readonly directory = sources.directory,
+    readonly budget = new Budget("once its variables and env files are filled in"),
   ) {
     for (const [name, value] of Object.entries(sources.environment)) if (value !== undefined) this.set(name, value);
     // sudo and cron remove this variable, and `${PWD}/data` must not become `/data`.
@@ -45,13 +48,26 @@ export class Variables implements InterpolationContext {
     this.#values.set(name, value);
   }
 
+  /** These variables win over those of an included project's env files. */
+  forIncluded(directory: string): Variables {
+    const included = new Variables(this.sources, this.report, directory, this.budget);
+    for (const [name, value] of this.#values) included.set(name, value);
+    return included;
+  }
+
+  /** Compose leaves an absolute path as it is, also one of Windows. */
+  absolutePath(path: string, directory = this.directory): string {
+    if (path.startsWith("~")) return resolve(join(this.sources.environment["HOME"] ?? homedir(), path.slice(1)));
+    const isOfWindows = win32.isAbsolute(path) && /^(.:|\\\\)/.test(path);
+    return path === "" || isAbsolute(path) || isOfWindows ? path : resolve(directory, path);
+  }
+
   /** Reads the given env files, or `.env` if there are none. The process's variables win. */
-  readProjectFiles(paths: readonly string[]): void {
-    const { file, directory } = this.sources;
+  readProjectFiles(paths: readonly string[], at: Location): void {
     const found: Entries = new Map();
-    for (const path of paths.length > 0 ? paths : [join(directory, ".env")]) {
-      const subject = `The env file ${quoted(this.#nameOf(path))}`;
-      this.#read({ path, at: { file, line: 1 }, subject, isRequired: paths.length > 0 }, found, this.lookUp);
+    for (const path of paths.length > 0 ? paths : [join(this.directory, ".env")]) {
+      const subject = `The env file ${quoted(this.nameOf(path))}`;
+      this.#read({ path, at, subject, isRequired: paths.length > 0 }, found, this.lookUp);
     }
     for (const [name, node] of found) if (!this.#values.has(name)) this.set(name, textOf(node));
   }
@@ -90,7 +106,17 @@ export class Variables implements InterpolationContext {
     return new Map([...found, ...entriesOf(childOf(service, "labels"))]);
   }
 
-  #read({ path, at, subject, isRequired, isRaw }: EnvFile, found: Entries, lookUp: LookUp): void {
+  #read(envFile: NamedFile, found: Entries, lookUp: LookUp): void {
+    const { report, budget } = this;
+    const [content, file] = [this.contentOf(envFile), this.nameOf(envFile.path)];
+    if (content === undefined) return;
+    budget.spend(envFile.at, 0, content.length);
+    const text = decodeFile(withoutForeignComments(content), file);
+    (envFile.isRaw === true ? parseRawEnvFile : parseEnvFile)(text, file, found, { report, budget, lookUp });
+  }
+
+  /** Undefined for a file that is absent or unreadable, which is reported. */
+  contentOf({ path, at, subject, isRequired }: NamedFile): ReturnType<ReadFile> {
     const { report, budget } = this;
     // Counts the look-up too, since aliases can repeat a long list of absent files.
     budget.spend(at, 10, 0);
@@ -100,29 +126,24 @@ export class Variables implements InterpolationContext {
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
       // Python's virtual environments are often in a directory named .env.
-      if (code === "EISDIR" && !isRequired) return;
+      if (code === "EISDIR" && !isRequired) return undefined;
       // The message of a system call has the path, which may hold the value of a variable.
       const reason = code === undefined ? errorMessage(error) : code === "EISDIR" ? "it is a directory" : code;
-      return report.refuse(at, `${subject} cannot be read: ${reason}.`);
+      return void report.refuse(at, `${subject} cannot be read: ${reason}.`);
     }
-    if (content === undefined) {
-      if (isRequired) report.refuse(at, `${subject} does not exist. Create it, or correct its path.`);
-      return;
-    }
-    const file = this.#nameOf(path);
-    budget.spend(at, 0, content.length);
-    const text = decodeFile(withoutForeignComments(content), file);
-    (isRaw === true ? parseRawEnvFile : parseEnvFile)(text, file, found, { report, budget, lookUp });
+    if (content === undefined && isRequired)
+      report.refuse(at, `${subject} does not exist. Create it, or correct its path.`);
+    return content;
   }
 
   /** Names a file as the Compose file is named: relative to the same directory, if it lies beside or below it. */
-  #nameOf(path: string): string {
+  nameOf(path: string): string {
     const inside = relative(this.sources.directory, path);
     return inside.startsWith("..") || isAbsolute(inside) ? path : join(dirname(this.sources.file), inside);
   }
 }
 
-function namedFile(service: string, kind: string, path: Node): EnvFile {
+function namedFile(service: string, kind: string, path: Node): NamedFile {
   const subject = `${printable(service)}: the ${kind} ${shown(path, path.written)}`;
   return { path: textOf(path), at: path, subject, isRequired: true };
 }

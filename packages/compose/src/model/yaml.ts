@@ -1,6 +1,6 @@
 import { isAlias, isMap, isScalar, type ParsedNode, type Scalar, type YAMLMap } from "yaml";
 
-import { Budget, DEPTH_MAX } from "./limits.js";
+import { type Budget, DEPTH_MAX } from "./limits.js";
 import { FatalProblem, hint, type Location, quoted, type Report } from "./problems.js";
 import { type Entries, type Node, textOf } from "./tree.js";
 import { resolvePlainScalar } from "./yaml-scalars.js";
@@ -9,9 +9,9 @@ import { parseSyntax, type Syntax, tooDeep } from "./yaml-syntax.js";
 const STANDARD_TAG = "tag:yaml.org,2002:";
 
 /** Reads the documents of a file that are not empty, with aliases and merge keys resolved. */
-export function readYaml(text: string, file: string, report: Report): Node[] {
+export function readYaml(text: string, file: string, report: Report, budget: Budget): Node[] {
   const syntax = parseSyntax(text, file, report);
-  const builder = new TreeBuilder(syntax, report);
+  const builder = new TreeBuilder(syntax, report, budget);
   return syntax.documents
     .map((document) => builder.build(document.contents, { file, line: 1 }, 0))
     .filter((document) => document.value !== null);
@@ -27,14 +27,17 @@ interface Anchor {
 
 class TreeBuilder {
   readonly #anchors = new Map<string, Anchor>();
-  readonly #budget = new Budget("once its aliases are expanded");
+  readonly #budget: Budget;
   /** The greatest depth within the node that is being built. */
   #deepest = 0;
 
   constructor(
     private readonly syntax: Syntax,
     private readonly report: Report,
-  ) {}
+    budget: Budget,
+  ) {
+    this.#budget = budget;
+  }
 
   build(source: ParsedNode | null, parent: Location, depth: number): Node {
     if (source === null) return { ...parent, value: null };

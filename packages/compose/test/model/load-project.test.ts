@@ -196,11 +196,10 @@ services:
 `,
       { files: { "bad.env": "A=1\nB C=2\nD='" } },
     );
-    const merge = "Steppe does not merge Compose files. Run `docker compose config > merged.yaml` first.";
     expect(lines(problems)).toEqual([
       expect.stringMatching(/^bad.env:2 This line must be NAME=VALUE/),
       "bad.env:3 The value begins with ', but no ' ends it.",
-      `compose.yaml:1 \`include\` names other files. ${merge}`,
+      "compose.yaml:1 The file `other.yaml` does not exist. Create it, or correct its path.",
       "compose.yaml:4 The required variable IMAGE is not set (name the release). Set it in the environment or in `.env`.",
       "compose.yaml:5 web: unknown key `enviroment`. Did you mean `environment`?",
       "compose.yaml:6 web: the env file `absent.env` does not exist. Create it, or correct its path.",
@@ -212,7 +211,7 @@ services:
       "compose.yaml:13 db: the dependencies form a cycle: db -> web -> db. Remove one of them.",
       "compose.yaml:14 db: the secret `key` is not declared under `secrets`. Declare it there.",
       expect.stringMatching(/^compose.yaml:15 db: the volume `conf\/db.ini` .* with `.\/`/),
-      `compose.yaml:17 worker: \`extends\` names a file. ${merge}`,
+      "compose.yaml:17 The file `base.yaml` does not exist. Create it, or correct its path.",
       expect.stringMatching(/^compose.yaml:18 cron: `command` has a quote that is not closed/),
       "compose.yaml:18 cron: the service needs an `image`.",
       expect.stringMatching(/^compose.yaml:19 a: `extends` leads back/),

@@ -48,7 +48,7 @@ export const jobCommands: readonly Command[] = [
   {
     name: "job run",
     aliases: ["run"],
-    arguments: "FILE",
+    arguments: "FILE...",
     summary: "runs a job or a Compose file, or a new version of it",
     flags: {
       ...DETACH,
@@ -72,7 +72,7 @@ export const jobCommands: readonly Command[] = [
   {
     name: "job plan",
     aliases: ["plan"],
-    arguments: "FILE",
+    arguments: "FILE...",
     summary: "shows what running a job would change; exit code 1: something",
     flags: {
       ...FILE_FLAGS,
@@ -91,7 +91,7 @@ export const jobCommands: readonly Command[] = [
   {
     name: "job validate",
     aliases: ["validate"],
-    arguments: "FILE",
+    arguments: "FILE...",
     summary: "checks a job file or a Compose file",
     flags: { ...FILE_FLAGS, ...COMPOSE_FLAGS, ...FOREIGN_FLAGS },
     run: async (invocation) => (await run(invocation)).validateJob(invocation),

@@ -14,6 +14,11 @@ export function isComposeFile(invocation: Invocation): boolean {
   const { flags } = invocation;
   const path = invocation.arg(0);
   const isCompose = /\.ya?ml$/i.test(path) && !flags.switch("json") && !holdsJob(path);
+  if (!isCompose && invocation.args.length > 1)
+    throw errors.usage({
+      expected: "one job file, or several Compose files",
+      command: `steppe ${invocation.command.name}`,
+    });
   const flag = (isCompose ? JOB_FILE_FLAGS : COMPOSE_FLAGS).find((name) => flags.has(name));
   if (flag !== undefined)
     throw errors.ignoredFlag({

@@ -48,22 +48,23 @@ export class Project {
   constructor(readonly invocation: Invocation) {
     const { flags, api } = invocation;
     const file = invocation.arg(0);
-    if (isUrl(file)) throw errors.invalid({ reason: "a Compose file reads files beside it: download it first" });
+    if (invocation.args.some(isUrl))
+      throw errors.invalid({ reason: "a Compose file reads files beside it: download it first" });
     this.directory = dirname(resolve(file));
     this.#loaded = loadProject({
       content: readFile(file),
       file,
+      overrides: invocation.args.slice(1).map((each) => ({ content: readFile(each), file: each })),
       directory: this.directory,
       environment: process.env,
       envFiles: flags.has("env-file") ? flags.list("env-file").map((path) => resolve(path)) : undefined,
       profiles: flags.list("profile"),
       projectName: flags.text("project-name"),
     });
-    const override = file.replace(/(\.ya?ml)$/i, ".override$1");
-    if (existsSync(override))
-      invocation.note(
-        `Warning: ${override} is not read. To use it, run \`docker compose config > merged.yaml\` first.`,
-      );
+    const named = invocation.args.map((each) => resolve(each));
+    for (const override of ["yaml", "yml"].map((ending) => file.replace(/ya?ml$/i, `override.${ending}`)))
+      if (existsSync(override) && !named.includes(resolve(override)))
+        invocation.note(`Warning: ${override} is not read. To use it, name it after ${file}.`);
     this.#options = { ...optionsOf(invocation), isNamedAfterDirectory: this.#loaded.isNamedAfterDirectory };
     this.name = this.#loaded.project.name;
     this.namespace = api.namespace ??= "default";

@@ -1,0 +1,2 @@
+services:
+  deep: { env_file: other.env, user: "${TAG:-none}" }

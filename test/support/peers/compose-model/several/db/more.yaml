@@ -1,0 +1,2 @@
+services:
+  cache: { volumes: ["./b:/b"] }
