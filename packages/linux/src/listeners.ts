@@ -20,14 +20,19 @@ export async function readListeners(pid: number | "self" = "self"): Promise<List
   const listeners: Listener[] = [];
   for (const protocol of ["tcp", "udp"] as const)
     for (const table of [protocol, `${protocol}6`]) {
+      const stream = createReadStream(`/proc/${pid}/net/${table}`, "latin1");
       try {
-        for await (const line of createInterface(createReadStream(`/proc/${pid}/net/${table}`, "latin1"))) {
+        for await (const line of createInterface(stream)) {
           const listener = parseListener(line, protocol);
           if (listener) listeners.push(listener);
+          // The kernel lists all TCP listeners before the first connection.
+          else if (protocol === "tcp" && SOCKET_LINE.test(line)) break;
         }
       } catch (error) {
         // A kernel without IPv6 has no such table.
         if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
+      } finally {
+        stream.destroy();
       }
     }
   return listeners;

@@ -20,9 +20,7 @@ unlessMissing(missingForSite).test(
         await cluster.waitUntilHealthy();
         const metrics = () => machine.type("steppe operator api /v1/metrics?format=prometheus");
         await until(async () => (await metrics()).includes("steppe_https_requests{"), "the new configuration");
-        // The proxy's one reload can close the connection that is in its handshake.
-        const failed = (await failuresSince(sinceMs)).map(({ address }) => address);
-        expect([[], [cluster.addresses(machine).public]]).toContainEqual(failed);
+        expect(await failuresSince(sinceMs)).toEqual([]);
       }
       const sinceMs = Date.now();
       await cluster.desk.type("echo '# changed' >>site/nginx.conf; steppe job run site/compose.yaml 2>&1");

@@ -53,8 +53,7 @@ unlessMissing(missingForSite).test(
       const pid = (await site.must("docker", "inspect", "-f", "{{.State.Pid}}", container)).trim();
       const memory = readFileSync(`/proc/${pid}/status`, "utf8").match(/(VmHWM|RssAnon).*/g);
       console.log({ seconds, calls: calls.length, errors, memory });
-      // Each of the two callers has one connection at a time.
-      expect(errors.length).toBeLessThanOrEqual(2 * RELOADS);
+      expect(errors).toEqual([]);
       expect(site.log("agent")).not.toMatch(/task (terminated|restarting)/);
     } finally {
       await site.stop();

@@ -76,6 +76,9 @@ func useConnection(domain string, end time.Time) error {
 			latenciesMs = append(latenciesMs, time.Since(started).Seconds()*1000)
 			bodies[string(body)]++
 		})
+		if response.Close {
+			break
+		}
 		started = time.Now()
 	}
 	return nil

@@ -162,8 +162,13 @@ export class Site {
   }
 
   /** Runs `work` under steady calls, and returns them all. */
-  async whileCalling(domain: string, work: (calls: readonly Call[]) => Promise<unknown>, kind = ""): Promise<Call[]> {
-    const command = this.#inside([process.execPath, beside("caller.mjs"), ADDRESS, domain, kind]);
+  async whileCalling(
+    domain: string,
+    work: (calls: readonly Call[]) => Promise<unknown>,
+    kind = "",
+    address = ADDRESS,
+  ): Promise<Call[]> {
+    const command = this.#inside([process.execPath, beside("caller.mjs"), address, domain, kind]);
     const caller = spawn("nsenter", command, { stdio: ["pipe", "pipe", "inherit"] });
     const [calls, closed] = [[] as Call[], once(caller, "close")];
     createInterface({ input: caller.stdout }).on("line", (line) => calls.push(JSON.parse(line)));

@@ -24,6 +24,16 @@ unlessMissing(missingForSite).describe("the ingress", () => {
   const setUp = (...flags: string[]) => site.steppe("setup", "ingress", ...flags);
   const domains = (job: string) => site.api<DomainStatus[]>(`/v1/job/${job}/domains`);
   const resolvers = async () => (await site.must("ss", "-lxp")).match(/(?<=resolver\.sock.*pid=)\d+/g) ?? [];
+  const listeners = async () => (await site.must("ss", "-Hltn", "sport 443")).match(/\S+(?=:443 )/g) ?? [];
+  const configurations = async () => (await listeners()).filter((address) => address === "*").length;
+  const proxyFile = (name: string) => `${site.directory}/agent/alloc/*/caddy/secrets/ingress/${name}`;
+  /** Waits until the proxy's configuration has the text, and no other one serves. */
+  const reloaded = (text: string) =>
+    until(async () => {
+      const written = await site.must("sh", "-c", `cat ${proxyFile("caddy.json")}`);
+      const isOnlyOne = (await listeners()).every((address) => address === "*" || written.includes(address));
+      return written.includes(text) && isOnlyOne;
+    }, `the reload for ${text}`);
   const dns = (action: string, body: object) =>
     site.must("curl", "-fsS", "-d", JSON.stringify(body), `127.0.0.1:8055/${action}`);
 
@@ -114,6 +124,8 @@ unlessMissing(missingForSite).describe("the ingress", () => {
   });
 
   test("reports each domain's requests in the node's metrics, and outweighs the node's other tasks", async () => {
+    await reloaded(`certificates/${SHOP}`);
+    await site.curl(`https://${SHOP}/`);
     const metrics = await site.steppe("operator", "api", "/v1/metrics?format=prometheus");
     expect(metrics.text).toMatch(/^steppe_https_requests\{(?=.*code="200").*domain="shop.example.com".*\} [1-9]/m);
     const [{ NodeResources }] = await site.api("/v1/nodes?resources=true");
@@ -205,15 +217,65 @@ unlessMissing(missingForSite).describe("the ingress", () => {
     expect(distinct(calls, "serial").size).toBeGreaterThanOrEqual(3);
   });
 
-  test("refuses no call while a new version replaces the proxy", async () => {
+  test("loses no call over IPv4 or IPv6 while another job gets a domain, its certificate and a path", async () => {
+    const work = async (): Promise<void> => {
+      await run("news", ["news.example.com"], { count: 0 });
+      await reloaded("certificates/news.example.com");
+      await run("news", ["news.example.com", `${SHOP}/news`], { count: 0 });
+      await reloaded("/news/*");
+    };
+    const calls = await site.whileCalling(SHOP, async () => {
+      expect(failures(await site.whileCalling(SHOP, work, "", ADDRESS_IPV6))).toEqual([]);
+    });
+    expect(failures(calls)).toEqual([]);
+  });
+
+  test("loses no call in a reload behind a firewall that names the node's address, and lets none past it", async () => {
+    const rule = [
+      "INPUT",
+      "-d",
+      ADDRESS_IPV6,
+      "-p",
+      "tcp",
+      "--dport",
+      "443",
+      "-j",
+      "REJECT",
+      "--reject-with=tcp-reset",
+    ];
+    await site.must("ip6tables", "-A", ...rule);
+    const work = async (): Promise<void> => {
+      await setUp("-access-log", "-detach");
+      await reloaded("skip_hosts");
+    };
+    const calls = await site.whileCalling(SHOP, async () => {
+      const forbidden = await site.whileCalling(SHOP, work, "", ADDRESS_IPV6);
+      expect(failures(forbidden)).toHaveLength(forbidden.length);
+    });
+    await site.must("ip6tables", "-D", ...rule);
+    expect(failures(calls)).toEqual([]);
+  });
+
+  test("loses no call in `alloc restart`, and lets a call wait after a crash", async () => {
+    const [{ ID }] = await site.api<[{ ID: string }]>("/v1/job/ingress/allocations?namespace=steppe-ingress");
+    const container = async () => (await site.must("docker", "ps", "-q")).trim();
+    const old = await container();
+    const calls = await site.whileCalling(SHOP, async () => {
+      expect(await site.steppe("alloc", "restart", "-namespace=steppe-ingress", ID)).toMatchObject({ code: 0 });
+      await until(async () => !["", old].includes(await container()), "the new container");
+    });
+    expect(failures(calls)).toEqual([]);
+    await site.must("docker", "kill", await container());
+    expect(await site.curl(`https://${SHOP}/`)).toMatch(/200$/);
+  });
+
+  test("loses no call while a new version replaces the proxy", async () => {
     const before = await site.must("docker", "ps", "-q");
     const calls = await site.whileCalling(SHOP, async () => {
       expect(await setUp("-memory", "300")).toMatchObject({ code: 0 });
     });
     expect(await site.must("docker", "ps", "-q")).not.toContain(before);
-    expect(failures(calls).join()).not.toMatch(/ECONNREFUSED|EPROTO|alert|50\d/);
-    // As in a reload, the old proxy can close the one connection of each of the two callers.
-    expect(failures(calls).length).toBeLessThanOrEqual(2);
+    expect(failures(calls)).toEqual([]);
   });
 
   test("loses no call while two proxies share the ports, because the agent has died in a replacement", async () => {
@@ -223,22 +285,34 @@ unlessMissing(missingForSite).describe("the ingress", () => {
     await until(async () => (await newest()) !== old, "the new container");
     await site.kill("agent", "SIGKILL");
     await Promise.all([command, site.must("docker", "start", await newest())]);
-    await until(async () => (await site.must("ss", "-Hlt", "sport 443")).match(/LISTEN/g)?.length === 2, "both");
+    await until(async () => (await configurations()) === 2, "both");
     const calls = await site.whileCalling(SHOP, (sofar) => until(() => sofar.length > 100, "calls"));
     await site.startAgent();
     expect(failures(calls)).toEqual([]);
     expect(await setUp()).toMatchObject({ code: 0 });
   });
 
-  test("refuses no call while a version that cannot start is reverted", async () => {
+  test("loses no call while a version that cannot start is reverted", async () => {
     const calls = await site.whileCalling(SHOP, async () => {
       const before = await site.must("docker", "ps", "-q");
-      expect(await setUp("-image", "127.0.0.1:9/absent")).toMatchObject({ code: 1 });
+      // The second flag reloads the old proxy, which must not take its own new listener for its successor's.
+      expect(await setUp("-image", "127.0.0.1:9/absent", "-access-log=false")).toMatchObject({ code: 1 });
       await until(async () => !(await site.must("docker", "ps", "-q")).includes(before), "the old proxy's end");
       expect(await setUp()).toMatchObject({ code: 0 });
     });
-    expect(failures(calls).join()).not.toMatch(/ECONNREFUSED|EPROTO|alert|50\d/);
-    expect(failures(calls).length).toBeLessThanOrEqual(2);
+    expect(failures(calls)).toEqual([]);
+  });
+
+  test("loses no call while an image that runs as another user replaces the proxy", async () => {
+    // The official image gives Caddy the capability instead.
+    await site.must("sysctl", "net.ipv4.ip_unprivileged_port_start=80");
+    const image = `tar -C "$0" -c . | docker import -c "ENV PATH=/bin" -c "USER 1000" - caddy:user`;
+    await site.must("sh", "-c", image, site.file("image"));
+    const calls = await site.whileCalling(SHOP, async () => {
+      expect(await setUp("-image", "caddy:user")).toMatchObject({ code: 0 });
+    });
+    expect(await site.must("ss", "-Hlte", "sport 443")).toMatch(/^(.* uid:1000 .*\n)+$/);
+    expect(failures(calls)).toEqual([]);
   });
 
   test("stays on a drained node, and stops with -destroy", async () => {
@@ -248,6 +322,7 @@ unlessMissing(missingForSite).describe("the ingress", () => {
     expect(await setUp("-destroy", "-yes")).toMatchObject({ code: 0 });
     await until(async () => /Couldn't connect|Failed to connect/.test(await site.curl(`https://${SHOP}/`)));
     await until(async () => (await resolvers()).length === 0, "the resolver's exit");
+    expect(await site.must("sh", "-c", "ip link; iptables-save; ip6tables-save")).not.toMatch(/steppe-https/i);
     expect((await domains("shop"))[0]).toMatchObject({
       State: "valid",
       Problem: expect.stringContaining("no ingress"),

@@ -135,8 +135,8 @@ export interface TaskHook extends Hook {
   readonly failureEvent?: (message: string) => EventDraft;
   /** A token in the task's environment is new. The runner then calls `ensure`, before it notifies the task. */
   onEnvironmentChange?(): void;
-  /** Delays the kill of a running task that is stopped for good. Must resolve within a limit, and never rejects. */
-  beforeKill?(): Promise<void>;
+  /** Delays the kill of a running task, which `isFinal` stops for good. Resolves within a limit, and never rejects. */
+  beforeKill?(isFinal: boolean): Promise<void>;
 }
 
 /** How a hook authenticates to the servers on behalf of a task. */

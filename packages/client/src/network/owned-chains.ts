@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 
 import { appendTo, groupBy } from "@steppe/shared";
 
-import { saveRules } from "./iptables.js";
+import { type Family, saveRules } from "./iptables.js";
 import { runProgram } from "./run-program.js";
 
 /** Rules by chain. A rule is a line of `iptables-save` without `-A CHAIN`. */
@@ -26,17 +26,17 @@ const UNSPLIT_ADDRESSES_MAX = 32;
 const PARTS = 64;
 
 /**
- * Makes the IPv4 chains whose names have the prefix equal to `wanted`, and writes only those that differ. Each table
+ * Makes the chains whose names have the prefix equal to `wanted`, and writes only those that differ. Each table
  * changes in one transaction. Returns whether it has written anything. @throws `networkFailed`
  */
-export async function syncChains(prefix: string, wanted: OwnedTables): Promise<boolean> {
-  const sections = (await saveRules("iptables")).split(/^\*/m);
+export async function syncChains(prefix: string, wanted: OwnedTables, family: Family = "iptables"): Promise<boolean> {
+  const sections = (await saveRules(family)).split(/^\*/m);
   const input = TABLES.flatMap((name) => {
     const saved = sections.find((section) => section.startsWith(`${name}\n`)) ?? "";
     const lines = changesOf(prefix, saved, wanted[name] ?? { chains: {}, jumps: {} });
     return lines.length === 0 ? [] : [`*${name}`, ...lines, "COMMIT\n"];
   });
-  if (input.length > 0) await restore(input);
+  if (input.length > 0) await restore(input, family);
   return input.length > 0;
 }
 
@@ -52,8 +52,8 @@ export async function updateChains(table: keyof OwnedTables, before: Chains, wan
   return true;
 }
 
-const restore = (lines: readonly string[]): Promise<string> =>
-  runProgram("iptables-restore", ["--wait", "--noflush"], lines.join("\n"));
+const restore = (lines: readonly string[], family: Family = "iptables"): Promise<string> =>
+  runProgram(`${family}-restore`, ["--wait", "--noflush"], lines.join("\n"));
 
 const ruleLines = (name: string, rules: readonly string[]): string[] =>
   rules.map((rule, at) => `-A ${name} ${at === 0 ? `-m comment --comment ${digestOf(rules)} ` : ""}${rule}`);

@@ -258,8 +258,8 @@ export class TaskSetup implements TaskContext {
     this.#hooks.update({ kind: "job" });
   }
 
-  beforeKill(): Promise<unknown> {
-    return Promise.all(this.#hooks.all.flatMap((hook) => hook.beforeKill?.() ?? []));
+  beforeKill(isFinal: boolean): Promise<unknown> {
+    return Promise.all(this.#hooks.all.flatMap((hook) => hook.beforeKill?.(isFinal) ?? []));
   }
 
   /** Brings to the disk what the task may have written for others: for its group, a replacement, or in a volume. */

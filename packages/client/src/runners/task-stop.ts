@@ -57,7 +57,7 @@ export async function stopTask(options: TaskStopOptions): Promise<void> {
   }
   const { PreStop: preStop } = setup.task;
   if (preStop) await step(() => runPreStop(preStop, options));
-  if (isFinal) await step(() => setup.beforeKill());
+  await step(() => setup.beforeKill(isFinal));
   if (!signal.aborted) await kill(setup.task, options);
 }
 

@@ -140,7 +140,7 @@ function withinRenewal(rows: DomainRows, delayMs: number, nowMs: number): number
 }
 
 export function failureDelayMs(rows: DomainRows, nowMs: number): number {
-  // A new domain reloads the proxies while it is validated, and a reload can close the authority's connection.
+  // A new domain reloads the proxies while it is validated. One of 0.2.0 can then close the authority's connection.
   if (!rows.certificate && rows.order.Failures === 0) return SHORTEST_DELAY_MS;
   return withinRenewal(rows, FAILURE_DELAYS_MS[rows.order.Failures] ?? DAY_MS, nowMs);
 }

@@ -26,6 +26,8 @@ export function ingressJob(choices: JobChoices): JobInput {
     Driver: driver,
     Config: { image, network_mode: "host", command: "caddy", args: ["run", "--watch", "--config", configuration] },
     Env: { SSL_CERT_FILE: `${INGRESS_DIRECTORY}/${INGRESS_LOOPBACK_FILE}` },
+    // The proxy drains for three of these seconds.
+    KillTimeout: 8 * SECOND_NS,
     Resources: { CPU: 200, MemoryMB: Number(memory) },
   };
   const check = { Name: "challenge", Type: "http", Path: `${ACME_CHALLENGE_PATH}health` };
@@ -48,7 +50,7 @@ export function ingressJob(choices: JobChoices): JobInput {
       },
     ],
     ShutdownDelay: 0,
-    RestartPolicy: { Mode: "delay", Attempts: 10, Interval: 60 * SECOND_NS, Delay: 2 * SECOND_NS },
+    RestartPolicy: { Mode: "delay", Attempts: 3, Interval: 10 * SECOND_NS, Delay: SECOND_NS / 10 },
     // A node that was out of touch keeps its proxy, also if it is drained and so could get no new one.
     Disconnect: { LostAfter: 7 * 24 * 3600 * SECOND_NS },
     // The deadlines leave time to pull the image.

@@ -102,7 +102,8 @@ export class PluginTaskHook implements TaskHook {
   }
 
   /** A drain with a deadline, or an agent that stops its tasks, stops the plugin together with its volumes' users. */
-  async beforeKill(): Promise<void> {
+  async beforeKill(isFinal: boolean): Promise<void> {
+    if (!isFinal) return;
     const { clock, csi } = this.#node;
     const plugin = csi.plugins.get(this.#plugin);
     if (!this.#mountsVolumes || !plugin || plugin.problem !== undefined || this.#releasing().length === 0) return;

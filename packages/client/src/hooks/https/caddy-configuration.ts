@@ -1,6 +1,7 @@
-// Caddy's configuration. A reload of Caddy drops the HTTP/1.1 connections that are between their handshake and their
-// first request. So the configuration names only the routes. Caddy looks up their instances by SRV, and fetches a
-// domain's certificate during the handshake.
+// Caddy's configuration. It names the routes and the certificates. Caddy looks up a route's instances by SRV, so a
+// release needs no reload.
+import { isIPv6 } from "node:net";
+
 import {
   ACME_CHALLENGE_PATH,
   domainsOfRoutes,
@@ -17,13 +18,19 @@ import { respond, reverseProxy } from "./reverse-proxy.js";
 export interface Layout {
   /** They must have passed `routeProblem`: Caddy expands the placeholders in nearly every value. */
   readonly routes: readonly string[];
-  /** From `routeSetsOf`, when the routes or the settings last changed. */
+  /** From `routeSetsOf`, when the layout last changed. */
   readonly routeSets?: readonly (readonly string[])[];
-  readonly settings: IngressRoutes["Proxy"];
+  readonly settings?: IngressRoutes["Proxy"];
+  /** The domains whose certificates Caddy keeps in its memory. It fetches the others in each handshake. */
+  readonly certified?: readonly string[];
+  /** On these, no other configuration listens. See `PortSwitch`. */
+  readonly addresses?: readonly string[];
   /** For the route that serves the certificates and the metrics. */
   readonly password: string;
 }
 
+/** How long a configuration keeps serving after a reload or the kill signal. */
+export const DRAIN_MS = 3000;
 export const OWN_URL = "https://127.0.0.1/";
 export const authorizationOf = (password: string): string =>
   `Basic ${Buffer.from(`steppe:${password}`).toString("base64")}`;
@@ -58,6 +65,13 @@ const REMOVE_FINAL_DOT = {
     },
   ],
 };
+/** The caller opens a new connection for its next request. In HTTP/2, Go sends GOAWAY in place of this header. */
+const CLOSE_WHILE_DRAINING = {
+  match: [{ vars: { "{http.shutting_down}": ["true"] }, header: { Upgrade: null } }],
+  handle: [{ handler: "headers", response: { set: { Connection: ["close"] }, deferred: true } }],
+};
+const listenOn = (port: number, { addresses = [] }: Layout): string[] =>
+  ["", ...addresses].map((address) => (isIPv6(address) ? `[${address}]:${port}` : `${address}:${port}`));
 const SERVER = { automatic_https: { disable: true }, read_header_timeout: "30s" };
 
 /** Headers and queries can hold secrets. */
@@ -94,38 +108,55 @@ const FAILURE_LOG = {
 
 export function caddyConfiguration(layout: Layout): object {
   const domains = domainsOfRoutes(layout.routes);
-  const servers = { plain: plainServer(domains), secure: secureServer(domains, layout) };
+  const servers = { plain: plainServer(domains, layout), secure: secureServer(domains, layout) };
   return {
     // Any task in the host's network could call an admin port.
     admin: { disabled: true, config: { persist: false } },
     logging: { logs: { default: ERROR_LOG, failures: FAILURE_LOG, access: ACCESS_LOG } },
-    apps: { tls: tlsApp(layout.password), http: { servers, metrics: { per_host: true } } },
+    apps: { tls: tlsApp(layout), http: { servers, shutdown_delay: `${DRAIN_MS}ms`, metrics: { per_host: true } } },
   };
 }
 
+function fetchedDomains({ routes, certified }: Layout): string[] {
+  const inMemory = new Set(certified);
+  return domainsOfRoutes(routes).filter((domain) => !inMemory.has(domain));
+}
+
 /**
- * For a name without a certificate Caddy would order one itself, by default from Let's Encrypt, and any caller can send
- * any name. So it must ask for permission at a URL that is always 404, and has no other authority than that URL.
+ * If Caddy cannot fetch a certificate, it would order one itself, by default from Let's Encrypt. So it must ask for
+ * permission at a URL that is always 404, and has no other authority than that URL.
  */
-function tlsApp(password: string): object {
+function tlsApp(layout: Layout): object {
+  const { password, certified = [] } = layout;
+  const loopback = { certificate: inTask(INGRESS_LOOPBACK_FILE), key: inTask(FILES.loopbackKey) };
+  const files = certified.map((domain) => inTask(FILES.certificate(domain)));
   const challenges = { http: { disabled: true }, "tls-alpn": { disabled: true } };
+  // The default issuer would log a warning for each challenge, so all other names have this one too.
+  const issuers = [{ module: "acme", ca: OWN_URL, challenges }];
   const policy = {
+    subjects: fetchedDomains(layout),
     get_certificate: [{ via: "http", url: `https://steppe:${password}@127.0.0.1/` }],
-    issuers: [{ module: "acme", ca: OWN_URL, challenges }],
+    issuers,
   };
   return {
-    certificates: { load_files: [{ certificate: inTask(INGRESS_LOOPBACK_FILE), key: inTask(FILES.loopbackKey) }] },
-    automation: { policies: [policy], on_demand: { permission: { module: "http", endpoint: OWN_URL } } },
+    certificates: { load_files: [loopback, ...files.map((file) => ({ certificate: file, key: file }))] },
+    // By default Caddy drops certificates at random from 10,000 on.
+    cache: { capacity: 1_000_000 },
+    automation: {
+      policies: [...(policy.subjects.length > 0 ? [policy] : []), { issuers }],
+      on_demand: { permission: { module: "http", endpoint: OWN_URL } },
+    },
     disable_ocsp_stapling: true,
     disable_storage_clean: true,
   };
 }
 
-function plainServer(domains: readonly string[]): object {
+function plainServer(domains: readonly string[], layout: Layout): object {
   const on = (address: string): object[] => [{ vars: { "{http.request.local.host}": [address] } }];
   const location = "https://{http.request.host}{http.request.uri}";
   const redirect = { handler: "static_response", status_code: 308, headers: { Location: [location] } };
   const routes = [
+    CLOSE_WHILE_DRAINING,
     { match: on(STATUS_ADDRESSES.unavailable), handle: [respond(503, "No healthy instance serves this domain.\n")] },
     { match: on(STATUS_ADDRESSES.notFound), handle: [respond(404, "No service has this path.\n")] },
     WELL_KNOWN,
@@ -133,29 +164,35 @@ function plainServer(domains: readonly string[]): object {
     { match: [{ host: domains }], handle: [redirect] },
     UNKNOWN_HOST,
   ];
-  return { ...SERVER, listen: [":80"], protocols: ["h1"], routes };
+  return { ...SERVER, listen: listenOn(80, layout), protocols: ["h1"], routes };
 }
 
 /**
  * Caddy keeps metrics for each text of the Host header that reaches a route, so callers could fill its memory. So
  * the last matcher turns an unknown host, a final dot or a port into error 421. Error routes have no metrics.
  */
-function secureServer(domains: readonly string[], { routes, routeSets = [], settings, password }: Layout): object {
+function secureServer(domains: readonly string[], layout: Layout): object {
+  const { routes, routeSets = [], settings } = layout;
   const site = (domain: string): object =>
-    reverseProxy(routes, routeSets, [WELL_KNOWN, { handle: [{ handler: "vars", route: domain }] }]);
+    reverseProxy(routes, routeSets, [
+      CLOSE_WHILE_DRAINING,
+      WELL_KNOWN,
+      { handle: [{ handler: "vars", route: domain }] },
+    ]);
   const ranges = settings?.TrustedProxies ?? [];
   return {
     ...SERVER,
-    listen: [":443"],
+    listen: listenOn(443, layout),
     // HTTP/3 would need another port in every firewall.
     protocols: ["h1", "h2"],
-    tls_connection_policies: [{}],
+    // Caddy's call to itself has no server name, and during a switch it arrives on another address.
+    tls_connection_policies: [{ default_sni: "127.0.0.1" }],
     ...(ranges.length > 0 && { trusted_proxies: { source: "static", ranges }, trusted_proxies_strict: 1 }),
     ...(settings?.AccessLog && { logs: { skip_hosts: ["127.0.0.1"] } }),
     routes: [
       { match: [{ host: domains, vars: { "{http.request.port}": [""] } }], handle: [site("{http.request.host}")] },
-      ...ownRoutes(domains, password),
-      // Caddy requests this for each handshake with an unknown name, which is no error to log.
+      ...ownRoutes(fetchedDomains(layout), layout.password),
+      // Caddy requests this for each handshake without a certificate, which is no error to log.
       { match: [{ vars: { "{http.request.hostport}": ["127.0.0.1"] } }], ...UNKNOWN_HOST },
       { match: [{ file: { try_files: ["=421"] } }] },
     ],
@@ -169,6 +206,7 @@ function secureServer(domains: readonly string[], { routes, routeSets = [], sett
             { handler: "subroute", routes: [{ handle: [site("{bare_host}")] }], errors: { routes: [NO_RESPONSE] } },
           ],
         },
+        CLOSE_WHILE_DRAINING,
         WELL_KNOWN,
         UNKNOWN_HOST,
       ],
@@ -177,9 +215,9 @@ function secureServer(domains: readonly string[], { routes, routeSets = [], sett
 }
 
 /**
- * Caddy's own cache takes a replaced certificate only at a reload, or when Caddy itself would renew it. So it fetches
- * the certificate from itself, out of a tmpfs. Other tasks can share its network: the password keeps them from
- * calling these routes, and TLS from learning the password.
+ * Caddy fetches a certificate that is not in its memory from itself, out of a tmpfs. So a domain's first one is served
+ * at once, and not only after the reload. Other tasks can share Caddy's network: the password keeps them from calling
+ * these routes, and TLS from learning the password.
  */
 function ownRoutes(domains: readonly string[], password: string): object[] {
   const inAnyCase = domains.map((domain) => ({

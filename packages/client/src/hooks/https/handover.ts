@@ -1,11 +1,14 @@
 // A new version of the proxy starts before the old one stops. Caddy opens its ports with SO_REUSEPORT, so both listen.
-import { readListeners } from "@steppe/linux";
+import { readRegularFile } from "@steppe/linux";
 import { type Clock, inBackground, pause } from "@steppe/shared";
 import { isIngressAllocation, serverTerminal } from "@steppe/structs";
 
+import { currentLogFile } from "../../directory/log-files.js";
+import { waitUnlessAborted } from "../../tasks/abortable-wait.js";
 import type { AllocationContext, AllocationHook, LocalAllocation, TaskContext, TaskHook } from "../hook.js";
+import type { PortSwitch } from "./port-switch.js";
 
-const PORTS = [80, 443];
+const LOG_BYTES_MAX = 1024 * 1024;
 const POLL_MS = 500;
 /** The successor comes in the same assignment as the stop, but the node saves it first. */
 const ARRIVAL_MS = 3000;
@@ -24,8 +27,14 @@ export class Handover implements AllocationHook {
   constructor(
     private readonly context: AllocationContext,
     private readonly clock: Clock,
+    /** The IDs of the node's proxies that cannot listen until their predecessors have stopped. */
+    private readonly blocked: Set<string>,
     readonly forTask: (context: TaskContext) => TaskHook,
   ) {}
+
+  get hasSuccessor(): boolean {
+    return this.#otherProxies().some(({ stopping, terminal }) => !stopping && !terminal);
+  }
 
   ensure(): Promise<void> {
     const predecessors = this.#otherProxies().filter(({ stopping }) => stopping);
@@ -33,8 +42,24 @@ export class Handover implements AllocationHook {
     return Promise.resolve();
   }
 
-  /** Resolves when a successor listens, or if none is to come. */
-  async awaitSuccessor(signal: AbortSignal): Promise<void> {
+  /**
+   * Only processes of one user can share a port. Caddy opens its ports last, so one that has failed at that will
+   * run once they are free. Connections wait meanwhile.
+   */
+  async awaitPorts({ directory, task, signal }: TaskContext): Promise<void> {
+    const { ID } = this.context.allocation;
+    const predecessors = this.#otherProxies().filter(({ stopping }) => stopping);
+    if (predecessors.length === 0) return;
+    const file = await currentLogFile(directory.logs, task.Name, "stderr");
+    const log = await readRegularFile(file, LOG_BYTES_MAX).catch(() => "");
+    if (!log.includes("bind: address already in use")) return;
+    this.blocked.add(ID);
+    const ended = (): Promise<unknown> => Promise.all(predecessors.map(({ done }) => done));
+    await waitUnlessAborted(signal, ended).finally(() => this.blocked.delete(ID));
+  }
+
+  /** Resolves when a successor listens or waits for the ports, or if none is to come. */
+  async awaitSuccessor(ports: PortSwitch, signal: AbortSignal): Promise<void> {
     if (!serverTerminal(this.context.allocation)) return;
     const isNewer = ({ allocation }: LocalAllocation): boolean =>
       allocation.CreateIndex > this.context.allocation.CreateIndex;
@@ -42,9 +67,9 @@ export class Handover implements AllocationHook {
     let aloneMs = 0;
     for (let waitedMs = 0; waitedMs < limitMs && !signal.aborted; waitedMs += POLL_MS) {
       const others = this.#otherProxies();
-      if (others.some(({ stopping, terminal }) => !stopping && !terminal)) {
+      if (this.hasSuccessor) {
         aloneMs = 0;
-        if (!(await isOnlyListener())) return;
+        if (this.blocked.size > 0 || !(await ports.mayHaveOneProxy())) return;
       } else if ((aloneMs += POLL_MS) > (others.some(isNewer) ? REVERT_MS : ARRIVAL_MS)) return;
       await pause(this.clock, POLL_MS, signal);
     }
@@ -63,9 +88,4 @@ export class Handover implements AllocationHook {
     const all = [...this.context.localAllocations()];
     return all.filter(({ allocation }) => isIngressAllocation(allocation) && allocation.ID !== ID);
   }
-}
-
-async function isOnlyListener(): Promise<boolean> {
-  const listeners = (await readListeners().catch(() => [])).filter(({ protocol }) => protocol === "tcp");
-  return PORTS.some((port) => listeners.filter((each) => each.port === port).length === 1);
 }

@@ -24,30 +24,36 @@ import type { NodeContext } from "../node-context.js";
 import { caddyConfiguration, type Layout } from "./caddy-configuration.js";
 import { closeConnectionsTo, findDeadInstances } from "./dead-instances.js";
 import { Handover } from "./handover.js";
-import { configuredRoutes, FILES, routeSetsOf, servedFiles } from "./proxy-files.js";
+import { listensOn, PortSwitch } from "./port-switch.js";
+import { certifiedDomains, configuredRoutes, FILES, routeSetsOf, servedFiles } from "./proxy-files.js";
 import { readProxyMetrics } from "./proxy-metrics.js";
 import { ResolverProcess } from "./resolver-process.js";
 
 /** Caddy misses a change between its start and the start of its watch, so each change is written again after this. */
 const REWRITE_AFTER_MS = 10_000;
 const RESOLVER_RESTART_MS = 1000;
+const SWITCH_RETRY_MS = 500;
 const PROBE_INTERVAL_MS = 1000;
 
 /** Keeps the files of the ingress job's proxy up to date. Without the agent or the servers, it serves the last ones. */
 export function httpsHook(node: NodeContext): HookProvider {
   const active = new Set<HttpsHook>();
+  const blocked = new Set<string>();
+  const ports = new PortSwitch(node.clock, node.logger);
   return {
     forAllocation: (context) => {
       if (!isIngressAllocation(context.allocation)) return undefined;
       const handover: Handover = new Handover(
         context,
         node.clock,
-        (task) => new HttpsHook(node, task, active, handover),
+        blocked,
+        (task) => new HttpsHook(node, task, active, handover, ports),
       );
       return handover;
     },
     metrics: async () => (await Promise.all([...active].map((hook) => hook.metrics()))).flat(),
     nodeAttributes: publicAddresses(),
+    close: () => ports.close(),
   };
 }
 
@@ -59,7 +65,11 @@ function publicAddresses(): Record<string, string> {
 }
 
 /** Caddy reads its trusted certificate once, so the task keeps the first one. */
-type Given = Layout & Pick<IngressCertificates, "LoopbackCertificate" | "LoopbackKey">;
+interface Given extends Layout, Pick<IngressCertificates, "LoopbackCertificate" | "LoopbackKey"> {
+  readonly certificatesHash?: string;
+  /** Of the configuration before this one, which serves until it has drained. */
+  readonly former?: Required<Pick<Layout, "routes" | "routeSets" | "addresses">>;
+}
 
 class HttpsHook implements TaskHook {
   readonly name = "https";
@@ -74,19 +84,24 @@ class HttpsHook implements TaskHook {
   /** The node's hooks that have a proxy. */
   readonly #active: Set<HttpsHook>;
   readonly #handover: Handover;
+  readonly #ports: PortSwitch;
+  #isPrepared = false;
+  /** The proxy is about to exit, and gets no new configuration. */
+  #isExiting = false;
   #routes: IngressRoutes = { Routes: [] };
   #dead: ReadonlySet<string> = new Set();
   /** The contents that this agent has written, by path. */
   readonly #written = new Map<string, string>();
   #configuration: { readonly of: Given; readonly text: string; readonly sinceMs: number } | undefined;
 
-  constructor(node: NodeContext, context: TaskContext, active: Set<HttpsHook>, handover: Handover) {
+  constructor(node: NodeContext, context: TaskContext, active: Set<HttpsHook>, handover: Handover, ports: PortSwitch) {
     const { pool, clock, random, logger } = node;
     this.#node = node;
     this.#context = context;
     this.#given = context.record("https");
     this.#active = active;
     this.#handover = handover;
+    this.#ports = ports;
     this.#resolver = new ResolverProcess(context.directories.secrets, clock, (reason) => {
       logger.warn("https: the proxy's resolver has exited, and is started again", { reason });
       context.ensureAgain(this, RESOLVER_RESTART_MS);
@@ -105,6 +120,7 @@ class HttpsHook implements TaskHook {
   async ensure(): Promise<void> {
     this.#active.add(this);
     this.#resolver.ensure();
+    await this.#preparePorts();
     // A follower holds a consistent query itself, so the routes do not wait on a connection to a dead leader.
     const dependencies = [this.#dependency("routes", "?consistent"), this.#dependency("certificates")];
     const [routes, certificates] = dependencies.map((one) => this.#queries.read(one).value);
@@ -117,13 +133,24 @@ class HttpsHook implements TaskHook {
     throw new NotReady(reason === undefined ? undefined : events.hookFailure(this.name, reason));
   }
 
-  beforeKill(): Promise<void> {
-    return this.#handover.awaitSuccessor(this.#context.signal);
+  async beforeKill(isFinal: boolean): Promise<void> {
+    if (isFinal) await this.#handover.awaitSuccessor(this.#ports, this.#context.signal);
+    if (this.#context.signal.aborted || !this.#context.running) return;
+    this.#isExiting = true;
+    await this.#ports.prepare();
+    // Either proxy may be in a reload, which changes its addresses.
+    while (this.#ports.isBusy) await this.#ports.idle();
+    const others = [...this.#active].filter((hook) => hook !== this && !hook.#isExiting && hook.#context.running);
+    const next = others.map((hook) => hook.#addresses).at(-1) ?? [];
+    await this.#ports.begin(this.#addresses, next);
   }
 
   async stop(reason: StopReason): Promise<void> {
     this.#active.delete(this);
     this.#queries.stop();
+    // On a machine that shuts down, callers must not wait for a proxy either.
+    const hasEnded = reason === "finished" || (this.#isExiting && !this.#context.running);
+    if (hasEnded && this.#active.size === 0 && !this.#handover.hasSuccessor) await this.#ports.remove();
     if (reason === "finished") await this.#resolver.stop();
   }
 
@@ -143,6 +170,22 @@ class HttpsHook implements TaskHook {
     return path.join(this.#context.directories.secrets, path.basename(INGRESS_DIRECTORY));
   }
 
+  get #addresses(): readonly string[] {
+    return this.#given.value?.addresses ?? [];
+  }
+
+  async #preparePorts(): Promise<void> {
+    const { running, hasRun } = this.#context;
+    if (running && this.#isPrepared) return;
+    if (!running) this.#isExiting = false;
+    if (!running && hasRun) await this.#handover.awaitPorts(this.#context);
+    await this.#ports.prepare();
+    this.#isPrepared = true;
+    // The earlier agent may have ended in a reload.
+    const former = this.#given.value?.former?.addresses ?? [];
+    if (running && (await listensOn(former))) await this.#ports.begin(former, this.#addresses);
+  }
+
   async #update(routes: IngressRoutes, certificates: IngressCertificates): Promise<void> {
     this.#routes = routes;
     await this.#write(routes, certificates);
@@ -156,7 +199,12 @@ class HttpsHook implements TaskHook {
 
   async #write(routes: IngressRoutes, certificates: IngressCertificates): Promise<void> {
     const given = await this.#record(routes, certificates);
-    const files = servedFiles(routes, certificates, given.routes, this.#dead, given.routeSets);
+    const both = [given.former ?? given, given];
+    const [configured, routeSets] = [both.flatMap((one) => one.routes), both.flatMap((one) => one.routeSets ?? [])];
+    const files = servedFiles(routes, certificates, [...new Set(configured)], this.#dead, routeSets);
+    // Caddy does not start if a file of its configuration is missing.
+    for (const file of (given.certified ?? []).map(FILES.certificate))
+      if (!files.has(file)) files.set(file, given.LoopbackCertificate + given.LoopbackKey);
     files.set(INGRESS_LOOPBACK_FILE, given.LoopbackCertificate).set(FILES.loopbackKey, given.LoopbackKey);
     // The configuration is last, because it refers to the others.
     files.set(INGRESS_CONFIGURATION_FILE, this.#configurationText(given));
@@ -187,21 +235,37 @@ class HttpsHook implements TaskHook {
   }
 
   /** The next agent must arrive at the same configuration, or Caddy would reload. */
-  async #record(routes: IngressRoutes, { LoopbackCertificate, LoopbackKey }: IngressCertificates): Promise<Given> {
-    const before = this.#given.value;
+  async #record(routes: IngressRoutes, certificates: IngressCertificates): Promise<Given> {
+    const { LoopbackCertificate, LoopbackKey, Certificates } = certificates;
+    const [before, { running }] = [this.#given.value, this.#context];
     // A server of 0.2.0 sends no settings, and its agent has recorded no routes.
-    const layout = {
+    const settings = routes.Proxy ?? before?.settings;
+    const layout = (): Omit<Layout, "password"> => ({
       routes: configuredRoutes(routes, before?.routes ?? []),
-      settings: routes.Proxy ?? before?.settings,
-    };
-    if (before?.routes === layout.routes && isDeepStrictEqual(before.settings, layout.settings)) return before;
+      ...(settings && { settings }),
+      // The renewal of a certificate in memory takes a reload, which must not delay any call.
+      ...certifiedDomains(routes, this.#ports.canDivert ? Certificates : []),
+    });
+    if (before?.routes) {
+      const isUsable = running || this.#ports.hasAddresses(this.#addresses);
+      if (isUsable && isDeepStrictEqual(before, { ...before, ...layout() })) return before;
+      if (running && !this.#ports.isBusy) await this.#ports.prepare();
+      if (running && (this.#ports.isBusy || this.#isExiting)) {
+        this.#context.ensureAgain(this, SWITCH_RETRY_MS);
+        return before;
+      }
+    }
+    const records = [...this.#active].flatMap((hook) => [hook.#given.value, hook.#given.value?.former]);
+    const addresses = this.#ports.freeAddresses(records.flatMap((record) => record?.addresses ?? []));
+    const former = { routes: before?.routes ?? [], routeSets: before?.routeSets ?? [], addresses: this.#addresses };
     // While two proxies share the port, either can get the other's request for a certificate. So they have one
     // password, also if 0.2.0 has drawn a random one for the first.
     const shared = [...this.#active].map((hook) => hook.#given.value?.password).find(Boolean);
     const password = shared ?? createHash("sha256").update(LoopbackKey).digest("hex");
     const first = { password, LoopbackCertificate, LoopbackKey };
-    const given = { ...first, ...before, ...layout, routeSets: routeSetsOf(routes) };
+    const given = { ...first, ...before, ...layout(), routeSets: routeSetsOf(routes), addresses, former };
     this.#given.set(given);
+    if (running) await this.#ports.begin(former.addresses, addresses);
     await this.#context.saveRecord();
     return given;
   }

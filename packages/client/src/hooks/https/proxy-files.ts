@@ -51,6 +51,17 @@ export function configuredRoutes(routes: IngressRoutes, before: readonly string[
   return needed.every((route) => known.has(route)) ? before : needed.sort();
 }
 
+/** The domains that have a certificate, and a text that changes when one of those is replaced. */
+export function certifiedDomains(
+  routes: IngressRoutes,
+  certificates: IngressCertificates["Certificates"],
+): { certified: string[]; certificatesHash: string } {
+  const named = addressesByRoute(routes);
+  const served = certificates.filter(({ Domain }) => named.has(Domain));
+  const hashes = served.map(({ Chain }) => hashOf(Chain));
+  return { certified: served.map(({ Domain }) => Domain).sort(), certificatesHash: hashOf(hashes.sort().join()) };
+}
+
 /** A few routes cost too few lookups to matter. */
 const SET_ROUTES_MIN = 8;
 /** Nothing can listen on port 0, so Caddy goes on to the route's own instances. */

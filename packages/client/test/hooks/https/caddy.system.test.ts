@@ -6,6 +6,8 @@ import { chmodSync, existsSync, mkdirSync, renameSync, writeFileSync } from "nod
 import { createServer } from "node:http";
 import { dirname, join } from "node:path";
 import { text } from "node:stream/consumers";
+import { setTimeout as sleep } from "node:timers/promises";
+import { connect } from "node:tls";
 import { promisify } from "node:util";
 
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
@@ -16,6 +18,7 @@ import { until } from "../../../../../test/support/until.js";
 import { generateIngressKeys } from "../../../../access/src/https/acme-keys.js";
 import { caddyConfiguration } from "../../../src/hooks/https/caddy-configuration.js";
 import { closeConnectionsTo, findDeadInstances } from "../../../src/hooks/https/dead-instances.js";
+import { PortSwitch } from "../../../src/hooks/https/port-switch.js";
 import { configuredRoutes, routeSetsOf, servedFiles } from "../../../src/hooks/https/proxy-files.js";
 import { readProxyMetrics } from "../../../src/hooks/https/proxy-metrics.js";
 import { ResolverProcess } from "../../../src/hooks/https/resolver-process.js";
@@ -30,10 +33,20 @@ async function curl(url: string, ...options: string[]): Promise<string> {
   return (await promisify(execFile)("curl", [...common, ...options, url]).catch((error) => error)).stdout;
 }
 
+/** A POST of a distant caller, which comes some time after the handshake. Returns the body, or the error. */
+async function postSlowly(host: string): Promise<string> {
+  const socket = connect({ host, port: 443, servername: "shop.test", rejectUnauthorized: false });
+  const response = text(socket).catch(String);
+  await sleep(200);
+  socket.write("POST / HTTP/1.0\r\nHost: shop.test\r\nContent-Length: 0\r\n\r\n");
+  return (await response).split("\r\n\r\n").at(-1);
+}
+
 /** With enough domains of one service, all requests take the handlers for sets of routes. */
 function testProxy(tenantCount: number): void {
   let [directory, accessLog, errorLog] = ["", "", ""];
-  let caddy, keys, routes, configured, routeSets, resolver;
+  let caddy, keys, routes, configured, routeSets, resolver, layout;
+  const ports = new PortSwitch(systemClock, console);
   const received: string[] = [];
   const servers = [];
 
@@ -61,6 +74,10 @@ function testProxy(tenantCount: number): void {
   }
   const update = (changes = {}) =>
     write(servedFiles({ ...routes, ...changes }, { ...keys, Certificates: [] }, configured, new Set(), routeSets));
+  const configure = (changes = {}) =>
+    write([
+      ["caddy.json", JSON.stringify(caddyConfiguration({ ...layout, ...changes })).replaceAll("/secrets", directory)],
+    ]);
   const routeOf = (domain: string) => routes.Routes.find(({ Domain }) => Domain === domain);
 
   beforeAll(async () => {
@@ -88,12 +105,13 @@ function testProxy(tenantCount: number): void {
     configured = configuredRoutes(routes, []);
     routeSets = routeSetsOf(routes);
     const settings = { TrustedProxies: [BALANCER, "2001:db8::/32"], AccessLog: true };
-    const configuration = JSON.stringify(caddyConfiguration({ routes: configured, routeSets, settings, password }));
+    await ports.prepare();
+    layout = { routes: configured, routeSets, settings, password, addresses: ports.freeAddresses([]) };
+    configure();
     update();
     write([
       ["loopback.pem", keys.LoopbackCertificate],
       ["loopback.key", keys.LoopbackKey],
-      ["caddy.json", configuration.replaceAll("/secrets", directory)],
     ]);
     resolver = new ResolverProcess(directory, systemClock, () => undefined);
     resolver.ensure();
@@ -109,7 +127,7 @@ function testProxy(tenantCount: number): void {
     await until(async () => caddy.exitCode !== null || (await curl("https://shop.test/down")).endsWith("503"), "Caddy");
   });
   afterAll(async () => {
-    await resolver.stop();
+    await Promise.all([resolver.stop(), ports.close(), ports.remove()]);
     if (caddy.kill("SIGKILL")) await once(caddy, "close");
     for (const server of servers) server.close().closeAllConnections();
     await removeTemporaryDirectories();
@@ -231,6 +249,26 @@ function testProxy(tenantCount: number): void {
     const line = await until(() => /.*"\/logged.*\n/.exec(accessLog)?.[0], "the log");
     expect(JSON.parse(line)).toMatchObject({ status: 200, request: { host: "shop.test", client_ip: "127.0.0.1" } });
     expect(accessLog).not.toMatch(/s3cret|"host":"127.0.0.1"/);
+  });
+
+  test("loses no call in a reload, on kept connections or on new ones that fetch their certificate", async () => {
+    const addresses = ports.freeAddresses(layout.addresses);
+    await ports.begin(layout.addresses, addresses);
+    // Like Caddy's call to itself, this one has no server name.
+    await readProxyMetrics({ ...keys, password }, new Map());
+    const callers = ["127.0.0.1", "::1"].map(async (host) => {
+      while (ports.isBusy) expect(await postSlowly(host)).toBe("web");
+    });
+    const kept = connect({ host: "127.0.0.1", port: 443, servername: "shop.test", rejectUnauthorized: false });
+    await once(kept, "secureConnect");
+    configure({ addresses });
+    caddy.kill("SIGUSR1");
+    const toldToClose = until(async () => {
+      kept.write("HEAD / HTTP/1.1\r\nHost: shop.test\r\n\r\n");
+      return /200 OK.*Connection: close/s.test(String(await once(kept, "data")));
+    }, "the last response");
+    await Promise.all([...callers, toldToClose]).finally(() => kept.destroy());
+    expect(execFileSync("ss", ["-ltn"], { encoding: "utf8" })).not.toContain(layout.addresses[0]);
   });
 
   test("serves without its resolver, which is killed when it stalls", async () => {
