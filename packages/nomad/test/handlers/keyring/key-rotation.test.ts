@@ -64,6 +64,20 @@ test("a key is published half a period before it signs, signs for a period, and 
   expect(await published()).not.toContain(first);
 });
 
+test.each([0, 20])("a clock that is a year ahead for a moment on day %d does not hold up the rotation", async (day) => {
+  for (const days of [day, 365, -365]) await pass(days);
+  const { KeyID } = server.context.keyring.active();
+  for (const days of [15, 15]) await pass(days);
+  expect(server.context.keyring.active().KeyID).not.toBe(KeyID);
+});
+
+test("a clock that is a year behind changes no key", async () => {
+  for (const days of [15, 15, 15]) await pass(days);
+  const keys = [...server.state.scan("rootKeys")];
+  await pass(-365);
+  expect([...server.state.scan("rootKeys")]).toEqual(keys);
+});
+
 test("after the servers were down for long, the next key is still published first, and the old one is kept", async () => {
   await pass(100);
   expect(states()).toEqual(["active", "prepublished"]);
