@@ -36,6 +36,7 @@ export function assembleDebian(tree, directory, version = manifest.version, arch
     "Installed-Size": sizeKiB,
     Depends: "libc6, libstdc++6, util-linux, passwd",
     Recommends: "ca-certificates, conntrack, containernetworking-plugins, iproute2, iptables",
+    Suggests: "docker.io | docker-ce | podman, wireguard-tools",
     Section: "admin",
     Priority: "optional",
     Description: `${manifest.description}\n It runs jobs on a fleet of machines, and brings its own Node.`,

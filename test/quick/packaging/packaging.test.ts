@@ -5,6 +5,7 @@ import { dirname, join } from "node:path";
 
 import { describe, expect, test } from "@jest/globals";
 
+import { assembleDebian } from "../../../scripts/package/debian.mjs";
 import { bundledPackages, NOTICES, packageNotices } from "../../../scripts/package/notices.mjs";
 import { findRevision } from "../../../scripts/package/revision.mjs";
 import { ROOT } from "../../support/manual/blocks.js";
@@ -20,6 +21,16 @@ function directoryWith(files: Record<string, string>): string {
   }
   return directory;
 }
+
+test("the Debian package names what Compose files and outside servers need", () => {
+  const directory = directoryWith({});
+  assembleDebian(directoryWith({ "bin/steppe": "" }), directory);
+  const control = readFileSync(join(directory, "DEBIAN/control"), "utf8");
+  const named = (field: string) => new RegExp(`^${field}: (.*)`, "m").exec(control)[1].split(/, | \| /);
+  const needed = ["ca-certificates", "conntrack", "containernetworking-plugins", "iproute2", "iptables"];
+  expect(named("Recommends")).toEqual(expect.arrayContaining(needed));
+  expect(named("Suggests")).toEqual(expect.arrayContaining(["docker.io", "podman"]));
+});
 
 test("all manifests and the lock file have one version", () => {
   const { version, packages } = JSON.parse(read("package-lock.json"));
