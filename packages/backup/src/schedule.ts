@@ -5,6 +5,7 @@ import { recoveryStatus } from "@steppe/access";
 import type { ServerContext } from "@steppe/server-context";
 import { clusterOf } from "@steppe/peers";
 import { BACKGROUND, errorMessage, type Timer } from "@steppe/shared";
+import { readIfExists, writeDurably } from "@steppe/shared/small-file";
 
 import { checkDiskSpace } from "./disk-space.js";
 import { saveState } from "./save.js";
@@ -21,6 +22,8 @@ export interface ScheduleSettings {
   readonly intervalMs: number;
   readonly retain: number;
   readonly directory: string;
+  /** Records the name under which this server has saved its snapshots. Other servers may share `directory`. */
+  readonly nameFile?: string;
 }
 
 interface SnapshotFile {
@@ -94,8 +97,7 @@ export class SnapshotSchedule {
     const { intervalMs, retain, directory } = this.#settings;
     const cluster = clusterOf(state);
     if (cluster === "") return;
-    // With the cluster in the name, a new and empty cluster never deletes the snapshots that it is to be restored from.
-    const prefix = `steppe-${cluster.slice(0, 8)}-${encodeURIComponent(config.name)}-`;
+    const prefix = prefixOf(cluster, config.name);
     if (this.#newestMs === undefined) this.#newestMs = (await this.#list(prefix))[0]?.savedMs ?? null;
     // A snapshot from the future means that the clock was set back.
     const isOld = this.#newestMs === null || Math.abs(clock.nowMs() - this.#newestMs) >= intervalMs;
@@ -107,9 +109,25 @@ export class SnapshotSchedule {
     // A server that is cut off must not replace its snapshots by copies of an outdated state.
     await raft.readIndex();
     const saved = await this.#save(prefix);
+    await this.#followRename(cluster);
     const older = (await this.#list(prefix)).filter(({ name }) => name !== saved);
     for (const { name } of older.slice(retain - 1)) await rm(join(directory, name), { force: true });
     this.#error = "";
+  }
+
+  /** Gives the snapshots from before a rename the server's present name, so that they are deleted in their turn. */
+  async #followRename(cluster: string): Promise<void> {
+    const [{ nameFile, directory }, { config }] = [this.#settings, this.#context];
+    if (nameFile === undefined) return;
+    const earlier = await readIfExists(nameFile);
+    if (earlier === config.name) return;
+    if (earlier) {
+      const [from, to] = [prefixOf(cluster, earlier), prefixOf(cluster, config.name)];
+      for (const { name } of await this.#list(from))
+        await rename(join(directory, name), join(directory, to + name.slice(from.length)));
+      await sync(directory);
+    }
+    await writeDurably(nameFile, config.name);
   }
 
   /** Returns the file's name. The file appears only when it is complete and on disk. */
@@ -153,6 +171,10 @@ export class SnapshotSchedule {
     return files.sort((a, b) => b.index - a.index || b.savedMs - a.savedMs);
   }
 }
+
+/** With the cluster in the name, a new and empty cluster never deletes the snapshots that it is to be restored from. */
+const prefixOf = (cluster: string, server: string): string =>
+  `steppe-${cluster.slice(0, 8)}-${encodeURIComponent(server)}-`;
 
 async function sync(path: string): Promise<void> {
   const handle = await open(path);

@@ -19,6 +19,7 @@ const SERVER_PART = [
   "snapshots",
   "archives",
   "backups",
+  "snapshot-name",
   "servers.json",
   "caught-up",
   "excluded.json",

@@ -27,7 +27,7 @@ export function startSnapshotSchedule(
   const { interval: intervalMs = 0, retain, directory } = context.config.settings.snapshots;
   if (intervalMs <= 0) return undefined;
   const settings = { intervalMs, retain, directory: directory ? resolve(directory) : join(dataDirectory, "backups") };
-  const schedule = new SnapshotSchedule(context, settings);
+  const schedule = new SnapshotSchedule(context, { ...settings, nameFile: join(dataDirectory, "snapshot-name") });
   metrics.onCollect(() => metrics.gauge("steppe.snapshot.age_seconds", Math.floor(schedule.ageMs / 1000)));
   schedule.start();
   return schedule;

@@ -15,6 +15,7 @@ import { splitAddress } from "@steppe/api";
 import { sleep } from "@steppe/shared";
 import { certifiedMachine } from "@steppe/state";
 
+import { machineName } from "../../problems/machine-problems.js";
 import type { Handlers } from "../nomad-context.js";
 import { errors } from "./errors.js";
 
@@ -33,6 +34,7 @@ export const machineHandlers = {
         const address = server?.httpAddress ?? node?.HTTPAddr;
         return {
           ...machine,
+          Name: presentName(context, machine, node),
           Address: address ? splitAddress(address).host : machine.Address,
           Status: machine.Removed ? "removed" : (server?.status ?? (node ? shownNodeStatus(node) : "absent")),
         };
@@ -42,8 +44,12 @@ export const machineHandlers = {
 
   // `MachineManager` then purges the machine's node, and deletes its token.
   removeMachine: async (context, { params, query }) => {
-    const machine = context.state.get("machines", params.id);
-    if (machine === undefined) throw errors.machineNotFound();
+    const stored = context.state.get("machines", params.id);
+    if (stored === undefined) throw errors.machineNotFound();
+    const machine = {
+      ...stored,
+      Name: presentName(context, stored, nodesByMachine(context.state).get(stored.ID)?.[0]),
+    };
     requireManagedTls(context);
     if (query.bool("force") !== true) {
       checkDrained(context, machine);
@@ -55,6 +61,12 @@ export const machineHandlers = {
     return { data: { Index: index }, index };
   },
 } satisfies Partial<Handlers>;
+
+/** The row has the name with which the machine joined. */
+function presentName(context: ServerContext, { ID, Name, Role }: Machine, node: Node | undefined): string {
+  const server = Role === MachineRole.server && regionServers(context).find(({ id }) => id === ID);
+  return server ? machineName(server.name, context.config.region) : (node?.Name ?? Name);
+}
 
 function checkDrained({ state }: ServerContext, { ID, Name }: Machine): void {
   for (const node of nodesByMachine(state).get(ID) ?? []) {

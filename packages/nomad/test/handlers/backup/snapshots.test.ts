@@ -236,6 +236,33 @@ test("scheduled snapshots keep the newest, also across restarts and a wrong cloc
   }
 });
 
+test("a renamed server prunes its earlier snapshots, and none of another server in the same directory", async () => {
+  const clock = new ManualClock();
+  const server = emptyCluster("a", clock);
+  const root = mkdtempSync(join(tmpdir(), "steppe-scheduled-"));
+  const directory = join(root, "shared");
+  for (const [machine, name] of [
+    ["b", "other"],
+    ["a", "old"],
+    ["a", "old"],
+    ["a", "new"],
+  ]) {
+    const context = { ...server.context, config: { ...server.context.config, name } };
+    const schedule = new SnapshotSchedule(context, {
+      intervalMs: 1,
+      retain: 2,
+      directory,
+      nameFile: join(root, machine),
+    });
+    server.apply("noop", {});
+    schedule.start();
+    clock.advance(1000);
+    await schedule.stop();
+  }
+  const kept = readdirSync(directory).map((file) => /(\w+)-\w+Z-(\d+)/.exec(file).slice(1).join(" "));
+  expect(kept.sort()).toEqual(["new 4", "new 5", "other 2"]);
+});
+
 test("a new recovery key makes a scheduled snapshot due at once", async () => {
   const { server } = await clusterWithVariable();
   const clock = server.context.clock as ManualClock;
