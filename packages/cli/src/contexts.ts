@@ -14,7 +14,7 @@ const errors = defineErrors({
   noContext: { message: 'there is no context "{name}": `steppe context list` shows the stored ones' },
   tokenFileMissing: {
     message:
-      "the agent has not written {path} yet. If this machine is no longer a server, run `steppe context delete {name}`",
+      "the agent has not written {path} yet: check with `systemctl status steppe` that it runs. If this machine is no longer a server, run `steppe context delete {name}`",
   },
   contextDamaged: { message: "{path} is damaged: run `steppe context delete {name}`, and add the context again" },
 });

@@ -1,3 +1,5 @@
+import { existsSync } from "node:fs";
+
 import { issueCertificate, machineAuthorityOf, publicKeyText, regionServers } from "@steppe/access";
 import { createJsonTransport, endpoints } from "@steppe/api";
 import type { Client } from "@steppe/client";
@@ -124,7 +126,7 @@ export class CertificateRenewal {
         () => this.#issue(server),
       ),
       this.#repeat(
-        () => token() !== undefined && token() !== this.#savedToken,
+        () => token() !== undefined && (token() !== this.#savedToken || !existsSync(this.#files.tokenFile)),
         () => this.#saveToken(token() ?? ""),
       ),
     );
