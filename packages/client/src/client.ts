@@ -146,6 +146,7 @@ class NodeAgent implements Client {
     await parts.disk.start();
     parts.registration.start();
     parts.drivers.start();
+    parts.addresses.start();
     parts.attributes.start();
     parts.contact.start();
     parts.history.start();
@@ -335,6 +336,7 @@ class NodeAgent implements Client {
   async #stop(parts: Parts, leaveTasksRunning: boolean): Promise<void> {
     const { registration, watch, queue, services, allocations, rotator, store, transport } = parts;
     parts.drivers.stop();
+    parts.addresses.stop();
     parts.attributes.stop();
     parts.contact.stop();
     parts.history.stop();

@@ -28,6 +28,7 @@ import { LoopRunner } from "./loops/loop-runner.js";
 import { DisconnectedNodes } from "./nodes/disconnected-nodes.js";
 import { Drainer } from "./nodes/drainer.js";
 import { Heartbeats, type MachineProbe } from "./nodes/heartbeats.js";
+import { LostAddresses } from "./nodes/lost-addresses.js";
 import { LostServices } from "./services/lost-services.js";
 import { VariableLocks } from "./variables/variable-locks.js";
 
@@ -102,6 +103,7 @@ export class LeaderLoops {
       new MissedEvaluations(context, this.#dryRuns, missedSystemJobs),
       new DisconnectedNodes(context),
       new LostServices(context),
+      new LostAddresses(context),
       new ClusterNetworkLoop(context),
       this.deploymentWatcher,
       new ReleaseWatcher(context, this.heartbeats),

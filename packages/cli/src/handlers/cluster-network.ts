@@ -5,11 +5,12 @@ import { byId } from "../request.js";
 
 // Importing the values would load all schemas, which slows every command's start. The types keep the copies equal.
 const MODE: typeof CLUSTER_MODE = "cluster";
-const ATTRIBUTES: Omit<typeof NETWORK_ATTRIBUTES, "loopback" | "unreachable" | "nameServerFailure"> = {
-  address: "unique.steppe.cluster_network.address",
-  subnet: "unique.steppe.cluster_network.subnet",
-  missing: "steppe.cluster_network.missing",
-};
+const ATTRIBUTES: Omit<typeof NETWORK_ATTRIBUTES, "loopback" | "lostAddresses" | "unreachable" | "nameServerFailure"> =
+  {
+    address: "unique.steppe.cluster_network.address",
+    subnet: "unique.steppe.cluster_network.subnet",
+    missing: "steppe.cluster_network.missing",
+  };
 
 /** Prints the names of the job's groups in the cluster network, if it has such groups. */
 export async function printNames({ api, out }: Invocation, job: Job): Promise<void> {

@@ -1,7 +1,7 @@
-import { addressNumber, addressText, rangeContains, SUBNET_SIZE } from "@steppe/structs";
+import { addressNumber, addressText, rangeContains, SUBNET_SIZE, VXLAN_PORT } from "@steppe/structs";
 
 import { findDeadAddresses } from "../network/dead-machines.js";
-import { type Layout, VXLAN_PORT } from "./layout.js";
+import type { Layout } from "./layout.js";
 
 const PROBE_TIMEOUT_MS = 500;
 

@@ -13,11 +13,13 @@ import {
   parseRange,
   SUBNET_SIZE,
   SUBNETS_PER_VIRTUAL,
+  VXLAN_DEVICE,
+  VXLAN_PORT,
 } from "@steppe/structs";
 
 import { DOCKER_USER_CHAIN } from "../network/iptables.js";
 import { chainByAddress, type Chains, type OwnedTable, type OwnedTables } from "../network/owned-chains.js";
-import { type Layout, VXLAN_DEVICE, VXLAN_PORT } from "./layout.js";
+import type { Layout } from "./layout.js";
 import type { Member } from "./members.js";
 
 export const CHAIN_PREFIX = "STEPPE-NET-";

@@ -9,10 +9,6 @@ import {
   rangeContains,
 } from "@steppe/structs";
 
-/** Beside the agent's own ports, and not VXLAN's usual 4789, which Docker's overlay networks and others use. */
-export const VXLAN_PORT = 4649;
-export const VXLAN_DEVICE = "steppe-vxlan";
-
 /** The entries from the servers, as one node uses them. */
 export interface Layout {
   /** The entries other than groups. It stays the same array while only groups change. */

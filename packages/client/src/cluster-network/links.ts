@@ -1,9 +1,9 @@
 // The VXLAN device, and for each other node a route, a neighbor entry and a forwarding entry. Nothing is learned from
 // packets, and nothing is broadcast.
-import { type NodeEntry, parseRange, rangeContains } from "@steppe/structs";
+import { type NodeEntry, parseRange, rangeContains, VXLAN_DEVICE, VXLAN_PORT } from "@steppe/structs";
 
 import { runProgram } from "../network/run-program.js";
-import { type Layout, subnetOf, VXLAN_DEVICE, VXLAN_PORT } from "./layout.js";
+import { type Layout, subnetOf } from "./layout.js";
 import type { Underlay } from "./underlay.js";
 
 /** The outer IPv4, UDP and VXLAN headers, and the inner Ethernet header. */

@@ -1,7 +1,7 @@
 import { probeMachine } from "@steppe/probes";
-import { addressNumber, addressText, type NodeEntry } from "@steppe/structs";
+import { addressNumber, addressText, type NodeEntry, VXLAN_PORT } from "@steppe/structs";
 
-import { type Layout, VXLAN_PORT } from "./layout.js";
+import type { Layout } from "./layout.js";
 
 /** In a larger cluster each node probes only this many, and is probed by as many others. */
 const PEERS_MAX = 8;

@@ -32,8 +32,10 @@ export interface NetworkOptions {
  * Fingerprints the addresses of one interface for host mode. It is the configured interface, or else that of the
  * default route, any external one that is no container bridge, or loopback, in this order.
  */
-export async function fingerprintNetwork(options: NetworkOptions): Promise<NetworkFingerprint> {
-  const interfaces = os.networkInterfaces();
+export async function fingerprintNetwork(
+  options: NetworkOptions,
+  interfaces = os.networkInterfaces(),
+): Promise<NetworkFingerprint> {
   const device = options.interfaceName || defaultInterface(interfaces);
   const mbits = options.speedMBits || (await linkSpeed(device)) || DEFAULT_MBITS;
   // Link-local addresses are skipped: they need a zone ID, so a service cannot advertise them.

@@ -42,7 +42,7 @@ function versionAttributes({ versions, revision }: NodeDescription): Record<stri
   return attributes;
 }
 
-const networkOptions = (
+export const networkOptions = (
   settings: ReturnType<typeof CLIENT.settle>,
   httpAddress: string,
   modes: string[],

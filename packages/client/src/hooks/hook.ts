@@ -52,6 +52,8 @@ export class NotReady extends Error {
 export type HookChange =
   /** An in-place update has delivered a new version of the job. */
   | { readonly kind: "job" }
+  /** The node has another address. */
+  | { readonly kind: "nodeAddress" }
   /** The state of a task has changed. */
   | { readonly kind: "taskState" }
   /** A running task is about to be killed or restarted. Its shutdown delay has not begun yet. */

@@ -1,7 +1,6 @@
 import type { Listener } from "@steppe/linux";
-import { serverTerminal, TaskStateName } from "@steppe/structs";
+import { serverTerminal, TaskStateName, VXLAN_PORT } from "@steppe/structs";
 
-import { VXLAN_PORT } from "../cluster-network/layout.js";
 import type { ClientSettings } from "../config/settings.js";
 import type { AgentNeeds } from "../fingerprint/reservations.js";
 import type { StoredAllocation } from "../state/state-store.js";

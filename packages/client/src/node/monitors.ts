@@ -9,13 +9,14 @@ import type { NodeNetworks } from "../network/node-networks.js";
 import type { RunnerContext } from "../runners/allocation-runner.js";
 import type { Registration } from "../servers/registration.js";
 import type { StateStore } from "../state/state-store.js";
+import { AddressWatch } from "./address-watch.js";
 import type { AllocationSet } from "./allocation-set.js";
 import { DisconnectGuard } from "./disconnect-guard.js";
 import { DiskMonitor } from "./disk-monitor.js";
 import { DriverWatch } from "./driver-watch.js";
 import { HookAttributes } from "./hook-attributes.js";
 
-/** Creates the node agent's monitors for its disk, its connection to the servers, its drivers, hooks and firewall. */
+/** Creates the node agent's monitors for its disk, contact with the servers, addresses, drivers, hooks and firewall. */
 export function createMonitors(options: {
   config: ClientConfig;
   allocations: AllocationSet;
@@ -35,6 +36,7 @@ export function createMonitors(options: {
   disk: DiskMonitor;
   contact: DisconnectGuard;
   drivers: DriverWatch;
+  addresses: AddressWatch;
   attributes: HookAttributes;
   firewall: FirewallWatch;
 } {
@@ -49,7 +51,22 @@ export function createMonitors(options: {
     logger,
   });
   const drivers = new DriverWatch({ ...options, node: () => node.row, onChange: changeNode });
+  const addresses = new AddressWatch({
+    settings,
+    node: () => node.row,
+    allocations: () => allocations.values(),
+    onChange: changeNode,
+    clock,
+    logger,
+  });
   const { networks, store } = options;
   const firewall = new FirewallWatch({ plugins: networks.plugins, networks: () => store.networks(), clock, logger });
-  return { disk, contact, drivers, firewall, attributes: new HookAttributes(options.hooks, node, changeNode) };
+  return {
+    disk,
+    contact,
+    drivers,
+    addresses,
+    firewall,
+    attributes: new HookAttributes(options.hooks, node, changeNode),
+  };
 }

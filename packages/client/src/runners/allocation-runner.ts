@@ -276,6 +276,10 @@ export class AllocationRunner implements AllocationContext {
     this.#tasks.restart();
   }
 
+  followNodeAddress(): void {
+    if (!this.terminal) this.#hooks.update({ kind: "nodeAddress" });
+  }
+
   /** The machine shuts down: withdraws the services, and starts no further task. The next agent continues. */
   halt(): void {
     this.#stopWatching();

@@ -157,7 +157,7 @@ export function certificateProblems(reports: ReadonlyMap<string, Received>, isMa
 
 /** `nodes` are those that respond: that the others cannot be reached is no news. */
 export function networkProblems(nodes: readonly Node[]): Finding[] {
-  const { address, missing, nameServerFailure, subnet, unreachable } = NETWORK_ATTRIBUTES;
+  const { address, lostAddresses, missing, nameServerFailure, subnet, unreachable } = NETWORK_ATTRIBUTES;
   const members = nodes.filter(({ Attributes }) => Attributes[address]);
   const isInUse = members.some(({ Attributes }) => Attributes[subnet]);
   const found = nodes.flatMap(({ ID, Name, Attributes }): Finding[] => {
@@ -176,6 +176,12 @@ export function networkProblems(nodes: readonly Node[]): Finding[] {
     found.push(
       finding("network", `${Name}/steppe-names`, { Severity: "critical", Summary, Detail, Command: agentLog(Name) }),
     );
+  }
+  for (const { ID, Name, Attributes } of nodes) {
+    if (!Attributes[lostAddresses]) continue;
+    const Summary = `Allocations on ${Name} have ports on an address that the machine has lost`;
+    const parts = { Summary, Detail: Attributes[lostAddresses], Command: `steppe node status ${ID.slice(0, 8)}` };
+    found.push(finding("network", `${Name}/address`, { Severity: "warning", ...parts }));
   }
   // A node of an older release lacks the attribute, and its firewall may drop the probes.
   const probing = members.filter(({ Attributes }) => Attributes[unreachable] !== undefined && !Attributes[missing]);

@@ -117,6 +117,14 @@ test("disks, clocks and the network are judged from what the nodes report", asyn
   ]);
 });
 
+test("a port on an address that its machine has lost is a problem", async () => {
+  const { server } = (await start()).cluster;
+  await addWorker(server, uuid("b"), { Attributes: { [NETWORK_ATTRIBUTES.lostAddresses]: "10.0.0.2" } });
+  expect(await site.summaries()).toEqual([
+    "warning: Allocations on node-b have ports on an address that the machine has lost",
+  ]);
+});
+
 test("a name server that a node cannot start is a problem", async () => {
   const { server } = (await start()).cluster;
   const { address, nameServerFailure } = NETWORK_ATTRIBUTES;

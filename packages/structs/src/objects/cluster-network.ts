@@ -25,7 +25,13 @@ export const NETWORK_ATTRIBUTES = {
   missing: "steppe.cluster_network.missing",
   /** "true" if the node has the built-in `LOOPBACK_NETWORK`. */
   loopback: "steppe.loopback_network",
+  /** The addresses of its allocations' ports that the machine has exchanged for others, separated by commas. */
+  lostAddresses: "unique.steppe.lost_addresses",
 } as const;
+
+/** Beside the agent's own ports, and not VXLAN's usual 4789, which Docker's overlay networks and others use. */
+export const VXLAN_PORT = 4649;
+export const VXLAN_DEVICE = "steppe-vxlan";
 
 /** The range of addresses that is in force. The network is in use from the moment that this entry exists. */
 export interface RangeEntry {

@@ -63,9 +63,11 @@ export async function openClusterNetwork(node: NodeContext, setup: NamedSetup): 
 async function underlayFinder({ config, networks, node }: NodeContext): Promise<() => Underlay | string> {
   if (typeof (await findPrograms(["ip", "bridge"])) === "string") return () => "it needs iproute2";
   const missing = await networks.plugins.assertInstalled(CLUSTER_PLUGINS).then(() => undefined, errorMessage);
-  const { HTTPAddr, Attributes } = node();
-  const known = [splitAddress(HTTPAddr).host, Attributes["unique.network.ip-address"] ?? ""];
-  return () => missing ?? chooseUnderlay(CLIENT.settle(config).cluster_network, known, os.networkInterfaces());
+  const known = (): string[] => [
+    splitAddress(node().HTTPAddr).host,
+    node().Attributes["unique.network.ip-address"] ?? "",
+  ];
+  return () => missing ?? chooseUnderlay(CLIENT.settle(config).cluster_network, known(), os.networkInterfaces());
 }
 
 /** One allocation's place in the cluster network. */

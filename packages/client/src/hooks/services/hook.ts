@@ -69,6 +69,10 @@ class ServicesHook implements AllocationHook {
         this.#revision = revisionOf(this.#context);
         this.#services.update(this.#context.group);
         return this.#observe();
+      case "nodeAddress":
+        // A service without a port of the allocation has the node's address.
+        this.#services.update(this.#context.group);
+        return this.#observe();
       case "taskState":
         return this.#observe();
       case "taskStopping":
