@@ -1,5 +1,6 @@
 // What `steppe cluster init` and `steppe cluster join` need of the agent, without loading a server or a node agent.
 export { joinTokenID, publicKeyText, rootIdOf, signCertificateRequest, successorName } from "@steppe/access";
+export { probeMachine } from "@steppe/probes";
 export { LOG_VERSION } from "@steppe/state";
 
 export { sourceAddressFor } from "./advertised-address.js";

@@ -86,7 +86,8 @@ test.each(Object.values(PAGES).flat())("%s: its test can type every command", (p
     if (page === "docs/operating/security.md" && /SECRET_ID|auth-method/.test(lines)) return false;
     if (PAGES.guides.includes(page)) return language !== "sh";
     return (
-      language !== "sh" || on.length > 0 !== [...PAGES.machines, ...PAGES.joining, ...PAGES.regions].includes(page)
+      language !== "sh" ||
+      on.length > 0 !== [...PAGES.machines, ...PAGES.joining, ...PAGES.regions, ...PAGES.wireguard].includes(page)
     );
   });
   expect(skipped.map(({ lines }) => lines)).toEqual([]);

@@ -70,7 +70,9 @@ unlessMissing(missingForMachines).describe("a rented machine", () => {
 
   test("sends no packets of tasks to a second such machine, whose operator is told", async () => {
     const join = await first.type("steppe cluster token create node");
-    expect(await cluster.machine("server-3").type(`${join.trim()} 2>&1`)).toContain("takes no Compose services");
+    expect(await cluster.machine("server-3").type(`${join.trim()} 2>&1`)).toMatch(
+      /takes no Compose services.*docs\/guides\/wireguard.md/,
+    );
     await until(async () => /server-3.*public/s.test(await first.type("steppe cluster health || true")), "the problem");
     expect(await first.type("bridge fdb show dev steppe-vxlan")).not.toContain("203.0.113.3");
   });
@@ -89,5 +91,10 @@ unlessMissing(missingForMachines).describe("a rented machine", () => {
     const file = "~/.config/steppe/contexts/default.json";
     await cluster.desk.type(`sed -i 's|"https://203|"https://203.0.113.2:4646", &|' ${file}; grep 113.2: ${file}`);
     expect(await cluster.desk.type("steppe job status")).toContain("shop");
+  });
+
+  test("that joins as a server says that stored invitations lack it", async () => {
+    const join = await first.type("steppe cluster token create server");
+    expect(await cluster.machine("node-1").type(`${join.trim()} 2>&1`)).toContain("stored invitations");
   });
 });

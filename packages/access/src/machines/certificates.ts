@@ -20,6 +20,8 @@ const HOST_NAME = /^(\*\.)?[\w.-]{1,253}$/;
 /** What a server with `tls.managed` knows beside the state. */
 export interface ManagedTls {
   readonly certificateTtlMs: number;
+  /** The setting `tls.dns_name`. */
+  readonly dnsName?: string;
   /** The public half of this machine's key. */
   readonly publicKey: string;
   /** The key with which gossip is encrypted at present, or "". */

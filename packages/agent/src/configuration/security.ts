@@ -11,6 +11,7 @@ const errors = defineErrors({
   withManaged: { message: "tls.{key} cannot be combined with tls.managed: remove it" },
   onlyManaged: { message: "tls.{key} applies only to a server with tls.managed: remove it" },
   certificateTtl: { message: "tls.certificate_ttl must be between 10s and 8760h" },
+  dnsName: { message: 'tls.dns_name is "{name}": give a host name without a port, such as steppe.example.com' },
   additionalName: { message: 'tls.additional_names has "{name}", which is neither a host name nor an IP address' },
   needsAcl: { message: "tls.managed needs acl.enabled = true" },
   denyAnonymous: { message: "acl.deny_anonymous needs acl.enabled, and tls.http or tls.managed" },
@@ -50,7 +51,7 @@ export function resolveTls(settings: Settings, file: ConfigurationFile): TlsSett
 function checkManaged({ tls, acl, server }: Settings, { tls: written = {} }: ConfigurationFile): void {
   // Node agents have no token, so they must present certificates.
   if (acl.deny_anonymous && !(acl.enabled && (tls.http || tls.managed))) throw errors.denyAnonymous();
-  for (const key of ["certificate_ttl", "additional_names"] as const)
+  for (const key of ["certificate_ttl", "dns_name", "additional_names"] as const)
     if (written[key] !== undefined && !(tls.managed && server.enabled === true)) throw errors.onlyManaged({ key });
   if (!tls.managed) return;
   // Without ACLs, any caller could create a join token.
@@ -60,6 +61,7 @@ function checkManaged({ tls, acl, server }: Settings, { tls: written = {} }: Con
   for (const key of ["http", "rpc", "verify_server_hostname"] as const)
     if (written[key] === false) throw errors.withManaged({ key: `${key} = false` });
   if (tls.certificate_ttl < 10_000 || tls.certificate_ttl > 8760 * 3_600_000) throw errors.certificateTtl();
+  if (tls.dns_name && !isHostOrAddress(tls.dns_name)) throw errors.dnsName({ name: tls.dns_name });
   for (const name of tls.additional_names) if (!isHostOrAddress(name)) throw errors.additionalName({ name });
 }
 

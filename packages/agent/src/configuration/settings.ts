@@ -69,6 +69,7 @@ const AUDIT = block({
 const TLS = block({
   managed: toggle(false, "The cluster issues and renews the certificates. `steppe cluster init` and `join` set this"),
   certificate_ttl: duration("24h", "With `managed`: the lifetime of the certificates that this server issues"),
+  dns_name: text("", "With `managed`: a DNS name of all servers, for invitations, contexts and the certificate"),
   additional_names: texts([], "With `managed`: more host names and IP addresses for this server's certificate"),
   http: toggle(false, "Use HTTPS for the HTTP API"),
   rpc: toggle(false, "Use TLS between servers"),

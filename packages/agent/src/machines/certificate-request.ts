@@ -17,5 +17,6 @@ export function certificateRequest(
   const own = advertisableAddresses({ allowsIPv6: true, ownBridge: settings.client.bridge_network_name });
   const addresses = own.slice(0, INTERFACE_ADDRESSES_MAX).map(({ address }) => address);
   const names = [splitAddress(advertise.http).host, hostname(), ...addresses, ...settings.tls.additional_names];
+  if (settings.tls.dns_name) names.push(settings.tls.dns_name);
   return signCertificateRequest(key, id, [...new Set(names)].filter(isHostOrAddress));
 }

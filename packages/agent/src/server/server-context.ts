@@ -158,6 +158,7 @@ function proposeOf(options: ContextParts): ServerContext["propose"] {
 
 const managedTlsOf = ({ parts: { renewal, configuration }, gossipKeys }: ContextParts): ServerContext["managedTls"] =>
   renewal && {
+    dnsName: configuration.settings.tls.dns_name,
     certificateTtlMs: Math.round(configuration.settings.tls.certificate_ttl),
     publicKey: renewal.publicKey,
     gossipKey: () => gossipKeys?.list()[0] ?? "",

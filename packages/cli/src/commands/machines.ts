@@ -19,6 +19,7 @@ export const machineCommands: readonly Command[] = [
     flags: {
       ...SETUP_FLAGS,
       "certificate-ttl": flag.duration("the lifetime of certificates (24h)"),
+      "dns-name": flag.text("a DNS name that you point at the servers, so that invitations outlast them"),
       "recovery-key": flag.text("the recovery key's file, which is created unless it exists (~/steppe-recovery.key)"),
       reset: flag.switch("after the loss of all servers: start an empty one for a restore, and stay the same node"),
     },

@@ -15,12 +15,14 @@ async function machinesAndContexts({ steppe }: Stage): Promise<void> {
     await steppe.ok("context add plain");
     delete process.env.NOMAD_ADDR;
     delete process.env.NOMAD_TOKEN;
-    const init = `cluster init ${server.flags} -dc=west -certificate-ttl=2h -recovery-key=${server.home}/own.key`;
+    const init = `cluster init ${server.flags} -dc=west -dns-name=localhost -certificate-ttl=2h -recovery-key=${server.home}/own.key`;
+    await steppe.fails(`cluster init ${server.flags} -dns-name=https://localhost`, "give a host name");
     await steppe.shows(init, "steppe agent -config=");
     server.start();
     await until(() => server.log.includes("listens on"));
     await steppe.shows(init, "first is the first server");
     expect([server.certificate.LifetimeMs, existsSync(`${server.home}/own.key`)]).toEqual([7_200_000, true]);
+    expect((await server.json("/v1/cluster/authority")).NamedAddress).toBe(`localhost:${server.port}`);
     await steppe.shows("node status", /west +first/);
     await steppe.fails(`${init} -name=renamed`, "already set up with another -name");
     await steppe.fails(`cluster init ${server.flags} -reset`, "would start an empty cluster");

@@ -23,7 +23,7 @@ export interface TestServer {
 export async function startTransport(
   id: number,
   handlers: Partial<RpcHandlers> = {},
-  options: { port?: number; region?: string; httpServer?: HttpServer } = {},
+  options: { port?: number; region?: string; httpServer?: HttpServer; logger?: Logger } = {},
 ): Promise<TestServer> {
   const messages: Message[] = [];
   const unreachable: number[] = [];
@@ -34,7 +34,7 @@ export async function startTransport(
     port: options.port ?? 0,
     clock: systemClock,
     random,
-    logger: silentLogger,
+    logger: options.logger ?? silentLogger,
     ...(options.httpServer === undefined ? {} : { httpServer: options.httpServer }),
   });
   await transport.start({

@@ -1,6 +1,6 @@
 import type { Static } from "@sinclair/typebox";
 import { JoinTokenSchema, MachineSchema } from "../objects/machines.js";
-import { always, bool, duration, int, list, ptr, secret, str, struct, uint } from "../schema/builders.js";
+import { always, bool, duration, int, list, omit, ptr, secret, str, struct, uint } from "../schema/builders.js";
 
 const texts = () => always(list(str()), []);
 
@@ -9,6 +9,8 @@ export const ClusterAuthoritySchema = struct("ClusterAuthority", {
   Region: str(),
   /** The `host:port` of each server's HTTP API. */
   Servers: texts(),
+  /** The `host:port` with `tls.dns_name`, which outlasts those servers. */
+  NamedAddress: omit(str()),
   ActiveRootID: str(),
   /** The roots that are trusted, in PEM. */
   RootCertificates: str(),
@@ -56,6 +58,8 @@ export const JoinCheckRequestSchema = struct("JoinCheckRequest", {
   ...APPLICANT,
   Ports: always(list(uint()), []),
   Nonce: str(),
+  /** The machine listens on the cluster network's UDP port, and keeps sending the nonce to that of the server. */
+  ChecksUDP: omit(bool()),
 });
 
 export const JoinCheckSchema = struct("JoinCheck", {
@@ -73,6 +77,13 @@ export const JoinCheckSchema = struct("JoinCheck", {
   /** The servers that are alive. */
   Servers: always(list(struct("ServerAddresses", { HTTP: str(), RPC: str(), Serf: str() })), []),
   UnreachablePorts: always(list(uint()), []),
+  /** With `ChecksUDP`: the server has sent the nonce to the machine. */
+  SentDatagram: omit(bool()),
+  /** With `ChecksUDP`: the server has waited for the machine's nonce in vain. */
+  MissedDatagram: omit(bool()),
+  /** Once the cluster network is in use: some nodes, with their own addresses in it. */
+  NetworkPeers: omit(list(struct("NetworkPeer", { Name: str(), Gateway: str() }))),
+  DNSName: omit(str()),
 });
 export type JoinCheck = Static<typeof JoinCheckSchema>;
 

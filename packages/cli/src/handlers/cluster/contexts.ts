@@ -3,7 +3,7 @@ import { resolve } from "node:path";
 
 import { connectionSettings, givenSettings, tlsOptions, VARIABLES } from "../../connection-settings.js";
 import { Connection } from "../../connection.js";
-import { refreshContext } from "../../context-refresh.js";
+import { contextServers, refreshContext } from "../../context-refresh.js";
 import {
   type Context,
   contextFile,
@@ -51,13 +51,13 @@ async function fromToken(invocation: Invocation): Promise<NewContext> {
     });
   const cluster = await verifyCluster(token, CLOCK_SKEW_MS_MAX);
   const api = cluster.connect(cluster.server, token.secret);
-  const { Servers, RootCertificates } = await api.request("getClusterAuthority");
+  const authority = await api.request("getClusterAuthority");
   const followsServers = !flags.has("address");
   return {
-    addresses: (followsServers ? Servers : token.servers).map((server) => `https://${server}`),
+    addresses: (followsServers ? contextServers(authority) : token.servers).map((server) => `https://${server}`),
     flags: { ...api.settings.values, namespace: flags.text("namespace"), region: flags.text("region") },
     refresh: { addresses: followsServers, lastMs: Date.now() },
-    authority: RootCertificates,
+    authority: authority.RootCertificates,
   };
 }
 

@@ -12,7 +12,13 @@ export interface MachinePlan {
   readonly servers: readonly string[];
   /** Undefined for a machine that is only a node. */
   readonly server:
-    { readonly isFirst: boolean; readonly gossipKey: string; readonly certificateTtl: string } | undefined;
+    | {
+        readonly isFirst: boolean;
+        readonly gossipKey: string;
+        readonly certificateTtl: string;
+        readonly dnsName?: string | undefined;
+      }
+    | undefined;
 }
 
 /** A server before the cluster has told it its values. */
@@ -30,7 +36,11 @@ export function configurationText(plan: MachinePlan): string {
     nodePool !== "" && `node_pool = ${quoted(nodePool)}`,
     networkInterface !== undefined && `network_interface = ${quoted(networkInterface)} # for the ports of tasks`,
   ];
-  const tls = ["managed = true", server !== undefined && `certificate_ttl = ${quoted(server.certificateTtl)}`];
+  const tls = [
+    "managed = true",
+    server !== undefined && `certificate_ttl = ${quoted(server.certificateTtl)}`,
+    !!server?.dnsName && `dns_name = ${quoted(server.dnsName)}`,
+  ];
   const lines = (all: readonly (string | false)[]): string => all.filter((line) => line !== false).join("\n  ");
   const everyAddress = address.includes(":") ? "::" : "0.0.0.0";
   return `# Written by \`steppe cluster ${server?.isFirst === true ? "init" : "join"}\`. You can edit it, or override it with another file in this directory.

@@ -5,6 +5,10 @@ const RESET = "To give up the data, stop the agent, and move that directory away
 /** Why a machine cannot be set up. */
 export const setupErrors = defineErrors({
   notWritable: { message: "{path} is not writable: run this command as root" },
+  needsLinux: {
+    message:
+      "the machines of a cluster need Linux. Here, `steppe context add` connects to a cluster, and `steppe agent -dev` starts a server without tasks",
+  },
   alreadyRunning: { message: "another `steppe cluster init` or `join` is running on this machine" },
   wrongDate: { message: "this machine's clock shows {date}: set it, for example with `timedatectl set-ntp true`" },
   otherData: {

@@ -16,6 +16,8 @@ const PROGRAM_DIRECTORIES = [
   "/snap/bin",
 ];
 
+export const WIREGUARD_GUIDE = "docs/guides/wireguard.md";
+
 export const isPublicIPv4 = (address: string): boolean =>
   isIPv4(address) && !isPrivateRange(address) && !isLoopbackAddress(address);
 
@@ -46,7 +48,20 @@ export function hostWarnings({ client, settings, advertise }: Configuration, roo
       enabled &&
       !device &&
       !allowsPublic &&
-      'this machine advertises a public address, so it takes no Compose services: their packets between machines are not encrypted. See "What a node needs" in docs/running-jobs/cluster-network.md',
+      `this machine advertises a public address, so it takes no Compose services: their packets between machines are not encrypted. Connect the machines with WireGuard: ${WIREGUARD_GUIDE}`,
+    resolverWarning(root),
   ];
   return warnings.flatMap((text) => (text ? `Warning: ${text}` : []));
+}
+
+/** A group's own network cannot reach the machine's loopback. systemd-resolved lists its upstream servers in a file. */
+function resolverWarning(root: string): string | undefined {
+  const servers = ["etc/resolv.conf", "run/systemd/resolve/resolv.conf"]
+    .map((file) => join(root, file))
+    .filter((file) => existsSync(file))
+    .flatMap((file) => readFileSync(file, "utf8").match(/(?<=^[ \t]*nameserver[ \t]+)\S+/gm) ?? []);
+  if (servers.length === 0)
+    return "/etc/resolv.conf has no nameserver, so containers resolve no outside names: add one";
+  if (!servers.every((address) => isLoopbackAddress(address))) return undefined;
+  return "/etc/resolv.conf has only name servers on loopback, so groups in bridge mode resolve no outside names: add another nameserver, or give those groups a `dns` block";
 }

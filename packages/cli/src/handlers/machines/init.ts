@@ -12,6 +12,7 @@ import {
   machineAddresses,
 } from "@steppe/agent/configuration";
 import { publicKeyText } from "@steppe/agent/machine-setup";
+import { splitAddress } from "@steppe/api";
 import { writeDurably } from "@steppe/shared/small-file";
 
 import type { Connection } from "../../connection.js";
@@ -21,7 +22,7 @@ import type { Invocation } from "../../invocation.js";
 import { readPrivateKey } from "../keyring/recovery-key.js";
 import type { MachinePlan } from "./configuration-text.js";
 import { setupErrors } from "./errors.js";
-import { hostWarnings, isPublicIPv4 } from "./host-checks.js";
+import { hostWarnings, isPublicIPv4, WIREGUARD_GUIDE } from "./host-checks.js";
 import { startLocalAgent, stopService } from "./local-agent.js";
 import { checkWritable, LocalMachine, withLocalMachine } from "./local-machine.js";
 import { withPortsOpen } from "./ports.js";
@@ -51,6 +52,8 @@ async function initMachine(invocation: Invocation, machine: LocalMachine): Promi
 
   out.line(`\n${configuration.name} is the first server and node: https://${configuration.advertise.http}/ui/`);
   if (existsSync(keyFile)) out.line(`Move the recovery key ${keyFile} off this machine: a restore needs it.`);
+  if (isPublicIPv4(splitAddress(configuration.advertise.http).host))
+    out.line(`Its address is public. Before you add machines, connect them with WireGuard: ${WIREGUARD_GUIDE}`);
   const servers = (await api.request("getRaftConfiguration")).Servers?.length ?? 1;
   if (servers < 3) {
     const token = await newJoinToken(api, { Role: "server", UsesMax: 3 - servers });
@@ -90,7 +93,12 @@ async function configureFirstServer(invocation: Invocation, machine: LocalMachin
     datacenter: machine.choice("dc") ?? "dc1",
     nodePool: "",
     servers: [],
-    server: { isFirst: true, gossipKey: randomBytes(32).toString("base64"), certificateTtl },
+    server: {
+      isFirst: true,
+      gossipKey: randomBytes(32).toString("base64"),
+      certificateTtl,
+      dnsName: machine.choice("dns-name"),
+    },
   };
   const configuration = machine.preview(plan);
   // An interrupted run may have started the service, which is about to read the file and to open the ports.

@@ -14,6 +14,12 @@ import { clusterListeners, withPortsOpen } from "./ports.js";
 /** How a machine presents itself to the servers. */
 export type Applicant = Omit<JoinRequest, "PublicKey">;
 
+/** A machine that the cluster has accepted. */
+export interface Enrollment {
+  readonly configuration: Configuration;
+  readonly check: JoinCheck;
+}
+
 /** Returns a warning if the versions differ. @throws if this machine's version cannot join */
 export function checkVersion(
   isServer: boolean,

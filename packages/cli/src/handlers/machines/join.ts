@@ -1,4 +1,4 @@
-import { type Configuration, machineAddresses } from "@steppe/agent/configuration";
+import { machineAddresses } from "@steppe/agent/configuration";
 import {
   certificateRequest,
   joinTokenID,
@@ -16,10 +16,12 @@ import { type ClusterToken, clusterTokenOf, type VerifiedCluster, verifyCluster 
 import { JOINING_SERVER, type MachinePlan } from "./configuration-text.js";
 import { setupErrors } from "./errors.js";
 import { hostWarnings } from "./host-checks.js";
-import { type Applicant, checkPorts, noteCheck } from "./join-checks.js";
+import { type Applicant, checkPorts, type Enrollment, noteCheck } from "./join-checks.js";
 import { startLocalAgent, stopService, waitFor } from "./local-agent.js";
 import { type LocalMachine, withLocalMachine } from "./local-machine.js";
+import { datagramWarnings, peerWarnings } from "./network-checks.js";
 import { rejoin } from "./reset.js";
+import { OUTDATED_INVITATIONS } from "./tokens.js";
 
 const CLOCK_SKEW_MS_MAX = 15_000;
 /** Longer than the servers need to notice that one of them has stopped. */
@@ -43,7 +45,7 @@ async function joinMachine(invocation: Invocation, machine: LocalMachine): Promi
   const own = resets ? machine.preview(machine.earlierPlan()).advertise.http : undefined;
   const others = token.servers.filter((address) => address !== own);
   if (others.length === 0) throw setupErrors.onlyServer();
-  const configuration = await withRetries(invocation, async () =>
+  const { configuration, check } = await withRetries(invocation, async () =>
     (resets ? rejoin : enroll)(
       invocation,
       machine,
@@ -55,8 +57,10 @@ async function joinMachine(invocation: Invocation, machine: LocalMachine): Promi
   const api = await startLocalAgent(invocation, machine, configuration);
   if (api === undefined) return 0;
   const voters = configuration.server && (await waitForVote(invocation, api, machine));
+  for (const warning of await peerWarnings(check, configuration)) invocation.note(warning);
   out.line(`\n${configuration.name} has joined the cluster as a ${token.role}.`);
   if (voters === 2) out.line("Two servers stop working when either fails: add a third one.");
+  if (configuration.server && !check.DNSName) invocation.note(OUTDATED_INVITATIONS);
   return 0;
 }
 
@@ -88,7 +92,7 @@ async function enroll(
   machine: LocalMachine,
   token: ClusterToken,
   cluster: VerifiedCluster,
-): Promise<Configuration> {
+): Promise<Enrollment> {
   const { files } = machine;
   const api = cluster.connect(cluster.server);
   const [knownIdentity, stored] = [await files.readIdentity(), await files.readCertificate()];
@@ -112,6 +116,8 @@ async function enroll(
   if (!isInUse) {
     invocation.note(`Checking the ports between ${applicant.Address} and the servers`);
     await checkPorts(cluster, check.Servers, applicant, configuration);
+    for (const warning of await datagramWarnings(cluster, check.Servers, applicant, configuration))
+      invocation.note(warning);
     await stopService(machine);
   }
 
@@ -121,14 +127,14 @@ async function enroll(
   const { Certificate, GossipKey } = await api.request("joinCluster", { body: { ...applicant, ...proof } });
   if (draft !== undefined) {
     const certificateTtl = formatDuration(Certificate.LifetimeMs * NS_PER_MS);
-    const server = draft.server && { isFirst: false, gossipKey: GossipKey, certificateTtl };
+    const server = draft.server && { isFirst: false, gossipKey: GossipKey, certificateTtl, dnsName: check.DNSName };
     invocation.note(`Writing ${machine.configFile}`);
     await machine.configure({ ...draft, ...clusterDefaults(machine, check, token), server });
   }
   // A running agent writes this file too. It reads the file again only while it reaches no server.
   const isCurrent = stored?.AuthorityIndex === Certificate.AuthorityIndex && stored.Servers.includes(cluster.server);
   if (!isCurrent) await files.writeCertificate(Certificate);
-  return configuration;
+  return { configuration, check };
 }
 
 /** The plan as far as it is known before the cluster has accepted the token. */

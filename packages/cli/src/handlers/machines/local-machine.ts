@@ -54,6 +54,7 @@ const SETTING_OF_FLAG = {
   "data-dir": "data_dir",
   advertise: "advertise.http",
   "certificate-ttl": "tls.certificate_ttl",
+  "dns-name": "tls.dns_name",
 };
 
 /** The configuration and the data of the machine on which the command runs. */
@@ -158,6 +159,7 @@ export class LocalMachine {
         isFirst,
         gossipKey: text("server.encrypt"),
         certificateTtl: text("tls.certificate_ttl") || "24h",
+        dnsName: text("tls.dns_name"),
       },
     };
     const keys = differingKeys(earlier, parseConfiguration(configurationText(plan), path));
@@ -200,6 +202,7 @@ const configDirOf = (flags: Flags): string => resolve(flags.text("config-dir") ?
 
 /** Runs one command at a time on a machine. The lock is an abstract socket, which ends with a killed process. */
 export async function withLocalMachine<T>(flags: Flags, use: (machine: LocalMachine) => Promise<T>): Promise<T> {
+  if (process.platform !== "linux") throw setupErrors.needsLinux();
   const lock = createServer((socket) => socket.destroy());
   const name = createHash("sha256").update(configDirOf(flags)).digest("hex");
   await once(lock.listen(`\0steppe-setup-${name}`), "listening").catch((error: unknown) => {

@@ -4,6 +4,7 @@ import { errors } from "../../errors.js";
 import { idText, shortId, timeText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { askForConfirmation } from "../../objects/confirmation.js";
+import { OUTDATED_INVITATIONS } from "./tokens.js";
 
 export async function listMachines(invocation: Invocation): Promise<number> {
   const { api, out, verbose } = invocation;
@@ -47,10 +48,11 @@ export async function removeMachine(invocation: Invocation): Promise<number> {
     error instanceof StatusError && error.statusCode >= 500 ? remove() : Promise.reject(error),
   );
   out.line(`The ${Role} ${Name} was removed. Its agent stops, with its tasks, when it next reaches a server.`);
-  if (Role === "server")
-    out.line(
-      `The data directory with the node-id ${ID} holds the cluster's keys and tokens: erase it, except for what you need of host_volumes.`,
-    );
+  if (Role !== "server") return 0;
+  out.line(
+    `The data directory with the node-id ${ID} holds the cluster's keys and tokens: erase it, except for what you need of host_volumes.`,
+  );
+  invocation.note(OUTDATED_INVITATIONS);
   return 0;
 }
 

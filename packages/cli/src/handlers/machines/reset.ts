@@ -23,7 +23,7 @@ import type { ClusterToken, VerifiedCluster } from "../../objects/cluster-token.
 import { acceptsConnection } from "../../reachability.js";
 import { JOINING_SERVER } from "./configuration-text.js";
 import { setupErrors } from "./errors.js";
-import { type Applicant, checkPorts, noteCheck } from "./join-checks.js";
+import { type Applicant, checkPorts, type Enrollment, noteCheck } from "./join-checks.js";
 import { stopService } from "./local-agent.js";
 import type { LocalMachine } from "./local-machine.js";
 
@@ -35,7 +35,7 @@ export async function rejoin(
   machine: LocalMachine,
   token: ClusterToken,
   cluster: VerifiedCluster,
-): Promise<Configuration> {
+): Promise<Enrollment> {
   const { files, dataDir } = machine;
   const isServer = token.role === MachineRole.server;
   const draft = { ...machine.earlierPlan(), servers: token.servers, server: isServer ? JOINING_SERVER : undefined };
@@ -65,7 +65,7 @@ export async function rejoin(
   const body = { ...applicant, PublicKey: publicKeyText(reset.identity.key) };
   const { Certificate, GossipKey: gossipKey } = await api.request("joinCluster", { body });
   const certificateTtl = formatDuration(Certificate.LifetimeMs * NS_PER_MS);
-  const server = draft.server && { isFirst: false, gossipKey, certificateTtl };
+  const server = draft.server && { isFirst: false, gossipKey, certificateTtl, dnsName: check.DNSName };
   const servers = check.Servers.map(({ HTTP, Serf }) => (isServer ? Serf : HTTP));
   await stopService(machine);
   const aside = await reset.apply(async () => {
@@ -73,7 +73,7 @@ export async function rejoin(
     await files.writeCertificate(Certificate);
   }, joinTokenID(token.secret));
   if (aside !== undefined) invocation.out.line(`${aside} has the old server's keys, tokens and snapshots: erase it.`);
-  return configuration;
+  return { configuration, check };
 }
 
 /** Only a machine that has an address can listen on it. */

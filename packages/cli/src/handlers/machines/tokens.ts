@@ -4,15 +4,21 @@ import type { JoinToken } from "@steppe/structs";
 import { joinTokenID } from "@steppe/agent/machine-setup";
 
 import type { Connection } from "../../connection.js";
+import { contextServers } from "../../context-refresh.js";
 import { errors } from "../../errors.js";
 import { idText, shortId, timeText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { formatClusterToken, parseClusterToken } from "../../objects/cluster-token.js";
 
+export const OUTDATED_INVITATIONS =
+  "Note: stored invitations, as in a pipeline, name only the servers of their day, unless they have the cluster's DNS name. Replace them with `steppe cluster invite`";
+
 /** The authority is read first, so that a cluster without one is left without a useless secret. */
 async function withClusterToken(api: Connection, role: string, createSecret: () => Promise<string>): Promise<string> {
-  const { Servers, ActiveRootID } = await api.request("getClusterAuthority");
-  return formatClusterToken({ role, servers: Servers, rootID: ActiveRootID, secret: await createSecret() });
+  const authority = await api.request("getClusterAuthority");
+  // A machine chooses its own address by the route to a server, and the DNS name may lead to a public address.
+  const servers = role === "user" ? contextServers(authority) : authority.Servers;
+  return formatClusterToken({ role, servers, rootID: authority.ActiveRootID, secret: await createSecret() });
 }
 
 export const newJoinToken = (api: Connection, body: BodyOf<"createJoinToken"> & { Role: string }): Promise<string> =>

@@ -7,6 +7,7 @@ import {
   requireManagedTls,
   trustedRoots,
 } from "@steppe/access";
+import { splitAddress, withPort } from "@steppe/api";
 import { rotateMachineAuthority } from "@steppe/leader";
 import type { ServerContext } from "@steppe/server-context";
 import { CertificateRequestSchema, type ClusterAuthority, decode, type MachineAuthority } from "@steppe/structs";
@@ -42,9 +43,11 @@ function storedAuthority(context: ServerContext): MachineAuthority {
 
 function describeAuthority(context: ServerContext): ClusterAuthority {
   const authority = storedAuthority(context);
+  const { dnsName } = requireManagedTls(context);
   return {
     Region: context.config.region,
     Servers: regionServers(context).map((member) => member.httpAddress),
+    ...(dnsName && { NamedAddress: withPort(dnsName, splitAddress(context.members.self().httpAddress).port) }),
     ActiveRootID: activeRootOf(authority).ID,
     RootCertificates: trustedRoots(authority, context.clock.nowMs()),
   };

@@ -30,6 +30,7 @@ import {
 
 import type { Handlers } from "../nomad-context.js";
 import { errors } from "./errors.js";
+import { exchangeDatagrams, networkPeers } from "./join-network.js";
 import { removeFromRaft } from "./machines.js";
 
 const NAME = /^[\w.-]{1,128}$/;
@@ -39,12 +40,16 @@ const PROBE_TIMEOUT_MS = 5000;
 export const joinHandlers = {
   checkJoin: async (context, { body }) => {
     const { state, config, raft } = context;
-    requireManagedTls(context);
-    const { Ports, Nonce, ...applicant } = decode(JoinCheckRequestSchema, body ?? {});
+    const { dnsName } = requireManagedTls(context);
+    const { Ports, Nonce, ChecksUDP, ...applicant } = decode(JoinCheckRequestSchema, body ?? {});
     // A server that is cut off may not know the token, or that it was revoked.
     if (raft.leader() === undefined) throw httpErrors.noLeader();
     const { hasJoined, NodePool, replaced } = admit(context, applicant);
-    if (Ports.length > PORTS_MAX || Ports.some((port) => port > 65535 || !isUUID(Nonce)))
+    if (
+      Ports.length > PORTS_MAX ||
+      Ports.some((port) => port > 65535) ||
+      ((Ports.length > 0 || ChecksUDP) && !isUUID(Nonce))
+    )
       throw errors.invalidField({ field: "Ports", expected: `at most ${PORTS_MAX} ports, with a UUID as Nonce` });
     const reached = await Promise.all(Ports.map((port) => readsNonce(applicant.Address, port, Nonce)));
     const alive = regionServers(context).filter(({ id, status }) => status === "alive" && id !== replaced?.ID);
@@ -63,6 +68,9 @@ export const joinHandlers = {
       LogVersion: requiredLogVersion(state),
       Servers: alive.map((member) => ({ HTTP: member.httpAddress, RPC: member.rpcAddress, Serf: member.serfAddress })),
       UnreachablePorts: Ports.filter((_, index) => !reached[index]),
+      ...(ChecksUDP && (await exchangeDatagrams(context, applicant.Address, Nonce))),
+      ...networkPeers(context, applicant.Address),
+      ...(dnsName && { DNSName: dnsName }),
     };
     return { data };
   },
