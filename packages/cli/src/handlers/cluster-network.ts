@@ -1,16 +1,18 @@
-import type { CLUSTER_MODE, Job, NETWORK_ATTRIBUTES, Node } from "@steppe/structs";
+import type { CLUSTER_MODE, Job, NETWORK_ATTRIBUTES, Node, VXLAN_PORT } from "@steppe/structs";
 
+import { shortId } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
 import { byId } from "../request.js";
 
 // Importing the values would load all schemas, which slows every command's start. The types keep the copies equal.
 const MODE: typeof CLUSTER_MODE = "cluster";
-const ATTRIBUTES: Omit<typeof NETWORK_ATTRIBUTES, "loopback" | "lostAddresses" | "unreachable" | "nameServerFailure"> =
-  {
-    address: "unique.steppe.cluster_network.address",
-    subnet: "unique.steppe.cluster_network.subnet",
-    missing: "steppe.cluster_network.missing",
-  };
+const PORT: typeof VXLAN_PORT = 4649;
+const ATTRIBUTES: Omit<typeof NETWORK_ATTRIBUTES, "loopback" | "lostAddresses" | "nameServerFailure"> = {
+  address: "unique.steppe.cluster_network.address",
+  subnet: "unique.steppe.cluster_network.subnet",
+  unreachable: "unique.steppe.cluster_network.unreachable",
+  missing: "steppe.cluster_network.missing",
+};
 
 /** Prints the names of the job's groups in the cluster network, if it has such groups. */
 export async function printNames({ api, out }: Invocation, job: Job): Promise<void> {
@@ -34,5 +36,7 @@ export async function printNames({ api, out }: Invocation, job: Job): Promise<vo
 export function clusterNetworkRows({ Attributes }: Node): [string, string][] {
   const [subnet, missing] = [Attributes?.[ATTRIBUTES.subnet], Attributes?.[ATTRIBUTES.missing]];
   if (missing) return [["Cluster Network", `unavailable: ${missing}`]];
-  return subnet ? [["Cluster Network", `${subnet} over ${Attributes[ATTRIBUTES.address]}`]] : [];
+  const silent = (Attributes?.[ATTRIBUTES.unreachable] ?? "").split(",").filter(Boolean).map(shortId).join(", ");
+  const fault = silent && `; no response on UDP port ${PORT} from ${silent}`;
+  return subnet ? [["Cluster Network", `${subnet} over ${Attributes[ATTRIBUTES.address]}${fault}`]] : [];
 }
