@@ -76,7 +76,7 @@ export class KeyringManager implements Reconciler {
     // An operator may rotate because keys have leaked, so a key that was prepublished before that must never sign.
     const superseded = waiting.find((key) => key.CreateTime < active.CreateTime);
     if (superseded !== undefined) return this.#delete(superseded);
-    // A leader whose clock was far ahead leaves times that would hold up the next rotation until then. If the active key
+    // A leader whose clock was far ahead leaves times that hold up the next rotation until then. If the active key
     // was also made in the future, this server's clock may be the wrong one.
     const isFarAhead = (timeNs: number): boolean =>
       timeNs / NS_PER_MS > nowMs + rotationMs && active.CreateTime / NS_PER_MS <= nowMs;

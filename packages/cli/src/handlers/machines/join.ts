@@ -57,7 +57,7 @@ async function joinMachine(invocation: Invocation, machine: LocalMachine): Promi
   const api = await startLocalAgent(invocation, machine, configuration);
   if (api === undefined) return 0;
   const voters = configuration.server && (await waitForVote(invocation, api, machine));
-  for (const warning of await peerWarnings(check, configuration)) invocation.note(warning);
+  for (const warning of await peerWarnings(invocation, check, configuration)) invocation.note(warning);
   out.line(`\n${configuration.name} has joined the cluster as a ${token.role}.`);
   if (voters === 2) out.line("Two servers stop working when either fails: add a third one.");
   if (configuration.server && !check.DNSName) invocation.note(OUTDATED_INVITATIONS);
@@ -116,7 +116,7 @@ async function enroll(
   if (!isInUse) {
     invocation.note(`Checking the ports between ${applicant.Address} and the servers`);
     await checkPorts(cluster, check.Servers, applicant, configuration);
-    for (const warning of await datagramWarnings(cluster, check.Servers, applicant, configuration))
+    for (const warning of await datagramWarnings(invocation, cluster, check.Servers, applicant, configuration))
       invocation.note(warning);
     await stopService(machine);
   }

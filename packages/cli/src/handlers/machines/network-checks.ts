@@ -7,10 +7,12 @@ import { networkInterfaces } from "node:os";
 import type { Configuration } from "@steppe/agent/configuration";
 import { probeMachine } from "@steppe/agent/machine-setup";
 import { splitAddress } from "@steppe/api";
-import { sleep, systemClock } from "@steppe/shared";
+import { systemClock } from "@steppe/shared";
 import { isPrivateRange, type JoinCheck, VXLAN_DEVICE, VXLAN_PORT } from "@steppe/structs";
 
+import type { Invocation } from "../../invocation.js";
 import type { VerifiedCluster } from "../../objects/cluster-token.js";
+import { wait, waitingFor } from "../../waiting/wait.js";
 import { isPublicIPv4 } from "./host-checks.js";
 import type { Applicant } from "./join-checks.js";
 
@@ -18,8 +20,8 @@ const RESEND_MS = 100;
 /** A server's response can overtake its datagrams. */
 const LATE_DATAGRAM_MS = 500;
 /** The nodes need a moment to hear of each other. */
-const PROBE_ROUNDS = 15;
-const PROBE_ROUND_MS = 1000;
+const SETUP_MS_MAX = 15_000;
+const PROBE_TIMEOUT_MS = 1000;
 
 const closedPort = (paths: readonly string[]): string[] =>
   paths.length === 0
@@ -37,6 +39,7 @@ function usesAdvertisedAddress({ client, settings, advertise }: Configuration): 
 
 /** For a cluster that does not use the network yet: exchanges a datagram in each direction with each server. */
 export async function datagramWarnings(
+  invocation: Invocation,
   cluster: VerifiedCluster,
   servers: JoinCheck["Servers"],
   applicant: Applicant,
@@ -56,7 +59,8 @@ export async function datagramWarnings(
       .connect(server)
       .request("checkJoin", { body })
       .finally(() => timer.clear());
-    if (check.SentDatagram && awaited.has(Nonce)) await sleep(systemClock, LATE_DATAGRAM_MS);
+    if (check.SentDatagram)
+      await wait(invocation, async (state) => !awaited.has(Nonce) || state.hasLasted(LATE_DATAGRAM_MS) || waitingFor());
     return [
       ...(check.SentDatagram && awaited.has(Nonce) ? [`from ${host} to this machine`] : []),
       ...(check.MissedDatagram ? [`from this machine to ${host}`] : []),
@@ -70,18 +74,22 @@ export async function datagramWarnings(
 }
 
 /** For a cluster that uses the network: probes other nodes through it, once this machine's agent has set it up. */
-export async function peerWarnings({ NetworkPeers }: JoinCheck, configuration: Configuration): Promise<string[]> {
-  if (!usesAdvertisedAddress(configuration)) return [];
+export async function peerWarnings(
+  invocation: Invocation,
+  { NetworkPeers }: JoinCheck,
+  configuration: Configuration,
+): Promise<string[]> {
+  if (!NetworkPeers || !usesAdvertisedAddress(configuration)) return [];
   const silent = new Set(NetworkPeers);
-  // Without the device, a probe would leave by the default route.
-  const isSetUp = (): boolean => networkInterfaces()[VXLAN_DEVICE] !== undefined;
-  for (let round = 0; round < PROBE_ROUNDS && !isSetUp() && silent.size > 0; round++)
-    await sleep(systemClock, PROBE_ROUND_MS);
-  for (let round = 0; round < PROBE_ROUNDS && isSetUp() && silent.size > 0; round++) {
+  const [device, responses] = ["the cluster network", "other nodes to respond in the cluster network"];
+  return wait<string[]>(invocation, async (state) => {
+    // Without the device, a probe would leave by the default route.
+    if (!networkInterfaces()[VXLAN_DEVICE]) return state.hasLasted(SETUP_MS_MAX) ? [] : waitingFor(device);
     const probes = [...silent].map(async (peer) => {
-      if (await probeMachine(peer.Gateway, VXLAN_PORT, PROBE_ROUND_MS)) silent.delete(peer);
+      if (await probeMachine(peer.Gateway, VXLAN_PORT, PROBE_TIMEOUT_MS)) silent.delete(peer);
     });
-    await Promise.all([...probes, sleep(systemClock, PROBE_ROUND_MS)]);
-  }
-  return isSetUp() ? closedPort([...silent].map(({ Name }) => `between this machine and ${Name}`)) : [];
+    await Promise.all(probes);
+    if (silent.size > 0 && !state.hasWaitedFor(responses, SETUP_MS_MAX)) return waitingFor(responses);
+    return closedPort([...silent].map(({ Name }) => `between this machine and ${Name}`));
+  });
 }
