@@ -175,6 +175,19 @@ unlessMissing(missing).describe("the directory of a running database", () => {
     expect(inside(name, "redis-cli", ...login, "get", "order")).toBe("7");
   });
 
+  test("a release waits for a Redis that is slow to say which file it has loaded", async () => {
+    const slowClient = "mkdir -p /slow; printf '#!/bin/sh\\nsleep 9' >/slow/redis-cli; chmod +x /slow/redis-cli";
+    for (const tag of [0, 1])
+      addImage(
+        "redis",
+        `slow:${tag}`,
+        `${slowClient}; exec redis-server --dir /data --dbfilename ${tag}.rdb`,
+        "ENV PATH=/slow:/usr/local/bin:/usr/bin:/bin",
+      );
+    await run("slow", 'image: "slow:0", volumes: ["data:/data"]', 0);
+    expect(await run("slow", 'image: "slow:1", volumes: ["data:/data"]', 1)).toContain("which is in 0.rdb");
+  });
+
   test("a cache runs anywhere, moved files are followed, and a move while it runs is only reported", async () => {
     await run("cache", redis("/srv", ""), 0);
     await run("cache", redis("/data/a"), 0);

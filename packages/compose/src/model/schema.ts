@@ -365,7 +365,7 @@ export const composeFile = object(
     name: text,
     networks: named(network),
     secrets: named(resource({ ...fileSource, ...driver })),
-    services: named(service),
+    services: named(nullOr(service)),
     version: (node) => ({ ...node, isOmitted: true }),
     volumes: named(resource(driver)),
   },

@@ -169,7 +169,7 @@ function otherRedisFile(situation: Situation): string | undefined {
       .filter((old) => writtenPlaces(old).some((place) => databasePlaces.has(place)))
       .flatMap((old) => old.Tasks.flatMap((task) => registeredServer(situation, old, task)?.redis?.writes ?? []));
     if (written.length > 0 && !written.includes(redisFile))
-      return `${name} would load ${printable(redisFile)}, which it has not written so far, and start empty. First give the running server the new setting, as with \`redis-cli config set appendonly yes\``;
+      return `${name} would load ${printable(redisFile)}, which it has not written so far, and start empty. First let the running server write it: a log by \`redis-cli config set appendonly yes\`, or a snapshot by \`redis-cli save\` and a copy`;
   }
   return undefined;
 }

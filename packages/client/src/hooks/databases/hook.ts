@@ -151,13 +151,18 @@ class DatabaseWatch implements TaskHook {
     const lookAgain = (delayMs: number): void =>
       this.context.ensureAgain(this, Math.min(Math.max(delayMs, POLL_MS.min), POLL_MS.max));
     lookAgain(ageMs / 10);
+    // A busy engine can take longer to respond than a release takes to succeed.
+    const isOnTrial = typeof this.owner.allocation.DeploymentStatus?.Healthy !== "boolean";
+    if (isOnTrial && run.pid === undefined) this.#setUndecided(true);
     const look = await this.#look(run);
+    if (isOnTrial && look?.isServing && look.servers.some(({ product }) => !run.passed.has(product)))
+      this.#setUndecided(true);
     if (look && this.#isLoading(run, look, ageMs)) {
       lookAgain(0);
       return this.#setUndecided(true);
     }
     const verdict = look && (await this.#judge(run, look, ageMs));
-    if (run.handle !== run.task.handle) return;
+    if (run.handle !== run.task.handle) return this.#setUndecided(false);
     if (look?.isServing) await this.#report(run, look, verdict);
     else if (run.task.state.DatabaseFault?.Outcome === "stopped") run.task.setDatabaseFault(undefined);
     run.hasInitialized ||= look?.isInitializing === true;

@@ -26,7 +26,7 @@ export type Verdict = Pick<DatabaseFault, "Kind" | "Outcome" | "Message">;
 export const skippedFileVerdict = (file: string): Verdict => ({
   Kind: "moved",
   Outcome: "stopped",
-  Message: `Redis has not loaded its data, which is in ${file}: its image or configuration changes \`appendonly\`, \`dbfilename\` or the name of its log. Set that back. Or give the old version the setting first, as with \`redis-cli config set appendonly yes\`, and then run the file with -allow unused-volume`,
+  Message: `Redis has not loaded its data, which is in ${file}: its image or configuration changes \`appendonly\`, \`dbfilename\` or the name of its log. Set that back. Or let the old version write the new file, and then run the file with -allow unused-volume. \`redis-cli config set appendonly yes\` writes a log; for another \`dbfilename\`, stop its clients, run \`redis-cli save\`, and copy the snapshot`,
 });
 
 export function verdictOf(facts: Facts): Verdict | undefined {

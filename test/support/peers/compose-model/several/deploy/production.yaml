@@ -22,6 +22,7 @@ services:
     depends_on: { cache: { condition: service_healthy }, db: { restart: true, condition: service_healthy } }
     logging: { options: { max-file: "2" } }
   debug: !reset null
+  cache:
   db: { restart: always }
   extra: { extends: { file: base/common.yaml, service: plain } }
 networks:
