@@ -76,6 +76,10 @@ test("a working cluster joins without losing anything, once its policies agree",
 test("a third region meets the second", async () => {
   await expect(eu.token("region")).rejects.toThrow("region us is the authoritative one");
   await expect(federate(eu, ap)).rejects.toThrow("already federated with us");
+  await policy(ap, "third");
+  const { AccessorID } = await eu.json("/v1/acl/token", "PUT", { Type: "client", Policies: ["third"] });
+  await expect(federate(ap, us)).rejects.toThrow(`${AccessorID} of region eu names the policy third`);
+  await eu.json(`/v1/acl/token/${AccessorID}`, "DELETE");
   await federate(ap, us);
   await answers(ap, "/v1/nodes?region=eu", 200);
   await answers(eu, "/v1/nodes?region=ap", 200);
@@ -194,4 +198,21 @@ test("a removed region gets nothing more from any region, and can join again", a
   await federate(us, eu);
   expect(await status(us, "/v1/jobs", secret)).toBe(200);
   await answers(ap, "/v1/nodes?region=us", 200);
+});
+
+test("a region that has gone on alone follows the deletions of tokens when it joins again", async () => {
+  const [earlier, later] = [await globalToken(eu, "earlier"), await globalToken(eu, "later")];
+  await answers(ap, "/v1/jobs", 200, later);
+  await eu.run("cluster region remove -force ap");
+  await until(async () => (await us.json("/v1/regions")).join() === "eu,us");
+  for (const words of ["promote -force", "remove -force eu", "remove -force us"])
+    await ap.run(`cluster region ${words}`);
+  await eu.run(`acl token delete ${earlier.AccessorID}`);
+  const own = await globalToken(ap, "own");
+  await federate(ap, eu);
+  await answers(ap, "/v1/jobs", 200, await globalToken(eu, "new"));
+  expect(await ap.json(`/v1/acl/token/${later.AccessorID}`)).toMatchObject({ Global: true });
+  await eu.run(`acl token delete ${later.AccessorID}`);
+  for (const token of [earlier, later]) await answers(ap, "/v1/jobs", 403, token);
+  expect([await status(ap, "/v1/jobs", own), await status(eu, "/v1/jobs", own)]).toEqual([200, 403]);
 });

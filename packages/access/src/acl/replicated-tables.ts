@@ -152,6 +152,8 @@ export interface ReplicationResponse {
   readonly Rows: readonly Row[];
   /** The keys of all rows, from which the replica detects deletions. */
   readonly Keys: readonly string[];
+  /** With `?missing_names`: the policies and roles that the region names but lacks, and what names each. */
+  readonly MissingNames?: Readonly<Record<string, string>>;
   /** Absent from servers of 0.2.0. */
   readonly Source?: ReplicationSource;
 }

@@ -1,7 +1,7 @@
 // When a region begins to copy from another cluster, it keeps every write that this cluster has never seen: the objects
 // of a cluster that was on its own, those that a rebuilt authority has lost, and an old authority's last changes.
 import { originOf, restoredAt } from "@steppe/peers";
-import type { ReadView } from "@steppe/state";
+import { type ReadView, tokenBlocks } from "@steppe/state";
 
 import {
   REPLICATED_TABLES,
@@ -23,6 +23,8 @@ export function keptRows(
 ): ReplicationRecord["Kept"] {
   // Servers of 0.2.0 record nothing. Accessor IDs are random, so a common global token shows a common past.
   const sharesToken = responses.get("tokens")?.Keys.some((id) => view.get("aclTokens", id)?.Global === true) === true;
+  // A block spreads by itself, and spares a later token with the same IDs.
+  const blocked = new Set(tokenBlocks(view).map(({ AccessorID }) => AccessorID));
   const kept = [...responses].map(([name, response]): [string, string[]] => {
     const replicated = REPLICATED_TABLES[name] as ReplicatedTable;
     const local = replicatedRows(view, replicated);
@@ -32,6 +34,7 @@ export function keptRows(
     const isKept = (key: string): boolean => {
       const [ours, theirs] = [local.get(key), remote.get(key)];
       if (sameContent(ours, theirs) || replicated.isBlank?.((ours ?? theirs) as Row) === true) return false;
+      if (ours === undefined && name.includes("token") && blocked.has(key)) return false;
       return keptBefore.has(key) || isUnseen(ours, theirs);
     };
     return [name, [...new Set([...local.keys(), ...remote.keys()])].filter(isKept)];

@@ -1,3 +1,4 @@
+import { replicationRecord } from "@steppe/access";
 import { type ApiRequest, followedRegion, parseJsonBody, withChanges } from "@steppe/pipeline";
 import type { ServerContext } from "@steppe/server-context";
 
@@ -9,7 +10,9 @@ type Parameters = Readonly<Record<string, string>>;
 const GLOBAL: Readonly<Record<string, (context: ServerContext, parameters: Parameters, body: Fields) => boolean>> = {
   createConsulToken: (_context, _parameters, body) => !body.bool("Local"),
   updateConsulToken: isGlobalToken,
-  deleteConsulToken: isGlobalToken,
+  // The authoritative region may lack a token that replication leaves alone.
+  deleteConsulToken: (context, { accessor = "" }) =>
+    isGlobalToken(context, { accessor }) && !replicationRecord(context.state).Kept["tokens"]?.includes(accessor),
   cloneConsulToken: isGlobalToken,
   loginConsul: byGlobalMethod,
   beginConsulOidc: byGlobalMethod,

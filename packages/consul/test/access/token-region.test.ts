@@ -22,3 +22,11 @@ test.each([
   const everywhere = makeRequest({ method: "PUT", url: "/v1/acl/token", body: Buffer.from("{}") });
   expect((await home.resolve("createConsulToken", {}, everywhere)).region).toBe("eu");
 });
+
+test("a global token that only this region keeps is deleted here", async () => {
+  const get = (table) => (table === "meta" ? { Value: { Kept: { tokens: ["kept"] } } } : { Global: true });
+  const home = new TokenRegion({ ...context, state: { get, scan: () => [] } } as never);
+  const regionOf = async (accessor) =>
+    (await home.resolve("deleteConsulToken", { accessor }, makeRequest({ method: "DELETE", url: "/" }))).region;
+  expect([await regionOf("kept"), await regionOf("copied")]).toEqual([undefined, "eu"]);
+});

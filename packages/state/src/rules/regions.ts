@@ -26,7 +26,7 @@ export const blockedAccessors = (view: Pick<ReadView, "scan">): string[] =>
 export function blockedTokens(blocks: readonly TokenBlock[], find: (id: string) => AclToken | undefined): string[] {
   const applies = ({ AccessorID, CreateTime }: TokenBlock): boolean => {
     const token = find(AccessorID);
-    return token?.Global === true && (CreateTime === "" || CreateTime === token.CreateTime);
+    return token !== undefined && (CreateTime === "" || CreateTime === token.CreateTime);
   };
   return [...new Set(blocks.filter(applies).map(({ AccessorID }) => AccessorID))];
 }

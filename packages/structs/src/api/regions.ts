@@ -33,7 +33,7 @@ export const RegionAdmissionRequestSchema = struct("RegionAdmissionRequest", {
   Regions: regions(),
   /** The rows of its replicated tables, without tokens. */
   Rows: secret(always(map(always(list(any()), [])), {})),
-  /** The policies and roles that it names but lacks, each with an object that names it. */
+  /** The policies and roles that it names but lacks, each with objects that name it. */
   MissingNames: always(map(str()), {}),
 });
 export type RegionAdmissionRequest = Static<typeof RegionAdmissionRequestSchema>;

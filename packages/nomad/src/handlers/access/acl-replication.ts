@@ -9,6 +9,7 @@ import {
   type ReplicationResponse,
 } from "@steppe/access";
 import type { Handlers } from "../nomad-context.js";
+import { missingNames } from "../regions/shared-rows.js";
 
 /** The source of ACL replication to other regions. It returns whole rows with secrets. */
 export const aclReplicationHandlers = {
@@ -22,6 +23,7 @@ export const aclReplicationHandlers = {
     const data: ReplicationResponse = {
       Rows: [...rows.values()].filter((row) => !(row.ModifyIndex <= after)),
       Keys: [...rows.keys()],
+      ...(query.has("missing_names") && { MissingNames: missingNames(state) }),
       Source: { ID: originOf(state), Seen: Seen[params.table] ?? {}, CopiedUntil },
     };
     return { data, index: view.tableIndex(replicated.table) };

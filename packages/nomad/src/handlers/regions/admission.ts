@@ -1,5 +1,11 @@
 // The authoritative region's side of `cluster federate`.
-import { describeRow, joinTokenID, requireManagedTls } from "@steppe/access";
+import {
+  describeRow,
+  joinTokenID,
+  regionCredential,
+  type ReplicationResponse,
+  requireManagedTls,
+} from "@steppe/access";
 import { proposeRows, updateRegions } from "@steppe/leader";
 import { regionServerOf, respondingServers } from "@steppe/peers";
 import type { ServerContext } from "@steppe/server-context";
@@ -31,10 +37,14 @@ export async function admitRegion(context: ServerContext, request: RegionAdmissi
   const asJoinerKnowsIt = request.Regions.find((region) => isSameCluster(region, own));
   checkJoiner(context, request, own, asJoinerKnowsIt !== undefined);
   await checkReachable(context, joiner);
-  const IsReturning = isKnown || asJoinerKnowsIt !== undefined;
+  // After a removal on both sides, the joiner's global tokens are still copies, which must not become its own.
+  const hasKnownThis = request.Regions.some(({ ClusterID, Name }) => ClusterID === own.ClusterID && Name === own.Name);
+  const wasMember = state.get("regions", joiner.Name)?.ClusterID === joiner.ClusterID;
+  const IsReturning = hasKnownThis || wasMember;
   const { missing = [], clashes = [] } = IsReturning ? {} : compareOfferedRows(state, request.Rows);
   if (clashes.length > 0) throw errors.clashes({ list: indented(clashes) });
-  if (!IsReturning) refuseGainedRights(context, request);
+  const sharesPolicies = missing.some(({ replicated, rows }) => replicated.table === "aclPolicies" && rows.length > 0);
+  if (!IsReturning) await refuseGainedRights(context, request, sharesPolicies);
   const Shared = missing.flatMap(({ replicated, rows }) =>
     rows.map((row) => describeRow(replicated, replicated.keyOf(row), row)),
   );
@@ -57,12 +67,29 @@ export async function admitRegion(context: ServerContext, request: RegionAdmissi
 const indented = (lines: readonly string[]): string => lines.map((line) => `  ${line}`).join("\n");
 
 /** Deleting a policy is a way to take rights away, which the other cluster must not undo. @throws 409 */
-function refuseGainedRights({ state, config }: ServerContext, request: RegionAdmissionRequest): void {
+async function refuseGainedRights(
+  context: ServerContext,
+  request: RegionAdmissionRequest,
+  sharesPolicies: boolean,
+): Promise<void> {
+  const { state, config } = context;
+  // Other regions have the same roles and rules as this one, but their own local tokens.
+  const others = sharesPolicies ? presentRegions(state).filter(({ Name }) => Name !== config.region) : [];
+  const gainsIn = async ({ Name }: Region): Promise<string[]> =>
+    gainedRights(Name, await missingNamesIn(context, Name), request.Rows);
   const gains = [
     ...gainedRights(config.region, missingNames(state), request.Rows),
     ...gainedRights(request.Region.Name, request.MissingNames, offeredRows(state)),
+    ...(await Promise.all(others.map(gainsIn))).flat(),
   ];
   if (gains.length > 0) throw errors.gainedRights({ list: indented(gains) });
+}
+
+async function missingNamesIn(context: ServerContext, region: string): Promise<Readonly<Record<string, string>>> {
+  const call = { url: "/v1/acl/replication/policies?missing_names", token: regionCredential(context, region) ?? "" };
+  const response = await context.regions.call(region, call).catch(() => undefined);
+  if (response?.status !== 200) throw errors.tokensUnchecked({ region });
+  return (JSON.parse(response.text) as ReplicationResponse).MissingNames ?? {};
 }
 
 export const isSameCluster = (row: Region | undefined, other: Region): boolean =>

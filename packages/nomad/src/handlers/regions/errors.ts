@@ -43,6 +43,11 @@ export const errors = defineErrors({
       "these name something that only the other cluster has, and would gain its rights:\n{list}\nChange or delete them, or create the same policy on both sides. Nothing was changed",
     status: 409,
   },
+  tokensUnchecked: {
+    message:
+      "region {region} does not respond, so its tokens cannot be checked against the new policies. Wait for it, or remove it",
+    status: 409,
+  },
   notShared: { message: "the authoritative region cannot store the {reason}", status: 409 },
   admissionRefused: { message: "{reason}", status: 409 },
   admissionFailed: {

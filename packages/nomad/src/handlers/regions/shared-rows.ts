@@ -58,6 +58,7 @@ export function compareOfferedRows(view: View, offered: Readonly<Record<string, 
   return comparison;
 }
 
+const HOLDERS_MAX = 20;
 const NAMED_TABLES = {
   policy: "policies",
   role: "roles",
@@ -73,19 +74,22 @@ const namesOf = (rows: Readonly<Record<string, readonly unknown[]>>): Set<string
     ),
   );
 
-/** The policies and roles that this cluster names but lacks, each with one of the objects that name it. */
+/** The policies and roles that this cluster names but lacks, each with the first objects that name it. */
 export function missingNames(view: View): Record<string, string> {
-  const holders = new Map<string, string>();
-  for (const { AccessorID, Policies } of view.scan("aclTokens"))
-    for (const name of Policies ?? []) holders.set(`policy ${name}`, `token ${AccessorID}`);
-  for (const role of view.scan("aclRoles"))
-    for (const { Name } of role.Policies) holders.set(`policy ${Name}`, `role ${role.Name}`);
-  for (const { ID, BindType, BindName } of view.scan("bindingRules"))
-    holders.set(`${BindType} ${BindName}`, `binding rule ${ID}`);
-  for (const { ID, BindType, BindName } of view.scan("consulBindingRules"))
-    holders.set(`Consul ${BindType} ${BindName}`, `Consul binding rule ${ID}`);
   const present = namesOf(offeredRows(view));
-  return Object.fromEntries([...holders].filter(([name]) => !present.has(name)));
+  const holders = new Map<string, string[]>();
+  const add = (name: string, holder: string): void => {
+    if (!present.has(name)) holders.set(name, [...(holders.get(name) ?? []), holder].slice(0, HOLDERS_MAX));
+  };
+  for (const { AccessorID, Policies } of view.scan("aclTokens"))
+    for (const name of Policies ?? []) add(`policy ${name}`, `token ${AccessorID}`);
+  for (const role of view.scan("aclRoles"))
+    for (const { Name } of role.Policies) add(`policy ${Name}`, `role ${role.Name}`);
+  for (const { ID, BindType, BindName } of view.scan("bindingRules"))
+    add(`${BindType} ${BindName}`, `binding rule ${ID}`);
+  for (const { ID, BindType, BindName } of view.scan("consulBindingRules"))
+    add(`Consul ${BindType} ${BindName}`, `Consul binding rule ${ID}`);
+  return Object.fromEntries([...holders].map(([name, list]) => [name, list.join(", ")]));
 }
 
 /** Describes the objects of a region that would gain rights, because `rows` have one of its `missingNames`. */

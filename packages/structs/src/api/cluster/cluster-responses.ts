@@ -296,5 +296,6 @@ export const OidcAuthUrlResponseSchema = struct("ACLOIDCAuthURLResponse", { Auth
 export const ReplicationResponseSchema = struct("ReplicationAnswer", {
   Rows: always(list(any()), []),
   Keys: always(list(str()), []),
+  MissingNames: omit(map(str())),
   Source: omit(struct("ReplicationSource", { ID: str(), Seen: always(map(uint()), {}), CopiedUntil: uint() })),
 });
