@@ -89,17 +89,22 @@ async function probePing(
 }
 
 /** The transitional states of a systemd unit. They are reported as a warning. */
-const TRANSITIONAL_STATES: ReadonlySet<string> = new Set(["activating", "deactivating", "reloading"]);
+const TRANSITIONAL_STATES: ReadonlySet<string> = new Set(["activating", "deactivating", "reloading", "refreshing"]);
 
 /** Checks a systemd unit with `systemctl is-active`. */
 function probeUnit(unit: string, timeoutMs: number, signal: AbortSignal): Promise<ProbeResult> {
   return new Promise((resolve) => {
-    execFile("systemctl", ["is-active", "--", unit], { timeout: timeoutMs, signal }, (error, stdout) => {
-      const state = stdout.trim();
-      const output = `systemd unit ${unit}: ${state || errorMessage(error)}`;
-      if (state === "active") resolve(passing(output));
-      else resolve(TRANSITIONAL_STATES.has(state) ? warning(output) : critical(output));
-    });
+    execFile(
+      "systemctl",
+      ["is-active", "--", unit],
+      { timeout: timeoutMs, signal, env: process.env },
+      (error, stdout) => {
+        const state = stdout.trim();
+        const output = `systemd unit ${unit}: ${state || errorMessage(error)}`;
+        if (state === "active") resolve(passing(output));
+        else resolve(TRANSITIONAL_STATES.has(state) ? warning(output) : critical(output));
+      },
+    );
   });
 }
 

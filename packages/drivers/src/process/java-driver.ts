@@ -86,14 +86,22 @@ function commandOf(reader: ConfigReader): string[] {
   ];
 }
 
-/** `java -version` prints three lines to stderr: the version, the runtime and the virtual machine. */
-function javaVersion(): Promise<{ version: string; runtime: string; machine: string } | undefined> {
+interface JavaVersion {
+  readonly version: string;
+  readonly runtime: string;
+  readonly machine: string;
+}
+
+function javaVersion(): Promise<JavaVersion | undefined> {
   return new Promise((resolve) => {
-    execFile("java", ["-version"], { timeout: VERSION_TIMEOUT_MS }, (error, stdout, stderr) => {
-      if (error) return resolve(undefined);
-      const lines = `${stderr}${stdout}`.split("\n").filter((line) => !line.startsWith("Picked up"));
-      const [first = "", runtime = "", machine = ""] = lines;
-      resolve({ version: /"([^"]+)"/.exec(first)?.[1] ?? "", runtime: runtime.trim(), machine: machine.trim() });
-    });
+    execFile("java", ["-version"], { timeout: VERSION_TIMEOUT_MS }, (error, stdout, stderr) =>
+      resolve(error ? undefined : parseJavaVersion(`${stderr}${stdout}`)),
+    );
   });
+}
+
+/** `java -version` prints three lines, after notes and warnings about the options in its environment. */
+export function parseJavaVersion(output: string): JavaVersion {
+  const [, version = "", runtime = "", machine = ""] = /^\S+ version "([^"]+)".*\n?(.*)\n?(.*)/m.exec(output) ?? [];
+  return { version, runtime: runtime.trim(), machine: machine.trim() };
 }
