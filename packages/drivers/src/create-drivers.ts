@@ -1,4 +1,4 @@
-import { ContainerProcessLimits } from "@steppe/linux";
+import { type ContainerCgroups, ContainerProcessLimits } from "@steppe/linux";
 import type { Clock, Logger } from "@steppe/shared";
 
 import { driverEnabled, driverSetting, type DriverSettings, listOf } from "./config/driver-settings.js";
@@ -24,11 +24,12 @@ export function createDrivers(options: {
   owner: string;
   /** Where the container drivers record which images they have pulled. */
   stateDirectory?: string;
+  cgroups?: ContainerCgroups | undefined;
   usesExternalConsul?: boolean;
   clock: Clock;
   logger: Logger;
 }): ReadonlyMap<string, Driver> {
-  const { config, devMode, owner, stateDirectory, usesExternalConsul = false, clock, logger } = options;
+  const { config, devMode, owner, stateDirectory, cgroups, usesExternalConsul = false, clock, logger } = options;
   const availability = (driver: DriverName, byDefault: boolean): { enabled: boolean; reason?: string } => {
     const reason = whyUnavailable(config, driver);
     if (reason === undefined) return { enabled: driverEnabled(config, driver) ?? byDefault };
@@ -37,7 +38,7 @@ export function createDrivers(options: {
   };
   // A development agent leaves the machine's cgroups as they are.
   const processLimits = devMode ? undefined : new ContainerProcessLimits();
-  const engineOptions = { config, owner, devMode, stateDirectory, processLimits, clock, logger };
+  const engineOptions = { config, owner, devMode, stateDirectory, cgroups, processLimits, clock, logger };
   const drivers: Driver[] = [
     new RawExecDriver({ ...availability("raw_exec", devMode), rules: rawExecRules(config), clock, logger }),
     new ExecDriver({ ...availability("exec", true), rules: isolationRules(config, "exec"), clock, logger }),

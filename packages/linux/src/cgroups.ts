@@ -8,8 +8,8 @@ import { type CgroupUsage, usageInV1, usageInV2 } from "./cgroup-usage.js";
 import { errors } from "./errors.js";
 import { limitProcesses } from "./process-limits.js";
 
-const ROOT = "/sys/fs/cgroup";
-const PARENT = "steppe";
+export const ROOT = "/sys/fs/cgroup";
+export const PARENT = "steppe";
 /** The cgroup into which the processes of a container's root cgroup are moved. Docker in Docker uses the same name. */
 const LEAF = "init";
 const REMOVAL_RETRIES = 50;
@@ -207,6 +207,18 @@ export async function findTrackingCgroup(
   };
 }
 
+/**
+ * The `joinFiles` for the supervisor of a task with this cgroup. In the agent's service it would copy logs with the
+ * agent's priority, and systemd would report it as left over at each restart. Among the tasks, it could not clean up
+ * once they have used up their processes. Empty with version 1, and where the tasks themselves stay in the service.
+ */
+export async function supervisorJoinFiles(task: Cgroup | undefined): Promise<string[]> {
+  if (!task || path.dirname(task.directory) !== path.join(ROOT, PARENT)) return [];
+  const group = path.join(ROOT, `${PARENT}-supervisors`);
+  await mkdir(group).catch(() => undefined);
+  return [path.join(group, "cgroup.procs")];
+}
+
 /** The file lists a process of another PID namespace as 0. */
 async function processesOf(group: string): Promise<number[]> {
   const text = await readFile(path.join(group, "cgroup.procs"), "utf8").catch(() => "");
@@ -380,8 +392,8 @@ class CgroupV1Tree implements CgroupTree {
 
 type Controller = "memory" | "cpu" | "cpuacct" | "cpuset" | "pids" | "blkio" | "freezer";
 
-/** Converts CPU shares (2 to 262,144) to a weight (1 to 10,000), as Docker and Kubernetes do. */
-function weightOf(shares: number): number {
+/** Converts CPU shares (2 to 262,144) to a weight (1 to 10,000), in proportion. */
+export function weightOf(shares: number): number {
   const bounded = Math.min(262_144, Math.max(2, shares));
   return 1 + Math.floor(((bounded - 2) * 9_999) / 262_142);
 }

@@ -4,11 +4,13 @@ export {
   unhashedCgroupName,
   findCgroupTree,
   findTrackingCgroup,
+  supervisorJoinFiles,
   type CgroupTree,
   type Cgroup,
   type TaskLimits,
   type TrackingCgroup,
 } from "./cgroups.js";
+export { ContainerCgroups } from "./container-cgroups.js";
 export type { CgroupUsage } from "./cgroup-usage.js";
 export { type Compression, compressionOf, DECOMPRESSORS } from "./decompression.js";
 export {

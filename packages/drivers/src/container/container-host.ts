@@ -1,6 +1,12 @@
 import { readFile, stat } from "node:fs/promises";
 
-import { containerParent, type ContainerProcessLimits, findMount, sharesMountNamespaceWith } from "@steppe/linux";
+import {
+  type ContainerCgroups,
+  containerParent,
+  type ContainerProcessLimits,
+  findMount,
+  sharesMountNamespaceWith,
+} from "@steppe/linux";
 import { type Clock, errorMessage, inBackground, type Logger, sleep } from "@steppe/shared";
 
 import type { HandleState, ImageStore, TaskConfig, TaskHandle, TaskStorage } from "../contract/driver.js";
@@ -46,6 +52,7 @@ export interface ContainerHostOptions {
   readonly sweep?: SweepRules;
   /** Limits the cgroups that have containers. All engines of a node share it. */
   readonly processLimits?: ContainerProcessLimits | undefined;
+  readonly cgroups?: ContainerCgroups | undefined;
   /** When to remove images. Never by default. */
   readonly imageRules?: ImageRules | undefined;
   /** The label value that marks this driver's containers. Other containers on the same engine are never touched. */
@@ -161,7 +168,7 @@ export class ContainerHost {
       throw startFailure(error);
     }
     const started = await inspectContainer(engine, id).catch(() => undefined);
-    if (started) await this.#limitParent(started);
+    if (started) await this.#limit(started, task);
     return this.#handle(engine, { id, terminal: spec.Tty, found: started }, task, options);
   }
 
@@ -183,7 +190,7 @@ export class ContainerHost {
       await this.#remove(engine, found.Id);
       return undefined;
     }
-    await this.#limitParent(found);
+    await this.#limit(found, task);
     return this.#handle(engine, { id: found.Id, terminal: found.Config.Tty ?? false, found }, task, options);
   }
 
@@ -237,12 +244,16 @@ export class ContainerHost {
   /** Sets the limits again, because a reload of systemd resets those of its slices. */
   async restoreLimits(): Promise<void> {
     await this.#options.processLimits?.apply();
+    await this.#options.cgroups?.restore();
   }
 
-  async #limitParent({ Id: id, State: { Pid: pid } }: ContainerState): Promise<void> {
-    const { processLimits } = this.#options;
+  async #limit({ Id: id, State: { Pid: pid }, HostConfig: host }: ContainerState, task: TaskConfig): Promise<void> {
+    const { processLimits, cgroups } = this.#options;
     if (!processLimits || !pid) return;
-    const parent = containerParent(await readFile(`/proc/${pid}/cgroup`, "utf8").catch(() => ""), id);
+    const memberships = await readFile(`/proc/${pid}/cgroup`, "utf8").catch(() => "");
+    const hasSwap = !host?.Memory || host.MemorySwap !== host.Memory;
+    await cgroups?.add(memberships, id, { cpuShares: task.resources.cpuShares, hasSwap });
+    const parent = containerParent(memberships, id);
     if (parent !== undefined) await processLimits.add(parent);
   }
 

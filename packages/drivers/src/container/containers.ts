@@ -32,7 +32,7 @@ export interface ContainerState {
   };
   readonly NetworkSettings?: Addresses & { readonly Networks?: Readonly<Record<string, Addresses>> | null };
   readonly Config: { readonly Tty?: boolean; readonly User?: string; readonly Labels?: Record<string, string> | null };
-  readonly HostConfig?: { readonly UsernsMode?: string };
+  readonly HostConfig?: { readonly UsernsMode?: string; readonly Memory?: number; readonly MemorySwap?: number };
 }
 
 /** The container's address in the default network, or else in its first network. Empty if it has none. */

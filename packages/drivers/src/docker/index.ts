@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import * as os from "node:os";
 import * as path from "node:path";
 
-import { type ContainerProcessLimits, GO_ARCHITECTURE } from "@steppe/linux";
+import { type ContainerCgroups, type ContainerProcessLimits, GO_ARCHITECTURE } from "@steppe/linux";
 import type { Clock, Logger } from "@steppe/shared";
 
 import {
@@ -38,6 +38,7 @@ export function createDockerDriver(options: {
   owner: string;
   devMode?: boolean;
   stateDirectory?: string | undefined;
+  cgroups?: ContainerCgroups | undefined;
   processLimits?: ContainerProcessLimits | undefined;
   clock: Clock;
   logger: Logger;
@@ -52,6 +53,7 @@ export function createDockerDriver(options: {
     ...(reason !== undefined && { reason }),
     ...connection(setting),
     rules: containerRules(setting),
+    cgroups: options.cgroups,
     processLimits: options.processLimits,
     authFile: textOf(setting("auth.config")),
     authHelper: textOf(setting("auth.helper")),

@@ -1,6 +1,6 @@
 import * as path from "node:path";
 
-import type { ContainerProcessLimits } from "@steppe/linux";
+import type { ContainerCgroups, ContainerProcessLimits } from "@steppe/linux";
 import { type Clock, errorMessage, type Logger } from "@steppe/shared";
 
 import { ConfigReader } from "../config/config-reader.js";
@@ -20,13 +20,20 @@ export function createPodmanDriver(options: {
   owner: string;
   devMode?: boolean;
   stateDirectory?: string | undefined;
+  cgroups?: ContainerCgroups | undefined;
   processLimits?: ContainerProcessLimits | undefined;
   clock: Clock;
   logger: Logger;
 }): PodmanDriver {
   const { enabled, reason, config, clock, logger } = options;
   // The docker driver may use the same service, and must not sweep these containers by its own rules.
-  const common = { owner: `${options.owner}-podman`, processLimits: options.processLimits, clock, logger };
+  const common = {
+    owner: `${options.owner}-podman`,
+    cgroups: options.cgroups,
+    processLimits: options.processLimits,
+    clock,
+    logger,
+  };
   const disabled = (why: string | undefined): PodmanDriver =>
     new PodmanDriver({ ...common, ...readOptions({}), enabled: false, reason: why });
   if (!enabled) return disabled(reason);

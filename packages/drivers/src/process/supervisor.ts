@@ -13,6 +13,7 @@ import {
   parseProcessStat,
   type ProcessIdentity,
   quoted,
+  supervisorJoinFiles,
   type TaskUser,
 } from "@steppe/linux";
 import { Backoff, type Clock, errorMessage, sleep, systemRandom } from "@steppe/shared";
@@ -20,7 +21,7 @@ import { readIfExists } from "@steppe/shared/small-file";
 
 import { errors } from "../contract/errors.js";
 import type { TaskLogs } from "../contract/task-logs.js";
-import { closeDescriptors, type LaunchSettings, prepareLaunch } from "./launch.js";
+import { closeDescriptors, joinLines, type LaunchSettings, prepareLaunch } from "./launch.js";
 import { type OpenLog, startCopiers } from "./log-copier.js";
 import { userFlags } from "./setpriv-flags.js";
 
@@ -113,7 +114,9 @@ export async function startSupervisor(
   let failure: Error | undefined;
   try {
     const run = await runLines(command.logs, opened);
-    const script = [RECORD_SUPERVISOR, `cgroup=${quoted(command.cgroup?.directory ?? "")}`, run, CLEAN_UP].join("\n");
+    const join = joinLines({ files: await supervisorJoinFiles(command.cgroup), required: false });
+    const cgroup = `cgroup=${quoted(command.cgroup?.directory ?? "")}`;
+    const script = [RECORD_SUPERVISOR, ...join, cgroup, run, CLEAN_UP].join("\n");
     const [program, ...args] = [...(await closeDescriptors(3 + opened.length)), "/bin/sh", "-c", script, directory];
     const child = spawn(program, [...args, ...command.prefix, ...inner, ...command.command], {
       cwd: command.workingDirectory,
