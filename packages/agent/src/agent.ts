@@ -116,7 +116,8 @@ export async function startAgent(resolved: Configuration, options: AgentOptions)
       metrics: () => must(server?.context.metrics ?? gateway?.metrics, "one of both has been started").prometheus(),
       clientStats: () => (client?.started === true ? client.stats() : undefined),
       drain: () => client?.drain() ?? Promise.resolve(),
-      interruptTasks: async () => (endsTasks ? undefined : await client?.interruptTasks()),
+      interruptTasks: async () =>
+        void (await Promise.all([client?.announceShutdown(), endsTasks || client?.interruptTasks()])),
       stop,
       reload: (changed) => reload(parts, changed),
     };

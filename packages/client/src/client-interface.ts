@@ -82,6 +82,8 @@ export interface Client {
    * passed.
    */
   drain(): Promise<void>;
+  /** If the machine shuts down: the node gets no new work until its next agent registers. Waits a few seconds at most. */
+  announceShutdown(): Promise<void>;
   /** Before `stop`, if the machine shuts down: stops the tasks so that the next agent starts them again. */
   interruptTasks(): Promise<void>;
   /** Either leaves the tasks running, or kills them and waits until they have exited. */

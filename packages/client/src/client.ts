@@ -2,7 +2,7 @@ import { mkdir } from "node:fs/promises";
 import * as path from "node:path";
 
 import { createDrivers, describeDrivers } from "@steppe/drivers";
-import { MemoryDirectories } from "@steppe/linux";
+import { ContainerCgroups, MemoryDirectories } from "@steppe/linux";
 import { type Clock, errorMessage, inBackground, type Logger, must, NS_PER_MS, sleep } from "@steppe/shared";
 import { isIngressAllocation, type Node, nodeToken, USAGE_SLOT_MS } from "@steppe/structs";
 
@@ -91,6 +91,7 @@ interface Parts extends Connection, ReturnType<typeof createMonitors> {
 class NodeAgent implements Client {
   readonly ready: Promise<void>;
   readonly #options: ClientOptions;
+  readonly #cgroups = new ContainerCgroups();
   #markReady: () => void = () => undefined;
   #parts: Parts | undefined;
   #stopped: Promise<void> | undefined;
@@ -151,6 +152,7 @@ class NodeAgent implements Client {
     parts.contact.start();
     parts.history.start();
     parts.firewall.start();
+    if (!this.#options.devMode) this.#cgroups.start(this.#options.clock);
     // The servers return assignments only for a registered node.
     inBackground(
       parts.registration.ready.then(() => {
@@ -186,6 +188,10 @@ class NodeAgent implements Client {
       hooks.some((hook) => hook.isReleasing?.((id) => allocations.get(id)));
     // After the deadline the servers stop the remaining allocations.
     while (isBusy() && clock.monotonicMs() - startedMs < deadlineMs + DRAIN_GRACE_MS) await sleep(clock, DRAIN_POLL_MS);
+  }
+
+  async announceShutdown(): Promise<void> {
+    await this.#parts?.registration.announceShutdown(DEREGISTRATION_WAIT_MS);
   }
 
   async interruptTasks(): Promise<void> {
@@ -246,7 +252,7 @@ class NodeAgent implements Client {
     const consul = await ExternalConsul.open({ ...this.#options, directory: clientDirectory, owner });
     const identity = await loadIdentity(clientDirectory, random);
     const { proof, ...state } = await openState(config, clientDirectory, clock, logger);
-    const ownership = { owner, stateDirectory: path.join(clientDirectory, "state") };
+    const ownership = { owner, stateDirectory: path.join(clientDirectory, "state"), cgroups: this.#cgroups };
     const drivers = createDrivers({ ...ownership, config, devMode, usesExternalConsul: !!consul, clock, logger });
     const providersDirectory = path.join(settings.common_plugin_dir || path.join(dataDir, "common_plugins"), "secrets");
     const needs = agentNeeds(this.#options, settings, state.store.entries());
@@ -340,6 +346,7 @@ class NodeAgent implements Client {
     parts.attributes.stop();
     parts.contact.stop();
     parts.history.stop();
+    this.#cgroups.stop();
     await parts.disk.stop();
     await parts.firewall.stop();
     await parts.backups.slots.stop();

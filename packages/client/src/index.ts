@@ -33,4 +33,4 @@ export { TaskRecord } from "./state/task-records.js";
 export { evicted as evictionEvent } from "./tasks/task-events.js";
 export { diskLimits } from "./config/disk-limits.js";
 export { type WorkRun, WorkSlots } from "./backup/work-slots.js";
-export { SHUTDOWN_MAX_MS } from "./node/machine-shutdown.js";
+export { interruptAllocations, SHUTDOWN_MAX_MS } from "./node/machine-shutdown.js";

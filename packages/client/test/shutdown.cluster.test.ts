@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 
 import { afterEach, expect, test } from "@jest/globals";
 import { type Clock, systemClock } from "@steppe/shared";
-import type { Task } from "@steppe/structs";
+import { isShuttingDown, type Task } from "@steppe/structs";
 
 import { until } from "../../../test/support/until.js";
 import { startClient, startServer, stopAgents } from "./agents.js";
@@ -33,6 +33,8 @@ test("a shutdown stops tasks in their order, ends no allocation, and the next ag
   ]);
   server.assign(allocation([task("system")], { type: "system" }), work);
   await until(() => lines("starts").length === 4, "the tasks");
+  await client.announceShutdown();
+  expect(isShuttingDown(server.node)).toBe(true);
   await client.interruptTasks();
   await client.stop({ leaveTasksRunning: true });
   expect(lines("stops")).toEqual(["leader", "main", "sidecar", "system"]);
@@ -46,6 +48,7 @@ test("a shutdown stops tasks in their order, ends no allocation, and the next ag
 
   const next = await start();
   await until(() => lines("starts").length === 8, "the tasks to run again");
+  expect(isShuttingDown(server.node)).toBe(false);
   expect([...next.allocation(work.ID).tasks.values()].map(({ state }) => state.Restarts)).toEqual([0, 0, 0, 0]);
 });
 
@@ -57,7 +60,7 @@ test("without a server, a task with an endless delay gets its signal, and is kil
   server.assign(work);
   await until(() => lines("starts").length === 1, "the task");
   await server.close();
-  const interrupted = client.interruptTasks();
+  const interrupted = Promise.all([client.announceShutdown(), client.interruptTasks()]);
   const runner = client.allocation(work.ID).tasks.get("t");
   await until(() => runner.stored.stopping, "the stop to begin");
   skippedMs = 180_000;

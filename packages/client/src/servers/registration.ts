@@ -10,7 +10,14 @@ import {
   pause,
   type Random,
 } from "@steppe/shared";
-import { type AgentReport, type Node, type NodeContactResponse, NodeEligibility, NodeStatus } from "@steppe/structs";
+import {
+  type AgentReport,
+  type Node,
+  type NodeContactResponse,
+  NodeEligibility,
+  NodeStatus,
+  SHUTDOWN_ATTRIBUTE,
+} from "@steppe/structs";
 
 import type { AgentInstance } from "./agent-instance.js";
 import type { ClusterBinding } from "./cluster-binding.js";
@@ -103,6 +110,8 @@ export class Registration {
   #missedIndex = 0;
   /** What the servers say about another agent with this node's ID, or "". */
   #duplicate = "";
+  /** Set once the machine shuts down, and called when the servers know that. */
+  #onShutdownKnown: (() => void) | undefined;
   #loop: Promise<void> | undefined;
 
   constructor(
@@ -171,6 +180,13 @@ export class Registration {
     return response.SchedulingEligibility === NodeEligibility.ineligible;
   }
 
+  /** Tells the servers that the machine shuts down. After `waitMs` it resolves, and keeps trying. */
+  async announceShutdown(waitMs: number): Promise<void> {
+    const known = new Promise<void>((resolve) => (this.#onShutdownKnown = resolve));
+    this.renew();
+    await pause(this.#clock, waitMs, this.#stop.signal, known);
+  }
+
   /** Registers again at once. Call this if the servers do not know the node, or if its attributes have changed. */
   renew(): void {
     this.#renewals++;
@@ -234,7 +250,11 @@ export class Registration {
       // registered as `initializing` would get no placements until its first heartbeat.
       Status: NodeStatus.ready,
       StatusDescription: this.#duplicate,
-      Attributes: { ...described.Attributes, [NODE_INSTANCE_ATTRIBUTE]: this.#instance.id },
+      Attributes: {
+        ...described.Attributes,
+        [NODE_INSTANCE_ATTRIBUTE]: this.#instance.id,
+        ...(this.#onShutdownKnown && { [SHUTDOWN_ATTRIBUTE]: "true" }),
+      },
     };
     const silentMs = this.lastContactMs;
     const past = { WasRegistered: silentMs !== undefined, WasInContact: (silentMs ?? Infinity) <= this.#ttlMs };
@@ -243,6 +263,7 @@ export class Registration {
     await this.#accept(await this.#registrations.send<NodeContactResponse>(this.#requestTo("register"), body));
     // The servers do not have a change that was made during the request.
     this.#registered = renewals === this.#renewals;
+    if (this.#registered) this.#onShutdownKnown?.();
     this.#logger.info("node registered", { node: node.ID });
   }
 

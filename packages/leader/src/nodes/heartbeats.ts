@@ -3,6 +3,7 @@ import { survivesDisconnect } from "@steppe/scheduler";
 import { inBackground, MonotonicDeadline } from "@steppe/shared";
 import type { Change, ReadView } from "@steppe/state";
 import {
+  isShuttingDown,
   isSilentNode,
   isUnreachableNode,
   type Node,
@@ -126,7 +127,7 @@ export class Heartbeats implements LeaderLoop {
     const probeAtMs = nowMs + 2 * (intervalMs ?? Infinity);
     const steps = this.#stepsBefore(nowMs + ttlMs + config.settings.heartbeat_grace, ttlMs);
     this.#follow(nodeID, { ...steps, probeAtMs, earliestDownAtMs: nowMs });
-    if (isSilentNode(node)) this.#deadlines.set(nodeID, 0);
+    if (isSilentNode(node) !== isShuttingDown(node)) this.#deadlines.set(nodeID, 0);
     return ttlMs;
   }
 
@@ -181,7 +182,7 @@ export class Heartbeats implements LeaderLoop {
     const earliestDownAtMs = nowMs + Math.max(failoverTTLMs ?? failoverMs(nodes), fleetTTLMs(config.settings, nodes));
     const usualMs = failoverTTLMs === undefined ? Math.max(ttlMs + graceMs, FIRST_WAIT_MIN_MS) : 0;
     const steps = this.#stepsBefore(Math.max(earliestDownAtMs, nowMs + usualMs), ttlMs);
-    if (isSilentNode(node)) {
+    if (isSilentNode(node) && !isShuttingDown(node)) {
       // The time runs on from the earlier leader's mark. A node without an interval needs its TTL to report.
       const grace = new MonotonicDeadline(clock, (node.SilentSince ?? 0) * 1000 + graceMs, graceMs);
       const downAtMs = Math.max(earliestDownAtMs, nowMs + Math.max(grace.remainingMs, intervalMs ? 0 : ttlMs));
@@ -219,7 +220,7 @@ export class Heartbeats implements LeaderLoop {
     for (;;) {
       const [node, timeline, nowMs] = [state.get("nodes", nodeID), this.#timelines.get(nodeID), clock.monotonicMs()];
       if (!node || !timeline || isUnreachableNode(node)) return this.#forget(nodeID);
-      const [isSilent, isOverdue] = [nowMs >= timeline.silentAtMs, nowMs >= timeline.downAtMs];
+      const [isSilent, isOverdue] = [nowMs >= timeline.silentAtMs || isShuttingDown(node), nowMs >= timeline.downAtMs];
       if (isOverdue && !this.#awaitsEndOfPartition(timeline)) return await this.#markDown(node);
       if (isSilent !== isSilentNode(node) && this.#canMarkSilent(node)) await this.#markSilent(node, isSilent);
       else if (isOverdue) return this.#deadlines.set(nodeID, RECHECK_MS);

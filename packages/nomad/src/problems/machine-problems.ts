@@ -7,6 +7,7 @@ import {
   type AgentReport,
   clientTerminal,
   DISK_ATTRIBUTES,
+  isShuttingDown,
   isSilentNode,
   isUnresponsiveNode,
   MACHINE_ATTRIBUTE,
@@ -86,9 +87,10 @@ export function nodeProblems(view: ReadView, nodes: readonly Node[]): Finding[] 
     !wasDrained(view, node);
   const found = nodes.filter(isMissed).map((node) => {
     const { Name, ID, Status, SilentSince, StatusUpdatedAt } = node;
+    const silence = isShuttingDown(node) ? "is shutting down" : "has stopped sending heartbeats";
     return finding("node", Name, {
       Severity: isSilentNode(node) ? "warning" : "critical",
-      Summary: `Node ${Name} ${isSilentNode(node) ? "has stopped sending heartbeats" : `is ${Status}`}`,
+      Summary: `Node ${Name} ${isSilentNode(node) ? silence : `is ${Status}`}`,
       Command: `steppe node status ${ID.slice(0, 8)}`,
       SinceMs: (SilentSince || StatusUpdatedAt) * 1000,
     });

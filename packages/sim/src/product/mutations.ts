@@ -34,6 +34,20 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
       if (this.#context.running) this.#context.applyChangeMode({ mode: "restart", reason: "", delayMs: 0 });`,
   },
   {
+    name: "work that a shutdown interrupts counts as finished",
+    needs: ["import", "reboot"],
+    file: `${CLIENT}/runners/task-runner.ts`,
+    before: 'if (stopping === "shutdown" || (this.#isHalted && stopping !== "kill"))',
+    after: "if (this.#isHalted && !isSuccess(exit))",
+  },
+  {
+    name: "a machine that shuts down gets work",
+    needs: ["hasSlowStops", "reboot"],
+    file: `${CLIENT}/servers/registration.ts`,
+    before: '{ [SHUTDOWN_ATTRIBUTE]: "true" }',
+    after: "{}",
+  },
+  {
     name: "a purge starts the whole queue",
     needs: ["isNarrow", "worker", "dispatch", "purge"],
     file: `${RECONCILIATION}/launch-queue.ts`,

@@ -272,6 +272,15 @@ export function hasDoneItsWork(
  */
 export const isSilentNode = (node: Pick<Node, "SilentSince"> | undefined): boolean => Boolean(node?.SilentSince);
 
+export const SHUTDOWN_ATTRIBUTE = "unique.steppe.shutting_down";
+
+/**
+ * The node's machine shuts down, so the node is silent despite its heartbeats. Making it ineligible was rejected: that
+ * is the operator's decision, and lets a replacement start without its sticky disk.
+ */
+export const isShuttingDown = (node: Pick<Node, "Attributes"> | undefined): boolean =>
+  node?.Attributes?.[SHUTDOWN_ATTRIBUTE] !== undefined;
+
 /** The status for people to read. */
 export const shownNodeStatus = (node: Pick<Node, "Status" | "SilentSince">): string =>
   isSilentNode(node) ? "silent" : node.Status;

@@ -11,6 +11,7 @@ import {
   EvalTrigger,
   type Evaluation,
   findGroup,
+  isShuttingDown,
   isSilentNode,
   isUnreachableNode,
   JobType,
@@ -22,9 +23,17 @@ import {
   NodeRegisterRequestSchema,
   NodeStatus,
   serverTerminal,
+  SILENT_NODES_LOG_VERSION,
   wasEvicted,
 } from "@steppe/structs";
-import { clusterOf, formerClustersOf, hasUnrecordedRecovery, originOf, restoredAt } from "@steppe/peers";
+import {
+  clusterOf,
+  formerClustersOf,
+  hasUnrecordedRecovery,
+  originOf,
+  requiredLogVersion,
+  restoredAt,
+} from "@steppe/peers";
 import { jobKey } from "@steppe/state";
 
 import type { ServerContext } from "@steppe/server-context";
@@ -70,7 +79,7 @@ export const nodeAgentHandlers = {
     // A registration that changes nothing, as after a restart, needs no evaluations but still resets the heartbeat
     // timer.
     const evaluations = changesPlacement(before, node) ? nodeEvaluations(context, node) : [];
-    const registration = { node, nowMs: context.clock.nowMs(), evaluations };
+    const registration = { node: withShutdownSilence(context, node), nowMs: context.clock.nowMs(), evaluations };
     const kept = keptAllocations(context.state, before && context.state.get("nodes", node.ID), node);
     const { index } = await context.propose("nodeRegister", { ...registration, ...kept });
     await recordDiskState(context, before, node);
@@ -179,6 +188,12 @@ async function replacedNode(
     // The check can take seconds, in which the node may have gone down, or another agent may have registered.
     if (context.state.get("nodes", node.ID) === before) return before;
   }
+}
+
+/** The leader would mark the node a moment later, but the registration's own evaluations must not place work on it. */
+function withShutdownSilence({ state, clock }: ServerContext, node: Node): Node {
+  const canBeSilent = node.Status === NodeStatus.ready && requiredLogVersion(state) >= SILENT_NODES_LOG_VERSION;
+  return canBeSilent && isShuttingDown(node) ? { ...node, SilentSince: Math.ceil(clock.nowMs() / 1000) } : node;
 }
 
 /** The metadata of a drain that a node agent requested when it shut down. */

@@ -50,9 +50,10 @@ export class BeatingCluster {
     return cluster;
   }
 
-  async addNode(id: string, features = NODE_FEATURES): Promise<void> {
+  async addNode(id: string, features = NODE_FEATURES, attributes = {}): Promise<void> {
     if (!this.nodes.includes(id)) this.nodes.push(id);
     const Attributes = {
+      ...attributes,
       "kernel.name": "linux",
       "nomad.service_discovery": "true",
       "steppe.features": features.join(),

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test } from "@jest/globals";
-import { NETWORK_KEYS, SILENT_NODES_LOG_VERSION } from "@steppe/structs";
+import { NETWORK_KEYS, NODE_FEATURES, SHUTDOWN_ATTRIBUTE, SILENT_NODES_LOG_VERSION } from "@steppe/structs";
 
 import { A, B, BeatingCluster, C, jobOf, pinnedTo } from "./beating-cluster.js";
 
@@ -116,6 +116,42 @@ describe("the time until a node is given up", () => {
     cluster.reconnect(A);
     await cluster.pass(30);
     expect(events(A).slice(-2)).toEqual(["Node is silent", "Node responds again"]);
+  });
+});
+
+describe("a node whose machine shuts down", () => {
+  const announce = () => cluster.addNode(A, NODE_FEATURES, { [SHUTDOWN_ATTRIBUTE]: "true" });
+
+  test("gets no work despite its heartbeats and a new leader, until its next agent registers", async () => {
+    await start();
+    const before = await cluster.run(jobOf("web", EVERYWHERE));
+    await announce();
+    expect(cluster.status(A)).toBe("silent");
+    await cluster.register(jobOf("pinned", pinnedTo(A)));
+    await cluster.register(jobOf("agent", {}, { Type: "system" }));
+    await cluster.pass(30);
+    cluster.elect();
+    await cluster.pass(30);
+    expect([cluster.status(A), cluster.live("pinned").length, cluster.live("agent").length]).toEqual(["silent", 0, 2]);
+    await cluster.addNode(A);
+    await cluster.pass(3);
+    expect([cluster.status(A), cluster.live("pinned").length, cluster.live("agent").length]).toEqual(["ready", 1, 3]);
+    expect(cluster.allocations("web")).toEqual(before);
+  });
+
+  test("is down the usual time after its last heartbeat", async () => {
+    await start();
+    await announce();
+    await cluster.pass(30);
+    cluster.cutOff(A);
+    expect(await cluster.secondsUntil(A, "down")).toBe(13);
+  });
+
+  test("is not marked while an older server could not remove the mark", async () => {
+    await start({ logVersion: SILENT_NODES_LOG_VERSION - 1 });
+    await announce();
+    await cluster.pass(3);
+    expect(cluster.status(A)).toBe("ready");
   });
 });
 

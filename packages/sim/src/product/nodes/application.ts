@@ -34,6 +34,8 @@ export class Application implements Copy {
   exit: ExitResult | undefined;
   isWarm = false;
   isStopping = false;
+  /** A shutdown has stopped it. It then exits with 0, as programs with a graceful stop do. */
+  isInterrupted = false;
   /** A fault makes it fail its check for a while. */
   isSick = false;
   readonly #nowMs: () => number;
@@ -72,7 +74,7 @@ export class Application implements Copy {
   }
 
   get hasFinished(): boolean {
-    return this.exit?.exitCode === 0;
+    return this.exit?.exitCode === 0 && !this.isInterrupted;
   }
 
   /** Whether it would handle a request now. */

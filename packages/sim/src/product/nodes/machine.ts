@@ -49,6 +49,8 @@ export class Machine implements Kernel {
   clusterNetwork: (WantedSetup & { readonly targets: ReadonlyMap<string, readonly string[]> }) | undefined;
   readonly records = new Map<string, string>();
   readonly mounted = new Set<string>();
+  /** When the shutdown began that is under way. */
+  shutdownMs: number | undefined;
   isCutOff = false;
   /** How often it was cut off. Only the last time decides when it is back. */
   cutOffs = 0;
@@ -95,7 +97,7 @@ export class Machine implements Kernel {
   powerOff(): void {
     this.#observer.beforeChange();
     this.#boot?.kill();
-    this.#boot = undefined;
+    this.#boot = this.shutdownMs = undefined;
     for (const application of this.processes) application.end(137, SIGKILL);
     this.#forgotten = this.applications.length;
     this.clusterNetwork = undefined;
@@ -149,7 +151,9 @@ export class Machine implements Kernel {
     this.#observer.beforeChange();
     this.#observer.onTerminate(application, this);
     application.isStopping = true;
-    this.#boot?.after(Math.min(timeoutMs, application.milliseconds("STOP_MS")), () => application.end(130, 2));
+    application.isInterrupted = this.shutdownMs !== undefined;
+    const end = (): void => (application.isInterrupted ? application.end(0) : application.end(130, 2));
+    this.#boot?.after(Math.min(timeoutMs, application.milliseconds("STOP_MS")), end);
   }
 
   remembers(application: Application): boolean {

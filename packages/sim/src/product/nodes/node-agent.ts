@@ -6,6 +6,7 @@ import {
   csiVolumeHook,
   DisconnectGuard,
   followServers,
+  interruptAllocations,
   previousAllocationHook,
   servicesHook,
   templatesHook,
@@ -30,6 +31,7 @@ import { describeNode } from "./node-row.js";
 import type { StorageSystem } from "./storage-system.js";
 
 const WRITE_MS = 1;
+const REPORT_MS = 5000;
 
 /**
  * One process of a node agent. Its registration, its reports, its runners, and its hooks for predecessors, volumes,
@@ -48,6 +50,7 @@ export class SimulatedNodeAgent {
   readonly #connection: Connection;
   readonly #clusterNetwork: ReturnType<typeof simulatedClusterNetwork>;
   #row: Node;
+  #watch: ReturnType<typeof followServers> | undefined;
 
   constructor(machine: Machine, servers: Servers, storage: StorageSystem, mountsHostVolumes = false) {
     const { random, settings } = machine;
@@ -95,7 +98,7 @@ export class SimulatedNodeAgent {
       ],
       maxKillTimeoutMs: 30_000,
       hostVariables: {},
-      servicesSent: () => services.drain(5000),
+      servicesSent: () => services.drain(REPORT_MS),
       outageMs: () => this.#connection.registration.outageMs,
       rotator: { add: () => undefined, remove: () => undefined },
       logTimes: { add: () => Promise.resolve(), remove: () => Promise.resolve() },
@@ -114,11 +117,23 @@ export class SimulatedNodeAgent {
     await allocations.restore(this.#journal.entries(), ({ isKnown }) =>
       Promise.resolve(this.#machine.killUnknown(isKnown)),
     );
+    this.#watch = watch;
     registration.start();
     this.#clusterNetwork.start();
     const silentMs = (): number | undefined => registration.lastContactMs;
     new DisconnectGuard({ ...sources, allocations: () => allocations.values(), silentMs }).start();
     inBackground(registration.ready.then(() => watch.start()));
+  }
+
+  /** Resolves when the machine may go off. An agent that is still starting just exits. */
+  async shutDown(): Promise<void> {
+    if (!this.#watch) return;
+    const { registration, queue, services } = this.#connection;
+    const announced = registration.announceShutdown(REPORT_MS);
+    await this.#watch.stop();
+    const reported = () => Promise.all([queue.drain(REPORT_MS), services.drain(REPORT_MS)]);
+    await interruptAllocations(this.allocations.values(), { reported, clock: this.#clock, logger: this.#logger });
+    await Promise.all([announced, reported()]);
   }
 
   /** Call this after a change of the machine's settings. */

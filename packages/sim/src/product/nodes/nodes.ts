@@ -89,11 +89,22 @@ export class Nodes implements NodeAgents {
   killAgent(machine: Machine): void {
     this.#agents.get(machine)?.process.kill();
     this.#agents.delete(machine);
+    // During a shutdown systemd starts no further agent.
+    if (machine.shutdownMs !== undefined) machine.powerOff();
   }
 
   boot(machine: Machine): void {
     machine.powerOn();
     this.startAgent(machine);
+  }
+
+  /** The agent stops its tasks, and then the machine goes off. */
+  async shutDown(machine: Machine): Promise<void> {
+    if (machine.shutdownMs !== undefined) return;
+    const agent = this.#agents.get(machine);
+    machine.shutdownMs = this.#options.world.nowMs;
+    await agent?.shutDown();
+    if (this.#agents.get(machine) === agent) this.killAgent(machine);
   }
 
   powerOff(machine: Machine): void {

@@ -115,10 +115,10 @@ export class DisruptionPromises {
       if (isSurplus(alloc) && !alloc.DeploymentStatus?.Canary) this.#checkScaleDown(alloc, others);
   }
 
-  /** A node agent stops an application that serves only if the servers have told it to. */
+  /** A node agent stops an application that serves only if the servers have told it to, or at a shutdown. */
   onTerminate(application: Application, machine: Machine): void {
     const { allocationId, name, jobID } = application;
-    if (!application.isServing) return;
+    if (!application.isServing || machine.shutdownMs !== undefined) return;
     const runner = this.#nodes.agentOn(machine)?.allocations.get(allocationId);
     if (runner?.tasks.get("app")?.state.RollingRestart?.Status === "restarting") return;
     const alloc = this.#state.view.get("allocations", allocationId);

@@ -168,6 +168,15 @@ export class RequestPromises {
     return Status === "successful" || Status === "failed" ? this.model.judge(job, Status) : undefined;
   }
 
+  /** Whether the node's machine shuts down, and nothing can have kept that from the servers. */
+  #isShutdownKnown(nodeID: string): boolean {
+    const { model } = this;
+    const sinceMs = this.#nodes.machineOf(nodeID)?.shutdownMs;
+    if (sinceMs === undefined || this.#state.isRecent(sinceMs) || this.#state.hasRecentServerFault) return false;
+    if (model.hasHappened("olderServers", "", 0) || model.hasHappened("restore", "", 0)) return false;
+    return !model.hasHappened("nodeAway", nodeID, 0);
+  }
+
   #wrongPlacement(alloc: Allocation, before: ReadView): Problem | undefined {
     const { model } = this;
     const { NodeID, JobID: job, TaskGroup } = alloc;
@@ -176,6 +185,8 @@ export class RequestPromises {
     if (!model.rules.has(alloc.Job.ParentID || job)) return undefined;
     if (!model.node(NodeID).between(sinceMs).includes("eligible"))
       return { rule: CORDON, text: `${describe(alloc)} is placed`, job };
+    if (this.#isShutdownKnown(NodeID))
+      return { rule: "a machine that shuts down gets no work", text: `${describe(alloc)} is placed`, job };
     if (this.#addsToFullDisk(alloc, before, sinceMs))
       return { rule: "a nearly full node gets no additional work", text: `${describe(alloc)} is placed`, job };
     const previous = before.get("allocations", alloc.PreviousAllocation ?? "");

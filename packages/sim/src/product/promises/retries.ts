@@ -106,8 +106,10 @@ function isAbandoned({ view, known }: Entry, alloc: Allocation): boolean {
 /** An allocation that was stopped is `complete` too, and a restore can take back its stop. */
 function falseSuccess({ nodes, model }: Entry, alloc: Allocation): Problem | undefined {
   if (model.hasHappened("restore", "", 0)) return undefined;
-  const isFalse = alloc.DesiredStatus === "run" && nodes.startsOf(alloc.ID).at(-1)?.hasCrashed === true;
-  return isFalse
+  const last = alloc.DesiredStatus === "run" ? nodes.startsOf(alloc.ID).at(-1) : undefined;
+  if (last?.isInterrupted)
+    return { rule: "interrupted work runs again", text: `${describe(alloc)} is complete`, job: alloc.JobID };
+  return last?.hasCrashed
     ? { rule: RESTART, text: `${describe(alloc)} is complete after a crash`, job: alloc.JobID }
     : undefined;
 }

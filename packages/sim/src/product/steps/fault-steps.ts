@@ -113,6 +113,14 @@ function replaceDisk(scenario: Scenario, machine: Machine, downSeconds: number):
   scenario.later(downSeconds, () => nodes.boot(machine));
 }
 
+async function shutDown(scenario: Scenario, machine: Machine, downSeconds: number): Promise<void> {
+  const { nodes, story } = scenario.parts;
+  story.tell(`${machine.name} shuts down, and is then off for ${downSeconds} s`);
+  inBackground(nodes.shutDown(machine));
+  while (machine.shutdownMs !== undefined) await scenario.sleep(100);
+  scenario.later(downSeconds, () => nodes.boot(machine));
+}
+
 export function cutOff(scenario: Scenario, machine: Machine, silentSeconds: number): void {
   scenario.parts.story.tell(`${machine.name} is cut off for ${silentSeconds} s`);
   scenario.parts.model.note("nodeAway", machine.settings.id);
@@ -206,9 +214,10 @@ const NODE_FAULTS: Readonly<Record<string, Step>> = {
   reboot: onMachine((scenario, machine, random) => {
     const { nodes, story } = scenario.parts;
     const downSeconds = seconds(random, 15);
+    if (chance(random, 0.5)) return shutDown(scenario, machine, downSeconds);
     story.tell(`${machine.name} is off for ${downSeconds} s`);
     nodes.powerOff(machine);
-    scenario.later(downSeconds, () => nodes.boot(machine));
+    return scenario.later(downSeconds, () => nodes.boot(machine));
   }),
   replaceDisk: onMachine((scenario, machine, random) => replaceDisk(scenario, machine, seconds(random, 10))),
   silenceNode: onMachine((scenario, machine, random) => {

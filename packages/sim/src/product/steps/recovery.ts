@@ -80,6 +80,7 @@ async function cutOffBusiestNode(scenario: Scenario): Promise<void> {
 
 async function endFaults(scenario: Scenario): Promise<void> {
   const { servers, nodes, story } = scenario.parts;
+  while (nodes.machines.some(({ shutdownMs }) => shutdownMs !== undefined)) await scenario.sleep(POLL_MS);
   story.tell("the faults end");
   servers.environment.faults.quiet = true;
   servers.environment.network.heal();

@@ -1,0 +1,16 @@
+import { expect, test } from "@jest/globals";
+import { LOG_VERSION } from "@steppe/state";
+
+import { scriptOf, simulateProduct } from "../src/index.js";
+
+test.each([1, 2, 3])("machines shut down under releases and batch work, with seed %i", async (seed) => {
+  const steps = Array.from({ length: 16 }, (_, at) => ({
+    name: at % 3 === 0 ? "reboot" : "deploy",
+    number: at + 1,
+    atMs: at * 1000,
+  }));
+  const script = scriptOf(seed, { jobs: ["import", "web"], servers: 1, seconds: 16 });
+  const { violation, story } = await simulateProduct({ ...script, steps, hasSlowStops: true, logVersion: LOG_VERSION });
+  expect(violation?.message).toBeUndefined();
+  expect(story.join("\n")).toMatch(/(n\d) shuts down.*import\S+ \w+ on \1 is stopped/s);
+});
