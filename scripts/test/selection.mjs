@@ -3,7 +3,14 @@ import { relative, resolve } from "node:path";
 
 import { root } from "../prepare.mjs";
 import { headCommit } from "./changes.mjs";
-import { divideIntoParts, estimateMinutes, PART_MINUTES, SMALL_PART_MINUTES } from "./costs.mjs";
+import {
+  costOf,
+  divideIntoParts,
+  estimateMinutes,
+  PART_MINUTES,
+  SAMPLE_CPU_SECONDS,
+  SMALL_PART_MINUTES,
+} from "./costs.mjs";
 import { commandOf, inTiers, listTestFiles, tierOf } from "./tiers.mjs";
 
 /** An error in the command line. Its message says what to do. */
@@ -35,10 +42,16 @@ export function describeParts(costs) {
   return parts.map((part, index) => describePart(`Part ${index + 1} of ${parts.length}`, part, costs)).join("\n");
 }
 
+/** The parts of which CI runs one. */
+export function smallParts(costs) {
+  const files = releaseFiles().filter((file) => costOf(file, costs).cpuSeconds <= SAMPLE_CPU_SECONDS);
+  return divideIntoParts(files, costs, SMALL_PART_MINUTES);
+}
+
 /** `sample` is a small part that the commit chooses, so each commit tries another and always the same. */
 function choosePart(wanted, costs) {
   const isSample = wanted === "sample";
-  const parts = divideIntoParts(releaseFiles(), costs, isSample ? SMALL_PART_MINUTES : PART_MINUTES);
+  const parts = isSample ? smallParts(costs) : divideIntoParts(releaseFiles(), costs, PART_MINUTES);
   const number = isSample ? (parseInt(headCommit()?.slice(0, 8) ?? "0", 16) % parts.length) + 1 : Number(wanted);
   const files = parts[number - 1];
   if (files === undefined) throw new UsageError(`--part takes a number from 1 to ${parts.length}, or "sample".`);

@@ -2,7 +2,7 @@ import { expect, test } from "@jest/globals";
 
 import { divideIntoParts, estimateMinutes, readCosts } from "../../../scripts/test/costs.mjs";
 import { planPresubmit } from "../../../scripts/test/presubmit-plan.mjs";
-import { describeParts, selectFiles } from "../../../scripts/test/selection.mjs";
+import { describeParts, selectFiles, smallParts } from "../../../scripts/test/selection.mjs";
 import { listTestFiles, mayRepeat, tierOf } from "../../../scripts/test/tiers.mjs";
 
 const files = listTestFiles();
@@ -74,6 +74,13 @@ test("CI's selection is its tiers in full and a named part of the release tier",
   expect(inTier(selection.files, "system")).toEqual(inTier(files, "system"));
   expect(selection.description).toMatch(/^The release tier's small part \d+ of \d+/);
   expect(selection.description.split("\n  ").slice(1)).toEqual(inTier(selection.files, "release").sort());
+});
+
+test("no part that CI can choose takes ten minutes, or has the guest with Docker", () => {
+  const costs = readCosts();
+  const parts = smallParts(costs);
+  for (const part of parts) expect(estimateMinutes(part, costs)).toBeLessThan(10);
+  expect(parts.flat()).not.toContain("test/release/nodes/real-kernel.test.ts");
 });
 
 const costing = (seconds) => new Map(files.map((file) => [file, { seconds, cpuSeconds: seconds }]));

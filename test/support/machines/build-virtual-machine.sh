@@ -1,6 +1,7 @@
 #!/bin/sh
-# build-virtual-machine.sh DIRECTORY LAYERS KERNEL: writes DIRECTORY/disk, an ext4 image of the colon-separated LAYERS
-# with the modules of the unpacked KERNEL, and with DIRECTORY/steppe.deb installed. Run it in its own mount namespace.
+# build-virtual-machine.sh DIRECTORY LAYERS KERNEL SCRIPT: writes DIRECTORY/disk, an ext4 image of the colon-separated
+# LAYERS with the modules of the unpacked KERNEL, with DIRECTORY/steppe.deb installed, and after SCRIPT has run in it.
+# DIRECTORY/second is an empty ext4 image. Run it in its own mount namespace.
 set -eu
 cd "$1"
 mkdir system changes work
@@ -27,6 +28,8 @@ cat >system/etc/systemd/system/terminal.service <<'END'
 [Unit]
 Before=steppe.service docker.service
 [Service]
+# In system.slice its commands would outweigh the containers.
+Slice=-.slice
 ExecStartPre=modprobe dummy numdummies=0
 ExecStartPre=ip link add eth0 up type dummy
 ExecStartPre=ip address add 10.0.0.1/24 dev eth0
@@ -43,6 +46,10 @@ chroot system sh -ec '
   rm -rf /srv/steppe.deb /var/lib/apt/lists
   systemctl enable terminal
   systemctl mask getty.target serial-getty@ttyS0.service timers.target'
+mount --bind .. system/mnt
+chroot system env -i PATH=/usr/sbin:/usr/bin sh -ec "$4"
+umount system/mnt
+/usr/sbin/mkfs.ext4 -q -N 65536 -J size=16 second 4G
 /usr/sbin/mkfs.ext4 -q -d system disk 12G
 umount system
 rm -rf changes
