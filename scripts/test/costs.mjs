@@ -17,7 +17,7 @@ export const PART_MINUTES = 12;
 export const SMALL_PART_MINUTES = 1;
 
 /** CI leaves out a file that needs more processor time than this, which its other tests would have to wait for. */
-export const SAMPLE_CPU_SECONDS = 360;
+export const SAMPLE_CPU_SECONDS = 350;
 
 /** Costs are recorded on two processors, with three files at a time. */
 const [PROCESSORS, AT_ONCE] = [2, 3];

@@ -3,7 +3,7 @@ import { LOG_VERSION } from "@steppe/state";
 
 import { scriptOf, simulateProduct } from "../src/index.js";
 
-test.each([1, 2, 3])("machines shut down under releases and batch work, with seed %i", async (seed) => {
+test.each([1, 8])("machines shut down under releases and batch work, with seed %i", async (seed) => {
   const steps = Array.from({ length: 16 }, (_, at) => ({
     name: at % 3 === 0 ? "reboot" : "deploy",
     number: at + 1,

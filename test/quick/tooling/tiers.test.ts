@@ -76,11 +76,11 @@ test("CI's selection is its tiers in full and a named part of the release tier",
   expect(selection.description.split("\n  ").slice(1)).toEqual(inTier(selection.files, "release").sort());
 });
 
-test("no part that CI can choose takes ten minutes, or has the guest with Docker", () => {
+test("no part that CI can choose takes ten minutes, or boots Debian under QEMU", () => {
   const costs = readCosts();
   const parts = smallParts(costs);
   for (const part of parts) expect(estimateMinutes(part, costs)).toBeLessThan(10);
-  expect(parts.flat()).not.toContain("test/release/nodes/real-kernel.test.ts");
+  expect(parts.flat().filter((file) => /real-kernel|power-cuts/.test(file))).toEqual([]);
 });
 
 const costing = (seconds) => new Map(files.map((file) => [file, { seconds, cpuSeconds: seconds }]));
