@@ -21,6 +21,7 @@ const CGROUPS = "/sys/fs/cgroup/steppe";
 /** The database is created without emulation. The container mounts its programs, because an import takes long. */
 const CREATE_DATABASE = `mkdir /srv/pg; tar -x -C /srv/pg -f /mnt/postgres.tar; mkdir /srv/pg/dev; install -m 666 /etc/hostname /srv/pg/dev/null
   PATH=/bin /usr/sbin/chroot --userspec=999 /srv/pg initdb --no-sync --auth=trust /var/lib/postgresql/data`;
+const START_DOCKER = "systemctl start docker || { journalctl --unit=docker --output=cat --lines=20; exit 1; }";
 const PSQL = "/usr/sbin/chroot /srv/pg /bin/psql -h 127.0.0.1 -U postgres -At";
 
 unlessMissing(missingForGuests ?? missingForMachines ?? missingForImages).describe("on Debian's own kernel", () => {
@@ -49,7 +50,10 @@ unlessMissing(missingForGuests ?? missingForMachines ?? missingForImages).descri
       const text = await machine.type(`sleep 3; cat /var/lib/steppe/alloc/*/${task}/local/notes 2>/dev/null || true`);
       const lines = text.split("\n").slice(0, -1);
       return lines.length >= count && lines;
-    }, `${count} lines of ${task}`);
+    }, `${count} lines of ${task}`).catch(async (error: unknown) => {
+      const log = await machine.type("journalctl --unit=docker --unit=steppe --output=cat --lines=60");
+      throw new Error(`${String(error)}\n${log}`);
+    });
 
   beforeAll(async () => {
     machine = new VirtualMachine();
@@ -60,7 +64,7 @@ unlessMissing(missingForGuests ?? missingForMachines ?? missingForImages).descri
       plugin: { raw_exec: { config: { enabled: true } }, docker: { config: { volumes: { enabled: true } } } },
     };
     await machine.type(`echo '${JSON.stringify(configuration)}' >/etc/steppe.d/test.json
-      systemctl start docker || { journalctl --unit=docker --output=cat --lines=20; exit 1; }
+      ${START_DOCKER}
       docker import -c 'ENV PATH=/bin' /srv/busybox.tar busybox:1
       docker commit $(docker create --name=draft --user=999 --stop-signal=SIGINT busybox:1 postgres) postgres:15
       steppe cluster init`);
@@ -174,7 +178,7 @@ unlessMissing(missingForGuests ?? missingForMachines ?? missingForImages).descri
     await query("select 1 from pg_stat_activity where wait_event = 'PgSleep' having count(*) = 2");
     await machine.shutDown();
     await machine.powerOn();
-    await machine.type("systemctl start steppe");
+    await machine.type(`${START_DOCKER}; systemctl start steppe`);
     for (const driver of DRIVERS) expect(await notes(driver, 3)).toEqual(["started", "stopped", "started"]);
     const log = await logAfterStarts(2);
     expect(await query("select count(*) from orders")).toBe("100\n");
