@@ -82,7 +82,7 @@ export interface Client {
    * passed.
    */
   drain(): Promise<void>;
-  /** If the machine shuts down: the node gets no new work until its next agent registers. Waits a few seconds at most. */
+  /** If the machine shuts down: the node gets no new work until its next agent registers. */
   announceShutdown(): Promise<void>;
   /** Before `stop`, if the machine shuts down: stops the tasks so that the next agent starts them again. */
   interruptTasks(): Promise<void>;

@@ -16,7 +16,7 @@ interface ContainerLimits {
 }
 
 /**
- * Keeps `cpu` a share among all tasks under cgroups v2. The kernel compares only the weights of siblings, and the engine
+ * Keeps `cpu` a share among all tasks under cgroups v2. The kernel compares only siblings, and the engine
  * keeps its containers apart from the other tasks, so this sets the weight of those tasks' parent. One parent for all
  * was rejected: it would override the engine's `cgroup-parent`, and systemd disables controllers in its slices.
  */

@@ -126,6 +126,23 @@ export class Life {
     await this.#expectRegistered("host=two.test", "second");
   }
 
+  /** The tasks that ran start again in their allocation, although they have no restart attempts. */
+  async shutDownMachine(): Promise<void> {
+    const { node } = this;
+    const id = this.#id;
+    node.enter("");
+    await node.restart("SIGTERM", []);
+    await this.settle();
+    await node.shutDown(async () => {
+      expect(await node.cluster.get("/v1/nodes")).toMatchObject([{ SilentSince: expect.any(Number) }]);
+      await this.#untilEqual(() => this.#registrations(), []);
+      node.enter("start after a shutdown");
+    });
+    await this.#expectStarts("side", "main");
+    await this.#expectRegistered("host=two.test", "second");
+    expect(this.#id).toBe(id);
+  }
+
   async replace(): Promise<void> {
     this.node.enter("replacement");
     await this.node.submit({ tag: "second", generation: 2 });
@@ -279,5 +296,7 @@ export async function liveOn(life: Life): Promise<void> {
   await life.updateInPlace();
   await life.restartAll();
   await life.replace();
+  // It comes last, because the mock CSI plugin forgets its volumes when it stops.
+  await life.shutDownMachine();
   await life.stop();
 }

@@ -118,6 +118,12 @@ export class RestartedNode {
     this.#supervising = this.#supervise();
   }
 
+  /** systemd reports that the machine stops when the agent gets its signal. Then the next agent starts. */
+  shutDown(meanwhile: () => unknown): Promise<void> {
+    writeFileSync(this.#path("stopping"), "");
+    return this.restart("SIGTERM", [], () => (rmSync(this.#path("stopping")), meanwhile()));
+  }
+
   async dispose(): Promise<void> {
     try {
       this.enter("");
@@ -134,10 +140,13 @@ export class RestartedNode {
 
   async #setUp(released: string | undefined): Promise<void> {
     const { cluster, vault } = this;
-    for (const name of ["notes", "artifacts"]) mkdirSync(this.#path(name), { recursive: true });
+    for (const name of ["notes", "artifacts", "bin"]) mkdirSync(this.#path(name), { recursive: true });
     chmodSync(this.#path("notes"), 0o777);
     for (const name of ["notes/starts", "tried"]) writeFileSync(this.#path(name), "");
     chmodSync(this.#path("notes/starts"), 0o666);
+    const state = `if [ -e ${this.#path("stopping")} ]; then echo stopping; exit 1; fi; echo running`;
+    for (const [name, script] of Object.entries({ systemctl: state, "systemd-notify": "" }))
+      writeFileSync(this.#path("bin", name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
     witnesses.add(this.#witness);
     writeFileSync(this.#path("artifacts/plain"), "plain");
     writeFileSync(this.#path("artifacts/secret"), MARKER);
@@ -194,7 +203,7 @@ export class RestartedNode {
     // Tasks inherit the agent's environment, which differs each time, as systemd's INVOCATION_ID does.
     const PATH = installSmi(this.#path("bin"), smiReport([0, 1].map((minor) => ({ id: `GPU-${minor}`, minor }))));
     const env = { PATH, CRASH_POINTS: JSON.stringify(settings), AGENT_START: String(agents.startsOf("n")) };
-    agents.start("n", { program: this.#program, env });
+    agents.start("n", { program: this.#program, env: { ...env, NOTIFY_SOCKET: this.#path("notify") } });
   }
 
   async #supervise(): Promise<void> {
