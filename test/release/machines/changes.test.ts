@@ -105,6 +105,8 @@ unlessMissing(missingForMachines).describe("machines that change", () => {
     await node.type(`iptables -I ${DROP_VXLAN} -s 10.0.0.2`);
     expect(await join(node, "node")).toContain("carries no packets between this machine and server-2. ");
     await until(async () => (await first.type("steppe cluster health || true")).includes("node-1 and server-2: UDP"));
+    for (const verb of ["why", "domains"])
+      expect(await first.type(`steppe job ${verb} shop 2>&1`)).toContain("node-1 and server-2: UDP");
     await first.type("steppe cluster remove -yes -force node-1");
   });
 

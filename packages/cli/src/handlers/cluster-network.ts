@@ -2,7 +2,7 @@ import type { CLUSTER_MODE, Job, NETWORK_ATTRIBUTES, Node, VXLAN_PORT } from "@s
 
 import { shortId } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
-import { byId } from "../request.js";
+import { byId, type NamespacedId } from "../request.js";
 
 // Importing the values would load all schemas, which slows every command's start. The types keep the copies equal.
 const MODE: typeof CLUSTER_MODE = "cluster";
@@ -30,6 +30,15 @@ export async function printNames({ api, out }: Invocation, job: Job): Promise<vo
       (Names ?? []).join(", "),
     ]),
   );
+}
+
+/** A job looks healthy while other nodes cannot reach it. This is only a hint, which older servers cannot give. */
+export async function noteClosedLinks(invocation: Invocation, job: NamespacedId): Promise<void> {
+  const { api } = invocation;
+  if ((await api.request("listJobNames", byId(job)).catch(() => [])).length === 0) return;
+  const list = await api.request("listProblems").catch(() => undefined);
+  for (const { Kind, Subject, Summary } of list?.Problems ?? [])
+    if (Kind === "network" && Subject === "") invocation.note(`Warning: ${Summary}`);
 }
 
 /** The node's subnet, or why it takes no allocations in the cluster network. No row if there is neither. */

@@ -7,6 +7,7 @@ import { resolveJob } from "../../objects/resolve.js";
 import { byId, type NamespacedId } from "../../request.js";
 import { EXIT } from "../../waiting/verdict.js";
 import { wait, waitingFor } from "../../waiting/wait.js";
+import { noteClosedLinks } from "../cluster-network.js";
 
 const ORDER_WAIT_MS = 60_000;
 
@@ -21,6 +22,7 @@ export async function showDomains(invocation: Invocation): Promise<number> {
   if (await invocation.printed(domains)) return code;
   if (domains.length === 0) out.line("No service of the job has https");
   else printTable(invocation, domains);
+  await noteClosedLinks(invocation, job);
   return code;
 }
 

@@ -5,6 +5,7 @@ import type { Invocation } from "../../invocation.js";
 import { resolveJob } from "../../objects/resolve.js";
 import type { Cell } from "../../output.js";
 import { byId } from "../../request.js";
+import { noteClosedLinks } from "../cluster-network.js";
 import { waitLines } from "../deployments/monitor.js";
 
 type Group = ResponseOf<"explainJob">["Groups"][number];
@@ -23,6 +24,7 @@ export async function whyJob(invocation: Invocation): Promise<number> {
   if (await invocation.printed(why)) return 0;
   for (const note of why.Notes) out.line(`Note: ${note}`);
   for (const group of why.Groups) printGroup(invocation, group);
+  await noteClosedLinks(invocation, name);
   return 0;
 }
 
