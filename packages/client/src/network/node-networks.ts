@@ -167,13 +167,20 @@ async function findPlugins(directories: readonly string[]): Promise<ReadonlyMap<
  * "unknown" there, and then the newest protocol version of the next line counts, as in Nomad: jobs that Nomad has
  * stored require a version. One shell runs them all, because each spawn blocks the agent's event loop briefly.
  */
-async function pluginVersions(files: Iterable<string>): Promise<Record<string, string>> {
-  const script = 'for file; do printf "%s\\n" "$("$file" </dev/null 2>&1)" & done; wait';
+export async function pluginVersions(files: Iterable<string>): Promise<Record<string, string>> {
+  // Older plugins lack the second line, and tell their protocol only when they are asked.
+  const script = `for file; do (
+    about=$("$file" </dev/null 2>&1)
+    case $about in *unknown) more=$(CNI_COMMAND=VERSION "$file" </dev/null) ;; esac
+    printf '%s\\n%s\\n' "$about" "$more"
+  ) & done; wait`;
   const output = await new Promise<string>((resolve) => {
     const options = { env: { PATH: PROGRAM_PATH }, timeout: VERSION_TIMEOUT_MS };
     execFile("/bin/sh", ["-c", script, "sh", ...files], options, (_error, stdout) => resolve(stdout));
   });
-  const about = output.matchAll(/^CNI (\S+) plugin (?:version )?(\S+)$(?:\nCNI protocol versions.* (\S+)$)?/gm);
+  const about = output.matchAll(
+    /^CNI (\S+) plugin (?:version )?(\S+)$(?:\n(?:CNI protocol versions.* |\{"cniVersion":")([\d.]+))?/gm,
+  );
   return Object.fromEntries(
     [...about].map(([, plugin, version = "", protocol = version]) => [
       `plugins.cni.version.${plugin}`,
