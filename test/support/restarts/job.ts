@@ -65,6 +65,8 @@ export function everyHookJob(options: JobOptions): string {
     IDLE,
   ];
   return `job "all" {
+  # Only the jobs of Compose projects have the hook for databases.
+  meta { compose_project = "all" }
   update { max_parallel = 0 }
   group "g" {
     restart {
