@@ -47,3 +47,4 @@ export { limitBytes, type LimitedRequest, sendLimitedRequest } from "./client/li
 export { addressForProxy, proxyAgent, proxyOf } from "./client/proxy.js";
 export type { ResponseMeta, QueryValues } from "./client/query.js";
 export { aborted, timedOut, unreachable } from "./client/errors.js";
+export { destroyRequest } from "./client/destroy-request.js";

@@ -8,6 +8,7 @@ import { connectOptions, destinationOf, type DestinationRule } from "@steppe/sha
 import { HttpsProxyAgent } from "https-proxy-agent";
 
 import { addressForProxy, proxyAgent, proxyOf } from "./proxy.js";
+import { ignoreSocketError } from "./destroy-request.js";
 
 const MIB = 1024 * 1024;
 
@@ -109,7 +110,12 @@ async function open(url: URL, request: LimitedRequest, deadlineMs: number): Prom
     if (idleTimeoutMs !== undefined) outgoing.setTimeout(idleTimeoutMs, () => timeOut(idleTimeoutMs));
     outgoing.on("response", (response) => resolve((incoming = response)));
     outgoing.on("error", reject);
-    outgoing.on("close", () => timer.clear());
+    const onAbort = (): void => ignoreSocketError(outgoing);
+    signal?.addEventListener("abort", onAbort);
+    outgoing.on("close", () => {
+      timer.clear();
+      signal?.removeEventListener("abort", onAbort);
+    });
     outgoing.end(body);
   });
 }

@@ -1,8 +1,10 @@
+import { once } from "node:events";
 import http from "node:http";
 
 import { afterEach, describe, expect, test } from "@jest/globals";
 import { seededRandom } from "@steppe/shared";
 
+import { makeRequest } from "../../src/messages/api-message.js";
 import { RegionForwarder } from "../../src/regions/region-forwarder.js";
 import { idsOf, run, type Running, type RunOptions } from "../http/fixture.js";
 import { until } from "../../../../test/support/until.js";
@@ -184,4 +186,23 @@ describe("requests for other regions", () => {
     request.destroy();
     await until(() => west.pipeline.waiting === 0, "nobody waiting in the west");
   });
+});
+
+test("a stream that is cancelled when all of it has arrived leaves no unhandled error on its socket", async () => {
+  const peer = http.createServer((_, response) => response.write("line") && response.end()).listen(0, "127.0.0.1");
+  await once(peer, "listening");
+  const forwarder = new RegionForwarder({
+    region: "global",
+    regionServers: () => [{ address: `127.0.0.1:${peer.address().port}` }],
+  });
+  forwarders.push(forwarder);
+  const cancel = new AbortController();
+  const { body } = await forwarder.forward(makeRequest({ url: "/" }, { signal: cancel.signal }), "west");
+  const closed = new Promise((resolve) => body.socket.once("close", resolve));
+  for await (const chunk of body) {
+    expect(String(chunk)).toBe("line");
+    cancel.abort();
+  }
+  await closed;
+  peer.close();
 });
