@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 
 import { afterEach, expect, test } from "@jest/globals";
 import { type Clock, systemClock } from "@steppe/shared";
-import { isShuttingDown, type Task } from "@steppe/structs";
+import { hasDoneItsWork, isShuttingDown, type Task } from "@steppe/structs";
 
 import { until } from "../../../test/support/until.js";
 import { startClient, startServer, stopAgents } from "./agents.js";
@@ -69,4 +69,22 @@ test("without a server, a task with an endless delay gets its signal, and is kil
   await interrupted;
   await until(() => !runner.running, "the kill");
   expect([runner.dead, runner.state.Events.at(-1).Signal]).toEqual([false, 9]);
+});
+
+test("interrupted work that the servers have given up meanwhile does not count as done, although it exited with 0", async () => {
+  const { server, client, start, lines, task } = await setUp();
+  const work = allocation([task("t")], { type: "batch" });
+  server.assign(work);
+  await until(() => lines("starts").length === 1, "the task");
+  await client.interruptTasks();
+  await client.stop({ leaveTasksRunning: true });
+  server.assign({ ...work, DesiredStatus: "stop", AllocModifyIndex: 1000 });
+  await start();
+  await until(() => server.updates.get(work.ID).ClientStatus === "complete", "its end");
+  const reported = { ...work, ...server.updates.get(work.ID) };
+  expect(["run", "stop"].map((DesiredStatus) => hasDoneItsWork({ ...reported, DesiredStatus }))).toEqual([
+    false,
+    false,
+  ]);
+  expect(lines("starts")).toHaveLength(1);
 });

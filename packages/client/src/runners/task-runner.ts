@@ -224,7 +224,7 @@ export class TaskRunner {
         if (this.#handle) await this.#supervise(this.#handle);
         else if (this.#isFinished) await this.#rest();
         else if (this.#stored.exit) this.#conclude(this.#stored.exit);
-        else if (this.#killed) this.#die(this.#killed.outcome, this.#killed.reason);
+        else if (this.#killed) this.#dieUnstarted(this.#killed.outcome, this.#killed.reason);
         else if (this.#isHalted) await aborted(this.#nextWait());
         else await this.#start(mayStart);
       }
@@ -436,6 +436,12 @@ export class TaskRunner {
     const restartAt = deadlineIn(this.#options.clock, delayMs);
     const next = { state, restartAt, attempts: this.#restarts.attempts, stopping: undefined, exit: undefined };
     this.#change(next, cause, events.restarting(reason, Math.round(delayMs * NS_PER_MS)));
+  }
+
+  /** The last event of an interrupted task must not be its exit, which the servers would take for finished work. */
+  #dieUnstarted(outcome: Partial<TaskState>, reason: events.EventDraft | undefined): void {
+    const wasInterrupted = this.#stored.lost === true && this.hasRun && outcome.State === undefined;
+    this.#die(outcome, reason ?? (wasInterrupted ? events.killed() : undefined));
   }
 
   #die(outcome: Partial<TaskState>, ...drafts: (events.EventDraft | undefined)[]): void {
