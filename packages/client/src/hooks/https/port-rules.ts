@@ -5,7 +5,7 @@ import { isContainerBridge } from "@steppe/linux";
 import { groupBy } from "@steppe/shared";
 import { addressesIn } from "@steppe/shared/destinations";
 
-import { type Family, familyOf } from "../../network/iptables.js";
+import { type Family, familyOf, saveRules } from "../../network/iptables.js";
 import type { OwnedTables } from "../../network/owned-chains.js";
 import { runProgram } from "../../network/run-program.js";
 
@@ -19,10 +19,10 @@ const NEW_CONNECTION = "-p tcp --syn -m multiport --dports 80,443";
 const LISTENER_WAIT_SECONDS = 20;
 
 export interface Direction {
-  /** The addresses that get all new connections. */
+  /** The addresses that get all new connections. Without them, new connections wait. */
   readonly to?: readonly string[];
-  /** New connections wait. The rule has this time in it, so that it ends without the agent too. */
-  readonly holdUntilMs?: number;
+  /** The rules have this time in them, so that they end without the agent too, and in a saved copy of the firewall. */
+  readonly untilMs?: number;
 }
 
 const isUnroutable = addressesIn("127.0.0.0/8", "::1/128", "fe80::/10");
@@ -39,17 +39,17 @@ export async function addAddresses(family: Family): Promise<void> {
 export const removeAddresses = (): Promise<unknown> => runProgram("ip", ["link", "delete", DEVICE]);
 
 /** A connection waits while its first packet is dropped, because the caller's kernel repeats that. */
-export function portRules(family: Family, { to = [], holdUntilMs }: Direction): OwnedTables {
+export function portRules(family: Family, { to = [], untilMs }: Direction): OwnedTables {
   const [entry, inner] = [`${CHAIN_PREFIX}IN`, `${CHAIN_PREFIX}NEW`];
   const isIPv4 = family === "iptables";
   const hasListener = "-m socket --nowildcard";
   // With this mask the list has one entry: the time of the first connection that has found no listener.
   const outage = `-m recent --name steppe-https --mask ${isIPv4 ? "0.0.0.0" : "::"}`;
+  const end = new Date(untilMs ?? 0).toISOString().slice(0, 19);
   // The proxy calls itself on the loopback.
-  const hold = (untilMs: number): string =>
-    `${isIPv4 ? "! -d 127.0.0.0/8 " : ""}-m time --datestop ${new Date(untilMs).toISOString().slice(0, 19)} -j DROP`;
+  const hold = `${isIPv4 ? "! -d 127.0.0.0/8 " : ""}-m time --datestop ${end} -j DROP`;
   const waiting = [
-    ...(holdUntilMs === undefined ? [] : [hold(holdUntilMs)]),
+    ...(untilMs === undefined || to.length > 0 ? [] : [hold]),
     `${hasListener} ${outage} --remove`,
     `${hasListener} -j RETURN`,
     `${outage} ! --rcheck ${outage} --set`,
@@ -59,7 +59,7 @@ export function portRules(family: Family, { to = [], holdUntilMs }: Direction): 
   const divert = `-j DNAT --to-destination ${target ?? addressesOf(family)[0]}`;
   const diverting = [
     // The other rules stay: without any, the kernel would stop translating the connections that it has diverted.
-    ...(target === undefined ? ["-j RETURN"] : []),
+    target === undefined ? "-j RETURN" : `-m time --datestart ${end} -j RETURN`,
     // Caddy tells the `STATUS_ADDRESSES` apart by the destination.
     ...(isIPv4 ? [`-d 127.0.0.1 ${divert}`, "-d 127.0.0.0/8 -j RETURN"] : []),
     `-m addrtype --dst-type LOCAL ${divert}`,
@@ -80,15 +80,17 @@ export async function filtersByDestination(families: readonly Family[]): Promise
     isContainerBridge(name) ? [] : found.filter(({ address }) => !isUnroutable(address)),
   );
   const addresses = [...own.map(({ address }) => address), ...ADDRESS_PAIRS.flat()];
-  const saved = await Promise.all(families.map((family) => runProgram(`${family}-save`, ["--table", "filter"])));
+  const saved = await Promise.all(families.map((family) => saveRules(family)));
   return saved.flatMap(inputRules).some((rule) => {
     const range = / -d ([^/ ]+\/\d+) /.exec(rule)?.[1];
     return /DNAT|--dst-range|--match-set \S+ dst/.test(rule) || (range && addresses.some(addressesIn(range)));
   });
 }
 
-/** The rules of INPUT and of the chains that it leads to, without those of Steppe. */
-function inputRules(saved: string): string[] {
+export const inputRules = (saved: string): string[] => saved.split(/^\*/m).flatMap(inputRulesOfTable);
+
+/** The rules of a table's INPUT and of the chains that it leads to, without those of Steppe. */
+function inputRulesOfTable(saved: string): string[] {
   const byChain = groupBy(saved.match(/^-A (?!STEPPE-).*/gm) ?? [], (rule) => rule.split(" ", 2)[1]);
   const reached = new Set<string | undefined>(["INPUT"]);
   for (const chain of reached) for (const rule of byChain.get(chain) ?? []) reached.add(/ -[jg] (\S+)/.exec(rule)?.[1]);

@@ -122,7 +122,7 @@ export class PortSwitch {
   async #drain(from: OwnAddresses, to: OwnAddresses, onReady: () => void): Promise<void> {
     const hasEnded = async (): Promise<boolean> => !(await listensOn(from));
     const diverts = this.canDivert && to.length > 0;
-    if (diverts) await this.#direct({ to });
+    if (diverts) await this.#direct({ to, untilMs: this.clock.nowMs() + SWITCH_MAX_MS + DRAIN_MS });
     onReady();
     if (to.length > 0) await this.#until(() => listensOn(to));
     // The next proxy's start adds to the wait, so that begins as late as possible.
@@ -142,7 +142,7 @@ export class PortSwitch {
   }
 
   #hold(): Promise<void> {
-    return this.#direct({ holdUntilMs: this.clock.nowMs() + HOLD_MAX_MS });
+    return this.#direct({ untilMs: this.clock.nowMs() + HOLD_MAX_MS });
   }
 
   #direct(direction: Direction): Promise<void> {
