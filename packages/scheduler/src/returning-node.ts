@@ -82,10 +82,18 @@ function completeGroups(job: Job, allocs: readonly Allocation[]): Set<string> {
   return new Set(complete.map(({ Name }) => Name));
 }
 
-/** A drain of a node that is down ends at once, because the node looks empty. */
-const wasDrained = ({ DrainStrategy, SchedulingEligibility, LastDrain }: Node): boolean =>
+/** A drain of a node that is down ends at once, because the node looks empty. An earlier drain does not count. */
+const wasDrained = ({
+  DrainStrategy,
+  SchedulingEligibility,
+  LastDrain,
+  Events,
+  LastMissedHeartbeatIndex,
+}: Node): boolean =>
   DrainStrategy !== null ||
-  (SchedulingEligibility === NodeEligibility.ineligible && LastDrain?.Status === DrainStatus.complete);
+  (SchedulingEligibility === NodeEligibility.ineligible &&
+    LastDrain?.Status === DrainStatus.complete &&
+    Events.some(({ Subsystem, CreateIndex }) => Subsystem === "Drain" && CreateIndex >= LastMissedHeartbeatIndex));
 
 /** A `disconnect` block says by itself what is to happen, and another node may have taken a CSI volume. */
 const canContinue = (alloc: Allocation): boolean =>

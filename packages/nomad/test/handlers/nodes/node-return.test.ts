@@ -36,6 +36,21 @@ test.each(["service", "batch", "system", "sysbatch"])("a returning node keeps it
   expect(cluster.allocations("j")).toMatchObject([{ ID: alloc.ID, DesiredStatus: "run", ClientStatus: "running" }]);
 });
 
+test("an ineligible node keeps it too, although it was drained once", async () => {
+  cluster = await BeatingCluster.start({ nodes: [A] });
+  const put = (path, body) => cluster.server.ask("PUT", `/v1/node/${A}/${path}`, body);
+  await put("drain", { DrainSpec: { Deadline: 1e9 } });
+  await cluster.pass(3);
+  await put("eligibility", { Eligibility: "eligible" });
+  const [alloc] = await cluster.run(jobOf("j"));
+  await put("eligibility", { Eligibility: "ineligible" });
+  cluster.cutOff(A);
+  await cluster.secondsUntil(A, "down");
+  await cluster.pass(2);
+  await bringBack();
+  expect(liveIDs()).toEqual([alloc.ID]);
+});
+
 test("an agent that registers again keeps it too", async () => {
   const alloc = await lose(jobOf("j"));
   await cluster.addNode(A);
