@@ -79,20 +79,33 @@ export async function filtersByDestination(families: readonly Family[]): Promise
   const own = Object.entries(networkInterfaces()).flatMap(([name, found = []]) =>
     isContainerBridge(name) ? [] : found.filter(({ address }) => !isUnroutable(address)),
   );
-  const addresses = [...own.map(({ address }) => address), ...ADDRESS_PAIRS.flat()];
-  const saved = await Promise.all(families.map((family) => saveRules(family)));
-  return saved.flatMap(inputRules).some((rule) => {
-    const range = / -d ([^/ ]+\/\d+) /.exec(rule)?.[1];
-    return /DNAT|--dst-range|--match-set \S+ dst/.test(rule) || (range && addresses.some(addressesIn(range)));
-  });
+  const saved = await Promise.all(families.map(saveRules));
+  return dependsOnDestination(
+    saved.join("\n"),
+    own.map(({ address }) => address),
+  );
 }
 
-export const inputRules = (saved: string): string[] => saved.split(/^\*/m).flatMap(inputRulesOfTable);
+/** `saved` is the output of `iptables-save`. Some providers' images reject all output to link-local addresses. */
+export function dependsOnDestination(saved: string, ownAddresses: readonly string[]): boolean {
+  const names = (rule: string, addresses: readonly string[]): boolean => {
+    const range = / -d ([^/ ]+\/\d+) /.exec(rule)?.[1];
+    return range !== undefined && [...addresses, ...ADDRESS_PAIRS.flat()].some(addressesIn(range));
+  };
+  const filtersInput = (rule: string): boolean =>
+    /DNAT|--dst-range|--match-set \S+ dst/.test(rule) || names(rule, ownAddresses);
+  return saved
+    .split(/^\*/m)
+    .some(
+      (table) =>
+        rulesFrom("INPUT", table).some(filtersInput) || rulesFrom("OUTPUT", table).some((rule) => names(rule, [])),
+    );
+}
 
-/** The rules of a table's INPUT and of the chains that it leads to, without those of Steppe. */
-function inputRulesOfTable(saved: string): string[] {
-  const byChain = groupBy(saved.match(/^-A (?!STEPPE-).*/gm) ?? [], (rule) => rule.split(" ", 2)[1]);
-  const reached = new Set<string | undefined>(["INPUT"]);
+/** The rules of a chain and of those that it leads to, without those of Steppe. */
+function rulesFrom(first: string, table: string): string[] {
+  const byChain = groupBy(table.match(/^-A (?!STEPPE-).*/gm) ?? [], (rule) => rule.split(" ", 2)[1]);
+  const reached = new Set<string | undefined>([first]);
   for (const chain of reached) for (const rule of byChain.get(chain) ?? []) reached.add(/ -[jg] (\S+)/.exec(rule)?.[1]);
   return [...reached].flatMap((chain) => byChain.get(chain) ?? []);
 }
