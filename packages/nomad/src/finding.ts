@@ -32,3 +32,7 @@ export function roughSpan(ms: number): string {
   const [unit, unitMs] = UNITS.find(([, size]) => ms >= 2 * size) ?? ["second", 1000];
   return `${Math.round(ms / unitMs)} ${unit}s`;
 }
+
+/** A server's name without the region that gossip appends. */
+export const machineName = (name: string, region: string): string =>
+  name.endsWith(`.${region}`) ? name.slice(0, -region.length - 1) : name;

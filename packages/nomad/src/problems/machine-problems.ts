@@ -17,7 +17,7 @@ import {
   NodeEligibility,
 } from "@steppe/structs";
 
-import { agentLog, finding, onMachine, roughSpan, shellWord } from "../finding.js";
+import { agentLog, finding, machineName, onMachine, roughSpan, shellWord } from "../finding.js";
 
 /** Autopilot calls a server unhealthy after one late message. */
 const LAG_MS_MIN = 10_000;
@@ -37,9 +37,6 @@ export interface ServerReport extends AgentReport {
 
 /** A report, with the time by which the agent's clock was ahead of this server's when it arrived. */
 export type Received = ServerReport & { readonly offsetMs: number };
-
-export const machineName = (name: string, region: string): string =>
-  name.endsWith(`.${region}`) ? name.slice(0, -region.length - 1) : name;
 
 /** The region's servers that do not respond or do not keep up. Only the leader knows `health`. */
 export function serverProblems(context: ServerContext, view: ReadView, health: readonly ServerHealth[]): Finding[] {

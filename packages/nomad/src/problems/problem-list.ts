@@ -17,12 +17,11 @@ import type { ReadView } from "@steppe/state";
 import { domainsOf, DomainState, isUnresponsiveNode, isWorse, type Job, PROBLEM_KINDS } from "@steppe/structs";
 
 import { backupProblems } from "../handlers/backup/problems.js";
-import { agentLog, finding, roughSpan, shellWord } from "../finding.js";
+import { agentLog, finding, roughSpan, shellWord, machineName } from "../finding.js";
 import {
   certificateProblems,
   clockProblems,
   diskProblems,
-  machineName,
   networkProblems,
   nodeProblems,
   type Received,

@@ -17,9 +17,9 @@ import {
   type ProblemRecord,
 } from "@steppe/structs";
 
-import { finding } from "../finding.js";
+import { finding, machineName } from "../finding.js";
 import { JobProblems } from "./job-problems.js";
-import { machineName, type Received, type ServerReport } from "./machine-problems.js";
+import { type Received, type ServerReport } from "./machine-problems.js";
 import { findProblems, quorumProblem } from "./problem-list.js";
 
 /** An election takes less. A request waits for it, instead of reporting it. */

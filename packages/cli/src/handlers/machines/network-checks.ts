@@ -60,7 +60,9 @@ export async function datagramWarnings(
       .request("checkJoin", { body })
       .finally(() => timer.clear());
     if (check.SentDatagram)
-      await wait(invocation, async (state) => !awaited.has(Nonce) || state.hasLasted(LATE_DATAGRAM_MS) || waitingFor());
+      await wait(invocation, (state) =>
+        Promise.resolve(!awaited.has(Nonce) || state.hasLasted(LATE_DATAGRAM_MS) || waitingFor()),
+      );
     return [
       ...(check.SentDatagram && awaited.has(Nonce) ? [`from ${host} to this machine`] : []),
       ...(check.MissedDatagram ? [`from this machine to ${host}`] : []),

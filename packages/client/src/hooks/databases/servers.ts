@@ -40,7 +40,7 @@ export interface Server {
   /** In the container, without links. */
   readonly directory: string;
   readonly pid: number;
-  /** The append-only file of a Redis, within `directory`: "" if it has none, and undefined while it starts or is busy. */
+  /** The append-only file of a Redis in `directory`: "" if it has none, and undefined while it starts or is busy. */
   readonly log?: string | undefined;
 }
 

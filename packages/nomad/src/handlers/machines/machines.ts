@@ -15,7 +15,7 @@ import { splitAddress } from "@steppe/api";
 import { sleep } from "@steppe/shared";
 import { certifiedMachine } from "@steppe/state";
 
-import { machineName } from "../../problems/machine-problems.js";
+import { machineName } from "../../finding.js";
 import type { Handlers } from "../nomad-context.js";
 import { errors } from "./errors.js";
 
