@@ -448,11 +448,13 @@ export class Membership {
   }
 
   #accept(type: GossipMessage["type"], request: Received, host: string): GossipMessage {
-    const { from, members } = request;
+    const { from, members, sender } = request;
     if (type === "push-pull") this.#merge(members);
     this.#recordLogVersion(request);
     const isOther = typeof from === "string" && from !== this.#options.self.name;
-    if (isOther && this.#list.markAlive(from, this.#options.clock.monotonicMs(), host)) this.#changed();
+    // A new server's ping must not revive the dead one of its name, whose cluster would then keep the region.
+    const isKnown = isOther && (!sender || sender.id === this.#list.get(from)?.id);
+    if (isKnown && this.#list.markAlive(from, this.#options.clock.monotonicMs(), host)) this.#changed();
     const reply: GossipMessage = { type, ...this.#sender, digest: this.#list.digest() };
     return type === "ping" ? reply : { ...reply, members: this.#list.records() };
   }

@@ -79,6 +79,18 @@ describe("membership", () => {
     await until(() => names(a).includes("b.global:alive"));
   });
 
+  test("a new cluster takes over a dead region, also with the same server name at another address", async () => {
+    const a = await start("a", "global", []);
+    const old = await start("b", "eu", [a.self().serfAddress], { cluster: () => "old" });
+    await until(() => a.members()[1]?.cluster === "old");
+    await old.stop(false);
+    await until(() => names(a).includes("b.eu:failed"));
+    const next = await start("b", "eu", [], { cluster: () => "new" });
+    await until(() => next.self().cluster === "new");
+    expect(await next.join([a.self().serfAddress])).toEqual({ joined: 1, errors: [] });
+    expect(a.members()[1]).toMatchObject({ id: next.self().id, status: "alive" });
+  });
+
   test("a server that leaves is told apart from one that fails", async () => {
     const a = await start("a", "global", []);
     const b = await start("b", "global", [a.self().serfAddress]);
