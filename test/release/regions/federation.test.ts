@@ -209,6 +209,10 @@ test("a region that has gone on alone follows the deletions of tokens when it jo
     await ap.run(`cluster region ${words}`);
   await eu.run(`acl token delete ${earlier.AccessorID}`);
   const own = await globalToken(ap, "own");
+  await policy(eu, "meanwhile");
+  const { AccessorID } = await ap.json("/v1/acl/token", "PUT", { Type: "client", Policies: ["meanwhile"] });
+  await expect(federate(ap, eu)).rejects.toThrow("of region ap names the policy meanwhile");
+  await ap.json(`/v1/acl/token/${AccessorID}`, "DELETE");
   await federate(ap, eu);
   await answers(ap, "/v1/jobs", 200, await globalToken(eu, "new"));
   expect(await ap.json(`/v1/acl/token/${later.AccessorID}`)).toMatchObject({ Global: true });

@@ -44,7 +44,7 @@ export async function admitRegion(context: ServerContext, request: RegionAdmissi
   const { missing = [], clashes = [] } = IsReturning ? {} : compareOfferedRows(state, request.Rows);
   if (clashes.length > 0) throw errors.clashes({ list: indented(clashes) });
   const sharesPolicies = missing.some(({ replicated, rows }) => replicated.table === "aclPolicies" && rows.length > 0);
-  if (!IsReturning) await refuseGainedRights(context, request, sharesPolicies);
+  if (!isKnown && !asJoinerKnowsIt) await refuseGainedRights(context, request, sharesPolicies);
   const Shared = missing.flatMap(({ replicated, rows }) =>
     rows.map((row) => describeRow(replicated, replicated.keyOf(row), row)),
   );
