@@ -34,6 +34,11 @@ export const flag = {
   number: (help: string): FlagSpec => ({ kind: "number", help }),
   duration: (help: string): FlagSpec => ({ kind: "duration", help }),
   list: (help: string): FlagSpec => ({ kind: "list", help }),
+  short: (letter: string, spec: FlagSpec): FlagSpec => ({
+    ...spec,
+    short: letter,
+    help: `${spec.help}; also -${letter}`,
+  }),
   /** A flag of Nomad's that asks for something that Steppe does not do. Using it gives a warning. */
   ignored: (kind: FlagKind, reason?: string): FlagSpec => ({
     kind,

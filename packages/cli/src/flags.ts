@@ -9,6 +9,8 @@ export type FlagKind = "switch" | "text" | "number" | "duration" | "list";
 export interface FlagSpec {
   readonly kind: FlagKind;
   readonly help: string;
+  /** One letter that means the same. */
+  readonly short?: string;
   /** The flag is accepted only so that command lines for Nomad work. */
   readonly isIgnored?: boolean;
 }
@@ -28,6 +30,15 @@ export class Flags {
 
   add(name: string, value: string): void {
     this.#values.set(name, [...this.list(name), value]);
+  }
+
+  /** A copy in which these flags have other values. Undefined removes one. */
+  with(changes: Readonly<Record<string, string | boolean | undefined>>): Flags {
+    const copy = new Flags();
+    for (const [name, values] of this.#values) if (!Object.hasOwn(changes, name)) copy.#values.set(name, values);
+    for (const [name, value] of Object.entries(changes))
+      if (value !== undefined) copy.#values.set(name, [String(value)]);
+    return copy;
   }
 
   get names(): string[] {

@@ -16,7 +16,6 @@ export const UNSUPPORTED: Readonly<Record<string, string>> = {
 
 const USE_CONSUL = "Consul's own command line works with Steppe: `steppe context env` prints its variables";
 const NO_IMAGES = "nodes pull the images that jobs name; build and push them with docker or podman";
-const NO_COMPOSE = "`steppe job run compose.yaml` runs a Compose file";
 
 /** Commands of the other programs for which Steppe has no command, each with advice. */
 export const ADVICE: Readonly<Record<string, string>> = {
@@ -35,9 +34,9 @@ export const ADVICE: Readonly<Record<string, string>> = {
   push: NO_IMAGES,
   image: NO_IMAGES,
   images: NO_IMAGES,
-  compose: NO_COMPOSE,
-  stack: NO_COMPOSE,
-  "port-forward": "`steppe alloc status ALLOC` shows the addresses of an allocation's ports",
+  "compose build": NO_IMAGES,
+  "compose push": NO_IMAGES,
+  stack: "`steppe compose up` runs a Compose file",
 };
 
 /** Commands of the other programs, each with the command line that does the same here. */
@@ -86,6 +85,14 @@ export const EQUIVALENTS: Readonly<Record<string, string>> = {
   "swarm init": "cluster init",
   "swarm join": "cluster join TOKEN",
   "swarm join-token": "cluster token create ROLE",
+  "compose pull": "compose up -pull always",
+  "compose start": "compose up",
+  "compose stop": "compose down",
+  "compose images": "compose ps",
+  "compose ls": "job status",
+  "compose config": "job validate compose.yaml",
+  "compose scale": "job scale PROJECT SERVICE COUNT",
+  "compose cp": "compose exec -T SERVICE cat PATH",
   // kubectl
   apply: "job run FILE",
   create: "job run FILE",

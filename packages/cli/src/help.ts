@@ -21,12 +21,14 @@ const GROUPS: Readonly<Record<string, string>> = {
   acl: "tokens and their permissions",
   alloc: "an allocation: one copy of a job's group on a node",
   cluster: "the machines of a cluster, and their certificates",
+  compose: "the Compose project of this directory",
   context: "the clusters that this command knows",
   deployment: "the release of a job's new version",
   eval: "an evaluation: one run of the scheduler for a job",
   job: "a job: what you want to run, and how many copies",
   node: "a machine that runs jobs",
   operator: "the servers' state, backups and keys",
+  registry: "logins for pulling images",
   var: "variables: secrets and settings for jobs",
 };
 

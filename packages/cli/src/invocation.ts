@@ -24,7 +24,7 @@ export interface CommandOutline {
 /** One run of a command: its arguments and flags, its connection and its output. */
 export class Invocation {
   readonly out: Output;
-  readonly #atEnd: string[] = [];
+  #atEnd: string[] = [];
   #connection: Connection | undefined;
 
   constructor(
@@ -43,6 +43,14 @@ export class Invocation {
 
   get verbose(): boolean {
     return this.flags.switch("verbose");
+  }
+
+  /** For the handler of another command: this call with other arguments, and with these flags replaced or removed. */
+  with(args: readonly string[], changes: Readonly<Record<string, string | boolean | undefined>> = {}): Invocation {
+    const other = new Invocation(this.command, this.commands, args, this.flags.with(changes));
+    other.#connection = this.api;
+    other.#atEnd = this.#atEnd;
+    return other;
   }
 
   /** A required argument. Dispatch has already checked the number of arguments. */

@@ -3,6 +3,7 @@ import { SteppeError } from "@steppe/shared";
 import { type Command, CONNECTION_FLAGS } from "./command.js";
 import { errors, errorLine } from "./errors.js";
 import { parseFlags } from "./flags.js";
+import { withComposeVerbFirst } from "./foreign-flags.js";
 import { versionText } from "./version-text.js";
 
 /** The longest name of a command has four words: `operator root keyring list`. */
@@ -15,6 +16,10 @@ async function main(argv: readonly string[]): Promise<number> {
   switch (first.replace(/^-{1,2}/, "")) {
     case "agent":
       return agent(rest);
+    case "compose": {
+      const { PROJECT_FLAGS } = await import("./commands/compose.js");
+      return dispatch(withComposeVerbFirst(argv, { ...CONNECTION_FLAGS, ...PROJECT_FLAGS }));
+    }
     case "version":
     case "v":
       if (rest.length === 0) return print(versionText());

@@ -9,7 +9,7 @@ export const DESTRUCTIVE: ReadonlySet<string> = new Set(
   [
     ["stop", "restart", "signal", "drain", "fail", "revert", "restore", "rotate", "deny", "adopt", "finish", "switch"],
     ["delete", "purge", "remove", "deregister", "detach", "revoke", "unset", "gc"],
-    ["force-leave", "remove-peer", "pass-over"],
+    ["force-leave", "remove-peer", "pass-over", "down", "rollback", "logout"],
   ].flat(),
 );
 

@@ -4,12 +4,14 @@ import { securityCommands } from "./commands/access/security.js";
 import { allocationCommands } from "./commands/allocations.js";
 import { backupCommands } from "./commands/backup.js";
 import { clusterCommands } from "./commands/cluster.js";
+import { composeCommands } from "./commands/compose.js";
 import { contextCommands } from "./commands/contexts.js";
 import { hostAgentCommands } from "./commands/controller.js";
 import { deploymentCommands } from "./commands/deployments.js";
 import { evaluationCommands } from "./commands/evaluations.js";
 import { jobHistoryCommands } from "./commands/jobs/job-history.js";
 import { jobCommands } from "./commands/jobs/jobs.js";
+import { registryCommands } from "./commands/jobs/registries.js";
 import { scalingCommands } from "./commands/jobs/scaling.js";
 import { keyringCommands } from "./commands/keyring.js";
 import { machineCommands } from "./commands/machines.js";
@@ -29,6 +31,8 @@ import { volumeCommands } from "./commands/volumes.js";
 export const commands: readonly Command[] = [
   ...jobCommands,
   ...jobHistoryCommands,
+  ...composeCommands,
+  ...registryCommands,
   ...nodeCommands,
   ...allocationCommands,
   ...deploymentCommands,

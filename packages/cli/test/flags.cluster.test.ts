@@ -8,6 +8,7 @@ import { allocationAreas } from "./flags/allocations.js";
 import { backupAreas } from "./flags/backup.js";
 import { Caller, type Stage } from "./flags/caller.js";
 import { composeAreas } from "./flags/compose.js";
+import { composeCommandAreas } from "./flags/compose-commands.js";
 import { csiAreas } from "./flags/csi.js";
 import { httpsAreas } from "./flags/https.js";
 import { jobAreas } from "./flags/jobs.js";
@@ -30,6 +31,7 @@ const AREAS = [
   objectAreas,
   jobAreas,
   composeAreas,
+  composeCommandAreas,
   allocationAreas,
   nodeAreas,
   meshAreas,

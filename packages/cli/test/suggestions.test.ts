@@ -50,7 +50,7 @@ test.each([
 
 test.each([
   ["kv get a", "Consul's own command line"],
-  ["compose up", "steppe job run compose.yaml"],
+  ["compose pull", "steppe compose up -pull always"],
   ["migrate web", "takes no arguments"],
   ["constructor", "`steppe help` lists them"],
   ["delete ingress web", "`steppe help` lists them"],

@@ -86,4 +86,4 @@ describe("what commands show", () => {
 
 /** Commands with tests of their own. */
 const ELSEWHERE =
-  /^(tls |cluster |context |event stream|monitor|operator audit |operator raft pass-over|acl (auth-method|binding-rule|login)|login|setup (ingress|alerts|backup)|backup |volume move|host-agent|migrate|completion)/;
+  /^(compose |registry |port-forward|tls |cluster |context |event stream|monitor|operator audit |operator raft pass-over|acl (auth-method|binding-rule|login)|login|setup (ingress|alerts|backup)|backup |volume move|host-agent|migrate|completion)/;

@@ -20,6 +20,7 @@ import type { Gauge, HookProvider } from "./hooks/hook.js";
 import type { HookFactory, NodeContext } from "./hooks/node-context.js";
 import type { NodeRequest, NodeResponse, UPGRADED } from "./http/message.js";
 import { ImagePulls } from "./http/image-pulls.js";
+import { PortForwards } from "./http/port-forward.js";
 import { NodeApi, type NodeApiOptions } from "./http/node-api.js";
 import { findNodeNetworks, type NodeNetworks } from "./network/node-networks.js";
 import { agentNeeds } from "./node/agent-needs.js";
@@ -306,9 +307,9 @@ class NodeAgent implements Client {
     const onDiskFull = (): void => inBackground(monitors.disk.check());
     const allocations = new AllocationSet({ ...state, context, queue, keepTerminal, onDiskFull });
     const watch = followServers({ ...this.#options, ...contact, nodeId: identity.nodeId, allocations });
-    const shared = { backups, config, allocations, allocationsDirectory, clock, logger };
-    const http = makeNodeApi({ ...common, ...shared, ...contact, ...state, node, metadata, proof, volumes, hooks });
-    const monitors = createMonitors({ ...nodeContext, ...shared, registration, hooks, node, dataDir });
+    const shared = { backups, config, allocations, hooks, node };
+    const http = makeNodeApi({ ...nodeContext, ...shared, ...contact, ...state, metadata, proof, volumes });
+    const monitors = createMonitors({ ...nodeContext, ...shared, registration, dataDir });
     return { ...contact, ...state, ...logs, identity, node, consul, hooks, watch, allocations, ...http, ...monitors };
   }
 
@@ -415,8 +416,11 @@ const killLimitOf = (config: ClientConfig): { maxKillTimeoutMs: number; isKillLi
   isKillLimitSet: config.max_kill_timeout !== undefined,
 });
 
-interface NodeApiParts extends Omit<NodeApiOptions, "host" | "sampler" | "history" | "images" | "execDisabled"> {
-  drivers: NodeContext["drivers"];
+interface NodeApiParts extends Omit<
+  NodeApiOptions,
+  "host" | "sampler" | "history" | "images" | "ports" | "execDisabled"
+> {
+  networks: NodeContext["networks"];
   node: LiveNode;
   backups: NodeBackups;
   config: ClientConfig;
@@ -443,6 +447,7 @@ function makeNodeApi(options: NodeApiParts): Pick<Parts, "api" | "history" | "ba
     sampler: new UsageSampler(clock, coreMHz),
     history,
     images: new ImagePulls(options.drivers.get("docker"), clock),
+    ports: new PortForwards(options.networks),
     execDisabled: CLIENT.settle(config).disable_remote_exec,
   });
   return { api, history, backups: options.backups };

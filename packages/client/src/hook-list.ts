@@ -10,6 +10,7 @@ import { meshHook } from "./hooks/mesh/hook.js";
 import { networkHook } from "./hooks/network/hook.js";
 import type { HookFactory } from "./hooks/node-context.js";
 import { previousAllocationHook } from "./hooks/previous-allocation/hook.js";
+import { registryLoginHook } from "./hooks/registry-login/hook.js";
 import { secretsHook } from "./hooks/secrets/hook.js";
 import { servicesHook } from "./hooks/services/hook.js";
 import { taskApiHook } from "./hooks/task-api/hook.js";
@@ -35,6 +36,7 @@ export const HOOKS: readonly HookFactory[] = [
   httpsHook,
   vaultHook,
   secretsHook,
+  registryLoginHook,
   artifactsHook,
   templatesHook,
   databasesHook,

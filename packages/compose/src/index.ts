@@ -1,7 +1,15 @@
-export { type KeyPath, type LoadedProject, type LoadOptions, loadProject } from "./model/load-project.js";
+export { splitCommand } from "./model/command.js";
+export {
+  type KeyPath,
+  type LoadedProject,
+  type LoadOptions,
+  listedFiles,
+  loadProject,
+  loadProjectName,
+} from "./model/load-project.js";
 export type { Location, Problem } from "./model/problems.js";
 export type { Project } from "./model/project.js";
-export { nodeOf } from "./release/groups.js";
+export { groupsOf, nodeOf } from "./release/groups.js";
 export {
   type Decision,
   type DryRun,
@@ -20,10 +28,13 @@ export {
   type Wanted,
 } from "./release/model.js";
 export { nextStep, rehearse } from "./release/next-step.js";
-export { foreignJobReason } from "./release/refusals.js";
+export { ONE_OFF_META, oneOffJob, oneOffPrefix, type OneOffRequest, type OneOffSource } from "./release/one-off.js";
+export { foreignJobReason, isReleasedJob } from "./release/refusals.js";
+export { releasesOf } from "./release/releases.js";
+export { planRollback } from "./release/rollback.js";
 export { mayRunDatabase } from "./release/storage-places.js";
 export { missingVolumes, mountedVolumes } from "./release/storage.js";
-export type { KnownImage, Target } from "./translation/context.js";
+export { type KnownImage, type Target, taskNameOf } from "./translation/context.js";
 export { PULL_TIME_NS } from "./translation/pull-time.js";
 export { knownImagesOf, type PullPolicy } from "./translation/images.js";
 export {

@@ -121,6 +121,7 @@ export const errors = defineErrors({
   },
   actionForeign: { message: 'allocation "{id}" is not one of job "{jobID}"', status: 400 },
   actionNowhere: { message: 'no running allocation of job "{jobID}" has a running task "{task}"', status: 404 },
+  noPortForward: { message: "node {node} cannot forward ports: upgrade its agent", status: 400 },
   noWebSocket: { message: "websocket connection not found in context", status: 400 },
   cannotBeSpared: { message: "too many copies of the allocation's group are unavailable", status: 409 },
   allocationNotFound: { message: "allocation not found", status: 404 },

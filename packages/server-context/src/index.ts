@@ -26,3 +26,4 @@ export {
   requireAuthoritative,
 } from "./migration/imports.js";
 export { memberName, removePeer, transferLeadership } from "./cluster/peers.js";
+export { registryLoginOf } from "./registry-logins.js";

@@ -96,6 +96,13 @@ export * from "./defaults.js";
 export { warmRequestChecks } from "./decode/request-checks.js";
 export { comparableResources, type ComparableResources, singlePorts } from "./rules/comparable-resources.js";
 export { deepEqual, jobSpecEqual } from "./diff/equal.js";
+export {
+  hostOfLoginPath,
+  namesRegistry,
+  REGISTRY_LOGINS_PREFIX,
+  registryHostOf,
+  registryLoginPath,
+} from "./rules/jobs/registries.js";
 export { type CronSchedule, nextCron, parseCron } from "./rules/jobs/cron.js";
 export * from "./diff/job-diff.js";
 export { hasActiveSchedule, nextPeriodicLaunch } from "./rules/jobs/periodic.js";

@@ -25,6 +25,7 @@ const PARSE_NOTHING = `
   client/src/hooks/services/check-probes.ts
   client/src/name-server/detached-process.ts
   client/src/name-server/sockets.ts
+  client/src/network/namespace-connection.ts
   client/src/network/interface.ts
   client/src/network/namespace.ts
   client/src/network/run-program.ts

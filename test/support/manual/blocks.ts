@@ -68,6 +68,8 @@ export const PAGES = {
   ],
   /** test/system/compose/first-site.test.ts, on server-1 of a new cluster, with its own certificate authority. */
   compose: ["docs/guides/compose-to-https.md"],
+  /** test/release/compose/daily-guide.test.ts, on such a cluster. */
+  daily: ["docs/guides/compose-daily.md"],
   /** test/release/machines/wireguard.test.ts, on machines without a private network. */
   wireguard: ["docs/guides/wireguard.md"],
   /** test/release/backup/drill.test.ts, on server-1 of such a cluster, with a bucket on the desk. */

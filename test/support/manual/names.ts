@@ -3,6 +3,7 @@ import { SETTINGS } from "@steppe/agent/configuration";
 import { commands, CONNECTION_FLAGS } from "@steppe/cli";
 
 import { FLAGS as AGENT_FLAGS } from "../../../packages/cli/src/agent-command.js";
+import { ownName } from "../../../packages/cli/src/foreign-flags.js";
 
 interface Syntax {
   readonly flags: Readonly<Record<string, { readonly kind?: string; readonly help: string }>>;
@@ -41,7 +42,7 @@ function unknownInCall(line: string): string[] {
     const flag = flagOf(word);
     if (flag === undefined && command.rawArguments) break;
     if (flag === undefined || HELP_FLAGS.includes(flag)) continue;
-    const spec = command.flags[flag];
+    const spec = command.flags[ownName(command.flags, flag, undefined)];
     if (!spec) unknown.push(`${known} -${flag}`);
     else if (spec.kind !== "switch" && !word.includes("=") && !flagOf(rest[0] ?? "")) rest.shift();
   }

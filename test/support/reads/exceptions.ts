@@ -30,7 +30,7 @@ export const EXCEPTIONS: readonly Exception[] = [
   {
     reason: "It is an action, although its method is GET",
     rules: ["all"],
-    http: "collectAllocation collectNode execAllocation runJobAction getProfile",
+    http: "collectAllocation collectNode execAllocation forwardAllocationPort runJobAction getProfile",
   },
   {
     reason: "It only redirects, names a mistake in the path, or serves a static file",

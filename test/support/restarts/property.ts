@@ -18,7 +18,11 @@ export async function checkRestarts(options: { externalConsul: boolean; share: n
     await liveOn(life);
     // If a new hook is listed here, add a block that uses it to job.ts.
     // The ingress is a job of its own, whose agent test/release/https ends at each step.
-    const providers = [...HOOKS.map(({ name }) => name).filter((name) => name !== "httpsHook"), "csiHooks 2"];
+    // The registry's login has no step, and stores nothing.
+    const providers = [
+      ...HOOKS.map(({ name }) => name).filter((name) => name !== "httpsHook" && name !== "registryLoginHook"),
+      "csiHooks 2",
+    ];
     const unused = providers.filter((name) => !node.tried.some((line) => line.startsWith(`hook ${name}\t`)));
     expect(unused).toEqual(options.externalConsul ? ["meshHook"] : []);
     expect(node.cluster.agents.log("n")).not.toMatch(/\[ERROR\]|a bug in Steppe|orphaned|cannot stop a hook/);

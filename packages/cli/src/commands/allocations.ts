@@ -54,6 +54,12 @@ export const allocationCommands: readonly Command[] = [
     run: async (invocation) => (await import("../handlers/allocations/allocation-exec.js")).execAllocation(invocation),
   },
   {
+    name: "port-forward",
+    arguments: "JOB [GROUP] PORT",
+    summary: "brings a job's port to 127.0.0.1; PORT can be LOCAL:PORT",
+    run: async (invocation) => (await import("../handlers/allocations/port-forward.js")).forwardPort(invocation),
+  },
+  {
     name: "alloc fs",
     aliases: ["fs"],
     arguments: "ALLOC [PATH]",

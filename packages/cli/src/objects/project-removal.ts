@@ -28,6 +28,11 @@ export async function deleteValues(
 /** The variables go when no task can start again, and while the job still leads to them after an interruption. */
 export async function purgeProjectJob(invocation: Invocation, job: NamespacedId): Promise<void> {
   await invocation.api.request("deregisterJob", byId(job));
+  // The launches of a periodic job read its variables.
+  const query = { namespace: job.Namespace, prefix: `${job.ID}/` };
+  for (const child of await invocation.api.request("listJobs", { query }))
+    if (child.ParentID === job.ID && child.Status !== "dead")
+      await invocation.api.request("deregisterJob", byId(child));
   await deleteValues(invocation, job);
   await invocation.api.request("deregisterJob", byId(job, { purge: true }));
 }
@@ -44,7 +49,7 @@ export async function stopRestOfProject(
   // A batch job that has finished is the record that it need not run again, so only a purge removes it.
   for (const job of jobs.filter(({ ID, Status }) => ID !== project.ID && (purges || Status !== "dead"))) {
     await (purges ? purgeProjectJob(invocation, job) : api.request("deregisterJob", byId(job)));
-    invocation.note(`Job "${job.ID}" of the project ${purges ? "purged" : "stopped"}`);
+    if (!job.ParentID) invocation.note(`Job "${job.ID}" of the project ${purges ? "purged" : "stopped"}`);
   }
   const request = { path: statePath(project.ID), query: { namespace: project.Namespace } };
   // The stop has succeeded, also for a token that may not use variables.

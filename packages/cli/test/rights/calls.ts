@@ -33,6 +33,14 @@ function shownJob(stage: Stage) {
   return (shown ??= runningJob(stage, { group }));
 }
 
+async function project(stage: Stage): Promise<string> {
+  const id = newName("project");
+  const Tasks = [{ Name: "t", Driver: "raw_exec", Config: { command: "/bin/sleep", args: ["600"] } }];
+  const Update = { MaxParallel: 1, MinHealthyTime: 0, HealthCheck: "task_states" };
+  await runningJob(stage, { id, job: { Meta: { compose_project: id } }, group: { Update, Tasks } });
+  return `-p ${id}`;
+}
+
 const job = async (stage: Stage) => (await shownJob(stage)).job;
 const allocation = async (stage: Stage) => (await shownJob(stage)).allocation;
 const node = async ({ steppe }: Stage) => (await steppe.json("node status node-1")).ID as string;
@@ -106,6 +114,10 @@ export const CALLS: Record<string, MakeCall> = {
   "job action": async (stage) => `-i=false -job=${await job(stage)} -group=g -task=t hello`,
   "job rebalance": async (stage) => `-yes ${await job(stage)}`,
   "job scale": async (stage) => `-detach ${await registerJob(stage)} g 0`,
+  ...each(["compose ps", "compose releases", "compose logs", "compose restart", "compose down"], project),
+  "compose exec": async (stage) => `-i=false ${await project(stage)} t /bin/true`,
+  "port-forward": async (stage) => ({ words: `${await job(stage)} absent`, refusal: "no such port" }),
+  "registry logout": () => "registry.example.com",
   "alloc exec": async (stage) => `-i=false ${await allocation(stage)} /bin/true`,
   "deployment status": (stage) => first(stage, "job deployments"),
   "deployment unblock": async (stage) => ({ words: await canary(stage), refusal: "blocked" }),

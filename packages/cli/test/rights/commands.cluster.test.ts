@@ -61,6 +61,11 @@ const OTHERS = [
   "operator snapshot inspect",
   "backup env",
   "backup fetch-state",
+  // These need the policy of compose.md, with which test/release/compose/daily-commands.test.ts runs them.
+  "compose up",
+  "compose run",
+  "compose rollback",
+  "registry login",
   // These need a management token.
   "backup restore-cluster",
   "namespace apply",

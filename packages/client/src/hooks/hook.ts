@@ -1,5 +1,13 @@
 // The contract between the runners and the hooks. `hook-list.ts` in the package's root lists the hooks in their order.
-import type { Driver, TaskDirectories, TaskGpus, TaskHandle, TaskMount, TaskNetwork } from "@steppe/drivers";
+import type {
+  Driver,
+  TaskConfig,
+  TaskDirectories,
+  TaskGpus,
+  TaskHandle,
+  TaskMount,
+  TaskNetwork,
+} from "@steppe/drivers";
 import type { TaskOwner } from "@steppe/linux";
 import type { Allocation, AllocNetworkStatus, MetricName, Node, Task, TaskGroup, TaskState } from "@steppe/structs";
 
@@ -131,6 +139,7 @@ export interface TaskHook extends Hook {
   readonly network?: TaskNetwork | undefined;
   /** The resolv.conf of a task in the host's network. */
   readonly resolverFile?: string;
+  readonly registryLogin?: TaskConfig["registryLogin"];
   readonly credentials?: TaskCredentials;
   readonly secretSource?: SecretSource;
   /** The task event that reports a failure before a start. The default is "Setup Failure". */

@@ -63,7 +63,9 @@ class ExecSession {
       ping.clear();
       this.#process?.kill();
     });
-    const started = await this.#options.start();
+    socket.pause();
+    const started = await this.#options.start().finally(() => socket.resume());
+    for (const event of ["drain", "finish", "close"]) started.stdin.on(event, () => socket.resume());
     this.#process = started;
     if (socket.readyState !== socket.OPEN) return started.kill();
     for (const frame of this.#early.splice(0)) this.#handle(frame);
@@ -71,15 +73,18 @@ class ExecSession {
     const code = await started.exited;
     await this.#send({ exited: true, result: { exit_code: code } });
     socket.close(NORMAL_CLOSURE);
+    socket.resume();
   }
 
   #ping(): void {
-    if (!this.#alive) return this.#socket.terminate();
-    this.#alive = false;
+    if (!this.#alive && !this.#socket.isPaused) return this.#socket.terminate();
+    // A paused socket reads no pong.
+    this.#alive = this.#socket.isPaused;
     this.#socket.ping();
   }
 
   #receive(data: Buffer): void {
+    this.#alive = true;
     // Clients that cannot set headers send their token as the first message. The caller of `serveExec` has checked it.
     if (this.#handshake) {
       this.#handshake = false;
@@ -101,6 +106,8 @@ class ExecSession {
     const process = this.#process;
     if (!process) return;
     if (typeof stdin?.data === "string" && stdin.data !== "") process.stdin.write(Buffer.from(stdin.data, "base64"));
+    // Back-pressure: a dump that is piped into a slow command stays with the client.
+    if (process.stdin.writableNeedDrain && process.stdin.writableLength > MESSAGE_BYTES_MAX) this.#socket.pause();
     if (stdin?.close === true) process.stdin.end();
     const { height = 0, width = 0 } = size ?? {};
     if (isDimension(height) && isDimension(width)) {

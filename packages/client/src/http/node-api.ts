@@ -1,5 +1,6 @@
 import * as path from "node:path";
 
+import type { Driver } from "@steppe/drivers";
 import { type Clock, formatDuration, inBackground, type Logger, must, NS_PER_MS, pause } from "@steppe/shared";
 import type { Node } from "@steppe/structs";
 
@@ -37,6 +38,7 @@ import {
   UPGRADED,
 } from "./message.js";
 import { type AllocationEndpoint, matchNodePath, type NodeEndpoint } from "./node-endpoints.js";
+import type { PortForwards } from "./port-forward.js";
 import { volumeOperations } from "./volume-operations.js";
 
 export interface NodeApiOptions {
@@ -50,6 +52,8 @@ export interface NodeApiOptions {
   readonly volumes: HostVolumes;
   readonly backups: Pick<NodeBackups, "slots">;
   readonly images: ImagePulls;
+  readonly ports: PortForwards;
+  readonly drivers: ReadonlyMap<string, Driver>;
   readonly hooks: readonly HookProvider[];
   readonly sampler: UsageSampler;
   readonly history: UsageHistory;
@@ -98,6 +102,10 @@ export class NodeApi {
       restartAllocation: restart,
       signalAllocation: signal,
       execAllocation: (runner, request) => this.#exec(runner, request),
+      forwardAllocationPort: (runner, request) => {
+        if (options.execDisabled) throw errors.execDisabled();
+        return options.ports.serve(runner, request);
+      },
       collectAllocation: async (runner) => {
         if (!(await options.allocations.collect(runner.id))) throw errors.stillRunning();
         return jsonResponse({ Index: 0 });
@@ -261,13 +269,20 @@ export class NodeApi {
     const task = runner.tasks.get(name);
     if (name === "") throw errors.taskNameMissing();
     if (task === undefined) throw errors.unknownTask({ task: name });
+    const handshake = boolOf(request, "ws_handshake");
+    if (boolOf(request, "attach")) {
+      const attach = this.#options.drivers.get("docker")?.findAttachment?.(runner.id, name);
+      if (attach === undefined) throw errors.notAttachable({ task: name });
+      const detaches = boolOf(request, "detach");
+      await serveExec(request.upgrade, { start: () => attach({ detaches }), handshake, logger });
+      return UPGRADED;
+    }
     const { handle } = task;
     if (handle === undefined) throw errors.taskNotRunning();
     if (!("exec" in handle)) throw errors.execUnsupported({ task: name });
     const action = request.query.get("action") || undefined;
     const command = action === undefined ? commandOf(request) : actionCommand(runner, name, action);
     const tty = boolOf(request, "tty");
-    const handshake = boolOf(request, "ws_handshake");
     const beganMs = clock.monotonicMs();
     const start = async () => {
       const started = await must(

@@ -22,6 +22,7 @@ export const ALLOCATION_ENDPOINTS = [
   "restartAllocation",
   "signalAllocation",
   "execAllocation",
+  "forwardAllocationPort",
   "collectAllocation",
 ] as const satisfies readonly EndpointName[];
 

@@ -325,6 +325,7 @@ export class TaskSetup implements TaskContext {
       network: this.#hooks.all.find((hook) => hook.network)?.network,
       resolverFile: this.#hooks.all.find((hook) => hook.resolverFile)?.resolverFile,
       gpus: this.#hooks.all.find((hook) => hook.gpus)?.gpus,
+      registryLogin: this.#hooks.all.find((hook) => hook.registryLogin)?.registryLogin,
       dns: taskDns(this.group, task, (text) => environment.interpolate(text)),
       mounts: [],
       namespace: allocation.Namespace,

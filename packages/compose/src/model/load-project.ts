@@ -1,4 +1,4 @@
-import { basename } from "node:path";
+import { basename, delimiter } from "node:path";
 
 import { compareTexts } from "@steppe/shared";
 
@@ -18,6 +18,7 @@ import {
   type Entries,
   entriesOf,
   holdsInterpolation,
+  itemsOf,
   type KeyPath,
   type Node,
   textOf,
@@ -42,6 +43,8 @@ export interface LoadOptions {
   readonly envFiles?: readonly string[] | undefined;
   /** Replaces `COMPOSE_PROFILES`, unless it is empty. */
   readonly profiles?: readonly string[] | undefined;
+  /** A service whose profiles are active too. */
+  readonly service?: string | undefined;
   /** Wins over `COMPOSE_PROJECT_NAME`, `name` and the directory's name. */
   readonly projectName?: string | undefined;
   /** Reads a file that the project names, or returns undefined if there is none. By default from the disk. */
@@ -90,24 +93,70 @@ export function loadProject(options: LoadOptions): LoadedProject {
   };
 }
 
-function readProject(options: LoadOptions, report: Report): Node {
+/** Reads only the project's name, so that a variable which the services need does not have to be set. */
+export function loadProjectName(options: LoadOptions): { name: string; problems: readonly Problem[] } {
+  const report = new Report();
+  try {
+    return { name: readHead(options, report).projectName, problems: report.problems };
+  } catch (error) {
+    if (!(error instanceof FatalProblem)) throw error;
+    return { name: "", problems: [error.problem] };
+  }
+}
+
+/** The files that `COMPOSE_FILE` names, in the process or in an env file. The loader reports an env file's problems. */
+export function listedFiles(options: Omit<LoadOptions, "content" | "file">): string[] {
+  try {
+    // A pipe can be read only once.
+    const variables = readVariables({ ...options, file: "", readFile: readRegularFile }, new Report());
+    return (
+      variables
+        .lookUp("COMPOSE_FILE")
+        ?.split(variables.lookUp("COMPOSE_PATH_SEPARATOR") || delimiter)
+        .filter(Boolean) ?? []
+    );
+  } catch (error) {
+    if (!(error instanceof FatalProblem)) throw error;
+    return [];
+  }
+}
+
+function readVariables(options: Omit<LoadOptions, "content">, report: Report): Variables {
   const { file, directory, environment, envFiles = [] } = options;
   const { readFile = (path) => (envFiles.includes(path) ? readFileOrPipe(path) : readRegularFile(path)) } = options;
-  const files = new ProjectFiles(report);
-  const documents = [options, ...(options.overrides ?? [])].map((each) => files.parse(each.content, each.file));
   const variables = new Variables({ file, directory, environment, readFile }, report);
   variables.readProjectFiles(envFiles, { file, line: 1 });
+  return variables;
+}
+
+interface Head extends Record<"givenName" | "projectName", string> {
+  readonly files: ProjectFiles;
+  readonly documents: Node[][];
+  readonly variables: Variables;
+}
+
+function readHead(options: LoadOptions, report: Report): Head {
+  const { file, directory } = options;
+  const files = new ProjectFiles(report);
+  const documents = [options, ...(options.overrides ?? [])].map((each) => files.parse(each.content, each.file));
+  const variables = readVariables(options, report);
   const givenName = readName(options, documents.flat(), variables);
   const projectName = givenName || normalizeName(basename(directory));
   if (projectName === "")
     report.refuse({ file, line: 1 }, "The directory's name cannot be the project's. Add a line `name: NAME`.");
   variables.set("COMPOSE_PROJECT_NAME", projectName);
+  return { files, documents, variables, givenName, projectName };
+}
 
+function readProject(options: LoadOptions, report: Report): Node {
+  const { file } = options;
+  const { files, documents, variables, givenName, projectName } = readHead(options, report);
   const root = files.read(documents, variables) ?? { file, line: 1, value: new Map<string, Node>() };
   const variablesOf = (kind: string, name: string): Variables => files.includedVariables(kind, name) ?? variables;
   const all = entriesOf(childOf(root, "services"));
 
   const profiles = activeProfiles(options, variables);
+  for (const profile of itemsOf(childOf(all.get(options.service ?? ""), "profiles"))) profiles.add(textOf(profile));
   const services: Entries = new Map();
   for (const [name, service] of all) {
     if (service.isOmitted === true || !isActive(service, profiles)) continue;

@@ -66,7 +66,7 @@ export const hasSameData = (a: TaskGroup, b: TaskGroup): boolean =>
   deepEqual([writtenPlaces(a), nodeOf(a)], [writtenPlaces(b), nodeOf(b)]);
 
 /** The images' names, with every other setting that chooses an image. */
-const imageSettingsOf = ({ Tasks }: TaskGroup): string[] =>
+export const imageSettingsOf = ({ Tasks }: TaskGroup): string[] =>
   Tasks.flatMap(({ Config }) => Object.entries(Config ?? {}))
     .filter(([key]) => key.startsWith("image"))
     .map((entry) => JSON.stringify(entry));

@@ -26,6 +26,8 @@ export interface ReleaseOptions {
   readonly preservesCounts?: boolean;
   readonly preservesResources?: boolean;
   readonly isNamedAfterDirectory?: boolean;
+  /** The jobs are from this version of the main job, and not from a file. */
+  readonly rollbackTo?: number;
 }
 
 export interface Wanted {
@@ -80,7 +82,8 @@ export interface Observed {
   /** Empty for a token that may not read nodes. */
   readonly nodes: readonly { readonly ID: string; readonly Name: string }[];
   /** The jobs whose IDs could be those of the project. */
-  readonly nearJobs: readonly Pick<JobListStub, "ID" | "Meta">[];
+  readonly nearJobs: readonly (Pick<JobListStub, "ID" | "Meta"> &
+    Partial<Pick<JobListStub, "ParentID" | "Periodic">>)[];
   /** By ID: the main job and the file's batch jobs, if they exist. */
   readonly jobs: ReadonlyMap<string, ObservedJob>;
 }

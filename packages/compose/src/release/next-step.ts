@@ -5,7 +5,8 @@ import { canonicalizeJob, decodeJob } from "@steppe/structs";
 
 import type { Decision, DryRun, JobToRegister, Memory, Note, Observed, Response, Step, Wanted } from "./model.js";
 import { awaitEarlierRuns, runOnce } from "./one-shots.js";
-import { announceRemovals, checkFile, checkWithServers, removedJobs } from "./refusals.js";
+import { announceRemovals, checkFile, checkJobs, checkWithServers, removedJobs } from "./refusals.js";
+import { registerSchedule } from "./schedules.js";
 import { Situation, type Stage } from "./situation.js";
 import { prepareStorage } from "./storage.js";
 import { handOverDomains, releaseAll, releaseNeeds, shareVolumes } from "./versions.js";
@@ -15,20 +16,22 @@ const purgeRemovedJobs: Stage = (situation) => {
   return jobID === undefined ? undefined : { kind: "purge", jobID, summary: `Remove the job "${jobID}"` };
 };
 
-function stagesOf({ translation: { main, oneShots }, options }: Wanted): Stage[] {
+function stagesOf({ translation: { main, oneShots, schedules }, options }: Wanted): Stage[] {
+  const first =
+    options.rollbackTo === undefined
+      ? [checkFile, checkWithServers, announceRemovals, prepareStorage]
+      : [checkJobs, checkWithServers];
   const earlier = oneShots.filter(({ isBeforeRelease }) => isBeforeRelease);
   const later = oneShots.filter(({ isBeforeRelease }) => !isBeforeRelease);
   return [
-    checkFile,
-    checkWithServers,
-    announceRemovals,
-    prepareStorage,
+    ...first,
     awaitEarlierRuns,
     ...(main ? [shareVolumes] : []),
     ...earlier.flatMap((oneShot) => [releaseNeeds(oneShot), runOnce(oneShot, true)]),
     handOverDomains,
     releaseAll,
     ...later.map((oneShot) => runOnce(oneShot, !options.detaches || oneShot !== later.at(-1))),
+    ...schedules.map(registerSchedule),
     purgeRemovedJobs,
   ];
 }

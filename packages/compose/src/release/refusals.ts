@@ -16,6 +16,7 @@ import { jobsOf, type Translation } from "../translation/translate.js";
 import { faultsOf } from "./databases.js";
 import { imagesOf, isSameGroup, named, namesOf, nodeOf, repositoryOf, volumesOf } from "./groups.js";
 import type { Observed, Risk, Step } from "./model.js";
+import { ONE_OFF_META } from "./one-off.js";
 import type { Situation, Stage } from "./situation.js";
 import { registeredPlaces, registeredServer } from "./storage-places.js";
 import { hasVolume, mayHaveData, type Mount, mountsOf, oldDatabasePlaces, oldMounts } from "./storage-record.js";
@@ -34,10 +35,16 @@ export function foreignJobReason(translation: Translation, nearJobs: Observed["n
   return foreign && `the job "${foreign.ID}" exists, and is no part of this project: ${RENAME}`;
 }
 
-/** The project's jobs that the file no longer has. */
+/** Whether a release has registered the job, unlike a scheduled launch or a one-off command. */
+export const isReleasedJob = ({ Meta, ParentID }: Observed["nearJobs"][number], project: string): boolean =>
+  Meta?.[PROJECT_META] === project && !ParentID && Meta[ONE_OFF_META] === undefined;
+
+/** The project's jobs that the file no longer has. A rollback keeps the records of migrations. */
 export function removedJobs({ wanted, observed, name }: Situation): string[] {
   const ids = jobsOf(wanted.translation).map(({ job }) => job.ID);
-  return observed.nearJobs.flatMap(({ ID, Meta }) => (Meta?.[PROJECT_META] === name && !ids.includes(ID) ? ID : []));
+  return observed.nearJobs
+    .filter((job) => isReleasedJob(job, name) && (wanted.options.rollbackTo === undefined || job.Periodic))
+    .flatMap(({ ID }) => (ids.includes(ID) ? [] : ID));
 }
 
 const RULES: Readonly<Record<Exclude<Risk, "shared-domain">, (situation: Situation) => string | undefined>> = {
@@ -51,15 +58,23 @@ const RULES: Readonly<Record<Exclude<Risk, "shared-domain">, (situation: Situati
 
 const withFlag = (risk: string, reason: string): string => `${reason}. If it is intended, add -allow ${risk}`;
 
-export const checkFile: Stage = (situation) => {
+/** What no flag allows. */
+export const checkJobs: Stage = (situation) => {
   const { wanted, observed, main, name } = situation;
-  const { allows = [], checkIndex } = wanted.options;
+  const { checkIndex } = wanted.options;
   const index = main.versions[0]?.JobModifyIndex ?? 0;
   const reason =
     foreignJobReason(wanted.translation, observed.nearJobs) ?? otherProject(situation) ?? lockedVolume(situation);
   if (reason !== undefined) return refuse(reason);
   if (checkIndex !== undefined && wanted.translation.main && index !== checkIndex)
     return refuse(`the job "${name}" has the modify index ${index}, not ${checkIndex}: nothing was changed`);
+  return undefined;
+};
+
+export const checkFile: Stage = (situation) => {
+  const { allows = [] } = situation.wanted.options;
+  const refusal = checkJobs(situation);
+  if (refusal) return refusal;
   const risks = Object.entries(RULES).flatMap(([risk, rule]) => {
     const found = allows.includes(risk as Risk) ? undefined : rule(situation);
     return found === undefined ? [] : withFlag(risk, found);

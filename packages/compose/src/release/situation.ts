@@ -1,5 +1,6 @@
 import type { ComposeRelease, Job, TaskGroup } from "@steppe/structs";
 
+import { REVISION_META } from "../translation/translate.js";
 import { canonicalGroups, named, namesOf } from "./groups.js";
 import type { Memory, Observed, ObservedJob, Response, Step, Wanted } from "./model.js";
 import { Watch } from "./watch.js";
@@ -33,12 +34,16 @@ export class Situation extends Watch {
 
   get release(): ComposeRelease {
     const { own, groups, wanted } = this;
+    const { rollbackTo } = wanted.options;
+    const schedules = wanted.translation.schedules.map(({ job }) => [job.ID, job.Meta[REVISION_META] ?? ""] as const);
     return {
       Released: own.released ?? [],
       Leaving: namesOf(this.running?.TaskGroups ?? []).filter((name) => !named(groups, name)),
       DownBefore: own.downBefore ?? [],
       PauseOnFailure: namesOf(groups.filter(({ Update }) => !Update?.AutoRevert)),
       RollBackOnFailure: namesOf(groups).filter((name) => wanted.translation.traits.get(name)?.asksForRollback),
+      ...(schedules.length > 0 && { Schedules: Object.fromEntries(schedules) }),
+      ...(rollbackTo !== undefined && { RollbackTo: rollbackTo }),
     };
   }
 

@@ -6,7 +6,13 @@ import { registeredFiles } from "../translation/file-copies.js";
 import { knownImagesOf } from "../translation/images.js";
 import { revealed } from "../translation/values.js";
 import { repositoryOf } from "./groups.js";
-import type { Situation } from "./situation.js";
+import type { Observed } from "./model.js";
+
+/** The registered job's variables, and the groups that are to replace its own. */
+interface Known {
+  readonly observed: Pick<Observed, "values">;
+  readonly groups: readonly TaskGroup[];
+}
 
 interface RegisteredConfig extends Partial<Record<"entrypoint" | "args" | "volumes", string[]>> {
   readonly image?: string;
@@ -15,10 +21,10 @@ interface RegisteredConfig extends Partial<Record<"entrypoint" | "args" | "volum
 }
 
 /** `Traits.databasePlaces` of a group that is registered. 0.2.0 has kept no other record of them. */
-export function registeredPlaces(situation: Situation, group: TaskGroup): [string, string][] {
+export function registeredPlaces(known: Known, group: TaskGroup): [string, string][] {
   const written = writtenPlaces(group);
   if (written.length === 0) return [];
-  return group.Tasks.flatMap((task) => taskPlaces(situation, group, task)).filter(([place]) => written.includes(place));
+  return group.Tasks.flatMap((task) => taskPlaces(known, group, task)).filter(([place]) => written.includes(place));
 }
 
 /** Whether `registeredServer` may need the task's copied files. */
@@ -28,7 +34,7 @@ export function mayRunDatabase(group: TaskGroup, task: Task): boolean {
 }
 
 export function registeredServer(
-  { observed, groups }: Situation,
+  { observed, groups }: Known,
   group: TaskGroup,
   task: Task,
 ): DatabaseServer | undefined {
@@ -53,10 +59,10 @@ export function registeredServer(
   return databaseServerOf({ service, image: image && { ...image, DataDirectory } }, files);
 }
 
-function taskPlaces(situation: Situation, group: TaskGroup, task: Task): [string, string][] {
+function taskPlaces(known: Known, group: TaskGroup, task: Task): [string, string][] {
   const config = (task.Config ?? {}) as RegisteredConfig;
-  const reveal = (text = ""): string => revealed(text, task, situation.observed.values ?? []);
-  const directory = registeredServer(situation, group, task)?.directory;
+  const reveal = (text = ""): string => revealed(text, task, known.observed.values ?? []);
+  const directory = registeredServer(known, group, task)?.directory;
   if (directory === undefined) return [];
   return placesOf(directory, [
     ...(task.VolumeMounts ?? []).map(({ Volume, Destination }) => [Volume, reveal(Destination)]),

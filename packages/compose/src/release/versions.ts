@@ -1,6 +1,6 @@
 // The stages that register a version of the main job, and follow it.
 import { must } from "@steppe/shared";
-import { findGroup, type Job, type TaskGroup } from "@steppe/structs";
+import { deepEqual, findGroup, type Job, type TaskGroup } from "@steppe/structs";
 
 import { jobsOf, type NamedGroup, type OneShot } from "../translation/translate.js";
 import { copiesOf, deploymentOf, isHealthy, lacksCopies } from "./copies.js";
@@ -21,8 +21,10 @@ import {
 import { isSafeReturn, runningGroups } from "./history.js";
 import type { JobToRegister, Step } from "./model.js";
 import { lastRunOf } from "./one-shots.js";
+import { releaseOf } from "./releases.js";
 import { followRevert } from "./revert.js";
 import { judgeVersion } from "./rollout.js";
+import { outdatedSchedules } from "./schedules.js";
 import type { Situation, Stage } from "./situation.js";
 
 interface Goal {
@@ -99,9 +101,10 @@ function reach(situation: Situation, goalOf: () => Goal): Step | undefined {
 const changedByOthers = (situation: Situation): Step =>
   situation.end(1, `Job "${situation.name}" was stopped or changed by somebody else`);
 
-function mayDetach({ wanted: { options, translation } }: Situation): boolean {
+function mayDetach(situation: Situation): boolean {
+  const { options, translation } = situation.wanted;
   const isNeeded = translation.oneShots.some(({ isBeforeRelease, needs }) => !isBeforeRelease && needs.length > 0);
-  return options.detaches === true && !isNeeded;
+  return options.detaches === true && !isNeeded && outdatedSchedules(situation).length === 0;
 }
 
 const hasAutoRevert = ({ TaskGroups }: Job): boolean => TaskGroups.some(({ Update }) => Update?.AutoRevert);
@@ -166,7 +169,11 @@ function begin(situation: Situation, { released, reason }: Goal): Step | undefin
   const unchanged = groups.filter((group) => isSameGroup(group, findGroup(running, group.Name)));
   own.downBefore = namesOf(unchanged).filter((name) => lacksCopies(main, name));
   const isUnchanged = running && !hasFailed && areSameGroups(groups, running.TaskGroups);
-  const revert = isUnchanged ? keptRevert(situation, running) : { release: situation.release };
+  const IsPartial = !areSameGroups(groups, situation.groups);
+  const release = { ...situation.release, ...(IsPartial && { IsPartial }) };
+  // A change of a schedule alone is a release too, or a rollback would pass over it.
+  const isSame = isUnchanged && deepEqual(releaseOf(main.versions, running)?.Schedules ?? {}, release.Schedules ?? {});
+  const revert = isSame ? keptRevert(situation, running) : { release };
   const adapted = groups.map((group) => withCanaries(situation, group));
   return register(situation, registration(situation, adapted, reason ?? "Release the services", revert));
 }

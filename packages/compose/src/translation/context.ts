@@ -76,10 +76,8 @@ export class Subject {
     return this.context.loaded.isInterpolated(["services", this.name, ...path]);
   }
 
-  /** A task's name is a directory's name beside `alloc`, a key in stored rows, and the start of a container's name. */
   get taskName(): string {
-    const isUsable = /^[a-z0-9]/i.test(this.name) && this.name !== "alloc" && !isReservedName(this.name);
-    return isUsable ? this.name : `service-${this.name}`;
+    return taskNameOf(this.name);
   }
 
   /** Undefined until a node has described the image. */
@@ -95,6 +93,10 @@ export class Subject {
     return this.context.loaded.locate(["services", this.name, ...path]);
   }
 }
+
+/** A task's name is a directory's name beside `alloc`, a key in stored rows, and the start of a container's name. */
+export const taskNameOf = (service: string): string =>
+  /^[a-z0-9]/i.test(service) && service !== "alloc" && !isReservedName(service) ? service : `service-${service}`;
 
 export const seconds = (count: number): number => count * NS_PER_SECOND;
 

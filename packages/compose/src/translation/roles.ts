@@ -3,6 +3,7 @@ import { quoted } from "../model/problems.js";
 import type { Dependency, Service } from "../model/project.js";
 import { type Context, Subject } from "./context.js";
 import { databaseDirectory } from "./databases.js";
+import { isScheduled } from "./schedule.js";
 
 /** The services of one group. */
 export interface Unit {
@@ -90,6 +91,7 @@ function joinedService({ network_mode: mode }: Service, all: readonly Subject[])
 
 function runsOnce(subject: Subject, all: readonly Subject[]): boolean {
   const { name, service } = subject;
+  if (isScheduled(subject)) return true;
   const conditions = all.map((other) => other.service.depends_on?.[name]?.condition);
   const { mode = "", restart_policy: policy } = service.deploy ?? {};
   if (conditions.includes("service_completed_successfully") || mode.endsWith("-job")) return true;

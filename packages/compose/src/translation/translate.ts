@@ -9,6 +9,7 @@ import { checkKeys } from "./keys.js";
 import { mountsOf, volumeName } from "./mounts.js";
 import { aliasesOf, checkNetworks } from "./network.js";
 import { prerequisites, type Unit, unitsOf } from "./roles.js";
+import { isScheduled, scheduleOf } from "./schedule.js";
 import { domainsOf } from "./services.js";
 import { type Member, translateTask } from "./task.js";
 import { type Traits, traitsOf } from "./traits.js";
@@ -62,6 +63,8 @@ export interface Translation {
   readonly main: ProjectJob | undefined;
   /** Each after those that it waits for. */
   readonly oneShots: readonly OneShot[];
+  /** The periodic jobs of the services with `x-schedule`. */
+  readonly schedules: readonly ProjectJob[];
   readonly storage: Storage;
   /** By the name of each group of the main job. */
   readonly traits: ReadonlyMap<string, Traits>;
@@ -78,7 +81,14 @@ export function translateProject(loaded: LoadedProject, directory: string, targe
   const context: Context = { loaded, project, directory, target, report: new Report(), anonymous: [] };
   const { problems, warnings } = context.report;
   const storage = storageOf(context, new Map());
-  let jobs: Jobs = { main: undefined, oneShots: [], storage, traits: new Map(), pullPolicies: new Map() };
+  let jobs: Jobs = {
+    main: undefined,
+    oneShots: [],
+    schedules: [],
+    storage,
+    traits: new Map(),
+    pullPolicies: new Map(),
+  };
   try {
     checkProject(context);
     jobs = translateUnits(context, unitsOf(context));
@@ -96,13 +106,14 @@ export function translateProject(loaded: LoadedProject, directory: string, targe
 }
 
 /** All jobs, in the order in which a release runs them. */
-export const jobsOf = ({ main, oneShots }: Translation): ProjectJob[] => [
+export const jobsOf = ({ main, oneShots, schedules }: Translation): ProjectJob[] => [
   ...oneShots.filter(({ isBeforeRelease }) => isBeforeRelease),
   ...(main ? [main] : []),
   ...oneShots.filter(({ isBeforeRelease }) => !isBeforeRelease),
+  ...schedules,
 ];
 
-type Jobs = Pick<Translation, "main" | "oneShots" | "storage" | "traits" | "pullPolicies">;
+type Jobs = Pick<Translation, "main" | "oneShots" | "schedules" | "storage" | "traits" | "pullPolicies">;
 
 function checkProject(context: Context): void {
   const { loaded, project, report } = context;
@@ -138,8 +149,18 @@ function translateUnits(context: Context, units: readonly Unit[]): Jobs {
   };
   const services = units.filter(({ runsOnce }) => !runsOnce);
   const beforeRelease = new Set(services.flatMap((unit) => [...prerequisites(unit)]));
-  const oneShots = units
-    .filter(({ runsOnce, owner }) => runsOnce && owner.replicas > 0)
+  const batch = units.filter(({ runsOnce, owner }) => runsOnce && owner.replicas > 0);
+  const schedules = batch
+    .filter(({ owner }) => isScheduled(owner))
+    .map((unit) => {
+      // A job cannot become periodic, so the ID differs from that of a service that runs once.
+      const { job, variables } = jobOf(safeName(`${name}-${unit.owner.name}-schedule`, JOB_ID_MAX), "batch", [unit]);
+      job.Periodic = scheduleOf(unit.owner, traitsOf(unit, members.get(unit) ?? []).databasePlaces.size > 0);
+      job.Meta[REVISION_META] = digest(JSON.stringify(job), 16);
+      return { job, variables };
+    });
+  const oneShots = batch
+    .filter(({ owner }) => !isScheduled(owner))
     .map((unit): OneShot => {
       const service = unit.owner.name;
       const { job, variables } = jobOf(safeName(`${name}-${service}`, JOB_ID_MAX), "batch", [unit]);
@@ -161,7 +182,7 @@ function translateUnits(context: Context, units: readonly Unit[]): Jobs {
   const traits = new Map(services.map((unit) => [unit.name, traitsOf(unit, members.get(unit) ?? [])]));
   const subjects = units.flatMap((unit) => unit.members);
   const pullPolicies = new Map(subjects.map((subject) => [subject.taskName, pullPolicyOf(subject)]));
-  return { main, oneShots, storage: storageOf(context, members), traits, pullPolicies };
+  return { main, oneShots, schedules, storage: storageOf(context, members), traits, pullPolicies };
 }
 
 function membersOf({ members, owner, runsOnce }: Unit, taken: Set<string>): Member[] {

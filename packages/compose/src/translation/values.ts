@@ -35,6 +35,7 @@ export class Values {
     private readonly jobID: string,
     private readonly owner: string,
     private readonly key: string,
+    private readonly block = "values",
   ) {}
 
   /** `name` tells the reader of the job and of a plan what the text is, such as `environment.DATABASE_URL`. */
@@ -54,7 +55,7 @@ export class Values {
   /** A reference that the node replaces with the text. The node does not look into the result again. */
   hide(name: string, text: string): string {
     return this.store(name, text)
-      .map(({ variable, item }) => `\${secret.${blockName(variable)}.${item}}`)
+      .map(({ variable, item }) => `\${secret.${blockName(this.block, variable)}.${item}}`)
       .join("");
   }
 
@@ -75,7 +76,11 @@ export class Values {
   }
 
   secretBlocks(): NonNullable<TaskInput["Secrets"]> {
-    return this.variables().map(({ path }, index) => ({ Name: blockName(index), Provider: "nomad", Path: path }));
+    return this.variables().map(({ path }, index) => ({
+      Name: blockName(this.block, index),
+      Provider: "nomad",
+      Path: path,
+    }));
   }
 
   #freeName(wanted: string): string {
@@ -86,7 +91,7 @@ export class Values {
   }
 }
 
-const blockName = (index: number): string => (index === 0 ? "values" : `values${index + 1}`);
+const blockName = (first: string, index: number): string => (index === 0 ? first : `${first}${index + 1}`);
 
 /** Undoes `Values.hide` in a text of the task. A reference to a variable that is not given stays. */
 export const revealed = (text: string, { Secrets }: Task, variables: readonly Variable[]): string =>

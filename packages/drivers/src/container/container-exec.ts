@@ -1,3 +1,4 @@
+import type { Socket } from "node:net";
 import { PassThrough } from "node:stream";
 
 import { inBackground, sleep, systemClock } from "@steppe/shared";
@@ -38,7 +39,36 @@ export async function startContainerExec(
     },
   });
   const path = `/exec/${id}/start`;
-  const { socket, head } = await engine.hijack({ method: "POST", path, body: { Detach: false, Tty: tty } });
+  const { socket, stdout, stderr, closed } = await openStreams(
+    engine,
+    { path, body: { Detach: false, Tty: tty } },
+    tty,
+  );
+  const inspect = () => engine.json<ExecState>({ path: `/exec/${id}/json` });
+  return {
+    stdin: socket,
+    stdout,
+    stderr,
+    exited: closed.then(() => exitCode(inspect)).finally(() => socket.destroy()),
+    resize: async ({ height, width }) => {
+      await engine.json({ method: "POST", path: `/exec/${id}/resize?h=${height}&w=${width}` });
+    },
+    kill: () => inBackground(killCommand(inspect, containerId).finally(() => socket.destroy())),
+  };
+}
+
+export interface ContainerStreams extends Pick<ExecProcess, "stdout" | "stderr"> {
+  readonly socket: Socket;
+  readonly closed: Promise<void>;
+}
+
+/** Sends a request whose connection then carries the input and output of a process. */
+export async function openStreams(
+  engine: Engine,
+  request: { path: string; body?: object },
+  tty: boolean,
+): Promise<ContainerStreams> {
+  const { socket, head } = await engine.hijack({ method: "POST", ...request });
   // Bytes that were read together with the response headers belong to the output.
   if (head.length > 0) socket.unshift(head);
   // A broken connection is treated as the command's exit, and its exit code is then requested.
@@ -51,17 +81,7 @@ export async function startContainerExec(
     socket.once("end", resolve);
     socket.once("close", resolve);
   });
-  const inspect = () => engine.json<ExecState>({ path: `/exec/${id}/json` });
-  return {
-    stdin: socket,
-    stdout,
-    stderr,
-    exited: closed.then(() => exitCode(inspect)).finally(() => socket.destroy()),
-    resize: async ({ height, width }) => {
-      await engine.json({ method: "POST", path: `/exec/${id}/resize?h=${height}&w=${width}` });
-    },
-    kill: () => inBackground(killCommand(inspect, containerId).finally(() => socket.destroy())),
-  };
+  return { socket, stdout, stderr, closed };
 }
 
 async function demultiplex(source: AsyncIterable<Buffer>, stdout: PassThrough, stderr: PassThrough): Promise<void> {

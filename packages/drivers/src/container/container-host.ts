@@ -75,6 +75,7 @@ export interface ContainerOptions {
   readonly imageId?: string | undefined;
   /** An exit with 0 ends the task for good, also in a service. */
   readonly endsOnSuccess?: boolean;
+  readonly beforeStart?: (containerId: string) => Promise<void>;
 }
 
 interface ListedContainer {
@@ -162,6 +163,7 @@ export class ContainerHost {
       if (options.imageId && (await inspectContainer(engine, id))?.Image !== options.imageId)
         throw new Error("a pull has just given the image's name to another image");
       await handOverNewVolumes(task.mounts, () => containerUser(engine, id));
+      await options.beforeStart?.(id);
       await engine.json({ method: "POST", path: `/containers/${id}/start` });
     } catch (error) {
       await this.#remove(engine, id);

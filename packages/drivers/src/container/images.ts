@@ -5,8 +5,10 @@ import * as path from "node:path";
 
 import { BACKGROUND, type Clock, errorMessage } from "@steppe/shared";
 import { readJson } from "@steppe/shared/json";
+import { namesRegistry, registryHostOf } from "@steppe/structs";
 
 import type { ConfigReader } from "../config/config-reader.js";
+import type { TaskConfig } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import type { Engine } from "../engine/engine.js";
 import { progressFailure, progressLines, type PullProgress } from "../engine/progress.js";
@@ -33,6 +35,8 @@ export interface ImageRequest {
   /** The timeout between two progress reports. Unlimited by default. */
   readonly activityTimeoutMs?: number;
   readonly credentials: RegistryCredentials | undefined;
+  /** Called only before a pull. Its login takes the place of `credentials`. */
+  readonly storedLogin?: TaskConfig["registryLogin"];
   /** If a pull with credentials fails, retry without them. */
   readonly softFail: boolean;
   /**
@@ -106,7 +110,7 @@ export class Images {
     const known = await this.#idOf(request);
     if (known !== undefined && !request.forcePull && !mutable) return known;
     try {
-      await this.#pullOnce(request, name, tag, known);
+      await this.#pullOnce(await withStoredLogin(request), name, tag, known);
     } catch (error) {
       // A locally built image is in no registry, so use the local copy unless `force_pull` is set.
       if (known === undefined || request.forcePull) throw error;
@@ -174,7 +178,7 @@ export class Images {
       });
     } catch (error) {
       const cause = (stop.signal.aborted ? stop.signal.reason : error) as Error;
-      throw recoverable(errors.imageFailed({ image, reason: cause.message }, error));
+      throw recoverable(errors.imageFailed({ image, reason: withLoginAdvice(cause.message, image) }, error));
     } finally {
       totalTimer.clear();
       activityTimer.clear();
@@ -207,6 +211,29 @@ export class Images {
     }
   }
 }
+
+/** A task's own `auth` block comes before the namespace's login. */
+export const storedLoginOf = (reader: ConfigReader, task: TaskConfig): TaskConfig["registryLogin"] =>
+  reader.blocks("auth").some((auth) => auth.string("username") || auth.string("password"))
+    ? undefined
+    : task.registryLogin;
+
+async function withStoredLogin(request: ImageRequest): Promise<ImageRequest> {
+  const { image, libpod, storedLogin } = request;
+  // Podman would send the login to each registry in which it searches for a short name.
+  const login = libpod && !namesRegistry(image) ? undefined : await storedLogin?.(image);
+  if (!login) return request;
+  const { Username: username, Password: password } = login;
+  return { ...request, credentials: { username, password, email: "", serverAddress: registryOf(image) } };
+}
+
+const REFUSED_PULL =
+  /unauthorized|access denied|denied:|: denied|forbidden|authentication required|auth credentials|\b40[13]\b/i;
+
+const withLoginAdvice = (reason: string, image: string): string =>
+  REFUSED_PULL.test(reason)
+    ? `${reason}. If it needs a login, or another one, run \`steppe registry login ${registryHostOf(image)}\` in the job's namespace`
+    : reason;
 
 /** Splits an image into name and tag. A registry's port has a colon too, so a tag can only follow the last slash. */
 export function parseReference(image: string): { name: string; tag: string } {

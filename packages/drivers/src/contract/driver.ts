@@ -1,7 +1,7 @@
 import type { Readable, Writable } from "node:stream";
 
 import type { ProcessUsage, TaskLimits } from "@steppe/linux";
-import type { ImagePull, ImageReport } from "@steppe/structs";
+import type { ImagePull, ImageReport, RegistryLogin } from "@steppe/structs";
 
 import type { TaskLogs } from "./task-logs.js";
 
@@ -59,6 +59,8 @@ export interface TaskConfig {
   mounts: readonly TaskMount[];
   /** Undefined if the task has none. */
   gpus?: TaskGpus | undefined;
+  /** Fetches the login that the namespace has stored for the registry of an image. */
+  registryLogin?: ((image: string) => Promise<RegistryLogin | undefined>) | undefined;
   namespace: string;
   jobID: string;
   jobName: string;
@@ -179,6 +181,9 @@ export interface ExecProcess {
   kill(): void;
 }
 
+/** Starts a task that waits for a client. Unless the client `detaches`, the result is the task's own process. */
+export type Attach = (client: { readonly detaches: boolean }) => Promise<ExecProcess>;
+
 /** A task that has been started. It may have exited since. */
 export interface TaskHandle {
   readonly state: HandleState;
@@ -250,6 +255,8 @@ export interface Driver {
   removeSandbox?(id: string): Promise<void>;
   /** Removes what an earlier agent of this node left behind for allocations that no longer exist. */
   sweep?(isLive: (allocationId: string) => boolean): Promise<void>;
+  /** Undefined unless the start of that task waits for a client. */
+  findAttachment?(allocationId: string, taskName: string): Attach | undefined;
   /** Brings an image to the node before a task needs it. Rejects with a message for the user. */
   pullImage?(request: ImagePull): Promise<ImageReport>;
   /** The stores in which this node has containers or images. */

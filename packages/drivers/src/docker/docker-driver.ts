@@ -24,9 +24,16 @@ import {
 } from "../container/containers.js";
 import { groupHostname, writeHostsFile } from "../container/hosts-file.js";
 import { inspectImage } from "../container/image-details.js";
-import { type CredentialSources, findCredentials, type ImageRequest, type Images } from "../container/images.js";
+import {
+  type CredentialSources,
+  findCredentials,
+  type ImageRequest,
+  type Images,
+  storedLoginOf,
+} from "../container/images.js";
 import { findLoadedImage, loadArchive, loadedImageId } from "../container/loaded-images.js";
 import type {
+  Attach,
   Driver,
   DriverFingerprint,
   HandleState,
@@ -37,6 +44,7 @@ import type {
 } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import { type Engine, type EngineVersion, isPodman } from "../engine/engine.js";
+import { Attachments } from "./attachments.js";
 import { copyToVolumes } from "./image-volumes.js";
 import { findKeptImage, keepImage, withKeptVolumes } from "./kept-state.js";
 import { assertEngineSupports } from "./podman-service.js";
@@ -72,6 +80,7 @@ export class DockerDriver implements Driver {
   readonly refreshes = true;
   readonly #options: DockerOptions;
   readonly #host: ContainerHost;
+  readonly #attachments: Attachments;
   /** The gateway of the engine's default network, cached until the engine's version changes. */
   #bridge: { readonly version: EngineVersion; readonly address: string } | undefined;
   /** Cached until the engine's version changes, because the request is expensive. */
@@ -80,6 +89,7 @@ export class DockerDriver implements Driver {
   constructor(options: DockerOptions) {
     this.#options = options;
     this.#host = new ContainerHost(options);
+    this.#attachments = new Attachments(options.clock);
   }
 
   needsDirectories(): boolean {
@@ -156,7 +166,16 @@ export class DockerDriver implements Driver {
     if (likeCompose) await keepImage(task, id);
     const complete = likeCompose ? await withKeptVolumes(engine, withImage, { reader, task, owner }) : withImage;
     const imageId = digests.length > 0 && isNamed ? id : undefined;
-    return await this.#host.run(engine, complete, task, { ...containerOptions(reader), imageId });
+    const options = { ...containerOptions(reader), imageId };
+    if (!reader.boolean("await_attach")) return await this.#host.run(engine, complete, task, options);
+    const attached = { ...complete, StdinOnce: true };
+    return await this.#attachments.start(engine, task, spec.Tty, (beforeStart) =>
+      this.#host.run(engine, attached, task, { ...options, beforeStart }),
+    );
+  }
+
+  findAttachment(allocationId: string, taskName: string): Attach | undefined {
+    return this.#attachments.find(allocationId, taskName);
   }
 
   async recover(state: HandleState | undefined, task: TaskConfig): Promise<TaskHandle | undefined> {
@@ -253,6 +272,7 @@ export class DockerDriver implements Driver {
       image,
       allocationId: task.allocationId,
       forcePull: reader.boolean("force_pull"),
+      storedLogin: storedLoginOf(reader, task),
       softFail: reader.boolean("auth_soft_fail"),
       notify: task.notify,
       signal: task.abort,

@@ -1,6 +1,6 @@
 // Brings an image to the node for a release, before any task needs it.
 import { errorMessage } from "@steppe/shared";
-import type { ImagePull, ImageReport } from "@steppe/structs";
+import { type ImagePull, type ImageReport, registryHostOf } from "@steppe/structs";
 
 import { inspectImage, reportOf } from "../container/image-details.js";
 import { type ImageRequest, type Images, parseReference } from "../container/images.js";
@@ -13,7 +13,7 @@ const RELEASE = "release";
 /** @throws `imageFailed` */
 export async function pullForRelease(
   { engine, images }: { readonly engine: Engine; readonly images: Images },
-  { Image: image, Digests: digests, Policy: policy }: ImagePull,
+  { Image: image, Digests: digests, Policy: policy, Login }: ImagePull,
   settings: Pick<ImageRequest, "timeoutMs" | "activityTimeoutMs" | "credentials">,
 ): Promise<ImageReport> {
   const request: ImageRequest = {
@@ -21,6 +21,8 @@ export async function pullForRelease(
     image,
     allocationId: RELEASE,
     forcePull: true,
+    // The caller chooses the digests, which can name another registry than the one that the login is for.
+    storedLogin: (pulled) => Promise.resolve((registryHostOf(pulled) === registryHostOf(image) && Login) || undefined),
     softFail: false,
     notify: () => undefined,
     signal: new AbortController().signal,

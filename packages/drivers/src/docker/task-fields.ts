@@ -206,6 +206,11 @@ export const DOCKER_TASK_FIELDS: TaskFields<"docker"> = {
     byDefault: "false",
     about: "After an exit with 0, a service's task waits for the next deployment or for `alloc restart`.",
   },
+  await_attach: {
+    kind: "boolean",
+    byDefault: "false",
+    about: "Start only when a client attaches within a minute, as `steppe compose run` does.",
+  },
   tty: { kind: "boolean", byDefault: "false", about: "Give the task a terminal." },
   interactive: { kind: "boolean", byDefault: "false", about: "Keep stdin open." },
   init: { kind: "boolean", byDefault: "false", about: "Run the engine's init as the first process." },

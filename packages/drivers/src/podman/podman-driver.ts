@@ -7,7 +7,13 @@ import { ContainerHost, type ContainerHostOptions } from "../container/container
 import type { ContainerRules } from "../container/container-rules.js";
 import type { ContainerSpec } from "../container/container-spec.js";
 import { writeHostsFile } from "../container/hosts-file.js";
-import { type CredentialSources, DEFAULT_PULL_TIMEOUT_MS, findCredentials, type Images } from "../container/images.js";
+import {
+  type CredentialSources,
+  DEFAULT_PULL_TIMEOUT_MS,
+  findCredentials,
+  type Images,
+  storedLoginOf,
+} from "../container/images.js";
 import { findLoadedImage, loadArchive } from "../container/loaded-images.js";
 import type { Driver, DriverFingerprint, HandleState, ImageStore, TaskConfig, TaskHandle } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
@@ -172,6 +178,7 @@ export class PodmanDriver implements Driver {
       forcePull,
       timeoutMs: reader.durationMs("image_pull_timeout") ?? DEFAULT_PULL_TIMEOUT_MS,
       credentials: await findCredentials(image, reader, this.#options),
+      storedLogin: storedLoginOf(reader, task),
       softFail: reader.boolean("auth_soft_fail"),
       libpod: { ...Object.fromEntries(platform), ...(skipsVerification && { tlsVerify: "false" }) },
       notify: task.notify,

@@ -1,4 +1,5 @@
 // The steps that fill new volumes, and take the old ones from their users.
+import { registryLoginOf } from "@steppe/server-context";
 import type { ServerContext } from "@steppe/server-context";
 import { groupBy, NS_PER_MS } from "@steppe/shared";
 import type { ReadView } from "@steppe/state";
@@ -55,7 +56,8 @@ export async function pullImages(run: StepRun): Promise<StepResult> {
     const { image, image_digests: Digests = [], auth, load } = Config ?? {};
     if (Driver !== "docker" || typeof image !== "string" || image.includes("${") || auth || load) continue;
     run.report(`Pulling ${image}`);
-    const request = { url: "/v1/client/image-pull", body: { Image: image, Digests, Attempt: Operation.ID } };
+    const Login = registryLoginOf(context, run.row.Namespace, image);
+    const request = { url: "/v1/client/image-pull", body: { Image: image, Digests, Login, Attempt: Operation.ID } };
     await waitUntilClear(run, PULL_MS_MAX, async () => {
       const { Status, Error: reason = "it takes too long" } = await requestOfNode<Partial<NodeImage>>(
         context,

@@ -29,7 +29,7 @@ export interface AuditLogOptions {
 const LINE_BYTES = 700;
 
 /** The parameters that make a request do more than its path says. */
-const RECORDED_PARAMETERS = ["purge", "force", "global", "recurse"];
+const RECORDED_PARAMETERS = ["purge", "force", "global", "recurse", "port"];
 
 /** How a server recognizes callers. A node agent learns the caller only from the servers' response. */
 interface Callers {

@@ -6,3 +6,8 @@ export const SCRATCH_DIRECTORY = /^\/(tmp|run|var\/(tmp|run|cache|log))(\/|$)/;
 export const databaseFaultsOf = (allocation: {
   readonly TaskStates?: Readonly<Record<string, TaskState | null>> | null | undefined;
 }): DatabaseFault[] => Object.values(allocation.TaskStates ?? {}).flatMap((state) => state?.DatabaseFault ?? []);
+
+/** The event of a task with `await_attach` from which on a client can attach. */
+export const AWAITING_ATTACH = "Waiting for a client to attach";
+/** What that client is told if the container does not start. The task's events have the reason. */
+export const FAILED_ATTACHED_START = "the task could not be started";

@@ -143,7 +143,17 @@ export const clientEndpoints = defineEndpoints({
     capability: "alloc-exec",
     namespaceOf: "object",
     responseTypes: [],
-    summary: "A WebSocket that runs `command` (a JSON list) in a `task`, with or without `tty`.",
+    summary:
+      "A WebSocket that runs `command` (a JSON list) in a `task`, with or without `tty`. With `attach`, it starts a task that has `await_attach` instead.",
+  },
+  forwardAllocationPort: {
+    method: "GET",
+    path: "/v1/client/allocation/:id/port-forward",
+    kind: "stream",
+    capability: "alloc-exec",
+    namespaceOf: "object",
+    responseSchema: IndexResponseSchema,
+    summary: "A WebSocket with one TCP connection to `port`, a number or a label. A plain request only checks it.",
   },
   collectAllocation: {
     method: "GET",

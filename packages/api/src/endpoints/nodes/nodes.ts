@@ -18,6 +18,8 @@ import {
   NodeSchema,
   NodeUpdateResponseSchema,
   NodeWriteResponseSchema,
+  RegistryLoginRequestSchema,
+  RegistryLoginResponseSchema,
   SignedIdentitiesSchema,
 } from "@steppe/structs";
 
@@ -179,6 +181,16 @@ export const nodeAgentEndpoints = defineEndpoints({
     bodySchema: IdentitiesRequestSchema,
     responseSchema: SignedIdentitiesSchema,
     summary: "A node agent requests its tasks' identities.",
+  },
+  fetchRegistryLogin: {
+    method: "PUT",
+    path: "/v1/node/:id/registry-login",
+    kind: "write",
+    capability: "none",
+    body: "required",
+    bodySchema: RegistryLoginRequestSchema,
+    responseSchema: RegistryLoginResponseSchema,
+    summary: "A node agent requests the login with which an allocation pulls an image.",
   },
   updateNodeAllocations: {
     method: "PUT",

@@ -28,7 +28,7 @@ export async function execAllocation(invocation: Invocation): Promise<number> {
   if (command.length === 0)
     throw errors.usage({ expected: "ALLOC COMMAND [ARGUMENT...]", command: "steppe alloc exec" });
   const query = { task: taskOf(alloc, flags.text("task")), command: JSON.stringify(command) };
-  return connect(invocation, "execAllocation", byId(alloc, query));
+  return connectTerminal(invocation, "execAllocation", byId(alloc, query));
 }
 
 /** Runs one of a job's actions, and returns its exit code. */
@@ -44,11 +44,11 @@ export async function runJobAction(invocation: Invocation): Promise<number> {
   const job =
     given === undefined && alloc ? { ID: alloc.JobID, Namespace: alloc.Namespace } : await resolveJob(api, given ?? "");
   const query = { action, allocID: alloc?.ID, group: flags.text("group"), task: flags.text("task") };
-  return connect(invocation, "runJobAction", byId(job, query));
+  return connectTerminal(invocation, "runJobAction", byId(job, query));
 }
 
 /** Connects the terminal to a remote command over a WebSocket, until the command exits. */
-async function connect(
+export async function connectTerminal(
   { api, flags }: Invocation,
   endpoint: "execAllocation" | "runJobAction",
   { id, query }: ApiRequest<"execAllocation">,
@@ -67,6 +67,7 @@ async function connect(
 
 /** The exit code after the user has left with the escape sequence. The remote command's own is unknown. */
 const ESCAPED = 1;
+const UNSENT_BYTES_MAX = 1024 * 1024;
 
 interface Terminal {
   readonly tty: boolean;
@@ -77,7 +78,10 @@ interface Terminal {
 
 function runSession(socket: Socket, { tty, interactive, filter, address }: Terminal): Promise<number> {
   const { stdin, stdout } = process;
-  const send = (frame: object): void => socket.send(JSON.stringify(frame));
+  const send = (frame: object): void =>
+    socket.send(JSON.stringify(frame), () => {
+      if (interactive && socket.readyState === socket.OPEN) stdin.resume();
+    });
   return new Promise<number>((resolve, reject) => {
     let exitCode: number | undefined;
     socket.on("open", () => {
@@ -91,6 +95,7 @@ function runSession(socket: Socket, { tty, interactive, filter, address }: Termi
       stdin.on("data", (typed: Buffer) => {
         const { data, ended } = filter?.read(typed) ?? { data: typed, ended: false };
         if (data.length > 0) send({ stdin: { data: data.toString("base64") } });
+        if (socket.bufferedAmount > UNSENT_BYTES_MAX) stdin.pause();
         if (!ended) return;
         resolve(ESCAPED);
         socket.close();
@@ -119,6 +124,6 @@ function runSession(socket: Socket, { tty, interactive, filter, address }: Termi
 }
 
 /** The error for a server that refuses the WebSocket upgrade. */
-async function upgradeError(response: IncomingMessage): Promise<Error> {
+export async function upgradeError(response: IncomingMessage): Promise<Error> {
   return new StatusError(response.statusCode ?? 0, (await readBody(response)).trim());
 }

@@ -188,7 +188,10 @@ export async function targetAllocation(invocation: Invocation): Promise<Allocati
   const own = await invocation.api.request("listJobAllocations", byId(name));
   const all = own.length > 0 ? own : await allocationsOfLastRun(invocation, name);
   const rows = all.filter((row) => group === undefined || row.TaskGroup === group);
-  const chosen = rows.find((row) => row.ClientStatus === "running") ?? newestFirst(rows)[0];
+  const task = invocation.flags.text("task");
+  const having = rows.filter((row) => task !== undefined && row.TaskStates?.[task]);
+  const candidates = having.length > 0 ? having : rows;
+  const chosen = candidates.find((row) => row.ClientStatus === "running") ?? newestFirst(candidates)[0];
   if (chosen === undefined) throw errors.notFound({ kind: "allocation", id: name.ID });
   return invocation.api.request("getAllocation", { id: chosen.ID });
 }

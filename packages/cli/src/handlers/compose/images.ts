@@ -2,6 +2,7 @@
 import { randomUUID } from "node:crypto";
 
 import {
+  groupsOf,
   jobsOf,
   type KnownImage,
   knownImagesOf,
@@ -43,7 +44,7 @@ interface Use {
 export async function chooseImages(project: Project, { pulls }: { pulls: boolean }): Promise<void> {
   const { invocation } = project;
   const first = project.translate();
-  const ids = [first.name, ...first.oneShots.map(({ job }) => job.ID)];
+  const ids = [first.name, ...[...first.oneShots, ...first.schedules].map(({ job }) => job.ID)];
   const found = await Promise.all(
     ids.map((id) => readThroughOutage(invocation, () => invocation.api.find("getJob", { id }))),
   );
@@ -64,6 +65,22 @@ export async function chooseImages(project: Project, { pulls }: { pulls: boolean
   const printed = new Set(first.warnings.map(({ message }) => message));
   for (const { file, line, message } of project.translate().warnings)
     if (!printed.has(message)) invocation.note(`Warning: ${file}:${line}: ${message}`);
+}
+
+/** Has the nodes fetch the images that an earlier release has chosen. @throws if one cannot */
+export async function pullChosenImages(
+  invocation: Invocation,
+  job: ProjectJob["job"],
+  current: Job | undefined,
+): Promise<void> {
+  const present = knownImagesOf(current ? [current] : []);
+  for (const group of groupsOf(job))
+    for (const [task, { name, digests }] of knownImagesOf([{ TaskGroups: [group] }])) {
+      if (digests.join() === present.get(task)?.digests.join()) continue;
+      const nodes = await askNodes(invocation, { task, name, policy: "missing", jobID: job.ID, group }, digests);
+      const failure = nodes?.find(({ Status }) => Status === "failed");
+      if (failure) throw refusal({ task }, failure, "");
+    }
 }
 
 const tasksOf = (jobs: readonly (Job | ProjectJob["job"])[]): NonNullable<NamedGroup["Tasks"]> =>
@@ -199,7 +216,7 @@ async function agree(
 /** Waits until no node pulls any more. Undefined if the servers are too old for the request. */
 async function askNodes(
   invocation: Invocation,
-  { task, name, policy, jobID, group }: Use,
+  { task, name, policy, jobID, group }: Pick<Use, "task" | "name" | "policy" | "jobID" | "group">,
   digests: readonly string[],
 ): Promise<readonly NodeImage[] | undefined> {
   const Constraints = (group.Constraints ?? []).filter(({ RTarget }) => RTarget !== NO_NODE);
@@ -218,5 +235,5 @@ async function askNodes(
   }
 }
 
-const refusal = ({ task }: Use, { NodeName, Error: reason }: NodeImage, advice: string): Error =>
+const refusal = ({ task }: Pick<Use, "task">, { NodeName, Error: reason }: NodeImage, advice: string): Error =>
   errors.invalid({ reason: `${task}: nothing was changed, because on node ${NodeName}: ${reason}${advice}` });

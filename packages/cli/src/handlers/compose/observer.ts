@@ -1,6 +1,13 @@
 // Reads what the steps of a release depend on. It writes nothing.
 import type { ResponseOf } from "@steppe/api";
-import type { JobToRegister, Observed, ObservedJob, Translation, Variable } from "@steppe/compose";
+import {
+  jobsOf,
+  type JobToRegister,
+  type Observed,
+  type ObservedJob,
+  type Translation,
+  type Variable,
+} from "@steppe/compose";
 import { systemClock } from "@steppe/shared";
 import type { Job } from "@steppe/structs";
 
@@ -16,7 +23,7 @@ export const planOf = ({ api }: Invocation, Job: JobToRegister): Promise<Respons
   api.request("planJob", { id: Job.ID, body: { Job, Diff: true } });
 
 export class Observer {
-  readonly #jobs = new Map<string, ObservedJob>();
+  #jobs: Observed["jobs"] = new Map();
   #dataUsers: Observed["dataUsers"];
   #values: readonly Variable[] = [];
 
@@ -39,16 +46,12 @@ export class Observer {
   }
 
   async observe(translation: Translation): Promise<Observed> {
-    const { name, oneShots } = translation;
+    const { name } = translation;
     const dataUsers = (this.#dataUsers ??= await readDataUsers(this.project, translation));
     const { invocation, state, volumes } = this.project;
-    const nearJobs = await jobsNear(invocation.api, name);
-    for (const id of [name, ...oneShots.map(({ job }) => job.ID)]) {
-      const row = nearJobs.find(({ ID }) => ID === id);
-      const job = row && (await this.#read(id, row.ModifyIndex));
-      if (job) this.#jobs.set(id, job);
-      else this.#jobs.delete(id);
-    }
+    const ids = jobsOf(translation).map(({ job }) => job.ID);
+    const { nearJobs, jobs } = await observeJobs(invocation, name, ids, this.#jobs);
+    this.#jobs = jobs;
     this.#values = await readStorageValues(invocation, this.currentVersion(name), this.#values);
     const nowMs = systemClock.monotonicMs();
     return {
@@ -59,23 +62,44 @@ export class Observer {
       values: this.#values,
       nodes: this.nodes,
       nearJobs,
-      jobs: new Map(this.#jobs),
+      jobs,
     };
   }
+}
 
-  /** The versions are large, so they are read again only after a change of the job. So is all of a finished job. */
-  async #read(id: string, modifyIndex: number): Promise<ObservedJob | undefined> {
-    const { api } = this.project.invocation;
-    const known = this.currentVersion(id)?.ModifyIndex === modifyIndex ? this.#jobs.get(id) : undefined;
-    if (known?.versions[0]?.Status === "dead") return known;
-    const versions = known?.versions ?? (await api.find("listJobVersions", { id }))?.Versions;
-    if (!versions) return undefined;
-    const isService = versions[0]?.Type === "service";
-    return {
-      versions,
-      deployments: isService ? await api.request("listJobDeployments", { id }) : [],
-      allocations: await api.request("listJobAllocations", { id }),
-      evaluations: await api.request("listJobEvaluations", { id }),
-    };
+/** Reads the project's main job, and those of `ids`. `before` is the last result. */
+export async function observeJobs(
+  invocation: Invocation,
+  project: string,
+  ids: readonly string[],
+  before: Observed["jobs"],
+): Promise<Pick<Observed, "nearJobs" | "jobs">> {
+  const nearJobs = await jobsNear(invocation.api, project);
+  const jobs = new Map<string, ObservedJob>();
+  for (const id of new Set([project, ...ids])) {
+    const row = nearJobs.find(({ ID }) => ID === id);
+    const known = before.get(id);
+    const job =
+      row && (await readJob(invocation, id, known?.versions[0]?.ModifyIndex === row.ModifyIndex ? known : undefined));
+    if (job) jobs.set(id, job);
   }
+  return { nearJobs, jobs };
+}
+
+/** The versions are large, so they are read again only after a change of the job. So is all of a finished job. */
+async function readJob(
+  { api }: Invocation,
+  id: string,
+  known: ObservedJob | undefined,
+): Promise<ObservedJob | undefined> {
+  if (known?.versions[0]?.Status === "dead") return known;
+  const versions = known?.versions ?? (await api.find("listJobVersions", { id }))?.Versions;
+  if (!versions) return undefined;
+  const isService = versions[0]?.Type === "service";
+  return {
+    versions,
+    deployments: isService ? await api.request("listJobDeployments", { id }) : [],
+    allocations: await api.request("listJobAllocations", { id }),
+    evaluations: await api.request("listJobEvaluations", { id }),
+  };
 }

@@ -6,6 +6,7 @@ import type { RowOf } from "@steppe/api";
 import {
   type KnownImage,
   type LoadedProject,
+  type LoadOptions,
   loadProject,
   NO_NODE,
   type Problem,
@@ -45,22 +46,16 @@ export class Project {
   readonly #loaded: LoadedProject;
   readonly #options: ReleaseOptions;
 
-  constructor(readonly invocation: Invocation) {
-    const { flags, api } = invocation;
-    const file = invocation.arg(0);
-    if (invocation.args.some(isUrl))
-      throw errors.invalid({ reason: "a Compose file reads files beside it: download it first" });
-    this.directory = dirname(resolve(file));
-    this.#loaded = loadProject({
-      content: readFile(file),
-      file,
-      overrides: invocation.args.slice(1).map((each) => ({ content: readFile(each), file: each })),
-      directory: this.directory,
-      environment: process.env,
-      envFiles: flags.has("env-file") ? flags.list("env-file").map((path) => resolve(path)) : undefined,
-      profiles: flags.list("profile"),
-      projectName: flags.text("project-name"),
-    });
+  /** The profiles of `service` are active too. */
+  constructor(
+    readonly invocation: Invocation,
+    service?: string,
+  ) {
+    const { api } = invocation;
+    const options = loadOptionsOf(invocation);
+    const { file } = options;
+    this.directory = options.directory;
+    this.#loaded = loadProject({ ...options, service });
     const named = invocation.args.map((each) => resolve(each));
     for (const override of ["yaml", "yml"].map((ending) => file.replace(/ya?ml$/i, `override.${ending}`)))
       if (existsSync(override) && !named.includes(resolve(override)))
@@ -68,6 +63,10 @@ export class Project {
     this.#options = { ...optionsOf(invocation), isNamedAfterDirectory: this.#loaded.isNamedAfterDirectory };
     this.name = this.#loaded.project.name;
     this.namespace = api.namespace ??= "default";
+  }
+
+  hasService(name: string): boolean {
+    return Object.hasOwn(this.#loaded.project.services, name);
   }
 
   get #key(): string {
@@ -143,6 +142,23 @@ export class Project {
   }
 }
 
+/** The arguments are the files. */
+export function loadOptionsOf(invocation: Invocation): LoadOptions {
+  const { args, flags } = invocation;
+  const file = invocation.arg(0);
+  if (args.some(isUrl)) throw errors.invalid({ reason: "a Compose file reads files beside it: download it first" });
+  return {
+    content: readFile(file),
+    file,
+    overrides: args.slice(1).map((each) => ({ content: readFile(each), file: each })),
+    directory: dirname(resolve(file)),
+    environment: process.env,
+    envFiles: flags.list("env-file").map((path) => resolve(path)),
+    profiles: flags.list("profile"),
+    projectName: flags.text("project-name"),
+  };
+}
+
 function optionsOf({ flags }: Invocation): ReleaseOptions {
   const allows = flags.list("allow").flatMap((text) => text.split(",")) as Risk[];
   const value = allows.find((risk) => !RISKS.includes(risk));
@@ -157,7 +173,7 @@ function optionsOf({ flags }: Invocation): ReleaseOptions {
   };
 }
 
-const problemLine = ({ file, line, message }: Problem): string => `${file}:${line}: ${message}`;
+export const problemLine = ({ file, line, message }: Problem): string => `${file}:${line}: ${message}`;
 
 export function withPolicyHint(error: unknown, project: string): unknown {
   if (!(error instanceof StatusError) || error.statusCode !== 403) return error;

@@ -1,33 +1,19 @@
-// Takes the steps that `nextStep` decides on. A step that meets an outage is not repeated: the next decision sees in
-// the cluster whether it has happened.
-import { type Decision, jobsOf, nextStep, NO_NODE, type Response, type Step, type Wanted } from "@steppe/compose";
-import { errorMessage, StatusError } from "@steppe/shared";
+// The release of a Compose file.
+import { NO_NODE, type Wanted } from "@steppe/compose";
 
-import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
-import { purgeProjectJob } from "../../objects/project-removal.js";
-import { isOutage, readThroughOutage } from "../../outage.js";
-import { wait, waitingFor } from "../../waiting/wait.js";
+import { readThroughOutage } from "../../outage.js";
 import { reportUrls } from "../https/domains.js";
 import { chooseImages } from "./images.js";
-import { Observer, planOf } from "./observer.js";
+import { Observer } from "./observer.js";
 import { printPorts } from "./ports.js";
-import { Progress } from "./progress.js";
 import type { ProjectLock } from "./project-lock.js";
 import type { Project } from "./project.js";
+import { Steps, type StorageStep } from "./steps.js";
 import { createVolume, findNode, setBackupMethods } from "./storage.js";
-import { deleteUnusedValues, storeValues } from "./values.js";
-
-/** The servers never collect a job with a tagged version, nor the allocations that show its outcome. */
-const TAG = "compose";
-
-type Write = Exclude<Step, { kind: "refuse" | "dryRun" | "wait" | "end" }>;
 
 export class Release {
   readonly #invocation: Invocation;
-  readonly #progress: Progress;
-  #last: Decision | undefined;
-  #response: Response = {};
   /** Undefined while the project's volumes may have changed since the file was translated. */
   #wanted: Wanted | undefined;
 
@@ -36,7 +22,6 @@ export class Release {
     private readonly lock: ProjectLock,
   ) {
     this.#invocation = project.invocation;
-    this.#progress = new Progress(project.invocation);
   }
 
   /** Resolves with the exit code. */
@@ -47,35 +32,20 @@ export class Release {
     await readThroughOutage(invocation, () => project.read());
     const observer = await readThroughOutage(invocation, () => Observer.begin(project));
     await chooseImages(project, { pulls: true });
-    let code: number | undefined;
-    // Each write begins a new wait, whose first pauses are short.
-    while (code === undefined) code = await wait(invocation, () => this.#advance(observer));
+    const code = await new Steps(invocation, lock, {
+      look: async () => {
+        const wanted = (this.#wanted ??= await this.#translateAgain(observer));
+        return { wanted, observed: await observer.observe(wanted.translation) };
+      },
+      prepare: (step, wanted) => this.#prepare(step, wanted, observer),
+    }).takeAll();
     const translation = project.translate();
-    for (const { job } of jobsOf(translation))
-      await readThroughOutage(invocation, () =>
-        lock.confirm().then(() => deleteUnusedValues(invocation, job.ID, project.namespace)),
-      );
     await readThroughOutage(invocation, () => setBackupMethods(project, translation.storage));
     const { main } = translation;
     if (code !== 0 || !main || invocation.flags.switch("detach")) return code;
     await readThroughOutage(invocation, () => printPorts(invocation, main.job));
     await reportUrls(invocation, main.job);
     return 0;
-  }
-
-  /** Takes one step. Resolves with the exit code after the last. */
-  async #advance(observer: Observer): Promise<number | undefined | ReturnType<typeof waitingFor>> {
-    const wanted = (this.#wanted ??= await this.#translateAgain(observer));
-    const observed = await observer.observe(wanted.translation);
-    const { step, notes } = (this.#last = nextStep(wanted, observed, this.#last?.memory, this.#response));
-    this.#response = {};
-    for (const note of notes) await this.#progress.print(note);
-    if (step.kind === "refuse") throw errors.invalid({ reason: step.reason });
-    if (step.kind === "end") return step.code;
-    if (step.kind === "wait") return waitingFor();
-    if (step.kind === "dryRun") this.#response = { dryRun: await planOf(this.#invocation, step.job) };
-    else await this.lock.confirm().then(() => this.#write(step, wanted, observer));
-    return undefined;
   }
 
   async #translateAgain({ nodes }: Observer): Promise<Wanted> {
@@ -85,7 +55,7 @@ export class Release {
     return project.wanted();
   }
 
-  async #write(step: Write, { translation }: Wanted, { nodes }: Observer): Promise<void> {
+  async #prepare(step: StorageStep, { translation }: Wanted, { nodes }: Observer): Promise<void> {
     const { project } = this;
     const invocation = this.#invocation;
     switch (step.kind) {
@@ -97,59 +67,6 @@ export class Release {
         this.#wanted = undefined;
         project.nodeID = await createVolume(project, step.name, translation.storage, nodes);
         return invocation.out.line(`Created the empty volume ${step.name}`);
-      case "register":
-        return this.#register(step);
-      case "keepRecord":
-        return keepFromCollection(invocation, step.jobID);
-      case "promote":
-      case "failDeployment":
-        return changeDeployment(invocation, step);
-      case "purge":
-        await purgeProjectJob(invocation, { ID: step.jobID, Namespace: project.namespace });
-        return invocation.out.line(`Removed the job "${step.jobID}", which the file no longer has`);
     }
   }
-
-  /** The file is not submitted with the job, because it may hold passwords. */
-  async #register(step: Extract<Step, { kind: "register" }>): Promise<void> {
-    const { api, flags } = this.#invocation;
-    await storeValues(this.#invocation, step);
-    const EvalPriority = flags.number("eval-priority") ?? 0;
-    const body = { Job: step.job, EnforceIndex: true, JobModifyIndex: step.index, EvalPriority };
-    try {
-      const { Warnings, JobModifyIndex } = await api.request("registerJob", { body });
-      this.#response = { registeredIndex: JobModifyIndex };
-      this.#progress.printServerWarnings(Warnings);
-    } catch (error) {
-      // The job has changed since it was read, and the next decision sees how.
-      if (!errorMessage(error).includes("Enforcing job modify index")) throw error;
-    }
-  }
-}
-
-/** If the servers refuse, the deployment has ended or the token lacks the right. A new version ends it too. */
-async function changeDeployment({ api }: Invocation, step: Extract<Step, { deploymentID: string }>): Promise<void> {
-  const { deploymentID: id } = step;
-  try {
-    if (step.kind === "failDeployment") await api.request("failDeployment", { id, body: { DeploymentID: id } });
-    else await api.request("promoteDeployment", { id, body: { DeploymentID: id, Groups: step.groups } });
-  } catch (error) {
-    if (!(error instanceof StatusError) || isOutage(error)) throw error;
-  }
-}
-
-/** Moves the tag to the job's current version. */
-async function keepFromCollection(invocation: Invocation, id: string): Promise<void> {
-  const { api } = invocation;
-  await readThroughOutage(invocation, async () => {
-    const [current, ...earlier] = (await api.request("listJobVersions", { id })).Versions ?? [];
-    if (!current || current.VersionTag) return;
-    if (earlier.some(({ VersionTag }) => VersionTag?.Name === TAG))
-      await api.request("untagJobVersion", { id, name: TAG });
-    const Description = "Keeps the record that this has run";
-    await api.request("tagJobVersion", { id, name: TAG, body: { Version: current.Version, Description } });
-  }).catch((error: unknown) => {
-    if (!(error instanceof StatusError) || error.statusCode !== 403) throw error;
-    invocation.note(`Warning: "${id}" will run again once it has been garbage-collected: ${errorMessage(error)}`);
-  });
 }

@@ -1,7 +1,8 @@
 // The variables of a project's jobs. Each is written once, and stays as long as a version of its job names it.
 import { mayRunDatabase, type ProjectJob, type Variable } from "@steppe/compose";
-import { type Job, jobValuesPrefix, writtenPlaces } from "@steppe/structs";
+import { type Job, jobValuesPrefix, type Task, writtenPlaces } from "@steppe/structs";
 
+import type { Connection } from "../../connection.js";
 import type { Invocation } from "../../invocation.js";
 import { deleteValues } from "../../objects/project-removal.js";
 
@@ -29,9 +30,18 @@ export async function readStorageValues(
   const tasks = (job?.TaskGroups ?? [])
     .filter((group) => writtenPlaces(group).length > 0)
     .flatMap((group) => group.Tasks.map((task) => (mayRunDatabase(group, task) ? task : { ...task, Templates: null })));
-  const paths = pathsOf(tasks);
+  return job ? readValues(api, job.ID, tasks, known) : [];
+}
+
+/** The variables of a job that these tasks read. */
+export async function readValues(
+  api: Connection,
+  jobID: string,
+  tasks: readonly Task[],
+  known: readonly Variable[] = [],
+): Promise<Variable[]> {
   const variables: Variable[] = [];
-  for (const path of paths.filter((each) => job && each.startsWith(jobValuesPrefix(job.ID)))) {
+  for (const path of pathsOf(tasks).filter((each) => each.startsWith(jobValuesPrefix(jobID)))) {
     const items = known.find((each) => each.path === path)?.items ?? (await api.find("getVariable", { path }))?.Items;
     variables.push({ path, items: items ?? {} });
   }

@@ -23,7 +23,8 @@ const EXIT_NO_LOGS = 1;
 /** Some lines are missing from the output. */
 const EXIT_INCOMPLETE = 2;
 
-export async function showJobLogs(invocation: Invocation): Promise<number> {
+/** `signal` ends `-f`. */
+export async function showJobLogs(invocation: Invocation, signal?: AbortSignal): Promise<number> {
   const { flags } = invocation;
   const lines = flags.number("n");
   if (lines !== undefined && !(Number.isInteger(lines) && lines >= 0))
@@ -45,7 +46,7 @@ export async function showJobLogs(invocation: Invocation): Promise<number> {
   const job = await resolveJobOrCollected(invocation.api, invocation.arg(0));
   await checkNames(invocation, job);
   const printer = new LogPrinter(invocation, job);
-  return flags.switch("f") ? await printer.follow(query) : await printer.print(query);
+  return flags.switch("f") ? await printer.follow(query, signal) : await printer.print(query);
 }
 
 /** A mistyped name would look like a silent job. This is only a note, because an earlier version may have had it. */
@@ -83,14 +84,18 @@ class LogPrinter {
   }
 
   /** Continues on a new connection whenever one ends, so only an error ends it. */
-  async follow(query: Query): Promise<never> {
+  async follow(query: Query, signal: AbortSignal | undefined): Promise<never> {
     this.#resume.reconnect();
     for (let batches = await this.#open(query); ;) {
       try {
-        for await (const frames of batches) await this.#write(frames);
+        for await (const frames of batches) {
+          signal?.throwIfAborted();
+          await this.#write(frames);
+        }
       } catch (error) {
         if (error instanceof SteppeError) throw error;
       }
+      signal?.throwIfAborted();
       await sleep(systemClock, RETRY_MS);
       const sinceMs = this.#resume.reconnect();
       const resumed =

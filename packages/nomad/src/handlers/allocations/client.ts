@@ -1,5 +1,5 @@
 import { SteppeError } from "@steppe/shared";
-import type { Allocation, Node } from "@steppe/structs";
+import { type Allocation, findGroup, hasNodeFeature, type Node, PORT_FORWARD_FEATURE } from "@steppe/structs";
 
 import type { ServerContext } from "@steppe/server-context";
 import {
@@ -101,6 +101,14 @@ async function exec(context: ServerContext, request: ParsedRequest<"id">): Promi
   return await context.nodeAgents.serve(node, inNamespaceOf(alloc, request.source));
 }
 
+/** The tasks share the ports, so the caller needs the right to run commands in each. */
+async function forwardPort(context: ServerContext, request: ParsedRequest<"id">): Promise<ApiResponse> {
+  const { alloc, node } = await locate(context, request);
+  for (const { Name } of findGroup(alloc.Job, alloc.TaskGroup)?.Tasks ?? []) requireExec(request, alloc, Name);
+  if (!hasNodeFeature(node, PORT_FORWARD_FEATURE)) throw errors.noPortForward({ node: node.Name });
+  return await context.nodeAgents.serve(node, inNamespaceOf(alloc, request.source));
+}
+
 /** Endpoints that node agents serve. The server finds the node, authorizes the request and forwards it. */
 export const clientHandlers = {
   listAllocationFiles: forwardToAllocation,
@@ -116,6 +124,7 @@ export const clientHandlers = {
   restartAllocation: forwardToAllocation,
   signalAllocation: forwardToAllocation,
   execAllocation: execOrClose,
+  forwardAllocationPort: forwardPort,
   collectAllocation: forwardToAllocation,
   snapshotAllocation: forwardToAllocation,
   getNodeStatistics: forwardToNode,

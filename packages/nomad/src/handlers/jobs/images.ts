@@ -1,10 +1,11 @@
 import { requiredLogVersion } from "@steppe/peers";
 import { bodyText, makeRequest } from "@steppe/pipeline";
 import { constraintHolds, inPoolAndDatacenters, poolsClosedTo } from "@steppe/scheduler";
-import type { ServerContext } from "@steppe/server-context";
+import { registryLoginOf, type ServerContext } from "@steppe/server-context";
 import { errorMessage } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
+  clientTerminal,
   decode,
   type ImagePull,
   ImagePullRequestSchema,
@@ -16,10 +17,12 @@ import {
   type NodeImage,
   NodeStatus,
   PULL_POLICIES,
+  RegistryLoginRequestSchema,
   terminalStatus,
 } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
+import { authenticatedNode } from "../authorization.js";
 import type { Handlers } from "../nomad-context.js";
 import { admit, checkedInput, requireRegistrationEnabled } from "./registration.js";
 
@@ -40,7 +43,16 @@ export const imageHandlers = {
     const Tasks = [{ Name: "pull", Driver: "docker", Config: { image: pull.Image } }];
     const input = checkedInput({ ID: JobID, TaskGroups: [{ Name: TaskGroup, Constraints, Tasks }] });
     const nodes = nodesFor(context.state, admit(context, request, input).job);
-    return { data: { Nodes: await Promise.all(nodes.map((node) => pullOn(context, node, pull))) } };
+    const Login = registryLoginOf(context, request.namespace, pull.Image);
+    return { data: { Nodes: await Promise.all(nodes.map((node) => pullOn(context, node, { ...pull, Login }))) } };
+  },
+
+  fetchRegistryLogin: (context, request) => {
+    const node = authenticatedNode(context.state, request);
+    const { AllocID, Image } = decode(RegistryLoginRequestSchema, request.body ?? {});
+    const allocation = context.state.get("allocations", AllocID);
+    if (allocation?.NodeID !== node.ID || clientTerminal(allocation)) throw errors.permissionDenied();
+    return Promise.resolve({ data: { Login: registryLoginOf(context, allocation.Namespace, Image) } });
   },
 } satisfies Partial<Handlers>;
 

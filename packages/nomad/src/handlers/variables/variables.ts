@@ -91,7 +91,7 @@ export function checkName(namespace: string, path: string): void {
   if (namespace === "*") throw variableErrors.wildcard();
   if (!PATH.test(path)) throw variableErrors.pathInvalid({ path });
   if (path !== "nomad" && !path.startsWith("nomad/")) return;
-  if (!/^nomad\/(jobs|job-templates)(\/|$)/.test(path)) throw variableErrors.pathReserved();
+  if (!/^nomad\/(jobs|job-templates|registries)(\/|$)/.test(path)) throw variableErrors.pathReserved();
 }
 
 function casOf({ query }: VariableRequest): number | null {

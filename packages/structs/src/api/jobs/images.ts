@@ -1,7 +1,7 @@
 import type { Static } from "@sinclair/typebox";
 
 import { ConstraintSchema } from "../../objects/constraint.js";
-import { always, bool, duration, int, list, omit, ptr, str, struct } from "../../schema/builders.js";
+import { always, bool, duration, int, list, omit, ptr, secret, str, struct } from "../../schema/builders.js";
 
 export const PULL_POLICIES = ["missing", "always", "never"];
 
@@ -13,7 +13,15 @@ const IMAGE_PULL = {
   /** Any text. A repeated request with the same one gets the outcome of the first, and begins no other pull. */
   Attempt: str(),
 };
-export const ImagePullSchema = struct("ImagePull", IMAGE_PULL);
+
+const RegistryLoginSchema = struct("RegistryLogin", { Username: str(), Password: secret(str()) });
+export interface RegistryLogin extends Static<typeof RegistryLoginSchema> {}
+
+export const RegistryLoginRequestSchema = struct("RegistryLoginRequest", { AllocID: str(), Image: str() });
+export const RegistryLoginResponseSchema = struct("RegistryLoginResponse", { Login: ptr(RegistryLoginSchema) });
+
+/** The servers add the namespace's login for the registry of `Image`. */
+export const ImagePullSchema = struct("ImagePull", { ...IMAGE_PULL, Login: omit(ptr(RegistryLoginSchema)) });
 export interface ImagePull extends Static<typeof ImagePullSchema> {}
 
 /** The nodes are those that a group of this name, with these constraints, runs on or can run on. */

@@ -75,6 +75,12 @@ const ComposeReleaseSchema = struct("ComposeRelease", {
   PauseOnFailure: list(str()),
   /** Those that return to their old image after their own failure, although they have storage. */
   RollBackOnFailure: list(str()),
+  /** The version is a step on the way, such as the database before its migration. */
+  IsPartial: omit(bool()),
+  /** The revisions of the periodic jobs that belong to this version, by their IDs. */
+  Schedules: omit(map(str())),
+  /** The version that a rollback has returned to. */
+  RollbackTo: omit(ptr(uint())),
 });
 export interface ComposeRelease extends Static<typeof ComposeReleaseSchema> {}
 

@@ -23,6 +23,7 @@ const LIKE_COMPOSE_FIELDS = [
   "end_on_success",
   "create_directories",
   "create_link",
+  "await_attach",
 ];
 /** An older node agent would take the filter for a part of the name, and render an empty list. */
 const SERVICE_FILTER = /\bnomadService\s[^{}]{0,200}\|(?:passing|any)["`]/;
@@ -108,11 +109,13 @@ export const nodeFeaturesOf = (group: TaskGroup, job: Job): string[] =>
 
 /** The feature of a node agent that follows the `HeartbeatInterval` of the servers. */
 export const HEARTBEAT_INTERVAL_FEATURE = "heartbeat_interval";
+export const PORT_FORWARD_FEATURE = "port_forward";
 
 /** The features that this version's node agent has. */
 export const NODE_FEATURES = [
   ...Object.keys(JOB_FEATURES).filter((name) => JOB_FEATURES[name]?.needsNode),
   HEARTBEAT_INTERVAL_FEATURE,
+  PORT_FORWARD_FEATURE,
 ];
 
 export const hasNodeFeature = (node: Pick<Node, "Attributes"> | undefined, feature: string): boolean =>

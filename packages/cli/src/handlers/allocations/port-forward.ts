@@ -1,0 +1,99 @@
+import { once } from "node:events";
+import { type AddressInfo, createServer, type Socket } from "node:net";
+
+import { errorMessage } from "@steppe/shared";
+import { joinTunnel, TUNNEL_MESSAGE_BYTES_MAX } from "@steppe/shared/tunnel";
+import { isServing } from "@steppe/structs/outcomes";
+import { WebSocket } from "ws";
+
+import { errors } from "../../errors.js";
+import type { Invocation } from "../../invocation.js";
+import { resolveJob } from "../../objects/resolve.js";
+import { type ApiRequest, byId, type NamespacedId } from "../../request.js";
+import { commandFor } from "../../waiting/verdict.js";
+import { upgradeError } from "./allocation-exec.js";
+
+const LOOPBACK = "127.0.0.1";
+const HANDSHAKE_TIMEOUT_MS = 30_000;
+
+interface Target {
+  readonly job: NamespacedId;
+  readonly group: string;
+  /** A number or a label. */
+  readonly port: string;
+}
+
+/** Listens on this machine's loopback until it is interrupted. */
+export async function forwardPort(invocation: Invocation): Promise<number> {
+  const { api, args, out } = invocation;
+  const { local, port } = parsePorts(args.at(-1) ?? "");
+  const job = await resolveJob(api, invocation.arg(0));
+  const target = { job, group: await groupOf(invocation, job), port };
+  if (!(await api.find("forwardAllocationPort", await requestFor(invocation, target))))
+    throw errors.invalid({ reason: "the allocation has just ended, or the servers need an upgrade to forward ports" });
+  const sockets = new Set<Socket>();
+  const server = createServer({ allowHalfOpen: true, pauseOnConnect: true }, (socket) => {
+    sockets.add(socket);
+    socket.on("error", () => socket.destroy()).on("close", () => sockets.delete(socket));
+    openTunnel(invocation, target, socket).catch((error: unknown) => {
+      invocation.note(`A connection has failed: ${errorMessage(error)}`);
+      if (!socket.destroyed) socket.resetAndDestroy();
+    });
+  });
+  await once(server.listen(local, LOOPBACK), "listening").catch((error: unknown) => {
+    const reason = `${errorMessage(error)}. Choose another local port with LOCAL:${port}, or a free one with :${port}`;
+    throw errors.invalid({ reason }, error);
+  });
+  const address = `${LOOPBACK}:${(server.address() as AddressInfo).port}`;
+  out.line(`Forwarding ${address} to port ${port} of ${target.group} in job "${job.ID}". Ctrl-C ends it`);
+  await once(process, "SIGINT");
+  server.close();
+  for (const socket of sockets) socket.destroy();
+  return 0;
+}
+
+function parsePorts(text: string): { local: number; port: string } {
+  const [, given, port = ""] = /^(?:(\d*):)?([\w.-]+)$/.exec(text) ?? [];
+  const local = Number(given ?? (/^\d+$/.test(port) ? port : 0));
+  if (port === "" || local > 0xffff)
+    throw errors.usage({ expected: "a port such as 5432, 15432:5432 or 8080:http", command: "steppe port-forward" });
+  return { local, port };
+}
+
+async function groupOf({ api, args }: Invocation, job: NamespacedId): Promise<string> {
+  const { TaskGroups: groups } = await api.request("getJob", byId(job));
+  const given = args.length > 2 ? args[1] : undefined;
+  // A Compose service that shares another's network is a task of that one's group.
+  const having = groups.filter(({ Tasks }) => Tasks.some(({ Name }) => Name === (given ?? Name)));
+  const group = groups.find(({ Name }) => Name === given) ?? (having.length === 1 ? having[0] : undefined);
+  if (group) return group.Name;
+  const names = groups.map(({ Name }) => Name).join(", ");
+  throw errors.invalid({ reason: `name one of the groups of job "${job.ID}" before the port: ${names}` });
+}
+
+/** Each connection goes to the oldest healthy copy of that moment, so the command outlasts releases. */
+async function requestFor(
+  { api }: Invocation,
+  { job, group, port }: Target,
+): Promise<ApiRequest<"forwardAllocationPort">> {
+  const copies = (await api.request("listJobAllocations", byId(job)))
+    .filter((each) => each.TaskGroup === group && each.ClientStatus === "running" && each.DesiredStatus === "run")
+    .sort((a, b) => a.CreateIndex - b.CreateIndex);
+  const chosen = copies.find(isServing) ?? copies[0];
+  if (!chosen) throw errors.invalid({ reason: `no copy of ${group} runs. See ${commandFor("why", job)}` });
+  return byId(chosen, { port });
+}
+
+async function openTunnel(invocation: Invocation, target: Target, socket: Socket): Promise<void> {
+  const { url, headers, tls } = invocation.api.socket("forwardAllocationPort", await requestFor(invocation, target));
+  const limits = { maxPayload: TUNNEL_MESSAGE_BYTES_MAX, handshakeTimeout: HANDSHAKE_TIMEOUT_MS };
+  const tunnel = new WebSocket(url, { headers, ...tls, ...limits, perMessageDeflate: false });
+  await new Promise<void>((resolve, reject) => {
+    tunnel.on("error", reject).on("open", () => resolve(joinTunnel(tunnel, socket)));
+    tunnel.on("unexpected-response", (_request, response) => {
+      void upgradeError(response)
+        .then(reject, reject)
+        .then(() => tunnel.terminate());
+    });
+  });
+}

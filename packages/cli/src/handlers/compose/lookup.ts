@@ -1,0 +1,107 @@
+// Finds the project that a `steppe compose` command means, and its services in the cluster.
+import { existsSync } from "node:fs";
+import { dirname, join, relative, resolve } from "node:path";
+
+import {
+  isReleasedJob,
+  listedFiles,
+  type LoadOptions,
+  loadProject,
+  loadProjectName,
+  taskNameOf,
+} from "@steppe/compose";
+import { type Job, nameIndex, type Task, type TaskGroup } from "@steppe/structs";
+
+import { errors } from "../../errors.js";
+import type { Invocation } from "../../invocation.js";
+import { jobsNear, type ProjectJobRow, projectOf } from "../../objects/project-jobs.js";
+import { loadOptionsOf, problemLine } from "./project.js";
+
+const FILE_NAMES = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
+
+/** The files that Docker Compose would read, apart from an override that nobody has named. Empty if there are none. */
+export function findFiles({ flags }: Invocation): readonly string[] {
+  if (flags.has("file")) return flags.list("file");
+  const envFiles = flags.list("env-file").map((path) => resolve(path));
+  for (let directory = process.cwd(); ; directory = dirname(directory)) {
+    const listed = listedFiles({ directory, environment: process.env, envFiles });
+    const files =
+      listed.length > 0 ? listed : FILE_NAMES.filter((name) => existsSync(join(directory, name))).slice(0, 1);
+    if (files.length > 0 || directory === dirname(directory))
+      return files.map((file) => relative("", resolve(directory, file)));
+  }
+}
+
+export function requireFiles(invocation: Invocation): readonly string[] {
+  const files = findFiles(invocation);
+  if (files.length > 0) return files;
+  throw errors.invalid({ reason: "no compose.yaml is in this directory or above it: go to the project, or add -file" });
+}
+
+function identify(invocation: Invocation): { name: string; options?: LoadOptions } {
+  const given = invocation.flags.text("project-name") ?? (process.env["COMPOSE_PROJECT_NAME"] || undefined);
+  if (given === "") throw errors.emptyArgument();
+  if (given !== undefined) return { name: given };
+  const options = loadOptionsOf(invocation.with(requireFiles(invocation)));
+  const { name, problems } = loadProjectName(options);
+  if (problems.length === 0) return { name, options };
+  const lines = ["cannot read the project's name. Add -project-name, or correct:", ...problems.map(problemLine)];
+  throw errors.invalid({ reason: lines.join("\n") });
+}
+
+export interface ReleasedService {
+  readonly job: Job;
+  readonly group: TaskGroup;
+  readonly task: Task;
+}
+
+export interface ReleasedProject {
+  readonly name: string;
+  /** Also the launches of its schedules, and its one-off commands. */
+  readonly rows: readonly ProjectJobRow[];
+  readonly services: readonly ReleasedService[];
+}
+
+/** `changes`: the command stops or replaces services. @throws if the namespace has no such project */
+export async function findReleased(invocation: Invocation, { changes = false } = {}): Promise<ReleasedProject> {
+  const { api } = invocation;
+  const { name, options } = identify(invocation);
+  api.namespace ??= "default";
+  if (api.namespace === "*") throw errors.invalid({ reason: "a project is in one namespace: name it with -namespace" });
+  const rows = (await jobsNear(api, name)).filter((row) => projectOf(row) === name);
+  if (rows.length === 0)
+    throw errors.invalid({
+      reason: `the namespace "${api.namespace}" has no project "${name}": run \`steppe compose up\`, or add -namespace`,
+    });
+  const released = rows.filter((row) => isReleasedJob(row, name));
+  const jobs = await Promise.all(released.map(({ ID }) => api.request("getJob", { id: ID })));
+  const project = { name, rows, services: jobs.flatMap(servicesOf) };
+  if (changes && options) refuseOtherProject(project, options);
+  return project;
+}
+
+/** Many directories are called `app` or `deploy`, and colleagues share a namespace. */
+function refuseOtherProject({ name, services }: ReleasedProject, options: LoadOptions): void {
+  const { project, isNamedAfterDirectory } = loadProject({ ...options, profiles: ["*"] });
+  const written = Object.keys(project.services).map(taskNameOf);
+  const others = services.map(({ task }) => task.Name).filter((each) => !written.includes(each));
+  if (!isNamedAfterDirectory || others.length === 0) return;
+  const reason = `the project "${name}" has services that ${options.file} lacks (${others.join(", ")}). If it is yours, add -project-name ${name}`;
+  throw errors.invalid({ reason });
+}
+
+export const servicesOf = (job: Job): ReleasedService[] =>
+  job.TaskGroups.flatMap((group) => group.Tasks.map((task) => ({ job, group, task })));
+
+export const findService = (services: readonly ReleasedService[], name: string): ReleasedService | undefined =>
+  services.find(({ task }) => task.Name === taskNameOf(name));
+
+export function requireService({ name, services }: ReleasedProject, service: string): ReleasedService {
+  const found = findService(services, service);
+  if (found) return found;
+  const names = services.map(({ task }) => task.Name).sort();
+  throw errors.invalid({ reason: `the project "${name}" has no service "${service}". It has: ${names.join(", ")}` });
+}
+
+/** Compose counts the copies from 1. */
+export const copyNumber = (allocation: Parameters<typeof nameIndex>[0]): number => nameIndex(allocation) + 1;

@@ -1,0 +1,196 @@
+// `steppe compose run`. Only the command's own output goes to stdout.
+import { randomBytes } from "node:crypto";
+import { constants } from "node:os";
+
+import type { RowOf } from "@steppe/api";
+import {
+  jobsOf,
+  missingVolumes,
+  NO_NODE,
+  nodeOf,
+  oneOffJob,
+  oneOffPrefix,
+  type OneOffRequest,
+  type OneOffSource,
+  type ProjectJob,
+  splitCommand,
+} from "@steppe/compose";
+import { errorMessage, NS_PER_MS, StatusError } from "@steppe/shared";
+import { AWAITING_ATTACH, canonicalizeJob, clientTerminal, decodeJob, FAILED_ATTACHED_START } from "@steppe/structs";
+import { failureReason } from "@steppe/structs/outcomes";
+
+import { errors } from "../../errors.js";
+import type { Invocation } from "../../invocation.js";
+import { deleteValues } from "../../objects/project-removal.js";
+import { readThroughOutage } from "../../outage.js";
+import { byId, type NamespacedId } from "../../request.js";
+import { commandFor, PATIENCE_MS } from "../../waiting/verdict.js";
+import { readHealth, wait, waitingFor } from "../../waiting/wait.js";
+import { connectTerminal } from "../allocations/allocation-exec.js";
+import { environmentOf, usesTerminal } from "./command-flags.js";
+import { findFiles, findReleased, findService, type ReleasedProject, requireService, servicesOf } from "./lookup.js";
+import { Observer } from "./observer.js";
+import { Project, withPolicyHint } from "./project.js";
+import { readStorageValues, readValues, storeValues } from "./values.js";
+
+const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
+const PLACEMENT_PATIENCE_MS = 45_000;
+/** Another command stores its variables before it registers its job. */
+const LEFTOVER_AGE_MS = 3_600_000;
+
+export async function runOneOff(invocation: Invocation): Promise<number> {
+  const project = await findReleased(invocation);
+  const request = requestOf(invocation, project.name);
+  const source = await sourceOf(invocation, project).catch((error: unknown) => {
+    throw withPolicyHint(error, project.name);
+  });
+  const { Name: task, Lifecycle } = source.task;
+  if (Lifecycle)
+    throw errors.invalid({ reason: `${task} shares the network of ${source.group.Name}: use \`steppe compose exec\`` });
+  const oneOff = oneOffJob(request, source);
+  for (const [place, reason] of oneOff.readOnly)
+    invocation.note(`${place} is read-only here, because ${reason}. \`steppe compose exec\` can write to it`);
+  await deleteLeftovers(invocation, project);
+  const job = { ID: oneOff.job.ID, Namespace: invocation.api.namespace ?? "default" };
+  const registered = register(invocation, oneOff);
+  let removal: Promise<void> | undefined;
+  const cleanUp = (): Promise<void> =>
+    (removal ??= registered.catch(() => undefined).then(() => remove(invocation, job)));
+  const interrupt = (signal: (typeof SIGNALS)[number]): void =>
+    void cleanUp().then(() => process.exit(128 + constants.signals[signal]));
+  for (const signal of SIGNALS) process.once(signal, interrupt);
+  let goesOn = false;
+  try {
+    await registered;
+    const code = await attach(invocation, job, task, request);
+    if (!request.detaches) return code;
+    goesOn = true;
+    invocation.out.line(job.ID);
+    invocation.note(`${commandFor("logs", job)} shows its output`);
+    return code;
+  } finally {
+    if (!goesOn) await cleanUp();
+    for (const signal of SIGNALS) process.off(signal, interrupt);
+  }
+}
+
+function requestOf(invocation: Invocation, project: string): OneOffRequest {
+  const { args, flags } = invocation;
+  const [line, detaches] = [flags.text("entrypoint"), flags.switch("detach")];
+  const entrypoint = line === undefined ? undefined : splitCommand(line);
+  if (line !== undefined && (!entrypoint || entrypoint.operator))
+    throw errors.usage({ expected: "-entrypoint with a program and its words", command: "steppe compose run" });
+  return {
+    project,
+    nonce: randomBytes(32).toString("hex"),
+    command: args.slice(1),
+    entrypoint: entrypoint?.words,
+    environment: Object.fromEntries(environmentOf(invocation)),
+    user: flags.text("user"),
+    workingDirectory: flags.text("workdir"),
+    tty: usesTerminal(invocation) && !detaches,
+    readsInput: (flags.optionalSwitch("i") ?? true) && !detaches,
+    detaches,
+  };
+}
+
+/** The service as it is released. Only one that is not, as in a profile, comes from the file. */
+async function sourceOf(invocation: Invocation, project: ReleasedProject): Promise<OneOffSource> {
+  const name = invocation.arg(0);
+  const main = project.services.find(({ job }) => job.ID === project.name)?.job;
+  const running = { main, values: await readStorageValues(invocation, main, []) };
+  const written = findService(project.services, name) ? undefined : await sourceInFile(invocation, name);
+  if (written) return { ...running, ...written };
+  const { job, group, task } = requireService(project, name);
+  return { ...running, jobID: job.ID, group, task, variables: await readValues(invocation.api, job.ID, [task]) };
+}
+
+async function sourceInFile(
+  invocation: Invocation,
+  name: string,
+): Promise<Omit<OneOffSource, "main" | "values"> | undefined> {
+  const files = findFiles(invocation);
+  const project = files.length === 0 ? undefined : new Project(invocation.with(files), name);
+  if (!project?.hasService(name)) return undefined;
+  await project.read();
+  await Observer.begin(project);
+  const translation = project.translate();
+  const missing = missingVolumes(project.volumes, translation.storage);
+  for (const { job, variables } of jobsOf(translation)) {
+    const { group, task } = findService(servicesOf(canonicalizeJob(decodeJob(job))), name) ?? {};
+    if (!group || !task) continue;
+    if (nodeOf(group) === NO_NODE || missing.some((each) => group.Volumes?.[each]))
+      throw errors.invalid({
+        reason: `the storage of ${name} does not exist yet: run \`steppe compose up\` with that service once`,
+      });
+    const text = JSON.stringify(task);
+    return { jobID: job.ID, group, task, variables: variables.filter(({ path }) => text.includes(path)) };
+  }
+  return undefined;
+}
+
+async function register(invocation: Invocation, oneOff: ProjectJob): Promise<void> {
+  await storeValues(invocation, oneOff);
+  await invocation.api.request("registerJob", { body: { Job: oneOff.job, EnforceIndex: true, JobModifyIndex: 0 } });
+}
+
+/** Resolves with the command's exit code. */
+async function attach(
+  invocation: Invocation,
+  job: NamespacedId,
+  task: string,
+  { tty, readsInput, detaches }: OneOffRequest,
+): Promise<number> {
+  const allocation = await awaitTask(invocation, job, task);
+  const request = byId(allocation, { task, attach: true, detach: detaches });
+  try {
+    return await connectTerminal(invocation.with([], { t: tty, i: readsInput }), "execAllocation", request);
+  } catch (error) {
+    if (error instanceof StatusError) throw error;
+    const reason = `${errorMessage(error)}. The command is stopped, and may have done a part of its work`;
+    if (!reason.includes(FAILED_ATTACHED_START)) throw errors.invalid({ reason }, error);
+    return wait<never>(invocation, async (state) => {
+      const now = await state.watch("getAllocation", { id: allocation.ID });
+      if (clientTerminal(now) || state.hasLasted(PLACEMENT_PATIENCE_MS)) throw notStarted(task, failureReason(now));
+      return waitingFor();
+    });
+  }
+}
+
+const notStarted = (task: string, reason: string): Error =>
+  errors.invalid({ reason: `${task} was not started: ${reason}` });
+
+/** Waits until the node has prepared everything but the start. */
+function awaitTask(invocation: Invocation, job: NamespacedId, task: string): Promise<RowOf<"listJobAllocations">> {
+  return wait(invocation, async (state) => {
+    const [allocation] = await state.watch("listJobAllocations", byId(job));
+    if (allocation && clientTerminal(allocation)) throw notStarted(task, failureReason(allocation));
+    if (allocation?.TaskStates?.[task]?.Events?.some((each) => each.DisplayMessage === AWAITING_ATTACH))
+      return allocation;
+    if (!allocation && (await invocation.api.find("getJob", byId(job)))?.Stop !== false)
+      throw notStarted(task, "its job was stopped");
+    if (state.hasLasted(allocation ? 2 * PATIENCE_MS : PLACEMENT_PATIENCE_MS))
+      throw notStarted(task, (await readHealth(invocation, job))?.Description ?? "it has found no node");
+    return waitingFor(`${task} to start`, job);
+  });
+}
+
+/** A failure must not replace the command's exit code. */
+async function remove(invocation: Invocation, job: NamespacedId): Promise<void> {
+  await readThroughOutage(invocation, async () => {
+    await invocation.api.find("deregisterJob", byId(job, { purge: true }));
+    await deleteValues(invocation, job);
+  }).catch((error: unknown) => {
+    invocation.note(`Warning: ${errorMessage(error)}. Run ${commandFor("stop -purge", job)}`);
+  });
+}
+
+/** The servers collect the job of a detached or killed command, but not its variables. */
+async function deleteLeftovers({ api }: Invocation, { name, rows }: ReleasedProject): Promise<void> {
+  const query = { prefix: `nomad/jobs/${oneOffPrefix(name)}` };
+  for (const { Path: path, ModifyTime } of await api.request("listVariables", { query })) {
+    const job = rows.find(({ ID }) => ID === path.split("/")[2]);
+    if (job ? job.Status === "dead" : Date.now() - ModifyTime / NS_PER_MS > LEFTOVER_AGE_MS)
+      await api.request("deleteVariable", { path });
+  }
+}

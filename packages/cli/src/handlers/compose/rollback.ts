@@ -1,0 +1,115 @@
+// `steppe compose releases` and `rollback`.
+import { isReleasedJob, jobsOf, type Observed, planRollback, releasesOf, type Variable } from "@steppe/compose";
+import { systemClock } from "@steppe/shared";
+import type { Task } from "@steppe/structs";
+
+import { errors } from "../../errors.js";
+import { timeText } from "../../formatting.js";
+import type { Invocation } from "../../invocation.js";
+import { jobsNear } from "../../objects/project-jobs.js";
+import { readThroughOutage } from "../../outage.js";
+import { imageOf } from "./copies.js";
+import { pullChosenImages } from "./images.js";
+import { findReleased, type ReleasedProject, servicesOf } from "./lookup.js";
+import { observeJobs } from "./observer.js";
+import { type ProjectLock, withProjectLock } from "./project-lock.js";
+import { Steps } from "./steps.js";
+import { readStorageValues } from "./values.js";
+
+/** Another job can have the name of a project that has only batch jobs. */
+function mainJobOf({ name, rows }: ReleasedProject): string {
+  if (rows.some(({ ID }) => ID === name)) return name;
+  throw errors.invalid({ reason: `no service of "${name}" keeps running, so it has no releases: run an earlier file` });
+}
+
+export async function listReleases(invocation: Invocation): Promise<number> {
+  const { api, out } = invocation;
+  const id = mainJobOf(await findReleased(invocation));
+  const versions = (await api.request("listJobVersions", { id })).Versions ?? [];
+  const events = (await api.find("getJobTimeline", { id })) ?? [];
+  const releases = releasesOf(versions).map(({ version, outcome, revertOf }) => ({
+    Release: version.Version,
+    SubmitTime: version.SubmitTime,
+    Author: events.find(({ Time, Submitter }) => Time === version.SubmitTime && Submitter)?.Submitter ?? "",
+    Status: outcome,
+    IsCurrent: version === versions[0],
+    RevertOf: revertOf ?? null,
+    RollbackTo: version.ComposeRelease?.RollbackTo ?? null,
+    Services: servicesOf(version).map(({ task }) => ({
+      Name: task.Name,
+      Image: imageOf(task),
+      Digest: digestOf(task),
+    })),
+  }));
+  if (await invocation.printed(releases)) return 0;
+  const all = releases.flatMap(({ Services }) => Services);
+  const rows = releases.map(({ Release, SubmitTime, Author, Status, IsCurrent, RevertOf, RollbackTo, Services }) => {
+    const notes = [
+      IsCurrent && "current",
+      RevertOf !== null && `revert of ${RevertOf}`,
+      RollbackTo !== null && `rollback to ${RollbackTo}`,
+    ];
+    // A tag such as `latest` does not tell the releases apart.
+    const images = Services.map(({ Image, Digest }) =>
+      Digest && all.some((other) => other.Image === Image && other.Digest !== Digest)
+        ? `${Image}@${Digest.slice(7, 15)}`
+        : Image,
+    );
+    const status = [Status, ...notes].filter(Boolean).join(", ");
+    return [Release, timeText(SubmitTime), Author, status, [...new Set(images)].join(" ")];
+  });
+  out.table(["Release", "Time", "Author", "Status", "Images"], rows);
+  return 0;
+}
+
+const digestOf = ({ Config }: Task): string =>
+  (Config?.["image_digests"] as string[] | undefined)?.[0]?.replace(/.*@/, "") ?? "";
+
+export async function rollBack(invocation: Invocation): Promise<number> {
+  const { args, flags } = invocation;
+  if (args.some((word) => !/^\d{1,15}$/.test(word)))
+    throw errors.usage({ expected: "a number from `steppe compose releases`", command: "steppe compose rollback" });
+  const value = flags.list("allow").find((risk) => !["old-image", "shared-domain"].includes(risk));
+  if (value !== undefined) throw errors.flagValue({ flag: "allow", expected: "old-image or shared-domain", value });
+  const project = mainJobOf(await findReleased(invocation, { changes: true }));
+  if (flags.switch("dry-run")) return returnToRelease(invocation, project);
+  return withProjectLock(invocation, project, (lock) => returnToRelease(invocation, project, lock));
+}
+
+/** Without the lock, it only prints what would change. */
+async function returnToRelease(invocation: Invocation, project: string, lock?: ProjectLock): Promise<number> {
+  const { args, flags, out } = invocation;
+  let observed = await readThroughOutage(invocation, () => observeProject(invocation, project));
+  const allows = flags.list("allow");
+  const version = args.length > 0 ? Number(args[0]) : undefined;
+  const request = { project, version, keeps: flags.list("keep"), allowsOldImage: allows.includes("old-image") };
+  const plan = planRollback(request, observed);
+  if ("refusal" in plan) throw errors.invalid({ reason: plan.refusal });
+  const options = { ...plan.wanted.options, allows: allows.filter((risk) => risk === "shared-domain") };
+  const wanted = { ...plan.wanted, options };
+  out.heading(`Back to release ${options.rollbackTo}. No migration runs, and none is undone`);
+  for (const line of plan.lines) out.line(line);
+  if (plan.lines.length === 0) out.line("No service has to change. To go further back, name a release");
+  if (lock === undefined) return 0;
+  const jobs = jobsOf(wanted.translation).map(({ job }) => job);
+  for (const job of jobs) await pullChosenImages(invocation, job, observed.jobs.get(job.ID)?.versions[0]);
+  const ids = jobs.map(({ ID }) => ID);
+  return new Steps(invocation, lock, {
+    look: async () => {
+      const now = await observeJobs(invocation, project, ids, observed.jobs);
+      observed = { ...observed, ...now, nowMs: systemClock.monotonicMs() };
+      return { wanted, observed };
+    },
+  }).takeAll();
+}
+
+async function observeProject(invocation: Invocation, project: string): Promise<Observed> {
+  const { api } = invocation;
+  const ids = (await jobsNear(api, project)).flatMap((row) => (isReleasedJob(row, project) ? row.ID : []));
+  const { nearJobs, jobs } = await observeJobs(invocation, project, ids, new Map());
+  let values: Variable[] = [];
+  for (const version of jobs.get(project)?.versions ?? [])
+    values = values.concat(await readStorageValues(invocation, version, values));
+  const volumes = await api.request("listVolumes", { query: { type: "host" } });
+  return { nowMs: systemClock.monotonicMs(), state: {}, nodes: [], volumes, values, nearJobs, jobs };
+}

@@ -1,0 +1,97 @@
+// The commands of `steppe compose` that only translate their words for the handler of another command.
+import { errors } from "../../errors.js";
+import type { Invocation } from "../../invocation.js";
+import { byId } from "../../request.js";
+import { commandFor, EXIT } from "../../waiting/verdict.js";
+import { connectTerminal } from "../allocations/allocation-exec.js";
+import { stopJob } from "../jobs/job-actions.js";
+import { showJobLogs } from "../jobs/job-logs.js";
+import { restartJob } from "../jobs/job-restart.js";
+import { environmentOf, usesTerminal } from "./command-flags.js";
+import { runJob } from "./commands.js";
+import {
+  copyNumber,
+  findReleased,
+  type ReleasedProject,
+  type ReleasedService,
+  requireFiles,
+  requireService,
+} from "./lookup.js";
+
+export function up(invocation: Invocation): Promise<number> {
+  const value = invocation.flags.text("pull") ?? "policy";
+  if (!["always", "policy"].includes(value))
+    throw errors.flagValue({ flag: "pull", expected: "always or policy", value });
+  return runJob(invocation.with(requireFiles(invocation), { pull: value === "always", detach: false, wait: false }));
+}
+
+export async function down(invocation: Invocation): Promise<number> {
+  return stopJob(invocation.with([(await findReleased(invocation, { changes: true })).name]));
+}
+
+export async function logs(invocation: Invocation): Promise<number> {
+  const { args, flags } = invocation;
+  const value = flags.text("tail") ?? "all";
+  if (!/^(all|\d+)$/.test(value)) throw errors.flagValue({ flag: "tail", expected: "a number, or all", value });
+  const options = { n: value === "all" ? undefined : value, raw: flags.switch("no-log-prefix") };
+  const project = await findReleased(invocation);
+  const named = [...new Set(args)].map((name) => requireService(project, name));
+  // The main job comes last, because it usually has the newest lines.
+  const all = [...new Set(project.services.map(({ job }) => job.ID))].reverse();
+  const calls =
+    named.length > 0
+      ? named.map(({ job, task }) => invocation.with([job.ID], { ...options, task: task.Name }))
+      : all.map((id) => invocation.with([id], options));
+  if (flags.switch("f")) return followAll(calls);
+  const codes: number[] = [];
+  for (const call of calls) codes.push(await showJobLogs(call));
+  // A job without logs, such as a schedule that has not run yet, is no failure beside others.
+  return [EXIT.unfinished, EXIT.done].find((code) => codes.includes(code)) ?? EXIT.failed;
+}
+
+/** Only an error ends one of them, and it ends the others too. */
+async function followAll(calls: readonly Invocation[]): Promise<number> {
+  const failed = new AbortController();
+  await Promise.all(calls.map((call) => showJobLogs(call, failed.signal))).finally(() => failed.abort());
+  return EXIT.failed;
+}
+
+function requireLasting(project: ReleasedProject, name: string): ReleasedService {
+  const service = requireService(project, name);
+  if (service.job.Type === "service") return service;
+  throw errors.invalid({ reason: `${name} does not keep running: use \`steppe compose run ${name}\`` });
+}
+
+export async function exec(invocation: Invocation): Promise<number> {
+  const { api, args, flags } = invocation;
+  const { job, task } = requireLasting(await findReleased(invocation), invocation.arg(0));
+  const index = flags.number("index");
+  const [copy] = (await api.request("listJobAllocations", byId(job)))
+    .filter((each) => each.ClientStatus === "running" && each.TaskStates?.[task.Name]?.State === "running")
+    .filter((each) => each.DesiredStatus === "run" && (index === undefined || index === copyNumber(each)))
+    .sort((a, b) => copyNumber(a) - copyNumber(b) || a.CreateIndex - b.CreateIndex);
+  if (copy === undefined) {
+    const which = index === undefined ? task.Name : `copy ${index} of ${task.Name}`;
+    throw errors.invalid({ reason: `${which} does not run. See \`steppe compose ps\` and ${commandFor("why", job)}` });
+  }
+  const [environment, directory] = [environmentOf(invocation), flags.text("workdir")];
+  const command = [
+    ...(directory === undefined ? [] : ["sh", "-c", 'cd -- "$0" && exec "$@"', directory]),
+    ...(environment.length === 0 ? [] : ["env", ...environment.map((pair) => pair.join("="))]),
+    ...args.slice(1),
+  ];
+  const request = byId(copy, { task: task.Name, command: JSON.stringify(command) });
+  return connectTerminal(invocation.with([], { t: usesTerminal(invocation) }), "execAllocation", request);
+}
+
+export async function restart(invocation: Invocation): Promise<number> {
+  const project = await findReleased(invocation, { changes: true });
+  const tasks = [...new Set(invocation.args)].map((name) => requireLasting(project, name).task.Name);
+  if (!project.rows.some(({ ID }) => ID === project.name))
+    throw errors.invalid({ reason: `no service of "${project.name}" keeps running: use \`steppe compose run\`` });
+  for (const task of tasks.length > 0 ? tasks : [undefined]) {
+    const code = await restartJob(invocation.with([project.name], { task, yes: true }));
+    if (code !== EXIT.done) return code;
+  }
+  return EXIT.done;
+}

@@ -1,0 +1,145 @@
+// These nodes have no Docker, so processes stand in for the containers. test/release/compose has real ones.
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { connect } from "node:net";
+import { promisify } from "node:util";
+
+import { expect } from "@jest/globals";
+
+import { steppe as program } from "../../../../test/support/processes/processes.js";
+import { until } from "../../../../test/support/until.js";
+import { call as callCommand, wordsOf } from "../transcript.js";
+import { running, type Stage } from "./caller.js";
+
+const SERVER = `net.createServer((socket) => socket.on("error", () => {}).pipe(socket))
+  .listen(process.env.NOMAD_PORT_echo, process.env.NOMAD_IP_echo, () => console.log("first\\nsecond"))`;
+
+async function register(stage: Stage, RELEASE: string): Promise<void> {
+  const Config = { command: process.execPath, args: ["-e", SERVER] };
+  const Tasks = [{ Name: "web", Driver: "raw_exec", Config, Env: { RELEASE } }];
+  const Update = { MaxParallel: 1, MinHealthyTime: 0, HealthCheck: "task_states" };
+  const TaskGroups = [{ Name: "web", Update, Networks: [{ DynamicPorts: [{ Label: "echo" }] }], Tasks }];
+  writeFileSync("blog.json", JSON.stringify({ ID: "blog", Meta: { compose_project: "blog" }, TaskGroups }));
+  await stage.steppe.ok("job run blog.json");
+}
+
+async function composeProjects({ steppe, cluster }: Stage): Promise<void> {
+  mkdirSync("blog");
+  writeFileSync("named.yaml", 'name: a-${STAGE:?}\nservices: { web: { image: "a:${TAG:?}" } }');
+  writeFileSync("named.env", "STAGE=test\nCOMPOSE_FILE=named.yaml");
+  for (const verb of ["ps", "logs", "exec web ls", "run web", "restart", "down", "releases", "rollback"]) {
+    const line = (flags: string) => `compose ${verb.replace(/^\w+/, `$& ${flags}`)}`;
+    await steppe.fails(line("--file named.yaml --profile tools"), /cannot read the project's name[^]*STAGE/);
+    await steppe.fails(line("--env-file named.env"), 'has no project "a-test"');
+    await steppe.fails(line("-p other"), 'has no project "other"');
+    const verbLast = await callCommand(wordsOf(`compose -f named.yaml --env-file=named.env ${verb}`), 0);
+    expect(verbLast.err).toContain('has no project "a-test"');
+  }
+  const service = '{ image: "a:${STAGE}", profiles: [night], x-schedule: "0 0 29 2 *", volumes: ["/data"] }';
+  writeFileSync("nightly.yaml", `services: { report: ${service} }`);
+  const up = "compose up -f nightly.yaml -p night --env-file named.env --profile night -d --wait --remove-orphans";
+  await steppe.fails(`${up} -allow all`, "-allow needs one of");
+  await steppe.shows(`${up} -node node-2 --pull always`, /Storage is on node node-2[^]*report runs at/);
+  expect(steppe.requests).toMatch(/"Image":"a:test".*"Policy":"always"/);
+
+  // Its job finds no node, so the command ends when the test stops that.
+  for (const [flags, parts] of [
+    [
+      "-t -u 7 -w /srv -e A=b --entrypoint 'sh -c' --rm --no-deps",
+      ['"tty":true', '"User":"7"', '"work_dir":"/srv"', '"environment.A":"b"', '"entrypoint.2":"-c"'],
+    ],
+    ["-T -i=false", ['"interactive":false,"tty":false', '"Disabled":true']],
+    ["-d", ['"Disabled":false']],
+  ] as const) {
+    const call = steppe.fails(`compose run -p night ${flags} report ls`, "its job was stopped");
+    const find = async () => (await cluster.api.get("/v1/jobs?prefix=night~")).data[0]?.ID;
+    await cluster.api.delete(`/v1/job/${await until(find, "the one-off job")}`);
+    await call;
+    for (const part of parts) expect(steppe.requests).toContain(part);
+  }
+  await steppe.ok("job stop -purge -detach night");
+  await steppe.ok("volume delete night_report-data");
+  await steppe.ok("var purge nomad/jobs/night/~compose");
+}
+
+async function composeServices(stage: Stage): Promise<void> {
+  const { steppe } = stage;
+  await register(stage, "1");
+  const logs = "compose logs -p blog";
+  await until(async () => (await steppe.run(logs)).out.includes("second"), "the output");
+  await steppe.shows(`${logs} -t -n 1 --no-log-prefix web`, /^second$/);
+  await steppe.sends(`${logs} --since 2000-01-01T00:00:00Z --until 2100-01-01T00:00:00Z`, /since=2000.*until=2100/);
+  await steppe.fails(`${logs} --follow --since never`, "since");
+  expect(steppe.requests).toContain("follow=true");
+  await steppe.fails(`${logs} app`, 'no service "app". It has: web');
+
+  await register(stage, "2");
+  await until(async () => (await steppe.ok("compose logs -p blog")).split("second").length > 2, "the listener");
+  const [{ ID }] = await running(stage, "blog", 1);
+  await steppe.formats("compose ps -p blog", "0.Name", "web-1");
+  await steppe.adds("compose ps -p blog", "-a", "exited");
+  expect(await steppe.ok("compose ps -p blog -q")).toBe(ID);
+  const exec = "compose exec -p blog -i=false";
+  await steppe.shows(`${exec} -T -e A=b -w /usr --index 1 web sh -c 'echo $A $PWD $RELEASE'`, "b /usr 2");
+  await steppe.shows(`${exec} -t web tty`, "/dev/pts");
+  await steppe.fails(`${exec} --index 2 web ls`, "copy 2 of web does not run");
+
+  await steppe.formats("compose releases -p blog", "0.Release", 1);
+  await steppe.shows("compose rollback -p blog -dry-run", /Back to release 0.*\nweb returns/);
+  expect(steppe.requests).not.toMatch(/^PUT/m);
+  await steppe.fails("compose rollback -p blog -keep web", "only web differs from release 0");
+  await steppe.fails("compose rollback -p blog -allow all", "-allow needs old-image");
+}
+
+async function forwardedPorts({ steppe, cluster }: Stage): Promise<void> {
+  await steppe.fails(`port-forward blog :${new URL(cluster.address).port}`, "no such port. It has: echo");
+  const tokenWith = async (...capabilities: string[]) => {
+    const Rules = `namespace "default" { capabilities = ${JSON.stringify(["read-job", ...capabilities])} }`;
+    await cluster.api.put("/v1/acl/policy/forward", { Name: "forward", Rules });
+    return steppe.json("acl token create -policy forward");
+  };
+  const weak = await tokenWith("alloc-exec");
+  await steppe.fails(`port-forward -token ${weak.SecretID} blog echo`, "Permission denied");
+  const token = await tokenWith("alloc-exec", "alloc-node-exec");
+  const call = promisify(execFile)(
+    process.execPath,
+    [program, "port-forward", `-token=${token.SecretID}`, "blog", "echo"],
+    { env: process.env },
+  );
+  try {
+    const [line] = await once(call.child.stdout!, "data");
+    const socket = connect(Number(/:(\d+)/.exec(line)![1]), "127.0.0.1").on("error", () => undefined);
+    socket.write("ping");
+    expect(String((await once(socket, "data"))[0])).toBe("ping");
+    for (const { AccessorID } of [weak, token]) await steppe.ok(`acl token delete ${AccessorID}`);
+    await until(() => socket.closed, "the end of the deleted token's connection");
+  } finally {
+    call.child.kill("SIGINT");
+  }
+  await call;
+  await steppe.ok("acl policy delete forward");
+}
+
+async function composeDown({ steppe }: Stage): Promise<void> {
+  writeFileSync("blog/compose.yaml", "services: { api: { image: a } }");
+  await steppe.fails("compose down -f blog/compose.yaml", "If it is yours, add -project-name blog");
+  await steppe.ok("compose down -p blog --remove-orphans");
+  await steppe.shows("compose ps -p blog", "stopped");
+  await steppe.ok("job stop -purge -detach blog");
+}
+
+async function registryLogins({ steppe }: Stage): Promise<void> {
+  await steppe.fails("registry login -u a ghcr.io", "-password-stdin, or a terminal");
+  await steppe.fails("registry login -u a -password-stdin ghcr.io/team", "a host without a path");
+  const words = "registry login -u a -password-stdin https://index.docker.io/v1/".split(" ");
+  const call = promisify(execFile)(process.execPath, [program, ...words], { env: process.env });
+  call.child.stdin!.end(" b \r\n");
+  await call;
+  expect((await steppe.json("var get nomad/registries/docker_io")).Items).toEqual({ username: "a", password: " b " });
+  await steppe.shows("registry list", /docker\.io +default/);
+  await steppe.shows("registry logout docker.io", "Deleted");
+  await steppe.shows("registry list", "No logins");
+}
+
+export const composeCommandAreas = [composeProjects, composeServices, forwardedPorts, composeDown, registryLogins];

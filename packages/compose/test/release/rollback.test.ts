@@ -1,0 +1,157 @@
+import { describe, expect, test } from "@jest/globals";
+import { canonicalizeJob, decodeJob, validateJob, writtenPlaces } from "@steppe/structs";
+
+import { loadProject, oneOffJob, planRollback, rehearse, releasesOf, translateProject } from "../../src/index.js";
+
+const database = (name = "db", tag = 15, source = "data") =>
+  `${name}: { image: "postgres:${tag}", volumes: ["${source}:/var/lib/postgresql/data"] }`;
+const web = (tag: number, more = "", name = "web") => `${name}: { image: "app:${tag}", ${more} }`;
+const FILES = 'volumes: ["files:/files"]';
+const nightly = (tag: number) => web(tag, 'x-schedule: "@daily"', "report");
+const stored = (job) => canonicalizeJob(decodeJob(JSON.parse(JSON.stringify(job))));
+const dryRun = () => Promise.resolve({ Warnings: "", FailedTGAllocs: null, Annotations: null });
+
+function wantedOf(services: string[], nodeID = "n1") {
+  const content = `name: shop\nservices:\n  ${services.join("\n  ")}\nvolumes: { data: {}, files: {} }`;
+  const target = { namespace: "default", key: "key", nodeID, volumes: new Map(), allowsUnlimitedMemory: true };
+  const loaded = loadProject({ content, file: "compose.yaml", directory: "/shop", environment: {} });
+  const options = { allows: ["unused-volume", "other-node"] };
+  return { ...target, translation: translateProject(loaded, "/shop", target), options };
+}
+
+/** A cluster in which every step succeeds. */
+class Cluster {
+  readonly jobs = new Map();
+  #index = 0;
+
+  static async after(...files: string[][]): Promise<Cluster> {
+    const cluster = new Cluster();
+    for (const file of files) await cluster.release(wantedOf(file));
+    return cluster;
+  }
+
+  get versions() {
+    return this.jobs.get("shop").versions;
+  }
+
+  get images(): string {
+    const tasks = [...this.jobs.values()]
+      .flatMap(({ versions }) => versions[0].TaskGroups)
+      .flatMap(({ Tasks }) => Tasks);
+    return tasks
+      .map(({ Name, Config }) => `${Name}=${Config.image}`)
+      .sort()
+      .join(" ");
+  }
+
+  register(job): void {
+    const earlier = this.jobs.get(job.ID)?.versions ?? [];
+    const version = { ...stored(job), Version: earlier.length, JobModifyIndex: ++this.#index, Stable: true };
+    this.jobs.set(job.ID, { versions: [version, ...earlier], deployments: [], allocations: [], evaluations: [] });
+  }
+
+  async release(wanted): Promise<void> {
+    const nearJobs = [...this.jobs.values()].map(({ versions }) => versions[0]);
+    const observed = { nowMs: 0, state: {}, volumes: [], nodes: [], nearJobs, jobs: new Map(this.jobs) };
+    for (const step of (await rehearse(wanted, observed, dryRun)).steps) {
+      if (step.kind === "refuse") throw new Error(step.reason);
+      if (step.kind === "register") this.register(step.job);
+      if (step.kind === "purge") this.jobs.delete(step.jobID);
+    }
+  }
+
+  /** Resolves with the refusal, or with what runs afterwards. */
+  async rollBack(request = {}): Promise<string> {
+    const plan = planRollback({ project: "shop", keeps: [], allowsOldImage: false, ...request }, this);
+    if ("refusal" in plan) return plan.refusal;
+    await this.release(plan.wanted);
+    expect(validateJob(this.versions[0]).errors).toEqual([]);
+    return this.images;
+  }
+}
+
+describe("a rollback", () => {
+  const ASKS = `${FILES}, deploy: { update_config: { failure_action: rollback } }`;
+  test.each([
+    ["a newer database", [database(), web(1)], [database("db", 16), web(2)], /^db=postgres:16 web=app:1$/],
+    ["only a database", [database(), web(1)], [database("db", 16), web(1)], /^only db differs/],
+    [
+      "a renamed database",
+      [database(), web(1, "depends_on: [db]")],
+      [database("pg", 16), web(2)],
+      /^pg=postgres:16 web=app:1$/,
+    ],
+    ["a new database", [web(1)], [database(), web(2)], /^db=postgres:15 web=app:1$/],
+    ["a removed database", [database(), web(1)], [web(2)], /^db would start a database/],
+    ["a renamed service", [web(1)], [web(2, "", "api")], /^web=app:1$/],
+    ["a service with storage", [web(1, FILES)], [web(2, FILES)], /add -allow old-image/],
+    ["one that asks for it", [web(1, ASKS)], [web(2, ASKS)], /^web=app:1$/],
+    ["a new volume", [web(1)], [web(2, FILES)], /other storage/],
+    ["a new schedule", [web(1)], [web(2), nightly(2)], /^web=app:1$/],
+    ["only a schedule", [web(1), nightly(1)], [web(1), nightly(2)], /^report=app:1 web=app:1$/],
+  ])("after %s", async (_name, first, second, outcome) => {
+    expect(await (await Cluster.after(first, second)).rollBack()).toMatch(outcome);
+  });
+
+  test("passes over a scaling, keeps the copies, and goes further only on request", async () => {
+    const cluster = await Cluster.after([web(1)], [web(2)], [web(3)], [web(3, "scale: 3")]);
+    expect([await cluster.rollBack(), await cluster.rollBack()]).toEqual(["web=app:2", "web=app:2"]);
+    expect(await cluster.rollBack({ version: 0 })).toBe("web=app:1");
+    expect(cluster.versions[0]).toMatchObject({ TaskGroups: [{ Count: 3 }], ComposeRelease: { Released: ["web"] } });
+    expect(cluster.versions[0].ComposeRelease.PauseOnFailure ?? []).toEqual([]);
+  });
+
+  test("stays on the node that has the storage now", async () => {
+    const cluster = await Cluster.after([web(1, FILES)]);
+    await cluster.release(wantedOf([web(2, FILES)], "n2"));
+    expect(await cluster.rollBack({ allowsOldImage: true })).toBe("web=app:1");
+    expect(cluster.versions[0].TaskGroups[0].Constraints[0]).toMatchObject({ RTarget: "n2" });
+  });
+
+  test("takes no step before a migration for a release, and does not answer a failed release", async () => {
+    const after = "depends_on: { migrate: { condition: service_completed_successfully } }";
+    const shop = (tag: number) => [database(), web(tag, "depends_on: [db]", "migrate"), web(tag, after)];
+    const cluster = await Cluster.after(shop(1), shop(2));
+    expect(releasesOf(cluster.versions).map(({ version }) => version.Version)).toEqual([2, 1]);
+    expect(await cluster.rollBack({ version: 0 })).toMatch(/^there is no release 0/);
+    cluster.register(wantedOf(shop(3)).translation.oneShots[0].job);
+    expect(await cluster.rollBack()).toMatch(/^the last release has ended at "shop-migrate"/);
+    await cluster.release(wantedOf(shop(4)));
+    cluster.versions[0].Stable = false;
+    cluster.register({ ...cluster.versions[1], ComposeRelease: undefined });
+    expect(await cluster.rollBack()).toMatch(/^release 3 has failed, and was reverted already/);
+    await cluster.release(wantedOf(shop(5)));
+    expect(await cluster.rollBack()).toBe("db=postgres:15 migrate=app:5 web=app:2");
+  });
+});
+
+test.each([
+  ["a database's volume", [database("web")], {}, []],
+  ["the same in a stopped project", [database("web")], { Stop: true }, []],
+  ["a database's path of the node", [database("web", 15, "/srv/pg")], {}, []],
+  ["a path above it", [database("db", 15, "/srv/pg"), web(1, 'volumes: ["/srv:/srv:z"]')], {}, []],
+  ["a volume of one copy", [web(1, FILES)], {}, []],
+  ["the same in a stopped project", [web(1, FILES)], { Stop: true }, ["shop_files"]],
+  ["a volume of two copies", [web(1, `${FILES}, scale: 2`)], {}, ["shop_files"]],
+])("what a one-off command can write to: %s", (_name, services, state, places) => {
+  const { job, variables } = wantedOf(services).translation.main!;
+  const main = { ...stored(job), ...state };
+  const group = main.TaskGroups.at(-1)!;
+  const request = { project: "shop", nonce: "0123456789", command: ["sh", "hunter2"], environment: {} };
+  const source = { jobID: "shop", group, task: group.Tasks[0], variables, main, values: variables };
+  const oneOff = stored(oneOffJob(request, source).job);
+  expect(validateJob(oneOff).errors).toEqual([]);
+  expect(writtenPlaces(oneOff.TaskGroups[0])).toEqual(places);
+  expect(JSON.stringify(oneOff)).not.toContain("hunter2");
+});
+
+test.each([
+  [[web(1, 'x-schedule: "0 30 3 * * *"')], "five fields"],
+  [[web(1, "x-schedule: null")], "five fields"],
+  [[web(1, 'x-schedule: "61 * * * *"')], "Invalid cron"],
+  [[web(1, 'x-schedule: { cron: "@daily", time_zone: Berlin }')], "Invalid time zone"],
+  [[nightly(1), web(1, "depends_on: [report]")], "cannot depend on it"],
+  [[database().replace("{", '{ x-schedule: "@daily",')], "would start a database server"],
+])("the schedule of %s is refused", (services, text) => {
+  expect(wantedOf(services).translation.problems).toMatchObject([{ message: expect.stringContaining(text) }]);
+});

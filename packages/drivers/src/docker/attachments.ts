@@ -1,0 +1,105 @@
+// Tasks with `await_attach` start only when a client is connected to them. So the client gets all of the output, and
+// neither a reboot nor a replacement runs the command a second time.
+import { PassThrough, Readable } from "node:stream";
+
+import { type Clock, inBackground, pause } from "@steppe/shared";
+import { AWAITING_ATTACH, FAILED_ATTACHED_START } from "@steppe/structs";
+
+import { type ContainerStreams, openStreams } from "../container/container-exec.js";
+import type { Attach, ExecProcess, TaskConfig, TaskHandle } from "../contract/driver.js";
+import { errors } from "../contract/errors.js";
+import type { Engine } from "../engine/engine.js";
+
+const PATIENCE_MS = 60_000;
+
+interface Client {
+  readonly detaches: boolean;
+  readonly resolve: (process: ExecProcess) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** Creates the container, calls `beforeStart` with its ID, and starts it. */
+type Run = (beforeStart: (id: string) => Promise<void>) => Promise<TaskHandle>;
+
+export class Attachments {
+  readonly #waiting = new Map<string, (client: Client) => void>();
+
+  constructor(private readonly clock: Clock) {}
+
+  find(allocationId: string, taskName: string): Attach | undefined {
+    const key = `${allocationId}/${taskName}`;
+    const admit = this.#waiting.get(key);
+    if (admit === undefined) return undefined;
+    return ({ detaches }) =>
+      new Promise((resolve, reject) =>
+        this.#waiting.delete(key) ? admit({ detaches, resolve, reject }) : reject(errors.taskNotRunning()),
+      );
+  }
+
+  /** @throws `notAttached`, or what `run` throws */
+  async start(engine: Engine, task: TaskConfig, tty: boolean, run: Run): Promise<TaskHandle> {
+    const client = await this.#awaitClient(task);
+    let streams: ContainerStreams | undefined;
+    try {
+      const handle = await run(async (id) => {
+        const path = `/containers/${id}/attach?stream=1&stdin=1&stdout=1&stderr=1`;
+        if (!client.detaches) streams = await openStreams(engine, { path }, tty);
+      });
+      client.resolve(streams ? attachedProcess(engine, task, handle, streams) : detachedProcess());
+      return handle;
+    } catch (error) {
+      streams?.socket.destroy();
+      // The task's event has the reason, without the values of its secrets.
+      client.reject(new Error(FAILED_ATTACHED_START));
+      throw error;
+    }
+  }
+
+  async #awaitClient({ allocationId, taskName, notify, abort }: TaskConfig): Promise<Client> {
+    const key = `${allocationId}/${taskName}`;
+    const client = new Promise<Client>((resolve) => this.#waiting.set(key, resolve));
+    notify(AWAITING_ATTACH);
+    await pause(
+      this.clock,
+      PATIENCE_MS,
+      abort,
+      client.then(() => undefined),
+    );
+    if (this.#waiting.delete(key)) throw errors.notAttached();
+    return await client;
+  }
+}
+
+function attachedProcess(engine: Engine, task: TaskConfig, handle: TaskHandle, streams: ContainerStreams): ExecProcess {
+  const { socket, stdout, stderr, closed } = streams;
+  const stdin = new PassThrough();
+  // With a terminal, the engine takes the end of the input for a client that has left, and ends the output too.
+  stdin.pipe(socket, { end: stderr !== undefined });
+  let hasExited = false;
+  const exited = handle.wait().finally(() => (hasExited = true));
+  return {
+    stdin,
+    stdout,
+    stderr,
+    exited: closed.then(async () => (await exited).exitCode).finally(() => socket.destroy()),
+    resize: async ({ height, width }) => {
+      const path = `/containers/${String(handle.state["containerId"])}/resize?h=${height}&w=${width}`;
+      await engine.json({ method: "POST", path });
+    },
+    kill: () => {
+      // The input stays open until the exit, so that the command does not take a part of it for the whole.
+      const killed = hasExited ? exited : handle.kill(task.killSignal || "SIGTERM", task.killTimeoutMs ?? 0);
+      inBackground(killed.finally(() => socket.destroy()));
+    },
+  };
+}
+
+/** Its exit tells the client that the task has started. */
+const detachedProcess = (): ExecProcess => ({
+  stdin: new PassThrough().resume(),
+  stdout: Readable.from([]),
+  stderr: undefined,
+  exited: Promise.resolve(0),
+  resize: () => Promise.resolve(),
+  kill: () => undefined,
+});
