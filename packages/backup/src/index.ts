@@ -16,3 +16,4 @@ export {
 } from "./repositories.js";
 export { withoutOperation } from "./restored-volumes.js";
 export { saveState } from "./save.js";
+export { ImageBackups } from "./images.js";

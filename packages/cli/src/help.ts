@@ -25,6 +25,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   context: "the clusters that this command knows",
   deployment: "the release of a job's new version",
   eval: "an evaluation: one run of the scheduler for a job",
+  image: "your own images, which the servers store",
   job: "a job: what you want to run, and how many copies",
   node: "a machine that runs jobs",
   operator: "the servers' state, backups and keys",

@@ -30,7 +30,7 @@ const each = (names: readonly string[], scope: Scope) => Object.fromEntries(name
 export const SCOPES: Readonly<Record<string, Scope>> = {
   ...each(["job", "alloc", "deployment", "eval", "scaling", "service", "var", "volume", "status", "ui"], NAMESPACE),
   ...each(["event stream", "node pool jobs", "acl policy apply", "cluster invite"], NAMESPACE),
-  ...each(["migrate switch", "migrate status", "backup", "compose", "registry", "port-forward"], NAMESPACE),
+  ...each(["migrate switch", "migrate status", "backup", "compose", "registry", "image", "port-forward"], NAMESPACE),
   ...each(["operator api", "context add", "context env", "completion"], NAMESPACE),
   ...each(["node", "server", "operator", "system", "monitor", "agent-info", "plugin", "quota", "namespace"], CLUSTER),
   ...each(["acl", "login", "mesh", "cluster", "setup"], CLUSTER),

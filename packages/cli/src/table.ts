@@ -17,6 +17,7 @@ import { keyringCommands } from "./commands/keyring.js";
 import { machineCommands } from "./commands/machines.js";
 import { regionCommands } from "./commands/regions.js";
 import { httpsCommands } from "./commands/https.js";
+import { imageCommands } from "./commands/images.js";
 import { problemCommands } from "./commands/problems.js";
 import { meshCommands } from "./commands/mesh.js";
 import { migrateCommands } from "./commands/migration.js";
@@ -43,6 +44,7 @@ export const commands: readonly Command[] = [
   ...variableCommands,
   ...volumeCommands,
   ...httpsCommands,
+  ...imageCommands,
   ...problemCommands,
   ...meshCommands,
   ...clusterCommands,

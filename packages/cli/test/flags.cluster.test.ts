@@ -11,6 +11,7 @@ import { composeAreas } from "./flags/compose.js";
 import { composeCommandAreas } from "./flags/compose-commands.js";
 import { csiAreas } from "./flags/csi.js";
 import { httpsAreas } from "./flags/https.js";
+import { imageAreas } from "./flags/images.js";
 import { jobAreas } from "./flags/jobs.js";
 import { localAreas } from "./flags/local.js";
 import { machineAreas } from "./flags/machines.js";
@@ -37,6 +38,7 @@ const AREAS = [
   meshAreas,
   httpsAreas,
   problemAreas,
+  imageAreas,
   backupAreas,
   machineAreas,
   operatorAreas,

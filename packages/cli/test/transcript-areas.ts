@@ -191,6 +191,8 @@ async function jobKinds(stage: Stage): Promise<void> {
   await t.look("job status big");
   await t.look("job why big");
   await t.look("job domains big");
+  await t.look("image list");
+  await t.do("image push -archive absent.tar app:1");
   await t.do("job rebalance big");
   const evaluation = await t.quietly("eval list -job big -status blocked -t '{{range .}}{{.ID}}{{end}}'");
   await t.look(`eval status ${evaluation.slice(0, 8)}`);

@@ -34,6 +34,7 @@ import type { AllocationRunner } from "./runners/allocation-runner.js";
 import type { AssignmentWatch } from "./servers/assignment-watch.js";
 import { connect, type Connection } from "./servers/connection.js";
 import { IdentitySigner } from "./servers/identity-signer.js";
+import { imagesOfServers } from "./servers/images.js";
 import { loadIdentity, type NodeIdentity } from "./servers/node-identity.js";
 import { NodeProof } from "./servers/node-proof.js";
 import { removeCopiesIn } from "./state/state-file.js";
@@ -254,7 +255,8 @@ class NodeAgent implements Client {
     const identity = await loadIdentity(clientDirectory, random);
     const { proof, ...state } = await openState(config, clientDirectory, clock, logger);
     const ownership = { owner, stateDirectory: path.join(clientDirectory, "state"), cgroups: this.#cgroups };
-    const drivers = createDrivers({ ...ownership, config, devMode, usesExternalConsul: !!consul, clock, logger });
+    const sources = { usesExternalConsul: !!consul, imageSource: imagesOfServers(() => pool, identity.nodeId) };
+    const drivers = createDrivers({ ...ownership, ...sources, config, devMode, clock, logger });
     const providersDirectory = path.join(settings.common_plugin_dir || path.join(dataDir, "common_plugins"), "secrets");
     const needs = agentNeeds(this.#options, settings, state.store.entries());
     const networks = findNodeNetworks(config, logger, needs.listeners);
@@ -303,9 +305,8 @@ class NodeAgent implements Client {
       hostVariables: inheritedVariables(config, process.env),
       ...logs,
     };
-    const keepTerminal = settings.gc_max_allocs;
-    const onDiskFull = (): void => inBackground(monitors.disk.check());
-    const allocations = new AllocationSet({ ...state, context, queue, keepTerminal, onDiskFull });
+    const disk = { keepTerminal: settings.gc_max_allocs, onDiskFull: (): void => inBackground(monitors.disk.check()) };
+    const allocations = new AllocationSet({ ...state, context, queue, ...disk });
     const watch = followServers({ ...this.#options, ...contact, nodeId: identity.nodeId, allocations });
     const shared = { backups, config, allocations, hooks, node };
     const http = makeNodeApi({ ...nodeContext, ...shared, ...contact, ...state, metadata, proof, volumes });

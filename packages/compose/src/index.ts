@@ -34,6 +34,7 @@ export { releasesOf } from "./release/releases.js";
 export { planRollback } from "./release/rollback.js";
 export { mayRunDatabase } from "./release/storage-places.js";
 export { missingVolumes, mountedVolumes } from "./release/storage.js";
+export { type Build, buildsOf, type BuiltImage, isBuilt, sharedNameOf, withBuiltImages } from "./translation/builds.js";
 export { type KnownImage, type Target, taskNameOf } from "./translation/context.js";
 export { PULL_TIME_NS } from "./translation/pull-time.js";
 export { knownImagesOf, type PullPolicy } from "./translation/images.js";

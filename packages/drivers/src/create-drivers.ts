@@ -3,6 +3,7 @@ import type { Clock, Logger } from "@steppe/shared";
 
 import { driverEnabled, driverSetting, type DriverSettings, listOf } from "./config/driver-settings.js";
 import type { Driver } from "./contract/driver.js";
+import type { ImageSource } from "./contract/image-source.js";
 import { createDockerDriver } from "./docker/index.js";
 import type { DriverName } from "./driver-fields.js";
 import { MockDriver } from "./mock/mock-driver.js";
@@ -25,6 +26,7 @@ export function createDrivers(options: {
   /** Where the container drivers record which images they have pulled. */
   stateDirectory?: string;
   cgroups?: ContainerCgroups | undefined;
+  imageSource?: ImageSource;
   usesExternalConsul?: boolean;
   clock: Clock;
   logger: Logger;
@@ -38,7 +40,17 @@ export function createDrivers(options: {
   };
   // A development agent leaves the machine's cgroups as they are.
   const processLimits = devMode ? undefined : new ContainerProcessLimits();
-  const engineOptions = { config, owner, devMode, stateDirectory, cgroups, processLimits, clock, logger };
+  const engineOptions = {
+    config,
+    owner,
+    devMode,
+    stateDirectory,
+    cgroups,
+    processLimits,
+    imageSource: options.imageSource,
+    clock,
+    logger,
+  };
   const drivers: Driver[] = [
     new RawExecDriver({ ...availability("raw_exec", devMode), rules: rawExecRules(config), clock, logger }),
     new ExecDriver({ ...availability("exec", true), rules: isolationRules(config, "exec"), clock, logger }),

@@ -84,3 +84,4 @@ export {
   type VolumeSet,
   volumeSets,
 } from "./backup/volume-sets.js";
+export { ImageCollector } from "./images.js";

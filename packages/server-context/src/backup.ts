@@ -16,6 +16,11 @@ export interface BackupStorage {
   open(access: RepositoryAccess, signal: AbortSignal): Repository;
   /** A snapshot of this server's state. The caller destroys the stream. */
   archiveState(signal: AbortSignal): Promise<{ readonly stream: Readable; readonly sizeBytes: number }>;
+  /** `ImageBackups` of `@steppe/backup`. Absent in a context that stores no images. */
+  readonly images?: {
+    save(stateSnapshot: string, signal: AbortSignal): Promise<string[]>;
+    expire(nowMs: number, signal: AbortSignal): Promise<void>;
+  };
   /** The last report of each running operation, by its ID. Only the leader has these. */
   readonly progress: Map<string, string>;
 }

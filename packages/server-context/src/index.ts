@@ -13,6 +13,15 @@ export type { HandlersOf } from "./server-handlers.js";
 export type { SideApiOptions } from "./side-api.js";
 export { SERVER_SETTINGS } from "./server-settings.js";
 export { readAutopilotConfiguration, readAutopilotHealth, setAutopilotConfiguration } from "./cluster/autopilot.js";
+export {
+  type CopyStatus,
+  type ImageHolder,
+  type ImageServer,
+  ImageStore,
+  type LackedImage,
+} from "./images/image-store.js";
+export { advancePush } from "./images/push.js";
+export { requireOtherCopies } from "./images/server-removal.js";
 export type { BackupStorage, Repository } from "./backup.js";
 export { callNode, withClusterID } from "./cluster/node-calls.js";
 export { serverStatistics } from "./cluster/statistics.js";

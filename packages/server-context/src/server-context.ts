@@ -13,6 +13,7 @@ import type { AgentReport, Node, Problem } from "@steppe/structs";
 
 import type { ApiRequest, ApiResponse, Metrics, PipelineContext, RegionCalls } from "@steppe/pipeline";
 import type { BackupStorage } from "./backup.js";
+import type { ImageStore } from "./images/image-store.js";
 import type { SERVER_SETTINGS } from "./server-settings.js";
 import type { GossipKeysResponse, GossipOperation, Members, ServerHealth, StateComparison } from "@steppe/peers";
 
@@ -164,6 +165,8 @@ export interface ServerContext extends PipelineContext {
   readonly acme: Acme;
   /** Absent in a context that makes no backups. */
   readonly backups?: BackupStorage | undefined;
+  /** Absent in a context without a data directory. */
+  readonly images?: ImageStore | undefined;
   /** Absent unless the cluster issues its own certificates. */
   readonly managedTls?: ManagedTls | undefined;
   /** The local agent. */

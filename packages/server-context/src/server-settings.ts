@@ -117,6 +117,17 @@ export const SERVER_SETTINGS = block({
   root_key_gc_interval: unused("duration", NO_SUCH_SETTING),
   root_key_gc_threshold: unused("duration", NO_SUCH_SETTING),
   root_key_rotation_threshold: duration("720h", "When to replace the key for variables and identities"),
+  images: block({
+    namespace_max_mb: integer(
+      20_480,
+      "The uncompressed size of the [images](../running-jobs/images.md) that each namespace may store",
+      { minimum: 0 },
+    ),
+    gc_threshold: duration(
+      "24h",
+      "How long after its push an image that no job names is kept, and its files after that",
+    ),
+  }),
   snapshots: block({
     interval: duration(undefined, "How often this server saves a snapshot", { otherwise: "never" }),
     retain: integer(24, "How many of its snapshots it keeps", { minimum: 1 }),

@@ -64,6 +64,8 @@ const CORRECTIONS = {
   recordMachinePool: { since: 8, commands: ["nodeRegister"] },
   /** A node replaces the hash that a restore has left of its secret. The leader has compared them. */
   replaceHashedSecret: { since: SEALED_SECRETS_LOG_VERSION, commands: ["nodeRegister"] },
+  /** A job can name only those stored images that its namespace has. */
+  requireImages: { since: 8, commands: ["jobRegister", "multiregionPrepare"] },
 } as const satisfies Record<string, CorrectionRow>;
 
 export type Correction = keyof typeof CORRECTIONS;

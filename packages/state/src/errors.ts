@@ -9,6 +9,26 @@ export const errors = defineErrors({
   },
   enforceIndexExists: { message: "Enforcing job modify index 0: job already exists", status: 409 },
   enforceIndexMissing: { message: "Enforcing job modify index {index}: job does not exist", status: 409 },
+  imageReference: {
+    message: 'the image "{image}" is not a reference that `steppe image push` has printed',
+    status: 400,
+  },
+  imageNotStored: {
+    message:
+      'namespace "{namespace}" of region {region} does not have the image {image}: run `steppe image push` there',
+    status: 400,
+  },
+  imagesTooLarge: {
+    message:
+      'the images of namespace "{namespace}" that jobs name or that were pushed in the last hour would take ' +
+      "{neededMB} MB, and the limit is {limitMB} MB: purge old jobs, or raise server.images.namespace_max_mb",
+    status: 413,
+  },
+  tooManyImages: {
+    message:
+      'namespace "{namespace}" has {max} images that jobs name or that were pushed in the last hour: purge old jobs',
+    status: 413,
+  },
   jobNotFound: { message: "job not found", status: 404 },
   jobChanged: { message: 'job "{jobID}" was changed meanwhile, and is not rolled back: try again', status: 409 },
   parentStopped: { message: 'job "{jobID}" is stopped: register it again before it is launched', status: 400 },

@@ -7,6 +7,8 @@ export * from "./objects/allocations/allocation.js";
 export * from "./objects/services/catalog.js";
 export * from "./objects/mesh.js";
 export * from "./objects/https.js";
+export * from "./objects/images.js";
+export * from "./rules/images.js";
 export * from "./objects/problems.js";
 export * from "./objects/backup.js";
 export * from "./rules/https.js";

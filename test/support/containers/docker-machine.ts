@@ -216,7 +216,7 @@ export class DockerMachine {
   }
 
   #spawn(command: readonly string[]): ChildProcess {
-    return spawn("nsenter", [...this.#enter, ...command], { stdio: "ignore" });
+    return spawn("nsenter", [...this.#enter, ...command], { stdio: "ignore", env: process.env });
   }
 
   #importImages(): void {

@@ -66,7 +66,7 @@ export class Authority {
 
   /** Returns the flags that make `steppe setup ingress` on the machine use this authority. */
   async flagsOn(machine: Machine): Promise<string> {
-    await this.#cluster.desk.copyTo(machine, API_CERTIFICATE, API_CERTIFICATE);
+    if (machine !== this.#cluster.desk) await this.#cluster.desk.copyTo(machine, API_CERTIFICATE, API_CERTIFICATE);
     return `-acme-directory https://${this.#address}:14000/dir -acme-ca-file ${API_CERTIFICATE}`;
   }
 }

@@ -1,7 +1,9 @@
 // One object of each kind, and the steps that change and delete them. A new kind of object joins all three.
 import { generateKeyPairSync } from "node:crypto";
+import { gzipSync } from "node:zlib";
 
 import { startMockAuthority } from "../../../packages/access/test/https/mock-authority.js";
+import { imageOf } from "../images/archives.js";
 import { notYet, until } from "../until.js";
 import type { Api, Site } from "./site.js";
 
@@ -164,6 +166,12 @@ export const CREATIONS: readonly Step[] = [
   ["consul", "PUT /v1/acl/binding-rule", { AuthMethod: "y", BindType: "role", BindName: "y" }, "consulRule=ID"],
   // The first read creates the authority, which fails until the leader has made its root key.
   (site) => until(() => site.write("consul", "GET /v1/connect/ca/roots"), "the mesh's authority"),
+  async (site) => {
+    const { push, digest, config } = imageOf();
+    await site.write("http", "PUT /v1/images/push", push);
+    await site.write("http", `PUT /v1/image/${digest}/blob/${digest}`, gzipSync(config));
+    await until(async () => (await site.write("http", "PUT /v1/images/push", push)).IsComplete, "the image");
+  },
   setIngress(false),
   ["http", "PUT /v1/namespace/steppe-ingress", { Name: "steppe-ingress" }],
   [

@@ -98,7 +98,7 @@ export class Site {
         headers,
         agent: this.#pool,
       });
-      outgoing.on("error", reject).end(body === undefined ? undefined : JSON.stringify(body));
+      outgoing.on("error", reject).end(body === undefined || Buffer.isBuffer(body) ? body : JSON.stringify(body));
       if (!path.includes("&index="))
         outgoing.setTimeout(30_000, () => outgoing.destroy(new Error(`${agent} does not answer ${path}`)));
       outgoing.on("response", (incoming) => {

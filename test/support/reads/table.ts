@@ -2,6 +2,7 @@ import { type Endpoint, endpoints, methodsOf } from "@steppe/api";
 
 import { consulEndpoints } from "../../../packages/consul/src/endpoints/index.js";
 import { controllerEndpoints } from "../../../packages/controller/src/endpoints/index.js";
+import { imageOf } from "../images/archives.js";
 import type { Api } from "./site.js";
 
 export interface Read {
@@ -23,6 +24,7 @@ const PARAMETERS: Rows<string> = [
   [/^http .*pool\/:name\//, "default"],
   [/^http \/v1\/deployment/, "<deployment>"],
   [/^http \/v1\/evaluation/, "<evaluation>"],
+  [/:id\/image/, "<storage>"],
   [/:id\/ingress/, "<storage>"],
   [/agent\/(health\/)?service/, "local"],
   [/^http \/v1\/node\/:/, "<node>"],
@@ -89,7 +91,10 @@ export const READS: readonly Read[] = (Object.keys(TABLES) as Api[]).flatMap((ap
     if (endpoint.reason !== undefined || !(isGet || endpoint.kind === "read")) return [];
     const find = <T>(rows: Rows<T>): T | undefined =>
       rows.find(([pattern]) => pattern.test(`${api} ${endpoint.path}`))?.[1];
-    const path = endpoint.path.replace(":kind", "ingress-gateway").replace(/:\w+\+?/g, find(PARAMETERS) ?? "x");
+    const path = endpoint.path
+      .replace(":kind", "ingress-gateway")
+      .replace(/:digest|:blob/g, imageOf().digest)
+      .replace(/:\w+\+?/g, find(PARAMETERS) ?? "x");
     const read = { name: `${api} ${name}`, api, endpoint, body: isGet ? undefined : find(BODIES) };
     return (find(QUERIES) ?? [""]).map((query) => ({ ...read, url: `${path}?${query}` }));
   }),

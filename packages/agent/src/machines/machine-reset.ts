@@ -19,6 +19,7 @@ const SERVER_PART = [
   "snapshots",
   "archives",
   "backups",
+  "images",
   "snapshot-name",
   "servers.json",
   "caught-up",

@@ -5,14 +5,18 @@ import type { BackupStorage, ServerContext } from "@steppe/server-context";
 import type { MetricsRegistry } from "@steppe/nomad";
 import { EventLoopSlices } from "@steppe/shared";
 import { stateHeapBytes } from "@steppe/state";
+import type { RepositoryAccess } from "@steppe/structs";
 import { freeDiskBytes, saveState, SnapshotSchedule, stateLimitBytes } from "@steppe/backup";
 
 /** The size of the state is estimated from this many rows of each table, which keeps a metrics report cheap. */
 const SAMPLES_PER_TABLE = 500;
 
+export const openRestic = (access: RepositoryAccess, signal: AbortSignal, dataDirectory: string): Restic =>
+  new Restic(access, { signal, cacheDirectory: join(dataDirectory, "restic-cache") });
+
 export function backupStorage(context: () => ServerContext, dataDirectory: string): BackupStorage {
   return {
-    open: (access, signal) => new Restic(access, { signal, cacheDirectory: join(dataDirectory, "restic-cache") }),
+    open: (access, signal) => openRestic(access, signal, dataDirectory),
     archiveState: (signal) => saveState(context(), { text: "", signal }),
     progress: new Map(),
   };

@@ -78,6 +78,7 @@ export class ServerProblems {
       TimeMs: Math.round(clock.nowMs()),
       CertificateExpiryMs: overdueCertificateMs(this.#parts),
       LowDisk: this.#isDiskLow ? directory.path : undefined,
+      LackedImages: this.#context.images?.lacked(),
       Snapshots: this.#snapshots?.status(),
     };
   }

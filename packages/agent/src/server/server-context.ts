@@ -23,6 +23,7 @@ import {
   BackupLoop,
   CertificateManager,
   CSIClaimDriver,
+  ImageCollector,
   JobHistory,
   jobThresholds,
   KeyringManager,
@@ -44,6 +45,7 @@ import type { AgentParts } from "../parts.js";
 
 import type { ServerConfiguration } from "../configuration/index.js";
 
+import { ServerImages } from "./images.js";
 import { machineProbe } from "./machine-probe.js";
 import { makeAgentOperations } from "./operations.js";
 import { type PeerChannel, ServerProblems } from "./problems.js";
@@ -74,6 +76,7 @@ interface MadeContext {
   readonly context: NomadContext;
   readonly loops: LeaderLoops;
   readonly problems: ServerProblems;
+  readonly images: ServerImages;
 }
 
 /** Creates the context that all handlers and loops share, and the loops that only the leader runs. */
@@ -90,6 +93,7 @@ export function makeContext(options: ContextParts): MadeContext {
     issuer: server.oidc_issuer,
     lifetimeMaxMs: server.root_key_rotation_threshold,
   };
+  const images = new ServerImages(parts, options.peers, state, () => context);
   const context: NomadContext = {
     config: serverConfig(parts, settings),
     state,
@@ -127,7 +131,8 @@ export function makeContext(options: ContextParts): MadeContext {
     identities: new WorkloadIdentities(signing, configuration.settings.vault.default_identity),
     nodeIdentities: new NodeIdentities(signing),
     acme: ACME,
-    backups: backupStorage(() => context, parts.directory.path),
+    backups: { ...backupStorage(() => context, parts.directory.path), images: images.backups },
+    images: images.store,
     events: makeEvents(configuration, state),
     agent: makeAgentOperations(parts, membership),
     ...(configuration.client === undefined ? {} : { client: clientPart(options.client, parts.chosenServers) }),
@@ -138,7 +143,7 @@ export function makeContext(options: ContextParts): MadeContext {
   loops.add([new ProblemLoop(context, problems.monitor)]);
   const { num_schedulers: workers, enabled_schedulers: kinds } = server;
   if (workers === 0 || kinds !== undefined) loops.broker.setKinds(workers === 0 ? [] : (kinds ?? []));
-  return { context, loops, problems };
+  return { context, loops, problems, images };
 }
 
 function proposeOf(options: ContextParts): ServerContext["propose"] {
@@ -214,6 +219,7 @@ function makeLoops(
       new CertificateManager(context),
       new CSIClaimDriver(context),
       new AbandonedRestores(context),
+      new ImageCollector(context),
       new BackupLoop(context),
       new VolumeHandovers(context),
       new LogVersions(context, raft, membership),

@@ -138,7 +138,7 @@ export async function startServer(given: AgentParts, client: () => Client | unde
     reconciler.start();
     const snapshots = startSnapshotSchedule(context, metrics, parts.directory.path);
     stops.push(() => snapshots?.stop());
-    stops.push(problems.start(snapshots));
+    stops.push(problems.start(snapshots), assembled.images.start());
     return { context, middleware, stop };
   } catch (error) {
     await stop({ leave: false });
@@ -259,7 +259,7 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
   const forward: RegionForwarder["forward"] = (request, region) =>
     sendThroughAnyServer(context, forwarder.own.forward, request, region);
   const regions = regionCalls({ forward }, () => regionsOf(membership, disk.state));
-  const { context, loops, problems } = makeContext({
+  const { context, loops, problems, images } = makeContext({
     peers: { transport, routes: peerRoutes },
     parts,
     settings,
@@ -296,7 +296,7 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
   late.apis = apis;
   late.http = http;
   const own = { context, raft, stateComparison, membership, metrics, loops, operations, reconciler, problems };
-  return { ...own, forwarder, nodeAgents, http, middleware, consul, controller };
+  return { ...own, images, forwarder, nodeAgents, http, middleware, consul, controller };
 }
 
 /** Creates the three APIs and the HTTP server. */

@@ -14,6 +14,7 @@ import { csiEndpoints } from "./csi.js";
 import { deploymentEndpoints } from "./deployments.js";
 import { evaluationEndpoints } from "./evaluations.js";
 import { httpsEndpoints } from "./https.js";
+import { imageEndpoints } from "./images.js";
 import { problemEndpoints } from "./problems.js";
 import { jobHistoryEndpoints } from "./jobs/job-history.js";
 import { jobOperationEndpoints, scalingEndpoints } from "./jobs/job-operations.js";
@@ -54,6 +55,7 @@ export const endpoints = {
   ...clientEndpoints,
   ...serviceEndpoints,
   ...httpsEndpoints,
+  ...imageEndpoints,
   ...problemEndpoints,
   ...evaluationEndpoints,
   ...eventEndpoints,

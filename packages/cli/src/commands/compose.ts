@@ -24,6 +24,7 @@ export const composeCommands: readonly Command[] = [
     summary: "releases the project, and waits until it is healthy",
     flags: {
       ...PROJECT_FLAGS,
+      build: flag.switch("also build the services that have both `build` and `image`"),
       pull: flag.text("always: look for a newer image under each service's tag"),
       node: flag.text("the name or ID of the node for the project's storage"),
       allow: flag.list("a risk that a refusal has named, such as other-node"),

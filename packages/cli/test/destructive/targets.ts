@@ -135,6 +135,7 @@ export const WITHOUT_PREFIXES = [
   "intention delete",
   "node add",
   "node adopt",
+  "image push",
   "node config",
   "server join",
   "server force-leave",

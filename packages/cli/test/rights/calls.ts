@@ -1,5 +1,6 @@
 import { writeFileSync } from "node:fs";
 
+import { archiveOf, imageOf } from "../../../../test/support/images/archives.js";
 import { until } from "../../../../test/support/until.js";
 import { csiVolume, hostVolume, jobWithCanary, newName, registerJob, runningJob } from "../destructive/objects.js";
 import { TARGETS } from "../destructive/targets.js";
@@ -87,6 +88,7 @@ export const CALLS: Record<string, MakeCall> = {
   ...each(["job status", "job history", "job inspect", "job allocs", "job deployments", "job why"], job),
   ...each(["job timeline", "job domains", "job scaling-events", "job logs"], job),
   ...each(["alloc status", "alloc checks", "alloc logs", "alloc fs"], allocation),
+  "image push": () => `-archive=${archiveOf(imageOf())} app`,
   ...each(["job validate", "job plan"], () => `-json ${jobFile()}`),
   ...each(["deployment pause", "deployment resume"], canary),
   ...each(["node identity get", "node identity renew"], node),

@@ -4,6 +4,7 @@ import { GRACE_PERIOD_MAX_MS } from "@steppe/structs";
 
 import type { KeyPath } from "../model/load-project.js";
 import { printable, quoted } from "../model/problems.js";
+import { imageNameOf } from "./builds.js";
 import { type ConstraintInput, durationNs, type Subject, type TaskInput, withoutEmpty } from "./context.js";
 import { mayHoldPassword, type Values } from "./values.js";
 
@@ -69,13 +70,11 @@ export function hiddenMap(
 /** All of a task but its mounts, its labels and its `secret` blocks. */
 export function containerTask(subject: Subject, values: Values): TaskInput & { Config: Config } {
   const { service } = subject;
-  const { image, entrypoint, command, logging } = service;
-  if (!image && service.build)
-    subject.refuse(["build"], "Steppe does not build images. Build and push it, and name it in `image`.");
-  const text = (key: "image" | "working_dir" | "user"): string => values.literal(key, service[key] ?? "");
+  const { entrypoint, command, logging } = service;
+  const text = (key: "working_dir" | "user"): string => values.literal(key, service[key] ?? "");
   const { Resources, limits } = resourcesOf(subject);
   const Config = withoutEmpty<Config>({
-    image: text("image"),
+    image: values.literal("image", imageNameOf(subject.context.project, subject.name)),
     force_pull: (service.pull_policy === "always" && !subject.image) || undefined,
     // One empty word is how an engine is told to drop the image's entrypoint.
     entrypoint: entrypoint?.length === 0 ? [""] : commandWords(subject, ["entrypoint"], entrypoint ?? [], values),

@@ -34,7 +34,7 @@ const SERVICE = {
   annotations: noEffect("Use `labels`."),
   attach: noEffect(),
   blkio_config: noEffect(),
-  build: noEffect("Steppe does not build images: push the image before you run the file."),
+  build: { provenance: noEffect(), sbom: noEffect() },
   cap_add: translated,
   cap_drop: translated,
   cgroup: translated,
@@ -198,10 +198,8 @@ export function checkKeys(
   }
 }
 
-function report({ loaded, project, report }: Context, { isRefusal, text }: Verdict, path: KeyPath): void {
+function report({ loaded, report }: Context, { isRefusal, text }: Verdict, path: KeyPath): void {
   const [section, name = ""] = path.map(String);
-  // A build without an image is refused, with a message of its own.
-  if (path.length === 3 && path[2] === "build" && project.services[name]?.image === undefined) return;
   const owner = section === "services" ? printable(name) : printable(path.slice(0, 2).join("."));
   const message = `${owner}: \`${String(path.at(-1))}\` ${text.replace("{service}", () => printable(name))}`;
   if (isRefusal) report.refuse(loaded.locate(path), message);

@@ -294,7 +294,7 @@ test.each([
 
 test("all problems come at once, with their lines", () => {
   const { problems } = translate([
-    "a: { build: . }",
+    "a: { image: a, post_start: [{ command: x }] }",
     "b: { image: b, networks: { default: { ipv4_address: 10.0.0.2 } } }",
     'c: { image: c, network_mode: "container:other" }',
     'd: { image: d, ports: ["127.0.0.1:53:53", "53:53/udp"] }',
@@ -305,7 +305,7 @@ test("all problems come at once, with their lines", () => {
   ]);
   expect(problems.split("\n")).toEqual(
     [
-      /^3: a: Steppe does not build images/,
+      /^3: a: `post_start`/,
       /^4: b: `ipv4_address` cannot work on several machines. Use the name `b`/,
       /^5: c: `container:` cannot work/,
       /^6: d: the port 53 is published twice/,

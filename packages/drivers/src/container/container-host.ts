@@ -10,6 +10,7 @@ import {
 import { type Clock, errorMessage, inBackground, type Logger, sleep } from "@steppe/shared";
 
 import type { HandleState, ImageStore, TaskConfig, TaskHandle, TaskStorage } from "../contract/driver.js";
+import type { ImageSource } from "../contract/image-source.js";
 import { errors } from "../contract/errors.js";
 import { handOverNewVolumes } from "../contract/new-volumes.js";
 import { Engine, type EngineTls, type EngineVersion } from "../engine/engine.js";
@@ -27,6 +28,7 @@ import {
 } from "./containers.js";
 import { ImageCleaner, type ImageRules } from "./image-cleaner.js";
 import { Images } from "./images.js";
+import { StoredImages } from "./stored-images.js";
 import { LogCopy } from "./log-copy.js";
 
 /** How to clean up dangling containers: those that this agent created and that belong to none of its allocations. */
@@ -53,6 +55,7 @@ export interface ContainerHostOptions {
   /** Limits the cgroups that have containers. All engines of a node share it. */
   readonly processLimits?: ContainerProcessLimits | undefined;
   readonly cgroups?: ContainerCgroups | undefined;
+  readonly imageSource?: ImageSource | undefined;
   /** When to remove images. Never by default. */
   readonly imageRules?: ImageRules | undefined;
   /** The label value that marks this driver's containers. Other containers on the same engine are never touched. */
@@ -65,6 +68,7 @@ export interface EngineConnection {
   readonly engine: Engine;
   readonly version: EngineVersion;
   readonly images: Images;
+  readonly stored: StoredImages;
 }
 
 export interface ContainerOptions {
@@ -133,7 +137,11 @@ export class ContainerHost {
     for (const engine of candidates) {
       try {
         const version = await engine.version(PING_TIMEOUT_MS);
-        this.#connection ??= { engine, images: new Images(engine, clock, this.cleaner) };
+        this.#connection ??= {
+          engine,
+          images: new Images(engine, clock, this.cleaner),
+          stored: new StoredImages(engine, this.#options.imageSource, this.cleaner),
+        };
         return { ...this.#connection, version };
       } catch (error) {
         reasons.push(errorMessage(error));

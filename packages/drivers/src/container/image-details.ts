@@ -8,6 +8,8 @@ import { type Engine, engineStatus } from "../engine/engine.js";
 export interface ImageDetails {
   readonly Id: string;
   readonly Created?: string;
+  readonly RootFS?: { readonly Layers?: readonly string[] | null };
+  readonly RepoTags?: readonly string[] | null;
   readonly RepoDigests?: readonly string[] | null;
   readonly Config?: {
     readonly Healthcheck?: {

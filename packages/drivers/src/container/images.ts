@@ -409,7 +409,7 @@ function describe(layers: ReadonlyMap<string, PullProgress>): string {
   return `${done} of ${all.length} layers, ${current} of ${total} MB`;
 }
 
-function aborted(signal: AbortSignal, image: string): Promise<never> {
+export function aborted(signal: AbortSignal, image: string): Promise<never> {
   return new Promise((_, reject) => {
     const fail = (): void => reject(errors.imageFailed({ image, reason: "the task is no longer wanted" }));
     if (signal.aborted) fail();
@@ -417,6 +417,6 @@ function aborted(signal: AbortSignal, image: string): Promise<never> {
   });
 }
 
-function recoverable<E extends Error>(error: E): E {
+export function recoverable<E extends Error>(error: E): E {
   return Object.assign(error, { recoverable: true });
 }

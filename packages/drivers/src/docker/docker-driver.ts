@@ -1,6 +1,6 @@
 import { containerProcessLimit, joinInside, makeDirectoryInside, makeLinkInside, resolveInside } from "@steppe/linux";
 import { errorMessage } from "@steppe/shared";
-import { type ImagePull, type ImageReport, isLikeCompose } from "@steppe/structs";
+import { type ImagePull, type ImageReport, isLikeCompose, isStoredImage } from "@steppe/structs";
 
 import { ConfigReader } from "../config/config-reader.js";
 import { assertFields } from "../config/fields.js";
@@ -32,6 +32,7 @@ import {
   storedLoginOf,
 } from "../container/images.js";
 import { findLoadedImage, loadArchive, loadedImageId } from "../container/loaded-images.js";
+import { requireOwnImage } from "../container/stored-images.js";
 import type {
   Attach,
   Driver,
@@ -132,7 +133,7 @@ export class DockerDriver implements Driver {
     const reader = new ConfigReader(task.config);
     const image = imageOf(reader);
     if (image === "") throw errors.imageMissing({ driver: this.name });
-    const { engine, version, images } = await this.#host.connect();
+    const { engine, version, images, stored } = await this.#host.connect();
     const { rules, owner } = this.#options;
     // This comes before the check of the mounts, whose sources must not lead out through one of these links.
     await createLinks(reader, task);
@@ -146,12 +147,14 @@ export class DockerDriver implements Driver {
     );
     const Tmpfs = temporaryMounts(reader, isPodman(version));
     await writeHostsFile(reader, task, groupHostname(task));
-    const loaded = await imageFromArchive(engine, reader, task);
-    if (loaded !== undefined) await this.#host.cleaner?.add(loaded, "", task.allocationId);
+    const archived = await imageFromArchive(engine, reader, task);
+    if (archived !== undefined) await this.#host.cleaner?.add(archived, "", task.allocationId);
+    const loaded = isStoredImage(image) ? await stored.ensure(image, task) : archived;
     const likeCompose = isLikeCompose(task.config);
     const kept = likeCompose ? await findKeptImage(engine, task) : undefined;
     const digests = kept === undefined ? reader.strings("image_digests") : [kept];
     const id = loaded ?? (await this.#ensureImage(images, digests, reader, task));
+    if (loaded === undefined) await requireOwnImage(engine, id, image, task.namespace);
     const HostConfig = { ...(await this.#defaultProcessLimit(engine, version)), ...spec.HostConfig, Tmpfs };
     // `docker ps` and monitoring show the image as it is named here. Podman could resolve a short name differently.
     const isNamed =

@@ -19,6 +19,7 @@ import { DEFAULT_SWEEP_MS } from "../container/container-host.js";
 import { containerRules } from "../container/container-rules.js";
 import { imageDelayMs } from "../container/image-cleaner.js";
 import { DEFAULT_PULL_TIMEOUT_MS } from "../container/images.js";
+import type { ImageSource } from "../contract/image-source.js";
 import type { EngineTls } from "../engine/engine.js";
 import { DockerDriver, type DockerOptions } from "./docker-driver.js";
 
@@ -38,6 +39,7 @@ export function createDockerDriver(options: {
   owner: string;
   devMode?: boolean;
   stateDirectory?: string | undefined;
+  imageSource?: ImageSource | undefined;
   cgroups?: ContainerCgroups | undefined;
   processLimits?: ContainerProcessLimits | undefined;
   clock: Clock;
@@ -53,6 +55,7 @@ export function createDockerDriver(options: {
     ...(reason !== undefined && { reason }),
     ...connection(setting),
     rules: containerRules(setting),
+    imageSource: options.imageSource,
     cgroups: options.cgroups,
     processLimits: options.processLimits,
     authFile: textOf(setting("auth.config")),

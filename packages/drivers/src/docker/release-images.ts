@@ -1,19 +1,20 @@
 // Brings an image to the node for a release, before any task needs it.
 import { errorMessage } from "@steppe/shared";
-import { type ImagePull, type ImageReport, registryHostOf } from "@steppe/structs";
+import { type ImagePull, type ImageReport, isStoredImage, registryHostOf } from "@steppe/structs";
 
+import type { EngineConnection } from "../container/container-host.js";
 import { inspectImage, reportOf } from "../container/image-details.js";
-import { type ImageRequest, type Images, parseReference } from "../container/images.js";
+import { type ImageRequest, parseReference } from "../container/images.js";
+import { requireOwnImage } from "../container/stored-images.js";
 import { errors } from "../contract/errors.js";
-import type { Engine } from "../engine/engine.js";
 
 /** No allocation has this ID, so the image counts as unused until one starts with it. */
 const RELEASE = "release";
 
 /** @throws `imageFailed` */
 export async function pullForRelease(
-  { engine, images }: { readonly engine: Engine; readonly images: Images },
-  { Image: image, Digests: digests, Policy: policy, Login }: ImagePull,
+  { engine, images, stored }: EngineConnection,
+  { Image: image, Digests: digests, Policy: policy, Login, Namespace: namespace = "" }: ImagePull,
   settings: Pick<ImageRequest, "timeoutMs" | "activityTimeoutMs" | "credentials">,
 ): Promise<ImageReport> {
   const request: ImageRequest = {
@@ -30,8 +31,18 @@ export async function pullForRelease(
   const report = async (reference: string, more: Partial<ImageReport> = {}): Promise<ImageReport> => {
     const details = await inspectImage(engine, reference);
     if (!details) throw errors.imageFailed({ image, reason: "the node lacks it, and the pull policy is `never`" });
+    await requireOwnImage(engine, details.Id, image, namespace);
     return { ...reportOf(details, parseReference(image).name), IsPulled: false, Warning: "", ...more };
   };
+  if (isStoredImage(image)) {
+    const id = await stored.ensure(image, {
+      namespace,
+      allocationId: RELEASE,
+      notify: request.notify,
+      abort: request.signal,
+    });
+    return await report(id, { Digest: image, IsPulled: true });
+  }
   if (digests.length > 0)
     return await report((await images.findOneOf(digests, RELEASE)) ?? (await images.pullOneOf(digests, request)));
   const known = await inspectImage(engine, image);

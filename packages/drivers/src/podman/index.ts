@@ -8,6 +8,7 @@ import { driverSetting, type DriverSettings, pluginConfig } from "../config/driv
 import { DEFAULT_SWEEP_MS } from "../container/container-host.js";
 import { containerRules } from "../container/container-rules.js";
 import { imageDelayMs } from "../container/image-cleaner.js";
+import type { ImageSource } from "../contract/image-source.js";
 import { errors } from "../contract/errors.js";
 import { DEFAULT_SOCKET, PodmanDriver, type PodmanOptions } from "./podman-driver.js";
 import { logDriver } from "./podman-spec.js";
@@ -20,6 +21,7 @@ export function createPodmanDriver(options: {
   owner: string;
   devMode?: boolean;
   stateDirectory?: string | undefined;
+  imageSource?: ImageSource | undefined;
   cgroups?: ContainerCgroups | undefined;
   processLimits?: ContainerProcessLimits | undefined;
   clock: Clock;
@@ -29,6 +31,7 @@ export function createPodmanDriver(options: {
   // The docker driver may use the same service, and must not sweep these containers by its own rules.
   const common = {
     owner: `${options.owner}-podman`,
+    imageSource: options.imageSource,
     cgroups: options.cgroups,
     processLimits: options.processLimits,
     clock,

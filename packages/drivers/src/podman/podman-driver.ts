@@ -1,4 +1,5 @@
 import { errorMessage } from "@steppe/shared";
+import { isStoredImage } from "@steppe/structs";
 
 import { ConfigReader } from "../config/config-reader.js";
 import { assertFields } from "../config/fields.js";
@@ -15,6 +16,7 @@ import {
   storedLoginOf,
 } from "../container/images.js";
 import { findLoadedImage, loadArchive } from "../container/loaded-images.js";
+import { requireOwnImage } from "../container/stored-images.js";
 import type { Driver, DriverFingerprint, HandleState, ImageStore, TaskConfig, TaskHandle } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import { type Engine, type EngineVersion, isPodman } from "../engine/engine.js";
@@ -105,13 +107,13 @@ export class PodmanDriver implements Driver {
     await writeHostsFile(reader, task, spec.Hostname);
     const archive = archiveFile(image, task, rules);
     const host = this.#hostOf(reader);
-    const { engine, version, images } = await host.connect().catch((error: Error) => {
+    const { engine, version, images, stored } = await host.connect().catch((error: Error) => {
       // The scheduler does not know which of several services is down, and this one may be restarting.
       throw Object.assign(error, { recoverable: true });
     });
     const name = archive
       ? await loadArchive(engine, "libpod", archive, task)
-      : await this.#pull(engine, images, image, task);
+      : await (isStoredImage(image) ? stored.ensure(image, task) : this.#pull(engine, images, image, task));
     const { Id: id, Config: config } = await engine.json<{ Id: string; Config: ContainerSpec }>({
       path: `/libpod/images/${encodeURIComponent(name)}/json`,
     });
@@ -172,7 +174,7 @@ export class PodmanDriver implements Driver {
     const forcePull = reader.boolean("force_pull") || platform.length > 0;
     const loaded = forcePull ? undefined : await findLoadedImage(engine, task, image);
     if (loaded !== undefined) return loaded;
-    return await images.ensure({
+    const id = await images.ensure({
       image,
       allocationId: task.allocationId,
       forcePull,
@@ -184,5 +186,7 @@ export class PodmanDriver implements Driver {
       notify: task.notify,
       signal: task.abort,
     });
+    await requireOwnImage(engine, id, image, task.namespace);
+    return id;
   }
 }

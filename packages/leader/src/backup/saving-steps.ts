@@ -58,7 +58,11 @@ export async function saveClusterState(run: StepRun): Promise<StepResult> {
   const Snapshot = await repository.saveStream(STATE_FILE, stream, [OWN_TAG]).finally(() => stream.destroy());
   const { Name } = STATE_SET;
   const Saved = savedBy(run, { Snapshot, Name, FirstID: originOf(context.state), Method: "snapshot", Bytes });
-  return { Transfers: [{ SourceID: "", TargetID: "", Name, Saved }] };
+  const Transfers = [{ SourceID: "", TargetID: "", Name, Saved }];
+  const { images } = backupStorageOf(context);
+  if (!images || context.state.count("images") === 0) return { Transfers };
+  run.report("Uploading the stored images");
+  return { Transfers, Errors: await images.save(Snapshot, signal) };
 }
 
 /** `method` replaces that of each volume. A node that fails does not keep the others from saving theirs. */
@@ -161,5 +165,7 @@ export async function expireBackups(run: StepRun): Promise<StepResult> {
   const repository = await prepareRepository(run);
   run.report("Deleting expired backups");
   await repository.forget(expired);
+  const { images } = backupStorageOf(context);
+  if (images && row.Namespace === STATE_SET.Namespace) await images.expire(context.clock.nowMs(), signal);
   return {};
 }

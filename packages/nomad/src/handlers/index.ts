@@ -24,6 +24,7 @@ import { schedulerWorkerHandlers } from "./evaluations/scheduler-workers.js";
 import { domainHandlers } from "./https/domains.js";
 import { ingressHandlers } from "./https/ingress.js";
 import { proxyHandlers } from "./https/proxies.js";
+import { imageStoreHandlers } from "./images.js";
 import { problemHandlers } from "./problems.js";
 import { imageHandlers } from "./jobs/images.js";
 import { jobActionHandlers } from "./jobs/job-actions.js";
@@ -89,6 +90,7 @@ export const handlers: Handlers = {
   ...ingressHandlers,
   ...domainHandlers,
   ...proxyHandlers,
+  ...imageStoreHandlers,
   ...problemHandlers,
   ...clusterNetworkHandlers,
   ...evaluationHandlers,

@@ -1,7 +1,7 @@
 // The problems of servers and nodes. One machine can be both, so disks, clocks and certificates go by its name.
 import { type Finding, minuteText, nodesByMachine } from "@steppe/leader";
 import type { ServerHealth } from "@steppe/peers";
-import type { ServerContext } from "@steppe/server-context";
+import type { LackedImage, ServerContext } from "@steppe/server-context";
 import type { ReadView } from "@steppe/state";
 import {
   type AgentReport,
@@ -31,6 +31,8 @@ const LINKS_SHOWN_MAX = 3;
 export interface ServerReport extends AgentReport {
   /** The data directory, if it is nearly full. A server with a node agent leaves this to the node. */
   readonly LowDisk?: string | undefined;
+  /** Absent from a server of an older release. */
+  readonly LackedImages?: readonly LackedImage[] | undefined;
   /** Absent without scheduled snapshots. `Error` is that of the last attempt. */
   readonly Snapshots?: { readonly AgeMs: number; readonly IntervalMs: number; readonly Error: string } | undefined;
 }

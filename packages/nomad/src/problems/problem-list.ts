@@ -18,6 +18,7 @@ import { domainsOf, DomainState, isUnresponsiveNode, isWorse, type Job, PROBLEM_
 
 import { backupProblems } from "../handlers/backup/problems.js";
 import { agentLog, finding, roughSpan, shellWord, machineName } from "../finding.js";
+import { imageProblems } from "./image-problems.js";
 import {
   certificateProblems,
   clockProblems,
@@ -71,6 +72,7 @@ export function* findProblems(context: ServerContext, view: ReadView, seen: Obse
       certificateProblems(seen.reports, managedTls !== undefined).filter(({ Subject }) => !wrongClocks.has(Subject)),
     () => snapshotProblems(view, seen.reports),
     () => backupProblems(view, clock.nowMs()),
+    () => imageProblems(view, seen.reports),
     () => regionProblems(context, view),
     () => loopProblems(context),
     () => alertProblems(seen.alertFailures),

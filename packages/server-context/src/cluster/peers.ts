@@ -1,11 +1,13 @@
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
 import type { RaftPeer } from "@steppe/peers";
+import { requireOtherCopies } from "../images/server-removal.js";
 import type { ServerContext } from "../server-context.js";
 import { clusterErrors as errors } from "./errors.js";
 
 /** Takes the server that `?id=` or `?address=` names out of Raft's configuration. */
 export async function removePeer(context: ServerContext, request: ParsedRequest): Promise<WriteResult> {
   const peer = namedPeer(context, request, errors.peerMissing());
+  if (context.images) await requireOtherCopies(context.state, context.images.servers(), peer.id);
   await context.operations.removePeer(peer.id);
   context.logger.warn(`raft: server ${peer.name} (${peer.id}) was removed by an operator`);
   return {};

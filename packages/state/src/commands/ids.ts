@@ -140,4 +140,7 @@ export const COMMAND_IDS = {
   208: "multiregionUpdate",
   209: "multiregionFinish",
   210: "regionsSet",
+  211: "imageBegin",
+  212: "imageComplete",
+  213: "imagesCollect",
 } as const;

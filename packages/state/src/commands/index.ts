@@ -53,6 +53,7 @@ import { deploymentAllocHealth, deploymentDelete, deploymentPromote, deploymentS
 import { evalDelete, evalUpsert } from "./evaluations.js";
 import { httpsWrite } from "./https.js";
 import { backupSettingsSet, backupUpdate } from "./backup-sets.js";
+import { imageBegin, imageComplete, imagesCollect } from "./images.js";
 import { alertsSet, problemsUpdate } from "./problems.js";
 import { COMMAND_IDS } from "./ids.js";
 import { jobEventsKeep, jobRunOutputsSet, jobRunsRecord } from "./jobs/job-history.js";
@@ -150,6 +151,9 @@ export const commands = {
   machineSet,
   machinesCollect,
   httpsWrite,
+  imageBegin,
+  imageComplete,
+  imagesCollect,
   problemsUpdate,
   alertsSet,
   backupSettingsSet,

@@ -1,4 +1,5 @@
 import type { MultiregionChange } from "@steppe/structs";
+import { imageKeysOf } from "./image-tables.js";
 import { type Evaluation, type Job, jobKey, type JobSubmission } from "./rows.js";
 import { table } from "./table-spec.js";
 
@@ -26,7 +27,7 @@ export const multiregionTables = {
   preparedJobs: table(
     "preparedJobs",
     ({ Job: job }: PreparedJob) => jobKey(job.Namespace, job.ID),
-    {},
+    { byImage: { value: (row: PreparedJob) => imageKeysOf(row.Job), addedLater: true } },
     { addedLater: true },
   ),
 } as const;

@@ -56,6 +56,7 @@ import {
 } from "@steppe/structs";
 import { allocationText, compactAllocation, compactRestorePart } from "./compact-allocation.js";
 import { controllerTables } from "./controller-tables.js";
+import { byImage, imageTables } from "./image-tables.js";
 import { multiregionTables } from "./multiregion-tables.js";
 import {
   type Allocation,
@@ -178,6 +179,7 @@ export const tables = {
       byOwnedName: { value: heldNameKeys, addedLater: true },
       byDomain: { value: (row: Job) => ifListed(domainsOf(row)), addedLater: true },
       byStorage: { value: storageKeys, addedLater: true },
+      byImage,
       multiregion: { value: (row: Job) => (row.Multiregion && !row.ParentID ? row.ID : undefined), addedLater: true },
     },
     { changesKept: CHANGES_KEPT },
@@ -189,6 +191,7 @@ export const tables = {
     {
       byOwnedName: { value: (row: Job) => (row.Stable ? heldNameKeys(row) : undefined), addedLater: true },
       byDomain: { value: (row: Job) => (row.Stable ? ifListed(domainsOf(row)) : undefined), addedLater: true },
+      byImage,
     },
     { setsRowIndexes: false },
   ),
@@ -205,7 +208,7 @@ export const tables = {
     { setsRowIndexes: false },
   ),
   /** Versions that were deleted from `jobs` and `jobVersions` while allocations still refer to them. */
-  allocJobs: table("allocJobs", (row: Job) => allocJobKey(row), {}, { setsRowIndexes: false }),
+  allocJobs: table("allocJobs", (row: Job) => allocJobKey(row), { byImage }, { setsRowIndexes: false }),
   nodes: table(
     "nodes",
     (row: Node) => row.ID,
@@ -459,6 +462,7 @@ export const tables = {
   problems: table("problems", (row: ProblemRecord) => row.ID, {}, { addedLater: true }),
   ...controllerTables,
   ...multiregionTables,
+  ...imageTables,
   /** The objects that `steppe migrate` has copied from another cluster. */
   imports: table("imports", (row: ImportRecord) => importKey(row.Kind, row.Key), {}, { addedLater: true }),
   /** Parts of a snapshot that is being restored; empty at other times. */

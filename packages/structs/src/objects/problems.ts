@@ -22,6 +22,7 @@ export const PROBLEM_KINDS = {
   alerts: "operator:read",
   domain: "read-job",
   backup: "host-volume-read",
+  image: "read-job",
   multiregion: "read-job",
   job: "read-job",
 } as const;
@@ -38,7 +39,7 @@ export const ProblemSchema = struct("Problem", {
   ID: str(),
   Kind: word(Object.keys(PROBLEM_KINDS)),
   Severity: word(SEVERITIES),
-  /** Empty except for jobs, domains and backups. */
+  /** Empty except for jobs, domains, backups and images. */
   Namespace: str(),
   /** The name of the machine, job, domain, region or loop. */
   Subject: str(),

@@ -20,6 +20,7 @@ const COMPOSE_FLAGS = {
   "project-name": flag.text("Compose: the project's name, which is the job's ID"),
 };
 const RELEASE_FLAGS = {
+  build: flag.switch("Compose: build the services that have both `build` and `image`; -build=false pulls them"),
   node: flag.text("Compose: the name or ID of the node for the project's storage"),
   allow: flag.list("Compose: a risk that a refusal has named, such as other-node"),
 };

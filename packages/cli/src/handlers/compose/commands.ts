@@ -16,6 +16,7 @@ import { errorLine, errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
 import { jobsNear } from "../../objects/project-jobs.js";
 import { changes, printPlan, validate } from "../jobs/job-run.js";
+import { buildImages } from "./builds.js";
 import { Observer, planOf } from "./observer.js";
 import { splitWarnings } from "./progress.js";
 import { withProjectLock } from "./project-lock.js";
@@ -37,6 +38,7 @@ export async function runJob(invocation: Invocation): Promise<number> {
   // The lock is a variable below the job's path, which a foreign job must not get.
   const reason = foreignJobReason(project.translate(), await jobsNear(invocation.api, project.name));
   if (reason !== undefined) throw errors.invalid({ reason });
+  await buildImages(project, { pushes: true });
   return withProjectLock(invocation, project.name, (lock) => new Release(project, lock).run());
 }
 
@@ -54,6 +56,7 @@ async function printJobs(project: Project, failure: { error: unknown } | undefin
     invocation.note(`The names of the variables and the node are placeholders: ${errorMessage(failure.error)}`);
     return 0;
   }
+  await buildImages(project, { pushes: false });
   const observer = await Observer.begin(project);
   const wanted = project.wanted();
   const { translation } = wanted;
@@ -87,6 +90,7 @@ export async function planJob(invocation: Invocation): Promise<number> {
     const project = new Project(invocation);
     const failure = await project.check();
     if (failure) throw failure.error;
+    await buildImages(project, { pushes: false });
     const observer = await Observer.begin(project);
     const wanted = project.wanted();
     const { translation } = wanted;

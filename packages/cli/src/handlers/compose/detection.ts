@@ -3,7 +3,7 @@ import { readFileSync, statSync } from "node:fs";
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
 
-const COMPOSE_FLAGS = ["env-file", "profile", "project-name", "node", "allow", "pull"];
+const COMPOSE_FLAGS = ["env-file", "profile", "project-name", "node", "allow", "pull", "build"];
 const JOB_FILE_FLAGS = ["retry", "var", "var-file", "hcl2-strict", "consul-namespace", "vault-namespace"];
 /** How a job begins in HCL and in JSON. */
 const JOB_FILE = /^job\s+"[^"\n]*"\s*\{|^\s*\{\s*"(Job|job|ID)"\s*:/m;

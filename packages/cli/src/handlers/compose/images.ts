@@ -13,7 +13,7 @@ import {
   REVISION_META,
 } from "@steppe/compose";
 import { groupBy, StatusError } from "@steppe/shared";
-import type { ImageReport, Job, NodeImage } from "@steppe/structs";
+import { type ImageReport, isStoredImage, type Job, type NodeImage } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
 import { nowText } from "../../formatting.js";
@@ -143,7 +143,7 @@ async function settle(invocation: Invocation, uses: readonly Use[], images: Map<
     images.set(task, image);
     if (looks && isFromRegistry(image)) agreed.set(policy, image);
     const shown = image.digests[0]?.replace(/.*(sha256:.{12}).*/, "$1");
-    if (image !== known) invocation.out.line(`    ${nowText()}: ${task}: ${name} is ${shown}`);
+    if (image !== known && !isStoredImage(name)) invocation.out.line(`    ${nowText()}: ${task}: ${name} is ${shown}`);
   }
 }
 
@@ -164,6 +164,8 @@ async function provide(
   if (newest === undefined) {
     const failure = first.find(({ Status }) => Status === "failed");
     if (failure && (use.isChanged || policy === "always")) throw refusal(use, failure, "");
+    if (use.isRunning && !known && isStoredImage(name))
+      throw errors.invalid({ reason: `${task}: no node for it responds and is upgraded, to load the built image` });
     // Without the image's VOLUMEs, a service with storage could start on an empty directory.
     if (before && !known) throw errors.invalid({ reason: `${task}: no node for it responds, to pull ${name}` });
     if (use.isChanged || policy === "always") warn(`no node for it responds, to pull ${name}.`);

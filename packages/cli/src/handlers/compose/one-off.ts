@@ -27,6 +27,7 @@ import { byId, type NamespacedId } from "../../request.js";
 import { commandFor, PATIENCE_MS } from "../../waiting/verdict.js";
 import { readHealth, wait, waitingFor } from "../../waiting/wait.js";
 import { connectTerminal } from "../allocations/allocation-exec.js";
+import { buildImages } from "./builds.js";
 import { environmentOf, usesTerminal } from "./command-flags.js";
 import { findFiles, findReleased, findService, type ReleasedProject, requireService, servicesOf } from "./lookup.js";
 import { Observer } from "./observer.js";
@@ -113,6 +114,7 @@ async function sourceInFile(
   const project = files.length === 0 ? undefined : new Project(invocation.with(files), name);
   if (!project?.hasService(name)) return undefined;
   await project.read();
+  await buildImages(project, { pushes: true, only: name });
   await Observer.begin(project);
   const translation = project.translate();
   const missing = missingVolumes(project.volumes, translation.storage);

@@ -4,6 +4,7 @@ import { dirname, resolve } from "node:path";
 
 import type { RowOf } from "@steppe/api";
 import {
+  type BuiltImage,
   type KnownImage,
   type LoadedProject,
   type LoadOptions,
@@ -19,6 +20,7 @@ import {
   translateProject,
   type Translation,
   type Wanted,
+  withBuiltImages,
 } from "@steppe/compose";
 import { errorMessage, StatusError } from "@steppe/shared";
 import { UNLIMITED_MEMORY_REFUSAL } from "@steppe/structs";
@@ -40,6 +42,8 @@ export class Project {
   nodeID = NO_NODE;
   /** By task. `chooseImages` sets them. */
   images: ReadonlyMap<string, KnownImage> = new Map();
+  /** By service. `buildImages` sets them. */
+  built: ReadonlyMap<string, BuiltImage> = new Map();
   /** The key of a project that has none yet. */
   readonly #newKey = randomBytes(32).toString("base64");
   #allowsUnlimitedMemory = true;
@@ -67,6 +71,10 @@ export class Project {
 
   hasService(name: string): boolean {
     return Object.hasOwn(this.#loaded.project.services, name);
+  }
+
+  get model(): LoadedProject["project"] {
+    return this.#loaded.project;
   }
 
   get #key(): string {
@@ -124,7 +132,7 @@ export class Project {
       images: this.images,
       allowsUnlimitedMemory: this.#allowsUnlimitedMemory,
     };
-    return translateProject(this.#loaded, this.directory, target);
+    return translateProject(withBuiltImages(this.#loaded, this.built), this.directory, target);
   }
 
   /** A team's token cannot read quotas and node pools, so the servers are asked with the plan of a small job. */

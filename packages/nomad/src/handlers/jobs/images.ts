@@ -18,7 +18,9 @@ import {
   NodeStatus,
   PULL_POLICIES,
   RegistryLoginRequestSchema,
+  STORED_IMAGES_FEATURE,
   terminalStatus,
+  usesFeature,
 } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
@@ -44,7 +46,8 @@ export const imageHandlers = {
     const input = checkedInput({ ID: JobID, TaskGroups: [{ Name: TaskGroup, Constraints, Tasks }] });
     const nodes = nodesFor(context.state, admit(context, request, input).job);
     const Login = registryLoginOf(context, request.namespace, pull.Image);
-    return { data: { Nodes: await Promise.all(nodes.map((node) => pullOn(context, node, { ...pull, Login }))) } };
+    const complete = { ...pull, Login, Namespace: request.namespace };
+    return { data: { Nodes: await Promise.all(nodes.map((node) => pullOn(context, node, complete))) } };
   },
 
   fetchRegistryLogin: (context, request) => {
@@ -67,6 +70,7 @@ function nodesFor(view: ReadView, job: Job): Node[] {
     node?.Status === NodeStatus.ready &&
     node.Drivers?.["docker"]?.Healthy === true &&
     inPoolAndDatacenters(node, job, closed) &&
+    (!usesFeature(job, STORED_IMAGES_FEATURE) || hasNodeFeature(node, STORED_IMAGES_FEATURE)) &&
     (group?.Constraints ?? []).every((constraint) => constraintHolds(constraint, node, { region: job.Region }));
   const spare: Node[] = [];
   for (const node of view.scan("nodes")) {

@@ -1,6 +1,6 @@
 import { regionServers, requireManagedTls, requireNotRemoved } from "@steppe/access";
 import { nodesByMachine } from "@steppe/leader";
-import type { ServerContext } from "@steppe/server-context";
+import { requireOtherCopies, type ServerContext } from "@steppe/server-context";
 import {
   clientTerminal,
   isIngressAllocation,
@@ -54,6 +54,7 @@ export const machineHandlers = {
     if (query.bool("force") !== true) {
       checkDrained(context, machine);
       checkNoVolumes(context, machine);
+      if (context.images) await requireOtherCopies(context.state, context.images.servers(), machine.ID);
     }
     if (machine.Role === MachineRole.server) await removeFromRaft(context, machine);
     const { index } = await context.propose("machineSet", { machine: { ...machine, Removed: true } });

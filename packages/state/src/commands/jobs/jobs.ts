@@ -15,6 +15,7 @@ import {
 } from "@steppe/structs";
 import { errors } from "../../errors.js";
 import { domainConflict } from "../../rules/https.js";
+import { requireImages } from "../../rules/images.js";
 import { recordApprovedVersions } from "../../rules/jobs/approved-versions.js";
 import { forgetChildRun, forgetRuns } from "../../rules/jobs/job-history.js";
 import { recordStop, requireNoPreparedJob, supersedePreparedJob } from "../../rules/jobs/multiregion.js";
@@ -89,6 +90,7 @@ export function checkRegistration(txn: Txn, job: Job, enforceIndex: number | nul
   if (cycle !== undefined) throw errors.dependencyCycle({ jobID: job.ID, cycle });
   const conflict = domainConflict(txn, job);
   if (conflict) throw conflict;
+  if (txn.uses("requireImages")) requireImages(txn, job);
   return existing;
 }
 

@@ -20,8 +20,12 @@ export interface RegistryLogin extends Static<typeof RegistryLoginSchema> {}
 export const RegistryLoginRequestSchema = struct("RegistryLoginRequest", { AllocID: str(), Image: str() });
 export const RegistryLoginResponseSchema = struct("RegistryLoginResponse", { Login: ptr(RegistryLoginSchema) });
 
-/** The servers add the namespace's login for the registry of `Image`. */
-export const ImagePullSchema = struct("ImagePull", { ...IMAGE_PULL, Login: omit(ptr(RegistryLoginSchema)) });
+/** The servers add the namespace, and its login for the registry of `Image`. */
+export const ImagePullSchema = struct("ImagePull", {
+  ...IMAGE_PULL,
+  Namespace: omit(str()),
+  Login: omit(ptr(RegistryLoginSchema)),
+});
 export interface ImagePull extends Static<typeof ImagePullSchema> {}
 
 /** The nodes are those that a group of this name, with these constraints, runs on or can run on. */

@@ -1,6 +1,7 @@
 import { CLUSTER_MODE, CLUSTER_NETWORK_LOG_VERSION } from "../../objects/cluster-network.js";
 import { CSI_LOG_VERSION } from "../../objects/csi/volume.js";
 import { HTTPS_LOG_VERSION, HTTPS_PATHS_LOG_VERSION } from "../../objects/https.js";
+import { IMAGES_LOG_VERSION } from "../../objects/images.js";
 import type { Job } from "../../objects/jobs/job.js";
 import type { TaskGroup } from "../../objects/jobs/task-group.js";
 import type { Task } from "../../objects/jobs/task.js";
@@ -8,6 +9,7 @@ import { MESH_LOG_VERSION } from "../../objects/mesh.js";
 import type { NetworkResource } from "../../objects/network.js";
 import type { Node } from "../../objects/nodes/node.js";
 import { httpsServicesOf, routesOf } from "../https.js";
+import { STORED_IMAGES_FEATURE, storedImagesOf } from "../images.js";
 import { connectKind } from "../mesh.js";
 
 /** The log version from which servers know the features below. */
@@ -76,6 +78,11 @@ const JOB_FEATURES: Readonly<Record<string, JobFeature>> = {
       Object.values(Volumes ?? {}).some(({ Type }) => Type === "csi"),
     needsNode: true,
     since: CSI_LOG_VERSION,
+  },
+  [STORED_IMAGES_FEATURE]: {
+    isUsedBy: (group) => storedImagesOf([group]).length > 0,
+    needsNode: true,
+    since: IMAGES_LOG_VERSION,
   },
   connect: { isUsedBy: ({ Services }) => (Services ?? []).some(connectKind), needsNode: true, since: MESH_LOG_VERSION },
   cluster_network: {

@@ -1,0 +1,47 @@
+// The user's own `docker` command, which knows their contexts, builders and logins.
+import { spawn } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import { once } from "node:events";
+import { type FileHandle, open, unlink } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { errors, fileReason } from "../../errors.js";
+
+interface DockerRun {
+  /** A file descriptor. By default all output goes to the standard error. */
+  readonly output?: number | "ignore";
+  readonly input?: string;
+  readonly environment?: Readonly<Record<string, string>>;
+}
+
+/** `purpose` completes "cannot". @throws unless it succeeds */
+export async function runDocker(purpose: string, args: readonly string[], run: DockerRun = {}): Promise<void> {
+  const { output = process.stderr.fd, input = "", environment } = run;
+  const child = spawn("docker", args, { env: { ...process.env, ...environment }, stdio: ["pipe", output, "inherit"] });
+  // The exit code says why Docker has not read its input.
+  child.stdin?.on("error", () => undefined).end(input);
+  await once(child, "close").catch((error: unknown) => {
+    const reason = `cannot ${purpose}: install Docker on this machine (docker: ${fileReason(error)})`;
+    throw errors.invalid({ reason }, error);
+  });
+  if (child.exitCode === 0) return;
+  const outcome = `docker ${args[0]} has exited with ${child.exitCode ?? child.signalCode}`;
+  throw errors.invalid({ reason: `cannot ${purpose}: ${outcome}. No job was changed` });
+}
+
+/** The image's archive, in a file without a name, so that an interrupted command leaves nothing behind. */
+export async function saveImage(image: string): Promise<FileHandle> {
+  const path = join(tmpdir(), `steppe-image-${randomUUID()}`);
+  const file = await open(path, "wx+", 0o600);
+  try {
+    await unlink(path);
+    // Without a tag, Docker would save all tags of the name.
+    const one = /:[^/]*$|^[0-9a-f]{12,}$/.test(image) ? image : `${image}:latest`;
+    await runDocker(`save the image into ${tmpdir()} (TMPDIR)`, ["save", "--", one], { output: file.fd });
+    return file;
+  } catch (error) {
+    await file.close();
+    throw error;
+  }
+}

@@ -1,0 +1,20 @@
+import type { ImageSource, WantedImage } from "@steppe/drivers";
+import type { ImageBlob } from "@steppe/structs";
+
+import type { PoolRequest, ServerPool } from "./server-pool.js";
+
+/** A server that lacks a file first asks the others, and then opens the backups. */
+const IDLE_TIMEOUT_MS = 60_000;
+
+/** Reads stored images from the servers, with the node's secret. */
+export function imagesOfServers(pool: () => ServerPool, nodeId: string): ImageSource {
+  const request = ({ namespace, digest, allocationId: allocation }: WantedImage, rest = ""): PoolRequest => ({
+    method: "GET",
+    path: `/v1/node/${nodeId}/image/${digest}${rest}?${new URLSearchParams({ namespace, allocation }).toString()}`,
+    timeoutMs: IDLE_TIMEOUT_MS,
+  });
+  return {
+    blobs: async (image) => (await pool().request<{ Blobs: ImageBlob[] }>(request(image))).data.Blobs,
+    read: (image, { Digest }) => pool().stream(request(image, `/blob/${Digest}`)),
+  };
+}

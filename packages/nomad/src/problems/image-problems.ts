@@ -1,0 +1,33 @@
+import type { Finding } from "@steppe/leader";
+import { groupBy, namespaceFlag } from "@steppe/shared";
+import { isImageNeeded, type ReadView } from "@steppe/state";
+
+import { agentLog, finding } from "../finding.js";
+import type { Received } from "./machine-problems.js";
+
+/** The images that no server has, and the servers that lack images of the others. */
+export function imageProblems(view: ReadView, reports: ReadonlyMap<string, Received>): Finding[] {
+  const servers = [...reports].flatMap(([name, { LackedImages: lacked }]) => (lacked ? { name, lacked } : []));
+  const unavailable = servers.flatMap(({ lacked }) => lacked.filter(({ IsUnavailable }) => IsUnavailable));
+  const lost = new Set<string>();
+  const found: Finding[] = [];
+  for (const [key, { length }] of groupBy(unavailable, ({ Key }) => Key)) {
+    if (length < servers.length) continue;
+    lost.add(key);
+    const image = view.get("images", key);
+    if (!image || !isImageNeeded(view, image)) continue;
+    const { Namespace, Name } = image;
+    const Summary = `No server has all of the image ${Name}, so no other node can start it: push or release it again`;
+    const Command = `steppe image push${namespaceFlag(Namespace)} ${Name}`;
+    found.push(finding("image", Name, { Namespace, Severity: "critical", Summary, Command }));
+  }
+  for (const { name, lacked } of servers) {
+    const own = lacked.filter(({ Key }) => !lost.has(Key));
+    if (own.length === 0) continue;
+    const Detail = own.find(({ Error }) => Error !== "")?.Error ?? "";
+    const Summary = `Server ${name} ${Detail ? "cannot copy" : "has yet to copy"} ${own.length} of the stored images`;
+    const Command = Detail ? agentLog(name) : "steppe cluster health";
+    found.push(finding("server", `${name}/images`, { Severity: "warning", Summary, Detail, Command }));
+  }
+  return found;
+}
