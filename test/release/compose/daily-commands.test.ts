@@ -211,7 +211,13 @@ unlessMissing(missingForDockerMachine).describe("the daily commands, with a team
   test("down stops everything, and the next up finds the data", async () => {
     await inside("db", `echo a row >${DATA}/row`);
     expect(await steppe("compose down -v", { code: 1 })).toContain("deletes no data");
+    const { outcome } = await begin(
+      "compose run web sh",
+      "begun",
+      "trap 'exit 0' TERM; echo begun; sleep inf & wait\n",
+    );
     expect(await steppe("compose down")).toContain('The volumes of "shop" stay');
+    expect(await outcome).toMatchObject({ code: 1, output: expect.stringContaining("The command was stopped") });
     expect([...machine.containers("web"), ...machine.containers("db")]).toEqual([]);
     expect(await steppe("compose ps report")).toContain("stopped");
     await up("2");

@@ -105,7 +105,8 @@ class ExecSession {
   #handle({ stdin, tty_size: size }: InputFrame): void {
     const process = this.#process;
     if (!process) return;
-    if (typeof stdin?.data === "string" && stdin.data !== "") process.stdin.write(Buffer.from(stdin.data, "base64"));
+    if (typeof stdin?.data === "string" && stdin.data !== "" && process.stdin.writable)
+      process.stdin.write(Buffer.from(stdin.data, "base64"));
     // Back-pressure: a dump that is piped into a slow command stays with the client.
     if (process.stdin.writableNeedDrain && process.stdin.writableLength > MESSAGE_BYTES_MAX) this.#socket.pause();
     if (stdin?.close === true) process.stdin.end();

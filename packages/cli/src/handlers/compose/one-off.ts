@@ -24,7 +24,7 @@ import type { Invocation } from "../../invocation.js";
 import { deleteValues } from "../../objects/project-removal.js";
 import { readThroughOutage } from "../../outage.js";
 import { byId, type NamespacedId } from "../../request.js";
-import { commandFor, PATIENCE_MS } from "../../waiting/verdict.js";
+import { commandFor, EXIT, PATIENCE_MS } from "../../waiting/verdict.js";
 import { readHealth, wait, waitingFor } from "../../waiting/wait.js";
 import { connectTerminal } from "../allocations/allocation-exec.js";
 import { buildImages } from "./builds.js";
@@ -64,7 +64,7 @@ export async function runOneOff(invocation: Invocation): Promise<number> {
   try {
     await registered;
     const code = await attach(invocation, job, task, request);
-    if (!request.detaches) return code;
+    if (!request.detaches) return code || ((await wasStopped(invocation, job)) ? EXIT.failed : EXIT.done);
     goesOn = true;
     invocation.out.line(job.ID);
     invocation.note(`${commandFor("logs", job)} shows its output`);
@@ -157,6 +157,16 @@ async function attach(
       return waitingFor();
     });
   }
+}
+
+/** Many programs exit with 0 after SIGTERM, although `down` or a drain has interrupted their work. */
+async function wasStopped(invocation: Invocation, job: NamespacedId): Promise<boolean> {
+  const all = await readThroughOutage(invocation, () =>
+    invocation.api.request("listJobAllocations", byId(job, { all: true })),
+  );
+  const stopped = all.find(({ DesiredStatus }) => DesiredStatus !== "run");
+  if (stopped) invocation.note(`The command was stopped: ${stopped.DesiredDescription}`);
+  return stopped !== undefined;
 }
 
 const notStarted = (task: string, reason: string): Error =>
