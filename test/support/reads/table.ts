@@ -93,7 +93,7 @@ export const READS: readonly Read[] = (Object.keys(TABLES) as Api[]).flatMap((ap
       rows.find(([pattern]) => pattern.test(`${api} ${endpoint.path}`))?.[1];
     const path = endpoint.path
       .replace(":kind", "ingress-gateway")
-      .replace(/:digest|:blob/g, imageOf().digest)
+      .replace(/:digest|:blob/g, encodeURIComponent(imageOf().digest))
       .replace(/:\w+\+?/g, find(PARAMETERS) ?? "x");
     const read = { name: `${api} ${name}`, api, endpoint, body: isGet ? undefined : find(BODIES) };
     return (find(QUERIES) ?? [""]).map((query) => ({ ...read, url: `${path}?${query}` }));
