@@ -22,6 +22,7 @@ import { configureScheduler } from "./steps/commands.js";
 import {
   withLifecycle,
   withPriority,
+  withRenames,
   withScalingLimits,
   withShortLostAfter,
   withSlowStop,
@@ -170,6 +171,7 @@ function defineJobs(world: World, script: Script): SimulatedJob[] {
     .map((job) => (script.hasScalingLimits ? withScalingLimits(job, script.seed % 2) : job))
     .map((job) => (script.hasPlacementRules ? withPlacementRule(job, world.randomFor(`rule ${job.id}`)) : job))
     .map((job) => withoutOutsider(job, script.outsider, world.randomFor(`constraint ${job.id}`)))
+    .map((job) => (script.hasRenames && !(script.hasProject && job.needs) ? withRenames(job) : job))
     .map((job) => (script.hasClusterNetwork ? inClusterNetwork(job) : job))
     .map((job) => (script.hasIngress ? withDomains(job) : job));
 }

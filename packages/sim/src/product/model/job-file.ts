@@ -87,8 +87,13 @@ export function releaseName({ Env, Config, Resources: { CPU, MemoryMB }, Templat
   ].join("+");
 }
 
+/** A release can rename the group `app` to `app_b`. This is the name that a group, or one of its copies, had at first. */
+export const firstName = (name: string): string => name.replace(/_[a-z](?=\[|$)/, "");
+
+export const isSameName = (a: string, b: string): boolean => a === b || firstName(a) === firstName(b);
+
 export function versionOf({ TaskGroups }: JobFile, groupName: string): Version {
-  const group = TaskGroups.find(({ Name }) => Name === groupName);
+  const group = TaskGroups.find(({ Name }) => isSameName(Name, groupName));
   const task = group?.Tasks[0];
   return {
     release: task ? releaseName(task) : "",

@@ -1,6 +1,6 @@
 import type { ExitResult, TaskConfig } from "@steppe/drivers";
 
-import { COMMENT, releaseName } from "../model/job-file.js";
+import { COMMENT, firstName, releaseName } from "../model/job-file.js";
 import type { Copy } from "../model/observations.js";
 
 /** A value with which the application runs, but fails its check. */
@@ -46,10 +46,10 @@ export class Application implements Copy {
     this.startedMs = nowMs();
     this.nodeID = nodeID;
     this.task = task.taskName;
-    this.group = task.env["NOMAD_GROUP_NAME"] ?? "";
+    this.group = firstName(task.env["NOMAD_GROUP_NAME"] ?? "");
     this.env = task.env;
     this.allocationId = task.allocationId;
-    this.name = this.env["NOMAD_ALLOC_NAME"] ?? "";
+    this.name = firstName(this.env["NOMAD_ALLOC_NAME"] ?? "");
     this.namespace = task.namespace;
     this.jobID = task.jobID;
     this.nodeName = task.nodeName;

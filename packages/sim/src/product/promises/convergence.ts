@@ -7,7 +7,7 @@ import { type Allocation, deploymentActive, type Job, needsEvaluation, nodeReady
 import { EPOCH_MS } from "../../process.js";
 import type { SimulatedAuthority } from "../cluster/authority.js";
 import { isAllUpgraded } from "../cluster/servers.js";
-import { versionOf } from "../model/job-file.js";
+import { firstName, versionOf } from "../model/job-file.js";
 import type { Problem } from "../model/observations.js";
 import type { Application } from "../nodes/application.js";
 import type { Nodes } from "../nodes/nodes.js";
@@ -171,7 +171,8 @@ function nextStepOf(view: ReadView, job: Job, running: readonly Application[], n
     !lacksRoom
   )
     return `the deployment of version ${deployment.JobVersion} of ${job.ID} neither succeeds nor fails`;
-  const copies = new Set(live.filter((alloc) => !alloc.DeploymentStatus?.Canary).map(({ Name }) => Name)).size;
+  const copies = new Set(live.filter((alloc) => !alloc.DeploymentStatus?.Canary).map(({ Name }) => firstName(Name)))
+    .size;
   const hasAll =
     job.Type === "system"
       ? !hasLostSystemCopy(view, job, allocs)

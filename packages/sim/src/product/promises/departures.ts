@@ -1,6 +1,7 @@
 // When the servers may take a copy from its node, by docs/operating/nodes.md.
 import { type Allocation, INGRESS_JOB } from "@steppe/structs";
 
+import { isSameName } from "../model/job-file.js";
 import type { Problem } from "../model/observations.js";
 import { describe, isLive } from "./committed-state.js";
 import type { DisruptionPromises } from "./disruptions.js";
@@ -107,7 +108,7 @@ function isNeedless({ view, known }: Entry, before: Allocation, after: Allocatio
   const isSystem = after.Job.Type.startsWith("sys");
   const others = siblingsOf(view, after).filter(({ NodeID }) => !isSystem || NodeID === after.NodeID);
   const isReplaced = others.some(
-    (one) => one.Name === after.Name && one.ID !== after.NextAllocation && one.DesiredStatus === "run",
+    (one) => isSameName(one.Name, after.Name) && one.ID !== after.NextAllocation && one.DesiredStatus === "run",
   );
   const staying = others.filter((one) => isLive(one) && one.ID !== after.NextAllocation);
   return !isReplaced && staying.length < (groupOf(after)?.Count ?? 0);

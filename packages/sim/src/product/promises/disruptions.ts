@@ -3,7 +3,7 @@ import { type Change, jobKey } from "@steppe/state";
 import { type Allocation, isUnresponsiveNode, type Job, nodeReady } from "@steppe/structs";
 
 import { EPOCH_MS } from "../../process.js";
-import { hasDistinctHosts, versionOf } from "../model/job-file.js";
+import { firstName, hasDistinctHosts, isSameName, versionOf } from "../model/job-file.js";
 import type { Application } from "../nodes/application.js";
 import type { Machine } from "../nodes/machine.js";
 import { AMPLE_MEMORY_MB } from "../nodes/node-row.js";
@@ -153,9 +153,9 @@ export class DisruptionPromises {
     if (count >= countOf(stopped.Job, stopped.TaskGroup) || state.isRecent(this.#healthOf(stopped).downMs)) return;
     const kept = state.view
       .byIndex("allocations", "byJob", key)
-      .filter((one) => one.TaskGroup === stopped.TaskGroup && (isLive(one) || stoppedOtherwise.has(one.ID)));
+      .filter((one) => isSameName(one.TaskGroup, stopped.TaskGroup) && (isLive(one) || stoppedOtherwise.has(one.ID)));
     const isAlike = (one: Allocation): boolean =>
-      one.Name !== stopped.Name &&
+      !isSameName(one.Name, stopped.Name) &&
       versionOf(one.Job, one.TaskGroup).release === versionOf(stopped.Job, one.TaskGroup).release;
     const higher = kept.find((one) => isLive(one) && indexOf(one) > indexOf(stopped));
     if (higher && kept.every(isAlike) && !stopped.DesiredTransition?.Migrate && !state.hasRecentServerFault) {
@@ -176,14 +176,14 @@ export class DisruptionPromises {
     const { view } = this.#state;
     const key = jobKey(alloc.Namespace, alloc.JobID);
     const job = view.get("jobs", key);
-    const group = job?.TaskGroups.find(({ Name }) => Name === alloc.TaskGroup);
+    const group = job?.TaskGroups.find(({ Name }) => isSameName(Name, alloc.TaskGroup));
     if (!job || !group || job.Stop || job.CreateIndex !== alloc.Job.CreateIndex) return;
     if (this.#state.isRecent(this.#grownMs.get(key))) return;
     const limit = (cause === "a drain or a rebalance" ? group.Migrate : group.Update)?.MaxParallel;
     if (!limit) return;
     const copies = view
       .byIndex("allocations", "byJob", key)
-      .filter((one) => one.TaskGroup === group.Name && isLive(one) && !isLeaving(one));
+      .filter((one) => isSameName(one.TaskGroup, group.Name) && isLive(one) && !isLeaving(one));
     const isUp = (one: Allocation): boolean => {
       const { upMs, doomed } = this.#healthOf(one);
       return !doomed && this.#state.isRecent(upMs);
@@ -191,7 +191,9 @@ export class DisruptionPromises {
     const isSystem = job.Type === "system";
     const up = copies.filter((one) => isUp(one) && (isSystem || !one.DeploymentStatus?.Canary));
     // With `start_first` the copy stays up, so those that a deployment has taken down meanwhile are not the move's.
-    const isReplaced = up.some(({ Name, CreateIndex }) => Name === alloc.Name && CreateIndex > alloc.CreateIndex);
+    const isReplaced = up.some(
+      ({ Name, CreateIndex }) => isSameName(Name, alloc.Name) && CreateIndex > alloc.CreateIndex,
+    );
     if (cause === "a drain or a rebalance" && group.Migrate?.StartFirst === true && isReplaced) return;
     const upCount = isSystem ? new Set(up.map(({ NodeID }) => NodeID)).size : countCopies(up, copies, group.Count);
     const isNew = (one: Allocation): boolean =>
@@ -209,7 +211,8 @@ export class DisruptionPromises {
       ...[alloc, ...copies].map((one) => (one.DeploymentStatus?.Canary ? 0 : countOf(one.Job, group.Name))),
       // An older version fills the count of one that waits for its dependencies.
       job.DependsOn?.length
-        ? new Set([alloc, ...copies].filter((one) => !one.DeploymentStatus?.Canary).map(({ Name }) => Name)).size
+        ? new Set([alloc, ...copies].filter((one) => !one.DeploymentStatus?.Canary).map(({ Name }) => firstName(Name)))
+            .size
         : 0,
     );
     const wanted = isSystem ? new Set(expected.map((one) => one.NodeID)).size : Math.min(group.Count, rolledOut);
@@ -232,9 +235,10 @@ export class DisruptionPromises {
  * beside the promoted canary of its name: it stays as long as a raised count has a place for it.
  */
 function countCopies(up: readonly Allocation[], live: readonly Allocation[], count: number): number {
-  const countNames = (allocs: readonly Allocation[]): number => new Set(allocs.map(({ Name }) => Name)).size;
+  const countNames = (allocs: readonly Allocation[]): number => new Set(allocs.map(({ Name }) => firstName(Name))).size;
   const besideCanary = up.filter(
-    (old) => !old.NextAllocation && up.some(({ Name, Job }) => Name === old.Name && Job.Version > old.Job.Version),
+    (old) =>
+      !old.NextAllocation && up.some(({ Name, Job }) => isSameName(Name, old.Name) && Job.Version > old.Job.Version),
   );
   const freePlaces = Math.max(count - countNames(live), 0);
   return countNames(up) + Math.min(besideCanary.length, freePlaces);
@@ -248,4 +252,4 @@ const isSurplus = ({ DesiredDescription }: Allocation): boolean =>
 const isLeaving = ({ DesiredTransition: marks }: Allocation): boolean => marks?.Migrate === true && !marks.StartFirst;
 
 const countOf = (job: Job | undefined, group: string): number =>
-  job?.TaskGroups.find(({ Name }) => Name === group)?.Count ?? 0;
+  job?.TaskGroups.find(({ Name }) => isSameName(Name, group))?.Count ?? 0;

@@ -3,6 +3,7 @@ import { type Change, jobKey, type ReadView } from "@steppe/state";
 import type { Allocation, Job, TaskGroup } from "@steppe/structs";
 
 import { EPOCH_MS } from "../../process.js";
+import { isSameName } from "../model/job-file.js";
 import type { Model } from "../model/model.js";
 import type { Nodes } from "../nodes/nodes.js";
 import type { CommittedState } from "./committed-state.js";
@@ -75,7 +76,7 @@ export const groupOf = ({ Job, TaskGroup }: Allocation): TaskGroup | undefined =
 export const siblingsOf = (view: ReadView, alloc: Allocation): Allocation[] =>
   view
     .byIndex("allocations", "byJob", jobKey(alloc.Namespace, alloc.JobID))
-    .filter(({ ID, TaskGroup }) => TaskGroup === alloc.TaskGroup && ID !== alloc.ID);
+    .filter(({ ID, TaskGroup }) => isSameName(TaskGroup, alloc.TaskGroup) && ID !== alloc.ID);
 
 export const memoryOf = (alloc: Allocation): number =>
   (groupOf(alloc)?.Tasks ?? []).reduce((sum, { Resources }) => sum + Resources.MemoryMB, 0);

@@ -2,7 +2,7 @@
 import { SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import { type Allocation, DISK_ATTRIBUTES, type Node } from "@steppe/structs";
 
-import { hasDistinctHosts, type JobRules } from "../model/job-file.js";
+import { firstName, hasDistinctHosts, type JobRules } from "../model/job-file.js";
 import type { Problem } from "../model/observations.js";
 import { AMPLE_MEMORY_MB } from "../nodes/node-row.js";
 import { describe, isLive } from "./committed-state.js";
@@ -31,7 +31,7 @@ function obstacleTo({ view, known, nodes }: Entry, alloc: Allocation, rules: Job
   const neighbour = live.find(({ NodeID }) => NodeID === node.ID);
   if (neighbour && hasDistinctHosts(alloc.Job, groupOf(alloc))) return `is placed beside ${describe(neighbour)}`;
   // The replacement of a copy that moves with `start_first` may exceed the quota.
-  if (new Set([alloc, ...live].map(({ Name }) => Name)).size > rules.copiesMax) return "exceeds the quota";
+  if (new Set([alloc, ...live].map(({ Name }) => firstName(Name))).size > rules.copiesMax) return "exceeds the quota";
   const onNode = view.byIndex("allocations", "byNode", node.ID).filter(isLive);
   if (onNode.reduce((sum, one) => sum + memoryOf(one), 0) > (settings?.memoryMB ?? Infinity))
     return "exceeds the node's memory";

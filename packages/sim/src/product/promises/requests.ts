@@ -3,7 +3,7 @@ import { type Allocation, type Deployment, DISK_ATTRIBUTES, type Job, type Node 
 
 import { type Comparison, undrainedNodes, wrongCopies } from "../model/copies.js";
 import { DataModel } from "../model/data.js";
-import { type JobRules, versionOf } from "../model/job-file.js";
+import { firstName, isSameName, type JobRules, versionOf } from "../model/job-file.js";
 import { LAUNCH_TOLERANCE_MS, LaunchModel, PERIOD_MS } from "../model/launches.js";
 import type { Model } from "../model/model.js";
 import type { ObservedNode, Problem } from "../model/observations.js";
@@ -193,7 +193,7 @@ export class RequestPromises {
     const { release } = versionOf(alloc.Job, TaskGroup);
     if (!previous || !model.rules.has(job) || versionOf(previous.Job, TaskGroup).release === release) return undefined;
     const isHeld = model
-      .group(job, TaskGroup)
+      .group(job, firstName(TaskGroup))
       .between(sinceMs)
       .every((one) => one?.rollout === "paused" && one.version.release === release && one.established);
     const text = `${describe(alloc)} is placed with release ${release}, although its deployment is paused`;
@@ -205,8 +205,11 @@ export class RequestPromises {
     if (!isDiskLow(before.get("nodes", NodeID)) || (this.#lowSinceMs.get(NodeID) ?? Infinity) > sinceMs) return false;
     if (this.model.rules.get(JobID)?.volume === "host") return false;
     const onNode = (view: ReadView): Allocation[] =>
-      view.byIndex("allocations", "byNode", NodeID).filter((one) => one.JobID === JobID && one.TaskGroup === TaskGroup);
-    const countNames = (allocs: readonly Allocation[]): number => new Set(allocs.map(({ Name }) => Name)).size;
+      view
+        .byIndex("allocations", "byNode", NodeID)
+        .filter((one) => one.JobID === JobID && isSameName(one.TaskGroup, TaskGroup));
+    const countNames = (allocs: readonly Allocation[]): number =>
+      new Set(allocs.map(({ Name }) => firstName(Name))).size;
     return countNames(onNode(this.#state.view).filter(isLive)) > countNames(onNode(before));
   }
 

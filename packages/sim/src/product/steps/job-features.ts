@@ -8,16 +8,21 @@ interface Task {
 }
 
 interface Group {
+  readonly Name: string;
   readonly Tasks: readonly Task[];
   readonly Update: object;
   readonly Migrate?: object;
 }
 
-export function withGroups(job: SimulatedJob, summary: string, change: (group: Group) => object): SimulatedJob {
+export function withGroups(
+  job: SimulatedJob,
+  summary: string,
+  change: (group: Group, release: Release) => object,
+): SimulatedJob {
   if (job.type.endsWith("batch")) return job;
   const specification = (release: Release): object => {
     const own = job.specification(release) as { TaskGroups: Group[] };
-    return { ...own, TaskGroups: own.TaskGroups.map((group) => ({ ...group, ...change(group) })) };
+    return { ...own, TaskGroups: own.TaskGroups.map((group) => ({ ...group, ...change(group, release) })) };
   };
   return { ...job, summary: `${job.summary}, ${summary}`, specification };
 }
@@ -75,3 +80,9 @@ export const withShortLostAfter = (job: SimulatedJob): SimulatedJob =>
       Disconnect: { LostAfter: 4e9 },
     }),
   );
+
+/** Two of three releases rename the groups, also back to a name that they have had. */
+export const withRenames = (job: SimulatedJob): SimulatedJob =>
+  withGroups(job, "renamed groups", ({ Name }, { name }) => ({
+    Name: Name + ["", "_b", "_c"][Buffer.from(name).reduce((sum, byte) => sum + byte, 0) % 3],
+  }));

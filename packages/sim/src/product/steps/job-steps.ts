@@ -2,7 +2,7 @@ import type { Random } from "@steppe/shared";
 import { jobKey, versionKey } from "@steppe/state";
 import { type Allocation, type Deployment, deploymentActive, type Job, type RebalancePlan } from "@steppe/structs";
 
-import { CPU_MHZ, MEMORY_MB } from "../model/job-file.js";
+import { CPU_MHZ, isSameName, MEMORY_MB } from "../model/job-file.js";
 import type { Intent } from "../model/model.js";
 import { type Application, BAD_VALUE } from "../nodes/application.js";
 import { describe, isLive } from "../promises/committed-state.js";
@@ -145,11 +145,13 @@ async function scale({ scenario, job, random, send }: JobStepContext): Promise<v
     upTo(job.count - 1),
   );
   const group = pick(random, scenario.parts.model.rules.get(job.id)?.groups ?? []) ?? "";
-  const body = { Count: count, Target: { Group: group } };
+  const groups = scenario.view.get("jobs", jobKey(job.namespace, job.id))?.TaskGroups;
+  const Group = groups?.find(({ Name }) => isSameName(Name, group))?.Name ?? group;
+  const body = { Count: count, Target: { Group } };
   // A count outside the limits must change nothing.
   const isAllowed = count >= (job.countMin ?? 0) && count <= job.countMax;
   const intent: Intent = { kind: "scale", job: job.id, group, count, serving: servingReleases(scenario, job) };
-  await send(`job scale ${job.id} ${group} ${count}`, jobPath(job, "/scale"), body, isAllowed ? { intent } : {});
+  await send(`job scale ${job.id} ${Group} ${count}`, jobPath(job, "/scale"), body, isAllowed ? { intent } : {});
 }
 
 /** What teams do with their jobs. */

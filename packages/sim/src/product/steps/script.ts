@@ -100,6 +100,8 @@ export interface Script {
   readonly hasIngress: boolean;
   /** Whether the job with a migration comes from a Compose file. Never with older servers. */
   readonly hasProject: boolean;
+  /** Whether releases rename groups. Never with older servers, or in the cluster network, where a name is an address. */
+  readonly hasRenames: boolean;
   /** Whether tasks take six seconds to stop. */
   readonly hasSlowStops: boolean;
   /** Whether groups have prestart, sidecar and poststop tasks. */
@@ -156,7 +158,8 @@ export function drawScript(seed: number, seconds = 30): Script {
   const hasClusterNetwork = chance(random, 0.4) && logVersion === LOG_VERSION;
   const hasIngress = chance(random, 0.3) && logVersion === LOG_VERSION;
   const hasProject = seededRandom(seed + 1).next() < 0.5 && logVersion === LOG_VERSION;
-  const features = { hasController, hasProject, hasClusterNetwork, hasIngress, ...drawFeatures(seed) };
+  const hasRenames = chance(seededRandom(seed + 11_000_027), 0.2) && logVersion === LOG_VERSION && !hasClusterNetwork;
+  const features = { hasController, hasProject, hasRenames, hasClusterNetwork, hasIngress, ...drawFeatures(seed) };
   // Three servers make a run more than twice as slow, and add little to one in which no server fails.
   const hasServerFault = steps.some(({ name }) => Object.hasOwn(SERVER_FAULTS, name));
   const servers = hasServerFault || chance(random, 0.2) ? shape.servers : 1;
