@@ -344,7 +344,12 @@ function beginDeployment(run: EvaluationRun, job: Job, works: readonly GroupWork
 function continueDeployment(run: EvaluationRun, works: readonly GroupWork[], current: Deployment): boolean {
   if (!deploymentActive(current)) return false;
   run.deploymentID = current.ID;
-  const { deployment, changes } = withGoals(current, works);
+  const goals = works.map((work) => {
+    const { DesiredTotal = 0, HealthyAllocs = 0 } = current.TaskGroups[work.group.Name] ?? {};
+    // A version whose nodes have all left before it was healthy on one is not proven, and must not become stable.
+    return work.total === 0 && DesiredTotal > 0 && HealthyAllocs === 0 ? { ...work, total: 1 } : work;
+  });
+  const { deployment, changes } = withGoals(current, goals);
   for (const change of changes) run.builder.changeGoal(change);
   const staying = works.flatMap(({ existing }) => existing.current);
   const idle = works.every(({ waiting, existing }) => waiting + existing.inPlace.length === 0);

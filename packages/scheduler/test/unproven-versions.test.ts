@@ -260,3 +260,26 @@ test("a lower count without canaries outlasts its failed release, until a revert
   cluster.becomeHealthy();
   expect(cluster.releases()).toBe("aaaa");
 });
+
+describe("a system job whose nodes are all away", () => {
+  const job = { Type: "system" };
+
+  test("does not complete a deployment that had no healthy copy", () => {
+    const cluster = new Cluster({ count: 1, job, group: { Update: { MaxParallel: 2 } } }, 2);
+    cluster.release("b");
+    cluster.setNodes("down");
+    expect(cluster.deployment().Status).toBe("running");
+    cluster.setNodes("ready");
+    cluster.becomeHealthy();
+    expect([cluster.releases(), cluster.deployment().Status]).toEqual(["bb", "successful"]);
+  });
+
+  test("does not skip its canaries by a stop and a start", () => {
+    const cluster = new Cluster({ count: 1, job, group: CANARY }, 2);
+    cluster.setNodes("down");
+    cluster.release("b");
+    cluster.stopAndStart();
+    cluster.setNodes("ready");
+    expect(cluster.releases()).toBe("aa");
+  });
+});

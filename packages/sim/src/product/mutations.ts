@@ -328,6 +328,13 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     after: "false",
   },
   {
+    name: "a renamed group starts afresh",
+    needs: ["hasRenames", "store"],
+    file: `${RECONCILIATION}/renamed-copies.ts`,
+    before: "if (RenamedTo === undefined) return alloc;",
+    after: "if (RenamedTo !== null) return alloc;",
+  },
+  {
     name: "a nearly full node takes any work",
     needs: ["crowdDisk"],
     file: "packages/scheduler/src/placement/low-disk.ts",

@@ -72,6 +72,9 @@ export class DeploymentPromises {
     if (after?.Status === "running" && before?.Status !== "running") this.#startedMs.set(after.ID, entry.state.nowMs);
     if (after?.Status === "paused" && before?.Status !== "paused") this.#pausedMs.set(after.ID, entry.state.nowMs);
     const job = after && entry.before.get("jobs", jobKey(after.Namespace, after.JobID));
+    const isUnproven = Object.values(after?.TaskGroups ?? {}).some((one) => one.PlacedAllocs > 0 && !one.HealthyAllocs);
+    if (job?.Type === "system" && after?.Status === "successful" && before?.Status !== "successful" && isUnproven)
+      return { rule: VERDICT, text: `version ${after.JobVersion} succeeds without a healthy copy`, job: job.ID };
     if (!before || !after || job?.Type !== "service" || job.Version !== after.JobVersion) return undefined;
     if (job.CreateIndex !== after.JobCreateIndex) return undefined;
     const broken = (text: string): Problem => ({ rule: VERDICT, text: `version ${job.Version} ${text}`, job: job.ID });

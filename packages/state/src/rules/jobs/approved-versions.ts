@@ -159,7 +159,7 @@ export function hasPassed({ Status }: Deployment, group: DeploymentState): boole
 }
 
 /** The groups in which this version of the job has had a copy. A canary is none before its promotion. */
-function groupsWithCopies(read: Reader, job: Job): Set<string> {
+export function groupsWithCopies(read: Reader, job: Job): Set<string> {
   return new Set(
     read
       .byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID))

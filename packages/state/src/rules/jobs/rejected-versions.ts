@@ -12,6 +12,7 @@ import {
   isCanary,
   type Job,
   type JobSubmission,
+  JobType,
   keepsFiles,
   lacksReplacement,
   PROJECT_META,
@@ -24,7 +25,7 @@ import {
 import { jobKey, versionKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
 import { domainConflict } from "../https.js";
-import { approvedVersion, deploymentOf, hasPassed, lacksPromotion } from "./approved-versions.js";
+import { approvedVersion, deploymentOf, groupsWithCopies, hasPassed, lacksPromotion } from "./approved-versions.js";
 import { earlierGroup, renamedSince } from "./renamed-groups.js";
 
 /** What a stop or a new count is applied to. */
@@ -108,7 +109,7 @@ function withOwnMeta(job: Job, versions: readonly Job[]): Job {
 function versionsStillRunning(txn: Txn, job: Job): Map<string, Job> {
   const versions = new Map<string, Job>();
   const deployment = job.Stop ? undefined : deploymentOf(txn, job);
-  if (!deployment) return versions;
+  if (!deployment) return job.Stop ? versions : versionsBeforeCanaries(txn, job);
   const awaitsTurn = deployment.Status === DeploymentStatus.pending && txn.uses("actAlone");
   const held = job.TaskGroups.filter(({ Name }) =>
     awaitsTurn ? Object.hasOwn(deployment.TaskGroups, Name) : isHeldBack(deployment, deployment.TaskGroups[Name]),
@@ -134,6 +135,17 @@ function versionsStillRunning(txn: Txn, job: Job): Map<string, Job> {
   if (!isRegrouping || job.Meta?.[PROJECT_META] !== undefined) return versions;
   const present = old.filter((alloc) => !terminalStatus(alloc) || approvedVersion(txn, job, alloc.TaskGroup));
   for (const name of new Set(present.map(groupOf))) if (!findGroup(job, name)) keep(name);
+  return versions;
+}
+
+/** A system job has no deployment while all its nodes are away. Its canaries are still to come. */
+function versionsBeforeCanaries(txn: Txn, job: Job): Map<string, Job> {
+  const versions = new Map<string, Job>();
+  if (job.Type !== JobType.system || job.Stable || groupsWithCopies(txn, job).size > 0) return versions;
+  for (const { Name, Count, Update } of job.TaskGroups) {
+    const approved = Count > 0 && Update?.Canary && Update.MaxParallel > 0 && approvedVersion(txn, job, Name);
+    if (approved) versions.set(Name, approved);
+  }
   return versions;
 }
 
