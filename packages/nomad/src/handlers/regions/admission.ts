@@ -37,14 +37,13 @@ export async function admitRegion(context: ServerContext, request: RegionAdmissi
   const asJoinerKnowsIt = request.Regions.find((region) => isSameCluster(region, own));
   checkJoiner(context, request, own, asJoinerKnowsIt !== undefined);
   await checkReachable(context, joiner);
+  const relation = relationTo(context, request, own);
   // After a removal on both sides, the joiner's global tokens are still copies, which must not become its own.
-  const hasKnownThis = request.Regions.some(({ ClusterID, Name }) => ClusterID === own.ClusterID && Name === own.Name);
-  const wasMember = state.get("regions", joiner.Name)?.ClusterID === joiner.ClusterID;
-  const IsReturning = hasKnownThis || wasMember;
+  const IsReturning = relation !== "new";
   const { missing = [], clashes = [] } = IsReturning ? {} : compareOfferedRows(state, request.Rows);
   if (clashes.length > 0) throw errors.clashes({ list: indented(clashes) });
   const sharesPolicies = missing.some(({ replicated, rows }) => replicated.table === "aclPolicies" && rows.length > 0);
-  if (!isKnown && !asJoinerKnowsIt) await refuseGainedRights(context, request, sharesPolicies);
+  if (relation !== "member") await refuseGainedRights(context, request, sharesPolicies);
   const Shared = missing.flatMap(({ replicated, rows }) =>
     rows.map((row) => describeRow(replicated, replicated.keyOf(row), row)),
   );
@@ -64,6 +63,20 @@ export async function admitRegion(context: ServerContext, request: RegionAdmissi
   return { Regions: [...state.scan("regions")], IsReturning, Shared };
 }
 
+/** Either side can have lost its row of the other in a restore, so one row is enough. */
+function relationTo(
+  { state }: ServerContext,
+  { Region: joiner, Regions }: RegionAdmissionRequest,
+  own: Region,
+): "new" | "removed" | "member" {
+  const rows = [
+    ...[state.get("regions", joiner.Name)].filter((row) => row?.ClusterID === joiner.ClusterID),
+    ...Regions.filter(({ ClusterID, Name }) => ClusterID === own.ClusterID && Name === own.Name),
+  ];
+  if (rows.length === 0) return "new";
+  return rows.some((row) => isFederated(row)) ? "member" : "removed";
+}
+
 const indented = (lines: readonly string[]): string => lines.map((line) => `  ${line}`).join("\n");
 
 /** Deleting a policy is a way to take rights away, which the other cluster must not undo. @throws 409 */
@@ -77,9 +90,10 @@ async function refuseGainedRights(
   const others = sharesPolicies ? presentRegions(state).filter(({ Name }) => Name !== config.region) : [];
   const gainsIn = async ({ Name }: Region): Promise<string[]> =>
     gainedRights(Name, await missingNamesIn(context, Name), request.Rows);
+  const offered = offeredRows(state);
   const gains = [
-    ...gainedRights(config.region, missingNames(state), request.Rows),
-    ...gainedRights(request.Region.Name, request.MissingNames, offeredRows(state)),
+    ...gainedRights(config.region, missingNames(state, offered), request.Rows),
+    ...gainedRights(request.Region.Name, request.MissingNames, offered),
     ...(await Promise.all(others.map(gainsIn))).flat(),
   ];
   if (gains.length > 0) throw errors.gainedRights({ list: indented(gains) });

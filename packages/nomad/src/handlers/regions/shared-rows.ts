@@ -75,8 +75,8 @@ const namesOf = (rows: Readonly<Record<string, readonly unknown[]>>): Set<string
   );
 
 /** The policies and roles that this cluster names but lacks, each with the first objects that name it. */
-export function missingNames(view: View): Record<string, string> {
-  const present = namesOf(offeredRows(view));
+export function missingNames(view: View, offered = offeredRows(view)): Record<string, string> {
+  const present = namesOf(offered);
   const holders = new Map<string, string[]>();
   const add = (name: string, holder: string): void => {
     if (!present.has(name)) holders.set(name, [...(holders.get(name) ?? []), holder].slice(0, HOLDERS_MAX));
