@@ -175,6 +175,45 @@ unlessMissing(missing).describe("the directory of a running database", () => {
     expect(inside(name, "redis-cli", ...login, "get", "order")).toBe("7");
   });
 
+  /** The script reads the snapshot, so that its time of access says nothing, as on a `noatime` mount. */
+  function addLockedImages(name: string, settings: string, before = "") {
+    for (const [tag, more] of ["", "--dbfilename new.rdb", "--maxclients 99"].entries()) {
+      const server = `exec redis-server --dir /data --requirepass pw ${settings} ${more}`;
+      addImage("redis", `${name}:${tag}`, `cat /data/*.rdb >/dev/null || true; ${before} ${server}`);
+    }
+    return {
+      keys: (tag, more = "") => `image: "${name}:${tag}", volumes: ["data:/data"]${more}`,
+      client: (...words) => inside(name, "redis-cli", "--no-auth-warning", "-a", "pw", ...words),
+    };
+  }
+
+  test.each([
+    ["output", "", "", ""],
+    ["variable", "--loglevel warning", "", ", environment: [REDIS_PASSWORD=pw]"],
+    ["second", "", "mkdir -p /data/b; redis-server --port 7000 --dir /data/b & sleep 5;", ""],
+  ])("a Redis with a password keeps its small snapshot: %s", async (name, settings, before, more) => {
+    const { keys, client } = addLockedImages(name, settings, before);
+    await run(name, keys(0, `${more}, healthcheck: { test: "netstat -ltn | grep :6379" }`), 0);
+    client("set", "order", "7");
+    expect(await run(name, keys(1, more), 1)).toContain("not loaded its data, which is in dump.rdb");
+    await run(name, keys(2, more), 0);
+    expect(client("get", "order")).toBe("7");
+  });
+
+  test("a release waits for a Redis that shows nothing, and the next one still knows its snapshot", async () => {
+    const { keys, client } = addLockedImages("silent", "--loglevel warning");
+    await run("silent", keys(0), 0);
+    client("set", "order", "7");
+    await run("silent", keys(1), 0, "-detach");
+    await untilResponse("job/silent/allocations", /does not show whether it has loaded its snapshot/);
+    expect(await read("job/silent/deployment")).toMatch(/"Status": ?"running"/);
+    client("save");
+    const login = ", environment: [REDISCLI_AUTH=pw]";
+    expect(await run("silent", keys(1, login), 1)).toContain("which is in dump.rdb");
+    await run("silent", keys(2, ", command: redis-server --dir /data --loglevel warning --requirepass pw"), 0);
+    expect(client("get", "order")).toBe("7");
+  });
+
   test("a release waits for a Redis that is slow to say which file it has loaded", async () => {
     const slowClient = "mkdir -p /slow; printf '#!/bin/sh\\nsleep 9' >/slow/redis-cli; chmod +x /slow/redis-cli";
     for (const tag of [0, 1])

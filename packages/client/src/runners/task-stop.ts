@@ -71,8 +71,10 @@ async function runPreStop({ Command, Args, Timeout }: PreStop, options: TaskStop
   emit(`Running ${Command} for at most ${formatDuration(timeoutMs * NS_PER_MS)}`);
   const command = [Command, ...(Args ?? [])].map((word) => setup.environment.interpolate(word));
   const written = { stdout: Buffer.alloc(0), stderr: Buffer.alloc(0) };
-  const { code, output } = await execInTask(handle, command, timeoutMs, (stream, chunk) => {
-    written[stream] = Buffer.concat([written[stream], chunk]).subarray(-PRE_STOP_LOG_BYTES);
+  const { code, output } = await execInTask(handle, command, timeoutMs, {
+    onOutput(stream, chunk) {
+      written[stream] = Buffer.concat([written[stream], chunk]).subarray(-PRE_STOP_LOG_BYTES);
+    },
   });
   const { Name: task, LogConfig: logs } = setup.task;
   for (const stream of ["stdout", "stderr"] as const)

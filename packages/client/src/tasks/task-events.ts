@@ -62,11 +62,11 @@ export const waitingForVolume = (volume: string, holder: string): EventDraft => 
   return { Type: "Waiting for Volume", Message: message, DisplayMessage: message };
 };
 
-export const waitingForDatabase = (): EventDraft => {
-  const message =
-    "its database server has not started yet. If the service no longer runs one, run the file with -allow unused-volume";
-  return { Type: "Waiting for Database", Message: message, DisplayMessage: message };
-};
+export const waitingForDatabase = (message: string): EventDraft => ({
+  Type: "Waiting for Database",
+  Message: message,
+  DisplayMessage: message,
+});
 
 export const databaseStopped = (message: string): EventDraft => ({
   Type: "Database Stopped",

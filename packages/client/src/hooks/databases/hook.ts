@@ -1,5 +1,6 @@
 // Checks where the database servers of a Compose project really have their files. A file in the image or on the node,
 // or a script, can move the directory, which the command cannot see.
+import { createHash } from "node:crypto";
 import * as path from "node:path";
 import { isDeepStrictEqual } from "node:util";
 
@@ -19,9 +20,16 @@ import {
 import type { NodeContext } from "../node-context.js";
 import { PlaceRecord } from "./place-record.js";
 import { hasData, hasFiles, locate, type LocatedServer, type Place, survey, type Volume, volumesOf } from "./places.js";
-import { askRedis, type RedisSettings, skippedFile } from "./redis.js";
+import { askRedis, findSkipped, type RedisSettings, type Skipped } from "./redis.js";
 import { type Container, inspectContainer } from "./servers.js";
-import { type Facts, skippedFileVerdict, type Verdict, verdictOf } from "./verdict.js";
+import {
+  type Facts,
+  MISSING_SERVER,
+  skippedFileVerdict,
+  UNPROVEN_SNAPSHOT,
+  type Verdict,
+  verdictOf,
+} from "./verdict.js";
 
 const POLL_MS = { min: 200, max: 60_000 };
 /** How long a start's health waits for a server that is expected, unless a script still runs. */
@@ -60,7 +68,8 @@ interface Run {
   pid?: number | undefined;
   /** An initialization was seen, so a server will follow. */
   hasInitialized?: boolean;
-  hasAnnouncedWait?: boolean;
+  /** The last reason for a wait that an event has given. */
+  announced?: string;
   /** Its age when a server was first seen. */
   firstSeenMs?: number;
   redis?: Promise<RedisSettings>;
@@ -102,6 +111,13 @@ class DatabaseWatch implements TaskHook {
   /** False for a task that 0.2.0 has released, whose faults are only reported. */
   get #isChecked(): boolean {
     return this.context.task.Config?.["like_compose"] === true;
+  }
+
+  get #definition(): string {
+    const { Config, Env, Templates } = this.context.task;
+    return createHash("sha256")
+      .update(JSON.stringify([Config, Env, Templates]))
+      .digest("hex");
   }
 
   noticeStart(): void {
@@ -152,36 +168,42 @@ class DatabaseWatch implements TaskHook {
       this.context.ensureAgain(this, Math.min(Math.max(delayMs, POLL_MS.min), POLL_MS.max));
     lookAgain(ageMs / 10);
     // A busy engine can take longer to respond than a release takes to succeed.
-    const isOnTrial = typeof this.owner.allocation.DeploymentStatus?.Healthy !== "boolean";
-    if (isOnTrial && run.pid === undefined) this.#setUndecided(true);
+    if (run.pid === undefined) this.#delayRelease();
     const look = await this.#look(run);
-    if (isOnTrial && look?.isServing && look.servers.some(({ product }) => !run.passed.has(product)))
-      this.#setUndecided(true);
-    if (look && this.#isLoading(run, look, ageMs)) {
-      lookAgain(0);
-      return this.#setUndecided(true);
-    }
-    const verdict = look && (await this.#judge(run, look, ageMs));
-    if (run.handle !== run.task.handle) return this.#setUndecided(false);
-    if (look?.isServing) await this.#report(run, look, verdict);
-    else if (run.task.state.DatabaseFault?.Outcome === "stopped") run.task.setDatabaseFault(undefined);
-    run.hasInitialized ||= look?.isInitializing === true;
-    const isAwaited = look?.servers.length === 0 && (run.hasInitialized || look.known.some(({ user }) => user));
-    const isFaulty = verdict?.Outcome === "stopped";
-    const isTemporary = run.hasInitialized && look?.isServing === false && ageMs < SERVER_PATIENCE_MS;
-    this.#setUndecided(isFaulty || isTemporary || (isAwaited && this.#keepsWaiting(run, look, ageMs)));
-    if (isFaulty || isTemporary || isAwaited) lookAgain(ageMs / 200);
-    if (look?.isServing && !isFaulty) for (const { product } of look.servers) run.passed.add(product);
-    if (look && !isFaulty) await this.#remember(run, look, look.isServing && verdict?.Kind !== "moved");
+    if (look?.isServing && look.servers.some(({ product }) => !run.passed.has(product))) this.#delayRelease();
+    if (!look?.isServing && run.handle === run.task.handle && run.task.state.DatabaseFault?.Outcome === "stopped")
+      run.task.setDatabaseFault(undefined);
+    const isUndecided =
+      look !== undefined && (this.#isLoading(run, look, ageMs) || (await this.#act(run, look, ageMs)));
+    this.#setUndecided(isUndecided);
+    if (isUndecided || (look && lacksServer(run, look))) lookAgain(ageMs / 200);
+  }
+
+  #delayRelease(): void {
+    if (typeof this.owner.allocation.DeploymentStatus?.Healthy !== "boolean") this.#setUndecided(true);
+  }
+
+  /** Stops, reports or accepts the servers. Returns whether the task's health must wait. */
+  async #act(run: Run, look: Look, ageMs: number): Promise<boolean> {
+    const isUnproven = await this.#checkRedis(run, look);
+    const verdict = await this.#judge(run, look, ageMs);
+    if (run.handle !== run.task.handle) return false;
+    if (look.isServing) await this.#report(run, look, verdict);
+    run.hasInitialized ||= look.isInitializing;
+    if (verdict?.Outcome === "stopped") return true;
+    if (look.isServing) for (const { product } of look.servers) run.passed.add(product);
+    const awaited = isUnproven ? UNPROVEN_SNAPSHOT : this.#awaitsServer(run, look, ageMs) ? MISSING_SERVER : undefined;
+    if (awaited === undefined) await this.#remember(run, look, look.isServing && verdict?.Kind !== "moved");
+    else if (ageMs >= SERVER_PATIENCE_MS && run.announced !== awaited)
+      this.context.emit(events.waitingForDatabase((run.announced = awaited)));
+    const isTemporary = run.hasInitialized && !look.isServing && ageMs < SERVER_PATIENCE_MS;
+    return awaited !== undefined || isTemporary;
   }
 
   /** A script can start the server at any later time, and a release that has succeeded is no longer reverted. */
-  #keepsWaiting(run: Run, { hasScript }: Look, ageMs: number): boolean {
-    if (ageMs < SERVER_PATIENCE_MS) return true;
-    if (!hasScript || !this.#isChecked || this.owner.allocation.Job.ComposeDatabases?.MayMove === true) return false;
-    if (run.hasAnnouncedWait !== true) this.context.emit(events.waitingForDatabase());
-    run.hasAnnouncedWait = true;
-    return true;
+  #awaitsServer(run: Run, look: Look, ageMs: number): boolean {
+    const mayMove = this.owner.allocation.Job.ComposeDatabases?.MayMove === true;
+    return lacksServer(run, look) && (ageMs < SERVER_PATIENCE_MS || (look.hasScript && this.#isChecked && !mayMove));
   }
 
   /** Undefined if the container's processes cannot be seen. */
@@ -196,14 +218,13 @@ class DatabaseWatch implements TaskHook {
   }
 
   async #judge(run: Run, look: Look, ageMs: number): Promise<Verdict | undefined> {
+    if (run.skippedFile !== undefined) return skippedFileVerdict(run.skippedFile);
     const { Job, TaskGroup } = this.owner.allocation;
     const { MayMove = false, MayLose = false, Unkept } = Job.ComposeDatabases ?? {};
     const isChecked = this.#isChecked;
     const verdicts: (Verdict | undefined)[] = [];
     for (const server of look.servers) {
-      run.skippedFile ??= await this.#findSkippedFile(run, look, server);
-      if (run.skippedFile !== undefined) return skippedFileVerdict(run.skippedFile);
-      const left = await placesLeft(look, server.product);
+      const left = await placesLeft(look, server);
       const hasServed = run.passed.has(server.product) || left.some(({ user }) => user?.startedAt === run.startedAt);
       const facts: Facts = {
         server,
@@ -224,19 +245,50 @@ class DatabaseWatch implements TaskHook {
   }
 
   /** What an earlier version's Redis has left in this server's place, until the server is accepted. */
-  #inheritedPlace(run: Run, { known, servers }: Look, { place }: LocatedServer): Place | undefined {
+  #inheritedPlace(run: Run, { known, servers }: Look, { place, log }: LocatedServer): Place | undefined {
     const { ComposeDatabases, JobModifyIndex } = this.owner.allocation.Job;
-    const old = known.find((each) => isSamePlace(each, place));
-    if (old?.product !== "redis" || !old.user || servers.length > 1 || run.passed.has("redis")) return undefined;
+    // Servers that share a directory differ in their logs, and one that no server has opened comes first.
+    const same = known.filter((each) => isSamePlace(each, place));
+    const old =
+      same.find((each) => servers.every((one) => one.log !== each.log)) ??
+      same.find((each) => each.log === log) ??
+      same[0];
+    if (old?.product !== "redis" || !old.user) return undefined;
     const isRelease = old.user.jobIndex !== JobModifyIndex && old.user.startedAt !== run.startedAt;
     return isRelease && this.#isChecked && ComposeDatabases?.MayMove !== true ? old : undefined;
   }
 
-  async #findSkippedFile(run: Run, look: Look, server: LocatedServer): Promise<string | undefined> {
-    const old = this.#inheritedPlace(run, look, server);
-    if (!old || server.log === undefined) return undefined;
+  /** Notes a file that a Redis has certainly skipped. Returns whether one has yet to prove that it has its data. */
+  async #checkRedis(run: Run, look: Look): Promise<boolean> {
+    const unproven = new Map<Place, string>();
+    for (const server of run.skippedFile === undefined ? look.servers : []) {
+      const old = this.#inheritedPlace(run, look, server);
+      const skipped = old && (await this.#findSkipped(run, look, server, old));
+      if (skipped?.isCertain) run.skippedFile = skipped.file;
+      // A revert returns to the definition that has written the file.
+      else if (old && skipped && old.definition !== this.#definition) unproven.set(old, skipped.file);
+    }
+    if (unproven.size === 0) return false;
+    const places = look.known.map((old) => ({ ...old, snapshot: unproven.get(old) ?? old.snapshot }));
+    // The record stays in memory if the disk is full, which must not end the wait.
+    await this.#record.write(places).catch(() => undefined);
+    return true;
+  }
+
+  async #findSkipped(run: Run, look: Look, server: LocatedServer, old: Place): Promise<Skipped | undefined> {
+    const { context } = this;
+    const count = (isCounted: (place: Place) => boolean): number =>
+      Math.max(
+        look.known.filter(isCounted).length,
+        look.servers.filter(({ place }) => place && isCounted(place)).length,
+      );
+    // The client reaches only the server on the default port.
+    const isOnlyRedis = look.servers.every((one) => one === server || one.product !== "redis");
+    const ask = (): Promise<RedisSettings> | undefined => (isOnlyRedis ? settingsOf(run, context) : undefined);
     const startMs = this.#preparedMs ?? Date.parse(run.startedAt);
-    return await skippedFile(server, old, startMs, () => settingsOf(run, this.context));
+    const skipped = server.log === undefined ? undefined : await findSkipped(server, old, { startMs, context, ask });
+    // In a shared directory, the file may belong to the other server.
+    return skipped && count((place) => isSamePlace(old, place)) > 1 ? { ...skipped, isCertain: false } : skipped;
   }
 
   /** Whether a Redis has yet to show which file it loads. One that is busy for long has loaded something. */
@@ -272,9 +324,19 @@ class DatabaseWatch implements TaskHook {
       .filter((place) => isAccepted || known.some((old) => isSamePlace(old, place)));
     const isReplaced = (old: Place): boolean =>
       servers.some(({ product, place }) => (isAccepted ? product === old.product : isSamePlace(old, place)));
+    // A server that has exited before another of its product must not count as moved when it starts first.
+    const exited = known.filter(
+      (old) => isReplaced(old) && !used.some((place) => isSamePlace(old, place)) && old.user?.startedAt === startedAt,
+    );
     await this.#record.write([
+      ...(servers.length < known.filter((old) => old.user?.startedAt === startedAt).length ? exited : []),
       ...known.filter((old) => !isReplaced(old)),
-      ...used.map((place) => ({ ...place, log: place.log ?? known.find((old) => isSamePlace(old, place))?.log, user })),
+      ...used.map((place) => ({
+        ...place,
+        log: place.log ?? known.find((old) => isSamePlace(old, place))?.log,
+        user,
+        definition: this.#definition,
+      })),
     ]);
   }
 
@@ -285,9 +347,19 @@ class DatabaseWatch implements TaskHook {
   }
 }
 
-async function placesLeft({ pid, servers, volumes, known }: Look, product: string): Promise<Facts["left"]> {
-  const own = known.filter((place) => place.product === product);
-  if (own.some((old) => servers.some(({ place }) => isSamePlace(old, place)))) return [];
+/** Whether fewer servers run than in the container before this one. */
+function lacksServer({ startedAt, hasInitialized = false }: Run, { servers, known }: Look): boolean {
+  const users = known.flatMap(({ user }) => user ?? []);
+  if (servers.length === 0) return hasInitialized || users.length > 0;
+  const lastIndex = Math.max(...users.map(({ jobIndex }) => jobIndex));
+  return servers.length < users.filter((user) => user.jobIndex === lastIndex && user.startedAt !== startedAt).length;
+}
+
+async function placesLeft({ pid, servers, volumes, known }: Look, server: LocatedServer): Promise<Facts["left"]> {
+  if (known.some((old) => isSamePlace(old, server.place))) return [];
+  const all = known.filter(({ product }) => product === server.product);
+  const unused = all.filter((old) => !servers.some(({ place }) => isSamePlace(old, place)));
+  const own = unused.length === all.length ? all : unused.filter(({ user }) => user);
   const left: Facts["left"][number][] = [];
   for (const place of own) {
     const target = volumes.find(({ source }) => source === place.source)?.target ?? "/";

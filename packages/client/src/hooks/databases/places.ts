@@ -26,6 +26,10 @@ export interface Place {
   readonly path: string;
   /** See `Server`. */
   readonly log?: string | undefined;
+  /** The snapshot with the data, while a Redis that may have started without it can write newer ones. */
+  readonly snapshot?: string | undefined;
+  /** A hash of the definition of the task that has used it last. */
+  readonly definition?: string;
   /** The allocation, the start and the job's JobModifyIndex whose server has used it last, if one was seen. */
   readonly user?: { readonly allocation: string; readonly startedAt: string; readonly jobIndex: number };
 }

@@ -1,21 +1,21 @@
 // Redis loads one file, whose name its image can change. If that file is missing, it starts empty without an error.
-import { lstat, readFile } from "node:fs/promises";
+import { constants, lstat, readFile } from "node:fs/promises";
 import { posix } from "node:path";
 
 import type { TaskHandle } from "@steppe/drivers";
-import { mountAt, readMountTable } from "@steppe/linux";
+import { mountAt, openFileNoFollow, readMountTable } from "@steppe/linux";
 
+import { currentLogFile } from "../../directory/log-files.js";
 import { execInTask } from "../../tasks/exec-in-task.js";
 import type { TaskContext } from "../hook.js";
 import { firstEntries, type Place } from "./places.js";
 import type { Server } from "./servers.js";
 
 const ASK_TIMEOUT_MS = 3000;
-const ASK = [
-  "sh",
-  "-c",
-  "for key in save dbfilename; do redis-cli config get $key || valkey-cli config get $key; done",
-];
+const ASK = "for key in save dbfilename; do redis-cli config get $key || valkey-cli config get $key; done";
+/** The password arrives on stdin, because the engine's events list the arguments. */
+const LOG_IN = 'IFS= read -r given; export REDISCLI_AUTH="${given:-${REDIS_PASSWORD:-$VALKEY_PASSWORD}}"';
+const OUTPUT_BYTES_MAX = 256 * 1024;
 const NO_SNAPSHOTS = /--save *(""|''|--|$)/;
 const SNAPSHOT = /^(?!temp-).*\.r?db$/;
 /** Network file systems do not record every read. */
@@ -34,42 +34,86 @@ interface Snapshot {
   readonly atimeMs: number;
 }
 
-/** A Redis that demands a password does not say whether it saves, so its arguments decide. */
+/** The file with the old server's data, unless the new server is known to have loaded it. */
+export interface Skipped {
+  readonly file: string;
+  readonly isCertain: boolean;
+}
+
+/** If a Redis does not say whether it saves, its arguments decide. */
 export async function askRedis(handle: TaskHandle, { task, environment }: TaskContext): Promise<RedisSettings> {
-  const { output } = await execInTask(handle, ASK, ASK_TIMEOUT_MS);
   const words = [environment.interpolateValue([task.Config?.["entrypoint"], task.Config?.["args"]])].flat(2).join(" ");
-  const rules = /^save\n(.*)/m.exec(output)?.[1];
+  let { output } = await execInTask(handle, ["sh", "-c", ASK], ASK_TIMEOUT_MS);
   const byArguments = output.includes("NOAUTH") || NO_SNAPSHOTS.test(words) ? !NO_SNAPSHOTS.test(words) : undefined;
+  if (output.includes("NOAUTH")) {
+    const input = `${passwordIn(words, environment.variables)}\n`;
+    ({ output } = await execInTask(handle, ["sh", "-c", `${LOG_IN}; ${ASK}`], ASK_TIMEOUT_MS, { input }));
+  }
+  const rules = /^save\n(.*)/m.exec(output)?.[1];
   return {
     savesSnapshots: rules === undefined ? byArguments : /^\d/.test(rules),
     snapshotName: /^dbfilename\n(.+)/m.exec(output)?.[1],
   };
 }
 
-/** The file with the data of the server that had used `old`, if the one that began at `startMs` has not loaded it. */
-export async function skippedFile(
-  server: Server,
-  old: Place,
-  startMs: number,
-  ask: () => Promise<RedisSettings>,
-): Promise<string | undefined> {
+function passwordIn(words: string, variables: Readonly<Record<string, string>>): string {
+  const word = /--requirepass ["']?([^\s"']+)/.exec(words)?.[1] ?? "";
+  return variables[/^\$\{?(\w+)/.exec(word)?.[1] ?? ""] ?? word;
+}
+
+interface Start {
+  readonly startMs: number;
+  readonly context: TaskContext;
+  readonly ask: () => Promise<RedisSettings> | undefined;
+}
+
+/** Compares a server that has just started with the one that had used `old`. */
+export async function findSkipped(server: Server, old: Place, start: Start): Promise<Skipped | undefined> {
+  const certainly = (file: string | undefined): Skipped | undefined => (file ? { file, isCertain: true } : undefined);
   if (server.log) {
     // Redis 7 moves the single log of an older version into a directory.
     const isSameLog = old.log === server.log || old.log === posix.basename(server.log);
     if (old.log === undefined || isSameLog) return undefined;
-    return old.log || (await snapshotsOf(server))[0]?.name;
+    return certainly(old.log || (await snapshotsOf(server))[0]?.name);
   }
-  const { savesSnapshots, snapshotName } = await ask();
+  const { savesSnapshots, snapshotName } = (await start.ask()) ?? {};
   if (savesSnapshots === false) return undefined;
-  const snapshots = await snapshotsOf(server, snapshotName);
+  const all = await snapshotsOf(server, snapshotName);
   // A server that saves does so when it stops, so older files are copies. Another service may write there too.
-  const recent = snapshots.filter(({ mtimeMs }) => mtimeMs >= Date.parse(old.user?.startedAt ?? ""));
-  if (old.log && recent.length === 0) return old.log;
-  for (const snapshot of recent.length > 0 ? recent : snapshots) {
-    const isSkipped = snapshotName === undefined ? await isUnread(server, snapshot) : snapshotName !== snapshot.name;
-    if (!isSkipped || snapshot.mtimeMs >= startMs) return undefined;
+  const recent = all.filter(({ name, mtimeMs }) =>
+    old.snapshot === undefined ? mtimeMs >= Date.parse(old.user?.startedAt ?? "") : name === old.snapshot,
+  );
+  if (old.log && recent.length === 0) return certainly(old.log);
+  const candidates = recent.length > 0 ? recent : all;
+  // A file that was written since the start is this server's own, or that of another service.
+  const file = candidates.find(({ mtimeMs }) => mtimeMs < start.startMs)?.name;
+  if (file === undefined || candidates.some(({ name }) => name === snapshotName)) return undefined;
+  const hasLoaded = snapshotName === undefined && (await reportsLoading(server, start.context));
+  const isUsed = ({ atimeMs }: Snapshot): boolean => all.length === 1 || atimeMs >= start.startMs;
+  if (hasLoaded && candidates.some(isUsed)) return undefined;
+  const unread = await Promise.all(candidates.map((snapshot) => isUnread(server, snapshot)));
+  return { file, isCertain: hasLoaded === false || unread.every(Boolean) };
+}
+
+/** Whether the server's output says that it has loaded some file. Undefined if it has no lines about its start. */
+async function reportsLoading({ pid }: Server, { directory, task }: TaskContext): Promise<boolean | undefined> {
+  const innerPid = /^NSpid:.*\t(\d+)$/m.exec(await readFile(`/proc/${pid}/status`, "utf8").catch(() => ""))?.[1];
+  const output = await readEnd(await currentLogFile(directory.logs, task.Name, "stdout")).catch(() => "");
+  const lines = output.split("\n").filter((line) => line.startsWith(`${innerPid}:`));
+  const at = lines.findLastIndex((line) => line.includes("Server initialized"));
+  const since = at < 0 ? "" : lines.slice(at).join("\n");
+  return since.includes("Ready to accept connections") ? since.includes("DB loaded from") : undefined;
+}
+
+async function readEnd(file: string): Promise<string> {
+  const handle = await openFileNoFollow(file, constants.O_RDONLY);
+  try {
+    const position = Math.max((await handle.stat()).size - OUTPUT_BYTES_MAX, 0);
+    const { buffer, bytesRead } = await handle.read({ buffer: Buffer.alloc(OUTPUT_BYTES_MAX), position });
+    return buffer.toString("latin1", 0, bytesRead);
+  } finally {
+    await handle.close();
   }
-  return snapshots[0]?.name;
 }
 
 /** The newest comes first. */

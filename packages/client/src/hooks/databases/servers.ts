@@ -65,7 +65,7 @@ export async function inspectContainer(root: number): Promise<Container> {
     if ((await mountNamespaceOf(pid)) !== namespace) continue;
     const name = (await read(`/proc/${pid}/comm`)).trim();
     const server = await serverOf(pid, name);
-    if (server) servers.push(server);
+    if (server) servers.push(server, ...(await adoptedServers(server)));
     else {
       others.push(name);
       pids.push(...(await childrenOf(pid)).slice(0, PROCESSES_MAX - pids.length));
@@ -78,6 +78,25 @@ export async function inspectContainer(root: number): Promise<Container> {
     isDedicated: servers.length === 1 && others.every((name) => WRAPPER.test(name)),
     isServing: servers.length > 0 && (others.length === 0 || (await isReachable(root))),
   };
+}
+
+/** A script that starts one server in the background and then executes another leaves the first as that one's child. */
+async function adoptedServers(parent: Server): Promise<Server[]> {
+  const servers: Server[] = [];
+  for (const pid of (await childrenOf(parent.pid)).slice(0, PROCESSES_MAX)) {
+    const name = (await read(`/proc/${pid}/comm`)).trim();
+    if (PRODUCTS[parent.product]?.program.test(name) && (await isWorker(pid, parent))) continue;
+    const server = await serverOf(pid, name);
+    if (server) servers.push(server);
+  }
+  return servers;
+}
+
+async function isWorker(pid: number, parent: Server): Promise<boolean> {
+  if (parent.product !== "redis")
+    return (await target(`/proc/${pid}/cwd`)) === (await target(`/proc/${parent.pid}/cwd`));
+  const title = await read(`/proc/${pid}/cmdline`);
+  return /^\w+-(rdb|aof|module)/.test(title) || title === (await read(`/proc/${parent.pid}/cmdline`));
 }
 
 async function serverOf(pid: number, name: string): Promise<Server | undefined> {

@@ -29,6 +29,12 @@ export const skippedFileVerdict = (file: string): Verdict => ({
   Message: `Redis has not loaded its data, which is in ${file}: its image or configuration changes \`appendonly\`, \`dbfilename\` or the name of its log. Set that back. Or let the old version write the new file, and then run the file with -allow unused-volume. \`redis-cli config set appendonly yes\` writes a log; for another \`dbfilename\`, stop its clients, run \`redis-cli save\`, and copy the snapshot`,
 });
 
+export const MISSING_SERVER =
+  "its database server has not started yet. If the service no longer runs one, run the file with -allow unused-volume";
+
+export const UNPROVEN_SNAPSHOT =
+  "Redis does not show whether it has loaded its snapshot. Give the service the variable REDISCLI_AUTH with its password, or let Redis log to stdout at the level notice. If you see that it has its data, run the file with -allow unused-volume";
+
 export function verdictOf(facts: Facts): Verdict | undefined {
   const { server, isCache, hasVolumes, mayStop } = facts;
   const isStarting = facts.ageMs < START_MS_MAX;
