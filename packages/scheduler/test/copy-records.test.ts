@@ -471,3 +471,12 @@ test.each([
   cluster.scale(2);
   expect(cluster.live().map(({ Name }) => Name)).toEqual(names);
 });
+
+test("a system job gives up the failed copy of a node that was deleted", () => {
+  const cluster = new Cluster({ count: 1, job: { Type: "system" } }, 2);
+  const [failed] = cluster.live();
+  cluster.report(failed, "failed");
+  cluster.apply("nodeDelete", { nodeIDs: [failed.NodeID], evaluations: [] });
+  cluster.evaluateJob();
+  expect(cluster.store.get("allocations", failed.ID)).toMatchObject({ DesiredStatus: "stop", ClientStatus: "failed" });
+});

@@ -142,7 +142,7 @@ export const describeRollingRestarts = (
           isProven: false,
           isNodeReady: () => true,
         });
-        const asking = allocs.filter((alloc) => alloc.TaskGroup === group.Name && hasOpenRequest(alloc));
+        const asking = allocs.filter((alloc) => presentGroup(alloc) === group.Name && hasOpenRequest(alloc));
         const state = asking.every(isByUser) ? "wait for a restart" : "still run with an old value";
         return count === 0 ? [] : `group ${group.Name}: ${count} ${state}, because ${reason}`;
       });

@@ -88,7 +88,7 @@ function awaitEvictionDelays(run: EvaluationRun, { job, lists }: SystemGroup, ta
   for (const { alloc, atMs } of lists.later) {
     // An old version that was placed while the new one is held back must wait too.
     const hasNewVersion = !isOfVersion(alloc, job) && job.JobModifyIndex > alloc.CreateIndex;
-    if (!systemEvictionPolicy(alloc) || hasNewVersion) continue;
+    if (!systemEvictionPolicy(alloc) || hasNewVersion || !run.view.get("nodes", alloc.NodeID)) continue;
     taken.add(alloc.NodeID);
     followUps.request(alloc, atMs, EvalTrigger.allocReschedule);
   }
@@ -117,6 +117,9 @@ function reconcileUnreachable(run: EvaluationRun, { job, allocs, lists, updates 
   }
   for (const alloc of allocs)
     if (mayReturn(alloc) && !isOfVersion(alloc, job)) run.stopAbsent({ alloc, reason: StopReason.notNeeded });
+  // Nothing replaces a failed copy whose node was deleted, so it would count against the job's health for ever.
+  for (const alloc of job.Type === JobType.system ? [...lists.failed, ...lists.rescheduled] : [])
+    if (!run.view.get("nodes", alloc.NodeID)) run.stopAbsent({ alloc, reason: StopReason.notNeeded });
   const followUps = new FollowUps(run);
   applyDisconnects(run, followUps, { disconnects: lists.disconnecting, reconnects: lists.reconnecting }, lists.unknown);
   followUps.create();

@@ -66,7 +66,9 @@ export class DisruptionPromises {
       const isReachable = view.get("nodes", alloc.NodeID)?.Status === "ready";
       const seemsUp = alloc.ClientStatus === "running" && checks.every(({ Status }) => Status !== "critical");
       if (isServing || (seemsUp && isReachable)) health.upMs = nowMs;
-      if (!isServing || !seemsUp || restart?.Status === "restarting" || restart?.Status === "failed")
+      // A machine that shuts down withdraws its services before it stops them.
+      const isWithdrawn = this.#nodes.machineOf(alloc.NodeID)?.shutdownMs !== undefined;
+      if (!isServing || !seemsUp || isWithdrawn || ["restarting", "failed"].includes(restart?.Status ?? ""))
         health.downMs = nowMs;
     }
     for (const node of view.scan("nodes")) if (isUnresponsiveNode(node)) this.#silentMs.set(node.ID, nowMs);
