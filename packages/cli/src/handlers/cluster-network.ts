@@ -7,7 +7,10 @@ import { byId, type NamespacedId } from "../request.js";
 // Importing the values would load all schemas, which slows every command's start. The types keep the copies equal.
 const MODE: typeof CLUSTER_MODE = "cluster";
 const PORT: typeof VXLAN_PORT = 4649;
-const ATTRIBUTES: Omit<typeof NETWORK_ATTRIBUTES, "loopback" | "lostAddresses" | "nameServerFailure"> = {
+const ATTRIBUTES: Omit<
+  typeof NETWORK_ATTRIBUTES,
+  "formerAddress" | "loopback" | "lostAddresses" | "nameServerFailure"
+> = {
   address: "unique.steppe.cluster_network.address",
   subnet: "unique.steppe.cluster_network.subnet",
   unreachable: "unique.steppe.cluster_network.unreachable",

@@ -11,6 +11,7 @@ import { freeAddress, type Member, type MemberRequest, MEMBERS_MAX } from "./mem
 import { namesFor } from "./names.js";
 import type { NetworkSetup } from "./node-setup.js";
 import type { PeerProbes } from "./peer-probes.js";
+import { formerAddress } from "./peers.js";
 import type { Underlay } from "./underlay.js";
 
 /** How long `join` waits for the servers before it returns the reason. */
@@ -97,8 +98,14 @@ export class ClusterNetwork {
   get attributes(): Record<string, string> {
     const underlay = this.#underlay;
     if (typeof underlay === "string") return { [NETWORK_ATTRIBUTES.missing]: underlay };
-    const subnet = this.#layout && { [NETWORK_ATTRIBUTES.subnet]: this.#layout.subnet };
-    return { [NETWORK_ATTRIBUTES.address]: underlay.address, ...subnet };
+    const layout = this.#layout;
+    const former = layout && formerAddress(layout, underlay);
+    return {
+      [NETWORK_ATTRIBUTES.address]: underlay.address,
+      ...(layout && { [NETWORK_ATTRIBUTES.subnet]: layout.subnet }),
+      // Reports are merged, so only an empty value withdraws one.
+      ...((former ?? layout?.own.FormerIP) && { [NETWORK_ATTRIBUTES.formerAddress]: former ?? "" }),
+    };
   }
 
   /** Sets up what was stored. A node that has never joined does nothing until `follow`. */

@@ -9,7 +9,6 @@
 import {
   addressText,
   allowsConnections,
-  type NodeEntry,
   parseRange,
   SUBNET_SIZE,
   SUBNETS_PER_VIRTUAL,
@@ -21,6 +20,7 @@ import { DOCKER_USER_CHAIN } from "../network/iptables.js";
 import { chainByAddress, type Chains, type OwnedTable, type OwnedTables } from "../network/owned-chains.js";
 import type { Layout } from "./layout.js";
 import type { Member } from "./members.js";
+import type { Peer } from "./peers.js";
 
 export const CHAIN_PREFIX = "STEPPE-NET-";
 /** The operator's chain, which bridge networks have too. */
@@ -32,7 +32,7 @@ const HOST_MARK = 0x1fff;
 export interface FirewallInput {
   readonly layout: Layout;
   /** The nodes that this one exchanges packets with. */
-  readonly peers: readonly NodeEntry[];
+  readonly peers: readonly Peer[];
   /** The allocations whose addresses are in the node's subnet. */
   readonly members: readonly Member[];
   /** From `nameChains`. */
@@ -71,7 +71,7 @@ function isolation({ layout, peers, members }: FirewallInput): OwnedTable {
   const { range, subnet, gateway, namespaces } = layout;
   const vxlan = `-p udp --dport ${VXLAN_PORT}`;
   const fromHost = "-m addrtype --src-type LOCAL";
-  const hostAddresses = [...new Set(peers.map(({ HostIP }) => HostIP))];
+  const hostAddresses = [...new Set(peers.flatMap(({ senders }) => senders))];
   const marks = members.flatMap(({ address, namespace }) => {
     const mark = namespaces.get(namespace)?.Assigned;
     return mark === undefined ? [] : [[address, [setMark(Number(mark))]] as const];
@@ -169,7 +169,7 @@ function forwarding({ layout, deadTargets }: FirewallInput): OwnedTable {
   };
 }
 
-function translation({ layout, members, names }: FirewallInput): OwnedTable {
+function translation({ layout, peers, members, names }: FirewallInput): OwnedTable {
   const { range, subnet } = layout;
   return {
     jumps: { PREROUTING: `${CHAIN_PREFIX}DNAT`, POSTROUTING: `${CHAIN_PREFIX}SNAT` },
@@ -177,6 +177,12 @@ function translation({ layout, members, names }: FirewallInput): OwnedTable {
       [`${CHAIN_PREFIX}DNAT`]: [`-s ${subnet} ${toVirtual(layout)} -j ${CHAIN_PREFIX}NAMES`],
       ...names,
       [`${CHAIN_PREFIX}SNAT`]: [
+        ...peers
+          .filter(({ source }) => source)
+          .map(
+            ({ destination, source }) => `-d ${destination} -p udp --dport ${VXLAN_PORT} -j SNAT --to-source ${source}`,
+          )
+          .sort(),
         `! -s ${subnet} -j RETURN`,
         `! -d ${range} -j MASQUERADE`,
         // Within the range a receiver sees the caller's address, except that it would ignore packets from its own.

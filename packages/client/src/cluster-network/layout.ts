@@ -18,6 +18,7 @@ export interface Layout {
   readonly subnet: string;
   /** The node's own address in its subnet. */
   readonly gateway: string;
+  readonly own: NodeEntry;
   /** The other nodes that have a subnet. */
   readonly peers: readonly NodeEntry[];
   /** The namespaces that have a mark, by name. */
@@ -26,7 +27,7 @@ export interface Layout {
   readonly groups: ReadonlyMap<string, readonly GroupEntry[]>;
 }
 
-export const subnetOf = ({ Assigned }: NodeEntry): string => `${Assigned}/24`;
+export const subnetOf = ({ Assigned }: Pick<NodeEntry, "Assigned">): string => `${Assigned}/24`;
 
 /** Undefined unless the node has a subnet. While the range changes, some entries are still outside it. */
 export function layoutOf(entries: readonly NetworkEntry[], nodeId: string, previous?: Layout): Layout | undefined {
@@ -50,6 +51,7 @@ function layoutWithoutGroups(common: readonly NetworkEntry[], nodeId: string): O
   return {
     common,
     range,
+    own,
     subnet: subnetOf(own),
     gateway: addressText(addressNumber(own.Assigned) + 1),
     // A machine that was set up anew has the address of its former node, until that is collected.

@@ -1,9 +1,10 @@
 // The VXLAN device, and for each other node a route, a neighbor entry and a forwarding entry. Nothing is learned from
 // packets, and nothing is broadcast.
-import { type NodeEntry, parseRange, rangeContains, VXLAN_DEVICE, VXLAN_PORT } from "@steppe/structs";
+import { parseRange, rangeContains, VXLAN_DEVICE, VXLAN_PORT } from "@steppe/structs";
 
 import { runProgram } from "../network/run-program.js";
 import { type Layout, subnetOf } from "./layout.js";
+import type { Peer } from "./peers.js";
 import type { Underlay } from "./underlay.js";
 
 /** The outer IPv4, UDP and VXLAN headers, and the inner Ethernet header. */
@@ -56,7 +57,7 @@ export async function findOverlap(range: string): Promise<string | undefined> {
 }
 
 /** Creates or corrects the device and its entries. Returns the MTU for allocations. @throws `networkFailed` */
-export async function syncLinks(layout: Layout, peers: readonly NodeEntry[], underlay: Underlay): Promise<number> {
+export async function syncLinks(layout: Layout, peers: readonly Peer[], underlay: Underlay): Promise<number> {
   const mtu = await syncDevice(layout, underlay);
   const on = `dev ${VXLAN_DEVICE}`;
   const routes = await list<Route>("ip", `-4 route show ${on}`);
@@ -66,7 +67,7 @@ export async function syncLinks(layout: Layout, peers: readonly NodeEntry[], und
     "bridge",
     differences(
       forwarding.filter(({ dst }) => dst).map(({ mac, dst }) => `${mac} ${on} dst ${dst}`),
-      peers.map(({ Assigned, HostIP }) => `${macOf(Assigned)} ${on} dst ${HostIP}`),
+      peers.map(({ Assigned, destination }) => `${macOf(Assigned)} ${on} dst ${destination}`),
       (entry) => `fdb del ${entry}`,
       (entry) => `fdb replace ${entry} self permanent`,
     ),
@@ -94,6 +95,7 @@ async function syncDevice({ subnet, gateway }: Layout, underlay: Underlay): Prom
   const underlayMtu = links.find(({ ifname }) => ifname === underlay.device)?.mtu ?? MTU_MAX;
   const mtu = Math.min(MTU_MAX, underlayMtu - OVERHEAD_BYTES);
   const found = links.find(({ ifname }) => ifname === VXLAN_DEVICE);
+  // After `link set ... local`, a recent kernel drops every packet that has a group policy, so the device is replaced.
   const kept = found?.address === macOf(subnet) && (await localAddressOf(found)) === underlay.address && found;
   const [addresses] = kept ? await list<Link>("ip", `address show dev ${VXLAN_DEVICE}`) : [];
   const options = `id 1 local ${underlay.address} dstport ${VXLAN_PORT} nolearning gbp`;

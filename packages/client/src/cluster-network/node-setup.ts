@@ -11,8 +11,9 @@ import type { Layout } from "./layout.js";
 import { findOverlap, removeLinks, syncLinks } from "./links.js";
 import type { Member } from "./members.js";
 import { namesFor, namesVersion } from "./names.js";
+import { peersOf } from "./peers.js";
 import { deleteStaleFlows } from "./udp-flows.js";
-import { isPublic, type Underlay } from "./underlay.js";
+import type { Underlay } from "./underlay.js";
 
 export interface WantedSetup {
   readonly layout: Layout;
@@ -86,12 +87,12 @@ export class LinuxSetup implements NetworkSetup {
 
   /** Returns whether firewall rules have changed. */
   async #applyAll({ layout, underlay, members }: WantedSetup, names: Chains): Promise<boolean> {
-    // A node that allows no public address of its own sends nothing to those of others.
-    const peers = layout.peers.filter(({ HostIP }) => underlay.allowsPublic || !isPublic(HostIP));
+    const peers = peersOf(layout, underlay);
     const isLinked = layout.common === this.#linked;
     if (!isLinked) {
-      const hidden = peers.find(({ HostIP }) => rangeContains(layout.range, HostIP));
-      this.overlap = (await findOverlap(layout.range)) ?? (hidden && `the address ${hidden.HostIP} of another node`);
+      const hidden = peers.find(({ destination }) => rangeContains(layout.range, destination));
+      this.overlap =
+        (await findOverlap(layout.range)) ?? (hidden && `the address ${hidden.destination} of another node`);
     }
     // An overlap that appears later does not take the network from running tasks.
     if (this.overlap !== undefined && members.length === 0) {

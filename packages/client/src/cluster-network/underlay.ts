@@ -10,6 +10,8 @@ export interface Underlay {
   readonly device: string;
   readonly address: string;
   readonly allowsPublic: boolean;
+  /** The addresses of all its interfaces. */
+  readonly all?: readonly string[];
 }
 
 export const isPublic = (address: string): boolean => !isPrivateRange(address) && !isLoopbackAddress(address);
@@ -46,7 +48,7 @@ export function chooseUnderlay(
     // An agent that advertises loopback is alone in its cluster.
     (isLoopbackAddress(first.address) ? first : undefined);
   return (
-    chosen ??
+    (chosen && { ...chosen, all: all.map(({ address }) => address) }) ??
     `the address of ${first.device} is public, and the cluster network is not encrypted: set ` +
       "client.cluster_network.interface to a private network or a WireGuard interface, or set allow_public there"
   );

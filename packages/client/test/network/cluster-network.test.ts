@@ -11,6 +11,7 @@ import { until } from "../../../../test/support/until.js";
 import { ClusterNetwork, type ClusterNetworkState } from "../../src/cluster-network/cluster-network.js";
 import { layoutOf } from "../../src/cluster-network/layout.js";
 import { namesFor } from "../../src/cluster-network/names.js";
+import { peersOf } from "../../src/cluster-network/peers.js";
 import { chooseUnderlay } from "../../src/cluster-network/underlay.js";
 import { chainByAddress } from "../../src/network/owned-chains.js";
 import { quietLogger, removeTemporaryDirectories, temporaryDirectory } from "../fixtures.js";
@@ -70,6 +71,41 @@ test.each([
   const all = { enabled: true, interface: "", allow_public: false, ...settings };
   const chosen = chooseUnderlay(all, known, Object.fromEntries(interfaces));
   expect(typeof chosen === "string" ? chosen : chosen.address).toContain(expected);
+});
+
+describe("two nodes that move into a tunnel", () => {
+  const STAGES = ["public", "restarted", "registered", "closed"];
+  const stateOf = (number, stage) => {
+    const all = [`203.0.113.${number}`, `10.99.0.${number}`];
+    const at = STAGES.indexOf(stage);
+    const addresses = at < 2 ? { HostIP: all[0] } : { HostIP: all[1], FormerIP: all[0] };
+    return {
+      entry: { ...node(`10.232.${number}.0`), NodeID: String(number), ...addresses },
+      underlay: { device: "", address: all[Math.min(at, 1)], allowsPublic: at < 3, all },
+    };
+  };
+  const pathOf = (from, to) => peersOf(layoutOf([RANGE, from.entry, to.entry], from.entry.NodeID)!, from.underlay)[0];
+
+  test.each([
+    ["public", "restarted", "203.0.113"],
+    ["public", "registered", "203.0.113"],
+    ["restarted", "restarted", "203.0.113"],
+    ["restarted", "registered", "203.0.113"],
+    ["registered", "registered", "10.99.0"],
+    ["registered", "closed", "10.99.0"],
+  ])("reach each other while one is %s and one %s, in %s.0", (first, second, network) => {
+    const both = [stateOf(1, first), stateOf(2, second)];
+    for (const [from, to] of [both, both.toReversed()]) {
+      const { destination, source = from.underlay.address } = pathOf(from, to);
+      expect([source, destination]).toEqual([from, to].map(({ entry }) => `${network}.${entry.NodeID}`));
+      expect(pathOf(to, from).senders).toContain(source);
+    }
+  });
+
+  test("accept nothing from a public address without allow_public", () => {
+    expect(pathOf(stateOf(1, "closed"), stateOf(2, "registered")).senders).toEqual(["10.99.0.2"]);
+    expect(pathOf(stateOf(1, "closed"), stateOf(2, "public"))).toBeUndefined();
+  });
 });
 
 test("the nearest meaning of a name wins, and other namespaces' names need their permission", () => {

@@ -34,8 +34,11 @@ export const isInClusterNetwork = ({ Job: job, TaskGroup: name }: Allocation): b
 
 /** A node that is down stays a member until it is collected, because its tasks may still run. */
 export function nodeEntries(view: ReadView, NodeID: string): NodeEntry[] {
-  const HostIP = view.get("nodes", NodeID)?.Attributes?.[NETWORK_ATTRIBUTES.address] ?? "";
-  return isAddress(HostIP) ? [{ Kind: "node", NodeID, HostIP, Assigned: "" }] : [];
+  const { [NETWORK_ATTRIBUTES.address]: HostIP = "", [NETWORK_ATTRIBUTES.formerAddress]: FormerIP = "" } =
+    view.get("nodes", NodeID)?.Attributes ?? {};
+  return isAddress(HostIP)
+    ? [{ Kind: "node", NodeID, HostIP, ...(isAddress(FormerIP) && { FormerIP }), Assigned: "" }]
+    : [];
 }
 
 /** A namespace keeps its entry from its first group on, until it is deleted. */

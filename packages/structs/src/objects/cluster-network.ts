@@ -15,6 +15,8 @@ export const BINDS_ADDRESSES_ATTRIBUTE = "steppe.ports_on_one_address";
 export const NETWORK_ATTRIBUTES = {
   /** The address at which other nodes reach this one. A node without it is no member of the cluster network. */
   address: "unique.steppe.cluster_network.address",
+  /** The public address that it has left for a private one, and still uses with the nodes that have not moved yet. */
+  formerAddress: "unique.steppe.cluster_network.former_address",
   /** The node's subnet, once the node has set it up. */
   subnet: "unique.steppe.cluster_network.subnet",
   /** The IDs of the nodes that do not respond to its probes through the network, separated by commas. */
@@ -49,6 +51,8 @@ export interface NodeEntry extends Assignee {
   readonly Kind: "node";
   readonly NodeID: string;
   readonly HostIP: string;
+  /** See `NETWORK_ATTRIBUTES.formerAddress`. */
+  readonly FormerIP?: string;
 }
 
 /** `Assigned` is the number that marks the namespace's packets. */
