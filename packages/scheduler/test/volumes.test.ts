@@ -168,10 +168,28 @@ describe("sticky volumes", () => {
     expect(claims(state)).toMatchObject([{ ID, AllocID: state.liveAllocs(sticky("n2"))[0]?.ID }]);
   });
 
+  const renamed = (Name: string) => sticky("n2", { group: { ...sticky("n2").TaskGroups[0], Name } });
+
   test("are found again by a renamed group", () => {
     const { state } = started();
-    const job = sticky("n2");
-    expect(deploy(state, { ...job, TaskGroups: [{ ...job.TaskGroups[0], Name: "h" }] })).toEqual(["0 n1"]);
+    expect(deploy(state, renamed("h"))).toEqual(["0 n1"]);
+    expect(claims(state)).toMatchObject([{ TaskGroupName: "h" }]);
+  });
+
+  test("keep a group that is renamed twice waiting while their node is down", () => {
+    const { state, n1 } = started();
+    state.apply("nodeStatusUpdate", { nodeID: n1.ID, status: "down", nowMs: state.nowMs, evaluations: [] });
+    expect(deploy(state, renamed("h"))).toEqual([]);
+    collectAllocations(state);
+    expect(deploy(state, renamed("i"))).toEqual([]);
+    expect(claims(state)).toMatchObject([{ TaskGroupName: "i", NodeID: n1.ID }]);
+  });
+
+  test("stay with the part of a split group that mounts them", () => {
+    const { state, n1 } = started();
+    const [group] = renamed("h").TaskGroups;
+    deploy(state, { ...renamed("h"), TaskGroups: [{ ...group, Name: "other", Volumes: null }, group] });
+    expect(claims(state)).toMatchObject([{ TaskGroupName: "h", NodeID: n1.ID }]);
   });
 
   test("an allocation waits for its node, job why says so, and it returns", () => {

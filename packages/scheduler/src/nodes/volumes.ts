@@ -1,9 +1,10 @@
-import { claimSlot, type ReadView, successorOf, volumeClaimsOf } from "@steppe/state";
+import { claimSlot, jobKey, type ReadView, renamedSince, successorOf, volumeClaimsOf } from "@steppe/state";
 import {
   admitsRequest,
   type Allocation,
   type Constraint,
   contendedVolume,
+  findGroup,
   HostVolumeState,
   type Job,
   type Node,
@@ -86,6 +87,7 @@ export class VolumeUsage {
   readonly #job: Job | undefined;
   readonly #stops: (alloc: Allocation) => boolean;
   readonly #placed = new Map<string, Allocation[]>();
+  readonly #newNames = new Map<string, string>();
   #claims: ReadonlyMap<string, VolumeClaim> | undefined;
 
   /** `stops` returns whether the plan stops an allocation. */
@@ -102,12 +104,14 @@ export class VolumeUsage {
     if (sticky.length === 0) return [];
     return [...this.#allClaims().values()].filter(
       ({ Released, TaskGroupName, VolumeName, AllocIndex }) =>
-        !Released && TaskGroupName === group.Name && sticky.some((each) => volumeName(each, AllocIndex) === VolumeName),
+        !Released &&
+        TaskGroupName === this.#nameOf(group) &&
+        sticky.some((each) => volumeName(each, AllocIndex) === VolumeName),
     );
   }
 
   claim(group: TaskGroup, index: number, { name, request }: VolumeUse): VolumeClaim | undefined {
-    const claim = request.Sticky ? this.#allClaims().get(claimSlot(group.Name, index, name)) : undefined;
+    const claim = request.Sticky ? this.#allClaims().get(claimSlot(this.#nameOf(group), index, name)) : undefined;
     return claim?.Released ? undefined : claim;
   }
 
@@ -124,9 +128,9 @@ export class VolumeUsage {
       .some(
         (other) =>
           other.VolumeName === use.name &&
-          other.TaskGroupName === group.Name &&
+          other.TaskGroupName === this.#nameOf(group) &&
           !other.Released &&
-          other === this.#allClaims().get(claimSlot(group.Name, other.AllocIndex, use.name)),
+          other === this.#allClaims().get(claimSlot(this.#nameOf(group), other.AllocIndex, use.name)),
       );
   }
 
@@ -143,6 +147,19 @@ export class VolumeUsage {
     this.csi.place(alloc);
     if (volumeUses(alloc).length === 0) return;
     appendTo(this.#placed, alloc.NodeID, alloc);
+  }
+
+  /** Claims have a group's present name, and a copy that returns in an earlier version may have another. */
+  #nameOf({ Name }: TaskGroup): string {
+    const [view, job] = [this.#view, this.#job];
+    if (!job || findGroup(job, Name)) return Name;
+    if (!this.#newNames.has(Name)) {
+      const versions = [...view.scan("jobVersions", { prefix: `${jobKey(job.Namespace, job.ID)}\0` })];
+      const copies = view.byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID)).map(({ Job }) => Job);
+      const own = [...copies, ...versions].findLast((version) => findGroup(version, Name));
+      this.#newNames.set(Name, (own && renamedSince(view, own, job).get(Name)) ?? Name);
+    }
+    return this.#newNames.get(Name) ?? Name;
   }
 
   #allClaims(): ReadonlyMap<string, VolumeClaim> {

@@ -169,12 +169,9 @@ function trackerOf(placement: Placement, group: TaskGroup, nowMs: number) {
   return previous.RescheduleTracker ?? null;
 }
 
-/** The node that has the sticky disk. A renamed group has no claims yet, so it finds its sticky volumes there too. */
+/** The node that has the sticky disk. */
 function preferredNode(run: EvaluationRun, group: TaskGroup, { previous }: Placement) {
-  if (!previous) return undefined;
-  const followsVolume =
-    previous.TaskGroup !== group.Name && Object.values(group.Volumes ?? {}).some(({ Sticky }) => Sticky);
-  if (!keepsDisk(group) && !followsVolume) return undefined;
+  if (!previous || !keepsDisk(group)) return undefined;
   const node = run.view.get("nodes", lastStarted(run.view, previous).NodeID);
   return node?.Status === NodeStatus.ready ? node : undefined;
 }

@@ -6,12 +6,27 @@ import type { Txn } from "../../txn.js";
 
 type Reader = Pick<Txn, "get">;
 
+type Trait = (group: TaskGroup) => string;
+
+const stickySources = ({ Volumes }: TaskGroup): string[] =>
+  Object.values(Volumes ?? {})
+    .flatMap(({ Sticky, Source }) => (Sticky ? [Source] : []))
+    .sort();
+
 /** What a removed and an added group can have in common, from the strongest evidence to the weakest. */
-const TRAITS: readonly ((group: TaskGroup) => string)[] = [
+const LIKENESSES: readonly Trait[] = [
   ({ Tasks }) => JSON.stringify(Tasks.map(({ Name, Config }) => [Name, Config?.["image"], Config?.["command"]])),
   ({ Tasks }) => JSON.stringify(Tasks.map(({ Name }) => Name).sort()),
   (group) => String(keepsDisk(group)),
 ];
+
+/** A group without sticky volumes gets its name as the trait, which no added group shares with a removed one. */
+const withSameVolumes =
+  (traitOf: Trait): Trait =>
+  (group) =>
+    JSON.stringify(stickySources(group).length > 0 ? [stickySources(group), traitOf(group)] : group.Name);
+
+const TRAITS = [...LIKENESSES.map(withSameVolumes), ...LIKENESSES];
 
 /** Batch work begins afresh with each version, and the release of a Compose project orders its services by itself. */
 const canRename = ({ Type, Meta }: Job): boolean =>

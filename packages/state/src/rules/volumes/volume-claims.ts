@@ -1,10 +1,19 @@
-import { type DynamicHostVolume, JobType, nameIndex, nodeVolume, type VolumeClaim, volumeUses } from "@steppe/structs";
+import {
+  type DynamicHostVolume,
+  findGroup,
+  JobType,
+  nameIndex,
+  nodeVolume,
+  type VolumeClaim,
+  volumeName,
+  volumeUses,
+} from "@steppe/structs";
 import { type Job, jobKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
+import { renamedGroups, renamedSince } from "../jobs/renamed-groups.js";
 
 /** What identifies a claim within its job. */
-export const claimSlot = (group: string, index: number, volumeName: string): string =>
-  `${group}\0${index}\0${volumeName}`;
+export const claimSlot = (group: string, index: number, volume: string): string => `${group}\0${index}\0${volume}`;
 
 const slotOf = (claim: VolumeClaim): string => claimSlot(claim.TaskGroupName, claim.AllocIndex, claim.VolumeName);
 
@@ -20,7 +29,11 @@ function claimsVolumes({ Type, TaskGroups }: Job): boolean {
  * The newest allocation of a slot claims its volume even before a row says so. That protects allocations that were
  * placed before claims were stored, and those of a region that still has older servers.
  */
-export function volumeClaimsOf(read: Pick<Txn, "get" | "byIndex">, job: Job): Map<string, VolumeClaim> {
+export function volumeClaimsOf(
+  read: Pick<Txn, "get" | "byIndex">,
+  job: Job,
+  followsRenames = true,
+): Map<string, VolumeClaim> {
   const claims = new Map<string, VolumeClaim>();
   if (!claimsVolumes(job)) return claims;
   const key = jobKey(job.Namespace, job.ID);
@@ -30,18 +43,22 @@ export function volumeClaimsOf(read: Pick<Txn, "get" | "byIndex">, job: Job): Ma
   const allocs = read.byIndex("allocations", "byJob", key).filter(({ Job }) => Job.CreateIndex === job.CreateIndex);
   for (const alloc of allocs.sort((a, b) => a.CreateIndex - b.CreateIndex)) {
     const node = read.get("nodes", alloc.NodeID);
+    const isRenamed = followsRenames && !findGroup(job, alloc.TaskGroup);
+    const group = (isRenamed && renamedSince(read, alloc.Job, job).get(alloc.TaskGroup)) || alloc.TaskGroup;
     for (const [position, { name, request }] of volumeUses(alloc).entries()) {
       const volume = request.Sticky && node && nodeVolume(node, name);
       if (!volume) continue;
       const AllocIndex = Math.max(nameIndex(alloc), 0);
-      const slot = claimSlot(alloc.TaskGroup, AllocIndex, name);
+      const slot = claimSlot(group, AllocIndex, name);
       const row = stored.get(slot);
       if (row && (row.AllocID === alloc.ID || row.ModifyIndex >= alloc.CreateIndex)) continue;
+      // Its row has moved with a rename that the stored versions no longer show.
+      if (!row && group === alloc.TaskGroup && read.get("volumeClaims", claimID(alloc.ID, position))) continue;
       claims.set(slot, {
         ID: row?.ID ?? claimID(alloc.ID, position),
         Namespace: job.Namespace,
         JobID: job.ID,
-        TaskGroupName: alloc.TaskGroup,
+        TaskGroupName: group,
         AllocIndex,
         AllocID: alloc.ID,
         NodeID: alloc.NodeID,
@@ -66,8 +83,37 @@ function claimID(allocID: string, position: number): string {
 export function recordVolumeClaims(txn: Txn, namespace: string, jobID: string): void {
   const job = txn.get("jobs", jobKey(namespace, jobID));
   if (!job) return;
-  for (const claim of volumeClaimsOf(txn, job).values())
+  for (const claim of volumeClaimsOf(txn, job, txn.uses("keepApproved")).values())
     if (claim !== txn.get("volumeClaims", claim.ID)) txn.put("volumeClaims", claim);
+}
+
+/**
+ * Gives the claims of renamed groups their new names, as `job` supersedes `existing`. A job that was collected has
+ * left only its claims, so each of these goes to the one group that asks for its volume.
+ */
+export function renameVolumeClaims(txn: Txn, existing: Job | undefined, job: Job): void {
+  const rows = txn.byIndex("volumeClaims", "byJob", jobKey(job.Namespace, job.ID));
+  const orphans = rows.filter(({ TaskGroupName }) => !findGroup(job, TaskGroupName));
+  if (orphans.length === 0) return;
+  const renamed = existing && renamedGroups(existing, job);
+  const bySlot = new Map(rows.map((row) => [slotOf(row), row]));
+  for (const claim of orphans.sort((a, b) => b.ModifyIndex - a.ModifyIndex)) {
+    const TaskGroupName = renamed ? renamed.get(claim.TaskGroupName) : onlyUserOf(job, claim);
+    if (TaskGroupName === undefined) continue;
+    const moved = { ...claim, TaskGroupName };
+    const other = bySlot.get(slotOf(moved));
+    if (other && !renamed) continue;
+    if (other) txn.delete("volumeClaims", other.ID);
+    bySlot.set(slotOf(moved), moved);
+    txn.put("volumeClaims", moved);
+  }
+}
+
+function onlyUserOf({ TaskGroups }: Job, { AllocIndex, VolumeName }: VolumeClaim): string | undefined {
+  const users = TaskGroups.filter(({ Volumes }) =>
+    Object.values(Volumes ?? {}).some((request) => request.Sticky && volumeName(request, AllocIndex) === VolumeName),
+  );
+  return users.length === 1 ? users[0]?.Name : undefined;
 }
 
 /** Lets the next allocation of the claim's slot take any volume. */
