@@ -7,9 +7,9 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   {
     name: "the servers revert a project to the version that has only its database",
     file: `${RELEASE}/versions.ts`,
-    before: "{ release: situation.release };",
+    before: "running) : { release };",
     after:
-      "running && groups.every((one) => !findGroup(running, one.Name) || isSafeReturn(running, [one])) ? { isWhole: true } : { release: situation.release };",
+      "running) : running && groups.every((one) => !findGroup(running, one.Name) || isSafeReturn(running, [one])) ? { isWhole: true } : { release };",
   },
   {
     name: "a migration holds the last stable version's services, and not those that run",
@@ -26,15 +26,15 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   {
     name: "the servers revert the whole job, and take a database back with the service that has crashed",
     file: `${RELEASE}/versions.ts`,
-    before: "{ release: situation.release };",
+    before: "running) : { release };",
     after:
-      "running?.Stable && groups.every(({ Name }) => findGroup(running, Name)) ? { isWhole: true } : { release: situation.release };",
+      "running) : running?.Stable && groups.every(({ Name }) => findGroup(running, Name)) ? { isWhole: true } : { release };",
   },
   {
     name: "only the command reverts a release",
     file: `${RELEASE}/versions.ts`,
-    before: "{ release: situation.release };",
-    after: "{};",
+    before: "running) : { release };",
+    after: "running) : {};",
   },
   {
     name: "a renamed service stops before its successor serves the domain",

@@ -87,7 +87,7 @@ export function releaseName({ Env, Config, Resources: { CPU, MemoryMB }, Templat
   ].join("+");
 }
 
-/** A release can rename the group `app` to `app_b`. This is the name that a group, or one of its copies, had at first. */
+/** A release can rename the group `app` to `app_b`. Returns the first name of a group, or of one of its copies. */
 export const firstName = (name: string): string => name.replace(/_[a-z](?=\[|$)/, "");
 
 export const isSameName = (a: string, b: string): boolean => a === b || firstName(a) === firstName(b);

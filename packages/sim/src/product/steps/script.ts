@@ -100,7 +100,7 @@ export interface Script {
   readonly hasIngress: boolean;
   /** Whether the job with a migration comes from a Compose file. Never with older servers. */
   readonly hasProject: boolean;
-  /** Whether releases rename groups. Never with older servers, or in the cluster network, where a name is an address. */
+  /** Whether releases rename groups. Never with older servers, or in the cluster network. */
   readonly hasRenames: boolean;
   /** Whether tasks take six seconds to stop. */
   readonly hasSlowStops: boolean;
