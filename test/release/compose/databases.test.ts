@@ -214,6 +214,15 @@ unlessMissing(missing).describe("the directory of a running database", () => {
     expect(client("get", "order")).toBe("7");
   });
 
+  test("the flag ends the wait for a sound Redis that shows nothing", async () => {
+    const { keys, client } = addLockedImages("held", "--loglevel warning");
+    await run("held", keys(0), 0);
+    client("set", "order", "7");
+    expect(await run("held", keys(2), 1)).toContain("does not show whether it has loaded its snapshot");
+    await run("held", keys(2), 0, "-allow unused-volume");
+    expect(client("get", "order")).toBe("7");
+  });
+
   test("a release waits for a Redis that is slow to say which file it has loaded", async () => {
     const slowClient = "mkdir -p /slow; printf '#!/bin/sh\\nsleep 9' >/slow/redis-cli; chmod +x /slow/redis-cli";
     for (const tag of [0, 1])

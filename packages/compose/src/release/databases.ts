@@ -1,7 +1,7 @@
 // Nodes check where a database server really has its files. A release reads their findings, and passes `-allow` on.
 import { type AllocListStub, type DatabaseFault, databaseFaultsOf, type Job } from "@steppe/structs";
 
-import { copiesOf, statesOf } from "./copies.js";
+import { copiesOf, isHealthy, statesOf } from "./copies.js";
 import { namesOf } from "./groups.js";
 import type { ObservedJob } from "./model.js";
 import type { Situation } from "./situation.js";
@@ -16,6 +16,12 @@ export const stopOf = (allocation: AllocListStub): DatabaseFault | undefined =>
 export const hasStoppedDatabase = (main: ObservedJob, { TaskGroups, Version }: Job): boolean =>
   TaskGroups.some(({ Name }) => copiesOf(main, Name).some((each) => stopOf(each)?.JobVersion === Version));
 
+/** Why the node withholds the copy's health, if it does. */
+export const databaseWaitOf = (allocation: AllocListStub): string | undefined =>
+  statesOf(allocation)
+    .flatMap(({ Events }) => (isHealthy(allocation) ? [] : (Events ?? [])))
+    .findLast(({ Type }) => Type === "Waiting for Database")?.DisplayMessage;
+
 /** Its server has only run in another directory, so an older image can still read the data. */
 export const hasLeftDataAlone = (allocation: AllocListStub): boolean =>
   statesOf(allocation).length === 1 && stopOf(allocation)?.MayHaveUsedData === false;
@@ -28,7 +34,8 @@ export function allowancesOf(situation: Situation, isUnchanged: boolean): Job["C
   const [MayMove, MayLose] = [allows.includes("unused-volume"), allows.includes("lost-writes")];
   const isAnswered = ({ Kind, Outcome }: DatabaseFault): boolean =>
     Outcome !== "allowed" && (Kind === "moved" ? MayMove : MayLose);
-  if (isUnchanged && !groups.some(({ Name }) => faultsOf(main, Name).some(isAnswered))) return before;
+  const endsWait = MayMove && groups.some(({ Name }) => copiesOf(main, Name).some(databaseWaitOf));
+  if (isUnchanged && !endsWait && !groups.some(({ Name }) => faultsOf(main, Name).some(isAnswered))) return before;
   const Unkept = namesOf(groups).filter(
     (name) =>
       before?.Unkept?.includes(name) ||

@@ -12,7 +12,7 @@ import {
 
 import { PULL_TIME_NS } from "../translation/pull-time.js";
 import { copiesOf, deploymentOf, hasPassed, isDown, isHealthy, lacksCopies, statesOf } from "./copies.js";
-import { faultsOf, stopOf } from "./databases.js";
+import { databaseWaitOf, faultsOf, stopOf } from "./databases.js";
 import { isSameGroup, named, namesOf, shareRoute } from "./groups.js";
 import { lastWorking, removedGroups, versionsUpTo } from "./history.js";
 import type { Step } from "./model.js";
@@ -247,7 +247,7 @@ class Rollout {
     const deadlineNs = findGroup(this.version, name)?.Update?.HealthyDeadline ?? 0;
     const allowedMs = Math.max(UNHEALTHY_PATIENCE_MIN_MS, (deadlineNs - PULL_TIME_NS) / NS_PER_MS);
     return waitedMs > allowedMs && (this.#isReplacement(name) || !this.#isDeploying)
-      ? "does not become healthy. If it needs longer, raise `start_period` of its `healthcheck`"
+      ? `does not become healthy. ${databaseWaitOf(allocation) ?? "If it needs longer, raise `start_period` of its `healthcheck`"}`
       : undefined;
   }
 

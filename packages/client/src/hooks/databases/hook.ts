@@ -286,7 +286,9 @@ class DatabaseWatch implements TaskHook {
     const isOnlyRedis = look.servers.every((one) => one === server || one.product !== "redis");
     const ask = (): Promise<RedisSettings> | undefined => (isOnlyRedis ? settingsOf(run, context) : undefined);
     const startMs = this.#preparedMs ?? Date.parse(run.startedAt);
-    const skipped = server.log === undefined ? undefined : await findSkipped(server, old, { startMs, context, ask });
+    // A server that is busy at this moment has proven nothing.
+    if (server.log === undefined) return old.snapshot ? { file: old.snapshot, isCertain: false } : undefined;
+    const skipped = await findSkipped(server, old, { startMs, context, ask });
     // In a shared directory, the file may belong to the other server.
     return skipped && count((place) => isSamePlace(old, place)) > 1 ? { ...skipped, isCertain: false } : skipped;
   }
