@@ -34,6 +34,7 @@ describe("a whole simulated cluster keeps the manual's promises", () => {
           hasController: true,
           hasClusterNetwork: false,
           hasProject: false,
+          hasRenames: false,
           hasIngress: false,
         })
       ).taskStarts,
@@ -143,6 +144,7 @@ describe("the simulation of whole clusters", () => {
       const script = {
         ...scriptOf(seed, { jobs, servers: 1 }),
         steps,
+        hasRenames: false,
         hasClusterNetwork: jobs.includes("web"),
         hasIngress: jobs.includes("web"),
         ...(logVersion && { logVersion }),
