@@ -78,8 +78,11 @@ export const siblingsOf = (view: ReadView, alloc: Allocation): Allocation[] =>
     .byIndex("allocations", "byJob", jobKey(alloc.Namespace, alloc.JobID))
     .filter(({ ID, TaskGroup }) => isSameName(TaskGroup, alloc.TaskGroup) && ID !== alloc.ID);
 
+/** A prestart or poststop task that is no sidecar runs while the main task does not, and needs less memory. */
 export const memoryOf = (alloc: Allocation): number =>
-  (groupOf(alloc)?.Tasks ?? []).reduce((sum, { Resources }) => sum + Resources.MemoryMB, 0);
+  (groupOf(alloc)?.Tasks ?? [])
+    .filter(({ Lifecycle }) => !Lifecycle || Lifecycle.Sidecar)
+    .reduce((sum, { Resources }) => sum + Resources.MemoryMB, 0);
 
 export const hasEnded = ({ ClientStatus }: Allocation): boolean =>
   ["complete", "failed", "lost"].includes(ClientStatus);

@@ -69,7 +69,9 @@ function verdictOn({ model, nodes, hasFastCollector }: Cluster, job: string): Ve
   const hasRoom = nodes.machines.every(
     ({ settings }) => settings.memoryMB === AMPLE_MEMORY_MB && model.node(settings.id).now.join() === "eligible",
   );
-  if (rules.type.endsWith("batch")) return hasRoom && hasOnlySucceeded(starts) ? "well" : undefined;
+  // A node that loses its disk before it has reported takes the result along, and no other node repeats that run.
+  const isResultLost = rules.type === "sysbatch" && starts.some(({ nodeID }) => !nodes.machineOf(nodeID));
+  if (rules.type.endsWith("batch")) return hasRoom && !isResultLost && hasOnlySucceeded(starts) ? "well" : undefined;
   // For ten minutes, a new copy that waits or has yet to pass its check is no problem.
   const mayWait =
     Boolean(rules.volume ?? rules.dependency) || (rules.hasTemplate && model.variable(job).now.includes(false));
