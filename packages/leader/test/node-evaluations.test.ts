@@ -5,10 +5,10 @@ import { ManualClock } from "../../shared/test/manual-clock.js";
 import { nodeEvaluations } from "../src/nodes/node-evaluations.js";
 import { TestLeader } from "./fixtures.js";
 
-test("a node's change evaluates a sysbatch job until its allocation has ended there, also after a stop", () => {
+test.each(["sysbatch", "batch"])("a node's change evaluates a %s job until it has ended, also after a stop", (type) => {
   const cluster = new TestState();
   const node = cluster.addNode();
-  const job = makeJob({ type: "sysbatch" });
+  const job = makeJob({ type, count: 1 });
   cluster.settle(cluster.register(job));
   const [alloc] = cluster.liveAllocs(job);
   const stop = { namespace: "default", jobID: job.ID, purge: false, evaluation: null, submitTimeNs: 0 };

@@ -1,5 +1,14 @@
 import { jobKey, type ReadView } from "@steppe/state";
-import { clientTerminal, type Evaluation, EvalTrigger, type Job, JobType, type Node } from "@steppe/structs";
+import {
+  AllocClientStatus,
+  clientTerminal,
+  type Evaluation,
+  EvalTrigger,
+  type Job,
+  JobStatus,
+  JobType,
+  type Node,
+} from "@steppe/structs";
 import { newEvaluation } from "@steppe/scheduler";
 
 import { newIdAndTime, type RowSource } from "../evaluations/job-evaluation.js";
@@ -23,6 +32,9 @@ export function nodeEvaluations(
     const key = jobKey(alloc.Namespace, alloc.JobID);
     if (jobs.has(key) || (alloc.Job.Type === JobType.sysbatch && clientTerminal(alloc))) continue;
     const job = state.get("jobs", key);
+    // An evaluation would make finished work pending for a moment, and `prohibit_overlap` would skip a launch for it.
+    const hasEnded = clientTerminal(alloc) && alloc.ClientStatus !== AllocClientStatus.lost;
+    if (hasEnded && job?.Type === JobType.batch && job.Status === JobStatus.dead) continue;
     add(alloc.Namespace, alloc.JobID, job, (job ?? alloc.Job).Type);
   }
   for (const job of state.byIndex("jobs", "onEveryNode", JobType.system))
