@@ -43,4 +43,4 @@ export { inPoolAndDatacenters, poolsClosedTo } from "./nodes/node-set.js";
 export { diskHolders } from "./reconciliation/disk-holders.js";
 export { findRegrouping } from "./reconciliation/regrouping.js";
 export { obstacleToMove, type VolumeMove } from "./volume-move.js";
-export { copiesOf, presentGroup, presentGroupIn } from "./reconciliation/renamed-copies.js";
+export { copiesOf, presentGroup } from "./reconciliation/renamed-copies.js";

@@ -283,3 +283,28 @@ describe("a system job whose nodes are all away", () => {
     expect(cluster.releases()).toBe("aa");
   });
 });
+
+test("a release that begins while the only copy is disconnected needs its promotion, and then succeeds", () => {
+  const cluster = new Cluster({ count: 1, group: { ...CANARY, Disconnect: { LostAfter: 3600e9, Replace: false } } }, 1);
+  const [old] = cluster.live();
+  cluster.setNodes("disconnected");
+  cluster.release("b");
+  expect(cluster.deployment().TaskGroups.g.DesiredCanaries).toBe(1);
+  cluster.setNodes("ready");
+  cluster.report(old, "running");
+  cluster.becomeHealthy();
+  expect(cluster.releases()).toBe("ab");
+  cluster.promote();
+  expect([cluster.releases(), cluster.deployment().Status]).toEqual(["b", "successful"]);
+});
+
+test("a new count does not spread a rejected release whose only copy has become healthy afterwards", () => {
+  const group = { Update: { MaxParallel: 1 }, EphemeralDisk: { Sticky: true, SizeMB: 10 } };
+  const cluster = new Cluster({ count: 2, group }, 2);
+  cluster.release("b", { count: 1, group });
+  cluster.setDeployment("failed");
+  cluster.report(cluster.live()[0], "running", true);
+  cluster.scale(2);
+  cluster.becomeHealthy();
+  expect(cluster.releases()).toBe("aa");
+});

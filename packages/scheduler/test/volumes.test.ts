@@ -192,6 +192,35 @@ describe("sticky volumes", () => {
     expect(claims(state)).toMatchObject([{ TaskGroupName: "h", NodeID: n1.ID }]);
   });
 
+  /** Each word is a group with its tasks. A star gives it the volume. */
+  function regrouped(words: string, node: string) {
+    const [group] = sticky(node).TaskGroups;
+    const TaskGroups = words.split(" ").map((word) => {
+      const [Name, ...tasks] = word.match(/\w+/g);
+      const Tasks = tasks.map((task) => ({ ...group.Tasks[0], Name: task }));
+      return { ...group, Name, Tasks, Volumes: word.endsWith("*") ? group.Volumes : null };
+    });
+    return { ...sticky(node), TaskGroups };
+  }
+
+  test.each([
+    ["a:db,web*", "a:web b:db*", "n1"],
+    ["a:db,web*", "a:web b:other*", "n1"],
+    ["a:db,web*", "a:web* b:db*", "n1"],
+    ["a:db,web*", "w:web* b:db*", "n1"],
+    ["a:db* b:web", "b:db,web*", "n1"],
+    ["a:db*", "a:db* b:db*", "n2"],
+  ])("from %s to %s, group b runs on %s", (before, after, node) => {
+    const state = new TestState();
+    for (const name of ["n1", "n2"]) addVolumeNode(state, name);
+    const nodeOf = (group) => state.liveAllocs(sticky("n1")).find((one) => one.TaskGroup === group)?.NodeName;
+    deploy(state, regrouped(before, "n1"));
+    deploy(state, regrouped(after, "n2"));
+    expect(nodeOf("b")).toBe(node);
+    deploy(state, regrouped(before, "n2"));
+    expect(nodeOf("a")).toBe("n1");
+  });
+
   test("an allocation waits for its node, job why says so, and it returns", () => {
     const { state, n1 } = started();
     setStatus(state, n1, "down");

@@ -1,12 +1,5 @@
-import {
-  copiesOf,
-  DisruptionBudget,
-  isRestarting,
-  presentGroup,
-  presentGroupIn,
-  withoutSilentCopies,
-} from "@steppe/scheduler";
-import { approvedCount, jobKey, mayHaveTaskField, type ReadView } from "@steppe/state";
+import { copiesOf, DisruptionBudget, isRestarting, presentGroup, withoutSilentCopies } from "@steppe/scheduler";
+import { approvedCount, jobKey, mayHaveTaskField, presentNamesIn, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   awaitsReschedule,
@@ -114,7 +107,7 @@ export function nextRestarts(
 export function canBeSpared(view: ReadView, alloc: Allocation): boolean {
   const key = jobKey(alloc.Namespace, alloc.JobID);
   const job = view.get("jobs", key);
-  const group = job && findGroup(job, presentGroupIn(view, job, alloc));
+  const group = job && findGroup(job, presentNamesIn(view, job)(alloc));
   if (!job || !group || job.Type.endsWith("batch") || alloc.DesiredTransition?.Migrate) return true;
   const all = copiesOf(view, job).filter(({ Job }) => Job.CreateIndex === job.CreateIndex);
   const wanted = { approvedCount: approvedCount(view, job, group.Name) };

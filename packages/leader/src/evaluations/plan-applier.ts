@@ -1,4 +1,5 @@
 import {
+  copiesOf,
   overlapping,
   type PlanFit,
   planFits,
@@ -239,13 +240,15 @@ export class PlanApplier {
   }
 
   /** The allocations that the quota leaves out: those that the plan stops, and those that wait for a successor. */
-  #freedBy(plan: Plan, { Namespace, ID }: Job, rejected: ReadonlySet<string>): Allocation[] {
+  #freedBy(plan: Plan, job: Job, rejected: ReadonlySet<string>): Allocation[] {
     const { state } = this.#context;
     const accepted = <T>(byNode: ReadonlyMap<string, T[]>): T[] =>
       [...byNode].flatMap(([nodeID, rows]) => (rejected.has(nodeID) ? [] : rows));
     const stops = accepted(plan.changed).filter(({ DesiredStatus }) => DesiredStatus !== undefined);
     const names = new Set(accepted(plan.placed).map(({ Name }) => Name));
-    const leaving = overlapping(state.byIndex("allocations", "byJob", jobKey(Namespace, ID)), names);
+    // During a rename, a replacement has the group's old name or its new one.
+    const stored = state.byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID));
+    const leaving = [stored, copiesOf(state, job)].flatMap((allocs) => overlapping(allocs, names));
     const ids = new Set([...stops, ...leaving].map((row) => row.ID));
     return [...ids].flatMap((id) => state.get("allocations", id) ?? []);
   }

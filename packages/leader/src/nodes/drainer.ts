@@ -5,11 +5,10 @@ import {
   DisruptionBudget,
   isKnownToServe,
   parseTimestampMs,
-  presentGroupIn,
   succeeds,
   withoutSilentCopies,
 } from "@steppe/scheduler";
-import { approvedCount, type Change, jobKey } from "@steppe/state";
+import { approvedCount, type Change, jobKey, presentNamesIn } from "@steppe/state";
 import {
   type Allocation,
   type DesiredTransition,
@@ -144,9 +143,9 @@ export class Drainer implements Reconciler {
       else if (!this.#budgetOf(alloc, round).isDown(alloc)) this.#chooseWithinMaxParallel([alloc], round);
       return;
     }
-    const successors = state
-      .byIndex("allocations", "byJob", keyOf(alloc))
-      .filter((other) => succeeds(other, alloc) && !terminalStatus(other));
+    const copies = copiesOf(state, state.get("jobs", keyOf(alloc)) ?? alloc.Job);
+    const leaving = copies.find(({ ID }) => ID === alloc.ID) ?? alloc;
+    const successors = copies.filter((other) => succeeds(other, leaving) && !terminalStatus(other));
     const isReplaced = StartFirst === true && successors.some((other) => this.#keepsServing(other));
     if (isReplaced || this.#isOverdue(alloc)) round.marks.set(alloc, withoutDelay(alloc));
     else if (successors.length === 0 && this.#leadsNowhere(alloc)) round.marks.set(alloc, NO_MOVE);
@@ -220,7 +219,7 @@ export class Drainer implements Reconciler {
   #budgetOf(alloc: Allocation, { budgets }: Round): DisruptionBudget {
     const { state } = this.#context;
     const job = state.get("jobs", keyOf(alloc)) ?? alloc.Job;
-    const group = presentGroupIn(state, job, alloc);
+    const group = presentNamesIn(state, job)(alloc);
     const key = `${keyOf(alloc)}\0${group}`;
     let budget = budgets.get(key);
     if (!budget) {

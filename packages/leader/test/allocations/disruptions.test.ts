@@ -316,6 +316,22 @@ describe("a move", () => {
     expect(current(old!)).toMatchObject({ DesiredStatus: "run", DesiredTransition: { StartFirst: true } });
   });
 
+  test("ends if a release renames the group before the replacement is placed", async () => {
+    const first = leader.addNode();
+    await run(web({ count: 1, group: { Migrate } }));
+    setDrain(first, DRAIN);
+    await settle();
+    leader.register(web({ count: 1, group: { Migrate, Name: "renamed" } }));
+    const second = leader.addNode();
+    await settle();
+    report(
+      leader.live(web()).filter(({ NodeID }) => NodeID === second.ID),
+      "healthy",
+    );
+    await settle();
+    expect(leader.live(web()).map(({ TaskGroup }) => TaskGroup)).toEqual(["renamed"]);
+  });
+
   test("of a cancelled drain is dropped, and the job can be updated", async () => {
     const options = { count: 1, group: { Migrate, Networks: [{ ReservedPorts: [{ Label: "http", Value: 80 }] }] } };
     const node = leader.addNode();

@@ -1,4 +1,4 @@
-import { claimSlot, jobKey, type ReadView, renamedSince, successorOf, volumeClaimsOf } from "@steppe/state";
+import { claimSlot, jobKey, presentNamesIn, type ReadView, successorOf, volumeClaimsOf } from "@steppe/state";
 import {
   admitsRequest,
   type Allocation,
@@ -157,7 +157,7 @@ export class VolumeUsage {
       const versions = [...view.scan("jobVersions", { prefix: `${jobKey(job.Namespace, job.ID)}\0` })];
       const copies = view.byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID)).map(({ Job }) => Job);
       const own = [...copies, ...versions].findLast((version) => findGroup(version, Name));
-      this.#newNames.set(Name, (own && renamedSince(view, own, job).get(Name)) ?? Name);
+      this.#newNames.set(Name, own ? presentNamesIn(view, job)({ Job: own, TaskGroup: Name }) : Name);
     }
     return this.#newNames.get(Name) ?? Name;
   }

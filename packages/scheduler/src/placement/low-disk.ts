@@ -1,5 +1,5 @@
 import { groupBy } from "@steppe/shared";
-import { jobKey, type ReadView } from "@steppe/state";
+import { jobKey, presentNamesIn, type ReadView } from "@steppe/state";
 import {
   AllocClientStatus,
   type Allocation,
@@ -83,9 +83,10 @@ interface LastAllocations {
 }
 
 function lastAllocations(view: ReadView, job: Job, group: TaskGroup): LastAllocations {
+  const presentName = presentNamesIn(view, job);
   const last = view
     .byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID))
-    .filter(({ TaskGroup, NextAllocation }) => TaskGroup === group.Name && !NextAllocation);
+    .filter((alloc) => !alloc.NextAllocation && presentName(alloc) === group.Name);
   const evicted = last.filter((alloc) => alloc.Job.JobModifyIndex === job.JobModifyIndex && awaitsRoom(alloc));
   const isOnFullNode = ({ NodeID }: Allocation): boolean => {
     const node = view.get("nodes", NodeID);

@@ -168,8 +168,11 @@ export function* reconcileGroup(
   const waits = keptVersion !== undefined;
   // A deployment that another group begins must plan canaries also for old copies that are only now replaced.
   const willBeOutdated = waits && needsReplacement(keptVersion, job, group.Name);
+  const away = kept.filter((alloc) => lists.awaited.has(alloc));
   const hasOutdated =
-    willBeOutdated || outdated.destructive.length > 0 || replacesOldCopy(job, [...replaced, ...moved], rollout);
+    willBeOutdated ||
+    outdated.destructive.length > 0 ||
+    replacesOldCopy(job, [...replaced, ...moved, ...away], rollout);
   const canarying = inCanaryPhase(group, canaries, rollout, hasOutdated || earlier.isRegrouped === true);
   changes.desiredCanaries = canarying ? rollout.canaries : 0;
   const versionOf = (previous: Allocation): Job | undefined => {
@@ -197,7 +200,7 @@ export function* reconcileGroup(
   changes.waiting = outdated.destructive.length - due.length + (waits ? outdated.inPlace.length : 0);
   if (!waits) for (const each of outdated.inPlace) changes.inPlace.push(each);
   if (canarying && !waits)
-    placeCanaries(job, group, { canaries, rollout, outdated: outdated.destructive, names }, changes);
+    placeCanaries(job, group, { canaries, rollout, outdated: [...outdated.destructive, ...away], names }, changes);
   changes.missing = missing;
   changes.nextMissing = () => missingCopy(allocationName(job, group.Name, names.next()), earlier);
   const staying = new Set([...kept, ...canaries.own]);
@@ -216,12 +219,12 @@ function missingCopy(name: string, { diskHolders, keptVersion }: EarlierVersions
 function withSlots(
   job: Job,
   group: TaskGroup,
-  { live, migrating, lost, rescheduled, failed, displaced, disconnecting }: ClassifiedAllocations,
+  { live, migrating, lost, rescheduled, failed, displaced, disconnecting, unknown }: ClassifiedAllocations,
   rollout: Rollout,
   { countBehindCanaries: Count = group.Count, keptVersion }: EarlierVersions,
 ): TaskGroup {
   if (Count === group.Count || keptVersion) return group;
-  const copies = [live, migrating, lost, rescheduled, failed, displaced, disconnecting].flat();
+  const copies = [live, migrating, lost, rescheduled, failed, displaced, disconnecting, unknown].flat();
   return rollout.canarying || replacesOldCopy(job, copies, rollout) ? { ...group, Count } : group;
 }
 
@@ -297,7 +300,7 @@ function inCanaryPhase(group: TaskGroup, canaries: CanaryGroup, rollout: Rollout
   return rollout.canarying || canaries.own.length > 0 || hasOutdated;
 }
 
-/** Whether a release begins while a copy of an earlier version gets a replacement. It needs a canary like any other. */
+/** Whether a release begins while an older copy is away or gets a replacement. It needs a canary like any other. */
 function replacesOldCopy(job: Job, leaving: readonly Allocation[], rollout: Rollout): boolean {
   if (rollout.canaries === 0 || rollout.deploymentID !== undefined || rollout.hasFailed) return false;
   return leaving.some((one) => needsReplacement(one.Job, job, one.TaskGroup));

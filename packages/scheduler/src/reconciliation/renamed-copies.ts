@@ -1,7 +1,7 @@
 // A rename is an update like any other: the allocations of the old name are outdated copies of the renamed group. So
 // they get the same canaries, `max_parallel`, disks and rollback, without rules of their own.
-import { jobKey, type ReadView, renamedSince } from "@steppe/state";
-import { type Allocation, findGroup, type Job, nameIndex } from "@steppe/structs";
+import { jobKey, presentNamesIn, type ReadView } from "@steppe/state";
+import { type Allocation, type Job, nameIndex } from "@steppe/structs";
 
 import { allocationName } from "./allocation-row.js";
 
@@ -13,23 +13,16 @@ type RenamedCopy = Allocation & { readonly RenamedTo?: string };
 
 /** The job's allocations, of which those of renamed groups have their new names. */
 export function copiesOf(view: ReadView, job: Job): Allocation[] {
-  const present = new Set(job.TaskGroups.map(({ Name }) => Name));
-  const byVersion = new Map<Job, ReadonlyMap<string, string>>();
+  const presentName = presentNamesIn(view, job);
   return view.byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID)).map((alloc): RenamedCopy => {
-    if (present.has(alloc.TaskGroup)) return alloc;
-    if (!byVersion.has(alloc.Job)) byVersion.set(alloc.Job, renamedSince(view, alloc.Job, job));
-    const RenamedTo = byVersion.get(alloc.Job)?.get(alloc.TaskGroup);
-    if (RenamedTo === undefined) return alloc;
+    const RenamedTo = presentName(alloc);
+    if (RenamedTo === alloc.TaskGroup) return alloc;
     return { ...alloc, RenamedTo, Name: allocationName(job, RenamedTo, Math.max(nameIndex(alloc), 0)) };
   });
 }
 
 /** The name of the group to which a row of `copiesOf` belongs now. */
 export const presentGroup = (alloc: RenamedCopy): string => alloc.RenamedTo ?? alloc.TaskGroup;
-
-/** The same for a stored row. */
-export const presentGroupIn = (view: ReadView, job: Job, { Job: own, TaskGroup: name }: Allocation): string =>
-  findGroup(job, name) ? name : (renamedSince(view, own, job).get(name) ?? name);
 
 /** The new name of each renamed group among the rows of `copiesOf`. */
 export function newGroupNames(allocs: readonly RenamedCopy[]): Map<string, string> {

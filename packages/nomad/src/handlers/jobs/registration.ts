@@ -1,13 +1,6 @@
 import { requiredLogVersion } from "@steppe/peers";
 import { nowNs } from "@steppe/shared";
-import {
-  defaultPool,
-  governanceErrors,
-  jobKey,
-  type PayloadOf,
-  renamedGroups,
-  SCHEDULER_CONFIG_KEY,
-} from "@steppe/state";
+import { defaultPool, governanceErrors, jobKey, type PayloadOf, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import {
   canonicalizeJob,
   COMPOSE_RELEASE_LOG_VERSION,
@@ -19,7 +12,6 @@ import {
   formatWarnings,
   heldServiceNames,
   inputWarnings,
-  keepsFiles,
   isHeld,
   type Job,
   JOB_MAX_PRIORITY,
@@ -48,6 +40,7 @@ import { jobEvaluation } from "@steppe/leader";
 import { admitPluginIDs } from "../csi/ownership.js";
 import { domainRefusal, domainWarnings } from "../https/domains.js";
 import { admitServiceNames, claimServiceNames } from "../services/service-ownership.js";
+import { storageWarnings } from "./storage-warnings.js";
 
 const PARENT_WARNING = '"ParentID" is ignored: only a dispatch or a periodic launch makes the child of a job';
 const DETACHED_WARNING =
@@ -205,36 +198,12 @@ export function admit(
       ...domains.warnings,
       ...namespaceWarnings,
       ...dependencyWarnings,
-      ...(existing ? [...droppedFieldWarnings(existing, job), ...renamedDiskWarnings(existing, job)] : []),
+      ...(existing ? [...droppedFieldWarnings(existing, job), ...storageWarnings(existing, job)] : []),
       ...(existing && isHeld(existing) ? [HELD_WARNING] : []),
       ...(existing?.Multiregion && !job.Multiregion ? [DETACHED_WARNING] : []),
       ...(job.Stop ? ['the job has "Stop": true, so nothing runs: `steppe job start` starts it'] : []),
     ],
   };
-}
-
-/** The servers infer a rename, so `job plan` shows which group gets which disks. */
-function renamedDiskWarnings(existing: Job, job: Job): string[] {
-  const onlyIn = (one: Job, other: Job): Set<string> => {
-    const names = new Set(other.TaskGroups.map(({ Name }) => Name));
-    return new Set(
-      one.TaskGroups.filter((group) => keepsFiles(one, group) && !names.has(group.Name)).map(({ Name }) => Name),
-    );
-  };
-  const [removed, added] = [onlyIn(existing, job), onlyIn(job, existing)];
-  const warnings: string[] = [];
-  for (const [before, after] of renamedGroups(existing, job)) {
-    if (!removed.has(before) || !added.has(after)) continue;
-    warnings.push(`group "${after}" counts as the new name of "${before}", and takes over its sticky disks`);
-    removed.delete(before);
-    added.delete(after);
-  }
-  const [[left], [empty]] = [removed, added];
-  if (left === undefined || empty === undefined) return warnings;
-  return [
-    ...warnings,
-    `group "${empty}" starts with empty disks: to keep the sticky disks of "${left}", keep that name`,
-  ];
 }
 
 /** Applies the present rules of the job's namespace, to a new version or an old one. Returns warnings. @throws 4xx */

@@ -120,6 +120,7 @@ test("a scaled job still has the text that it was written as", async () => {
 test.each([
   ["rename", ["h"], '"h" counts as the new name of "g", and takes over its sticky disks'],
   ["split", ["h", "i"], '"h" starts with empty disks'],
+  ["moved task", ["h", "i"], 'moves to group "i", and leaves the sticky disk of "g"'],
 ])("a %s says what becomes of the disks, and a count for the old name gets advice", async (_, names, warning) => {
   const server = new TestServer();
   const group = { ...jobInput("web").TaskGroups?.[0], EphemeralDisk: { Sticky: true }, Update: { Canary: 1 } };

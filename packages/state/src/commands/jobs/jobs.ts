@@ -21,7 +21,7 @@ import { forgetChildRun, forgetRuns } from "../../rules/jobs/job-history.js";
 import { recordStop, requireNoPreparedJob, supersedePreparedJob } from "../../rules/jobs/multiregion.js";
 import { runningSpecification } from "../../rules/jobs/rejected-versions.js";
 import { changedSince, type LeaderDecision } from "../../rules/retention.js";
-import { deleteVolumeClaims, renameVolumeClaims } from "../../rules/volumes/volume-claims.js";
+import { deleteVolumeClaims, passOnVolumeClaims } from "../../rules/volumes/volume-claims.js";
 import { type Evaluation, type Job, jobKey, type JobSubmission, versionKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
@@ -116,7 +116,7 @@ export function putNextVersion(
   job.VersionTag = null;
   // Only a stopped job has a description.
   if (!job.Stop) job.StatusDescription = "";
-  if (txn.uses("keepApproved")) renameVolumeClaims(txn, existing, job);
+  if (txn.uses("keepApproved")) passOnVolumeClaims(txn, existing, job);
   if (existing) {
     const approved = txn.uses("keepApproved") ? recordApprovedVersions(txn, existing, job) : [];
     supersedeVersion(txn, existing, keepStable, approved);

@@ -19,7 +19,7 @@ import {
 } from "@steppe/structs";
 import { jobKey, versionKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
-import { earlierGroup, renamedGroups, renamedSince } from "./renamed-groups.js";
+import { earlierGroup, presentNamesIn, renamedGroups } from "./renamed-groups.js";
 
 type Reader = Pick<Txn, "get" | "byIndex">;
 
@@ -117,7 +117,7 @@ export function recordAddedCopy(txn: Txn, alloc: Allocation, snapshotIndex: numb
   if (own.Type !== JobType.service || replacesCopy(txn, alloc) || isCanary(alloc)) return;
   const job = txn.get("jobs", jobKey(Namespace, JobID));
   if (!job || job.Stop || job.CreateIndex !== own.CreateIndex || job.Version === own.Version) return;
-  const nameIn = (version: Job): string => renamedSince(txn, own, version).get(alloc.TaskGroup) ?? alloc.TaskGroup;
+  const nameIn = (version: Job): string => presentNamesIn(txn, version)(alloc);
   // A further version may have been registered since the plan was made.
   const planned =
     job.JobModifyIndex <= snapshotIndex

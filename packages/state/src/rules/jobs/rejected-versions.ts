@@ -26,7 +26,7 @@ import { jobKey, versionKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
 import { domainConflict } from "../https.js";
 import { approvedVersion, deploymentOf, groupsWithCopies, hasPassed, lacksPromotion } from "./approved-versions.js";
-import { earlierGroup, renamedSince } from "./renamed-groups.js";
+import { earlierGroup, presentNamesIn } from "./renamed-groups.js";
 
 /** What a stop or a new count is applied to. */
 export interface RunningSpecification {
@@ -111,16 +111,21 @@ function versionsStillRunning(txn: Txn, job: Job): Map<string, Job> {
   const deployment = job.Stop ? undefined : deploymentOf(txn, job);
   if (!deployment) return job.Stop ? versions : versionsBeforeCanaries(txn, job);
   const awaitsTurn = deployment.Status === DeploymentStatus.pending && txn.uses("actAlone");
-  const held = job.TaskGroups.filter(({ Name }) =>
-    awaitsTurn ? Object.hasOwn(deployment.TaskGroups, Name) : isHeldBack(deployment, deployment.TaskGroups[Name]),
-  );
-  if (held.length === 0) return versions;
   const old = txn
     .byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID))
     .filter((alloc) => alloc.Job.CreateIndex === job.CreateIndex && alloc.Job.Version < job.Version && isCopy(alloc))
     .sort((a, b) => a.Job.Version - b.Job.Version);
-  const renamed = new Map([...new Set(old.map(({ Job }) => Job))].map((own) => [own, renamedSince(txn, own, job)]));
-  const groupOf = ({ Job, TaskGroup }: Allocation): string => renamed.get(Job)?.get(TaskGroup) ?? TaskGroup;
+  const groupOf = presentNamesIn(txn, job);
+  // With a lower count, all new copies can become healthy after the failure, while old ones still stand in.
+  const hasStandIn = (name: string): boolean =>
+    deployment.Status === DeploymentStatus.failed &&
+    job.Meta?.[PROJECT_META] === undefined &&
+    old.some((one) => groupOf(one) === name && !terminalStatus(one) && !one.NextAllocation);
+  const held = job.TaskGroups.filter(
+    ({ Name }) =>
+      Object.hasOwn(deployment.TaskGroups, Name) &&
+      (awaitsTurn || isHeldBack(deployment, deployment.TaskGroups[Name]) || hasStandIn(Name)),
+  );
   const keep = (Name: string): void => {
     const running = [...new Set(old.filter((alloc) => groupOf(alloc) === Name).map(({ Job }) => Job))];
     const approved = approvedVersion(txn, job, Name);

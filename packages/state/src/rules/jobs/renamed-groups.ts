@@ -1,6 +1,14 @@
 // Which group continues which group of an earlier version. A job file does not say, so the versions are compared.
 import { groupBy } from "@steppe/shared";
-import { findGroup, type Job, JobType, keepsDisk, PROJECT_META, type TaskGroup } from "@steppe/structs";
+import {
+  type Allocation,
+  findGroup,
+  type Job,
+  JobType,
+  keepsDisk,
+  PROJECT_META,
+  type TaskGroup,
+} from "@steppe/structs";
 import { versionKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
 
@@ -8,8 +16,8 @@ type Reader = Pick<Txn, "get">;
 
 type Trait = (group: TaskGroup) => string;
 
-const stickySources = ({ Volumes }: TaskGroup): string[] =>
-  Object.values(Volumes ?? {})
+export const stickySources = (group: TaskGroup | undefined): string[] =>
+  Object.values(group?.Volumes ?? {})
     .flatMap(({ Sticky, Source }) => (Sticky ? [Source] : []))
     .sort();
 
@@ -65,7 +73,7 @@ function groupsOnlyIn(job: Job, other: Job): Set<TaskGroup> {
  * The name that each renamed group of `earlier` has in `job`. It follows the stored versions between the two, because
  * a group that one version removes is not the group that a later version adds.
  */
-export function renamedSince(read: Reader, earlier: Job, job: Job): Map<string, string> {
+function renamedSince(read: Reader, earlier: Job, job: Job): Map<string, string> {
   if (earlier === job || earlier.CreateIndex !== job.CreateIndex) return new Map();
   const names = new Map([...groupsOnlyIn(earlier, job)].map(({ Name }) => [Name, Name]));
   let before = earlier;
@@ -81,6 +89,24 @@ export function renamedSince(read: Reader, earlier: Job, job: Job): Map<string, 
     before = after;
   }
   return new Map([...names].filter(([, name]) => !findGroup(earlier, name)));
+}
+
+/** Returns a function that gives the name which an allocation's group has in `job`. */
+export function presentNamesIn(read: Reader, job: Job): (alloc: Pick<Allocation, "Job" | "TaskGroup">) => string {
+  const present = new Set(job.TaskGroups.map(({ Name }) => Name));
+  const byVersion = new Map<Job, ReadonlyMap<string, string>>();
+  return ({ Job: own, TaskGroup: name }) => {
+    if (present.has(name)) return name;
+    if (!byVersion.has(own)) byVersion.set(own, renamedSince(read, own, job));
+    return byVersion.get(own)?.get(name) ?? name;
+  };
+}
+
+/** The tasks of `from`, a group of the version before, that are now in `to` and no longer in `rest`, its successor. */
+export function movedTasks(from: TaskGroup, rest: TaskGroup | undefined, to: TaskGroup): string[] {
+  const has = (group: TaskGroup | undefined, name: string): boolean =>
+    group?.Tasks.some(({ Name }) => Name === name) === true;
+  return from.Tasks.map(({ Name }) => Name).filter((name) => has(to, name) && !has(rest, name));
 }
 
 /** The definition that a group of `job` had in an earlier version, where it may have had another name. */

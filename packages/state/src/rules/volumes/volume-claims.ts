@@ -4,13 +4,14 @@ import {
   JobType,
   nameIndex,
   nodeVolume,
+  type TaskGroup,
   type VolumeClaim,
   volumeName,
   volumeUses,
 } from "@steppe/structs";
 import { type Job, jobKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
-import { renamedGroups, renamedSince } from "../jobs/renamed-groups.js";
+import { movedTasks, presentNamesIn, renamedGroups } from "../jobs/renamed-groups.js";
 
 /** What identifies a claim within its job. */
 export const claimSlot = (group: string, index: number, volume: string): string => `${group}\0${index}\0${volume}`;
@@ -41,10 +42,10 @@ export function volumeClaimsOf(
   for (const [slot, claim] of stored) claims.set(slot, claim);
   // Allocations of a purged job with the same ID claim nothing.
   const allocs = read.byIndex("allocations", "byJob", key).filter(({ Job }) => Job.CreateIndex === job.CreateIndex);
+  const presentName = presentNamesIn(read, job);
   for (const alloc of allocs.sort((a, b) => a.CreateIndex - b.CreateIndex)) {
     const node = read.get("nodes", alloc.NodeID);
-    const isRenamed = followsRenames && !findGroup(job, alloc.TaskGroup);
-    const group = (isRenamed && renamedSince(read, alloc.Job, job).get(alloc.TaskGroup)) || alloc.TaskGroup;
+    const group = followsRenames ? presentName(alloc) : alloc.TaskGroup;
     for (const [position, { name, request }] of volumeUses(alloc).entries()) {
       const volume = request.Sticky && node && nodeVolume(node, name);
       if (!volume) continue;
@@ -88,32 +89,62 @@ export function recordVolumeClaims(txn: Txn, namespace: string, jobID: string): 
 }
 
 /**
- * Gives the claims of renamed groups their new names, as `job` supersedes `existing`. A job that was collected has
- * left only its claims, so each of these goes to the one group that asks for its volume.
+ * Keeps tasks with their volumes as `job` supersedes `existing`. The claims of a renamed group get its new name. A group
+ * that takes over a volume or a task from another gets copies of its claims, because the old copies may still run.
  */
-export function renameVolumeClaims(txn: Txn, existing: Job | undefined, job: Job): void {
+export function passOnVolumeClaims(txn: Txn, existing: Job | undefined, job: Job): void {
   const rows = txn.byIndex("volumeClaims", "byJob", jobKey(job.Namespace, job.ID));
-  const orphans = rows.filter(({ TaskGroupName }) => !findGroup(job, TaskGroupName));
-  if (orphans.length === 0) return;
-  const renamed = existing && renamedGroups(existing, job);
+  const claims = existing ? [...volumeClaimsOf(txn, existing).values()] : rows;
+  if (rows.length + claims.length === 0) return;
+  const renamed = existing ? renamedGroups(existing, job) : new Map<string, string>();
   const bySlot = new Map(rows.map((row) => [slotOf(row), row]));
-  for (const claim of orphans.sort((a, b) => b.ModifyIndex - a.ModifyIndex)) {
-    const TaskGroupName = renamed ? renamed.get(claim.TaskGroupName) : onlyUserOf(job, claim);
-    if (TaskGroupName === undefined) continue;
-    const moved = { ...claim, TaskGroupName };
-    const other = bySlot.get(slotOf(moved));
-    if (other && !renamed) continue;
+  const put = (claim: VolumeClaim): void => {
+    const other = bySlot.get(slotOf(claim));
     if (other) txn.delete("volumeClaims", other.ID);
-    bySlot.set(slotOf(moved), moved);
-    txn.put("volumeClaims", moved);
+    bySlot.set(slotOf(claim), claim);
+    txn.put("volumeClaims", claim);
+  };
+  for (const claim of rows) {
+    const TaskGroupName = renamed.get(claim.TaskGroupName);
+    if (TaskGroupName !== undefined) put({ ...claim, TaskGroupName });
   }
+  const heirs = claims.flatMap((claim) => heirsOf(claim, { existing, job, renamed, bySlot }));
+  // Of several claims for one slot, the last one stays.
+  heirs.sort((a, b) => a.tasks - b.tasks || a.claim.ModifyIndex - b.claim.ModifyIndex);
+  for (const { claim, group } of heirs) {
+    let position = 1;
+    while (txn.get("volumeClaims", claimID(claim.ID, position))) position++;
+    put({ ...claim, ID: claimID(claim.ID, position), TaskGroupName: group });
+  }
+  // A job that was collected has no old copies.
+  if (!existing) for (const ID of new Set(heirs.map(({ claim }) => claim.ID))) txn.delete("volumeClaims", ID);
 }
 
-function onlyUserOf({ TaskGroups }: Job, { AllocIndex, VolumeName }: VolumeClaim): string | undefined {
-  const users = TaskGroups.filter(({ Volumes }) =>
-    Object.values(Volumes ?? {}).some((request) => request.Sticky && volumeName(request, AllocIndex) === VolumeName),
-  );
-  return users.length === 1 ? users[0]?.Name : undefined;
+interface Succession {
+  /** Undefined for a job that was collected, and has left only its claims. */
+  readonly existing: Job | undefined;
+  readonly job: Job;
+  readonly renamed: ReadonlyMap<string, string>;
+  readonly bySlot: ReadonlyMap<string, VolumeClaim>;
+}
+
+/** The groups that begin to ask for the claim's volume in place of its group, and how many of its tasks they have. */
+function heirsOf(
+  claim: VolumeClaim,
+  { existing, job, renamed, bySlot }: Succession,
+): { claim: VolumeClaim; group: string; tasks: number }[] {
+  const { TaskGroupName, AllocIndex, VolumeName, Released } = claim;
+  const asks = (group: TaskGroup | undefined): boolean =>
+    Object.values(group?.Volumes ?? {}).some((one) => one.Sticky && volumeName(one, AllocIndex) === VolumeName);
+  const newName = (name: string): string => renamed.get(name) ?? name;
+  const [owner, rest] = [findGroup(existing, TaskGroupName), findGroup(job, newName(TaskGroupName))];
+  if (Released || (existing && !asks(owner))) return [];
+  const earlierUsers = new Set(existing?.TaskGroups.filter(asks).map(({ Name }) => newName(Name)));
+  const isNewUser = ({ Name }: TaskGroup): boolean =>
+    existing ? !earlierUsers.has(Name) : !bySlot.has(claimSlot(Name, AllocIndex, VolumeName));
+  return job.TaskGroups.filter((group) => asks(group) && isNewUser(group))
+    .map((group) => ({ claim, group: group.Name, tasks: owner ? movedTasks(owner, rest, group).length : 0 }))
+    .filter(({ tasks }) => tasks > 0 || !asks(rest));
 }
 
 /** Lets the next allocation of the claim's slot take any volume. */
