@@ -5,7 +5,8 @@ type Placed = Pick<Allocation, "ID" | "NodeID" | "DesiredStatus" | "ClientStatus
 
 /**
  * Describes each resource of a node that is overcommitted or assigned twice. It shares no code with the scheduler,
- * whose results it checks, and assumes that all tasks of an allocation run at the same time.
+ * whose results it checks, and assumes that a prestart or poststop task needs no more than the main tasks, which do
+ * not run then.
  */
 export function overcommitments(
   nodes: Iterable<Pick<Node, "ID" | "NodeResources">>,
@@ -19,7 +20,12 @@ export function overcommitments(
   const found: string[] = [];
   for (const { ID, NodeResources: has } of nodes) {
     const resources = (byNode.get(ID) ?? []).map(({ AllocatedResources }) => AllocatedResources);
-    const tasks = resources.flatMap(({ Tasks }) => Object.values(Tasks ?? {}));
+    const tasks = resources.flatMap(({ Tasks, TaskLifecycles }) =>
+      Object.entries(Tasks ?? {}).flatMap(([name, task]) => {
+        const lifecycle = TaskLifecycles?.[name];
+        return lifecycle && !lifecycle.Sidecar && lifecycle.Hook !== "poststart" ? [] : task;
+      }),
+    );
     const atMost = (what: string, limit: number | undefined, amounts: number[]): void => {
       const sum = amounts.reduce((total, amount) => total + amount, 0);
       if (sum > (limit ?? 0)) found.push(`node ${ID} has given out ${sum} of ${limit} ${what}`);
