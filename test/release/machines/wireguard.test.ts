@@ -134,7 +134,8 @@ unlessMissing(missing).describe("three machines that serve over their public add
   const PAGE_BYTES = 20_000;
   const ALLOW_PUBLIC = "client {\n cluster_network {\n allow_public = true\n }\n}\n";
   const repeat = (command) =>
-    `while true; do size=$(${command} | wc -c); echo $size $(date +%T) >>/tmp/calls; sleep 0.3; done`;
+    `while true; do began=$(date +%T); size=$(${command} 2>/tmp/error$$ | wc -c)
+    echo $size $began $(date +%T) $(hostname) $(cat /tmp/error$$) >>/tmp/calls; sleep 0.3; done`;
   const inCaller = (flags = "") => `docker exec ${flags} $(docker ps -qf name=^caller-)`;
 
   beforeAll(async () => {
@@ -170,7 +171,7 @@ unlessMissing(missing).describe("three machines that serve over their public add
     const { servers, desk } = cluster;
     for (const server of servers) {
       const resolve = `--resolve ${DOMAIN}:443:${cluster.addresses(server).public}`;
-      const visit = `curl -fs -m 10 --cacert ${ROOTS} ${resolve} https://${DOMAIN}/`;
+      const visit = `curl -fsS -m 10 --cacert ${ROOTS} ${resolve} https://${DOMAIN}/`;
       await until(() => desk.type(`${visit} -o /dev/null; echo served`).catch(notYet), "the site", 120_000);
       await desk.type(`cat >/root/${server.name}.sh; systemd-run sh /root/${server.name}.sh`, repeat(visit));
       await server.type(`${inCaller("-d")} sh -c '${repeat("timeout 10 wget -qO- http://web:8000/")}'`);

@@ -58,21 +58,18 @@ export async function findOverlap(range: string): Promise<string | undefined> {
 
 /** Creates or corrects the device and its entries. Returns the MTU for allocations. @throws `networkFailed` */
 export async function syncLinks(layout: Layout, peers: readonly Peer[], underlay: Underlay): Promise<number> {
-  const mtu = await syncDevice(layout, underlay);
+  const { mtu, isNew, isReplaced, commands } = await deviceChanges(layout, underlay);
   const on = `dev ${VXLAN_DEVICE}`;
-  const routes = await list<Route>("ip", `-4 route show ${on}`);
-  const neighbors = await list<{ dst: string; lladdr?: string }>("ip", `-4 neighbor show nud permanent ${on}`);
-  const forwarding = await list<{ mac: string; dst?: string }>("bridge", `fdb show ${on}`);
-  await runBatch(
-    "bridge",
-    differences(
-      forwarding.filter(({ dst }) => dst).map(({ mac, dst }) => `${mac} ${on} dst ${dst}`),
-      peers.map(({ Assigned, destination }) => `${macOf(Assigned)} ${on} dst ${destination}`),
-      (entry) => `fdb del ${entry}`,
-      (entry) => `fdb replace ${entry} self permanent`,
-    ),
-  );
+  const entries = async <Row>(program: "ip" | "bridge", command: string): Promise<Row[]> =>
+    isNew ? [] : await list<Row>(program, `${command} ${on}`);
+  const routes = await entries<Route>("ip", "-4 route show");
+  const neighbors = await entries<{ dst: string; lladdr?: string }>("ip", "-4 neighbor show nud permanent");
+  const forwarding = await entries<{ mac: string; dst?: string }>("bridge", "fdb show");
+  // While a device is replaced, TCP repeats a packet that was dropped. One that took the default route would be refused.
+  const drop = (verb: string): string[] => (isReplaced ? [`route ${verb} blackhole ${layout.range} metric 1`] : []);
   await runBatch("ip", [
+    ...drop("replace"),
+    ...commands,
     ...differences(
       neighbors.map(({ dst, lladdr }) => `${dst} lladdr ${lladdr} ${on}`),
       peers.map(({ Assigned }) => `${Assigned} lladdr ${macOf(Assigned)} ${on}`),
@@ -86,11 +83,28 @@ export async function syncLinks(layout: Layout, peers: readonly Peer[], underlay
       (entry) => `route del ${entry} ${on}`,
       (entry) => `route replace ${entry} ${on} src ${layout.gateway}${entry.includes("via") ? " onlink" : ""}`,
     ),
+    ...drop("del"),
   ]);
+  await runBatch(
+    "bridge",
+    differences(
+      forwarding.filter(({ dst }) => dst).map(({ mac, dst }) => `${mac} ${on} dst ${dst}`),
+      peers.map(({ Assigned, destination }) => `${macOf(Assigned)} ${on} dst ${destination}`),
+      (entry) => `fdb del ${entry}`,
+      (entry) => `fdb replace ${entry} self permanent`,
+    ),
+  );
   return mtu;
 }
 
-async function syncDevice({ subnet, gateway }: Layout, underlay: Underlay): Promise<number> {
+interface DeviceChanges {
+  readonly mtu: number;
+  readonly isNew: boolean;
+  readonly isReplaced: boolean;
+  readonly commands: readonly string[];
+}
+
+async function deviceChanges({ subnet, gateway }: Layout, underlay: Underlay): Promise<DeviceChanges> {
   const links = await list<Link>("ip", "link show");
   const underlayMtu = links.find(({ ifname }) => ifname === underlay.device)?.mtu ?? MTU_MAX;
   const mtu = Math.min(MTU_MAX, underlayMtu - OVERHEAD_BYTES);
@@ -105,12 +119,8 @@ async function syncDevice({ subnet, gateway }: Layout, underlay: Underlay): Prom
     !(kept && kept.ifalias) && `link set ${VXLAN_DEVICE} alias ${underlay.address}`,
     !(kept && kept.mtu === mtu && kept.flags.includes("UP")) && `link set ${VXLAN_DEVICE} mtu ${mtu} up`,
     !addresses?.addr_info?.some(({ local }) => local === gateway) && `address add ${gateway}/32 dev ${VXLAN_DEVICE}`,
-  ];
-  await runBatch(
-    "ip",
-    commands.filter((command) => typeof command === "string"),
-  );
-  return mtu;
+  ].filter((command) => typeof command === "string");
+  return { mtu, isNew: !kept, isReplaced: found !== undefined && !kept, commands };
 }
 
 /**
