@@ -1,67 +1,22 @@
 // Real servers, whose directory is chosen inside their images, where the command cannot see it.
-import { execFileSync } from "node:child_process";
-import { existsSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { beforeAll, expect, test } from "@jest/globals";
 
-import { afterAll, beforeAll, expect, test } from "@jest/globals";
+import { databaseReleases, missingForDatabases } from "../../support/containers/database-releases.js";
+import { unlessMissing } from "../../support/prerequisite.js";
+import { until } from "../../support/until.js";
 
-import { DockerMachine, missingForDockerMachine } from "../../support/containers/docker-machine.js";
-import { ROOT } from "../../support/manual/blocks.js";
-import { missingPrograms, unlessMissing } from "../../support/prerequisite.js";
-import { notYet, until } from "../../support/until.js";
-
-const QUICK = "deploy: { update_config: { monitor: 2s }, restart_policy: { delay: 200ms } }";
 const DATA = "/var/lib/postgresql/data";
 /** As the published image does, it initializes an empty directory with a temporary server. */
 const POSTGRES = `export PGDATA=$PLACE; sleep \${DELAY:-0}; if [ ! -f $PGDATA/PG_VERSION ]; then initdb -N -A trust;
   pg_ctl -o --listen_addresses= start; sleep 1; pg_ctl stop; fi; exec postgres -F -h 0.0.0.0`;
-const REDIS = 'mkdir -p $PLACE; exec redis-server --enable-protected-configs local --dir $PLACE --save "$SAVE"';
 
-const hasPrograms = ["/usr/lib/postgresql", "/var/cache/steppe-tests/brokers"].every(existsSync);
-const missing =
-  missingForDockerMachine ||
-  missingPrograms("restic") ||
-  (hasPrograms ? undefined : "PostgreSQL or Redis is missing: run .ci/install");
+unlessMissing(missingForDatabases).describe("the directory of a running database", () => {
+  const { machine, write, run, inside, read, untilResponse, addImage } = databaseReleases("postgres", "rabbitmq");
 
-unlessMissing(missing).describe("the directory of a running database", () => {
-  const machine = new DockerMachine();
-
-  function write(name: string, keys: string, volume = "{}"): void {
-    const services = `services:\n  ${name}: { ${keys}, ${QUICK} }`;
-    writeFileSync(machine.path("compose.yaml"), `name: ${name}\n${services}\nvolumes: { data: ${volume} }\n`);
-  }
-
-  async function run(name: string, keys: string, code: number, ...flags: string[]): Promise<string> {
-    write(name, keys);
-    const outcome = await machine.steppe(["job run", ...flags, "compose.yaml"].join(" "));
-    expect(`${outcome.output}exit code ${outcome.code}`).toMatch(new RegExp(`exit code ${code}$`));
-    return outcome.output;
-  }
-
-  const inside = (service: string, ...command: string[]): string =>
-    machine.docker("exec", machine.containers(service)[0], ...command).trim();
-  const read = async (path: string): Promise<string> => (await machine.steppe(`operator api /v1/${path}`)).output;
-  const untilResponse = (path: string, pattern: RegExp): Promise<unknown> =>
-    until(() => read(path).then((text) => pattern.test(text) || notYet(text)), `${path} with ${pattern}`);
-
-  function addImage(archive: string, name: string, script: string, ...lines: string[]): void {
-    const changes = [`CMD ${JSON.stringify(["sh", "-ec", script])}`, ...lines].flatMap((line) => ["--change", line]);
-    machine.docker("import", ...changes, join(machine.directory, `${archive}.tar`), name);
-  }
-
-  beforeAll(async () => {
-    await machine.start();
-    execFileSync(join(ROOT, "test/support/machines/build-images.sh"), [
-      machine.directory,
-      "postgres",
-      "redis",
-      "rabbitmq",
-    ]);
+  beforeAll(() => {
     for (const tag of [1, 2])
       addImage("postgres", `store:${tag}`, POSTGRES, "USER postgres", `ENV PLACE=${DATA}/${tag}`);
-    addImage("redis", "redis:7", REDIS, "VOLUME /data");
   });
-  afterAll(() => machine.stop());
 
   test("an image that moves PostgreSQL is reverted, also without the command, unless that is allowed", async () => {
     const db = (tag: number, delay = 0) =>
@@ -155,85 +110,6 @@ unlessMissing(missing).describe("the directory of a running database", () => {
     addImage("redis", "redis:8", "sleep 38; mkdir -p /data/new; exec redis-server --dir /data/new", "VOLUME /data");
     expect(await run("store", 'image: "redis:8", volumes: ["data:/data"]', 1)).toContain("has started in /data/new");
     expect(inside("store", "redis-cli", "get", "order")).toBe("7");
-  });
-
-  test.each([
-    ["renamed", "", "--dbfilename new.rdb"],
-    ["locked", "--requirepass pw", "--dbfilename new.rdb"],
-    ["logged", "--appendonly yes", "--appendfilename new.aof"],
-    ["unlogged", "--appendonly yes --save ''", "--appendonly no --save 60 1"],
-  ])("the Redis %s (%s) keeps its data through an image with %s", async (name, settings, change) => {
-    for (const [tag, more] of ["", change, "--maxclients 99"].entries())
-      addImage("redis", `${name}:${tag}`, `exec redis-server --dir /data ${settings} ${more}`);
-    const release = (tag, code) => run(name, `image: "${name}:${tag}", volumes: ["data:/data"]`, code);
-    const login = name === "locked" ? ["--no-auth-warning", "-a", "pw"] : [];
-    await release(0, 0);
-    inside(name, "redis-cli", ...login, "set", "order", "7");
-    inside(name, "touch", "-t", "202001010000", "/data/copy.rdb");
-    expect(await release(1, 1)).toMatch(/not loaded its data.*the version before it runs/s);
-    await release(2, 0);
-    expect(inside(name, "redis-cli", ...login, "get", "order")).toBe("7");
-  });
-
-  /** The script reads the snapshot, so that its time of access says nothing, as on a `noatime` mount. */
-  function addLockedImages(name: string, settings: string, before = "") {
-    for (const [tag, more] of ["", "--dbfilename new.rdb", "--maxclients 99"].entries()) {
-      const server = `exec redis-server --dir /data --requirepass pw ${settings} ${more}`;
-      addImage("redis", `${name}:${tag}`, `cat /data/*.rdb >/dev/null || true; ${before} ${server}`);
-    }
-    return {
-      keys: (tag, more = "") => `image: "${name}:${tag}", volumes: ["data:/data"]${more}`,
-      client: (...words) => inside(name, "redis-cli", "--no-auth-warning", "-a", "pw", ...words),
-    };
-  }
-
-  test.each([
-    ["output", "", "", ""],
-    ["variable", "--loglevel warning", "", ", environment: [REDIS_PASSWORD=pw]"],
-    ["second", "", "mkdir -p /data/b; redis-server --port 7000 --dir /data/b & sleep 5;", ""],
-  ])("a Redis with a password keeps its small snapshot: %s", async (name, settings, before, more) => {
-    const { keys, client } = addLockedImages(name, settings, before);
-    await run(name, keys(0, `${more}, healthcheck: { test: "netstat -ltn | grep :6379" }`), 0);
-    client("set", "order", "7");
-    expect(await run(name, keys(1, more), 1)).toContain("not loaded its data, which is in dump.rdb");
-    await run(name, keys(2, more), 0);
-    expect(client("get", "order")).toBe("7");
-  });
-
-  test("a release waits for a Redis that shows nothing, and the next one still knows its snapshot", async () => {
-    const { keys, client } = addLockedImages("silent", "--loglevel warning");
-    await run("silent", keys(0), 0);
-    client("set", "order", "7");
-    await run("silent", keys(1), 0, "-detach");
-    await untilResponse("job/silent/allocations", /does not show whether it has loaded its snapshot/);
-    expect(await read("job/silent/deployment")).toMatch(/"Status": ?"running"/);
-    client("save");
-    const login = ", environment: [REDISCLI_AUTH=pw]";
-    expect(await run("silent", keys(1, login), 1)).toContain("which is in dump.rdb");
-    await run("silent", keys(2, ", command: redis-server --dir /data --loglevel warning --requirepass pw"), 0);
-    expect(client("get", "order")).toBe("7");
-  });
-
-  test("the flag ends the wait for a sound Redis that shows nothing", async () => {
-    const { keys, client } = addLockedImages("held", "--loglevel warning");
-    await run("held", keys(0), 0);
-    client("set", "order", "7");
-    expect(await run("held", keys(2), 1)).toContain("does not show whether it has loaded its snapshot");
-    await run("held", keys(2), 0, "-allow unused-volume");
-    expect(client("get", "order")).toBe("7");
-  });
-
-  test("a release waits for a Redis that is slow to say which file it has loaded", async () => {
-    const slowClient = "mkdir -p /slow; printf '#!/bin/sh\\nsleep 9' >/slow/redis-cli; chmod +x /slow/redis-cli";
-    for (const tag of [0, 1])
-      addImage(
-        "redis",
-        `slow:${tag}`,
-        `${slowClient}; exec redis-server --dir /data --dbfilename ${tag}.rdb`,
-        "ENV PATH=/slow:/usr/local/bin:/usr/bin:/bin",
-      );
-    await run("slow", 'image: "slow:0", volumes: ["data:/data"]', 0);
-    expect(await run("slow", 'image: "slow:1", volumes: ["data:/data"]', 1)).toContain("which is in 0.rdb");
   });
 
   test("a cache runs anywhere, moved files are followed, and a move while it runs is only reported", async () => {

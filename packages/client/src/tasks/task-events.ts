@@ -1,6 +1,6 @@
 import type { ExitResult } from "@steppe/drivers";
 import { type Clock, formatDuration, nowNs } from "@steppe/shared";
-import { EVICTION_EVENT, SHUTDOWN_DELAY_EVENT, type TaskEvent } from "@steppe/structs";
+import { DATABASE_WAIT_EVENT, EVICTION_EVENT, SHUTDOWN_DELAY_EVENT, type TaskEvent } from "@steppe/structs";
 
 import type { StopCause } from "./task-order.js";
 
@@ -63,7 +63,7 @@ export const waitingForVolume = (volume: string, holder: string): EventDraft => 
 };
 
 export const waitingForDatabase = (message: string): EventDraft => ({
-  Type: "Waiting for Database",
+  Type: DATABASE_WAIT_EVENT,
   Message: message,
   DisplayMessage: message,
 });

@@ -1,5 +1,11 @@
 // Nodes check where a database server really has its files. A release reads their findings, and passes `-allow` on.
-import { type AllocListStub, type DatabaseFault, databaseFaultsOf, type Job } from "@steppe/structs";
+import {
+  type AllocListStub,
+  DATABASE_WAIT_EVENT,
+  type DatabaseFault,
+  databaseFaultsOf,
+  type Job,
+} from "@steppe/structs";
 
 import { copiesOf, isHealthy, statesOf } from "./copies.js";
 import { namesOf } from "./groups.js";
@@ -20,7 +26,7 @@ export const hasStoppedDatabase = (main: ObservedJob, { TaskGroups, Version }: J
 export const databaseWaitOf = (allocation: AllocListStub): string | undefined =>
   statesOf(allocation)
     .flatMap(({ Events }) => (isHealthy(allocation) ? [] : (Events ?? [])))
-    .findLast(({ Type }) => Type === "Waiting for Database")?.DisplayMessage;
+    .findLast(({ Type }) => Type === DATABASE_WAIT_EVENT)?.DisplayMessage;
 
 /** Its server has only run in another directory, so an older image can still read the data. */
 export const hasLeftDataAlone = (allocation: AllocListStub): boolean =>

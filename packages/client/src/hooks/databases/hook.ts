@@ -65,6 +65,8 @@ interface Run {
   readonly task: TaskView;
   readonly handle: TaskHandle;
   readonly startedAt: string;
+  /** See `Place`. */
+  readonly definition: string;
   pid?: number | undefined;
   /** An initialization was seen, so a server will follow. */
   hasInitialized?: boolean;
@@ -73,6 +75,8 @@ interface Run {
   /** Its age when a server was first seen. */
   firstSeenMs?: number;
   redis?: Promise<RedisSettings>;
+  /** The last look could not tell whether a Redis has its data. A look that fails does not change that. */
+  isUnproven?: boolean;
   /** The file that a Redis should have loaded. */
   skippedFile?: string | undefined;
   /** The products whose servers were left running. They may have taken writes since. */
@@ -113,17 +117,14 @@ class DatabaseWatch implements TaskHook {
     return this.context.task.Config?.["like_compose"] === true;
   }
 
-  get #definition(): string {
-    const { Config, Env, Templates } = this.context.task;
-    return createHash("sha256")
-      .update(JSON.stringify([Config, Env, Templates]))
-      .digest("hex");
-  }
-
   noticeStart(): void {
     const task = this.owner.tasks.get(this.context.task.Name);
     if (!task?.handle || task.handle === this.#run?.handle) return;
-    this.#run = { task, handle: task.handle, startedAt: task.state.StartedAt ?? "", passed: new Set() };
+    const { Config, Env, Templates } = this.context.task;
+    const definition = createHash("sha256")
+      .update(JSON.stringify([Config, Env, Templates]))
+      .digest("hex");
+    this.#run = { task, handle: task.handle, startedAt: task.state.StartedAt ?? "", definition, passed: new Set() };
     this.context.ensureAgain(this);
   }
 
@@ -149,7 +150,7 @@ class DatabaseWatch implements TaskHook {
       // A full disk or a silent engine must not keep a database from running.
       const fields = { allocation: owner.allocation.ID, error: errorMessage(error) };
       this.node.logger.warn("cannot check a database's directory", fields);
-      this.#setUndecided(false);
+      this.#setUndecided(this.#run?.isUnproven === true);
     }
   }
 
@@ -185,7 +186,7 @@ class DatabaseWatch implements TaskHook {
 
   /** Stops, reports or accepts the servers. Returns whether the task's health must wait. */
   async #act(run: Run, look: Look, ageMs: number): Promise<boolean> {
-    const isUnproven = await this.#checkRedis(run, look);
+    const isUnproven = (run.isUnproven = await this.#checkRedis(run, look));
     const verdict = await this.#judge(run, look, ageMs);
     if (run.handle !== run.task.handle) return false;
     if (look.isServing) await this.#report(run, look, verdict);
@@ -266,7 +267,7 @@ class DatabaseWatch implements TaskHook {
       const skipped = old && (await this.#findSkipped(run, look, server, old));
       if (skipped?.isCertain) run.skippedFile = skipped.file;
       // A revert returns to the definition that has written the file.
-      else if (old && skipped && old.definition !== this.#definition) unproven.set(old, skipped.file);
+      else if (old && skipped && old.definition !== run.definition) unproven.set(old, skipped.file);
     }
     if (unproven.size === 0) return false;
     const places = look.known.map((old) => ({ ...old, snapshot: unproven.get(old) ?? old.snapshot }));
@@ -277,20 +278,16 @@ class DatabaseWatch implements TaskHook {
 
   async #findSkipped(run: Run, look: Look, server: LocatedServer, old: Place): Promise<Skipped | undefined> {
     const { context } = this;
-    const count = (isCounted: (place: Place) => boolean): number =>
-      Math.max(
-        look.known.filter(isCounted).length,
-        look.servers.filter(({ place }) => place && isCounted(place)).length,
-      );
+    const count = (places: readonly (Place | undefined)[]): number =>
+      places.filter((one) => isSamePlace(old, one)).length;
+    const servers = Math.max(count(look.known), count(look.servers.map(({ place }) => place)));
     // The client reaches only the server on the default port.
     const isOnlyRedis = look.servers.every((one) => one === server || one.product !== "redis");
     const ask = (): Promise<RedisSettings> | undefined => (isOnlyRedis ? settingsOf(run, context) : undefined);
     const startMs = this.#preparedMs ?? Date.parse(run.startedAt);
     // A server that is busy at this moment has proven nothing.
     if (server.log === undefined) return old.snapshot ? { file: old.snapshot, isCertain: false } : undefined;
-    const skipped = await findSkipped(server, old, { startMs, context, ask });
-    // In a shared directory, the file may belong to the other server.
-    return skipped && count((place) => isSamePlace(old, place)) > 1 ? { ...skipped, isCertain: false } : skipped;
+    return await findSkipped(server, old, { startMs, servers, context, ask });
   }
 
   /** Whether a Redis has yet to show which file it loads. One that is busy for long has loaded something. */
@@ -300,7 +297,7 @@ class DatabaseWatch implements TaskHook {
     return ageMs - (run.firstSeenMs ??= ageMs) < SERVER_PATIENCE_MS;
   }
 
-  async #report(run: Run, { known, isDedicated }: Look, verdict: Verdict | undefined): Promise<void> {
+  async #report(run: Run, { known, isDedicated, hasOnlyRedis }: Look, verdict: Verdict | undefined): Promise<void> {
     const { task, handle } = run;
     const { ID, Job } = this.owner.allocation;
     const hasUsedPlace = known.some(({ user }) => user?.allocation === ID);
@@ -308,7 +305,7 @@ class DatabaseWatch implements TaskHook {
       ...verdict,
       Message: verdict.Message.replace(/\p{C}/gu, "?").slice(0, MESSAGE_CHARACTERS_MAX),
       JobVersion: Job.Version,
-      MayHaveUsedData: !isDedicated || hasUsedPlace,
+      MayHaveUsedData: !(isDedicated || hasOnlyRedis) || hasUsedPlace,
     };
     if (!isDeepStrictEqual(fault, task.state.DatabaseFault)) task.setDatabaseFault(fault);
     // At an ordinary stop, Redis would overwrite the snapshot with its empty data.
@@ -317,7 +314,7 @@ class DatabaseWatch implements TaskHook {
   }
 
   /** Unless the servers' places are accepted, they replace no others, and only the use of known ones is recorded. */
-  async #remember({ startedAt }: Run, { servers, known }: Look, isAccepted: boolean): Promise<void> {
+  async #remember({ startedAt, definition }: Run, { servers, known }: Look, isAccepted: boolean): Promise<void> {
     if (servers.length === 0) return;
     const { ID, Job } = this.owner.allocation;
     const user = { allocation: ID, startedAt: isAccepted ? startedAt : "", jobIndex: Job.JobModifyIndex };
@@ -327,17 +324,16 @@ class DatabaseWatch implements TaskHook {
     const isReplaced = (old: Place): boolean =>
       servers.some(({ product, place }) => (isAccepted ? product === old.product : isSamePlace(old, place)));
     // A server that has exited before another of its product must not count as moved when it starts first.
-    const exited = known.filter(
-      (old) => isReplaced(old) && !used.some((place) => isSamePlace(old, place)) && old.user?.startedAt === startedAt,
-    );
+    const ofRun = known.filter((old) => old.user?.startedAt === startedAt);
+    const exited = ofRun.filter((old) => isReplaced(old) && !used.some((place) => isSamePlace(old, place)));
     await this.#record.write([
-      ...(servers.length < known.filter((old) => old.user?.startedAt === startedAt).length ? exited : []),
+      ...(servers.length < ofRun.length ? exited : []),
       ...known.filter((old) => !isReplaced(old)),
       ...used.map((place) => ({
         ...place,
         log: place.log ?? known.find((old) => isSamePlace(old, place))?.log,
         user,
-        definition: this.#definition,
+        definition,
       })),
     ]);
   }

@@ -63,34 +63,39 @@ function passwordIn(words: string, variables: Readonly<Record<string, string>>):
 
 interface Start {
   readonly startMs: number;
+  /** How many servers use the directory, or have used it. */
+  readonly servers: number;
   readonly context: TaskContext;
   readonly ask: () => Promise<RedisSettings> | undefined;
 }
 
 /** Compares a server that has just started with the one that had used `old`. */
 export async function findSkipped(server: Server, old: Place, start: Start): Promise<Skipped | undefined> {
-  const certainly = (file: string | undefined): Skipped | undefined => (file ? { file, isCertain: true } : undefined);
+  // In a shared directory, a file may belong to the other server.
+  const isAlone = start.servers <= 1;
+  const skipped = (file: string | undefined): Skipped | undefined => (file ? { file, isCertain: isAlone } : undefined);
   if (server.log) {
     // Redis 7 moves the single log of an older version into a directory.
     const isSameLog = old.log === server.log || old.log === posix.basename(server.log);
     if (old.log === undefined || isSameLog) return undefined;
-    return certainly(old.log || (await snapshotsOf(server))[0]?.name);
+    return skipped(old.log || (await snapshotsOf(server))[0]?.name);
   }
   const { savesSnapshots, snapshotName } = (await start.ask()) ?? {};
   if (savesSnapshots === false) return undefined;
   const all = await snapshotsOf(server, snapshotName);
   // A server that saves does so when it stops, so older files are copies. Another service may write there too.
-  const recent = all.filter(({ name, mtimeMs }) =>
-    old.snapshot === undefined ? mtimeMs >= Date.parse(old.user?.startedAt ?? "") : name === old.snapshot,
-  );
-  if (old.log && recent.length === 0) return certainly(old.log);
+  const written = all.filter(({ mtimeMs }) => mtimeMs >= Date.parse(old.user?.startedAt ?? ""));
+  const recent = old.snapshot === undefined ? written : all.filter(({ name }) => name === old.snapshot);
+  if (old.log && recent.length === 0) return skipped(old.log);
   const candidates = recent.length > 0 ? recent : all;
   // A file that was written since the start is this server's own, or that of another service.
-  const file = candidates.find(({ mtimeMs }) => mtimeMs < start.startMs)?.name;
+  const isEarlier = ({ mtimeMs }: Snapshot): boolean => mtimeMs < start.startMs;
+  const file = (candidates.find(isEarlier) ?? (isAlone ? undefined : candidates[0]))?.name;
   if (file === undefined || candidates.some(({ name }) => name === snapshotName)) return undefined;
   const hasLoaded = snapshotName === undefined && (await reportsLoading(server, start.context));
   const isUsed = ({ atimeMs }: Snapshot): boolean => all.length === 1 || atimeMs >= start.startMs;
   if (hasLoaded && candidates.some(isUsed)) return undefined;
+  if (!isAlone) return { file, isCertain: hasLoaded === false && written.filter(isEarlier).length >= start.servers };
   const unread = await Promise.all(candidates.map((snapshot) => isUnread(server, snapshot)));
   return { file, isCertain: hasLoaded === false || unread.every(Boolean) };
 }

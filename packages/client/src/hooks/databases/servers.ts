@@ -51,6 +51,8 @@ export interface Container {
   readonly hasScript: boolean;
   /** It runs one server, and no application beside it. */
   readonly isDedicated: boolean;
+  /** It runs nothing but Redis servers, which convert no files when they start. */
+  readonly hasOnlyRedis: boolean;
   /** False for the temporary server of an entrypoint, which others cannot reach. */
   readonly isServing: boolean;
 }
@@ -71,11 +73,13 @@ export async function inspectContainer(root: number): Promise<Container> {
       pids.push(...(await childrenOf(pid)).slice(0, PROCESSES_MAX - pids.length));
     }
   }
+  const hasApplication = others.some((name) => !WRAPPER.test(name));
   return {
     servers,
     isInitializing: others.some((name) => INITIALIZER.test(name) || PRODUCTS["mysql"]?.program.test(name)),
     hasScript: others.some((name) => SCRIPT.test(name)),
-    isDedicated: servers.length === 1 && others.every((name) => WRAPPER.test(name)),
+    isDedicated: servers.length === 1 && !hasApplication,
+    hasOnlyRedis: !hasApplication && servers.every(({ product }) => product === "redis"),
     isServing: servers.length > 0 && (others.length === 0 || (await isReachable(root))),
   };
 }

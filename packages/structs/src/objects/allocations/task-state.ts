@@ -91,6 +91,9 @@ export interface TaskState extends Static<typeof TaskStateSchema> {}
 /** The type of the event with which a task's `shutdown_delay` begins. */
 export const SHUTDOWN_DELAY_EVENT = "Waiting for shutdown delay";
 
+/** The node withholds a task's health until it has seen the database on its data. */
+export const DATABASE_WAIT_EVENT = "Waiting for Database";
+
 /** The restarts of all tasks of an allocation. */
 export const restartsOf = (allocation: {
   readonly TaskStates?: Readonly<Record<string, Pick<TaskState, "Restarts"> | null>> | null | undefined;
