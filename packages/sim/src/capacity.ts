@@ -20,7 +20,8 @@ export function overcommitments(
   const found: string[] = [];
   for (const { ID, NodeResources: has } of nodes) {
     const resources = (byNode.get(ID) ?? []).map(({ AllocatedResources }) => AllocatedResources);
-    const tasks = resources.flatMap(({ Tasks, TaskLifecycles }) =>
+    const tasks = resources.flatMap(({ Tasks }) => Object.values(Tasks ?? {}));
+    const concurrent = resources.flatMap(({ Tasks, TaskLifecycles }) =>
       Object.entries(Tasks ?? {}).flatMap(([name, task]) => {
         const lifecycle = TaskLifecycles?.[name];
         return lifecycle && !lifecycle.Sidecar && lifecycle.Hook !== "poststart" ? [] : task;
@@ -37,12 +38,12 @@ export function overcommitments(
     atMost(
       "MHz",
       has?.Cpu?.CpuShares,
-      tasks.map(({ Cpu }) => Cpu.CpuShares),
+      concurrent.map(({ Cpu }) => Cpu.CpuShares),
     );
     atMost(
       "MB of memory",
       has?.Memory?.MemoryMB,
-      tasks.map(({ Memory }) => Memory.MemoryMB),
+      concurrent.map(({ Memory }) => Memory.MemoryMB),
     );
     atMost(
       "MB of disk",
