@@ -1,4 +1,4 @@
-import { zonedTime } from "./time-zone.js";
+import { type ZonedTime, zonedTime } from "./time-zone.js";
 
 /** A parsed cron expression. Each field holds the values that match. */
 export interface CronSchedule {
@@ -72,9 +72,9 @@ export function parseCron(text: string, isStored = false): CronSchedule {
 }
 
 /**
- * Returns the first matching time after `afterMs` in a time zone, or undefined if there is none until 2099. A time that
- * a clock change skips does not fire that day. A time that occurs twice fires the first time only, unless the schedule
- * is an interval (`repeats`).
+ * Returns the first matching time after `afterMs` in a time zone, or undefined if there is none until 2099. Unless the
+ * schedule is an interval (`repeats`), a time that a clock change skips fires at that change, and a time that occurs
+ * twice fires the first time only.
  */
 export function nextCron(schedule: CronSchedule, afterMs: number, timeZone = "UTC"): number | undefined {
   const zone = zonedTime(timeZone);
@@ -87,14 +87,20 @@ export function nextCron(schedule: CronSchedule, afterMs: number, timeZone = "UT
   for (const localMs of localTimes(schedule, startMs)) {
     // No remaining wall-clock time can be earlier than `next`.
     if (next !== undefined && localMs - offsetMs >= next) return next;
-    const times = zone.toUtcTimesMs(localMs).slice(0, schedule.repeats ? 2 : 1);
+    const times = schedule.repeats ? zone.toUtcTimesMs(localMs) : [firstTimeFrom(zone, localMs)];
     for (const atMs of times) if (atMs > afterMs && atMs < (next ?? Infinity)) next = atMs;
     if (next !== undefined && backMs === 0) return next;
   }
   return next;
 }
 
+const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;
+
+/** The first moment at which the zone's clocks show this time or a later one. */
+function firstTimeFrom(zone: ZonedTime, localMs: number): number {
+  return zone.toUtcTimesMs(localMs)[0] ?? firstTimeFrom(zone, localMs - (localMs % MINUTE_MS) + MINUTE_MS);
+}
 
 /** Yields the matching wall-clock times in order, starting at `fromMs`. */
 function* localTimes(schedule: CronSchedule, fromMs: number): Generator<number> {

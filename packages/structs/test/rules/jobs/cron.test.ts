@@ -70,9 +70,10 @@ describe("time zones", () => {
     expect(after("30 0 * * *", "2026-01-01T00:00:00Z", "Asia/Kolkata")).toBe("2026-01-01T19:00:00Z");
   });
 
-  test("in the hour that spring leaves out nothing is due that day", () => {
+  test("a fixed time in the hour that spring leaves out is due once, when the clocks change", () => {
     // 2026-03-08 in New York: 02:00 is 03:00.
-    expect(after("30 2 * * *", "2026-03-07T12:00:00Z", "America/New_York")).toBe("2026-03-09T06:30:00Z");
+    expect(after("30 2 * * *", "2026-03-07T12:00:00Z", "America/New_York")).toBe("2026-03-08T07:00:00Z");
+    expect(after("30 2 * * *", "2026-03-08T07:00:00Z", "America/New_York")).toBe("2026-03-09T06:30:00Z");
     expect(after("30 * * * *", "2026-03-08T06:30:00Z", "America/New_York")).toBe("2026-03-08T07:30:00Z");
   });
 
