@@ -281,8 +281,10 @@ class DatabaseWatch implements TaskHook {
     const count = (places: readonly (Place | undefined)[]): number =>
       places.filter((one) => isSamePlace(old, one)).length;
     const servers = Math.max(count(look.known), count(look.servers.map(({ place }) => place)));
-    // The client reaches only the server on the default port.
-    const isOnlyRedis = look.servers.every((one) => one === server || one.product !== "redis");
+    // The client reaches only the server on the default port, which may have started since this look.
+    const isOnlyRedis = [look.servers, look.known.filter(({ user }) => user)].every(
+      (all) => all.filter(({ product }) => product === "redis").length <= 1,
+    );
     const ask = (): Promise<RedisSettings> | undefined => (isOnlyRedis ? settingsOf(run, context) : undefined);
     const startMs = this.#preparedMs ?? Date.parse(run.startedAt);
     // A server that is busy at this moment has proven nothing.
