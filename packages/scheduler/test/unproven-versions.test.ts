@@ -308,3 +308,12 @@ test("a new count does not spread a rejected release whose only copy has become 
   cluster.becomeHealthy();
   expect(cluster.releases()).toBe("aa");
 });
+
+test("a stop and a start do not promote a system job's canary that has replaced the last old copy", () => {
+  const cluster = new Cluster({ type: "system", count: 1, group: CANARY }, 1);
+  cluster.release("b");
+  cluster.forgetEndedAllocations();
+  expect(cluster.releases()).toBe("b");
+  cluster.stopAndStart();
+  expect(cluster.releases()).toBe("a");
+});

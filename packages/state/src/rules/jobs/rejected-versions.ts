@@ -154,15 +154,11 @@ function versionsBeforeCanaries(txn: Txn, job: Job): Map<string, Job> {
   return versions;
 }
 
-/** Whether a version has failed in a group without storage, before a copy became healthy or before its promotion. */
+/** Whether a version of a group without storage lacks its promotion, or has failed before a copy became healthy. */
 function hasLeftNothing(job: Job, { Status, TaskGroups }: Deployment, name: string): boolean {
   const [group, state] = [findGroup(job, name), TaskGroups[name]];
-  if (!group || Status !== DeploymentStatus.failed) return false;
-  return (
-    (state?.HealthyAllocs === 0 || lacksPromotion(state)) &&
-    !keepsFiles(job, group) &&
-    writtenPlaces(group).length === 0
-  );
+  if (!group || keepsFiles(job, group) || writtenPlaces(group).length > 0) return false;
+  return lacksPromotion(state) || (Status === DeploymentStatus.failed && state?.HealthyAllocs === 0);
 }
 
 /** An update in place, such as a new count, gives the copies of the approved version a later number. */
