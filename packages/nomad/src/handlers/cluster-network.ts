@@ -1,3 +1,4 @@
+import { restoredAt } from "@steppe/peers";
 import { jobKey, type ReadView, type StateStore } from "@steppe/state";
 import {
   EVERY_NODE_SCOPE,
@@ -34,10 +35,11 @@ export const clusterNetworkHandlers = {
     const namespaces = (request.query.get("namespaces") ?? "").split(",").filter(Boolean);
     const scopes = new Set([EVERY_NODE_SCOPE, ...namespaces]);
     const indexes = [...scopes].map((scope) => view.get("clusterNetworkScopes", scope)?.ModifyIndex ?? 1);
-    const index = indexes.reduce((highest, one) => Math.max(highest, one));
+    const index = indexes.reduce((highest, one) => Math.max(highest, one), restoredAt(view));
     const seenIndex = request.query.integer("index") ?? 0;
-    // A restored state can lack what the node has seen, without any change to show for it.
-    const canContinue = seenIndex > 0 && seenIndex <= view.index && view.get("clusterNetwork", NETWORK_KEYS.range);
+    // A restored state can differ from what the node has seen, without any change to show for it.
+    const isSameHistory = seenIndex >= restoredAt(view) && seenIndex <= view.index;
+    const canContinue = seenIndex > 0 && isSameHistory && view.get("clusterNetwork", NETWORK_KEYS.range);
     const keys = canContinue ? (index <= seenIndex ? [] : changedKeys(state, seenIndex, scopes)) : undefined;
     return { data: keys ? changedEntries(view, keys) : allEntries(view, namespaces), index };
   },

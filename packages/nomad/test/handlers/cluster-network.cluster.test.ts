@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from "@jest/globals";
-import { LOG_VERSIONS_KEY } from "@steppe/peers";
+import { LOG_VERSIONS_KEY, ORIGIN_KEY } from "@steppe/peers";
 import { SERVER_SETTINGS } from "@steppe/server-context";
 import { jobKey, LOG_VERSION } from "@steppe/state";
 import { type GroupEntry, NETWORK_ATTRIBUTES, NETWORK_KEYS, NODE_FEATURES, rangeContains } from "@steppe/structs";
@@ -87,6 +87,18 @@ beforeEach(async () => {
 });
 
 afterEach(() => runner?.stop());
+
+test("a node gets all entries again after a restore, which changes them without a new index in their rows", async () => {
+  await run("shop", [group("g")]);
+  const after = ({ Index }) => read(`namespaces=default&index=${Index}&wait=1ms`);
+  const before = await after({ Index: 0 });
+  server.apply("metaSet", { key: ORIGIN_KEY, value: "another cluster" });
+  const restored = await after(before);
+  expect(restored).toMatchObject({ IsComplete: true, Entries: before.Entries });
+  await addNode(2);
+  await caughtUp();
+  expect(await after(restored)).toMatchObject({ IsComplete: false, Entries: [{ NodeID: nodeId(2) }] });
+});
 
 describe("addresses", () => {
   test("nothing is stored or announced before a job uses the network", async () => {
