@@ -4,9 +4,10 @@ import { request } from "node:http";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 
-import { afterAll, beforeAll, expect, test } from "@jest/globals";
+import { afterAll, beforeAll, expect, jest, test } from "@jest/globals";
 import { type Cluster, createCluster } from "@steppe/testing";
 
+import { BlobFiles } from "../../../packages/server-context/src/images/blob-files.js";
 import { digestOf, imageOf, layerOf, type TestImage } from "../../support/images/archives.js";
 import { jsonOf, until } from "../../support/until.js";
 
@@ -136,4 +137,23 @@ test("a restored snapshot finds the files of an image that was collected since, 
   expect(await push(IMAGE)).toEqual([]);
   await json("DELETE", "job/web?purge=true");
   await afterTime(() => files().flat().length === 0);
+});
+
+test("a server whose disk is full passes an upload on, also after one that was broken off", async () => {
+  const room = jest.spyOn(BlobFiles.prototype, "hasRoom").mockImplementation(async function () {
+    return this.options.directory !== directories[0];
+  });
+  const headers = { "x-nomad-token": cluster.token, connection: "close" };
+  const urlOf = (bytes: Buffer): string => `${cluster.servers[0].address}/v1/${pathOf(IMAGE, bytes)}`;
+  await json("PUT", "images/push", IMAGE.push);
+  const upload = request(urlOf(IMAGE.layers[0]), { method: "PUT", headers });
+  upload.on("error", () => undefined).write(gzipSync(IMAGE.layers[0]).subarray(0, 1_000_000));
+  await until(() => files().flat().length === 1);
+  upload.destroy();
+  await until(() => files().flat().length === 0);
+  for (const bytes of IMAGE.files.values())
+    expect(await (await fetch(urlOf(bytes), { method: "PUT", headers, body: gzipSync(bytes) })).text()).toBe("");
+  expect(await push(IMAGE)).toEqual([]);
+  expect(files().map(({ length }) => length)).toEqual([0, 3, 3]);
+  room.mockRestore();
 });

@@ -21,9 +21,17 @@ import type { AgentParts } from "../parts.js";
 import { openRestic } from "./backup.js";
 import type { PeerChannel } from "./problems.js";
 
-const PATHS = { holdings: "/images/holdings", copy: "/images/copy", read: "/images/read" };
+const PATHS = {
+  holdings: "/images/holdings",
+  copy: "/images/copy",
+  read: "/images/read",
+  takeOver: "/images/take-over",
+  offer: "/images/offer",
+};
 /** Until the response begins. A server responds to a request to copy after some seconds, also while it copies. */
 const TIMEOUT_MS = 15_000;
+/** An upload that stalls ends much sooner. */
+const UPLOAD_TIMEOUT_MS = 6 * 3_600_000;
 const CHECK_INTERVAL_MS = 2000;
 /** A file that is lost is looked for in every pass, which must not run restic each time. */
 const LISTING_MS = 5 * 60_000;
@@ -47,6 +55,7 @@ export class ServerImages {
       serverName: configuration.name,
       space: () => this.#space(),
       state,
+      serverId: () => context().config.id,
       catchUp: () => context().raft.readIndex(),
       servers: () => this.#servers(),
       backupsOf: (key, signal) => this.#backupsOf(key, signal),
@@ -64,6 +73,11 @@ export class ServerImages {
     );
     routes.set(PATHS.copy, async (image) => respond(JSON.stringify(await store.copy(String(image)))));
     routes.set(PATHS.read, async (key) => respond(await store.readOwn(checked(key))));
+    routes.set(PATHS.offer, async (ticket) => respond(await store.readOffer(String(ticket))));
+    routes.set(PATHS.takeOver, async (body) => {
+      const offer = body as Parameters<ImageHolder["takeOver"]>[0];
+      return respond(JSON.stringify(await store.takeOver({ ...offer, key: checked(offer.key) })));
+    });
   }
 
   /** Returns the function that stops it. */
@@ -110,6 +124,9 @@ export class ServerImages {
       holdings: (keys) => json<string[]>(PATHS.holdings, keys),
       copy: (image) => json<CopyStatus>(PATHS.copy, image),
       readOwn: (key) => this.#call(id, PATHS.read, key) as Promise<Readable>,
+      // A server that is silent fails the first call soon, so that another one is tried.
+      takeOver: (offer) => json(PATHS.holdings, []).then(() => json<CopyStatus>(PATHS.takeOver, offer)),
+      readOffer: (ticket) => this.#call(id, PATHS.offer, ticket) as Promise<Readable>,
     };
   }
 
@@ -119,7 +136,11 @@ export class ServerImages {
       .find((each) => each.id === id);
     if (member?.status !== "alive") throw new Error("it does not respond");
     const late = new AbortController();
-    const timer = this.parts.wireClock.after(TIMEOUT_MS, () => late.abort(), BACKGROUND);
+    const timer = this.parts.wireClock.after(
+      path === PATHS.takeOver ? UPLOAD_TIMEOUT_MS : TIMEOUT_MS,
+      () => late.abort(),
+      BACKGROUND,
+    );
     const call = this.peers.transport.call(raftIdOf(id), peerRequest(path, request), late.signal);
     const { status, body } = await call.finally(() => timer.clear());
     if (body instanceof Readable) return body;

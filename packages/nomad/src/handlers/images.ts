@@ -82,7 +82,7 @@ export const imageStoreHandlers = {
     const key = keyOf(findImage(context.state, namespace, params.digest), request);
     const body = source.bodyStream ?? Readable.from(source.body === undefined ? [] : [source.body]);
     try {
-      await storeOf(context).write(key, () => {
+      await storeOf(context).receive(key, () => {
         // A pipeline would destroy the request's socket with a failed write, and the client would not see the error.
         const inflated = createGunzip({ chunkSize: MIB / 4 }).on("error", () => undefined);
         finished(body, (error) => error && inflated.destroy(error));

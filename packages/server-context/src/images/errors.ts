@@ -13,6 +13,7 @@ export const errors = defineErrors({
       "and images leave {reserveMB} MB free. Make room on that disk",
     status: 409,
   },
+  uploadInterrupted: { message: "the layer is not stored, and has to be sent again: {reason}", status: 503 },
   noImageMajority: {
     message: "the image is not stored, because {needed} of {count} servers must have it: {reasons}",
     status: 503,

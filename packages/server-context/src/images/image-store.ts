@@ -2,6 +2,7 @@
 //
 // A server says that it has a file only after it has applied the row that names it, and it deletes a file in the same
 // event-loop iteration in which it finds that no row names it. So no file that a push has counted is deleted.
+import { randomUUID } from "node:crypto";
 import { setMaxListeners } from "node:events";
 import { Readable } from "node:stream";
 import { finished } from "node:stream/promises";
@@ -26,6 +27,12 @@ export interface CopyStatus {
   readonly isFull?: boolean;
 }
 
+export interface Offer {
+  readonly key: string;
+  readonly serverId: string;
+  readonly ticket: string;
+}
+
 /** What a server asks of itself and of the others. `image` is the key of a row, and `key` that of a file. */
 export interface ImageHolder {
   /** Those of these files that it has. */
@@ -33,6 +40,10 @@ export interface ImageHolder {
   /** Has it copy the files that it lacks. */
   copy(image: string): Promise<CopyStatus>;
   readOwn(key: string): Promise<Readable>;
+  /** Has it store an upload for which another server has no room. Resolves when that has ended. */
+  takeOver(offer: Offer): Promise<CopyStatus>;
+  /** The upload of an offer, which can be read once. */
+  readOffer(ticket: string): Promise<Readable>;
 }
 
 export interface ImageServer {
@@ -55,6 +66,7 @@ type Source = () => Readable | Promise<Readable>;
 
 export interface ImageStoreOptions extends BlobFilesOptions {
   readonly state: ReadView;
+  readonly serverId: () => string;
   /** Resolves when the state has all that was committed at the time of the call. */
   readonly catchUp: () => Promise<void>;
   /** The region's servers, with this one. */
@@ -69,12 +81,20 @@ export interface ImageStoreOptions extends BlobFilesOptions {
   readonly logger: Logger;
 }
 
+const failedCopy = (error: unknown): CopyStatus => ({
+  isDone: false,
+  error: errorMessage(error),
+  isFull: hasCode(error, "noRoomForImage"),
+});
+
 export class ImageStore implements ImageHolder {
   readonly #files: BlobFiles;
   readonly #stopped = new AbortController();
   readonly #copies = new Map<string, Promise<void>>();
   /** The failures of the copies for pushes, each until it has been reported. */
   readonly #failures = new Map<string, unknown>();
+  /** By ticket. */
+  readonly #offers = new Map<string, Source>();
   #lacked = new Map<string, LackedImage>();
   #unnamedSinceMs = new Map<string, number>();
   readonly #verifiedMs = new Map<string, number>();
@@ -113,7 +133,7 @@ export class ImageStore implements ImageHolder {
     const isDone = await this.#hasAll(image);
     if (isDone) this.#lacked.delete(key);
     if (isDone || failure === undefined) return { isDone };
-    return { isDone, error: errorMessage(failure), isFull: hasCode(failure, "noRoomForImage") };
+    return failedCopy(failure);
   }
 
   readOwn(key: string): Promise<Readable> {
@@ -141,6 +161,56 @@ export class ImageStore implements ImageHolder {
     const { Bytes } = blobOf(key);
     if (!(await this.#files.hasRoom(Bytes))) await this.#deleteUnnamed(Bytes);
     await this.#files.write(key, source, this.#stopped.signal);
+  }
+
+  /** Stores a client's upload, or passes it on to a server that has room. @throws as `write`, `uploadInterrupted` */
+  async receive(key: string, source: Source): Promise<void> {
+    const upload: { stream?: Readable } = {};
+    const open = async (): Promise<Readable> => (upload.stream = await source());
+    try {
+      await this.write(key, open);
+    } catch (error) {
+      if (!hasCode(error, "noRoomForImage")) throw error;
+      const serverId = this.options.serverId();
+      let reason = errorMessage(error);
+      for (const { id, holder } of this.servers()) {
+        if (id === serverId || upload.stream) continue;
+        const status = await this.#offer(holder, { key, serverId, ticket: randomUUID() }, open);
+        if (status.isDone) return;
+        reason = status.error ?? reason;
+      }
+      // A part of the body is gone, so the client has to send it again.
+      throw upload.stream ? errors.uploadInterrupted({ reason }) : error;
+    } finally {
+      upload.stream?.destroy();
+    }
+  }
+
+  async #offer(holder: ImageHolder, offer: Offer, source: Source): Promise<CopyStatus> {
+    this.#offers.set(offer.ticket, source);
+    return await holder
+      .takeOver(offer)
+      .catch(failedCopy)
+      .finally(() => this.#offers.delete(offer.ticket));
+  }
+
+  async takeOver({ key, serverId, ticket }: Offer): Promise<CopyStatus> {
+    try {
+      await this.options.catchUp();
+      const sender = this.servers().find(({ id }) => id === serverId);
+      if (!sender) throw new Error("the sender is no server of this region");
+      await this.write(key, () => sender.holder.readOffer(ticket));
+      return { isDone: true };
+    } catch (error) {
+      return failedCopy(error);
+    }
+  }
+
+  async readOffer(ticket: string): Promise<Readable> {
+    const source = this.#offers.get(ticket);
+    if (!source) throw new Error("the upload has ended");
+    this.#offers.delete(ticket);
+    return await source();
   }
 
   lacked(): LackedImage[] {

@@ -45,6 +45,7 @@ class Server {
       serverName: this.name,
       space: async () => ({ freeBytes: this.isFull ? 1e6 : 1e9, reserveBytes: 1e6 }),
       state: this.state,
+      serverId: () => this.name,
       catchUp: async () => this.catchUp(),
       servers: () => this.region.servers.map((other) => this.#reach(other)),
       backupsOf: async () => [],
@@ -66,7 +67,9 @@ class Server {
       if (other !== this && (this.isCutOff || other.isCutOff)) throw new Error("it does not respond");
       return await this.region.track(other.store[method](argument));
     };
-    const holder = { holdings: call("holdings"), copy: call("copy"), readOwn: call("readOwn") };
+    const holder = Object.fromEntries(
+      ["holdings", "copy", "readOwn", "takeOver", "readOffer"].map((name) => [name, call(name)]),
+    );
     return { id: other.name, name: other.name, isVoter: true, holder };
   }
 
@@ -131,7 +134,7 @@ class Region {
       if (IsComplete) return uploads;
       for (const bytes of Missing.map((digest) => image.files.get(digest))) {
         via.catchUp();
-        await via.store.write(this.keyOf(bytes), () => Readable.from([bytes]));
+        await via.store.receive(this.keyOf(bytes), () => Readable.from([bytes]));
         uploads++;
         await between();
       }
@@ -167,6 +170,20 @@ test("a push needs a majority, says which disk is full, and is continued without
   expect(b.store.lacked()).toMatchObject([{ Error: expect.stringContaining("no room"), IsUnavailable: false }]);
   expect(await buffer(await b.store.read(region.keyOf(IMAGE.config)))).toEqual(IMAGE.config);
   expect(readdirSync(b.directory)).toEqual([]);
+});
+
+test("a server without room passes a push on, which succeeds as long as a majority has room", async () => {
+  const region = new Region();
+  const [a, b, c] = region.servers;
+  a.isFull = b.isFull = c.isFull = true;
+  await expect(region.push(IMAGE, a)).rejects.toThrow("server a has no room");
+  c.isFull = false;
+  await expect(region.push(IMAGE, a)).rejects.toThrow("server b has no room");
+  b.isFull = false;
+  expect(await region.push(IMAGES[1], a)).toBe(3);
+  expect(region.servers.map((server) => server.has(IMAGES[1]))).toEqual([false, true, true]);
+  const wrong = () => Readable.from([layerOf("y")]);
+  await expect(a.store.receive(region.keyOf(layerOf("x")), wrong)).rejects.toThrow("does not match");
 });
 
 test("a damaged file is never served whole, and the next read has another server's", async () => {
