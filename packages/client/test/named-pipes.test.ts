@@ -53,7 +53,8 @@ test.each(["pipe", "large"] as const)("a template replaces local/%s without read
 test("a pipe is neither loaded as an image nor opened as the secrets directory", async () => {
   const { pipe } = await prepare();
   const engine = { stream: ({ body }) => body.toArray() };
-  await expect(loadArchive(engine as never, "docker", pipe, await preparedTask())).rejects.toThrow(
+  const access = { acquire: (_wanted, load) => load() };
+  await expect(loadArchive({ engine, access } as never, "docker", pipe, await preparedTask())).rejects.toThrow(
     "not a regular file",
   );
   await expect(openTaskApi(pipe, {} as never)).rejects.toThrow("ENOTDIR");

@@ -1,10 +1,16 @@
+import { sendLimitedRequest } from "@steppe/api";
 import type { ImageSource, WantedImage } from "@steppe/drivers";
+import { addressesIn } from "@steppe/shared/destinations";
 import type { ImageBlob } from "@steppe/structs";
 
 import type { PoolRequest, ServerPool } from "./server-pool.js";
 
 /** A server that lacks a file first asks the others, and then opens the backups. */
 const IDLE_TIMEOUT_MS = 60_000;
+const isLinkLocal = addressesIn("169.254.0.0/16", "fe80::/10", "fd00:ec2::/32");
+/** A registry can be on the node, but its redirects must not lead to a cloud's metadata. */
+const destinationRule = (address: string): string | undefined =>
+  isLinkLocal(address) ? "a registry cannot have a link-local address" : undefined;
 
 /** Reads stored images from the servers, with the node's secret. */
 export function imagesOfServers(pool: () => ServerPool, nodeId: string): ImageSource {
@@ -16,5 +22,7 @@ export function imagesOfServers(pool: () => ServerPool, nodeId: string): ImageSo
   return {
     blobs: async (image) => (await pool().request<{ Blobs: ImageBlob[] }>(request(image))).data.Blobs,
     read: (image, { Digest }) => pool().stream(request(image, `/blob/${Digest}`)),
+    sendToRegistry: (url, request) =>
+      sendLimitedRequest(url, { ...request, idleTimeoutMs: IDLE_TIMEOUT_MS, destinationRule }),
   };
 }

@@ -24,7 +24,8 @@ export async function startContainerExec(
   containerId: string,
   request: ExecRequest & { readonly user: string },
 ): Promise<ExecProcess> {
-  const { command, tty, user } = request;
+  const { command, tty, user, environment = [] } = request;
+  const Env = [...(tty ? ["TERM=xterm-256color"] : []), ...environment];
   const { Id: id } = await engine.json<{ Id: string }>({
     method: "POST",
     path: `/containers/${containerId}/exec`,
@@ -35,7 +36,7 @@ export async function startContainerExec(
       Tty: tty,
       Cmd: command,
       ...(user !== "" && { User: user }),
-      ...(tty && { Env: ["TERM=xterm-256color"] }),
+      ...(Env.length > 0 && { Env }),
     },
   });
   const path = `/exec/${id}/start`;

@@ -37,6 +37,7 @@ interface HandleOptions {
 
 /** A container that has been started. It may have exited since. */
 export class ContainerHandle implements TaskHandle {
+  readonly takesExecOptions = true;
   readonly state: HandleState;
   readonly address: string;
   readonly hadExited: boolean;
@@ -89,7 +90,7 @@ export class ContainerHandle implements TaskHandle {
 
   exec(request: ExecRequest): Promise<ExecProcess> {
     const { engine, id, user } = this.#options;
-    return startContainerExec(engine, id, { ...request, user });
+    return startContainerExec(engine, id, { ...request, user: request.user ?? user });
   }
 
   /** The image is asked, because a container whose `healthchecks` are disabled no longer has the command. */

@@ -26,6 +26,7 @@ import {
   OWNER_LABEL,
   removeContainer,
 } from "./containers.js";
+import { ImageAccess } from "./image-access.js";
 import { ImageCleaner, type ImageRules } from "./image-cleaner.js";
 import { Images } from "./images.js";
 import { StoredImages } from "./stored-images.js";
@@ -56,6 +57,8 @@ export interface ContainerHostOptions {
   readonly processLimits?: ContainerProcessLimits | undefined;
   readonly cgroups?: ContainerCgroups | undefined;
   readonly imageSource?: ImageSource | undefined;
+  /** Where the node records which namespaces may run an image. Without it that is known only in memory. */
+  readonly stateDirectory?: string | undefined;
   /** When to remove images. Never by default. */
   readonly imageRules?: ImageRules | undefined;
   /** The label value that marks this driver's containers. Other containers on the same engine are never touched. */
@@ -68,6 +71,7 @@ export interface EngineConnection {
   readonly engine: Engine;
   readonly version: EngineVersion;
   readonly images: Images;
+  readonly access: ImageAccess;
   readonly stored: StoredImages;
 }
 
@@ -129,7 +133,7 @@ export class ContainerHost {
 
   /** Returns the first endpoint that responds. Once one has, only that one is used. @throws `engineAbsent` */
   async connect(): Promise<EngineConnection> {
-    const { endpoints, tls, requestTimeoutMs, clock } = this.#options;
+    const { endpoints, tls, requestTimeoutMs, clock, imageSource, stateDirectory } = this.#options;
     const candidates = this.#connection
       ? [this.#connection.engine]
       : endpoints.map((endpoint) => new Engine(endpoint, tls, requestTimeoutMs));
@@ -137,10 +141,12 @@ export class ContainerHost {
     for (const engine of candidates) {
       try {
         const version = await engine.version(PING_TIMEOUT_MS);
+        const access = this.#connection?.access ?? new ImageAccess(engine, clock, stateDirectory);
         this.#connection ??= {
           engine,
-          images: new Images(engine, clock, this.cleaner),
-          stored: new StoredImages(engine, this.#options.imageSource, this.cleaner),
+          access,
+          images: new Images(engine, clock, this.cleaner, access, imageSource),
+          stored: new StoredImages(engine, imageSource, this.cleaner, access),
         };
         return { ...this.#connection, version };
       } catch (error) {

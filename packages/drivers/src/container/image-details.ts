@@ -7,6 +7,7 @@ import { type Engine, engineStatus } from "../engine/engine.js";
 /** The fields of the engine's "Inspect an image" response that the drivers use. Durations are in nanoseconds. */
 export interface ImageDetails {
   readonly Id: string;
+  readonly Architecture?: string;
   readonly Created?: string;
   readonly RootFS?: { readonly Layers?: readonly string[] | null };
   readonly RepoTags?: readonly string[] | null;

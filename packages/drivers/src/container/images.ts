@@ -10,23 +10,18 @@ import { namesRegistry, registryHostOf } from "@steppe/structs";
 import type { ConfigReader } from "../config/config-reader.js";
 import type { TaskConfig } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
+import type { ImageSource, RegistryCredentials } from "../contract/image-source.js";
 import type { Engine } from "../engine/engine.js";
 import { progressFailure, progressLines, type PullProgress } from "../engine/progress.js";
+import type { ImageAccess } from "./image-access.js";
 import type { ImageCleaner } from "./image-cleaner.js";
-import { inspectImage } from "./image-details.js";
-
-/** Credentials for an image registry. Never put them in logs or events. */
-export interface RegistryCredentials {
-  readonly username: string;
-  readonly password: string;
-  readonly email: string;
-  readonly serverAddress: string;
-  /** A token that some registries, such as Azure's, issue in exchange for a password. */
-  readonly identityToken?: string;
-}
+import { type ImageDetails, inspectImage } from "./image-details.js";
+import { proofByRegistry, repositoryOf } from "./registry-proof.js";
 
 export interface ImageRequest {
   readonly image: string;
+  /** Undefined for an image that the node needs itself. */
+  readonly namespace?: string;
   /** The allocation that needs the image. Without it, the image is never removed. */
   readonly allocationId?: string;
   readonly forcePull: boolean;
@@ -35,6 +30,8 @@ export interface ImageRequest {
   /** The timeout between two progress reports. Unlimited by default. */
   readonly activityTimeoutMs?: number;
   readonly credentials: RegistryCredentials | undefined;
+  /** The credentials are the job's or its namespace's, and not the node's. */
+  readonly isPrivate?: boolean;
   /** Called only before a pull. Its login takes the place of `credentials`. */
   readonly storedLogin?: TaskConfig["registryLogin"];
   /** If a pull with credentials fails, retry without them. */
@@ -68,7 +65,13 @@ export class Images {
   readonly #cleaner: ImageCleaner | undefined;
   readonly #pulls = new Map<string, Promise<void>>();
 
-  constructor(engine: Engine, clock: Clock, cleaner?: ImageCleaner) {
+  constructor(
+    engine: Engine,
+    clock: Clock,
+    cleaner: ImageCleaner | undefined,
+    private readonly access: ImageAccess,
+    private readonly source?: ImageSource,
+  ) {
     this.#engine = engine;
     this.#cleaner = cleaner;
     this.#clock = clock;
@@ -84,10 +87,13 @@ export class Images {
     return id;
   }
 
-  /** The ID of the first of `digests` that the engine has. Each is `NAME@DIGEST`, or an image's ID. */
-  async findOneOf(digests: readonly string[], allocationId: string): Promise<string | undefined> {
+  /** The ID of the first of `digests` that the namespace has. Each is `NAME@DIGEST`, or an image's ID. */
+  async findOneOf(
+    digests: readonly string[],
+    { allocationId, namespace }: Pick<TaskConfig, "allocationId" | "namespace">,
+  ): Promise<string | undefined> {
     for (const digest of digests) {
-      const id = (await inspectImage(this.#engine, digest))?.Id;
+      const id = (await this.find({ image: digest, namespace }))?.Id;
       if (id === undefined) continue;
       await this.#cleaner?.use(id, allocationId);
       return id;
@@ -95,10 +101,21 @@ export class Images {
     return undefined;
   }
 
+  /** The engine's image, unless only other namespaces may run it. */
+  async find({
+    image,
+    libpod,
+    namespace,
+  }: Pick<ImageRequest, "image" | "libpod" | "namespace">): Promise<ImageDetails | undefined> {
+    const found = await inspectImage(this.#engine, image, libpod && "/libpod");
+    return found && (namespace === undefined || (await this.access.allows(found, namespace))) ? found : undefined;
+  }
+
   /** Like `ensure`, for the one of `digests` that names a registry's image. */
   async pullOneOf(digests: readonly string[], request: ImageRequest): Promise<string> {
     const image = digests.find((digest) => digest.includes("@"));
     if (image !== undefined) return await this.ensure({ ...request, image, forcePull: false });
+    for (const id of digests) if (await inspectImage(this.#engine, id)) throw foreignImage(request.image);
     const reason = "the node lacks the image that the release has chosen, which is from no registry";
     throw recoverable(errors.imageFailed({ image: request.image, reason }));
   }
@@ -107,17 +124,20 @@ export class Images {
     const { image } = request;
     const { name, tag } = parseReference(image);
     const mutable = tag === "latest" && !request.libpod;
-    const known = await this.#idOf(request);
+    const known = (await this.find(request))?.Id;
     if (known !== undefined && !request.forcePull && !mutable) return known;
+    const present = known ?? (await this.#idOf(request));
+    if (known === undefined && present?.replace("sha256:", "").startsWith(image.replace("sha256:", "")))
+      throw foreignImage(image);
     try {
-      await this.#pullOnce(await withStoredLogin(request), name, tag, known);
+      await this.#pullOnce(await withStoredLogin(request), name, tag, present);
     } catch (error) {
       // A locally built image is in no registry, so use the local copy unless `force_pull` is set.
       if (known === undefined || request.forcePull) throw error;
       request.notify(`${errorMessage(error)}. The image that the node has is used`);
       return known;
     }
-    const id = await this.#idOf(request);
+    const id = (await this.find(request))?.Id;
     if (id === undefined)
       throw recoverable(errors.imageFailed({ image, reason: "the image is missing after the pull" }));
     return id;
@@ -130,16 +150,37 @@ export class Images {
   async #pullOnce(request: ImageRequest, name: string, tag: string, known: string | undefined): Promise<void> {
     const { credentials, libpod } = request;
     // The key has the password too, so that a wrong one of another team cannot fail this pull.
-    const key = JSON.stringify([name, tag, credentials, libpod]);
+    const key = JSON.stringify([name, tag, credentials, libpod, request.namespace]);
     let pull = this.#pulls.get(key);
     if (pull === undefined) {
-      pull = this.#pull(request, name, tag)
-        .then(() => this.#recordPull(request, known))
-        .finally(() => this.#pulls.delete(key));
+      pull = this.#acquire(request, name, tag, known).finally(() => this.#pulls.delete(key));
       this.#pulls.set(key, pull);
     }
     request.notify("Downloading image");
     await Promise.race([pull, aborted(request.signal, request.image)]);
+  }
+
+  async #acquire(request: ImageRequest, name: string, tag: string, known: string | undefined): Promise<void> {
+    const { image, namespace, isPrivate = false, libpod, timeoutMs } = request;
+    let credentials: RegistryCredentials | undefined;
+    const pull = async (): Promise<string[]> => {
+      credentials = await this.#pull(request, name, tag);
+      await this.#recordPull(request, known);
+      return [];
+    };
+    if (namespace === undefined) return void (await pull());
+    const wanted = { namespace, isPrivate, source: repositoryOf(name), references: [image], timeoutMs };
+    const skipsVerification = libpod?.["tlsVerify"] === "false";
+    const pulled = { engine: this.#engine, send: this.source?.sendToRegistry, name, tag, skipsVerification, timeoutMs };
+    await this.access
+      .acquire({ ...wanted, isByDigest: image.includes("@"), api: libpod && "/libpod" }, pull, (...all) =>
+        proofByRegistry({ ...pulled, credentials })(...all),
+      )
+      .catch((error: Error & { code?: string }) => {
+        throw error.code === "imageFailed"
+          ? error
+          : recoverable(errors.imageFailed({ image, reason: withLoginAdvice(error.message, image) }, error));
+      });
   }
 
   /** This is part of the pull, which goes on when its task is killed. `known` is the ID that the name had before. */
@@ -150,7 +191,8 @@ export class Images {
     if (id !== undefined && id !== known) await this.#cleaner.add(id, image, allocationId);
   }
 
-  async #pull(request: ImageRequest, name: string, tag: string): Promise<void> {
+  /** Resolves with the credentials that the registry has accepted. */
+  async #pull(request: ImageRequest, name: string, tag: string): Promise<RegistryCredentials | undefined> {
     const { image, credentials, softFail, timeoutMs, activityTimeoutMs = Infinity } = request;
     // The pull has its own signal: other tasks may be waiting for it when the first one is killed.
     const stop = new AbortController();
@@ -172,10 +214,14 @@ export class Images {
     );
     const target = { request, name, tag, signal: stop.signal, onActivity };
     try {
-      await this.#download(target, credentials).catch(async (error: unknown) => {
-        if (!softFail || !credentials || stop.signal.aborted) throw error;
-        await this.#download(target, undefined);
-      });
+      return await this.#download(target, credentials).then(
+        () => credentials,
+        async (error: unknown) => {
+          if (!softFail || !credentials || stop.signal.aborted) throw error;
+          await this.#download(target, undefined);
+          return undefined;
+        },
+      );
     } catch (error) {
       const cause = (stop.signal.aborted ? stop.signal.reason : error) as Error;
       throw recoverable(errors.imageFailed({ image, reason: withLoginAdvice(cause.message, image) }, error));
@@ -213,10 +259,15 @@ export class Images {
 }
 
 /** A task's own `auth` block comes before the namespace's login. */
-export const storedLoginOf = (reader: ConfigReader, task: TaskConfig): TaskConfig["registryLogin"] =>
+export const rightsOf = (
+  reader: ConfigReader,
+  { namespace, registryLogin }: TaskConfig,
+): Pick<ImageRequest, "namespace" | "isPrivate" | "storedLogin"> =>
   reader.blocks("auth").some((auth) => auth.string("username") || auth.string("password"))
-    ? undefined
-    : task.registryLogin;
+    ? { namespace, isPrivate: true }
+    : { namespace, storedLogin: registryLogin };
+
+const foreignImage = (image: string): Error => errors.imageFailed({ image, reason: "it belongs to another namespace" });
 
 async function withStoredLogin(request: ImageRequest): Promise<ImageRequest> {
   const { image, libpod, storedLogin } = request;
@@ -224,7 +275,11 @@ async function withStoredLogin(request: ImageRequest): Promise<ImageRequest> {
   const login = libpod && !namesRegistry(image) ? undefined : await storedLogin?.(image);
   if (!login) return request;
   const { Username: username, Password: password } = login;
-  return { ...request, credentials: { username, password, email: "", serverAddress: registryOf(image) } };
+  return {
+    ...request,
+    isPrivate: true,
+    credentials: { username, password, email: "", serverAddress: registryOf(image) },
+  };
 }
 
 const REFUSED_PULL =

@@ -13,8 +13,9 @@ import type { TaskConfig } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import type { Engine } from "../engine/engine.js";
 import { progressFailure, progressLines } from "../engine/progress.js";
+import { ARCHIVE_SOURCE, type ImageAccess } from "./image-access.js";
 import { inspectImage, shortName } from "./image-details.js";
-import { type ListedImage, withoutNames } from "./nameless-archive.js";
+import { digestsIn, type ListedImage, withoutNames } from "./nameless-archive.js";
 
 const NAMES_MAX = 1_000;
 /** Tasks of one group often load the same archive at the same time. */
@@ -22,14 +23,20 @@ const writes = new KeyedMutex();
 
 /** Loads an archive without changing a name on the engine. Returns the ID of its first image. @throws `imageFailed` */
 export async function loadArchive(
-  engine: Engine,
+  { engine, access }: { readonly engine: Engine; readonly access: ImageAccess },
   api: "docker" | "libpod",
   file: string,
   task: TaskConfig,
 ): Promise<string> {
   try {
     const listed: ListedImage[] = [];
-    const digests = await sendArchive(engine, api, file, listed, task.abort);
+    let digests: string[] = [];
+    const load = async (): Promise<string[]> => {
+      digests = await sendArchive(engine, api, file, listed, task.abort);
+      return digests.map((digest) => `sha256:${digest}`);
+    };
+    const wanted = { namespace: task.namespace, isPrivate: true, source: ARCHIVE_SOURCE, references: [], timeoutMs: 0 };
+    await access.acquire(wanted, load, () => digestsIn(readDecompressed(file)));
     if (digests[0] === undefined) throw new Error("the engine has reported no image");
     await recordNames(task, listed, digests);
     return `sha256:${digests[0]}`;

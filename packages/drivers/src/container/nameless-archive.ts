@@ -6,6 +6,8 @@ import { json } from "node:stream/consumers";
 
 import type { HeaderData, ReadEntry } from "tar";
 
+import { contentDigest } from "./content-digests.js";
+
 /** An image as its archive lists it. */
 export interface ListedImage {
   readonly names: readonly string[];
@@ -69,14 +71,6 @@ const mayHoldNames = (file: string): boolean => [...LISTS.keys(), "repositories"
  */
 export async function* withoutNames(archive: AsyncIterable<Buffer>, listed: ListedImage[]): AsyncGenerator<Buffer> {
   const items = parse(archive);
-  async function* read(sizeBytes: number): AsyncGenerator<Buffer> {
-    for (let left = sizeBytes; left > 0;) {
-      const chunk: unknown = (await items.next()).value;
-      if (!Buffer.isBuffer(chunk) || chunk.length > left) throw new Error("the archive is truncated or damaged");
-      left -= chunk.length;
-      yield chunk;
-    }
-  }
   const unread = new Map(LISTS);
   for await (const entry of items) {
     // This is the content of an entry that is left out.
@@ -87,14 +81,32 @@ export async function* withoutNames(archive: AsyncIterable<Buffer>, listed: List
     if (rewrite) {
       if (size > LIST_BYTES_MAX) throw new Error(`${file} is larger than ${LIST_BYTES_MAX} bytes`);
       unread.delete(file);
-      const content = Buffer.from(JSON.stringify(rewrite(await json(read(size)), listed)));
+      const content = Buffer.from(JSON.stringify(rewrite(await json(read(items, size)), listed)));
       yield* encode(file, { type: "File", size: content.length }, [content]);
     } else if (mayHoldNames(file) || !/^[ -~]+$/.test(file)) continue;
-    else if (FILE_TYPES.includes(type)) yield* encode(file, { type: "File", size }, read(size));
+    else if (FILE_TYPES.includes(type)) yield* encode(file, { type: "File", size }, read(items, size));
     else if (LINK_TYPES.includes(type)) yield* encode(file, { type, linkpath, size: 0 }, []);
   }
   if (listed.length === 0) throw new Error("the archive lists no image: create it with docker save or podman save");
   yield Buffer.alloc(2 * BLOCK_BYTES);
+}
+
+/** The digests of what the files of an uncompressed archive contain. */
+export async function digestsIn(archive: AsyncIterable<Buffer>): Promise<Set<string>> {
+  const [items, digests] = [parse(archive), new Set<string>()];
+  for await (const entry of items)
+    if (!Buffer.isBuffer(entry) && FILE_TYPES.includes(entry.type))
+      digests.add(await contentDigest(read(items, entry.size)));
+  return digests;
+}
+
+async function* read(items: AsyncGenerator<ReadEntry | Buffer>, sizeBytes: number): AsyncGenerator<Buffer> {
+  for (let left = sizeBytes; left > 0;) {
+    const chunk: unknown = (await items.next()).value;
+    if (!Buffer.isBuffer(chunk) || chunk.length > left) throw new Error("the archive is truncated or damaged");
+    left -= chunk.length;
+    yield chunk;
+  }
 }
 
 async function* encode(

@@ -13,6 +13,7 @@ import type { ImageSource, WantedImage } from "../contract/image-source.js";
 import { errors } from "../contract/errors.js";
 import type { Engine } from "../engine/engine.js";
 import { progressFailure, progressLines } from "../engine/progress.js";
+import { type ImageAccess, markOf } from "./image-access.js";
 import type { ImageCleaner } from "./image-cleaner.js";
 import { inspectImage } from "./image-details.js";
 import { aborted, recoverable } from "./images.js";
@@ -27,19 +28,6 @@ const ENGINE_IDLE_MS = 30 * 60_000;
 
 type ImageUser = Pick<TaskConfig, "namespace" | "allocationId" | "notify" | "abort">;
 
-/** A namespace's name may have characters that a tag may not. */
-const markOf = (namespace: string): string => `:${createHash("sha256").update(namespace).digest("hex").slice(0, 32)}-`;
-
-/** An engine finds any image by its ID, so this refuses one that it has only from the images of other namespaces. */
-export async function requireOwnImage(engine: Engine, id: string, image: string, namespace: string): Promise<void> {
-  const { RepoTags, RepoDigests } = (await inspectImage(engine, id)) ?? {};
-  const names = [...(RepoTags ?? []), ...(RepoDigests ?? [])];
-  const isForeign = (name: string): boolean =>
-    name.startsWith(STORED_IMAGE_PREFIX) && !name.includes(markOf(namespace));
-  if (names.length > 0 && names.every(isForeign))
-    throw errors.imageFailed({ image, reason: "it belongs to another namespace" });
-}
-
 export class StoredImages {
   readonly #loads = new Map<string, Promise<void>>();
 
@@ -47,6 +35,7 @@ export class StoredImages {
     private readonly engine: Engine,
     private readonly source: ImageSource | undefined,
     private readonly cleaner: ImageCleaner | undefined,
+    private readonly access: ImageAccess,
   ) {}
 
   /** Resolves with the ID. An image that the engine has needs no server. @throws `imageFailed` */
@@ -81,6 +70,15 @@ export class StoredImages {
 
   async #load(source: ImageSource, wanted: WantedImage, tag: string): Promise<void> {
     const blobs = await source.blobs(wanted);
+    // The namespace has uploaded each of these files.
+    const owned = blobs.map(({ Digest }) => Digest);
+    const rights = { namespace: wanted.namespace, isPrivate: true, source: "", owned };
+    await this.access.acquire({ ...rights, references: [tag], timeoutMs: ENGINE_IDLE_MS }, () =>
+      this.#transfer(source, wanted, tag, blobs).then(() => []),
+    );
+  }
+
+  async #transfer(source: ImageSource, wanted: WantedImage, tag: string, blobs: readonly ImageBlob[]): Promise<void> {
     // An engine needs no file for a layer that it has. If it refuses such an archive, it gets all layers.
     let skipped = await this.#presentLayers(blobs.slice(1), wanted.namespace);
     for (let failures = 0; ; skipped = 0) {
@@ -101,7 +99,9 @@ export class StoredImages {
     const all = await this.engine.json<{ Id: string; Created: number; RepoTags?: string[] | null }[]>({
       path: "/images/json",
     });
-    const own = all.filter(({ RepoTags }) => RepoTags?.some((tag) => tag.includes(markOf(namespace))));
+    const own = all.filter(({ RepoTags }) =>
+      RepoTags?.some((tag) => tag.startsWith(STORED_IMAGE_PREFIX) && tag.includes(markOf(namespace))),
+    );
     let most = 0;
     for (const { Id } of own.sort((a, b) => b.Created - a.Created).slice(0, COMPARED_IMAGES_MAX)) {
       const present = (await inspectImage(this.engine, Id))?.RootFS?.Layers ?? [];

@@ -165,6 +165,9 @@ export interface ExecRequest {
   /** The program and its arguments. Never empty. */
   readonly command: readonly string[];
   readonly tty: boolean;
+  /** As `NAME=VALUE`. This and `user` need `takesExecOptions`. */
+  readonly environment?: readonly string[];
+  readonly user?: string | undefined;
 }
 
 /** A command that runs inside a task, as with `alloc exec`. */
@@ -203,6 +206,7 @@ export interface TaskHandle {
   storage?(): Promise<TaskStorage>;
   /** Runs a command with the task's user, directories, environment and isolation. Absent if the driver cannot. */
   exec?(request: ExecRequest): Promise<ExecProcess>;
+  readonly takesExecOptions?: boolean;
   /** The command of the HEALTHCHECK of a container's image, if it has one. */
   imageHealthcheck?(): Promise<readonly string[] | undefined>;
   /** The STOPSIGNAL of a container's image, if it has one. */

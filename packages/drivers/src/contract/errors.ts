@@ -30,6 +30,9 @@ export const errors = defineErrors({
   guestSignal: { message: "The qemu driver cannot send signals or commands to a guest", status: 400 },
   mockStartError: { message: "{text}" },
   unknownSignal: { message: 'unknown signal "{signal}"', status: 400 },
+  attachedBefore: {
+    message: "the command was interrupted, and may have done a part of its work. It does not run again",
+  },
   notAttached: { message: "no client has attached, so the task was not started" },
   taskNotRunning: { message: "Task not running", status: 400 },
   noExecInProxy: { message: "a proxy of the mesh runs no commands: choose another task of the group", status: 400 },

@@ -1,4 +1,27 @@
+import type { IncomingHttpHeaders } from "node:http";
+import type { Readable } from "node:stream";
+
 import type { ImageBlob } from "@steppe/structs";
+
+/** Credentials for an image registry. Never put them in logs or events. */
+export interface RegistryCredentials {
+  readonly username: string;
+  readonly password: string;
+  readonly email: string;
+  readonly serverAddress: string;
+  /** A token that some registries, such as Azure's, issue in exchange for a password. */
+  readonly identityToken?: string;
+}
+
+export interface RegistryRequest {
+  readonly method?: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: string;
+  readonly timeoutMs: number;
+  readonly bytesMax: number;
+  readonly redirectsMax: number;
+  readonly tls: { ca?: string[]; cert?: string; key?: string; rejectUnauthorized?: boolean };
+}
 
 export interface WantedImage {
   readonly namespace: string;
@@ -6,10 +29,14 @@ export interface WantedImage {
   readonly allocationId: string;
 }
 
-/** Where a driver gets the images that the cluster stores. */
+/** Where a driver gets the images that the cluster stores, and how it reaches a registry without the engine. */
 export interface ImageSource {
   /** The configuration, and then the layers. */
   blobs(image: WantedImage): Promise<readonly ImageBlob[]>;
   /** The stream fails before its end if the file does not match its digest. */
   read(image: WantedImage, blob: ImageBlob): Promise<AsyncIterable<Buffer>>;
+  readonly sendToRegistry: (
+    url: URL,
+    request: RegistryRequest,
+  ) => Promise<{ status: number; headers: IncomingHttpHeaders; body: Readable }>;
 }

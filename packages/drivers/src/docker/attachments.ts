@@ -1,8 +1,11 @@
 // Tasks with `await_attach` start only when a client is connected to them. So the client gets all of the output, and
 // neither a reboot nor a replacement runs the command a second time.
+import { mkdir } from "node:fs/promises";
+import { dirname } from "node:path";
 import { PassThrough, Readable } from "node:stream";
 
 import { type Clock, inBackground, pause } from "@steppe/shared";
+import { readIfExists, writeDurably } from "@steppe/shared/small-file";
 import { AWAITING_ATTACH, FAILED_ATTACHED_START } from "@steppe/structs";
 
 import { type ContainerStreams, openStreams } from "../container/container-exec.js";
@@ -36,12 +39,16 @@ export class Attachments {
       );
   }
 
-  /** @throws `notAttached`, or what `run` throws */
+  /** @throws `notAttached`, `attachedBefore`, or what `run` throws */
   async start(engine: Engine, task: TaskConfig, tty: boolean, run: Run): Promise<TaskHandle> {
+    const marker = `${task.stateDirectory}.attached`;
+    if ((await readIfExists(marker)) !== undefined) throw errors.attachedBefore();
     const client = await this.#awaitClient(task);
     let streams: ContainerStreams | undefined;
     try {
       const handle = await run(async (id) => {
+        await mkdir(dirname(marker), { recursive: true, mode: 0o711 });
+        await writeDurably(marker, id);
         const path = `/containers/${id}/attach?stream=1&stdin=1&stdout=1&stderr=1`;
         if (!client.detaches) streams = await openStreams(engine, { path }, tty);
       });

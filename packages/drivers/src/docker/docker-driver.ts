@@ -9,6 +9,7 @@ import {
   ContainerHost,
   type ContainerHostOptions,
   type ContainerOptions,
+  type EngineConnection,
   listContainers,
   PING_TIMEOUT_MS,
 } from "../container/container-host.js";
@@ -29,10 +30,9 @@ import {
   findCredentials,
   type ImageRequest,
   type Images,
-  storedLoginOf,
+  rightsOf,
 } from "../container/images.js";
 import { findLoadedImage, loadArchive, loadedImageId } from "../container/loaded-images.js";
-import { requireOwnImage } from "../container/stored-images.js";
 import type {
   Attach,
   Driver,
@@ -133,7 +133,8 @@ export class DockerDriver implements Driver {
     const reader = new ConfigReader(task.config);
     const image = imageOf(reader);
     if (image === "") throw errors.imageMissing({ driver: this.name });
-    const { engine, version, images, stored } = await this.#host.connect();
+    const connection = await this.#host.connect();
+    const { engine, version, images, stored } = connection;
     const { rules, owner } = this.#options;
     // This comes before the check of the mounts, whose sources must not lead out through one of these links.
     await createLinks(reader, task);
@@ -147,14 +148,13 @@ export class DockerDriver implements Driver {
     );
     const Tmpfs = temporaryMounts(reader, isPodman(version));
     await writeHostsFile(reader, task, groupHostname(task));
-    const archived = await imageFromArchive(engine, reader, task);
+    const archived = await imageFromArchive(connection, reader, task);
     if (archived !== undefined) await this.#host.cleaner?.add(archived, "", task.allocationId);
     const loaded = isStoredImage(image) ? await stored.ensure(image, task) : archived;
     const likeCompose = isLikeCompose(task.config);
     const kept = likeCompose ? await findKeptImage(engine, task) : undefined;
     const digests = kept === undefined ? reader.strings("image_digests") : [kept];
     const id = loaded ?? (await this.#ensureImage(images, digests, reader, task));
-    if (loaded === undefined) await requireOwnImage(engine, id, image, task.namespace);
     const HostConfig = { ...(await this.#defaultProcessLimit(engine, version)), ...spec.HostConfig, Tmpfs };
     // `docker ps` and monitoring show the image as it is named here. Podman could resolve a short name differently.
     const isNamed =
@@ -168,7 +168,7 @@ export class DockerDriver implements Driver {
     await copyToVolumes(engine, withImage, task, reader.strings("copy_to_volumes"));
     if (likeCompose) await keepImage(task, id);
     const complete = likeCompose ? await withKeptVolumes(engine, withImage, { reader, task, owner }) : withImage;
-    const imageId = digests.length > 0 && isNamed ? id : undefined;
+    const imageId = isNamed ? id : undefined;
     const options = { ...containerOptions(reader), imageId };
     if (!reader.boolean("await_attach")) return await this.#host.run(engine, complete, task, options);
     const attached = { ...complete, StdinOnce: true };
@@ -267,7 +267,7 @@ export class DockerDriver implements Driver {
     task: TaskConfig,
   ): Promise<string> {
     // A credential helper can need the network too, so it is not run for an image that the engine has.
-    const present = await images.findOneOf(digests, task.allocationId);
+    const present = await images.findOneOf(digests, task);
     if (present !== undefined) return present;
     const image = imageOf(reader);
     const request = {
@@ -275,7 +275,7 @@ export class DockerDriver implements Driver {
       image,
       allocationId: task.allocationId,
       forcePull: reader.boolean("force_pull"),
-      storedLogin: storedLoginOf(reader, task),
+      ...rightsOf(reader, task),
       softFail: reader.boolean("auth_soft_fail"),
       notify: task.notify,
       signal: task.abort,
@@ -313,9 +313,14 @@ function forEngine(spec: ContainerSpec, version: EngineVersion, task: TaskConfig
 }
 
 /** The ID of the task's image, if it is in the archive of `load` or in one that its allocation has loaded before. */
-async function imageFromArchive(engine: Engine, reader: ConfigReader, task: TaskConfig): Promise<string | undefined> {
+async function imageFromArchive(
+  { engine, access }: EngineConnection,
+  reader: ConfigReader,
+  task: TaskConfig,
+): Promise<string | undefined> {
   const archive = reader.string("load");
-  if (archive !== "") await loadArchive(engine, "docker", resolveInside(task.directories.local, archive), task);
+  if (archive !== "")
+    await loadArchive({ engine, access }, "docker", resolveInside(task.directories.local, archive), task);
   if (reader.boolean("force_pull")) return undefined;
   // If the task's own image has just been removed, the start must fail rather than use the node's image of that name.
   return await (archive === "" ? findLoadedImage(engine, task, imageOf(reader)) : loadedImageId(task, imageOf(reader)));

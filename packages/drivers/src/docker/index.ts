@@ -56,6 +56,7 @@ export function createDockerDriver(options: {
     ...connection(setting),
     rules: containerRules(setting),
     imageSource: options.imageSource,
+    stateDirectory: options.stateDirectory,
     cgroups: options.cgroups,
     processLimits: options.processLimits,
     authFile: textOf(setting("auth.config")),

@@ -3,9 +3,8 @@ import { errorMessage } from "@steppe/shared";
 import { type ImagePull, type ImageReport, isStoredImage, registryHostOf } from "@steppe/structs";
 
 import type { EngineConnection } from "../container/container-host.js";
-import { inspectImage, reportOf } from "../container/image-details.js";
+import { reportOf } from "../container/image-details.js";
 import { type ImageRequest, parseReference } from "../container/images.js";
-import { requireOwnImage } from "../container/stored-images.js";
 import { errors } from "../contract/errors.js";
 
 /** No allocation has this ID, so the image counts as unused until one starts with it. */
@@ -13,13 +12,14 @@ const RELEASE = "release";
 
 /** @throws `imageFailed` */
 export async function pullForRelease(
-  { engine, images, stored }: EngineConnection,
+  { images, stored }: EngineConnection,
   { Image: image, Digests: digests, Policy: policy, Login, Namespace: namespace = "" }: ImagePull,
   settings: Pick<ImageRequest, "timeoutMs" | "activityTimeoutMs" | "credentials">,
 ): Promise<ImageReport> {
   const request: ImageRequest = {
     ...settings,
     image,
+    namespace,
     allocationId: RELEASE,
     forcePull: true,
     // The caller chooses the digests, which can name another registry than the one that the login is for.
@@ -29,9 +29,8 @@ export async function pullForRelease(
     signal: new AbortController().signal,
   };
   const report = async (reference: string, more: Partial<ImageReport> = {}): Promise<ImageReport> => {
-    const details = await inspectImage(engine, reference);
+    const details = await images.find({ image: reference, namespace });
     if (!details) throw errors.imageFailed({ image, reason: "the node lacks it, and the pull policy is `never`" });
-    await requireOwnImage(engine, details.Id, image, namespace);
     return { ...reportOf(details, parseReference(image).name), IsPulled: false, Warning: "", ...more };
   };
   if (isStoredImage(image)) {
@@ -44,8 +43,11 @@ export async function pullForRelease(
     return await report(id, { Digest: image, IsPulled: true });
   }
   if (digests.length > 0)
-    return await report((await images.findOneOf(digests, RELEASE)) ?? (await images.pullOneOf(digests, request)));
-  const known = await inspectImage(engine, image);
+    return await report(
+      (await images.findOneOf(digests, { allocationId: RELEASE, namespace })) ??
+        (await images.pullOneOf(digests, request)),
+    );
+  const known = await images.find(request);
   if (policy === "never" || (known && policy === "missing")) return await report(image);
   try {
     return await report(await images.ensure(request), { IsPulled: true });

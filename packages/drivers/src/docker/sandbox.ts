@@ -6,7 +6,8 @@ import type { SandboxRequest } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import type { Engine } from "../engine/engine.js";
 import { ALLOCATION_LABEL, inspectContainer, OWNER_LABEL, removeContainer } from "../container/containers.js";
-import type { Images, RegistryCredentials } from "../container/images.js";
+import type { Images } from "../container/images.js";
+import type { RegistryCredentials } from "../contract/image-source.js";
 
 export interface SandboxRules {
   /** The image of the pause container. */

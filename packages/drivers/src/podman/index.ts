@@ -32,6 +32,7 @@ export function createPodmanDriver(options: {
   const common = {
     owner: `${options.owner}-podman`,
     imageSource: options.imageSource,
+    stateDirectory: options.stateDirectory,
     cgroups: options.cgroups,
     processLimits: options.processLimits,
     clock,

@@ -13,10 +13,9 @@ import {
   DEFAULT_PULL_TIMEOUT_MS,
   findCredentials,
   type Images,
-  storedLoginOf,
+  rightsOf,
 } from "../container/images.js";
 import { findLoadedImage, loadArchive } from "../container/loaded-images.js";
-import { requireOwnImage } from "../container/stored-images.js";
 import type { Driver, DriverFingerprint, HandleState, ImageStore, TaskConfig, TaskHandle } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import { type Engine, type EngineVersion, isPodman } from "../engine/engine.js";
@@ -107,12 +106,12 @@ export class PodmanDriver implements Driver {
     await writeHostsFile(reader, task, spec.Hostname);
     const archive = archiveFile(image, task, rules);
     const host = this.#hostOf(reader);
-    const { engine, version, images, stored } = await host.connect().catch((error: Error) => {
+    const { engine, version, images, stored, access } = await host.connect().catch((error: Error) => {
       // The scheduler does not know which of several services is down, and this one may be restarting.
       throw Object.assign(error, { recoverable: true });
     });
     const name = archive
-      ? await loadArchive(engine, "libpod", archive, task)
+      ? await loadArchive({ engine, access }, "libpod", archive, task)
       : await (isStoredImage(image) ? stored.ensure(image, task) : this.#pull(engine, images, image, task));
     const { Id: id, Config: config } = await engine.json<{ Id: string; Config: ContainerSpec }>({
       path: `/libpod/images/${encodeURIComponent(name)}/json`,
@@ -174,19 +173,17 @@ export class PodmanDriver implements Driver {
     const forcePull = reader.boolean("force_pull") || platform.length > 0;
     const loaded = forcePull ? undefined : await findLoadedImage(engine, task, image);
     if (loaded !== undefined) return loaded;
-    const id = await images.ensure({
+    return await images.ensure({
       image,
       allocationId: task.allocationId,
       forcePull,
       timeoutMs: reader.durationMs("image_pull_timeout") ?? DEFAULT_PULL_TIMEOUT_MS,
       credentials: await findCredentials(image, reader, this.#options),
-      storedLogin: storedLoginOf(reader, task),
+      ...rightsOf(reader, task),
       softFail: reader.boolean("auth_soft_fail"),
       libpod: { ...Object.fromEntries(platform), ...(skipsVerification && { tlsVerify: "false" }) },
       notify: task.notify,
       signal: task.abort,
     });
-    await requireOwnImage(engine, id, image, task.namespace);
-    return id;
   }
 }

@@ -219,6 +219,7 @@ describe("pulling an image", () => {
         there = true;
         return pull(request, response);
       }
+      if (request.path === "/images/json") return response.end("[]");
       if (request.path.startsWith("/images/")) return response.writeHead(there ? 200 : 404).end('{"Id": "sha256:1"}');
       response.writeHead(500).end('{"message": "as far as this goes"}');
     });
@@ -255,7 +256,9 @@ describe("pulling an image", () => {
 
   test("loads archives of the task's own directory, and not where a link leads", async () => {
     const stub = await startStandIn((request, response) =>
-      response.writeHead(500).end(`{"message": "${request.path}"}`),
+      request.path === "/images/json"
+        ? response.end("[]")
+        : response.writeHead(500).end(`{"message": "${request.path}"}`),
     );
     const task = await prepare("", { config: { image: "app:1", load: "linked.tar" } });
     const archive = path.join(task.directories.secrets, "archive.tar");

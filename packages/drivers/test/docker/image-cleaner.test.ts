@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { afterEach, expect, test } from "@jest/globals";
 
 import { ManualClock } from "../../../shared/test/manual-clock.js";
+import { ImageAccess } from "../../src/container/image-access.js";
 import { ImageCleaner, imageDelayMs } from "../../src/container/image-cleaner.js";
 import { Images } from "../../src/container/images.js";
 import { Engine } from "../../src/engine/engine.js";
@@ -42,7 +43,7 @@ async function startNode(local: Record<string, string>, registry: Record<string,
   const startAgent = () => {
     const cleaner = new ImageCleaner(rules, clock, quietLogger);
     cleaner.isLive = (id) => live.has(id);
-    const images = new Images(engine, clock, cleaner);
+    const images = new Images(engine, clock, cleaner, new ImageAccess(engine, clock));
     const request = { forcePull: false, timeoutMs: HOUR_MS, credentials: undefined, softFail: false };
     const { signal } = new AbortController();
     return {

@@ -1,0 +1,180 @@
+// Downloads the layers that an engine has skipped, to see that the registry has them (OCI distribution-spec).
+// A job chooses its registry, so neither a manifest nor a response to HEAD proves anything.
+import { readdir, readFile } from "node:fs/promises";
+import * as path from "node:path";
+import type { Readable } from "node:stream";
+import { buffer, json } from "node:stream/consumers";
+import { rootCertificates } from "node:tls";
+
+import { errorMessage } from "@steppe/shared";
+import { isImageDigest, namesRegistry, registryHostOf } from "@steppe/structs";
+
+import type { ImageSource, RegistryCredentials, RegistryRequest } from "../contract/image-source.js";
+import type { Engine } from "../engine/engine.js";
+import { contentDigest, digestOf, LAYER_BYTES_MAX } from "./content-digests.js";
+import type { Proof } from "./image-access.js";
+
+const DOCUMENT_BYTES_MAX = 4 * 1024 * 1024;
+const PLATFORMS_MAX = 4;
+const PING_TIMEOUT_MS = 15_000;
+const MANIFEST_TYPES = [
+  "oci.image.index.v1",
+  "oci.image.manifest.v1",
+  "docker.distribution.manifest.list.v2",
+  "docker.distribution.manifest.v2",
+].map((type) => `application/vnd.${type}+json`);
+const SYSTEM_AUTHORITIES = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
+
+interface Manifest {
+  readonly manifests?: readonly { readonly digest: string; readonly platform?: { readonly architecture?: string } }[];
+  readonly config?: { readonly digest: string };
+  readonly layers?: readonly { readonly digest: string }[];
+}
+
+export interface PulledImage {
+  readonly engine: Engine;
+  readonly send: ImageSource["sendToRegistry"] | undefined;
+  readonly name: string;
+  readonly tag: string;
+  readonly credentials: RegistryCredentials | undefined;
+  readonly skipsVerification: boolean;
+  readonly timeoutMs: number;
+}
+
+/** `HOST/PATH`, for a name without a tag. */
+export function repositoryOf(name: string): string {
+  const [host, rest] = [registryHostOf(name), namesRegistry(name) ? name.slice(name.indexOf("/") + 1) : name];
+  return `${host}/${host === "docker.io" && !rest.includes("/") ? "library/" : ""}${rest}`;
+}
+
+export const proofByRegistry =
+  (pulled: PulledImage): Proof =>
+  async (image, foreign) => {
+    // Podman may have found a short name in another registry than Docker Hub.
+    const names = image.RepoDigests?.map((each) => each.replace(/@.*/, "")) ?? [];
+    const isExact = namesRegistry(pulled.name) || names.map(repositoryOf).includes(repositoryOf(pulled.name));
+    const found = isExact ? undefined : names.find((each) => each.endsWith(`/${pulled.name}`));
+    const repository = new Repository(found ? { ...pulled, name: found, credentials: undefined } : pulled);
+    await repository.connect();
+    const proven = new Set<string>();
+    const read = async (rest: string): Promise<Manifest> => {
+      const bytes = await buffer(await repository.get(rest, DOCUMENT_BYTES_MAX));
+      proven.add(digestOf(bytes));
+      return JSON.parse(bytes.toString()) as Manifest;
+    };
+    const top = await read(`manifests/${encodeURIComponent(pulled.tag)}`);
+    const platforms = top.manifests?.filter(({ platform }) => platform?.architecture === image.Architecture);
+    for (const platform of platforms?.slice(0, PLATFORMS_MAX) ?? [undefined]) {
+      const { config, layers } = platform ? await read(`manifests/${checked(platform.digest)}`) : top;
+      if (config && foreign.has(config.digest)) await read(`blobs/${checked(config.digest)}`);
+      const own = image.RootFS?.Layers ?? [];
+      for (const [at, digest] of own.entries())
+        if (foreign.has(digest) && !proven.has(digest) && layers?.length === own.length)
+          proven.add(
+            await contentDigest(await repository.get(`blobs/${checked(layers[at]?.digest)}`, LAYER_BYTES_MAX)),
+          );
+      if ([...foreign].every((digest) => proven.has(digest))) break;
+    }
+    return proven;
+  };
+
+function checked(digest: unknown): string {
+  if (!isImageDigest(digest)) throw new Error("the manifest has an invalid digest");
+  return digest;
+}
+
+interface EngineRegistries {
+  readonly Mirrors?: readonly string[] | null;
+  readonly IndexConfigs?: Readonly<Record<string, { readonly Secure?: boolean; readonly Mirrors?: string[] | null }>>;
+}
+
+class Repository {
+  readonly #host: string;
+  readonly #path: string;
+  #origin = "";
+  #tls: RegistryRequest["tls"] = {};
+  #authorization: Record<string, string> = {};
+
+  constructor(private readonly pulled: PulledImage) {
+    this.#host = registryHostOf(pulled.name);
+    this.#path = repositoryOf(pulled.name).slice(this.#host.length + 1);
+  }
+
+  /** Finds the address that responds, among those that the engine would try: the registry's, and its mirrors. */
+  async connect(): Promise<void> {
+    const { engine, skipsVerification } = this.pulled;
+    const info = await engine.json<{ RegistryConfig?: EngineRegistries }>({ path: "/info" }).catch(() => undefined);
+    const { IndexConfigs: known, Mirrors } = info?.RegistryConfig ?? {};
+    const isHub = this.#host === "docker.io";
+    const mirrors = known?.[this.#host]?.Mirrors ?? (isHub ? Mirrors : undefined) ?? [];
+    let failure: unknown;
+    for (const address of [isHub ? "registry-1.docker.io" : this.#host, ...mirrors]) {
+      const host = address.replace(/^https?:\/\/|\/.*$/g, "");
+      const isLocal = /^(localhost|127(\.\d+){3}|\[::1\])(:\d+)?$/.test(host);
+      const isInsecure = skipsVerification || isLocal || known?.[host]?.Secure === false || address.startsWith("http:");
+      this.#tls = { ...(await certificatesFor(host)), rejectUnauthorized: !isInsecure };
+      for (const scheme of isInsecure ? ["https", "http"] : ["https"]) {
+        this.#origin = `${scheme}://${host}`;
+        try {
+          return void (await this.#send(new URL("/v2/", this.#origin), { timeoutMs: PING_TIMEOUT_MS })).body.destroy();
+        } catch (error) {
+          failure ??= error;
+        }
+      }
+    }
+    throw new Error(`${errorMessage(failure)}. If the engine uses a proxy, give the agent the same HTTPS_PROXY`);
+  }
+
+  async get(rest: string, bytesMax: number): Promise<Readable> {
+    const url = new URL(`/v2/${this.#path}/${rest}`, this.#origin);
+    for (let isRetry = false; ; isRetry = true) {
+      const headers = { Accept: MANIFEST_TYPES.join(", "), ...this.#authorization };
+      const { status, headers: received, body } = await this.#send(url, { headers, bytesMax });
+      if (status === 200) return body;
+      body.destroy();
+      if (status !== 401 || isRetry) throw new Error(`${url.host} has responded with status ${status}`);
+      this.#authorization = await this.#authorize(received["www-authenticate"] ?? "");
+    }
+  }
+
+  /** distribution.github.io, "Token authentication". */
+  async #authorize(challenge: string): Promise<Record<string, string>> {
+    const { username, password, identityToken } = this.pulled.credentials ?? {};
+    const basic = username
+      ? { Authorization: `Basic ${Buffer.from(`${username}:${password}`).toString("base64")}` }
+      : {};
+    if (!/^bearer /i.test(challenge)) return basic;
+    const [realm = "", service = ""] = [/realm="([^"]*)"/i, /service="([^"]*)"/i].map(
+      (each) => each.exec(challenge)?.[1],
+    );
+    const [url, query] = [new URL(realm), { service, scope: `repository:${this.#path}:pull` }];
+    for (const [name, value] of identityToken ? [] : Object.entries(query)) url.searchParams.set(name, value);
+    const form = { ...query, grant_type: "refresh_token", client_id: "steppe", refresh_token: identityToken ?? "" };
+    const headers = { "Content-Type": "application/x-www-form-urlencoded" };
+    const post = { method: "POST", headers, body: new URLSearchParams(form).toString(), redirectsMax: 0 };
+    const { status, body } = await this.#send(url, identityToken ? post : { headers: basic });
+    // A parser's error would quote the response, which may hold a token.
+    const { token, access_token = token } = ((await json(body).catch(() => null)) ?? {}) as Record<string, string>;
+    if (!access_token) throw new Error(`${url.host} has responded with status ${status}, and without a token`);
+    return { Authorization: `Bearer ${access_token}` };
+  }
+
+  #send(url: URL, request: Partial<RegistryRequest>): ReturnType<ImageSource["sendToRegistry"]> {
+    const { send, timeoutMs } = this.pulled;
+    if (!send) throw new Error("this driver cannot reach registries");
+    return send(url, { timeoutMs, bytesMax: DOCUMENT_BYTES_MAX, redirectsMax: 5, tls: this.#tls, ...request });
+  }
+}
+
+/** What the engines use for a registry: the system's authorities, and the files of containers-certs.d(5). */
+async function certificatesFor(host: string): Promise<RegistryRequest["tls"]> {
+  const files = [...SYSTEM_AUTHORITIES];
+  for (const directory of ["docker", "containers"].map((name) => path.join("/etc", name, "certs.d", host)))
+    for (const name of await readdir(directory).catch(() => [])) files.push(path.join(directory, name));
+  const read = async (ending: string): Promise<string[]> => {
+    const texts = files.filter((file) => file.endsWith(ending)).map((file) => readFile(file, "utf8").catch(() => ""));
+    return (await Promise.all(texts)).filter(Boolean);
+  };
+  const [[cert], [key]] = [await read(".cert"), await read(".key")];
+  return { ca: [...new Set([...rootCertificates, ...(await read(".crt"))])], ...(cert && key && { cert, key }) };
+}
