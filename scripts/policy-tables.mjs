@@ -21,7 +21,7 @@ const NAMED_RULES = ["namespace", "node_pool", "host_volume"];
 /** The rules that take a `capabilities` list. The other rules take only `policy`. */
 const CAPABILITIES = {
   namespace: {
-    "alloc-exec": "running commands in isolated tasks, and forwarding their ports",
+    "alloc-exec": "running commands in isolated tasks, and forwarding their ports. Another user needs `submit-job` too",
     "alloc-lifecycle": "restarting, signalling and stopping allocations",
     "alloc-node-exec": "running commands in `raw_exec` tasks, together with `alloc-exec`",
     "cancel-deployment": NO_EFFECT,

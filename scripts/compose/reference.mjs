@@ -22,13 +22,13 @@ export function referenceModel(file, environment, overrides = []) {
   return { model: JSON.parse(run.stdout.replaceAll("$$", "$")) };
 }
 
-/** Removes what Steppe's model adds: `x-` keys below the top, `writtenSource`, and contents from variables. */
+/** Removes what Steppe's model adds: `x-` keys below the top, two keys of mounts, and contents from variables. */
 function withoutAdditions(project) {
   const model = JSON.parse(JSON.stringify(project));
   for (const kind of ["services", "networks", "volumes", "secrets", "configs"]) {
     for (const item of Object.values(model[kind] ?? {})) {
       for (const key of Object.keys(item)) if (key.startsWith("x-")) delete item[key];
-      for (const mount of item.volumes ?? []) delete mount.writtenSource;
+      for (const mount of item.volumes ?? []) for (const key of ["writtenSource", "isWritable"]) delete mount[key];
       if (typeof item.environment === "string") delete item.content;
     }
   }

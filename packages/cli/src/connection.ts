@@ -7,6 +7,7 @@ import type { EndpointName, EndpointsWith, ListResponse, ListEndpointName, Respo
 import { acceptProgress, errorMessage, StatusError } from "@steppe/shared";
 
 import { type ConnectionSettings, tlsOptions } from "./connection-settings.js";
+import { outlastClosedOutput } from "./closed-output.js";
 import { errors, fileReason, unreachable } from "./errors.js";
 import { acceptsConnection, completesHandshake } from "./reachability.js";
 import { type ApiRequest, type Query, type RequestArgument, type RequestOptions, route } from "./request.js";
@@ -134,6 +135,7 @@ export class Connection {
   /** The one place where a response body is trusted to match the endpoint's schema. */
   async #json<T>(name: EndpointName, request: HttpRequest = {}): Promise<ApiResponse<T>> {
     const { method, path } = route(name, request);
+    if (method !== "GET") outlastClosedOutput();
     const incoming = await this.open(method, path, request);
     const text = await readBody(incoming);
     const { "content-type": type, "x-nomad-index": index = 0, "x-nomad-nexttoken": nextToken = "" } = incoming.headers;

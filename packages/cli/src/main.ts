@@ -1,5 +1,6 @@
 import { SteppeError } from "@steppe/shared";
 
+import { outlastClosedOutput } from "./closed-output.js";
 import { type Command, CONNECTION_FLAGS } from "./command.js";
 import { errors, errorLine } from "./errors.js";
 import { parseFlags } from "./flags.js";
@@ -83,6 +84,7 @@ async function call(command: Command, argv: readonly string[]): Promise<number> 
   ]);
   const invocation = new Invocation(command, commands, args, flags);
   for (const warning of checkIgnoredFlags(command, flags, args.length)) invocation.note(warning);
+  if (command.waits) outlastClosedOutput();
   const code = await command.run(invocation).catch(async (error: unknown) => {
     const { withNamespaceHint } = await import("./objects/other-namespaces.js");
     throw await withNamespaceHint(command, invocation, error);

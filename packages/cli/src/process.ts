@@ -1,10 +1,7 @@
+import { onOutputError } from "./closed-output.js";
 import { versionText } from "./version-text.js";
 
-// `steppe job status | head` closes the pipe: that is no error.
-process.stdout.on("error", (error: NodeJS.ErrnoException) => {
-  if (error.code === "EPIPE") process.exit(0);
-  throw error;
-});
+process.stdout.on("error", onOutputError);
 
 // Without a listener, SIGUSR1 makes Node open its debugger port, where any local user could run code in this process.
 process.on("SIGUSR1", () => undefined);

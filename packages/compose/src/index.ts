@@ -30,8 +30,9 @@ export {
 export { nextStep, rehearse } from "./release/next-step.js";
 export { ONE_OFF_META, oneOffJob, oneOffPrefix, type OneOffRequest, type OneOffSource } from "./release/one-off.js";
 export { foreignJobReason, isReleasedJob } from "./release/refusals.js";
-export { releasesOf } from "./release/releases.js";
+export { releasesOf, rollbackTargetOf } from "./release/releases.js";
 export { planRollback } from "./release/rollback.js";
+export { selectedServices, selectServices } from "./release/selection.js";
 export { mayRunDatabase } from "./release/storage-places.js";
 export { missingVolumes, mountedVolumes } from "./release/storage.js";
 export { type Build, buildsOf, type BuiltImage, isBuilt, sharedNameOf, withBuiltImages } from "./translation/builds.js";

@@ -4,7 +4,7 @@ import { type ReleaseScript, type ScriptedRelease, simulateReleases } from "../s
 export async function runScript(script: ReleaseScript) {
   const result = await simulateReleases(script);
   if (result.violation) throw new Error(`${result.story.join("\n")}\n${result.violation.message}`);
-  return { outcomes: result.outcomes, story: result.story.join("\n") };
+  return { ...result, story: result.story.join("\n") };
 }
 
 /** With `pullSeconds` of 70 the command gives a release up before the servers do. */

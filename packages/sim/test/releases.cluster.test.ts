@@ -103,6 +103,23 @@ describe("a Compose project on a simulated cluster", () => {
     expect(outcomes[1]).toEqual({ end: 0, serving: ["db:1", "web:2", "worker:2"] });
   });
 
+  test("rolls back with its schedule, also when the command is killed, and refuses once that is removed", async () => {
+    const rollback = { interruption: { kind: "killed and repeated", registration: 1 } } as const;
+    const { rollbacks } = await runReleases([
+      { ...FIRST, hasSchedule: true },
+      { change: "database and application", hasSchedule: true, rollback },
+      { change: "nothing", hasSchedule: true },
+      { change: "web's setting", rollback },
+    ]);
+    expect(rollbacks).toEqual([0, "refused"]);
+  });
+
+  test("keeps a schedule that a detached release would have removed, if that release fails", async () => {
+    const interruption = { kind: "detached", registration: 1 } as const;
+    const release: ScriptedRelease = { change: "web's setting", failure: crash("web"), interruption };
+    expect((await runReleases([{ ...FIRST, hasSchedule: true }, release])).outcomes[1].end).toBe(1);
+  });
+
   test.each([6, 10, 33])("keeps the promises with seed %i", async (seed) => {
     expect((await runScript(releaseScriptOf(seed))).outcomes.length).toBeGreaterThan(1);
   });

@@ -109,6 +109,10 @@ unlessMissing(missingForDockerMachine).describe("the daily commands, with a team
     const env = { NOMAD_TOKEN: machine.token, NOMAD_NAMESPACE: "default" };
     expect(await steppe("job run -wait job.json", { code: 1, env })).toContain(advice);
     await steppe("job run -wait job.json");
+    // The node has the image now.
+    writeFileSync(machine.path("job.json"), JSON.stringify({ ID: "second", Type: "batch", TaskGroups }));
+    expect(await steppe("job run -wait job.json", { code: 1, env })).toContain(advice);
+    expect(await steppe("compose up -p copy", { code: 1, env: { ...env, RELEASE: "1" } })).toContain(advice);
     expect(machine.shell(`grep -rls -D skip hunter2 ${machine.directory}/data || true`)).toBe("");
   });
 
@@ -120,6 +124,7 @@ unlessMissing(missingForDockerMachine).describe("the daily commands, with a team
     expect(await steppe("compose logs --no-log-prefix migrate web")).toBe("migrated 1\nserves 1\n");
     expect(await steppe("compose logs")).toMatch(/migrated 1\n.*serves 1\n/);
     expect(await steppe("compose exec -T db md5sum", { input: BYTES })).toContain(SUM);
+    expect(await steppe("compose exec -u 1000 -e A=ä web sh", { input: "echo $A $(id -u)" })).toBe("ä 1000\n");
     expect(await steppe("exec -job -task web shop cat /site.conf")).toBe("a setting\n");
   });
 
@@ -204,6 +209,9 @@ unlessMissing(missingForDockerMachine).describe("the daily commands, with a team
     expect(await inside("web", "echo $VERSION $PASSWORD")).toBe("1 s3cret-1\n");
     expect(machine.containers("db")).toEqual(db);
     await expectReport(1);
+    await steppe("compose up --no-deps web", { env: { RELEASE: "3" } });
+    expect(await inside("web", "echo $VERSION")).toBe("3\n");
+    expect(machine.containers("db")).toEqual(db);
     await up("2");
     expect(await inside("db", "cat /notes/migrations")).toBe("migrated 1\nmigrated 2\n");
   });
@@ -220,6 +228,8 @@ unlessMissing(missingForDockerMachine).describe("the daily commands, with a team
     expect(await outcome).toMatchObject({ code: 1, output: expect.stringContaining("The command was stopped") });
     expect([...machine.containers("web"), ...machine.containers("db")]).toEqual([]);
     expect(await steppe("compose ps report")).toContain("stopped");
+    await steppe("compose up db", { env: { RELEASE: "2" } });
+    expect(machine.containers("web")).toEqual([]);
     await up("2");
     expect(await inside("db", `cat ${DATA}/row`)).toBe("a row\n");
     expect(await steppe("compose ps report")).toContain("scheduled");

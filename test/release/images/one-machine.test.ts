@@ -1,7 +1,7 @@
 // Tags: never-repeat
 // The user's Docker is another engine than the node's, so an image can reach the node only through the server.
 import { execFileSync } from "node:child_process";
-import { readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
@@ -15,12 +15,14 @@ import { until } from "../../support/until.js";
 const FILE = `name: shop
 services:
   migrate: { build: { context: ., args: [WORD=hello] }, command: "true" }
+  tool: { build: ., profiles: [tools] }
   web:
     build: { context: ., args: [WORD=hello] }
     deploy: { update_config: { monitor: 1s } }
     depends_on: { migrate: { condition: service_completed_successfully } }
 `;
 const DOCKERFILE = `FROM busybox:1
+LABEL own=1
 ARG WORD
 ENV WORD=$WORD PATH=/bin
 COPY code /code
@@ -118,6 +120,29 @@ unlessMissing(missingForDockerMachine).describe("images that the server stores",
     writeFileSync(machine.path("Dockerfile"), DOCKERFILE);
     await steppe("job revert shop 0");
     expect(await running()).toBe("hello one");
+  });
+
+  test("run and rollback use the released images, whatever the directory has now", async () => {
+    writeCode("unreleased");
+    const line = "compose run -T -i=false web head -n 1 /code";
+    expect(await steppe(line)).toMatch(/^one$/m);
+    // The node has to load it from the server again.
+    machine.docker("image", "prune", "--all", "--force", "--filter", "label=own");
+    expect(await steppe("compose rollback 1")).not.toContain("building");
+    expect(await running()).toBe("hello two");
+    expect(await steppe(line)).toMatch(/^two$/m);
+    expect(await steppe("compose run -T -i=false tool head -n 1 /code")).toMatch(/^unreleased$/m);
+  });
+
+  test("a mount of the build's context is read-only, with the mounts inside it", async () => {
+    mkdirSync(machine.path("src"));
+    writeFileSync(machine.path("src/main"), "source");
+    const volumes = '["./src:/src", "/src/modules", "./Dockerfile:/src/notes:ro"]';
+    writeFileSync(machine.path("mounts.yaml"), `services: { web: { volumes: ${volumes} } }`);
+    expect(await steppe("compose up -f compose.yaml -f mounts.yaml --no-deps web")).not.toContain("migrate: building");
+    expect(await steppe("compose exec -i=false web cat /src/main /src/notes")).toContain("sourceFROM");
+    await steppe("compose exec -i=false web touch /src/modules/a");
+    expect(await steppe("compose exec -i=false web touch /src/upload", 1)).toContain("Read-only");
   });
 
   test.each(["docker", "podman"])(

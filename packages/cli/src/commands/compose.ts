@@ -13,6 +13,7 @@ const COMMAND_FLAGS = {
   t: flag.switch("use a terminal (default: if there is one)"),
   i: flag.switch("forward stdin (default true)"),
   env: flag.short("e", flag.list("NAME=VALUE, or NAME of this shell: a variable")),
+  user: flag.short("u", flag.text("the user")),
   workdir: flag.short("w", flag.text("the working directory")),
 };
 const services = () => import("../handlers/compose/services.js");
@@ -21,16 +22,18 @@ const releases = () => import("../handlers/compose/rollback.js");
 export const composeCommands: readonly Command[] = [
   {
     name: "compose up",
-    summary: "releases the project, and waits until it is healthy",
+    arguments: "[SERVICE...]",
+    summary: "releases the project or some services, and waits until they are healthy",
     flags: {
       ...PROJECT_FLAGS,
       build: flag.switch("also build the services that have both `build` and `image`"),
       pull: flag.text("always: look for a newer image under each service's tag"),
       node: flag.text("the name or ID of the node for the project's storage"),
       allow: flag.list("a risk that a refusal has named, such as other-node"),
+      "no-deps": flag.switch("not the services that the named ones depend on"),
       detach: always("it never follows the logs"),
       wait: always("it always waits"),
-      "remove-orphans": always("it always removes them"),
+      "remove-orphans": always("it removes them unless you name services"),
     },
     waits: true,
     run: async (invocation) => (await services()).up(invocation),
@@ -79,7 +82,7 @@ export const composeCommands: readonly Command[] = [
     flags: {
       ...PROJECT_FLAGS,
       ...COMMAND_FLAGS,
-      user: flag.short("u", flag.text("the user")),
+      allow: flag.list("shared-data: write to storage beside the service that has it"),
       entrypoint: flag.text("the entrypoint, instead of the service's"),
       detach: flag.switch("only start it, and print its job's ID"),
       rm: always("the container is always removed"),
@@ -115,7 +118,7 @@ export const composeCommands: readonly Command[] = [
     summary: "returns to the release before, without running a migration",
     flags: {
       ...PROJECT_FLAGS,
-      keep: flag.list("a service that stays as it is"),
+      keep: flag.list("a service or a schedule that stays as it is"),
       allow: flag.list("a risk that a refusal has named, such as old-image"),
       "dry-run": flag.switch("only print what would change"),
     },

@@ -15,7 +15,7 @@ const PREFIX_LENGTH = 56;
 /** The variable with a project's key, its node, and the lock that one run at a time holds. */
 export const statePath = (project: string): string => `nomad/jobs/${project}/~compose`;
 
-export const projectOf = (job: ProjectJobRow): string | undefined => job.Meta?.[PROJECT_META];
+export const projectOf = (job: Pick<ProjectJobRow, "Meta">): string | undefined => job.Meta?.[PROJECT_META];
 
 /** The jobs whose IDs could be those of the project. */
 export const jobsNear = (api: Connection, project: string): Promise<ProjectJobRow[]> =>

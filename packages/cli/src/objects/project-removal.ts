@@ -4,6 +4,7 @@ import { jobValuesPrefix } from "@steppe/structs";
 import type { Invocation } from "../invocation.js";
 import { byId, type NamespacedId } from "../request.js";
 import { type ProjectJobRow, statePath } from "./project-jobs.js";
+import { undefinedIfDenied } from "./resolve.js";
 
 /** The end of the paths that the translation makes. Somebody else's variable is never deleted. */
 const HASHED = /-[0-9a-f]{16}$/;
@@ -37,6 +38,18 @@ export async function purgeProjectJob(invocation: Invocation, job: NamespacedId)
   await invocation.api.request("deregisterJob", byId(job, { purge: true }));
 }
 
+/** The servers collect the job of a detached `compose run`, but not its copy of the values. */
+async function deleteOneOffValues(invocation: Invocation, { ID, Namespace }: NamespacedId): Promise<void> {
+  const { api } = invocation;
+  const query = { namespace: Namespace, prefix: `nomad/jobs/${(await import("@steppe/compose")).oneOffPrefix(ID)}` };
+  const stored = (await api.request("listVariables", { query }).catch(undefinedIfDenied)) ?? [];
+  for (const id of new Set(stored.flatMap(({ Path }) => Path.split("/")[2] ?? []))) {
+    const job = { ID: id, Namespace };
+    // Projects with long names can share the prefix.
+    if (!(await api.find("getJob", byId(job)))) await deleteValues(invocation, job);
+  }
+}
+
 /** What `job stop PROJECT` does after it has stopped or purged the job of that name, if there is one. */
 export async function stopRestOfProject(
   invocation: Invocation,
@@ -51,6 +64,7 @@ export async function stopRestOfProject(
     await (purges ? purgeProjectJob(invocation, job) : api.request("deregisterJob", byId(job)));
     if (!job.ParentID) invocation.note(`Job "${job.ID}" of the project ${purges ? "purged" : "stopped"}`);
   }
+  if (purges) await deleteOneOffValues(invocation, project);
   const request = { path: statePath(project.ID), query: { namespace: project.Namespace } };
   // The stop has succeeded, also for a token that may not use variables.
   const state = await api.find("getVariable", request).catch(() => undefined);

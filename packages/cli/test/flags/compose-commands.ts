@@ -1,5 +1,5 @@
 // These nodes have no Docker, so processes stand in for the containers. test/release/compose has real ones.
-import { execFile } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
@@ -24,6 +24,15 @@ async function register(stage: Stage, RELEASE: string): Promise<void> {
   await stage.steppe.ok("job run blog.json");
 }
 
+async function exitWithoutReader(line: string): Promise<number> {
+  const child = spawn(process.execPath, [program, ...wordsOf(line)], {
+    env: process.env,
+    stdio: ["ignore", "pipe", "ignore"],
+  });
+  child.stdout.destroy();
+  return (await once(child, "close"))[0];
+}
+
 async function composeProjects({ steppe, cluster }: Stage): Promise<void> {
   mkdirSync("blog");
   writeFileSync("named.yaml", 'name: a-${STAGE:?}\nservices: { web: { image: "a:${TAG:?}" } }');
@@ -40,8 +49,15 @@ async function composeProjects({ steppe, cluster }: Stage): Promise<void> {
   writeFileSync("nightly.yaml", `services: { report: ${service} }`);
   const up = "compose up -f nightly.yaml -p night --env-file named.env --profile night -d --wait --remove-orphans";
   await steppe.fails(`${up} -allow all`, "-allow needs one of");
+  await steppe.fails(`${up} web`, 'no service "web". It has: report');
   await steppe.shows(`${up} -node node-2 --pull always`, /Storage is on node node-2[^]*report runs at/);
   expect(steppe.requests).toMatch(/"Image":"a:test".*"Policy":"always"/);
+  writeFileSync("needs.yaml", "services: { report: { depends_on: [db] }, db: { image: postgres, ports: [5432] } }");
+  await steppe.fails(`${up} -f needs.yaml report`, "-allow public-port");
+  await steppe.shows(`${up} -f needs.yaml --no-deps report`, "report runs at");
+  writeFileSync("both.env", "STAGE=test\nCOMPOSE_FILE=nightly.yaml:needs.yaml");
+  expect((await steppe.run("job validate -env-file both.env nightly.yaml")).err).toContain("needs.yaml is not read");
+  await steppe.fails("compose run -p night -allow all report", "-allow needs shared-data");
 
   // Its job finds no node, so the command ends when the test stops that.
   for (const [flags, parts] of [
@@ -58,7 +74,9 @@ async function composeProjects({ steppe, cluster }: Stage): Promise<void> {
     await call;
     for (const part of parts) expect(steppe.requests).toContain(part);
   }
+  await steppe.ok("var put nomad/jobs/night~run-abcdef/~values/web-0123456789abcdef A=b");
   await steppe.ok("job stop -purge -detach night");
+  expect(await steppe.ok("var list")).not.toContain("~run-");
   await steppe.ok("volume delete night_report-data");
   await steppe.ok("var purge nomad/jobs/night/~compose");
 }
@@ -82,6 +100,8 @@ async function composeServices(stage: Stage): Promise<void> {
   expect(await steppe.ok("compose ps -p blog -q")).toBe(ID);
   const exec = "compose exec -p blog -i=false";
   await steppe.shows(`${exec} -T -e A=b -w /usr --index 1 web sh -c 'echo $A $PWD $RELEASE'`, "b /usr 2");
+  expect(steppe.requests).not.toMatch(/A(=|%3D)b/);
+  await steppe.fails(`${exec} -u root web id`, "only a container");
   await steppe.shows(`${exec} -t web tty`, "/dev/pts");
   await steppe.fails(`${exec} --index 2 web ls`, "copy 2 of web does not run");
 
@@ -90,6 +110,11 @@ async function composeServices(stage: Stage): Promise<void> {
   expect(steppe.requests).not.toMatch(/^PUT/m);
   await steppe.fails("compose rollback -p blog -keep web", "only web differs from release 0");
   await steppe.fails("compose rollback -p blog -allow all", "-allow needs old-image");
+
+  expect(await exitWithoutReader(`${exec} web yes`)).toBe(141);
+  expect(await exitWithoutReader("compose rollback -p blog")).toBe(0);
+  await steppe.shows("compose releases -p blog", "healthy, current, rollback to 0");
+  await until(async () => (await steppe.ok(logs)).split("second").length > 3, "the listener");
 }
 
 async function forwardedPorts({ steppe, cluster }: Stage): Promise<void> {
@@ -101,7 +126,10 @@ async function forwardedPorts({ steppe, cluster }: Stage): Promise<void> {
   };
   const weak = await tokenWith("alloc-exec");
   await steppe.fails(`port-forward -token ${weak.SecretID} blog echo`, "Permission denied");
-  const token = await tokenWith("alloc-exec", "alloc-node-exec");
+  const token = await tokenWith("alloc-exec", "alloc-node-exec", "list-jobs");
+  const exec = `compose exec -token ${token.SecretID} -p blog -i=false`;
+  await steppe.ok(`${exec} web id`);
+  await steppe.fails(`${exec} -u root web id`, "Permission denied");
   const call = promisify(execFile)(
     process.execPath,
     [program, "port-forward", `-token=${token.SecretID}`, "blog", "echo"],
@@ -121,9 +149,19 @@ async function forwardedPorts({ steppe, cluster }: Stage): Promise<void> {
   await steppe.ok("acl policy delete forward");
 }
 
-async function composeDown({ steppe }: Stage): Promise<void> {
+async function composeDown({ steppe, cluster }: Stage): Promise<void> {
   writeFileSync("blog/compose.yaml", "services: { api: { image: a } }");
   await steppe.fails("compose down -f blog/compose.yaml", "If it is yours, add -project-name blog");
+  const TaskGroups = [{ Name: "g", Tasks: [{ Name: "t", Driver: "raw_exec", Config: { command: "true" } }] }];
+  const schedule = { Type: "batch", Meta: { compose_project: "blog" }, Periodic: { Spec: "0 0 29 2 *" }, TaskGroups };
+  const ids = ["blog-nightly", "blog-paused"];
+  for (const ID of ids) await cluster.api.put("/v1/jobs", { Job: { ...schedule, ID } });
+  expect((await steppe.run("job revert -detach blog 0")).err).toContain("schedules stay as they are");
+  await steppe.ok("job stop blog-paused");
+  await steppe.ok("compose down -p blog");
+  await steppe.ok("job start -detach blog");
+  const stops = ids.map(async (id) => (await cluster.api.get(`/v1/job/${id}`)).data.Stop);
+  expect(await Promise.all(stops)).toEqual([false, true]);
   await steppe.ok("compose down -p blog --remove-orphans");
   await steppe.shows("compose ps -p blog", "stopped");
   await steppe.ok("job stop -purge -detach blog");

@@ -68,6 +68,8 @@ export const errors = defineErrors({
   execDisabled: { message: "exec is switched off on this node (client.disable_remote_exec)", status: 403 },
   execUnsupported: { message: 'The driver of task "{task}" does not support exec', status: 400 },
   unknownAction: { message: 'task "{task}" has no action "{action}"', status: 404 },
+  execEnvironment: { message: "X-Steppe-Exec-Env must be a JSON list of NAME=VALUE, in base64", status: 400 },
+  execUser: { message: "only a container can run a command as another user", status: 400 },
   commandEmpty: { message: 'command must be a JSON list of texts, such as ["/bin/sh", "-c", "ls"]', status: 400 },
   unknownPort: { message: "the allocation has no such port. It has: {ports}", status: 400 },
   portClosed: { message: "nothing accepts connections at port {port} of the allocation", status: 409 },

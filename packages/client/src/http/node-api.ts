@@ -20,6 +20,7 @@ import type { UsageHistory } from "../usage/usage-history.js";
 import { sumUsage, type TaskStatistics, usageOfTask, type UsageSampler } from "../usage/usage-sampler.js";
 import type { HostVolumes } from "../volumes/host-volumes.js";
 import { ConfinedFiles } from "./confined-files.js";
+import { commandOf } from "./exec-request.js";
 import { serveExec } from "./exec-session.js";
 import { followFile, jsonFrames, type StreamItem, plainBytes } from "./file-stream.js";
 import type { DeletedLogs } from "../node/deleted-logs.js";
@@ -281,12 +282,13 @@ export class NodeApi {
     if (handle === undefined) throw errors.taskNotRunning();
     if (!("exec" in handle)) throw errors.execUnsupported({ task: name });
     const action = request.query.get("action") || undefined;
-    const command = action === undefined ? commandOf(request) : actionCommand(runner, name, action);
+    const command =
+      action === undefined ? commandOf(request, handle) : { command: actionCommand(runner, name, action) };
     const tty = boolOf(request, "tty");
     const beganMs = clock.monotonicMs();
     const start = async () => {
       const started = await must(
-        handle.exec?.({ command, tty }),
+        handle.exec?.({ ...command, tty }),
         "the caller has checked that the driver supports exec",
       );
       inBackground(
@@ -319,18 +321,6 @@ function originOf(request: NodeRequest): "start" | "end" {
   const origin = request.query.get("origin") || "start";
   if (origin !== "start" && origin !== "end") throw errors.originInvalid();
   return origin;
-}
-
-function commandOf(request: NodeRequest): string[] {
-  let command: unknown;
-  try {
-    command = JSON.parse(request.query.get("command") ?? "");
-  } catch {
-    throw errors.commandEmpty();
-  }
-  const texts: unknown[] = Array.isArray(command) ? command : [];
-  if (!texts.every((item) => typeof item === "string") || !texts[0]) throw errors.commandEmpty();
-  return texts;
 }
 
 /** The command of a task's action, interpolated with its environment. @throws `unknownAction` */

@@ -43,8 +43,8 @@ export interface LoadOptions {
   readonly envFiles?: readonly string[] | undefined;
   /** Replaces `COMPOSE_PROFILES`, unless it is empty. */
   readonly profiles?: readonly string[] | undefined;
-  /** A service whose profiles are active too. */
-  readonly service?: string | undefined;
+  /** Services whose profiles are active too. */
+  readonly services?: readonly string[] | undefined;
   /** Wins over `COMPOSE_PROJECT_NAME`, `name` and the directory's name. */
   readonly projectName?: string | undefined;
   /** Reads a file that the project names, or returns undefined if there is none. By default from the disk. */
@@ -156,7 +156,8 @@ function readProject(options: LoadOptions, report: Report): Node {
   const all = entriesOf(childOf(root, "services"));
 
   const profiles = activeProfiles(options, variables);
-  for (const profile of itemsOf(childOf(all.get(options.service ?? ""), "profiles"))) profiles.add(textOf(profile));
+  for (const name of options.services ?? [])
+    for (const profile of itemsOf(childOf(all.get(name), "profiles"))) profiles.add(textOf(profile));
   const services: Entries = new Map();
   for (const [name, service] of all) {
     if (service.isOmitted === true || !isActive(service, profiles)) continue;

@@ -56,6 +56,7 @@ function shortMount(node: Node, context: Context): Node | undefined {
     source,
     target,
     read_only: lastOf("ro", "rw") === "ro" || undefined,
+    isWritable: (isBind && lastOf("ro", "rw") === "rw") || undefined,
     bind: isBind || (bind.selinux ?? bind.propagation) !== undefined ? deriveMap(node, bind) : undefined,
     volume: !isBind || nocopy ? deriveMap(node, { nocopy }) : undefined,
   });
@@ -93,7 +94,9 @@ function resolveMount(mount: Node, context: Context): Node | undefined {
   if (source.value === null) return undefined;
   // Compose mounts the project's directory for an empty source, such as that of an unset variable.
   const written = textOf(source) || ".";
-  const resolved = withEntry(cleaned, "source", derive(source, context.resolvePath(written)));
+  const isWritable = childOf(mount, "read_only")?.value === false;
+  const marked = isWritable ? withEntry(cleaned, "isWritable", derive(source, true)) : cleaned;
+  const resolved = withEntry(marked, "source", derive(source, context.resolvePath(written)));
   return withEntry(resolved, "writtenSource", derive(source, written));
 }
 

@@ -160,6 +160,8 @@ export interface Mount {
   source?: string;
   /** The source of a bind mount as the file has it, such as `./data` or `~/data`. Compose's model lacks this key. */
   writtenSource?: string;
+  /** The file says `:rw`. Compose's model lacks this key too. */
+  isWritable?: boolean;
   target: string;
   read_only?: boolean;
   consistency?: string;

@@ -83,7 +83,7 @@ export interface Observed {
   readonly nodes: readonly { readonly ID: string; readonly Name: string }[];
   /** The jobs whose IDs could be those of the project. */
   readonly nearJobs: readonly (Pick<JobListStub, "ID" | "Meta"> &
-    Partial<Pick<JobListStub, "ParentID" | "Periodic">>)[];
+    Partial<Pick<JobListStub, "ParentID" | "Periodic" | "Status" | "Stop">>)[];
   /** By ID: the main job and the file's batch jobs, if they exist. */
   readonly jobs: ReadonlyMap<string, ObservedJob>;
 }
@@ -110,7 +110,8 @@ export type Step =
   | { readonly kind: "keepRecord"; readonly jobID: string }
   | { readonly kind: "promote"; readonly deploymentID: string; readonly groups: string[] }
   | { readonly kind: "failDeployment"; readonly deploymentID: string }
-  | { readonly kind: "purge"; readonly jobID: string; readonly summary: string }
+  /** `onlyStops`: a launch of the job still runs, and needs its variables. */
+  | { readonly kind: "purge"; readonly jobID: string; readonly onlyStops: boolean; readonly summary: string }
   | { readonly kind: "wait" }
   /** `code` is the exit code: 1 for a failure, and 2 if a service has found no node. */
   | { readonly kind: "end"; readonly code: number };

@@ -7,13 +7,22 @@ import type { Decision, DryRun, JobToRegister, Memory, Note, Observed, Response,
 import { awaitEarlierRuns, runOnce } from "./one-shots.js";
 import { announceRemovals, checkFile, checkJobs, checkWithServers, removedJobs } from "./refusals.js";
 import { registerSchedule } from "./schedules.js";
+import { withOtherServices } from "./selection.js";
 import { Situation, type Stage } from "./situation.js";
 import { prepareStorage } from "./storage.js";
 import { handOverDomains, releaseAll, releaseNeeds, shareVolumes } from "./versions.js";
 
 const purgeRemovedJobs: Stage = (situation) => {
-  const [jobID] = removedJobs(situation);
-  return jobID === undefined ? undefined : { kind: "purge", jobID, summary: `Remove the job "${jobID}"` };
+  const { nearJobs } = situation.observed;
+  const isRunning = (id: string): boolean =>
+    nearJobs.some(({ ParentID, Status }) => ParentID === id && Status !== "dead");
+  const removed = removedJobs(situation);
+  const jobID = removed.find((id) => !isRunning(id) || !nearJobs.find(({ ID }) => ID === id)?.Stop);
+  if (jobID !== undefined)
+    return { kind: "purge", jobID, onlyStops: isRunning(jobID), summary: `Remove the job "${jobID}"` };
+  for (const id of removed)
+    situation.say("line", `"${id}" is stopped, and its last launch goes on. A later release deletes it`);
+  return undefined;
 };
 
 function stagesOf({ translation: { main, oneShots, schedules }, options }: Wanted): Stage[] {
@@ -41,7 +50,8 @@ const START: Memory = { stage: 0, watchedMs: 0, observedMs: undefined, own: {} }
 const afterStage = (memory: Memory): Memory => ({ ...memory, stage: memory.stage + 1, own: {} });
 
 /** `before` is the memory of the last decision, and `response` that to its step. It changes none of its arguments. */
-export function nextStep(wanted: Wanted, observed: Observed, before = START, response: Response = {}): Decision {
+export function nextStep(asked: Wanted, observed: Observed, before = START, response: Response = {}): Decision {
+  const wanted = withOtherServices(asked, observed);
   const { nowMs } = observed;
   const watchedMs = before.watchedMs + watchedPartMs(nowMs - (before.observedMs ?? nowMs));
   const memory = { ...structuredClone(before), watchedMs, observedMs: nowMs };

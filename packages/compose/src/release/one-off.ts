@@ -38,12 +38,16 @@ export interface OneOffRequest {
   readonly tty: boolean;
   readonly readsInput: boolean;
   readonly detaches: boolean;
+  /** The user knows that the storage can have a second writer. */
+  readonly sharesData: boolean;
 }
 
 export interface OneOffSource {
   readonly jobID: string;
   readonly group: TaskGroup;
   readonly task: Task;
+  /** False for a service that only the file has. */
+  readonly isReleased: boolean;
   /** Those that the task reads. */
   readonly variables: readonly Variable[];
   /** The project's main job, and the variables of its services with storage. */
@@ -89,12 +93,14 @@ export function oneOffJob(request: OneOffRequest, source: OneOffSource): OneOff 
 
 /** A command is not judged by its words: a shell can start a second server too. */
 function readOnlyPlaces(
-  { command, entrypoint }: OneOffRequest,
-  { group, main, values, variables }: OneOffSource,
+  { command, entrypoint, sharesData }: OneOffRequest,
+  { group, main, values, variables, isReleased }: OneOffSource,
 ): Map<string, string> {
   const known = { observed: { values: [...values, ...variables] }, groups: [] };
   const services = main?.TaskGroups ?? [];
   const running = main?.Stop ? [] : services.filter(({ Count }) => Count > 0);
+  // Any program may be a database, unless the project already runs it in several copies, or beside the services.
+  const mayBeServer = !isReleased || services.some(({ Name, Count }) => Name === group.Name && Count <= 1);
   const reasons = new Map<string, string>();
   for (const place of writtenPlaces(group)) {
     const database = [...services, group].find((each) =>
@@ -104,8 +110,15 @@ function readOnlyPlaces(
       volumesOf(each).some((volume) => volume.Source === place && writesAlone(volume)),
     );
     const isSecondCopy = command.length === 0 && !entrypoint && running.some(({ Name }) => Name === group.Name);
+    // Only a volume with one writer is locked, so elsewhere a stopped service could start while the command runs.
+    const isLocked = volumesOf(group).some((volume) => volume.Source === place && writesAlone(volume));
+    const writer = (isLocked ? running : services).find(
+      (each) => each.Count <= 1 && writtenPlaces(each).some((other) => overlaps(place, other)),
+    );
     if (database) reasons.set(place, `it has the files of the database ${database.Name}`);
     else if (owner ?? isSecondCopy) reasons.set(place, `${(owner ?? group).Name} writes to it`);
+    else if (writer && mayBeServer && !sharesData)
+      reasons.set(place, `${writer.Name} writes to it. If a second writer is safe, add -allow shared-data`);
   }
   return reasons;
 }

@@ -14,7 +14,7 @@ import { printable } from "../model/problems.js";
 import { knownImagesOf } from "../translation/images.js";
 import { jobsOf, type Translation } from "../translation/translate.js";
 import { faultsOf } from "./databases.js";
-import { imagesOf, isSameGroup, named, namesOf, nodeOf, repositoryOf, volumesOf } from "./groups.js";
+import { groupsOf, imagesOf, isSameGroup, named, namesOf, nodeOf, repositoryOf, volumesOf } from "./groups.js";
 import type { Observed, Risk, Step } from "./model.js";
 import { ONE_OFF_META } from "./one-off.js";
 import type { Situation, Stage } from "./situation.js";
@@ -41,6 +41,7 @@ export const isReleasedJob = ({ Meta, ParentID }: Observed["nearJobs"][number], 
 
 /** The project's jobs that the file no longer has. A rollback keeps the records of migrations. */
 export function removedJobs({ wanted, observed, name }: Situation): string[] {
+  if (wanted.translation.whole) return [];
   const ids = jobsOf(wanted.translation).map(({ job }) => job.ID);
   return observed.nearJobs
     .filter((job) => isReleasedJob(job, name) && (wanted.options.rollbackTo === undefined || job.Periodic))
@@ -104,6 +105,11 @@ export const announceRemovals: Stage = (situation) => {
   if (removed.length > 0)
     situation.say("line", `The file no longer has these, so the release removes them: ${removed.join(", ")}`);
   const mounted = mountedVolumes(wanted.translation.storage);
+  for (const id of running || mounted.length === 0 ? [] : situation.commands)
+    situation.say(
+      "warning",
+      `"${id}" still runs, and a service waits if that has its volume. ${situation.command("stop", id)} ends it`,
+    );
   for (const name of new Set(oldMounts(situation).map(({ volume }) => volume)))
     if (!mounted.includes(name))
       situation.say("warning", `no service mounts the volume ${name} any more. It stays. ${keepAdvice(name)}`);
@@ -113,7 +119,9 @@ export const announceRemovals: Stage = (situation) => {
 const repositoriesOf = (group: TaskGroup): string[] => imagesOf(group).map(repositoryOf);
 
 /** Many directories are called `app` or `deploy`, and many services `web`. */
-function otherProject({ wanted, running, groups, name }: Situation): string | undefined {
+function otherProject({ wanted, running, groups: own, name }: Situation): string | undefined {
+  const whole = wanted.translation.whole?.main;
+  const groups = whole ? groupsOf(whole.job) : own;
   const old = running?.TaskGroups ?? [];
   const removed = old.filter(({ Name }) => !named(groups, Name));
   const isRelated = groups.some((group) => {

@@ -50,3 +50,7 @@ export const releaseOf = (
     ({ version, outcome }) => version.Version < Version && version.ComposeRelease && outcome !== "reverted",
   )?.version.ComposeRelease ??
   undefined;
+
+/** The version that a rollback has returned to. Undefined for any other release. */
+export const rollbackTargetOf = (release: Job["ComposeRelease"]): number | undefined =>
+  release?.IsRollback ? (release.RollbackTo ?? 0) : undefined;

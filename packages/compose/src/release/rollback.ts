@@ -2,7 +2,7 @@
 // reverts it like any other. It has no migration, and takes no service back on data that a newer image has written.
 import { deepEqual, findGroup, hasSucceeded, type Job, type TaskGroup, writtenPlaces } from "@steppe/structs";
 
-import type { Traits } from "../translation/traits.js";
+import { NO_TRAITS } from "../translation/traits.js";
 import { type ProjectJob, REVISION_META, type Translation } from "../translation/translate.js";
 import {
   areSameGroups,
@@ -19,7 +19,7 @@ import {
   withSharedVolumes,
 } from "./groups.js";
 import type { Observed, Wanted } from "./model.js";
-import { releaseOf, releasesOf } from "./releases.js";
+import { releaseOf, releasesOf, rollbackTargetOf } from "./releases.js";
 import { registeredPlaces, registeredServer } from "./storage-places.js";
 
 export interface RollbackRequest {
@@ -40,29 +40,23 @@ type Known = Pick<Observed, "jobs" | "values">;
 const NAME_ONE = "`steppe compose releases` lists those that you can name";
 const USE_FILE = "Run the file of that release instead";
 
-const NO_TRAITS: Traits = {
-  asksForRollback: false,
-  hasDatabase: false,
-  databasePlaces: new Map(),
-  unmountedDirectories: [],
-  directoryFile: undefined,
-  redisFile: undefined,
-  unkept: [],
-  databasePortsWithoutAddress: [],
-};
-
 export function planRollback(request: RollbackRequest, known: Known): Rollback {
   const { project, keeps } = request;
   const versions = known.jobs.get(project)?.versions ?? [];
   const [current] = versions;
   if (!current || current.Stop) return { refusal: `the project "${project}" does not run. ${USE_FILE}` };
-  const unknown = keeps.find((name) => !findGroup(current, name));
-  if (unknown) return { refusal: `-keep needs one of ${namesOf(current.TaskGroups).join(", ")}, not "${unknown}"` };
+  const scheduled = [
+    ...periodicOf(known),
+    ...versions.flatMap((each) => Object.keys(each.ComposeRelease?.Schedules ?? {})),
+  ];
+  const names = [...new Set([...namesOf(current.TaskGroups), ...scheduled.map((id) => serviceOf(id, project))])];
+  const unknown = keeps.find((name) => !names.includes(name));
+  if (unknown) return { refusal: `-keep needs one of ${names.join(", ")}, not "${unknown}"` };
   const target = chooseTarget(versions, current, request.version);
   const migration = request.version === undefined ? laterMigration(known, current) : undefined;
   if (migration) return { refusal: `the last release has ended at "${migration}". ${NAME_ONE}` };
   if (typeof target === "string") return { refusal: `${target}. ${NAME_ONE}` };
-  const rollbackTo = (target === current ? current.ComposeRelease?.RollbackTo : undefined) ?? target.Version;
+  const rollbackTo = (target === current ? rollbackTargetOf(current.ComposeRelease) : undefined) ?? target.Version;
   const old = adaptedGroups(target, current);
   const isDatabase = (group: TaskGroup): boolean =>
     group.Tasks.some((task) => registeredServer({ observed: known, groups: [] }, group, task));
@@ -83,14 +77,18 @@ export function planRollback(request: RollbackRequest, known: Known): Rollback {
     if (hasOldDatabase) return `${group.Name} would start a database on files that may have changed. ${USE_FILE}`;
     return storageRisk(group, current, request.allowsOldImage || asksForRollback.includes(group.Name)) ?? [];
   });
-  if (risks.length > 0) return { refusal: risks.join("\n") };
-  const { schedules, lines: scheduleLines } = schedulesOf(known, versions, target);
+  const {
+    schedules,
+    lines: scheduleLines,
+    obstacles,
+  } = schedulesOf(request, known, releaseOf(versions, target), releaseOf(versions, current));
+  if (risks.length + obstacles.length > 0) return { refusal: [...risks, ...obstacles].join("\n") };
   const removed = namesOf(current.TaskGroups).filter((name) => !named(groups, name));
   const staying = kept.filter((group) => !isSameGroup(group, named(old, group.Name)));
   if (
     staying.length > 0 &&
     changed.length + removed.length + scheduleLines.length === 0 &&
-    current.ComposeRelease?.RollbackTo !== rollbackTo
+    rollbackTargetOf(current.ComposeRelease) !== rollbackTo
   )
     return {
       refusal: `only ${namesOf(staying).join(", ")} differs from release ${rollbackTo}, and a rollback leaves that as it is. ${USE_FILE}`,
@@ -124,7 +122,7 @@ function chooseTarget(versions: readonly Job[], current: Job, number: number | u
   const [last] = releases;
   if (last?.version !== current) return "the last release has ended before it replaced all services";
   if (last.revertOf !== undefined) return `release ${last.revertOf} has failed, and was reverted already`;
-  if (typeof releaseOf(versions, current)?.RollbackTo === "number") return current;
+  if (releaseOf(versions, current)?.IsRollback) return current;
   const schedules = (version: Job): object => releaseOf(versions, version)?.Schedules ?? {};
   const previous = releases.find(
     ({ version, outcome }) =>
@@ -165,28 +163,43 @@ function storageRisk(group: TaskGroup, current: Job, allowsOldImage: boolean): s
   return `${Name} has written to ${after.join(", ")} with a newer image. If ${imagesOf(group).join(", ")} can still use that data, add -allow old-image. ${keep}`;
 }
 
-/** The periodic jobs as the target had them. One whose version is gone stays as it is, and so does a pause. */
+const periodicOf = ({ jobs }: Known): string[] =>
+  [...jobs].flatMap(([id, job]) => (job.versions[0]?.Periodic ? id : []));
+
+/** What `-keep` calls a schedule. Of a removed one, only the job's ID is left. */
+const serviceOf = (id: string, project: string): string => id.replace(`${project}-`, "").replace(/-schedule$/, "");
+
+/** The periodic jobs as `release` had them. A pause stays. */
 function schedulesOf(
-  { jobs }: Known,
-  versions: readonly Job[],
-  target: Job,
-): { schedules: ProjectJob[]; lines: string[] } {
-  const periodic = [...jobs].flatMap(([id, job]) => (job.versions[0]?.Periodic ? id : []));
-  const release = releaseOf(versions, target);
-  const revisions = release ? (release.Schedules ?? {}) : Object.fromEntries(periodic.map((id) => [id, "unknown"]));
-  const [schedules, lines]: [ProjectJob[], string[]] = [[], []];
-  for (const [id, revision] of Object.entries(revisions)) {
-    const own = jobs.get(id)?.versions ?? [];
+  { project, keeps, allowsOldImage }: RollbackRequest,
+  known: Known,
+  release: Job["ComposeRelease"],
+  present: Job["ComposeRelease"],
+): { schedules: ProjectJob[]; lines: string[]; obstacles: string[] } {
+  const revisions = release?.Schedules ?? {};
+  const [schedules, lines, obstacles]: [ProjectJob[], string[], string[]] = [[], [], []];
+  for (const id of new Set([...Object.keys(revisions), ...periodicOf(known)])) {
+    const own = known.jobs.get(id)?.versions ?? [];
     const [now] = own;
-    const usesSameData = ({ TaskGroups }: Job): boolean =>
-      deepEqual(TaskGroups.flatMap(writtenPlaces), now?.TaskGroups.flatMap(writtenPlaces));
-    const found = own.find((each) => each.Meta?.[REVISION_META] === revision && usesSameData(each));
-    if (!found) lines.push(`The schedule "${id}" cannot return without the file of that release`);
-    else if (found !== now) lines.push(`The schedule "${id}" returns to ${found.TaskGroups.flatMap(imagesOf).join()}`);
-    if (now) schedules.push(projectJob({ ...(found ?? now), Stop: now.Stop }, adaptedGroups(found ?? now, now)));
+    const name = serviceOf(id, project);
+    const found = keeps.includes(name) ? now : own.find((each) => each.Meta?.[REVISION_META] === revisions[id]);
+    if (now && found) {
+      const groups = adaptedGroups(found, now);
+      // One that the last release has removed is stopped too, until its last launch has ended.
+      const isPaused = keeps.includes(name) || Object.hasOwn(present?.Schedules ?? {}, id);
+      schedules.push(projectJob({ ...found, Stop: now.Stop && isPaused }, groups));
+      const [risk] = groups.flatMap((group) => storageRisk(group, now, allowsOldImage) ?? []);
+      if (risk) obstacles.push(risk);
+      if (found !== now || (now.Stop && !isPaused))
+        lines.push(`The schedule "${id}" returns to ${groups.flatMap(imagesOf).join()}`);
+    } else if (keeps.includes(name)) continue;
+    else if (release && !Object.hasOwn(revisions, id)) lines.push(`The schedule "${id}" is removed`);
+    else
+      obstacles.push(
+        `the schedule "${id}" of that release is no longer kept. ${USE_FILE}. To go back without it, add -keep ${name}`,
+      );
   }
-  for (const id of periodic) if (!Object.hasOwn(revisions, id)) lines.push(`The schedule "${id}" is removed`);
-  return { schedules, lines };
+  return { schedules, lines, obstacles };
 }
 
 /** The variables stay for as long as a kept version names them. */

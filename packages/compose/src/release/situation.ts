@@ -1,8 +1,10 @@
-import type { ComposeRelease, Job, TaskGroup } from "@steppe/structs";
+import { type ComposeRelease, type Job, PROJECT_META, type TaskGroup } from "@steppe/structs";
 
 import { REVISION_META } from "../translation/translate.js";
-import { canonicalGroups, named, namesOf } from "./groups.js";
+import { canonicalGroups, named, namesOf, withSharedVolumes } from "./groups.js";
 import type { Memory, Observed, ObservedJob, Response, Step, Wanted } from "./model.js";
+import { ONE_OFF_META } from "./one-off.js";
+import { releaseOf } from "./releases.js";
 import { Watch } from "./watch.js";
 
 /** A part of a release. It returns undefined when nothing is left to do in it. */
@@ -29,13 +31,27 @@ export class Situation extends Watch {
 
   /** The file's groups, as the servers would store them. */
   get groups(): readonly TaskGroup[] {
-    return (this.#groups ??= canonicalGroups(this.wanted, this.main.versions[0]));
+    if (this.#groups) return this.#groups;
+    const [current] = this.main.versions;
+    const groups = canonicalGroups(this.wanted, current);
+    // A service cannot get a volume to itself while a launch or a command of the last release still writes to it.
+    const shared = current && this.commands.length > 0 ? withSharedVolumes(groups, [{ ...current, Meta: {} }]) : [];
+    return (this.#groups = groups.map((group) => named(shared, group.Name) ?? group));
+  }
+
+  /** The IDs of the project's scheduled launches and one-off commands that have not ended. */
+  get commands(): string[] {
+    return this.observed.nearJobs
+      .filter(({ Meta, Status }) => Meta?.[PROJECT_META] === this.name && Status !== "dead")
+      .flatMap(({ ID, ParentID, Meta }) => (ParentID || Meta?.[ONE_OFF_META] ? ID : []));
   }
 
   get release(): ComposeRelease {
     const { own, groups, wanted } = this;
     const { rollbackTo } = wanted.options;
-    const schedules = wanted.translation.schedules.map(({ job }) => [job.ID, job.Meta[REVISION_META] ?? ""] as const);
+    const before = wanted.translation.whole && this.running && releaseOf(this.main.versions, this.running);
+    const released = wanted.translation.schedules.map(({ job }) => [job.ID, job.Meta[REVISION_META] ?? ""] as const);
+    const schedules = [...Object.entries(before?.Schedules ?? {}), ...released];
     return {
       Released: own.released ?? [],
       Leaving: namesOf(this.running?.TaskGroups ?? []).filter((name) => !named(groups, name)),
@@ -43,7 +59,7 @@ export class Situation extends Watch {
       PauseOnFailure: namesOf(groups.filter(({ Update }) => !Update?.AutoRevert)),
       RollBackOnFailure: namesOf(groups).filter((name) => wanted.translation.traits.get(name)?.asksForRollback),
       ...(schedules.length > 0 && { Schedules: Object.fromEntries(schedules) }),
-      ...(rollbackTo !== undefined && { RollbackTo: rollbackTo }),
+      ...(rollbackTo !== undefined && { IsRollback: true, RollbackTo: rollbackTo }),
     };
   }
 

@@ -21,6 +21,7 @@ import {
 import { isSafeReturn, runningGroups } from "./history.js";
 import type { JobToRegister, Step } from "./model.js";
 import { lastRunOf } from "./one-shots.js";
+import { removedJobs } from "./refusals.js";
 import { releaseOf } from "./releases.js";
 import { followRevert } from "./revert.js";
 import { judgeVersion } from "./rollout.js";
@@ -104,7 +105,11 @@ const changedByOthers = (situation: Situation): Step =>
 function mayDetach(situation: Situation): boolean {
   const { options, translation } = situation.wanted;
   const isNeeded = translation.oneShots.some(({ isBeforeRelease, needs }) => !isBeforeRelease && needs.length > 0);
-  return options.detaches === true && !isNeeded && outdatedSchedules(situation).length === 0;
+  // The revert of a failed release would not bring a removed schedule back.
+  const removesSchedule = situation.observed.nearJobs.some(
+    ({ ID, Periodic }) => Periodic && removedJobs(situation).includes(ID),
+  );
+  return options.detaches === true && !isNeeded && outdatedSchedules(situation).length === 0 && !removesSchedule;
 }
 
 const hasAutoRevert = ({ TaskGroups }: Job): boolean => TaskGroups.some(({ Update }) => Update?.AutoRevert);

@@ -14,6 +14,8 @@ import { revealed, type Values, type Variable } from "./values.js";
 export interface FileCopy extends LocalTree {
   readonly target: string;
   readonly readOnly: boolean;
+  /** It is read-only because the service is built from it. */
+  readonly isCode?: boolean;
   readonly mode?: string | undefined;
   readonly uid?: string | undefined;
   readonly gid?: string | undefined;

@@ -1,7 +1,7 @@
 // Sorts a service's mounts into host volumes, copies of files, and mounts that the container engine makes.
 import { extname, posix, relative, sep } from "node:path";
 
-import { SCRATCH_DIRECTORY, TMPFS_OPTION, type VolumeBackup } from "@steppe/structs";
+import { isStoredImage, SCRATCH_DIRECTORY, TMPFS_OPTION, type VolumeBackup } from "@steppe/structs";
 
 import type { KeyPath } from "../model/load-project.js";
 import { printable, quoted } from "../model/problems.js";
@@ -10,7 +10,7 @@ import { backupOf } from "./backup.js";
 import { type AnonymousVolume, type Context, safeName, type Subject, withoutEmpty } from "./context.js";
 import { databaseDirectory } from "./databases.js";
 import { declaredFiles, type FileCopy } from "./file-copies.js";
-import { looksLikeData, readLocalPath } from "./local-files.js";
+import { type LocalPath, type LocalTree, looksLikeData, readLocalPath } from "./local-files.js";
 
 export interface VolumeUse {
   /** The host volume's name. */
@@ -76,7 +76,28 @@ export function mountsOf(subject: Subject, runsOnce: boolean): Mounts {
     mounts.impliedVolume = mounts.volumes.find(({ target }) => target === data)?.name;
   }
   if (!runsOnce) addImageVolumes(subject, [...all.keys()], mounts);
-  return mounts;
+  const targets = [
+    ...all.keys(),
+    ...[...mounts.volumes, ...mounts.copies].map(({ target }) => target),
+    ...(subject.image?.Volumes ?? []),
+  ];
+  return {
+    ...mounts,
+    copies: mounts.copies.map((copy) => (copy.isCode ? withMountPoints(copy, targets, mounts.copies) : copy)),
+  };
+}
+
+/** An engine cannot create the place for a mount, such as `node_modules`, inside one that is read-only. */
+function withMountPoints(copy: FileCopy, targets: readonly string[], copies: readonly FileCopy[]): FileCopy {
+  const [files, emptyDirectories] = [[...copy.files], [...(copy.emptyDirectories ?? [])]];
+  for (const target of new Set(targets.filter((each) => each.startsWith(`${copy.target}/`)))) {
+    const path = posix.relative(copy.target, target);
+    if ([...files, ...(copy.links ?? [])].some((each) => each.path === path)) continue;
+    const isFile = copies.some((other) => other.target === target && other.files[0]?.path === "");
+    if (isFile) files.push({ path, content: Buffer.alloc(0), isExecutable: false });
+    else emptyDirectories.push(path);
+  }
+  return { ...copy, files, emptyDirectories };
 }
 
 /** Compose passes the content of an image's VOLUME on to the next container, as it does for an anonymous volume. */
@@ -289,7 +310,26 @@ function addLocalPath(subject: Subject, written: Written, source: string, mounts
       `${shown} looks like data, and a copy would lose what the service writes. ` +
         "Use a named volume and load the data into it, or add `:ro` if the service only reads it.",
     );
-  if (!readOnly)
+  addCopy(subject, written, found, mounts);
+}
+
+function addCopy(
+  subject: Subject,
+  { mount, path }: Written,
+  found: Extract<LocalPath, LocalTree>,
+  mounts: Mounts,
+): void {
+  const { target, read_only: readOnly = false, source = "", writtenSource = source } = mount;
+  const shown = printable(writtenSource);
+  const isFileOf = (directory: RegExp): boolean => found.kind === "file" && directory.test(target);
+  const hasNoData = readOnly || START_SCRIPTS.test(target) || isFileOf(SETTINGS) || isFileOf(/^\/tmp\//);
+  const isCode = !hasNoData && isOwnCode(subject, mount);
+  if (isCode)
+    subject.warn(
+      path,
+      `${shown} is code from which the image is built, so it is read-only. Mount a volume where the service writes, or add \`:rw\`.`,
+    );
+  else if (!readOnly)
     subject.warn(
       path,
       `${shown} is a copy: what the service writes there is lost. Add \`:ro\`, or use a named volume.`,
@@ -301,9 +341,17 @@ function addLocalPath(subject: Subject, written: Written, source: string, mounts
       `${printable(posix.join(writtenSource, closed.path))} keeps its mode ${closed.access.mode} and its owner ${closed.access.uid}, ` +
         "as with Compose. If the service reads it as another user, run `chmod o+r` on it.",
     );
-  const isOnlyRead = readOnly || START_SCRIPTS.test(target) || (found.kind === "file" && SETTINGS.test(target));
-  if (!isOnlyRead) mounts.unkept.push({ target, isCopy: true });
-  mounts.copies.push({ ...found, target, readOnly });
+  if (!hasNoData && !isCode) mounts.unkept.push({ target, isCopy: true });
+  mounts.copies.push({ ...found, target, readOnly: readOnly || isCode, isCode });
+}
+
+/**
+ * Files for development mount a part of the build's context, so that an edit needs no build. Read-only, such a copy
+ * loses nothing: a service that does keep data there gets an error for its first write.
+ */
+function isOwnCode({ service: { build, image } }: Subject, { source = "", isWritable }: Mount): boolean {
+  if (!build || isWritable || (image && !isStoredImage(image))) return false;
+  return `${source}${sep}`.startsWith(`${build.context}${sep}`);
 }
 
 /** Another relative path of the project that contains this one. */

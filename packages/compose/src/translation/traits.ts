@@ -95,3 +95,14 @@ function isUnmounted({ directory, mounts, subject, redis }: Database): boolean {
   const isMounted = targets.some((target) => target !== undefined && overlaps(directory, target));
   return !isMounted && !SCRATCH_DIRECTORY.test(directory);
 }
+
+export const NO_TRAITS: Traits = {
+  asksForRollback: false,
+  hasDatabase: false,
+  databasePlaces: new Map(),
+  unmountedDirectories: [],
+  directoryFile: undefined,
+  redisFile: undefined,
+  unkept: [],
+  databasePortsWithoutAddress: [],
+};

@@ -59,6 +59,8 @@ export interface Storage {
 
 export interface Translation {
   readonly name: string;
+  /** The whole file, if this has only some of its services. A release then removes nothing. */
+  readonly whole?: Translation;
   /** Undefined if every service runs once. */
   readonly main: ProjectJob | undefined;
   /** Each after those that it waits for. */

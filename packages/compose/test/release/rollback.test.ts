@@ -1,13 +1,21 @@
 import { describe, expect, test } from "@jest/globals";
 import { canonicalizeJob, decodeJob, validateJob, writtenPlaces } from "@steppe/structs";
 
-import { loadProject, oneOffJob, planRollback, rehearse, releasesOf, translateProject } from "../../src/index.js";
+import {
+  loadProject,
+  oneOffJob,
+  planRollback,
+  rehearse,
+  releasesOf,
+  selectServices,
+  translateProject,
+} from "../../src/index.js";
 
 const database = (name = "db", tag = 15, source = "data") =>
   `${name}: { image: "postgres:${tag}", volumes: ["${source}:/var/lib/postgresql/data"] }`;
 const web = (tag: number, more = "", name = "web") => `${name}: { image: "app:${tag}", ${more} }`;
 const FILES = 'volumes: ["files:/files"]';
-const nightly = (tag: number) => web(tag, 'x-schedule: "@daily"', "report");
+const nightly = (tag: number, more = "") => web(tag, `x-schedule: "@daily", ${more}`, "report");
 const stored = (job) => canonicalizeJob(decodeJob(JSON.parse(JSON.stringify(job))));
 const dryRun = () => Promise.resolve({ Warnings: "", FailedTGAllocs: null, Annotations: null });
 
@@ -56,7 +64,8 @@ class Cluster {
     for (const step of (await rehearse(wanted, observed, dryRun)).steps) {
       if (step.kind === "refuse") throw new Error(step.reason);
       if (step.kind === "register") this.register(step.job);
-      if (step.kind === "purge") this.jobs.delete(step.jobID);
+      if (step.onlyStops) this.register({ ...this.jobs.get(step.jobID).versions[0], Stop: true });
+      else if (step.kind === "purge") this.jobs.delete(step.jobID);
     }
   }
 
@@ -88,9 +97,21 @@ describe("a rollback", () => {
     ["one that asks for it", [web(1, ASKS)], [web(2, ASKS)], /^web=app:1$/],
     ["a new volume", [web(1)], [web(2, FILES)], /other storage/],
     ["a new schedule", [web(1)], [web(2), nightly(2)], /^web=app:1$/],
+    ["a removed schedule", [web(1), nightly(1)], [web(2)], /is no longer kept.*add -keep report$/],
+    ["a schedule's new volume", [web(1), nightly(1)], [web(2), nightly(2, FILES)], /^report would write to other/],
+    ["a schedule with storage", [web(1), nightly(1, FILES)], [web(2), nightly(2, FILES)], /add -allow old-image/],
     ["only a schedule", [web(1), nightly(1)], [web(1), nightly(2)], /^report=app:1 web=app:1$/],
   ])("after %s", async (_name, first, second, outcome) => {
     expect(await (await Cluster.after(first, second)).rollBack()).toMatch(outcome);
+  });
+
+  test.each([
+    [[nightly(1)], [], "web=app:1"],
+    [[nightly(1)], [nightly(2)], "report=app:2 web=app:1"],
+    [[], [nightly(2)], "report=app:2 web=app:1"],
+  ])("leaves a schedule that -keep names: %j, then %j", async (first, second, images) => {
+    const cluster = await Cluster.after([web(1), ...first], [web(2), ...second]);
+    expect([await cluster.rollBack({ keeps: ["report"] }), await cluster.rollBack()]).toEqual([images, images]);
   });
 
   test("passes over a scaling, keeps the copies, and goes further only on request", async () => {
@@ -125,6 +146,57 @@ describe("a rollback", () => {
   });
 });
 
+describe("the release of some services", () => {
+  const shop = (tag: number) => [database("db", 14 + tag), web(tag, "depends_on: [db]"), nightly(tag)];
+  function only(file: string[], ...names: string[]) {
+    const wanted = wantedOf(file);
+    return { ...wanted, translation: selectServices(wanted.translation, names) };
+  }
+
+  test.each([
+    ["web", "db=postgres:15 old=app:1 report=app:1 web=app:2"],
+    ["report", "db=postgres:15 old=app:1 report=app:2 web=app:1"],
+  ])("changes only %s, removes nothing, and can be rolled back", async (name, images) => {
+    const cluster = await Cluster.after([...shop(1), web(1, "", "old")]);
+    const before = cluster.images;
+    await cluster.release(only([...shop(2), web(2, "", "new")], name));
+    expect(cluster.images).toBe(images);
+    expect(cluster.versions[0].TaskGroups.slice(0, 2)).toEqual(cluster.versions[1].TaskGroups.slice(0, 2));
+    expect(cluster.versions[0].ComposeRelease.PauseOnFailure ?? []).toEqual([]);
+    expect(await cluster.rollBack()).toBe(before);
+  });
+
+  test("starts only those in a stopped project, with the groups that the whole file gives", async () => {
+    const cluster = await Cluster.after(shop(1));
+    cluster.register({ ...cluster.versions[0], Stop: true });
+    await cluster.release(only(shop(1), "db"));
+    const [db, other] = cluster.versions[1].TaskGroups;
+    expect(cluster.versions[0].TaskGroups).toEqual([db, { ...other, Count: 0 }]);
+  });
+
+  test("starts no renamed database beside the old one", async () => {
+    const cluster = await Cluster.after(shop(1));
+    await expect(cluster.release(only([database("pg")], "pg"))).rejects.toThrow("two writers");
+  });
+});
+
+test("the launch of a removed schedule goes on, and its volume stays shared for that long", async () => {
+  const cluster = await Cluster.after([web(1, FILES), nightly(1, FILES)]);
+  const [schedule] = cluster.jobs.get("shop-report-schedule").versions;
+  const modeAfterRelease = async (Status: string): Promise<string> => {
+    cluster.register({ ...schedule, ID: `${schedule.ID}/1`, ParentID: schedule.ID, Periodic: null, Status });
+    await cluster.release(wantedOf([web(1, FILES)]));
+    return cluster.versions[0].TaskGroups[0].Volumes["shop_files"].AccessMode;
+  };
+  expect(await modeAfterRelease("running")).toContain("multi-writer");
+  expect(cluster.jobs.get(schedule.ID).versions[0].Stop).toBe(true);
+  await cluster.rollBack();
+  expect(cluster.jobs.get(schedule.ID).versions[0].Stop).toBe(false);
+  expect(await modeAfterRelease("dead")).toContain("single-writer");
+  expect(cluster.jobs.has(schedule.ID)).toBe(false);
+});
+
+const PATH = 'volumes: ["/srv/data:/data"]';
 test.each([
   ["a database's volume", [database("web")], {}, []],
   ["the same in a stopped project", [database("web")], { Stop: true }, []],
@@ -133,12 +205,18 @@ test.each([
   ["a volume of one copy", [web(1, FILES)], {}, []],
   ["the same in a stopped project", [web(1, FILES)], { Stop: true }, ["shop_files"]],
   ["a volume of two copies", [web(1, `${FILES}, scale: 2`)], {}, ["shop_files"]],
+  ["an unknown program's path of the node", [web(1, PATH)], {}, []],
+  ["the same in a stopped project", [web(1, PATH)], { Stop: true }, []],
+  ["the same with -allow shared-data", [web(1, PATH)], { sharesData: true }, ["/srv/data"]],
+  ["a database's path with that flag", [database("web", 15, "/srv/pg")], { sharesData: true }, []],
+  ["its volume that a helper shares", [web(1, FILES, "helper"), web(1, FILES)], {}, []],
+  ["a path of two copies", [web(1, `${PATH}, scale: 2`)], {}, ["/srv/data"]],
 ])("what a one-off command can write to: %s", (_name, services, state, places) => {
   const { job, variables } = wantedOf(services).translation.main!;
   const main = { ...stored(job), ...state };
   const group = main.TaskGroups.at(-1)!;
-  const request = { project: "shop", nonce: "0123456789", command: ["sh", "hunter2"], environment: {} };
-  const source = { jobID: "shop", group, task: group.Tasks[0], variables, main, values: variables };
+  const request = { project: "shop", nonce: "0123456789", command: ["sh", "hunter2"], environment: {}, ...state };
+  const source = { jobID: "shop", isReleased: true, group, task: group.Tasks[0], variables, main, values: variables };
   const oneOff = stored(oneOffJob(request, source).job);
   expect(validateJob(oneOff).errors).toEqual([]);
   expect(writtenPlaces(oneOff.TaskGroups[0])).toEqual(places);

@@ -1,3 +1,7 @@
+import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
 import { expect, test } from "@jest/globals";
 
 import { buildsOf, isBuilt, loadProject, translateProject, withBuiltImages } from "../../src/index.js";
@@ -63,4 +67,24 @@ test("a built image is also that of the services which name it, on nodes with it
   expect(groups.map(({ Tasks }) => Tasks[0].Config.image)).toEqual(["redis", reference, reference]);
   expect(groups.map((group) => JSON.stringify(group).includes('"RTarget":"arm64"'))).toEqual([false, true, true]);
   expect(translateProject(loaded, "/shop", TARGET).problems).toEqual([]);
+});
+
+test.each([
+  ["build: app", "./app:/app", "read-only"],
+  ["build: .", "./app/main.py:/main.py", "read-only"],
+  ["build: app", "./app:/app:rw", "lost"],
+  ["build: ap", "./app:/app", "lost"],
+  ["build: app, image: ghcr.io/team/app", "./app:/app", "lost"],
+  ["image: nginx", "./app/main.py:/tmp/main.py", "writable"],
+  ["image: nginx", "./app:/tmp/app", "lost"],
+  ["build: .", "./app:/uploads", "refused"],
+])("with %s, the copy %s is %s", (keys, mount, outcome) => {
+  const directory = mkdtempSync(join(tmpdir(), "shop-"));
+  mkdirSync(join(directory, "app"));
+  writeFileSync(join(directory, "app/main.py"), "code");
+  const content = `services: { web: { ${keys}, volumes: ["${mount}"] } }`;
+  const loaded = loadProject({ content, file: "compose.yaml", directory, environment: {} });
+  const { main, problems, traits } = translateProject(loaded, directory, TARGET);
+  const mode = main.job.TaskGroups[0].Tasks[0].Config.mount?.[0].readonly ? "read-only" : "writable";
+  expect(problems.length > 0 ? "refused" : traits.get("web").unkept.length > 0 ? "lost" : mode).toBe(outcome);
 });

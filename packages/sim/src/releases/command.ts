@@ -1,12 +1,14 @@
-// `steppe job run compose.yaml`: the real decisions, with requests on the simulated network. It takes no lock, because
-// no two runs overlap, and it stores no variables, which simulated tasks do not read.
+// `steppe compose up` and `rollback`: the real decisions, with requests on the simulated network. It takes no lock,
+// because no two runs overlap, and it stores no variables, which simulated tasks do not read.
 import {
   type Decision,
   type DryRun,
+  isReleasedJob,
   nextStep,
   NO_NODE,
   type Observed,
   type ObservedJob,
+  planRollback,
   type ProjectState,
   type Response,
   type Step,
@@ -39,7 +41,7 @@ export class ReleaseCommand {
 
   /** Resolves with the exit code, or with "refused", "killed" or "detached". */
   async run(
-    file: ProjectFile,
+    goal: ProjectFile | { readonly rollbackTo: number | undefined },
     interfere: Interference,
     detaches = false,
   ): Promise<number | "refused" | "killed" | "detached"> {
@@ -49,8 +51,11 @@ export class ReleaseCommand {
     for (let answeredMs = site.world.nowMs; ;) {
       try {
         const volumes = await site.request<Volume[]>("GET", "/v1/volumes?type=host");
-        wanted ??= { ...this.#wanted(file, volumes), options: { detaches } };
-        last = nextStep(wanted, await this.#observe(volumes), last?.memory, response);
+        const observed = await this.#observe(volumes);
+        if ("services" in goal) wanted ??= { ...this.#wanted(goal, volumes), options: { detaches } };
+        else wanted ??= this.#rollback(goal.rollbackTo, observed);
+        if (!wanted) return "refused";
+        last = nextStep(wanted, observed, last?.memory, response);
         response = {};
         const { step, notes } = last;
         for (const note of notes) if (note.kind === "heading") site.story.tell(`  ==> ${note.text}`);
@@ -71,6 +76,11 @@ export class ReleaseCommand {
     }
   }
 
+  #rollback(version: number | undefined, observed: Observed): Wanted | undefined {
+    const plan = planRollback({ project: PROJECT, version, keeps: [], allowsOldImage: false }, observed);
+    return "wanted" in plan ? plan.wanted : void this.site.story.tell(`  refused: ${plan.refusal}`);
+  }
+
   #wanted(file: ProjectFile, volumes: readonly Volume[]): Omit<Wanted, "options"> {
     const own = this.#state.node ?? volumes[0]?.NodeID ?? NO_NODE;
     const nodeID = file.hasOldNode ? (volumes.find(({ NodeID }) => NodeID !== own)?.NodeID ?? own) : own;
@@ -83,7 +93,7 @@ export class ReleaseCommand {
     const { site } = this;
     const nearJobs = await site.request<Observed["nearJobs"]>("GET", `/v1/jobs?prefix=${PROJECT}&meta=true`);
     const jobs = new Map<string, ObservedJob>();
-    for (const { ID } of nearJobs) {
+    for (const { ID } of nearJobs.filter((job) => isReleasedJob(job, PROJECT))) {
       const read = <T>(rest: string): Promise<T> => site.request<T>("GET", `/v1/job/${ID}/${rest}`);
       jobs.set(ID, {
         versions: (await read<{ Versions: Job[] }>("versions")).Versions,
@@ -121,7 +131,7 @@ export class ReleaseCommand {
         await site.request("PUT", `/v1/deployment/fail/${step.deploymentID}`, { DeploymentID: step.deploymentID });
         break;
       case "purge":
-        await site.request("DELETE", `/v1/job/${step.jobID}?purge=true`);
+        await site.request("DELETE", `/v1/job/${step.jobID}?purge=${!step.onlyStops}`);
         break;
       case "wait":
         await site.sleep(POLL_MS);

@@ -54,6 +54,18 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     before: '  "other-node": otherNode,\n',
     after: "",
   },
+  {
+    name: "a rollback succeeds without a schedule that it cannot restore",
+    file: `${RELEASE}/rollback.ts`,
+    before: "risks.length + obstacles.length > 0",
+    after: "risks.length > 0",
+  },
+  {
+    name: "a schedule gets its new version before the services are healthy",
+    file: `${RELEASE}/next-step.ts`,
+    before: "    releaseAll,\n",
+    after: "    ...schedules.map(registerSchedule),\n    releaseAll,\n",
+  },
 ];
 
 export const releaseMutations: readonly Mutation[] = bugs.map((bug) => ({ ...bug, suite: "releases" }));

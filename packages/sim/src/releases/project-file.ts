@@ -4,6 +4,7 @@ import { must, NS_PER_SECOND } from "@steppe/shared";
 
 export const PROJECT = "shop";
 export const DOMAIN = "shop.example.com";
+export const SCHEDULE = `${PROJECT}-report-schedule`;
 
 export const ROLES = ["db", "migrate", "web", "worker", "added"] as const;
 export type Role = (typeof ROLES)[number];
@@ -23,6 +24,8 @@ export interface Service {
 
 export interface ProjectFile {
   readonly services: readonly Service[];
+  /** The image's tag of the service `report`, which has `x-schedule`. */
+  readonly schedule?: number | undefined;
   /** Whether the command gets a `-node` that has an older copy of the volumes. */
   readonly hasOldNode?: boolean;
 }
@@ -122,10 +125,12 @@ function composeService({ role, version, setting, volume, hasDomain, bug }: Serv
  * The real translation, with tasks that simulated nodes can run. The servers wait `pullSeconds` for an image, in place
  * of five minutes.
  */
-export function translateFile({ services }: ProjectFile, target: Target, pullSeconds: number): Translation {
+export function translateFile({ services, schedule }: ProjectFile, target: Target, pullSeconds: number): Translation {
+  // Only a forced launch runs it.
+  const report = schedule && { image: `app:${schedule}`, mem_limit: "64m", "x-schedule": "0 0 29 2 *" };
   const content = JSON.stringify({
     name: PROJECT,
-    services: Object.fromEntries(services.map((each) => [each.name, composeService(each, services)])),
+    services: { ...Object.fromEntries(services.map((each) => [each.name, composeService(each, services)])), report },
     volumes: Object.fromEntries(services.flatMap(({ volume }) => (volume ? [[volume, {}]] : []))),
   });
   const loaded = loadProject({ content, file: "compose.yaml", directory: "/", environment: {} });
@@ -141,6 +146,8 @@ export function translateFile({ services }: ProjectFile, target: Target, pullSec
         ),
         pullSeconds,
       );
+  for (const group of translation.schedules.flatMap(({ job }) => job.TaskGroups))
+    simulate(group, { name: "report", role: "migrate", version: schedule ?? 0 }, pullSeconds);
   return translation;
 }
 

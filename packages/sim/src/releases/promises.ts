@@ -3,7 +3,7 @@ import { instancesOf } from "@steppe/leader";
 import { jobKey } from "@steppe/state";
 
 import type { Application } from "../product/nodes/application.js";
-import { DOMAIN, PROJECT, type ProjectFile, type Service } from "./project-file.js";
+import { DOMAIN, PROJECT, type ProjectFile, SCHEDULE, type Service } from "./project-file.js";
 import type { Site } from "./site.js";
 
 const isLongRunning = ({ role }: Service): boolean => role !== "migrate";
@@ -21,6 +21,9 @@ export class ReleasePromises {
   #hasDomainBeenServed = false;
   /** Set while the loss of a machine may have taken the domain's copies. */
   isMachineAway = false;
+  isRollingBack = false;
+  /** The version of the schedule's last launch. */
+  #launched: number | undefined;
 
   constructor(private readonly siteOf: () => Site) {}
 
@@ -35,6 +38,9 @@ export class ReleasePromises {
     const { RELEASE: release = "", VOLUME: volume = "", BUG: bug = "" } = env;
     if (bug === "no-image") throw Object.assign(new Error("Failed to pull"), { recoverable: true });
     story.tell(`    ${group} starts on ${nodeName} (version ${release}${bug && `, ${bug}`})`);
+    if (group === "report") this.#launched = Number(release);
+    if (this.isRollingBack && (group === "migrate" || env["ROLE"] === "db"))
+      story.broken("a rollback leaves migrations and databases alone", `${group} starts`);
     if (volume === "") return;
     const writer = processes.find((other) => other.env["VOLUME"] === volume);
     if (writer) story.broken("a database's directory has one writer", `${group} and ${writer.group} have ${volume}`);
@@ -77,6 +83,21 @@ export class ReleasePromises {
     if (this.#hasDomainBeenServed && !isServed && !this.isMachineAway)
       story.broken("a domain that could be served is served", `no copy serves ${DOMAIN} any more`);
     this.#hasDomainBeenServed = isServed;
+  }
+
+  /** Launches the schedule, and resolves with the version that a machine has run. Undefined if there is none. */
+  async launchSchedule(): Promise<number | undefined> {
+    const site = this.siteOf();
+    if (!site.view.get("jobs", jobKey("default", SCHEDULE))) return undefined;
+    this.#launched = undefined;
+    const hasRun = (): boolean =>
+      this.#launched !== undefined && site.processes.every(({ group }) => group !== "report");
+    // A request fails while its server is down.
+    for (let attempt = 0; attempt < 10 && !hasRun(); attempt++) {
+      await site.request("PUT", `/v1/job/${SCHEDULE}/periodic/force`).catch(() => undefined);
+      await site.until(hasRun, 10_000);
+    }
+    return this.#launched ?? NaN;
   }
 
   get isDomainServed(): boolean {

@@ -7,7 +7,15 @@ import { SimulatedProcess } from "../process.js";
 import { Violation } from "../violation.js";
 import { World } from "../world.js";
 import { type Interference, Killed, ReleaseCommand } from "./command.js";
-import { CHANGES, FIRST_FILE, PROJECT, type ProjectFile, REFUSED_CHANGES, withBug } from "./project-file.js";
+import {
+  CHANGES,
+  FIRST_FILE,
+  PROJECT,
+  type ProjectFile,
+  REFUSED_CHANGES,
+  type Service,
+  withBug,
+} from "./project-file.js";
 import { ReleasePromises } from "./promises.js";
 import type { ReleaseScript, ScriptedRelease } from "./script.js";
 import { Site } from "./site.js";
@@ -23,12 +31,20 @@ const KILLS = ["killed", "killed and repeated", "killed before an election"];
 
 type Outcome = Awaited<ReturnType<ReleaseCommand["run"]>>;
 
+interface ProvenRelease {
+  readonly file: ProjectFile;
+  readonly version: number;
+  /** Its place in the script. */
+  readonly number: number;
+}
+
 export interface ReleaseResult {
   /** Undefined if every promise was kept. */
   readonly violation: Violation | undefined;
   readonly story: readonly string[];
   /** For each release: how the command has ended, and what served afterwards, as `NAME:VERSION`. */
   readonly outcomes: readonly { readonly end: Outcome; readonly serving: readonly string[] }[];
+  readonly rollbacks: readonly Outcome[];
   /** In virtual time. */
   readonly seconds: number;
 }
@@ -42,7 +58,7 @@ export async function simulateReleases(
   const clock = new SimulatedProcess(world, { rate: 1, wallOffsetMs: 0 }, world.randomFor("thread")).clock();
   return await world.withSystemClock(clock, async () => {
     const team = new Team(world, script);
-    const { site, outcomes } = team;
+    const { site, outcomes, rollbacks } = team;
     let isOver = false;
     let violation: Violation | undefined;
     inBackground(team.play().then(() => (isOver = true)));
@@ -57,17 +73,22 @@ export async function simulateReleases(
       if (!(error instanceof Violation)) throw error;
       violation = error;
     }
-    return { violation, story: site.story.linesFor(violation), outcomes, seconds: world.nowMs / 1000 };
+    return { violation, story: site.story.linesFor(violation), outcomes, rollbacks, seconds: world.nowMs / 1000 };
   });
 }
 
 class Team {
   readonly site: Site;
   readonly outcomes: ReleaseResult["outcomes"][number][] = [];
+  readonly rollbacks: Outcome[] = [];
   readonly #promises: ReleasePromises = new ReleasePromises(() => this.site);
   readonly #command: ReleaseCommand;
   /** Without bugs. */
   #file = FIRST_FILE;
+  /** The last release that has succeeded. */
+  #proven: ProvenRelease | undefined;
+  /** The version of the schedule after the last command. */
+  #schedule: number | undefined;
 
   constructor(
     world: World,
@@ -95,10 +116,16 @@ class Team {
     }
   }
 
-  async #release({ change, failure, interruption }: ScriptedRelease, number: number): Promise<void> {
+  async #release(
+    { change, failure, interruption, hasSchedule, rollback }: ScriptedRelease,
+    number: number,
+  ): Promise<void> {
     const { site } = this;
     const promises = this.#promises;
-    const changed: ProjectFile = CHANGES[change](this.#file, number);
+    const changed: ProjectFile = {
+      ...CHANGES[change](this.#file, number),
+      schedule: hasSchedule ? number + 1 : undefined,
+    };
     const file = failure ? withBug(changed, failure.role, failure.bug) : changed;
     const broken = file.services.find(({ bug }) => bug);
     const isRefused = REFUSED_CHANGES.includes(change);
@@ -126,6 +153,59 @@ class Team {
       end,
       serving: [...new Set(serving.map((each) => `${each.group}:${each.env["RELEASE"]}`))].sort(),
     });
+    // A command that was killed may or may not have come to the schedule.
+    await this.#requireSchedule(
+      end === "killed"
+        ? [this.#schedule, file.schedule]
+        : [end === 0 || (end === "detached" && !broken) ? file.schedule : this.#schedule],
+    );
+    if (end !== 0 || broken || losesNode || isRefused) return;
+    const target = this.#proven;
+    this.#proven = { file, version: this.#version, number };
+    if (rollback && target) await this.#rollBack(target, this.#proven, rollback);
+  }
+
+  get #version(): number {
+    return this.site.view.get("jobs", jobKey("default", PROJECT))?.Version ?? -1;
+  }
+
+  async #requireSchedule(versions: readonly (number | undefined)[]): Promise<void> {
+    this.#schedule = await this.#promises.launchSchedule();
+    if (!versions.includes(this.#schedule))
+      this.site.story.broken(
+        "a schedule is that of the last successful command",
+        `it has ${this.#schedule}, not ${versions.map(String).join(" or ")}`,
+      );
+  }
+
+  async #rollBack(
+    target: ProvenRelease,
+    last: ProvenRelease,
+    { interruption }: NonNullable<ScriptedRelease["rollback"]>,
+  ): Promise<void> {
+    const { story } = this.site;
+    const promises = this.#promises;
+    const stays = ({ role }: Service): boolean => role === "db" || role === "migrate";
+    const [old = [], now = []] = [target, last].map(({ file }) => file.services.filter((each) => !stays(each)));
+    // The manual allows no refusal of these, and they need no number.
+    const isPlain =
+      target.number === last.number - 1 &&
+      JSON.stringify(old) !== JSON.stringify(now) &&
+      [...old, ...now].every(({ volume }) => !volume) &&
+      (!target.file.schedule || last.file.schedule !== undefined);
+    const goal = { rollbackTo: isPlain ? undefined : target.version };
+    story.tell(`$ compose rollback ${goal.rollbackTo ?? ""}`);
+    promises.accept({ services: [...old, ...last.file.services.filter(stays)] });
+    promises.isRollingBack = true;
+    let end = await this.#command.run(goal, this.#interference(interruption));
+    if (end === "killed") end = await this.#command.run(goal, () => undefined);
+    this.rollbacks.push(end);
+    const isRefused = end === "refused" && !isPlain && this.#version === last.version;
+    if (isRefused) promises.accept(last.file);
+    else this.#proven = undefined;
+    await this.#requireSuccess(isRefused ? 0 : end);
+    await this.#requireSchedule([(isRefused ? last : target).file.schedule]);
+    promises.isRollingBack = false;
   }
 
   async #judge(end: Outcome, file: ProjectFile, { before, losesNode }: { before: string[]; losesNode: boolean }) {

@@ -22,6 +22,10 @@ export interface ScriptedRelease {
    * storage goes down before the command instead, and returns after it. A revert is interrupted at its first step.
    */
   readonly interruption?: { readonly kind: (typeof INTERRUPTIONS)[number]; readonly registration: number } | undefined;
+  /** The file has a schedule, whose image is new in each release. */
+  readonly hasSchedule?: boolean;
+  /** If the release succeeds, the team returns to the last one that had succeeded before. */
+  readonly rollback?: Pick<ScriptedRelease, "interruption"> | undefined;
 }
 
 export interface ReleaseScript {
@@ -34,14 +38,21 @@ export interface ReleaseScript {
 
 export function releaseScriptOf(seed: number): ReleaseScript {
   const random = new World(seed).randomFor("releases");
+  // A stream of its own, so that a seed keeps its changes and failures.
+  const daily = new World(seed).randomFor("rollbacks");
+  const hasSchedules = chance(daily, 0.5);
   const draw = (number: number): ScriptedRelease => {
     const change = number === 0 ? undefined : pick(random, Object.keys(CHANGES) as ChangeName[]);
     const failure = { role: oneOf(random, ...ROLES), bug: oneOf(random, "crash", ...BUGS) };
     const interruption = { kind: oneOf(random, ...INTERRUPTIONS), registration: oneOf(random, 1, 2, 3) };
+    const kind = oneOf(daily, ...(["killed and repeated", "lost response"] as const));
+    const rollback = chance(daily, 0.5) ? { interruption: { kind, registration: oneOf(daily, 1, 2) } } : {};
     return {
       change: change ?? "nothing",
       failure: chance(random, number === 0 ? 0.4 : 0.7) ? failure : undefined,
       interruption: chance(random, 0.5) ? interruption : undefined,
+      hasSchedule: hasSchedules && chance(daily, 0.7),
+      rollback: chance(daily, 0.8) ? rollback : undefined,
     };
   };
   const pullSeconds = oneOf(random, 15, 15, 70);

@@ -11,3 +11,6 @@ export const databaseFaultsOf = (allocation: {
 export const AWAITING_ATTACH = "Waiting for a client to attach";
 /** What that client is told if the container does not start. The task's events have the reason. */
 export const FAILED_ATTACHED_START = "the task could not be started";
+
+/** The variables of an exec command, as a JSON list of `NAME=VALUE` in base64. Logs would show them in a URL. */
+export const EXEC_ENVIRONMENT_HEADER = "x-steppe-exec-env";

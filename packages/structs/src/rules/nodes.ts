@@ -303,6 +303,7 @@ export const JOB_FIELD_RULES: FieldRules<Job> = {
     "RollBackOnFailure",
     "IsPartial",
     "Schedules",
+    "IsRollback",
     "RollbackTo",
   ),
   ComposeDatabases: own("MayMove", "MayLose", "Unkept"),

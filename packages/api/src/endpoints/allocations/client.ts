@@ -144,7 +144,7 @@ export const clientEndpoints = defineEndpoints({
     namespaceOf: "object",
     responseTypes: [],
     summary:
-      "A WebSocket that runs `command` (a JSON list) in a `task`, with or without `tty`. With `attach`, it starts a task that has `await_attach` instead.",
+      "A WebSocket that runs `command` (a JSON list) in a `task`, with or without `tty`. With `argv` for `command`, it takes a container's `user`, and the header `X-Steppe-Exec-Env`: a JSON list of `NAME=VALUE` in base64. With `attach`, it starts a task that has `await_attach` instead.",
   },
   forwardAllocationPort: {
     method: "GET",

@@ -1,9 +1,10 @@
-import { StatusError } from "@steppe/shared";
+import { BACKGROUND, StatusError, systemClock } from "@steppe/shared";
 
 import type { IncomingMessage } from "node:http";
 
 import type { WebSocket as Socket } from "ws";
 
+import { outlastClosedOutput } from "../../closed-output.js";
 import { readBody } from "../../connection.js";
 import { errors, unreachable } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
@@ -52,6 +53,7 @@ export async function connectTerminal(
   { api, flags }: Invocation,
   endpoint: "execAllocation" | "runJobAction",
   { id, query }: ApiRequest<"execAllocation">,
+  moreHeaders: Readonly<Record<string, string>> = {},
 ): Promise<number> {
   const tty = flags.optionalSwitch("t") ?? (process.stdin.isTTY === true && process.stdout.isTTY === true);
   const interactive = flags.optionalSwitch("i") ?? true;
@@ -61,12 +63,17 @@ export async function connectTerminal(
   const filter = tty && escape !== "none" ? new EscapeFilter(escape) : undefined;
   const { url, headers, tls } = api.socket(endpoint, { id, query: { ...query, tty } });
   const { WebSocket } = await import("ws");
-  const socket = new WebSocket(url, { headers, ...tls, perMessageDeflate: false });
+  const socket = new WebSocket(url, { headers: { ...headers, ...moreHeaders }, ...tls, perMessageDeflate: false });
   return runSession(socket, { tty, interactive, filter, address: api.address });
 }
 
 /** The exit code after the user has left with the escape sequence. The remote command's own is unknown. */
 const ESCAPED = 1;
+/** As for a local program that SIGPIPE has ended. */
+const OUTPUT_CLOSED = 141;
+/** Node agents ping every 15 seconds, also while they read nothing. */
+const PING_INTERVAL_MS = 10_000;
+const SILENT_INTERVALS_MAX = 4;
 const UNSENT_BYTES_MAX = 1024 * 1024;
 
 interface Terminal {
@@ -84,7 +91,15 @@ function runSession(socket: Socket, { tty, interactive, filter, address }: Termi
     });
   return new Promise<number>((resolve, reject) => {
     let exitCode: number | undefined;
+    const onClosedOutput = (): void => {
+      resolve(OUTPUT_CLOSED);
+      socket.terminate();
+    };
+    outlastClosedOutput();
+    stdout.once("error", onClosedOutput);
+    socket.once("close", () => stdout.off("error", onClosedOutput));
     socket.on("open", () => {
+      failWhenSilent(socket, reject);
       if (tty) {
         stdin.setRawMode?.(true);
         const resize = (): void => send({ tty_size: { height: stdout.rows, width: stdout.columns } });
@@ -121,6 +136,19 @@ function runSession(socket: Socket, { tty, interactive, filter, address }: Termi
     // A terminal or a pipe on stdin would keep the process alive. A file does not, and has no `unref`.
     (stdin as { unref?: () => void }).unref?.();
   });
+}
+
+/** A machine that loses power closes no connection. It counts intervals, because a slow reader blocks this process. */
+function failWhenSilent(socket: Socket, fail: (error: Error) => void): void {
+  let silent = 0;
+  for (const event of ["message", "ping", "pong"]) socket.on(event, () => (silent = 0));
+  const check = (): void => {
+    if (++silent <= SILENT_INTERVALS_MAX) return socket.ping();
+    fail(errors.invalid({ reason: "the server or the node has gone silent" }));
+    socket.terminate();
+  };
+  const timer = systemClock.every(PING_INTERVAL_MS, check, BACKGROUND);
+  socket.once("close", () => timer.clear());
 }
 
 /** The error for a server that refuses the WebSocket upgrade. */

@@ -47,12 +47,15 @@ export async function buildImages(
 
 async function chooseBuilds(project: Project, only: string | undefined): Promise<Build[]> {
   const { invocation, model } = project;
+  const names = only === undefined ? project.selected : [only];
   const services = Object.entries(model.services).filter(
-    ([name, { build }]) => build && sharedNameOf(model, name) === sharedNameOf(model, only ?? name),
+    ([name, { build }]) =>
+      build && (names ?? [name]).some((each) => sharedNameOf(model, name) === sharedNameOf(model, each)),
   );
   if (services.length === 0) return [];
+  const translation = project.translate();
   const jobs = await Promise.all(
-    jobsOf(project.translate()).map(({ job }) => invocation.api.find("getJob", { id: job.ID })),
+    jobsOf(translation.whole ?? translation).map(({ job }) => invocation.api.find("getJob", { id: job.ID })),
   );
   const tasks = jobs.flatMap((job) => job?.TaskGroups ?? []).flatMap(({ Tasks }) => Tasks);
   const running = tasks.map(({ Config }) => String(Config?.["image"]));

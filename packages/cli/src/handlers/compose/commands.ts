@@ -20,18 +20,19 @@ import { buildImages } from "./builds.js";
 import { Observer, planOf } from "./observer.js";
 import { splitWarnings } from "./progress.js";
 import { withProjectLock } from "./project-lock.js";
-import { Project } from "./project.js";
+import { Project, type Selection } from "./project.js";
 import { Release } from "./release.js";
 import { backupChanges } from "./storage.js";
 import { changedValues, missingValues } from "./values.js";
 
 type Plan = ResponseOf<"planJob">;
 
-export async function runJob(invocation: Invocation): Promise<number> {
+export async function runJob(invocation: Invocation, selection?: Selection): Promise<number> {
   const { flags } = invocation;
   if (flags.switch("wait") && flags.switch("detach"))
     throw errors.usage({ expected: "either -wait or -detach", command: "steppe job run" });
-  const project = new Project(invocation);
+  const project = new Project(invocation, selection?.services);
+  if (selection) project.select(selection);
   const failure = await project.check();
   if (flags.switch("output")) return printJobs(project, failure);
   if (failure) throw failure.error;

@@ -81,6 +81,8 @@ function requestOf(invocation: Invocation, project: string): OneOffRequest {
   const entrypoint = line === undefined ? undefined : splitCommand(line);
   if (line !== undefined && (!entrypoint || entrypoint.operator))
     throw errors.usage({ expected: "-entrypoint with a program and its words", command: "steppe compose run" });
+  const value = flags.list("allow").find((risk) => risk !== "shared-data");
+  if (value !== undefined) throw errors.flagValue({ flag: "allow", expected: "shared-data", value });
   return {
     project,
     nonce: randomBytes(32).toString("hex"),
@@ -92,6 +94,7 @@ function requestOf(invocation: Invocation, project: string): OneOffRequest {
     tty: usesTerminal(invocation) && !detaches,
     readsInput: (flags.optionalSwitch("i") ?? true) && !detaches,
     detaches,
+    sharesData: flags.list("allow").length > 0,
   };
 }
 
@@ -101,17 +104,24 @@ async function sourceOf(invocation: Invocation, project: ReleasedProject): Promi
   const main = project.services.find(({ job }) => job.ID === project.name)?.job;
   const running = { main, values: await readStorageValues(invocation, main, []) };
   const written = findService(project.services, name) ? undefined : await sourceInFile(invocation, name);
-  if (written) return { ...running, ...written };
+  if (written) return { ...running, ...written, isReleased: false };
   const { job, group, task } = requireService(project, name);
-  return { ...running, jobID: job.ID, group, task, variables: await readValues(invocation.api, job.ID, [task]) };
+  return {
+    ...running,
+    isReleased: true,
+    jobID: job.ID,
+    group,
+    task,
+    variables: await readValues(invocation.api, job.ID, [task]),
+  };
 }
 
 async function sourceInFile(
   invocation: Invocation,
   name: string,
-): Promise<Omit<OneOffSource, "main" | "values"> | undefined> {
+): Promise<Omit<OneOffSource, "main" | "values" | "isReleased"> | undefined> {
   const files = findFiles(invocation);
-  const project = files.length === 0 ? undefined : new Project(invocation.with(files), name);
+  const project = files.length === 0 ? undefined : new Project(invocation.with(files), [name]);
   if (!project?.hasService(name)) return undefined;
   await project.read();
   await buildImages(project, { pushes: true, only: name });

@@ -1,11 +1,12 @@
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
-import { dirname, resolve } from "node:path";
+import { dirname, relative, resolve } from "node:path";
 
 import type { RowOf } from "@steppe/api";
 import {
   type BuiltImage,
   type KnownImage,
+  listedFiles,
   type LoadedProject,
   type LoadOptions,
   loadProject,
@@ -15,6 +16,8 @@ import {
   type ReleaseOptions,
   type Risk,
   RISKS,
+  selectedServices,
+  selectServices,
   type Storage,
   type Target,
   translateProject,
@@ -31,6 +34,11 @@ import type { Invocation } from "../../invocation.js";
 import { statePath } from "../../objects/project-jobs.js";
 import { isUrl } from "../jobs/download.js";
 
+export interface Selection {
+  readonly services: readonly string[];
+  readonly withDependencies: boolean;
+}
+
 /** A Compose file, with what its translation needs to know of the cluster. */
 export class Project {
   readonly name: string;
@@ -44,24 +52,28 @@ export class Project {
   images: ReadonlyMap<string, KnownImage> = new Map();
   /** By service. `buildImages` sets them. */
   built: ReadonlyMap<string, BuiltImage> = new Map();
+  /** The services to release, if not all. */
+  selected: readonly string[] | undefined;
   /** The key of a project that has none yet. */
   readonly #newKey = randomBytes(32).toString("base64");
   #allowsUnlimitedMemory = true;
   readonly #loaded: LoadedProject;
   readonly #options: ReleaseOptions;
 
-  /** The profiles of `service` are active too. */
+  /** The profiles of `services` are active too. */
   constructor(
     readonly invocation: Invocation,
-    service?: string,
+    services: readonly string[] = [],
   ) {
     const { api } = invocation;
     const options = loadOptionsOf(invocation);
     const { file } = options;
     this.directory = options.directory;
-    this.#loaded = loadProject({ ...options, service });
+    this.#loaded = loadProject({ ...options, services });
     const named = invocation.args.map((each) => resolve(each));
-    for (const override of ["yaml", "yml"].map((ending) => file.replace(/ya?ml$/i, `override.${ending}`)))
+    const overrides = ["yaml", "yml"].map((ending) => file.replace(/ya?ml$/i, `override.${ending}`));
+    const listed = listedFiles(options).map((each) => relative("", resolve(this.directory, each)));
+    for (const override of new Set([...overrides, ...(listed.includes(relative("", file)) ? listed : [])]))
       if (existsSync(override) && !named.includes(resolve(override)))
         invocation.note(`Warning: ${override} is not read. To use it, name it after ${file}.`);
     this.#options = { ...optionsOf(invocation), isNamedAfterDirectory: this.#loaded.isNamedAfterDirectory };
@@ -71,6 +83,15 @@ export class Project {
 
   hasService(name: string): boolean {
     return Object.hasOwn(this.#loaded.project.services, name);
+  }
+
+  select({ services, withDependencies }: Selection): void {
+    const unknown = services.find((name) => !this.hasService(name));
+    const known = Object.keys(this.model.services).join(", ");
+    // A service with a problem is not in the model, and `check` reports that problem.
+    if (unknown !== undefined && this.#loaded.problems.length === 0)
+      throw errors.invalid({ reason: `the file has no service "${unknown}". It has: ${known}` });
+    this.selected = selectedServices(this.model, services, withDependencies);
   }
 
   get model(): LoadedProject["project"] {
@@ -117,7 +138,7 @@ export class Project {
   translate(): Translation {
     const translation = this.#translate();
     const { problems } = translation;
-    if (problems.length === 0) return translation;
+    if (problems.length === 0) return this.selected ? selectServices(translation, this.selected) : translation;
     const count = problems.length === 1 ? "a problem" : `${problems.length} problems`;
     throw errors.invalid({ reason: [`the Compose file has ${count}:`, ...problems.map(problemLine)].join("\n") });
   }

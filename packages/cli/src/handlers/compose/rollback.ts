@@ -1,5 +1,13 @@
 // `steppe compose releases` and `rollback`.
-import { isReleasedJob, jobsOf, type Observed, planRollback, releasesOf, type Variable } from "@steppe/compose";
+import {
+  isReleasedJob,
+  jobsOf,
+  type Observed,
+  planRollback,
+  releasesOf,
+  rollbackTargetOf,
+  type Variable,
+} from "@steppe/compose";
 import { systemClock } from "@steppe/shared";
 import type { Task } from "@steppe/structs";
 
@@ -34,7 +42,7 @@ export async function listReleases(invocation: Invocation): Promise<number> {
     Status: outcome,
     IsCurrent: version === versions[0],
     RevertOf: revertOf ?? null,
-    RollbackTo: version.ComposeRelease?.RollbackTo ?? null,
+    RollbackTo: rollbackTargetOf(version.ComposeRelease) ?? null,
     Services: servicesOf(version).map(({ task }) => ({
       Name: task.Name,
       Image: imageOf(task),

@@ -1,4 +1,7 @@
 // The commands of `steppe compose` that only translate their words for the handler of another command.
+import { errorMessage } from "@steppe/shared";
+import { EXEC_ENVIRONMENT_HEADER } from "@steppe/structs";
+
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
 import { byId } from "../../request.js";
@@ -18,11 +21,16 @@ import {
   requireService,
 } from "./lookup.js";
 
+/** All headers of a request may have 16 KiB. */
+const ENVIRONMENT_BYTES_MAX = 8 * 1024;
+
 export function up(invocation: Invocation): Promise<number> {
   const value = invocation.flags.text("pull") ?? "policy";
   if (!["always", "policy"].includes(value))
     throw errors.flagValue({ flag: "pull", expected: "always or policy", value });
-  return runJob(invocation.with(requireFiles(invocation), { pull: value === "always", detach: false, wait: false }));
+  const selection = { services: invocation.args, withDependencies: !invocation.flags.switch("no-deps") };
+  const run = invocation.with(requireFiles(invocation), { pull: value === "always", detach: false, wait: false });
+  return runJob(run, selection.services.length > 0 ? selection : undefined);
 }
 
 export async function down(invocation: Invocation): Promise<number> {
@@ -74,14 +82,29 @@ export async function exec(invocation: Invocation): Promise<number> {
     const which = index === undefined ? task.Name : `copy ${index} of ${task.Name}`;
     throw errors.invalid({ reason: `${which} does not run. See \`steppe compose ps\` and ${commandFor("why", job)}` });
   }
-  const [environment, directory] = [environmentOf(invocation), flags.text("workdir")];
+  const [user, directory] = [flags.text("user"), flags.text("workdir")];
   const command = [
     ...(directory === undefined ? [] : ["sh", "-c", 'cd -- "$0" && exec "$@"', directory]),
-    ...(environment.length === 0 ? [] : ["env", ...environment.map((pair) => pair.join("="))]),
     ...args.slice(1),
   ];
-  const request = byId(copy, { task: task.Name, command: JSON.stringify(command) });
-  return connectTerminal(invocation.with([], { t: usesTerminal(invocation) }), "execAllocation", request);
+  const environment = environmentOf(invocation).map((pair) => pair.join("="));
+  const variables = Buffer.from(JSON.stringify(environment));
+  if (variables.length > ENVIRONMENT_BYTES_MAX)
+    throw errors.invalid({ reason: "the values of -env have more than 8 KiB: pass them on stdin" });
+  const hasOptions = user !== undefined || environment.length > 0;
+  const request = byId(copy, { task: task.Name, [hasOptions ? "argv" : "command"]: JSON.stringify(command), user });
+  const headers = { [EXEC_ENVIRONMENT_HEADER]: variables.toString("base64") };
+  try {
+    return await connectTerminal(
+      invocation.with([], { t: usesTerminal(invocation) }),
+      "execAllocation",
+      request,
+      headers,
+    );
+  } catch (error) {
+    if (!hasOptions || !command[0] || !errorMessage(error).includes("command must be a JSON list")) throw error;
+    throw errors.invalid({ reason: `-env and -user need an upgrade of the node ${copy.NodeName}` }, error);
+  }
 }
 
 export async function restart(invocation: Invocation): Promise<number> {

@@ -86,6 +86,7 @@ export class Steps {
       case "failDeployment":
         return changeDeployment(invocation, step);
       case "purge":
+        if (step.onlyStops) return void (await invocation.api.request("deregisterJob", { id: step.jobID }));
         await purgeProjectJob(invocation, { ID: step.jobID, Namespace: wanted.namespace });
         return invocation.out.line(`Removed the job "${step.jobID}", which this release does not have`);
     }

@@ -9,7 +9,7 @@ import { keyAndValue } from "../../flags.js";
 import { idText, timeText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { findCollectedJob } from "../../objects/collected-job.js";
-import { findProject } from "../../objects/project-jobs.js";
+import { findProject, projectOf } from "../../objects/project-jobs.js";
 import { resolveJob, undefinedIfDenied } from "../../objects/resolve.js";
 import { targetJob } from "../../objects/target.js";
 import { byId, type NamespacedId } from "../../request.js";
@@ -155,6 +155,8 @@ export async function revertJob(invocation: Invocation): Promise<number> {
     number = tagged.Version;
   }
   const response = await api.request("revertJob", { ...byId(name), body: { JobID: name.ID, JobVersion: number } });
+  if ((await findProject(api, name.ID)).some(({ Periodic }) => Periodic))
+    invocation.note("Warning: the project's schedules stay as they are. `steppe compose rollback` takes them back too");
   return follow(invocation, response, "Reverted", true);
 }
 
@@ -268,7 +270,19 @@ export async function startJob(invocation: Invocation): Promise<number> {
   const TaskGroups = await withScaling(invocation, job.TaskGroups, Submission);
   const body = { Job: { ...job, TaskGroups, Stop: false }, ...(Submission !== undefined && { Submission }) };
   api.namespace = name.Namespace;
+  if (projectOf(job) === job.ID) await startSchedules(invocation, job);
   return followEvaluation(invocation, await api.request("registerJob", { body }), { action: "start", job });
+}
+
+/** Starts those that the stop of a Compose project has stopped. One that was paused before stays so. */
+async function startSchedules(invocation: Invocation, main: ResponseOf<"getJob">): Promise<void> {
+  const { api } = invocation;
+  for (const row of await findProject(api, main.ID)) {
+    if (!row.Periodic || !row.Stop || row.JobModifyIndex < main.JobModifyIndex) continue;
+    const Job = { ...(await api.request("getJob", byId(row))), Stop: false };
+    await api.request("registerJob", { body: { Job, EnforceIndex: true, JobModifyIndex: Job.JobModifyIndex } });
+    invocation.note(`Job "${row.ID}" of the project started`);
+  }
 }
 
 /**

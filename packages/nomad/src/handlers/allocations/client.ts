@@ -96,6 +96,9 @@ async function acceptAndClose({ message, socket, head }: NonNullable<ApiRequest[
 async function exec(context: ServerContext, request: ParsedRequest<"id">): Promise<ApiResponse> {
   const { alloc, node } = await locate(context, request);
   requireExec(request, alloc, request.query.get("task") ?? "");
+  // Only a caller that could change the task's user in its job can choose another one.
+  if (request.query.get("user") && !request.identity.allows("submit-job", alloc.Namespace))
+    throw errors.permissionDenied();
   // Check this last. A browser hides why a WebSocket was rejected, so the page repeats the request without the upgrade.
   if (request.source.upgrade === undefined) throw errors.noWebSocket();
   return await context.nodeAgents.serve(node, inNamespaceOf(alloc, request.source));

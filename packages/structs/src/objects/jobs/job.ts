@@ -79,8 +79,9 @@ const ComposeReleaseSchema = struct("ComposeRelease", {
   IsPartial: omit(bool()),
   /** The revisions of the periodic jobs that belong to this version, by their IDs. */
   Schedules: omit(map(str())),
-  /** The version that a rollback has returned to. */
-  RollbackTo: omit(ptr(uint())),
+  IsRollback: omit(bool()),
+  /** The version that a rollback has returned to. A stored job omits 0. */
+  RollbackTo: omit(uint()),
 });
 export interface ComposeRelease extends Static<typeof ComposeReleaseSchema> {}
 

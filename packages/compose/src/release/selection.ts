@@ -1,0 +1,99 @@
+// `steppe compose up SERVICE`: the release of a file in which every other service is what runs now.
+import { type Job, type TaskGroup, writtenPlaces } from "@steppe/structs";
+
+import type { Project } from "../model/project.js";
+import { taskNameOf } from "../translation/context.js";
+import { NO_TRAITS, type Traits } from "../translation/traits.js";
+import type { NamedGroup, ProjectJob, Storage, Translation } from "../translation/translate.js";
+import { combine, groupsOf, named, namesOf, nodeOf, volumesOf, withSharedVolumes } from "./groups.js";
+import type { Observed, Wanted } from "./model.js";
+import { releaseOf } from "./releases.js";
+import { registeredPlaces, registeredServer } from "./storage-places.js";
+
+/** The named services, those that share a group with them, and with `withDependencies` those that they depend on. */
+export function selectedServices({ services }: Project, names: readonly string[], withDependencies: boolean): string[] {
+  const joins = (one: string, other: string): boolean => services[one]?.network_mode === `service:${other}`;
+  const selected = new Set(names);
+  for (const name of selected) {
+    const needed = withDependencies ? Object.keys(services[name]?.depends_on ?? {}) : [];
+    for (const other of Object.keys(services))
+      if (needed.includes(other) || joins(name, other) || joins(other, name)) selected.add(other);
+  }
+  return [...selected];
+}
+
+/** Translating only these services would give other groups, because a group depends on who awaits it. */
+export function selectServices(whole: Translation, services: readonly string[]): Translation {
+  const { main, storage } = whole;
+  const names = services.map(taskNameOf);
+  const isSelected = ({ Name }: NamedGroup): boolean => names.includes(Name);
+  const hasSelected = ({ job }: ProjectJob): boolean => job.TaskGroups.some(isSelected);
+  const TaskGroups = main?.job.TaskGroups.filter(isSelected) ?? [];
+  const [oneShots, schedules] = [whole.oneShots.filter(hasSelected), whole.schedules.filter(hasSelected)];
+  const groups = [...TaskGroups, ...[...oneShots, ...schedules].flatMap(({ job }) => job.TaskGroups)];
+  const isMounted = (volume: string): boolean => groups.some(({ Volumes }) => Volumes?.[volume]);
+  return {
+    ...whole,
+    whole,
+    main: main && hasSelected(main) ? { ...main, job: { ...main.job, TaskGroups } } : undefined,
+    oneShots,
+    schedules,
+    traits: new Map([...whole.traits].filter(([name]) => names.includes(name))),
+    storage: {
+      ...storage,
+      volumes: storage.volumes.filter(isMounted),
+      externalVolumes: storage.externalVolumes.filter(isMounted),
+      anonymous: storage.anonymous.filter(({ volume }) => isMounted(volume)),
+      services: storage.services.filter((name) => names.includes(name)),
+    },
+  };
+}
+
+/** Adds the groups that a selection leaves as they are. In a stopped project they keep their mounts, with no copy. */
+export function withOtherServices(wanted: Wanted, observed: Observed): Wanted {
+  const { translation } = wanted;
+  const { whole, main, storage } = translation;
+  if (!whole) return wanted;
+  const versions = observed.jobs.get(translation.name)?.versions ?? [];
+  const [current] = versions;
+  const release = current && releaseOf(versions, current);
+  const own = main ? groupsOf(main.job) : [];
+  const others = (current?.TaskGroups ?? [])
+    .filter(({ Name }) => !named(own, Name))
+    .map((group) => ({
+      ...group,
+      Count: current?.Stop ? 0 : group.Count,
+      Update: group.Update && { ...group.Update, AutoRevert: !release?.PauseOnFailure?.includes(group.Name) },
+    }));
+  const all = combine(own, others, namesOf(others), () => false);
+  const shared = withSharedVolumes(all, [{ ID: translation.name, Meta: {}, TaskGroups: all }]);
+  const TaskGroups = all.map((group) => named(shared, group.Name) ?? group);
+  const file = main ?? (current?.Stop === false ? whole.main : undefined);
+  const earlier = (JSON.parse(observed.state.anonymous ?? "[]") as Storage["anonymous"]).filter(({ volume }) =>
+    storage.anonymous.every((each) => each.volume !== volume),
+  );
+  const traits = others.map((group) => [group.Name, traitsOf(group, observed, release)] as const);
+  const completed = {
+    ...translation,
+    main: file && { ...file, job: { ...file.job, TaskGroups } },
+    traits: new Map([...translation.traits, ...traits]),
+    storage: {
+      ...storage,
+      externalVolumes: [...storage.externalVolumes, ...others.flatMap(volumesOf).map(({ Source }) => Source)],
+      anonymous: [...storage.anonymous, ...earlier],
+    },
+  };
+  // Without storage of its own, a selection has not looked for the project's node.
+  const nodeID = storage.services.length > 0 ? undefined : (others.map(nodeOf).find(Boolean) ?? observed.state.node);
+  return { ...wanted, nodeID: nodeID ?? wanted.nodeID, translation: completed };
+}
+
+function traitsOf(group: TaskGroup, observed: Observed, release: Job["ComposeRelease"]): Traits {
+  const known = { observed, groups: [] };
+  return {
+    ...NO_TRAITS,
+    asksForRollback: release?.RollBackOnFailure?.includes(group.Name) === true,
+    hasDatabase: writtenPlaces(group).length > 0 && group.Tasks.some((task) => registeredServer(known, group, task)),
+    databasePlaces: new Map(registeredPlaces(known, group)),
+  };
+}
