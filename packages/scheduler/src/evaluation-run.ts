@@ -19,6 +19,7 @@ import {
 import { SchedulerCache, type SchedulerContext, type SchedulerResult } from "./context.js";
 import { unmetDependencies } from "./reconciliation/dependencies.js";
 import { keptVersions } from "./reconciliation/kept-versions.js";
+import { earlierAllocations } from "./reconciliation/predecessors.js";
 import { findRegrouping, type Regrouping } from "./reconciliation/regrouping.js";
 import { copiesOf, newGroupNames } from "./reconciliation/renamed-copies.js";
 import { awaitedQueue } from "./reconciliation/launch-queue.js";
@@ -166,7 +167,8 @@ export class EvaluationRun {
 
   /** Adds an allocation to the plan on the chosen node, and evicts the allocations that it preempts. */
   place(job: Job, fresh: NewAllocation, choice: Choice): void {
-    const alloc = this.builder.place(job, fresh, choice);
+    const earlier = fresh.previous ? earlierAllocations(this.view, fresh.previous) : [];
+    const alloc = this.builder.place(job, fresh, choice, earlier);
     this.#placed += Math.max(1, fresh.group.Tasks.length / TASKS_PER_PLACEMENT);
     for (const victim of choice.victims) {
       this.builder.evict(victim, alloc);

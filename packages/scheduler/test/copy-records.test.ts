@@ -34,6 +34,16 @@ describe("a replacement", () => {
     expect([predecessors.length, predecessors.at(-1)]).toEqual([9, started.ID]);
   });
 
+  test("keeps the predecessor whose start is reported late", () => {
+    const cluster = new Cluster({ group: STICKY }, 1);
+    cluster.release("b");
+    const [late] = cluster.live();
+    cluster.release("c");
+    cluster.report(late, "running");
+    for (let i = 0; i < 30; i++) cluster.release(`r${i}`);
+    expect(predecessorsOf(cluster.live()[0]).at(-1)).toBe(late.ID);
+  });
+
   test("returns to the node that has the disk, and not to that of a predecessor that never started", () => {
     const cluster = new Cluster({ group: STICKY }, 8);
     const [first] = cluster.live();

@@ -317,3 +317,35 @@ test("a stop and a start do not promote a system job's canary that has replaced 
   cluster.stopAndStart();
   expect(cluster.releases()).toBe("a");
 });
+
+describe("a group whose task moves into another group with canaries", () => {
+  function merged() {
+    const cluster = new Cluster({ count: 1, group: CANARY }, 3);
+    const run = (RELEASE, groups) => {
+      const job = makeJob({ count: 1, group: CANARY, task: { Env: { RELEASE } } });
+      const [group] = job.TaskGroups;
+      const tasks = (names) => names.map((Name) => ({ ...group.Tasks[0], Name }));
+      const TaskGroups = Object.entries(groups).map(([Name, names]) => ({ ...group, Name, Tasks: tasks(names) }));
+      cluster.settle(cluster.register({ ...job, TaskGroups }));
+      cluster.becomeHealthy();
+    };
+    const own = cluster.job.TaskGroups[0].Tasks[0].Name;
+    run("a", { g: [own], h: ["db"] });
+    run("b", { g: [own, "db"] });
+    expect(cluster.releases()).toBe("aab");
+    return cluster;
+  }
+
+  test("runs until the promotion", () => {
+    const cluster = merged();
+    cluster.promote();
+    expect([cluster.releases(), cluster.deployment().Status]).toEqual(["b", "successful"]);
+  });
+
+  test("stays if the release is rejected, also through a stop and a start", () => {
+    const cluster = merged();
+    cluster.setDeployment("failed");
+    expect(cluster.releases()).toBe("aa");
+    expect(cluster.stopAndStart().TaskGroups).toMatchObject([{ Name: "g" }, { Name: "h" }]);
+  });
+});

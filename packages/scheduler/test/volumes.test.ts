@@ -1,5 +1,5 @@
 import { describe, expect, test } from "@jest/globals";
-import { LOG_VERSION } from "@steppe/state";
+import { claimConflict, LOG_VERSION } from "@steppe/state";
 import type { Job, Node } from "@steppe/structs";
 
 import { type JobOptions, TestState } from "./fixtures.js";
@@ -219,6 +219,41 @@ describe("sticky volumes", () => {
     expect(nodeOf("b")).toBe(node);
     deploy(state, regrouped(before, "n2"));
     expect(nodeOf("a")).toBe("n1");
+  });
+
+  test.each(["b", "z"])("on two nodes keep their groups from a merge into %s, until one is given up", (name) => {
+    const state = new TestState();
+    for (const node of ["n1", "n2"]) addVolumeNode(state, node);
+    deploy(state, regrouped("a:db*", "n1"));
+    deploy(state, regrouped("a:db* b:web*", "n2"));
+    const merged = regrouped(`${name}:db,web*`, "n2");
+    expect(claimConflict(state.store, merged)).toMatchObject({ group: name });
+    expect(claimConflict(state.store, regrouped("b:web*", "n2"))).toBeUndefined();
+    state.apply("volumeClaimDelete", { id: claims(state).find((one) => one.TaskGroupName === "b").ID });
+    expect(claimConflict(state.store, merged)).toBeUndefined();
+    expect(deploy(state, merged)).toEqual(["0 n1"]);
+  });
+
+  test("are found by a group whose only copy has a high index", () => {
+    const state = new TestState();
+    for (const node of ["n1", "n2"]) addVolumeNode(state, node);
+    const two = regrouped("a:db* b:web", "n1");
+    two.TaskGroups[1].Count = 2;
+    deploy(state, two);
+    for (const alloc of state.liveAllocs(two)) if (alloc.Name !== "web.b[0]") state.report(alloc, "running", true);
+    expect(deploy(state, regrouped("a:db* b:web", "n1"))[1]).toMatch(/^1/);
+    expect(deploy(state, regrouped("b:db,web*", "n2"))).toEqual(["0 n1"]);
+  });
+
+  test("keep a canary waiting while their node is down", () => {
+    const { state, n1 } = started();
+    const next = sticky("n2", changed);
+    Object.assign(next.TaskGroups[0].Update, { MaxParallel: 1, Canary: 1 });
+    setStatus(state, n1, "down");
+    expect(deploy(state, sticky("n1"))).toEqual([]);
+    expect(deploy(state, next)).toEqual([]);
+    setStatus(state, n1, "ready");
+    expect(deploy(state, next)).toEqual(["0 n1", "0 n1"]);
   });
 
   test("an allocation waits for its node, job why says so, and it returns", () => {

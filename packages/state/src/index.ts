@@ -123,6 +123,14 @@ export { domainConflict, HTTPS_TABLES, jobsWithDomain } from "./rules/https.js";
 export { encryptsSecretRows, SECRET_TABLES } from "./rules/keyring.js";
 export { orderKey } from "./schema/rows.js";
 export { approvedCount, approvedVersion, countBehindCanaries, deploymentOf } from "./rules/jobs/approved-versions.js";
-export { earlierGroup, movedTasks, presentNamesIn, renamedGroups, stickySources } from "./rules/jobs/renamed-groups.js";
+export {
+  absorbs,
+  byNewName,
+  earlierGroup,
+  movedTasks,
+  presentNamesIn,
+  renamedGroups,
+} from "./rules/jobs/renamed-groups.js";
+export { claimConflict } from "./rules/volumes/claim-succession.js";
 export { findImage, isImageNeeded, isImageUsed } from "./rules/images.js";
 export { imageKey, imageKeysOf } from "./schema/image-tables.js";

@@ -18,7 +18,6 @@ import {
 import type { Choice } from "../placement/placer.js";
 import { ResourceTemplate } from "../reconciliation/allocation-row.js";
 import { clientStatusState } from "../reconciliation/disconnection.js";
-import { earlierAllocations } from "../reconciliation/predecessors.js";
 import type { Stop } from "../reconciliation/reconciler.js";
 import { StopReason } from "../reconciliation/stop-reasons.js";
 
@@ -120,9 +119,8 @@ export class PlanBuilder {
       ];
   }
 
-  place(job: Job, fresh: NewAllocation, choice: Choice): Allocation {
+  place(job: Job, fresh: NewAllocation, choice: Choice, earlier: string[]): Allocation {
     const { node, grant, metric, victims } = choice;
-    const earlier = fresh.previous ? earlierAllocations(fresh.previous) : [];
     const alloc: Allocation = {
       ID: fresh.id,
       Namespace: job.Namespace,

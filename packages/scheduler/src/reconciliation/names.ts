@@ -1,4 +1,4 @@
-import { AllocClientStatus, type Allocation, type Job, nameIndex } from "@steppe/structs";
+import { AllocClientStatus, type Allocation, findGroup, type Job, nameIndex, type TaskGroup } from "@steppe/structs";
 
 import { isOfVersion } from "./classification.js";
 
@@ -24,6 +24,13 @@ export class NameIndexes {
     this.#taken.add(index);
     return true;
   }
+}
+
+/** A lower count can leave a copy a high index. That would miss the claim on a sticky volume that its group gains. */
+export function needsLowerIndex(alloc: Allocation, group: TaskGroup): boolean {
+  const isSticky = (one: TaskGroup | undefined): boolean =>
+    Object.values(one?.Volumes ?? {}).some(({ Sticky }) => Sticky);
+  return nameIndex(alloc) >= group.Count && isSticky(group) && !isSticky(findGroup(alloc.Job, alloc.TaskGroup));
 }
 
 /** The highest `CreateIndex` for each name. */

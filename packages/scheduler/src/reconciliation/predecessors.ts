@@ -8,15 +8,17 @@ const EARLIER_ALLOCATIONS_MAX = 8;
  * The `EarlierAllocations` of a replacement. If its predecessor is not known to have started, the copy's disk may still
  * be with one of these, and its tasks may still run there.
  */
-export function earlierAllocations(previous: Allocation): string[] {
+export function earlierAllocations(view: ReadView, previous: Allocation): string[] {
   const earlier = hasStarted(previous) ? [] : predecessorsOf(previous);
-  // The last one is the one that started, so the one before it is dropped.
-  if (earlier.length > EARLIER_ALLOCATIONS_MAX) earlier.splice(-2, 1);
-  return earlier;
+  if (earlier.length <= EARLIER_ALLOCATIONS_MAX) return earlier;
+  // A start can be reported after the replacement was placed. The newest one that has started ends the list.
+  const started = earlier.flatMap((id) => view.get("allocations", id) ?? []).find(hasStarted);
+  const needed = started ? earlier.slice(0, earlier.indexOf(started.ID) + 1) : earlier;
+  return needed.length > EARLIER_ALLOCATIONS_MAX ? needed.toSpliced(-2, 1) : needed;
 }
 
 /** The copy's last allocation that is known to have started, or else `previous`. */
 export function lastStarted(view: ReadView, previous: Allocation): Allocation {
-  const earlier = earlierAllocations(previous).flatMap((id) => view.get("allocations", id) ?? []);
+  const earlier = earlierAllocations(view, previous).flatMap((id) => view.get("allocations", id) ?? []);
   return earlier.find(hasStarted) ?? previous;
 }

@@ -16,7 +16,7 @@ import { type CanaryGroup, separateCanaries } from "./canaries.js";
 import { type ClassifiedAllocations, isOfVersion, needsStop } from "./classification.js";
 import type { Rollout } from "./deployments.js";
 import { hasSlot } from "./displaced-copies.js";
-import { byName, NameIndexes, newestByName, splitByCount } from "./names.js";
+import { byName, NameIndexes, needsLowerIndex, newestByName, splitByCount } from "./names.js";
 import { resolveReconnects } from "./reconnects.js";
 import { chooseStandIns, outdatedCopies, spareCopies } from "./stand-ins.js";
 import { isReleased, separateSucceeded, succeeds } from "./start-first.js";
@@ -168,11 +168,8 @@ export function* reconcileGroup(
   const waits = keptVersion !== undefined;
   // A deployment that another group begins must plan canaries also for old copies that are only now replaced.
   const willBeOutdated = waits && needsReplacement(keptVersion, job, group.Name);
-  const away = kept.filter((alloc) => lists.awaited.has(alloc));
-  const hasOutdated =
-    willBeOutdated ||
-    outdated.destructive.length > 0 ||
-    replacesOldCopy(job, [...replaced, ...moved, ...away], rollout);
+  const away = [...replaced, ...moved, ...kept.filter((alloc) => lists.awaited.has(alloc))];
+  const hasOutdated = willBeOutdated || outdated.destructive.length > 0 || replacesOldCopy(job, away, rollout);
   const canarying = inCanaryPhase(group, canaries, rollout, hasOutdated || earlier.isRegrouped === true);
   changes.desiredCanaries = canarying ? rollout.canaries : 0;
   const versionOf = (previous: Allocation): Job | undefined => {
@@ -193,7 +190,8 @@ export function* reconcileGroup(
   const taken = due.length === 0 ? undefined : namesNotOutdated(kept, outdated.destructive);
   for (const previous of due) {
     // If the count has grown, an old allocation can outlast the promotion of the canary that has its name.
-    const name = taken?.has(previous.Name) ? allocationName(job, group.Name, names.next()) : previous.Name;
+    const isRenumbered = taken?.has(previous.Name) || needsLowerIndex(previous, group);
+    const name = isRenumbered ? allocationName(job, group.Name, names.next()) : previous.Name;
     changes.placements.push({ name, previous, cause: "update" });
   }
   changes.skipped = outdated.skipped.length;
@@ -396,12 +394,16 @@ function replace(
   };
   for (const previous of replaced) {
     // A replacement takes its predecessor's name, unless that is taken.
-    const name = names.take(nameIndex(previous)) ? previous.Name : allocationName(job, group.Name, names.next());
+    const keepsName = !needsLowerIndex(previous, group) && names.take(nameIndex(previous));
+    const name = keepsName ? previous.Name : allocationName(job, group.Name, names.next());
     const cause = lost.has(previous) ? "lost" : rescheduled.has(previous) ? "reschedule" : "disconnect";
     changes.placements.push({ name, previous, cause, ...version(previous) });
   }
-  for (const previous of moved)
-    changes.placements.push({ name: previous.Name, previous, cause: "migrate", ...version(previous) });
+  for (const previous of moved) {
+    // A move keeps the name, so such a copy moves in its own version and is updated afterwards.
+    const kept = needsLowerIndex(previous, group) ? { job: previous.Job } : version(previous);
+    changes.placements.push({ name: previous.Name, previous, cause: "migrate", ...kept });
+  }
 }
 
 /** Canaries take the names of the allocations that they will replace; any further canaries get new names. */
@@ -425,7 +427,7 @@ function placeCanaries(
     changes.placements.push({ name: alloc.Name, previous: alloc, cause, canary: true });
   if (!rollout.mayPlace) return;
   const taken = new Set(canaries.own.map(({ Name }) => Name));
-  const free = outdated.map(({ Name }) => Name).filter((name) => !taken.has(name));
+  const free = outdated.flatMap((alloc) => (taken.has(alloc.Name) || needsLowerIndex(alloc, group) ? [] : alloc.Name));
   free.reverse();
   const missing = Math.max(rollout.canaries - canaries.own.length, 0);
   for (let i = 0; i < missing && i <= PLACEMENTS_PER_BATCH; i++) {

@@ -1,4 +1,4 @@
-import { approvedVersion, deploymentOf, earlierGroup, type ReadView } from "@steppe/state";
+import { absorbs, approvedVersion, deploymentOf, earlierGroup, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   findGroup,
@@ -20,6 +20,7 @@ import { chooseStandIns } from "./stand-ins.js";
 export interface Regrouping {
   /** By name: the version that each removed group runs. */
   readonly removed: ReadonlyMap<string, Job>;
+  /** The new groups, and those that take over a task of a removed one. */
   readonly added: readonly TaskGroup[];
   /** Until then the removed groups stay as they are, and the added ones have only their canaries. */
   readonly isPromoted: boolean;
@@ -43,7 +44,11 @@ export function findRegrouping(view: ReadView, job: Job, allocs: readonly Alloca
   if (removed.size === 0) return undefined;
   const states = deploymentOf(view, job)?.TaskGroups;
   const added = withCanaries
-    .filter(({ Name }) => !runningVersion(view, job, Name, allocsOf(Name)))
+    .filter(
+      (group) =>
+        !runningVersion(view, job, group.Name, allocsOf(group.Name)) ||
+        [...removed].some(([name, version]) => absorbs(group, version, name)),
+    )
     // A server of an older release may have begun the rollout without canaries.
     .filter(({ Name }) =>
       states ? states[Name]?.DesiredCanaries : !allocsOf(Name).some((one) => isOfVersion(one, job)),
@@ -66,9 +71,11 @@ export function standInsOfRemovedGroup(
   const group = findGroup(version, name);
   if (!canRegroup(job) || !version || !group) return [];
   const added = job.TaskGroups.filter(
-    (one) => usesDeployments(job, one) && !earlierGroup(view, version, job, one.Name),
+    (one) => usesDeployments(job, one) && (!earlierGroup(view, version, job, one.Name) || absorbs(one, version, name)),
   );
-  const copies = added.flatMap(({ Name }) => byGroup.get(Name) ?? []);
+  const copies = added
+    .flatMap(({ Name }) => byGroup.get(Name) ?? [])
+    .filter((one) => one.Job.Version > version.Version);
   const silent = [...old, ...copies].filter(({ NodeID }) => {
     const node = view.get("nodes", NodeID);
     return !node || isUnresponsiveNode(node);

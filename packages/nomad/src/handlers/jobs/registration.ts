@@ -40,7 +40,7 @@ import { jobEvaluation } from "@steppe/leader";
 import { admitPluginIDs } from "../csi/ownership.js";
 import { domainRefusal, domainWarnings } from "../https/domains.js";
 import { admitServiceNames, claimServiceNames } from "../services/service-ownership.js";
-import { storageWarnings } from "./storage-warnings.js";
+import { claimErrors, storageWarnings } from "./regrouped-storage.js";
 
 const PARENT_WARNING = '"ParentID" is ignored: only a dispatch or a periodic launch makes the child of a job';
 const DETACHED_WARNING =
@@ -208,7 +208,7 @@ export function admit(
 
 /** Applies the present rules of the job's namespace, to a new version or an old one. Returns warnings. @throws 4xx */
 export function admitInNamespace(context: ServerContext, request: ParsedRequest, job: Job): string[] {
-  const forbidden = governanceErrors(context.state, job);
+  const forbidden = [...governanceErrors(context.state, job), ...claimErrors(context.state, job)];
   if (forbidden.length > 0) throw errors.invalidJob({ text: formatErrors(forbidden) });
   requireVolumes(request, job);
   const refusal = domainRefusal(context.state, job);

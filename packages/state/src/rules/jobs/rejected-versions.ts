@@ -26,7 +26,7 @@ import { jobKey, versionKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
 import { domainConflict } from "../https.js";
 import { approvedVersion, deploymentOf, groupsWithCopies, hasPassed, lacksPromotion } from "./approved-versions.js";
-import { earlierGroup, presentNamesIn } from "./renamed-groups.js";
+import { absorbs, earlierGroup, presentNamesIn } from "./renamed-groups.js";
 
 /** What a stop or a new count is applied to. */
 export interface RunningSpecification {
@@ -136,7 +136,10 @@ function versionsStillRunning(txn: Txn, job: Job): Map<string, Job> {
     if (version) versions.set(Name, version);
   };
   for (const { Name } of held) keep(Name);
-  const isRegrouping = held.some(({ Name }) => !versions.has(Name) && lacksPromotion(deployment.TaskGroups[Name]));
+  const takesOver = (group: TaskGroup): boolean =>
+    !versions.has(group.Name) ||
+    old.some((one) => !findGroup(job, groupOf(one)) && absorbs(group, one.Job, one.TaskGroup));
+  const isRegrouping = held.some((group) => lacksPromotion(deployment.TaskGroups[group.Name]) && takesOver(group));
   if (!isRegrouping || job.Meta?.[PROJECT_META] !== undefined) return versions;
   const present = old.filter((alloc) => !terminalStatus(alloc) || approvedVersion(txn, job, alloc.TaskGroup));
   for (const name of new Set(present.map(groupOf))) if (!findGroup(job, name)) keep(name);

@@ -16,8 +16,8 @@ type Reader = Pick<Txn, "get">;
 
 type Trait = (group: TaskGroup) => string;
 
-export const stickySources = (group: TaskGroup | undefined): string[] =>
-  Object.values(group?.Volumes ?? {})
+const stickySources = ({ Volumes }: TaskGroup): string[] =>
+  Object.values(Volumes ?? {})
     .flatMap(({ Sticky, Source }) => (Sticky ? [Source] : []))
     .sort();
 
@@ -102,11 +102,25 @@ export function presentNamesIn(read: Reader, job: Job): (alloc: Pick<Allocation,
   };
 }
 
-/** The tasks of `from`, a group of the version before, that are now in `to` and no longer in `rest`, its successor. */
-export function movedTasks(from: TaskGroup, rest: TaskGroup | undefined, to: TaskGroup): string[] {
+/** One group in two versions. It is undefined in a version that lacks it. */
+type GroupChange = readonly [before: TaskGroup | undefined, after: TaskGroup | undefined];
+
+/** The tasks that one group loses and another gains. */
+export function movedTasks([from, rest]: GroupChange, [before, to]: GroupChange): string[] {
   const has = (group: TaskGroup | undefined, name: string): boolean =>
     group?.Tasks.some(({ Name }) => Name === name) === true;
-  return from.Tasks.map(({ Name }) => Name).filter((name) => has(to, name) && !has(rest, name));
+  const names = from?.Tasks.map(({ Name }) => Name) ?? [];
+  return names.filter((name) => has(to, name) && !has(rest, name) && !has(before, name));
+}
+
+/** Whether `group` has taken over a task of the group `removed`, which `earlier` has. */
+export const absorbs = (group: TaskGroup, earlier: Job, removed: string): boolean =>
+  movedTasks([findGroup(earlier, removed), undefined], [findGroup(earlier, group.Name), group]).length > 0;
+
+/** The groups of `before`, by the names that they have in `after`. */
+export function byNewName(before: Job, after: Job): Map<string, TaskGroup> {
+  const renamed = renamedGroups(before, after);
+  return new Map(before.TaskGroups.map((group) => [renamed.get(group.Name) ?? group.Name, group]));
 }
 
 /** The definition that a group of `job` had in an earlier version, where it may have had another name. */

@@ -1,22 +1,13 @@
-import {
-  type DynamicHostVolume,
-  findGroup,
-  JobType,
-  nameIndex,
-  nodeVolume,
-  type TaskGroup,
-  type VolumeClaim,
-  volumeName,
-  volumeUses,
-} from "@steppe/structs";
+import { type DynamicHostVolume, JobType, nameIndex, nodeVolume, type VolumeClaim, volumeUses } from "@steppe/structs";
 import { type Job, jobKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
-import { movedTasks, presentNamesIn, renamedGroups } from "../jobs/renamed-groups.js";
+import { presentNamesIn } from "../jobs/renamed-groups.js";
 
 /** What identifies a claim within its job. */
 export const claimSlot = (group: string, index: number, volume: string): string => `${group}\0${index}\0${volume}`;
 
-const slotOf = (claim: VolumeClaim): string => claimSlot(claim.TaskGroupName, claim.AllocIndex, claim.VolumeName);
+export const slotOf = (claim: VolumeClaim): string =>
+  claimSlot(claim.TaskGroupName, claim.AllocIndex, claim.VolumeName);
 
 /** System jobs claim nothing: each of their allocations belongs to its node anyway. */
 function claimsVolumes({ Type, TaskGroups }: Job): boolean {
@@ -74,7 +65,7 @@ export function volumeClaimsOf(
 }
 
 /** Every server must compute the same ID, so it is derived from the allocation's random one: its digits in reverse. */
-function claimID(allocID: string, position: number): string {
+export function claimID(allocID: string, position: number): string {
   const digits = allocID.replaceAll("-", "").split("").reverse().join("");
   const head = ((Number.parseInt(digits.slice(0, 8), 16) + position) >>> 0).toString(16).padStart(8, "0");
   return [head, digits.slice(8, 12), digits.slice(12, 16), digits.slice(16, 20), digits.slice(20)].join("-");
@@ -86,65 +77,6 @@ export function recordVolumeClaims(txn: Txn, namespace: string, jobID: string): 
   if (!job) return;
   for (const claim of volumeClaimsOf(txn, job, txn.uses("keepApproved")).values())
     if (claim !== txn.get("volumeClaims", claim.ID)) txn.put("volumeClaims", claim);
-}
-
-/**
- * Keeps tasks with their volumes as `job` supersedes `existing`. The claims of a renamed group get its new name. A group
- * that takes over a volume or a task from another gets copies of its claims, because the old copies may still run.
- */
-export function passOnVolumeClaims(txn: Txn, existing: Job | undefined, job: Job): void {
-  const rows = txn.byIndex("volumeClaims", "byJob", jobKey(job.Namespace, job.ID));
-  const claims = existing ? [...volumeClaimsOf(txn, existing).values()] : rows;
-  if (rows.length + claims.length === 0) return;
-  const renamed = existing ? renamedGroups(existing, job) : new Map<string, string>();
-  const bySlot = new Map(rows.map((row) => [slotOf(row), row]));
-  const put = (claim: VolumeClaim): void => {
-    const other = bySlot.get(slotOf(claim));
-    if (other) txn.delete("volumeClaims", other.ID);
-    bySlot.set(slotOf(claim), claim);
-    txn.put("volumeClaims", claim);
-  };
-  for (const claim of rows) {
-    const TaskGroupName = renamed.get(claim.TaskGroupName);
-    if (TaskGroupName !== undefined) put({ ...claim, TaskGroupName });
-  }
-  const heirs = claims.flatMap((claim) => heirsOf(claim, { existing, job, renamed, bySlot }));
-  // Of several claims for one slot, the last one stays.
-  heirs.sort((a, b) => a.tasks - b.tasks || a.claim.ModifyIndex - b.claim.ModifyIndex);
-  for (const { claim, group } of heirs) {
-    let position = 1;
-    while (txn.get("volumeClaims", claimID(claim.ID, position))) position++;
-    put({ ...claim, ID: claimID(claim.ID, position), TaskGroupName: group });
-  }
-  // A job that was collected has no old copies.
-  if (!existing) for (const ID of new Set(heirs.map(({ claim }) => claim.ID))) txn.delete("volumeClaims", ID);
-}
-
-interface Succession {
-  /** Undefined for a job that was collected, and has left only its claims. */
-  readonly existing: Job | undefined;
-  readonly job: Job;
-  readonly renamed: ReadonlyMap<string, string>;
-  readonly bySlot: ReadonlyMap<string, VolumeClaim>;
-}
-
-/** The groups that begin to ask for the claim's volume in place of its group, and how many of its tasks they have. */
-function heirsOf(
-  claim: VolumeClaim,
-  { existing, job, renamed, bySlot }: Succession,
-): { claim: VolumeClaim; group: string; tasks: number }[] {
-  const { TaskGroupName, AllocIndex, VolumeName, Released } = claim;
-  const asks = (group: TaskGroup | undefined): boolean =>
-    Object.values(group?.Volumes ?? {}).some((one) => one.Sticky && volumeName(one, AllocIndex) === VolumeName);
-  const newName = (name: string): string => renamed.get(name) ?? name;
-  const [owner, rest] = [findGroup(existing, TaskGroupName), findGroup(job, newName(TaskGroupName))];
-  if (Released || (existing && !asks(owner))) return [];
-  const earlierUsers = new Set(existing?.TaskGroups.filter(asks).map(({ Name }) => newName(Name)));
-  const isNewUser = ({ Name }: TaskGroup): boolean =>
-    existing ? !earlierUsers.has(Name) : !bySlot.has(claimSlot(Name, AllocIndex, VolumeName));
-  return job.TaskGroups.filter((group) => asks(group) && isNewUser(group))
-    .map((group) => ({ claim, group: group.Name, tasks: owner ? movedTasks(owner, rest, group).length : 0 }))
-    .filter(({ tasks }) => tasks > 0 || !asks(rest));
 }
 
 /** Lets the next allocation of the claim's slot take any volume. */

@@ -1,5 +1,5 @@
 // What becomes of sticky disks and volumes when a release renames, splits or merges groups.
-import { movedTasks, renamedGroups, stickySources } from "@steppe/state";
+import { byNewName, claimConflict, movedTasks, type ReadView, renamedGroups } from "@steppe/state";
 import { findGroup, type Job, keepsFiles } from "@steppe/structs";
 
 export const storageWarnings = (existing: Job, job: Job): string[] => [
@@ -31,21 +31,28 @@ function renamedDiskWarnings(existing: Job, job: Job): string[] {
   ];
 }
 
-/** A disk belongs to its group, and a group has one claim on a volume. */
 function movedTaskWarnings(existing: Job, job: Job): string[] {
-  const renamed = renamedGroups(existing, job);
-  const earlier = new Map(existing.TaskGroups.map((group) => [renamed.get(group.Name) ?? group.Name, group]));
+  if (!existing.TaskGroups.some((group) => keepsFiles(existing, group))) return [];
+  const earlier = byNewName(existing, job);
   return [...earlier].flatMap(([name, from]) => {
-    const [sources, hasDisk] = [stickySources(from), keepsFiles(existing, from)];
-    if (sources.length === 0 && !hasDisk) return [];
     const rest = findGroup(job, name);
-    return job.TaskGroups.flatMap((to) => {
-      const before = earlier.get(to.Name);
-      const task = movedTasks(from, rest, to).find((moved) => !before?.Tasks.some(({ Name }) => Name === moved));
-      const volume = stickySources(before).find((source) => sources.includes(source));
-      if (task === undefined || (volume === undefined && !hasDisk)) return [];
-      const storage = volume === undefined ? "sticky disk" : `sticky volume "${volume}"`;
-      return `task "${task}" moves to group "${to.Name}", and leaves the ${storage} of "${from.Name}": copy its files first`;
-    });
+    return (keepsFiles(existing, from) ? job.TaskGroups : []).flatMap((to) =>
+      movedTasks([from, rest], [earlier.get(to.Name), to]).map(
+        (task) => `task "${task}" moves to group "${to.Name}", and leaves the sticky disk of "${from.Name}"`,
+      ),
+    );
   });
+}
+
+export function claimErrors(view: ReadView, job: Job): string[] {
+  const conflict = claimConflict(view, job);
+  if (!conflict) return [];
+  const places = conflict.claims.map(
+    ({ ID, NodeID, TaskGroupName, VolumeName }) =>
+      `${VolumeName} of "${TaskGroupName}" on ${view.get("nodes", NodeID)?.Name ?? NodeID} (claim ${ID})`,
+  );
+  return [
+    `the tasks of group "${conflict.group}" have their data on two nodes: ${places.join(", and ")}. ` +
+      "Copy the files into one volume, and give up the other with `steppe volume claim delete`",
+  ];
 }
