@@ -141,7 +141,7 @@ export class ContainerHost {
     for (const engine of candidates) {
       try {
         const version = await engine.version(PING_TIMEOUT_MS);
-        const access = this.#connection?.access ?? new ImageAccess(engine, clock, stateDirectory);
+        const access = this.#connection?.access ?? new ImageAccess(engine, clock, stateDirectory, this.#options.logger);
         this.#connection ??= {
           engine,
           access,

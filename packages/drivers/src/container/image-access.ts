@@ -7,7 +7,7 @@ import { createHash } from "node:crypto";
 import { mkdir, realpath } from "node:fs/promises";
 import * as path from "node:path";
 
-import { appendTo, type Clock, errorMessage, KeyedMutex } from "@steppe/shared";
+import { appendTo, type Clock, errorMessage, KeyedMutex, type Logger } from "@steppe/shared";
 import { readIfExists, writeDurably } from "@steppe/shared/small-file";
 import { STORED_IMAGE_PREFIX } from "@steppe/structs";
 
@@ -18,6 +18,8 @@ import { type ImageDetails, inspectImage } from "./image-details.js";
 const EVERYBODY = "*";
 /** An engine may still finish a pull for a moment after its client has given up. */
 const AFTERMATH_MS = 30_000;
+const HASH_LENGTH = 32;
+const NO_RIGHTS = '{"parts":{},"intentions":[],"count":0}';
 export const ARCHIVE_SOURCE = "archive";
 /** By file, because the drivers `docker` and `podman` can share an engine. */
 const files = new KeyedMutex();
@@ -60,7 +62,7 @@ interface Rights {
 /** A part of the tag of a stored image. A namespace's name may have characters that a tag may not. */
 export const markOf = (namespace: string): string => `:${shortHash(namespace)}-`;
 
-const shortHash = (text: string): string => createHash("sha256").update(text).digest("hex").slice(0, 32);
+const shortHash = (text: string): string => createHash("sha256").update(text).digest("hex").slice(0, HASH_LENGTH);
 const idOf = ({ Id }: ImageDetails): string => Id.replace(/^(?!sha256:)/, "sha256:");
 const layersOf = (image: ImageDetails | undefined): readonly string[] => image?.RootFS?.Layers ?? [];
 const isStoredName = (name: string): boolean => name.startsWith(STORED_IMAGE_PREFIX);
@@ -90,6 +92,7 @@ export class ImageAccess {
     private readonly engine: Engine,
     private readonly clock: Clock,
     private readonly directory?: string,
+    private readonly logger?: Logger,
   ) {}
 
   /** Needs neither a registry, nor a server, nor room on the disk. */
@@ -223,27 +226,34 @@ export class ImageAccess {
     const socket = await realpath(engine.endpoint.replace("unix://", "")).catch(() => engine.endpoint);
     const file = path.join(directory ?? "", `image-access-${shortHash(socket)}`);
     return await files.run(file, async () => {
-      const saved = (directory ? await readIfExists(file) : this.#text) ?? '{"parts":{},"intentions":[],"count":0}';
-      const rights = parse(saved, file);
+      const copies = directory ? [file, `${file}.copy`] : [];
+      const saved = directory
+        ? await Promise.all(copies.map((each) => readIfExists(each).catch(ignoreDamage)))
+        : [this.#text];
+      const whole = saved.find((each) => each !== undefined && each === sealed(each.slice(HASH_LENGTH)));
+      if (!whole && saved.some((each) => each !== undefined))
+        this.logger?.error("both lists of private images are damaged: remove the node's unused images", { file });
+      const rights = JSON.parse(whole?.slice(HASH_LENGTH) ?? NO_RIGHTS) as Rights;
       await this.#settle(rights);
       const result = await change(rights);
-      const text = JSON.stringify(rights);
-      if (!directory) this.#text = text;
-      else if (text !== saved)
-        await mkdir(directory, { recursive: true })
-          .then(() => writeDurably(file, text))
-          .catch((error: unknown) => {
-            if (mustSave) throw error;
-          });
+      const text = (this.#text = sealed(JSON.stringify(rights)));
+      try {
+        for (const copy of copies.filter((_, at) => text !== (saved[at] ?? sealed(NO_RIGHTS)))) {
+          await mkdir(path.dirname(copy), { recursive: true });
+          await writeDurably(copy, text);
+        }
+      } catch (error) {
+        if (mustSave) throw error;
+      }
       return result;
     });
   }
 }
 
-function parse(text: string, file: string): Rights {
-  try {
-    return JSON.parse(text) as Rights;
-  } catch {
-    throw new Error(`${file} is damaged. Delete it: every namespace can then run the images that the node has pulled`);
-  }
+/** The hash shows any damage, and the other copy then takes the file's place. */
+const sealed = (json: string): string => shortHash(json) + json;
+
+function ignoreDamage(error: NodeJS.ErrnoException): string {
+  if (error.code !== "EIO") throw error;
+  return "";
 }

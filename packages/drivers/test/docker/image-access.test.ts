@@ -1,5 +1,8 @@
 // Tags: never-repeat
 // test/release/images/access.test.ts has real engines. These are the orders of events that it cannot arrange.
+import { readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+
 import { afterEach, expect, test } from "@jest/globals";
 
 import { ManualClock } from "../../../shared/test/manual-clock.js";
@@ -27,6 +30,7 @@ async function startNode(...images: (typeof APP)[]) {
   return {
     images,
     clock,
+    directory,
     /** No proof succeeds. */
     pull: (namespace: string, image: typeof APP, during: () => unknown = () => images.push(image), isPrivate = true) =>
       agent().acquire(
@@ -85,3 +89,19 @@ test("an image that the engine cannot read stops no other", async () => {
   await node.pull("a", APP);
   expect(await node.usersOf(APP)).toBe("a");
 });
+
+test.each(["", "{", "[]"])(
+  "a list that is damaged to %j is restored from its copy, and stops no task",
+  async (text) => {
+    const node = await startNode();
+    await node.pull("a", APP);
+    const files = readdirSync(node.directory).map((name) => join(node.directory, name));
+    expect(files).toHaveLength(2);
+    for (const file of files) {
+      writeFileSync(file, text);
+      expect(await node.usersOf(APP)).toBe("a");
+    }
+    for (const file of files) writeFileSync(file, text);
+    expect(await node.usersOf(APP)).toContain("a");
+  },
+);
