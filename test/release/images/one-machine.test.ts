@@ -136,11 +136,11 @@ unlessMissing(missingForDockerMachine).describe("images that the server stores",
 
   test("a mount of the build's context is read-only, with the mounts inside it", async () => {
     mkdirSync(machine.path("src"));
-    writeFileSync(machine.path("src/main"), "source");
+    writeFileSync(machine.path("src/main.py"), "source");
     const volumes = '["./src:/src", "/src/modules", "./Dockerfile:/src/notes:ro"]';
     writeFileSync(machine.path("mounts.yaml"), `services: { web: { volumes: ${volumes} } }`);
     expect(await steppe("compose up -f compose.yaml -f mounts.yaml --no-deps web")).not.toContain("migrate: building");
-    expect(await steppe("compose exec -i=false web cat /src/main /src/notes")).toContain("sourceFROM");
+    expect(await steppe("compose exec -i=false web cat /src/main.py /src/notes")).toContain("sourceFROM");
     await steppe("compose exec -i=false web touch /src/modules/a");
     expect(await steppe("compose exec -i=false web touch /src/upload", 1)).toContain("Read-only");
   });

@@ -50,6 +50,8 @@ const ENTRIES_MAX = 300;
 const PLACEHOLDER = /^\.(gitkeep|keep|gitignore|DS_Store)$/;
 const DATA_FILE =
   /^(PG_VERSION|ibdata1|WiredTiger|acme\.json|appendonly.*|\.minio\.sys)$|\.(db|sqlite3?|rdb|aof|ibd|mdb|wt|kdbx)$/;
+const SOURCE_FILE =
+  /\.([cm]?[jt]sx?|vue|svelte|s?css|py|rb|php|go|rs|java|kt|cs|exs?|c|cpp|h)$|^package(-lock)?\.json$/;
 const DATA_DIRECTORY = /(^|[._-])(data|db|database|pgdata|storage|uploads?|media|backups?)$/i;
 
 /** An exact copy keeps modes and links. 0.2.0 kept neither. */
@@ -123,3 +125,8 @@ export function looksLikeData(source: string, target: string, files: readonly Lo
   };
   return files.some(isData) || (isDirectory && [source, target].some((path) => DATA_DIRECTORY.test(basename(path))));
 }
+
+/** Whether most files are source code. A directory for uploads often has one `index.php`. */
+export const looksLikeCode = (source: string, files: readonly LocalFile[]): boolean =>
+  files.filter(({ path }) => SOURCE_FILE.test(basename(path || source)) && !path.endsWith("index.php")).length >
+  files.length / 2;

@@ -10,7 +10,7 @@ import { backupOf } from "./backup.js";
 import { type AnonymousVolume, type Context, safeName, type Subject, withoutEmpty } from "./context.js";
 import { databaseDirectory } from "./databases.js";
 import { declaredFiles, type FileCopy } from "./file-copies.js";
-import { type LocalPath, type LocalTree, looksLikeData, readLocalPath } from "./local-files.js";
+import { type LocalPath, type LocalTree, looksLikeCode, looksLikeData, readLocalPath } from "./local-files.js";
 
 export interface VolumeUse {
   /** The host volume's name. */
@@ -323,7 +323,7 @@ function addCopy(
   const shown = printable(writtenSource);
   const isFileOf = (directory: RegExp): boolean => found.kind === "file" && directory.test(target);
   const hasNoData = readOnly || START_SCRIPTS.test(target) || isFileOf(SETTINGS) || isFileOf(/^\/tmp\//);
-  const isCode = !hasNoData && isOwnCode(subject, mount);
+  const isCode = !hasNoData && isOwnCode(subject, mount, found);
   if (isCode)
     subject.warn(
       path,
@@ -349,9 +349,13 @@ function addCopy(
  * Files for development mount a part of the build's context, so that an edit needs no build. Read-only, such a copy
  * loses nothing: a service that does keep data there gets an error for its first write.
  */
-function isOwnCode({ service: { build, image } }: Subject, { source = "", isWritable }: Mount): boolean {
+function isOwnCode(
+  { service: { build, image } }: Subject,
+  { source = "", isWritable }: Mount,
+  { files }: LocalTree,
+): boolean {
   if (!build || isWritable || (image && !isStoredImage(image))) return false;
-  return `${source}${sep}`.startsWith(`${build.context}${sep}`);
+  return source === build.context || (source.startsWith(`${build.context}${sep}`) && looksLikeCode(source, files));
 }
 
 /** Another relative path of the project that contains this one. */

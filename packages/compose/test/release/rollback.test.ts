@@ -172,6 +172,8 @@ describe("the release of some services", () => {
     await cluster.release(only(shop(1), "db"));
     const [db, other] = cluster.versions[1].TaskGroups;
     expect(cluster.versions[0].TaskGroups).toEqual([db, { ...other, Count: 0 }]);
+    await cluster.release(wantedOf(shop(1)));
+    expect(cluster.versions[0].TaskGroups).toEqual([db, other]);
   });
 
   test("starts no renamed database beside the old one", async () => {

@@ -73,6 +73,9 @@ test.each([
   ["build: app", "./app:/app", "read-only"],
   ["build: .", "./app/main.py:/main.py", "read-only"],
   ["build: app", "./app:/app:rw", "lost"],
+  ["build: .", "./app:/app", "read-only"],
+  ["build: .", "./avatars:/avatars", "lost"],
+  ["build: .", "./avatars/list.json:/list.json", "lost"],
   ["build: ap", "./app:/app", "lost"],
   ["build: app, image: ghcr.io/team/app", "./app:/app", "lost"],
   ["image: nginx", "./app/main.py:/tmp/main.py", "writable"],
@@ -80,7 +83,8 @@ test.each([
   ["build: .", "./app:/uploads", "refused"],
 ])("with %s, the copy %s is %s", (keys, mount, outcome) => {
   const directory = mkdtempSync(join(tmpdir(), "shop-"));
-  mkdirSync(join(directory, "app"));
+  for (const name of ["app", "avatars"]) mkdirSync(join(directory, name));
+  for (const name of ["index.php", "list.json"]) writeFileSync(join(directory, "avatars", name), "text");
   writeFileSync(join(directory, "app/main.py"), "code");
   const content = `services: { web: { ${keys}, volumes: ["${mount}"] } }`;
   const loaded = loadProject({ content, file: "compose.yaml", directory, environment: {} });
