@@ -331,7 +331,7 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     name: "a renamed group starts afresh",
     needs: ["hasRenames", "store"],
     file: `${RECONCILIATION}/renamed-copies.ts`,
-    before: "if (RenamedTo === undefined) return alloc;",
+    before: "if (RenamedTo === alloc.TaskGroup) return alloc;",
     after: "if (RenamedTo !== null) return alloc;",
   },
   {
