@@ -48,8 +48,9 @@ function macOf(subnet: string): string {
 export async function findOverlap(range: string): Promise<string | undefined> {
   const within = await list<Route>("ip", `-4 route show table all root ${range}`);
   const around = await list<Route>("ip", `-4 route show table all match ${range}`);
+  // `ip` prints the number of an interface that is deleted meanwhile.
   const isOwn = ({ dev = "", dst }: Route): boolean =>
-    dev === VXLAN_DEVICE || (dev.startsWith("veth") && !dst.includes("/"));
+    dev === VXLAN_DEVICE || (/^(veth|if\d+$)/.test(dev) && !dst.includes("/"));
   const isConnected = ({ dst, gateway }: Route): boolean =>
     (gateway === undefined || rangeContains(range, dst)) && (parseRange(dst)?.size ?? Infinity) <= NETWORK_SIZE_MAX;
   const found = [...within, ...around].find((route) => route.dev && !isOwn(route) && isConnected(route));
