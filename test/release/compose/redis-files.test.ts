@@ -72,7 +72,9 @@ unlessMissing(missingForDatabases).describe("the file that a Redis loads", () =>
     await run("held", keys(0), 0);
     client("set", "order", "7");
     expect(await run("held", keys(2), 1)).toContain("does not show whether it has loaded its snapshot");
+    await untilResponse("problems", /held has a database that may run without its data/);
     await run("held", keys(2), 0, "-allow unused-volume");
+    expect(await read("problems")).not.toContain("held has a database");
     expect(client("get", "order")).toBe("7");
   });
 
@@ -90,21 +92,24 @@ unlessMissing(missingForDatabases).describe("the file that a Redis loads", () =>
   });
 
   test.each([
-    ["apart", "/data/b"],
-    ["together", "/data"],
-  ])("two servers in one container return to their image and data: %s", async (name, directory) => {
-    for (const [tag, more] of ["", "--dbfilename new.rdb", "--maxclients 99"].entries()) {
+    ["apart", "/data/b", "new.rdb", ""],
+    ["together", "/data", "new.rdb", ""],
+    ["mixed", "/data", "dump.rdb", ""],
+    ["cached", "/data", "new.rdb", "--save ''"],
+  ])("two servers in one container return to their image and data: %s", async (name, directory, file, first) => {
+    for (const [tag, more] of ["", `--dbfilename ${file}`, "--maxclients 99"].entries()) {
       const second = `redis-server --port 7000 --dir ${directory} --dbfilename two.rdb ${more}`;
-      addImage("redis", `${name}:${tag}`, `mkdir -p /data/b; ${second} & exec redis-server --dir /data`);
+      addImage("redis", `${name}:${tag}`, `mkdir -p /data/b; ${second} & exec redis-server --dir /data ${first}`);
     }
     const release = (tag, code) => run(name, `image: "${name}:${tag}", volumes: ["data:/data"]`, code);
     const both = (...words) => ["6379", "7000"].map((port) => inside(name, "redis-cli", "-p", port, ...words));
     await release(0, 0);
     both("set", "order", "7");
-    both("save");
-    expect(await release(1, 1)).toMatch(/not loaded its data.*the version before it runs/s);
-    expect(both("get", "order")).toEqual(["7", "7"]);
+    inside(name, "redis-cli", "-p", "7000", "save");
+    const kept = [first ? "" : "7", "7"];
     await release(2, 0);
-    expect(both("get", "order")).toEqual(["7", "7"]);
+    expect(both("get", "order")).toEqual(kept);
+    expect(await release(1, 1)).toMatch(/not loaded its data.*the version before it runs/s);
+    expect(both("get", "order")).toEqual(kept);
   });
 });

@@ -1,13 +1,7 @@
 // Nodes check where a database server really has its files. A release reads their findings, and passes `-allow` on.
-import {
-  type AllocListStub,
-  DATABASE_WAIT_EVENT,
-  type DatabaseFault,
-  databaseFaultsOf,
-  type Job,
-} from "@steppe/structs";
+import { type AllocListStub, type DatabaseFault, databaseFaultsOf, databaseWaitOf, type Job } from "@steppe/structs";
 
-import { copiesOf, isHealthy, statesOf } from "./copies.js";
+import { copiesOf, statesOf } from "./copies.js";
 import { namesOf } from "./groups.js";
 import type { ObservedJob } from "./model.js";
 import type { Situation } from "./situation.js";
@@ -21,12 +15,6 @@ export const stopOf = (allocation: AllocListStub): DatabaseFault | undefined =>
 
 export const hasStoppedDatabase = (main: ObservedJob, { TaskGroups, Version }: Job): boolean =>
   TaskGroups.some(({ Name }) => copiesOf(main, Name).some((each) => stopOf(each)?.JobVersion === Version));
-
-/** Why the node withholds the copy's health, if it does. */
-export const databaseWaitOf = (allocation: AllocListStub): string | undefined =>
-  statesOf(allocation)
-    .flatMap(({ Events }) => (isHealthy(allocation) ? [] : (Events ?? [])))
-    .findLast(({ Type }) => Type === DATABASE_WAIT_EVENT)?.DisplayMessage;
 
 /** Its server has only run in another directory, so an older image can still read the data. */
 export const hasLeftDataAlone = (allocation: AllocListStub): boolean =>

@@ -2,6 +2,7 @@
 import { NS_PER_MS } from "@steppe/shared";
 import {
   type AllocListStub,
+  databaseWaitOf,
   deploymentActive,
   findGroup,
   isCanary,
@@ -12,7 +13,7 @@ import {
 
 import { PULL_TIME_NS } from "../translation/pull-time.js";
 import { copiesOf, deploymentOf, hasPassed, isDown, isHealthy, lacksCopies, statesOf } from "./copies.js";
-import { databaseWaitOf, faultsOf, stopOf } from "./databases.js";
+import { faultsOf, stopOf } from "./databases.js";
 import { isSameGroup, named, namesOf, shareRoute } from "./groups.js";
 import { lastWorking, removedGroups, versionsUpTo } from "./history.js";
 import type { Step } from "./model.js";

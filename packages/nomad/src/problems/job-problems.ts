@@ -7,6 +7,7 @@ import {
   type Allocation,
   type AllocationProblem,
   databaseFaultsOf,
+  databaseWaitOf,
   DeploymentStatus,
   EvalStatus,
   isSilentNode,
@@ -139,16 +140,28 @@ function examine(view: ReadView, job: Job, health: JobHealth, nowMs: number): Ve
 
 function databaseFinding(view: ReadView, job: Job): Finding | undefined {
   if (job.Meta?.[PROJECT_META] === undefined) return undefined;
-  const faults = currentAllocations(view.byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID))).flatMap(
-    (alloc) => databaseFaultsOf(alloc).map((fault) => ({ ...fault, group: alloc.TaskGroup })),
+  const current = currentAllocations(view.byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID)));
+  const faults = current.flatMap((alloc) =>
+    databaseFaultsOf(alloc).map((fault) => ({ ...fault, group: alloc.TaskGroup })),
   );
   const stopped = faults.find(({ Outcome }) => Outcome === "stopped");
   const fault = stopped ?? faults.find(({ Outcome }) => Outcome === "reported");
-  if (fault === undefined) return undefined;
+  if (fault === undefined) return current.flatMap((alloc) => unprovenDatabase(job, alloc) ?? [])[0];
   const where = fault.Kind === "moved" ? "without its data" : "outside its volumes";
   const Summary = `has a database that ${stopped ? "was stopped because it ran" : "runs"} ${where} (${fault.group})`;
   const found = jobFinding(job, { Summary }, fault.Message);
   return { ...found, ID: `${found.ID}${DATABASE_SUFFIX}`, Severity: stopped ? "critical" : "warning" };
+}
+
+function unprovenDatabase(job: Job, alloc: Allocation): Finding | undefined {
+  const reason = alloc.DeploymentStatus?.Healthy === true ? undefined : databaseWaitOf(alloc);
+  if (reason === undefined) return undefined;
+  const found = jobFinding(
+    job,
+    { Summary: `has a database that may run without its data (${alloc.TaskGroup})` },
+    reason,
+  );
+  return { ...found, ID: `${found.ID}${DATABASE_SUFFIX}` };
 }
 
 /** Runs are reported under their parent. Dispatched runs that wait for room are a queue, and no problem. */

@@ -1,4 +1,5 @@
-import type { DatabaseFault, TaskState } from "../objects/allocations/task-state.js";
+import { DATABASE_WAIT_EVENT, type DatabaseFault, type TaskState } from "../objects/allocations/task-state.js";
+import { PresentHealth } from "../objects/status.js";
 
 /** Nobody expects a container's files here to last. Images declare them as volumes so that they stay writable. */
 export const SCRATCH_DIRECTORY = /^\/(tmp|run|var\/(tmp|run|cache|log))(\/|$)/;
@@ -6,6 +7,13 @@ export const SCRATCH_DIRECTORY = /^\/(tmp|run|var\/(tmp|run|cache|log))(\/|$)/;
 export const databaseFaultsOf = (allocation: {
   readonly TaskStates?: Readonly<Record<string, TaskState | null>> | null | undefined;
 }): DatabaseFault[] => Object.values(allocation.TaskStates ?? {}).flatMap((state) => state?.DatabaseFault ?? []);
+
+/** Why the node withholds the copy's health, if it does. */
+export function databaseWaitOf({ TaskStates }: Parameters<typeof databaseFaultsOf>[0]): string | undefined {
+  return Object.values(TaskStates ?? {})
+    .flatMap((state) => (state?.Health === PresentHealth.healthy ? [] : (state?.Events ?? [])))
+    .findLast(({ Type }) => Type === DATABASE_WAIT_EVENT)?.DisplayMessage;
+}
 
 /** The event of a task with `await_attach` from which on a client can attach. */
 export const AWAITING_ATTACH = "Waiting for a client to attach";

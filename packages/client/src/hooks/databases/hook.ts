@@ -74,7 +74,8 @@ interface Run {
   announced?: string;
   /** Its age when a server was first seen. */
   firstSeenMs?: number;
-  redis?: Promise<RedisSettings>;
+  /** By port. */
+  readonly redis: Map<string | undefined, Promise<RedisSettings>>;
   /** The last look could not tell whether a Redis has its data. A look that fails does not change that. */
   isUnproven?: boolean;
   /** The file that a Redis should have loaded. */
@@ -124,7 +125,14 @@ class DatabaseWatch implements TaskHook {
     const definition = createHash("sha256")
       .update(JSON.stringify([Config, Env, Templates]))
       .digest("hex");
-    this.#run = { task, handle: task.handle, startedAt: task.state.StartedAt ?? "", definition, passed: new Set() };
+    this.#run = {
+      task,
+      handle: task.handle,
+      startedAt: task.state.StartedAt ?? "",
+      definition,
+      redis: new Map(),
+      passed: new Set(),
+    };
     this.context.ensureAgain(this);
   }
 
@@ -246,11 +254,12 @@ class DatabaseWatch implements TaskHook {
   }
 
   /** What an earlier version's Redis has left in this server's place, until the server is accepted. */
-  #inheritedPlace(run: Run, { known, servers }: Look, { place, log }: LocatedServer): Place | undefined {
+  #inheritedPlace(run: Run, { known, servers }: Look, { place, log, port }: LocatedServer): Place | undefined {
     const { ComposeDatabases, JobModifyIndex } = this.owner.allocation.Job;
-    // Servers that share a directory differ in their logs, and one that no server has opened comes first.
+    // Servers that share a directory differ in their ports. Otherwise a log that no server has opened comes first.
     const same = known.filter((each) => isSamePlace(each, place));
     const old =
+      same.find((each) => port !== undefined && each.port === port) ??
       same.find((each) => servers.every((one) => one.log !== each.log)) ??
       same.find((each) => each.log === log) ??
       same[0];
@@ -281,11 +290,8 @@ class DatabaseWatch implements TaskHook {
     const count = (places: readonly (Place | undefined)[]): number =>
       places.filter((one) => isSamePlace(old, one)).length;
     const servers = Math.max(count(look.known), count(look.servers.map(({ place }) => place)));
-    // The client reaches only the server on the default port, which may have started since this look.
-    const isOnlyRedis = [look.servers, look.known.filter(({ user }) => user)].every(
-      (all) => all.filter(({ product }) => product === "redis").length <= 1,
-    );
-    const ask = (): Promise<RedisSettings> | undefined => (isOnlyRedis ? settingsOf(run, context) : undefined);
+    const ask = (): Promise<RedisSettings | undefined> =>
+      hasSeveralRedis(look) ? answerOf(run, context, server) : settingsOf(run, context, server);
     const startMs = this.#preparedMs ?? Date.parse(run.startedAt);
     // A server that is busy at this moment has proven nothing.
     if (server.log === undefined) return old.snapshot ? { file: old.snapshot, isCertain: false } : undefined;
@@ -316,24 +322,26 @@ class DatabaseWatch implements TaskHook {
   }
 
   /** Unless the servers' places are accepted, they replace no others, and only the use of known ones is recorded. */
-  async #remember({ startedAt, definition }: Run, { servers, known }: Look, isAccepted: boolean): Promise<void> {
+  async #remember(run: Run, look: Look, isAccepted: boolean): Promise<void> {
+    const [{ startedAt, definition }, { servers, known }] = [run, look];
     if (servers.length === 0) return;
     const { ID, Job } = this.owner.allocation;
     const user = { allocation: ID, startedAt: isAccepted ? startedAt : "", jobIndex: Job.JobModifyIndex };
-    const used = servers
-      .flatMap(({ place }) => place ?? [])
-      .filter((place) => isAccepted || known.some((old) => isSamePlace(old, place)));
+    const used = (await placesInUse(run, look, this.context)).filter(
+      (place) => isAccepted || known.some((old) => isSamePlace(old, place)),
+    );
     const isReplaced = (old: Place): boolean =>
       servers.some(({ product, place }) => (isAccepted ? product === old.product : isSamePlace(old, place)));
     // A server that has exited before another of its product must not count as moved when it starts first.
     const ofRun = known.filter((old) => old.user?.startedAt === startedAt);
-    const exited = ofRun.filter((old) => isReplaced(old) && !used.some((place) => isSamePlace(old, place)));
+    const isSameServer = (old: Place, place: Place): boolean => isSamePlace(old, place) && old.port === place.port;
+    const exited = ofRun.filter((old) => isReplaced(old) && !used.some((place) => isSameServer(old, place)));
     await this.#record.write([
       ...(servers.length < ofRun.length ? exited : []),
       ...known.filter((old) => !isReplaced(old)),
       ...used.map((place) => ({
         ...place,
-        log: place.log ?? known.find((old) => isSamePlace(old, place))?.log,
+        log: place.log ?? known.find((old) => isSameServer(old, place))?.log,
         user,
         definition,
       })),
@@ -368,8 +376,33 @@ async function placesLeft({ pid, servers, volumes, known }: Look, server: Locate
   return left;
 }
 
-const settingsOf = (run: Run, context: TaskContext): Promise<RedisSettings> =>
-  (run.redis ??= askRedis(run.handle, context));
+function settingsOf({ redis, handle }: Run, context: TaskContext, { port }: LocatedServer): Promise<RedisSettings> {
+  const settings = redis.get(port) ?? askRedis(handle, context, port);
+  redis.set(port, settings);
+  return settings;
+}
+
+/** A server of the container before this one may yet start. */
+const hasSeveralRedis = ({ servers, known }: Look): boolean =>
+  [servers, known.filter(({ user }) => user)].some(
+    (all) => all.filter(({ product }) => product === "redis").length > 1,
+  );
+
+/** For one of several servers. The default port and the container's arguments may be those of another. */
+async function answerOf(run: Run, context: TaskContext, server: LocatedServer): Promise<RedisSettings | undefined> {
+  const settings = server.port === undefined ? undefined : await settingsOf(run, context, server);
+  return settings?.snapshotName === undefined ? undefined : settings;
+}
+
+async function placesInUse(run: Run, look: Look, context: TaskContext): Promise<Place[]> {
+  const places: Place[] = [];
+  for (const server of look.servers) {
+    if (!server.place) continue;
+    const answer = hasSeveralRedis(look) ? await answerOf(run, context, server) : undefined;
+    places.push({ ...server.place, ownSnapshot: answer?.savesSnapshots === false ? "" : answer?.snapshotName });
+  }
+  return places;
+}
 
 async function isCache(
   run: Run,
@@ -380,5 +413,5 @@ async function isCache(
   if (server.product !== "redis") return false;
   if (!isDedicated || !isServing) return true;
   if (await hasFiles(pid, server)) return false;
-  return (await settingsOf(run, context)).savesSnapshots !== true;
+  return (await settingsOf(run, context, server)).savesSnapshots !== true;
 }

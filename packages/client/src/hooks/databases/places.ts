@@ -26,6 +26,9 @@ export interface Place {
   readonly path: string;
   /** See `Server`. */
   readonly log?: string | undefined;
+  readonly port?: string | undefined;
+  /** The snapshot that one of several Redis servers has named as its own, or "" if it saves none. */
+  readonly ownSnapshot?: string | undefined;
   /** The snapshot with the data, while a Redis that may have started without it can write newer ones. */
   readonly snapshot?: string | undefined;
   /** A hash of the definition of the task that has used it last. */
@@ -72,13 +75,13 @@ export async function locate(
   server: Server,
   volumes: readonly Volume[],
 ): Promise<LocatedServer | undefined> {
-  const { product, directory, log } = server;
+  const { product, directory, log, port } = server;
   const mount = mountAt(await readMountTable(pid), directory);
   if (mount === undefined) return undefined;
   const above = volumes.filter(({ target }) => isWithin(target, directory));
   const volume =
     above.sort((a, b) => b.target.length - a.target.length)[0] ?? (await linkedVolume(pid, mount.point, volumes));
-  const place = volume && { product, source: volume.source, path: posix.relative(volume.target, directory), log };
+  const place = volume && { product, source: volume.source, path: posix.relative(volume.target, directory), log, port };
   const isScratch = SCRATCH_DIRECTORY.test(directory);
   const hasVolumeInside = volumes.some(({ target }) => isWithin(directory, target));
   const isOutside = !place && !hasVolumeInside && mount.type !== "tmpfs";

@@ -11,8 +11,9 @@ import type { TaskContext } from "../hook.js";
 import { firstEntries, type Place } from "./places.js";
 import type { Server } from "./servers.js";
 
+const DEFAULT_PORT = "6379";
 const ASK_TIMEOUT_MS = 3000;
-const ASK = "for key in save dbfilename; do redis-cli config get $key || valkey-cli config get $key; done";
+const ASK = "for key in save dbfilename; do redis-cli -p $0 config get $key || valkey-cli -p $0 config get $key; done";
 /** The password arrives on stdin, because the engine's events list the arguments. */
 const LOG_IN = 'IFS= read -r given; export REDISCLI_AUTH="${given:-${REDIS_PASSWORD:-$VALKEY_PASSWORD}}"';
 const OUTPUT_BYTES_MAX = 256 * 1024;
@@ -41,13 +42,17 @@ export interface Skipped {
 }
 
 /** If a Redis does not say whether it saves, its arguments decide. */
-export async function askRedis(handle: TaskHandle, { task, environment }: TaskContext): Promise<RedisSettings> {
+export async function askRedis(
+  handle: TaskHandle,
+  { task, environment }: TaskContext,
+  port = DEFAULT_PORT,
+): Promise<RedisSettings> {
   const words = [environment.interpolateValue([task.Config?.["entrypoint"], task.Config?.["args"]])].flat(2).join(" ");
-  let { output } = await execInTask(handle, ["sh", "-c", ASK], ASK_TIMEOUT_MS);
+  let { output } = await execInTask(handle, ["sh", "-c", ASK, port], ASK_TIMEOUT_MS);
   const byArguments = output.includes("NOAUTH") || NO_SNAPSHOTS.test(words) ? !NO_SNAPSHOTS.test(words) : undefined;
   if (output.includes("NOAUTH")) {
     const input = `${passwordIn(words, environment.variables)}\n`;
-    ({ output } = await execInTask(handle, ["sh", "-c", `${LOG_IN}; ${ASK}`], ASK_TIMEOUT_MS, { input }));
+    ({ output } = await execInTask(handle, ["sh", "-c", `${LOG_IN}; ${ASK}`, port], ASK_TIMEOUT_MS, { input }));
   }
   const rules = /^save\n(.*)/m.exec(output)?.[1];
   return {
@@ -66,36 +71,39 @@ interface Start {
   /** How many servers use the directory, or have used it. */
   readonly servers: number;
   readonly context: TaskContext;
-  readonly ask: () => Promise<RedisSettings> | undefined;
+  readonly ask: () => Promise<RedisSettings | undefined>;
 }
 
 /** Compares a server that has just started with the one that had used `old`. */
 export async function findSkipped(server: Server, old: Place, start: Start): Promise<Skipped | undefined> {
   // In a shared directory, a file may belong to the other server.
   const isAlone = start.servers <= 1;
-  const skipped = (file: string | undefined): Skipped | undefined => (file ? { file, isCertain: isAlone } : undefined);
+  const own = old.port === server.port ? old.ownSnapshot : undefined;
+  const skipped = (file: string | undefined): Skipped | undefined =>
+    file ? { file, isCertain: isAlone || own !== undefined } : undefined;
   if (server.log) {
     // Redis 7 moves the single log of an older version into a directory.
     const isSameLog = old.log === server.log || old.log === posix.basename(server.log);
     if (old.log === undefined || isSameLog) return undefined;
-    return skipped(old.log || (await snapshotsOf(server))[0]?.name);
+    return skipped(old.log || (own ?? (await snapshotsOf(server))[0]?.name));
   }
   const { savesSnapshots, snapshotName } = (await start.ask()) ?? {};
   if (savesSnapshots === false) return undefined;
   const all = await snapshotsOf(server, snapshotName);
   // A server that saves does so when it stops, so older files are copies. Another service may write there too.
-  const written = all.filter(({ mtimeMs }) => mtimeMs >= Date.parse(old.user?.startedAt ?? ""));
-  const recent = old.snapshot === undefined ? written : all.filter(({ name }) => name === old.snapshot);
-  if (old.log && recent.length === 0) return skipped(old.log);
+  const recent = all.filter(({ name, mtimeMs }) =>
+    old.snapshot === undefined ? mtimeMs >= Date.parse(old.user?.startedAt ?? "") : name === old.snapshot,
+  );
+  if (old.log && (recent.length === 0 || !isAlone)) return skipped(old.log);
+  if (own !== undefined && snapshotName !== undefined) return own === snapshotName ? undefined : skipped(own);
   const candidates = recent.length > 0 ? recent : all;
+  if (!isAlone) return candidates[0] && { file: candidates[0].name, isCertain: false };
   // A file that was written since the start is this server's own, or that of another service.
-  const isEarlier = ({ mtimeMs }: Snapshot): boolean => mtimeMs < start.startMs;
-  const file = (candidates.find(isEarlier) ?? (isAlone ? undefined : candidates[0]))?.name;
+  const file = candidates.find(({ mtimeMs }) => mtimeMs < start.startMs)?.name;
   if (file === undefined || candidates.some(({ name }) => name === snapshotName)) return undefined;
   const hasLoaded = snapshotName === undefined && (await reportsLoading(server, start.context));
   const isUsed = ({ atimeMs }: Snapshot): boolean => all.length === 1 || atimeMs >= start.startMs;
   if (hasLoaded && candidates.some(isUsed)) return undefined;
-  if (!isAlone) return { file, isCertain: hasLoaded === false && written.filter(isEarlier).length >= start.servers };
   const unread = await Promise.all(candidates.map((snapshot) => isUnread(server, snapshot)));
   return { file, isCertain: hasLoaded === false || unread.every(Boolean) };
 }

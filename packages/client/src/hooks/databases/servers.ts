@@ -42,6 +42,8 @@ export interface Server {
   readonly pid: number;
   /** The append-only file of a Redis in `directory`: "" if it has none, and undefined while it starts or is busy. */
   readonly log?: string | undefined;
+  /** The port in the title of a Redis process. */
+  readonly port?: string | undefined;
 }
 
 export interface Container {
@@ -121,7 +123,8 @@ async function serverOf(pid: number, name: string): Promise<Server | undefined> 
     if (product !== "redis") return { product, directory, pid };
     const file = files.find((each) => (LOG_PART.test(each) || each.endsWith(".aof")) && !/\/temp-[^/]*$/.test(each));
     const log = file && posix.relative(directory, file).replace(LOG_PART, "");
-    return { product, directory, pid, log: log ?? (isIdle ? "" : undefined) };
+    const port = /^\S+ \S*:(\d+)/.exec(await read(`/proc/${pid}/cmdline`))?.[1];
+    return { product, directory, pid, port, log: log ?? (isIdle ? "" : undefined) };
   }
   return undefined;
 }
