@@ -5,7 +5,7 @@ import * as path from "node:path";
 
 import { BACKGROUND, type Clock, errorMessage } from "@steppe/shared";
 import { readJson } from "@steppe/shared/json";
-import { namesRegistry, registryHostOf } from "@steppe/structs";
+import { INGRESS_JOB, namesRegistry, registryHostOf } from "@steppe/structs";
 
 import type { ConfigReader } from "../config/config-reader.js";
 import type { TaskConfig } from "../contract/driver.js";
@@ -168,7 +168,9 @@ export class Images {
       await this.#recordPull(request, known);
       return [];
     };
-    if (namespace === undefined) return void (await pull());
+    // Only operators choose the ingress's image, so HTTPS need not wait for a proof of a base that a team's image has.
+    const isOperators = namespace === INGRESS_JOB.Namespace && !isPrivate;
+    if (namespace === undefined || isOperators) return void (await pull());
     const wanted = { namespace, isPrivate, source: repositoryOf(name), references: [image], timeoutMs };
     const skipsVerification = libpod?.["tlsVerify"] === "false";
     const pulled = { engine: this.#engine, send: this.source?.sendToRegistry, name, tag, skipsVerification, timeoutMs };
