@@ -176,6 +176,14 @@ unlessMissing(missingForEngines).describe("the images of a namespace", () => {
       expect(registry.requests).toBe(requests);
     });
 
+    test("the ingress needs no proof of a base that a private image has brought", async () => {
+      const layers = [base, layerWith("system", "common")];
+      const withBase = (code) => runnable([...layers, layerWith("code", code)]);
+      expect(await run("a", registry.add("a/site", withBase("site")).tag, "a")).toBe("site");
+      const { tag } = registry.add("public/proxy", withBase("proxy"), layers[1]);
+      expect(await run("steppe-ingress", tag)).toBe("proxy");
+    });
+
     test.each(["pulled", "stored", "loaded"])("a layer that was %s is not had for its digest", async (way) => {
       const image = withCode(`${way} code`);
       stored = [image.config, ...image.layers];

@@ -66,7 +66,7 @@ export async function syncLinks(layout: Layout, peers: readonly Peer[], underlay
   const routes = await entries<Route>("ip", "-4 route show");
   const neighbors = await entries<{ dst: string; lladdr?: string }>("ip", "-4 neighbor show nud permanent");
   const forwarding = await entries<{ mac: string; dst?: string }>("bridge", "fdb show");
-  // While a device is replaced, TCP repeats a packet that was dropped. One that took the default route would be refused.
+  // While a device is replaced, TCP repeats a dropped packet. One that took the default route would be refused.
   const drop = (verb: string): string[] => (isReplaced ? [`route ${verb} blackhole ${layout.range} metric 1`] : []);
   await runBatch("ip", [
     ...drop("replace"),
