@@ -60,7 +60,7 @@ const awaitsForcedDetach = ({ model, servers, nodes }: Cluster): boolean =>
     ({ NodeID, Step }) => Step === "detaching" && !nodes.machineOf(NodeID),
   );
 
-function verdictOn({ model, nodes, hasFastCollector }: Cluster, job: string): Verdict {
+function verdictOn({ model, nodes, servers, hasFastCollector }: Cluster, job: string): Verdict {
   const rules = model.rules.get(job);
   if (!rules) return undefined;
   if (model.group(job).now.every((wanted) => wanted?.isStopped !== false)) return "well";
@@ -69,8 +69,11 @@ function verdictOn({ model, nodes, hasFastCollector }: Cluster, job: string): Ve
   const hasRoom = nodes.machines.every(
     ({ settings }) => settings.memoryMB === AMPLE_MEMORY_MB && model.node(settings.id).now.join() === "eligible",
   );
-  // A node that loses its disk before it has reported takes the result along, and no other node repeats that run.
-  const isResultLost = rules.type === "sysbatch" && starts.some(({ nodeID }) => !nodes.machineOf(nodeID));
+  // A node that loses its disk before it has reported a result takes its run along, and no other node repeats that.
+  const runs = rules.type === "sysbatch" ? [...(servers.leader?.state?.scan("allocations") ?? [])] : [];
+  const isResultLost = runs.some(
+    (run) => run.JobID === job && run.ClientStatus === "lost" && !nodes.machineOf(run.NodeID),
+  );
   if (rules.type.endsWith("batch")) return hasRoom && !isResultLost && hasOnlySucceeded(starts) ? "well" : undefined;
   // For ten minutes, a new copy that waits or has yet to pass its check is no problem.
   const mayWait =
