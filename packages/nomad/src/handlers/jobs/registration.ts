@@ -40,7 +40,7 @@ import { jobEvaluation } from "@steppe/leader";
 import { admitPluginIDs } from "../csi/ownership.js";
 import { domainRefusal, domainWarnings } from "../https/domains.js";
 import { admitServiceNames, claimServiceNames } from "../services/service-ownership.js";
-import { claimErrors, storageWarnings } from "./regrouped-storage.js";
+import { claimErrors, movedDiskErrors, renamedDiskWarnings } from "./regrouped-storage.js";
 
 const PARENT_WARNING = '"ParentID" is ignored: only a dispatch or a periodic launch makes the child of a job';
 const DETACHED_WARNING =
@@ -180,6 +180,7 @@ export function admit(
     ...domains.errors,
     ...addresses.errors,
     ...templateProblems(job),
+    ...movedDiskErrors(existing, job),
     ...vault.errors,
   ];
   if (problems.length > 0) throw errors.invalidJob({ text: formatErrors(problems) });
@@ -198,7 +199,7 @@ export function admit(
       ...domains.warnings,
       ...namespaceWarnings,
       ...dependencyWarnings,
-      ...(existing ? [...droppedFieldWarnings(existing, job), ...storageWarnings(existing, job)] : []),
+      ...(existing ? [...droppedFieldWarnings(existing, job), ...renamedDiskWarnings(existing, job)] : []),
       ...(existing && isHeld(existing) ? [HELD_WARNING] : []),
       ...(existing?.Multiregion && !job.Multiregion ? [DETACHED_WARNING] : []),
       ...(job.Stop ? ['the job has "Stop": true, so nothing runs: `steppe job start` starts it'] : []),

@@ -2,13 +2,8 @@
 import { byNewName, claimConflict, movedTasks, type ReadView, renamedGroups } from "@steppe/state";
 import { findGroup, type Job, keepsFiles } from "@steppe/structs";
 
-export const storageWarnings = (existing: Job, job: Job): string[] => [
-  ...renamedDiskWarnings(existing, job),
-  ...movedTaskWarnings(existing, job),
-];
-
 /** The servers infer a rename, so `job plan` shows which group gets which disks. */
-function renamedDiskWarnings(existing: Job, job: Job): string[] {
+export function renamedDiskWarnings(existing: Job, job: Job): string[] {
   const onlyIn = (one: Job, other: Job): Set<string> => {
     const names = new Set(other.TaskGroups.map(({ Name }) => Name));
     return new Set(
@@ -31,14 +26,18 @@ function renamedDiskWarnings(existing: Job, job: Job): string[] {
   ];
 }
 
-function movedTaskWarnings(existing: Job, job: Job): string[] {
-  if (!existing.TaskGroups.some((group) => keepsFiles(existing, group))) return [];
+/** A disk stays with its group, so a task that asks for one in another group would silently lose its files. */
+export function movedDiskErrors(existing: Job | undefined, job: Job): string[] {
+  if (!existing?.TaskGroups.some((group) => keepsFiles(existing, group))) return [];
   const earlier = byNewName(existing, job);
+  const withDisk = job.TaskGroups.filter((group) => keepsFiles(job, group));
   return [...earlier].flatMap(([name, from]) => {
     const rest = findGroup(job, name);
-    return (keepsFiles(existing, from) ? job.TaskGroups : []).flatMap((to) =>
+    return (keepsFiles(existing, from) ? withDisk : []).flatMap((to) =>
       movedTasks([from, rest], [earlier.get(to.Name), to]).map(
-        (task) => `task "${task}" moves to group "${to.Name}", and leaves the sticky disk of "${from.Name}"`,
+        (task) =>
+          `task "${task}" moves to group "${to.Name}", and would lose its files on the sticky disk of "${from.Name}". ` +
+          "Keep it in its group, or give the task a new name to start it without them",
       ),
     );
   });

@@ -120,12 +120,15 @@ test("a scaled job still has the text that it was written as", async () => {
 test.each([
   ["rename", ["h"], '"h" counts as the new name of "g", and takes over its sticky disks'],
   ["split", ["h", "i"], '"h" starts with empty disks'],
-  ["moved task", ["h", "i"], 'moves to group "i", and leaves the sticky disk of "g"'],
 ])("a %s says what becomes of the disks, and a count for the old name gets advice", async (_, names, warning) => {
   const server = new TestServer();
   const group = { ...jobInput("web").TaskGroups?.[0], EphemeralDisk: { Sticky: true }, Update: { Canary: 1 } };
   const run = (...groups: string[]) =>
-    server.ask("PUT", "/v1/jobs", { Job: jobInput("web", { TaskGroups: groups.map((Name) => ({ ...group, Name })) }) });
+    server.ask("PUT", "/v1/jobs", {
+      Job: jobInput("web", {
+        TaskGroups: groups.map((Name) => ({ ...group, Name, Tasks: [{ ...group.Tasks[0], Name }] })),
+      }),
+    });
   await run("g");
   server.place(server.state.get("jobs", "default\0web"), uuid("a"), uuid("b"));
   expect((await run(...names)).json).toMatchObject({ Warnings: expect.stringContaining(warning) });
@@ -133,4 +136,22 @@ test.each([
     status: 400,
     text: expect.stringContaining("revert the job to version 0"),
   });
+});
+
+test.each([
+  ["db", true, 400],
+  ["new-db", true, 200],
+  ["db", false, 200],
+])("a task that leaves its sticky disk, as %s in a group with sticky = %s, gets %i", async (name, Sticky, status) => {
+  const server = new TestServer();
+  const [task] = jobInput("web").TaskGroups[0].Tasks;
+  const group = (Name, tasks, EphemeralDisk = { Sticky: true }) => ({
+    Name,
+    EphemeralDisk,
+    Tasks: tasks.map((each) => ({ ...task, Name: each })),
+  });
+  const run = (...TaskGroups) => server.ask("PUT", "/v1/jobs", { Job: jobInput("web", { TaskGroups }) });
+  await run(group("a", ["web", "db"]));
+  const response = await run(group("a", ["web"]), group("b", [name], { Sticky }));
+  expect([response.status, response.text.includes("would lose its files")]).toEqual([status, status === 400]);
 });
