@@ -245,6 +245,24 @@ describe("sticky volumes", () => {
     expect(deploy(state, regrouped("b:db,web*", "n2"))).toEqual(["0 n1"]);
   });
 
+  test("are found by the canary of such a group, while its old copy is lost", () => {
+    const state = new TestState();
+    const [, n2] = ["n1", "n2", "n3"].map((node) => addVolumeNode(state, node));
+    deploy(state, regrouped("a:db*", "n1"));
+    const two = regrouped("a:db* b:web", "n2");
+    two.TaskGroups[1].Count = 2;
+    two.TaskGroups[1].Constraints = [{ LTarget: "${node.unique.name}", RTarget: "n2", Operand: "=" }];
+    deploy(state, two);
+    for (const alloc of state.liveAllocs(two)) if (alloc.Name !== "web.b[0]") state.report(alloc, "running", true);
+    expect(deploy(state, regrouped("a:db* b:web", "n2"))).toEqual(["0 n1", "1 n2"]);
+    setStatus(state, n2, "down");
+    const merged = regrouped("b:db,web*", "n3");
+    Object.assign(merged.TaskGroups[0].Update, { MaxParallel: 1, Canary: 1 });
+    deploy(state, merged);
+    const canaries = state.liveAllocs(merged).filter((one) => one.DeploymentStatus?.Canary);
+    expect(canaries).toMatchObject([{ Name: "web.b[0]", NodeName: "n1" }]);
+  });
+
   test("keep a canary waiting while their node is down", () => {
     const { state, n1 } = started();
     const next = sticky("n2", changed);

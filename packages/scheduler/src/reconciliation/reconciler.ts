@@ -394,7 +394,8 @@ function replace(
   };
   for (const previous of replaced) {
     // A replacement takes its predecessor's name, unless that is taken.
-    const keepsName = !needsLowerIndex(previous, group) && names.take(nameIndex(previous));
+    const isRenumbered = needsLowerIndex(previous, group) && versionOf(previous) === undefined;
+    const keepsName = !isRenumbered && names.take(nameIndex(previous));
     const name = keepsName ? previous.Name : allocationName(job, group.Name, names.next());
     const cause = lost.has(previous) ? "lost" : rescheduled.has(previous) ? "reschedule" : "disconnect";
     changes.placements.push({ name, previous, cause, ...version(previous) });
