@@ -38,7 +38,7 @@ import { Ticker } from "./ticker.js";
  * Drives one Raft node: turns the output of raft-ts into writes, messages and applied entries, in the order that
  * `asyncStorageWrites` requires. Everything runs on the event loop's thread.
  *
- * - Proposals of one event-loop iteration go to Raft together, and to each follower in one message. Proposals that
+ * - Proposals of successive event-loop iterations go to Raft together, and to each follower in one message. Those that
  *   arrive during a write share the next synced batch.
  * - The leader sends entries while it writes them itself (Raft thesis §10.2.1). A follower responds once they are on
  *   its disk.
@@ -182,9 +182,7 @@ export class RaftDriver implements Raft {
   propose(data: Uint8Array, options?: ProposeOptions): Promise<ProposalResult> {
     if (this.#loop.stopped) return Promise.reject(raftErrors.stopped());
     if (!this.isLeader()) return Promise.reject(raftErrors.noLeader());
-    const result = this.#proposals.enqueue(data, options?.deferrable);
-    if (options?.deferrable !== true) this.#loop.schedule();
-    return result;
+    return this.#proposals.enqueue(data, options?.deferrable);
   }
 
   readIndex(): Promise<void> {
@@ -363,7 +361,7 @@ export class RaftDriver implements Raft {
 
   #submit(node: RawNode): void {
     // Proposals that arrive during a write wait, and share the next write and one message to each follower.
-    if (!this.#appendWorker.busy) this.#proposals.submit(node);
+    if (!this.#appendWorker.busy && !this.#proposals.isGathering) this.#proposals.submit(node);
     const read = this.#reads.next(this.#options.clock.monotonicMs());
     if (read !== undefined) node.readIndex(read);
   }

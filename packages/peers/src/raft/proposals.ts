@@ -28,6 +28,8 @@ interface PendingProposal extends Waiting {
  * job registrations; otherwise each registration would find the log busy with the plan of the previous one.
  */
 const DEFER_MS = 10;
+/** How long a batch may grow under a stream of proposals that leaves no event-loop iteration without one. */
+const GATHER_MS_MAX = 20;
 
 /**
  * This server's proposals: those queued for the next batch, and those in the log awaiting commit. A commit costs the
@@ -39,18 +41,27 @@ export class Proposals {
   #queue: QueuedProposal[] = [];
   /** The queue holds a proposal that must not wait. */
   #due = false;
+  #isGathering = false;
   #timer: Timer | undefined;
   readonly #pending = new PendingMap<PendingProposal>();
 
-  /** `onDue` is called when deferrable proposals have waited long enough. */
+  /** `onDue` is called when the queue should be submitted. */
   constructor(clock: Clock, onDue: () => void) {
     this.#clock = clock;
     this.#onDue = onDue;
   }
 
+  /** More proposals are likely to follow at once. `onDue` is called when that is over. */
+  get isGathering(): boolean {
+    return this.#isGathering;
+  }
+
   enqueue(data: Uint8Array, deferrable = false): Promise<ProposalResult> {
-    if (!deferrable) this.#due = true;
-    else
+    if (!deferrable) {
+      if (!this.#due && !this.#isGathering)
+        this.#gather(this.#queue.length + 1, this.#clock.monotonicMs() + GATHER_MS_MAX);
+      this.#due = true;
+    } else
       this.#timer ??= this.#clock.after(DEFER_MS, () => {
         this.#timer = undefined;
         if (this.#queue.length === 0) return;
@@ -58,6 +69,19 @@ export class Proposals {
         this.#onDue();
       });
     return new Promise((resolve, reject) => this.#queue.push({ data, resolve, reject }));
+  }
+
+  /**
+   * Holds the queue until an event-loop iteration adds nothing to it. Waiting requests are handled in time slices, and
+   * a commit for each slice would cost the servers almost as much as the requests. A single proposal is not delayed.
+   */
+  #gather(length: number, untilMs: number): void {
+    this.#isGathering = true;
+    this.#clock.immediate(() => {
+      this.#isGathering = false;
+      if (this.#queue.length > length && this.#clock.monotonicMs() < untilMs) this.#gather(this.#queue.length, untilMs);
+      else this.#onDue();
+    });
   }
 
   /** Submits the whole queue to the node as one batch, if it is due. */

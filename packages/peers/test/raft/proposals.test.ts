@@ -1,4 +1,5 @@
 import { describe, expect, test } from "@jest/globals";
+import { yieldToEventLoop } from "@steppe/shared";
 import { NONE, RaftError, type RawNode } from "raft-ts";
 
 import { raftErrors } from "../../src/raft/errors.js";
@@ -47,6 +48,27 @@ describe("Proposals", () => {
     expect(batches).toHaveLength(1);
     clock.advance(1000);
     expect(batches).toEqual([["plan", "another"], ["later"]]);
+  });
+
+  test("a single one is submitted in the next event-loop iteration", async () => {
+    const { batches, propose } = setUp();
+    void propose("job");
+    await yieldToEventLoop();
+    expect(batches).toEqual([["job"]]);
+  });
+
+  test.each([
+    ["until an iteration adds none", 0, [12]],
+    ["for at most 20 ms", 5, [8, 4]],
+  ])("those of successive iterations share a batch %s", async (_, iterationMs, sizes) => {
+    const { clock, batches, propose } = setUp();
+    for (let iteration = 0; iteration < 6; iteration++) {
+      for (const text of ["one", "another"]) void propose(text);
+      clock.advance(iterationMs);
+      await yieldToEventLoop();
+    }
+    await yieldToEventLoop();
+    expect(batches.map(({ length }) => length)).toEqual(sizes);
   });
 
   test.each([
