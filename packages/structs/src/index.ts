@@ -111,6 +111,7 @@ export { hasActiveSchedule, nextPeriodicLaunch } from "./rules/jobs/periodic.js"
 export * from "./api/jobs/job-requests.js";
 export * from "./api/stubs.js";
 export { limitCheckCopies } from "./decode/check-copies.js";
+export { servicesOf, tasksOf } from "./objects/jobs/job-parts.js";
 export { findGroup } from "./objects/jobs/find-group.js";
 export { ITEMS_MAX } from "./decode/item-limits.js";
 export { JSON_DEPTH_MAX, parseUntrustedJson } from "./decode/json-limits.js";

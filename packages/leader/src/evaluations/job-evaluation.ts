@@ -13,9 +13,9 @@ export const newIdAndTime = ({ clock, random }: RowSource): IdAndTime => ({ id: 
 /** A pending evaluation of a job. */
 export function jobEvaluation(
   source: RowSource,
-  job: Pick<Job, "Namespace" | "ID" | "Priority" | "Type">,
+  { Namespace, ID, Priority, Type }: Pick<Job, "Namespace" | "ID" | "Priority" | "Type">,
   triggeredBy: string,
   fields: Partial<Evaluation> = {},
 ): Evaluation {
-  return newEvaluation({ ...job, JobID: job.ID }, triggeredBy, newIdAndTime(source), fields);
+  return newEvaluation({ Namespace, JobID: ID, Priority, Type }, triggeredBy, newIdAndTime(source), fields);
 }

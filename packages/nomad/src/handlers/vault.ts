@@ -1,5 +1,5 @@
 import type { ServerContext } from "@steppe/server-context";
-import type { Job, Node, Task } from "@steppe/structs";
+import { type Job, type Node, type Task, tasksOf } from "@steppe/structs";
 import { parseTemplate, variableForVaultPath, type VaultCall, vaultCalls, whyVaultIsNeeded } from "@steppe/template";
 
 const VARIABLES_LISTED_MAX = 10;
@@ -18,6 +18,7 @@ interface VaultUser {
 
 /** What this cluster lacks for a job that uses Vault. A job with errors could never start. */
 export function checkVaultUse({ state, config }: Cluster, job: Job): { errors: string[]; warnings: string[] } {
+  if (!tasksOf(job).some(({ Vault, Templates }) => Vault ?? Templates)) return { errors: [], warnings: [] };
   const users = job.TaskGroups.flatMap((group) =>
     group.Tasks.map((task) => ({ place: `task "${group.Name}.${task.Name}"`, task, calls: callsOf(task) })),
   ).filter(({ task, calls }) => task.Vault || calls.length > 0);

@@ -85,11 +85,8 @@ export class Members {
   get(raftId: number): RaftPeer | undefined {
     const server = this.#servers.get(raftId);
     if (server === undefined) return undefined;
-    const peer = {
-      ...server,
-      ...this.#moved.get(raftId),
-      voter: this.#configuration.confState.voters.includes(raftId),
-    };
+    const { name, address } = this.#moved.get(raftId) ?? server;
+    const peer = { id: server.id, name, address, voter: this.#configuration.confState.voters.includes(raftId) };
     return peer.address === server.address ? peer : { ...peer, movedFrom: server.address };
   }
 

@@ -50,9 +50,12 @@ export function makePropose(
       await restore;
       throw errors.notSent();
     }
-    requireKnown({ name, since: commandVersion(name) });
-    requireKnown(payloadNeeds(name, payload));
-    const proposal = raft.propose(encodeCommand(name, payload, regionLogVersion()), options);
+    const logVersion = regionLogVersion();
+    if (logVersion < LOG_VERSION) {
+      requireKnown({ name, since: commandVersion(name) });
+      requireKnown(payloadNeeds(name, payload));
+    }
+    const proposal = raft.propose(encodeCommand(name, payload, logVersion), options);
     if (commandReplacesState(name)) restore = proposal.then(endRestore, endRestore);
     const { index, result } = await proposal;
     if (result instanceof Error) throw result;

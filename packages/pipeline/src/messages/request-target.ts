@@ -45,7 +45,8 @@ function fieldOf(object: unknown, name: string): unknown {
   if (Array.isArray(object)) return object[Number(name)];
   const wanted = name.toLowerCase();
   let found: unknown;
-  for (const [key, value] of Object.entries(object))
-    if (key.length === wanted.length && key.toLowerCase() === wanted) found = value ?? found;
+  for (const key in object)
+    if (key.length === wanted.length && key.toLowerCase() === wanted)
+      found = (object as Record<string, unknown>)[key] ?? found;
   return found;
 }

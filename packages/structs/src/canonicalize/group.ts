@@ -1,6 +1,7 @@
 import { must } from "@steppe/shared";
 import { DEFAULT_RESTART, DEFAULT_UPDATE } from "../defaults.js";
 import type { Constraint } from "../objects/constraint.js";
+import { servicesOf } from "../objects/jobs/job-parts.js";
 import { findGroup } from "../objects/jobs/find-group.js";
 import type { Job } from "../objects/jobs/job.js";
 import type { MigrateStrategy, ReschedulePolicy, UpdateStrategy } from "../objects/jobs/policies.js";
@@ -95,7 +96,7 @@ function canonicalScaling(input: Input<TaskGroup>, group: TaskGroup, { job, cont
 
 /** Adds the node constraints that the group's services and Vault blocks imply. */
 function addImplicitConstraints(group: TaskGroup, job: Job): void {
-  const services = [...(group.Services ?? []), ...group.Tasks.flatMap((task) => task.Services ?? [])];
+  const services = servicesOf(group);
   const needed: Readonly<Constraint>[] = [];
   if (group.Tasks.some((task) => task.Vault)) needed.push(VAULT);
   if (services.some((service) => service.Provider === "nomad")) needed.push(NOMAD_SERVICES);

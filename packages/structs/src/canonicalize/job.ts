@@ -38,7 +38,7 @@ export function canonicalizeJob(input: JobInput, context: CanonicalizeContext = 
 
 function jobDefaults(input: JobInput, job: Job, context: CanonicalizeContext): JobDefaults {
   const hasRollingUpdates = job.Type === JobType.service || job.Type === JobType.system;
-  const given = isNoUpdate(input.Update) ? null : input.Update;
+  const given = !input.Update || isNoUpdate(input.Update) ? null : input.Update;
   const update = given || hasRollingUpdates ? mergeUpdate(DEFAULT_UPDATE, given) : null;
   const migrate = input.Migrate || job.Type === JobType.service ? mergeMigrate(DEFAULT_MIGRATE, input.Migrate) : null;
   const reschedule = DEFAULT_RESCHEDULE[job.Type];

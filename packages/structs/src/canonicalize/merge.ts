@@ -21,6 +21,7 @@ export function mergeUpdate(base: UpdateStrategy, input: Input<UpdateStrategy> |
 
 /** Like `merge`, but `StartFirst` is present only where it is true. */
 export function mergeMigrate(base: MigrateStrategy, input: Input<MigrateStrategy> | null | undefined): MigrateStrategy {
+  if (!input) return { ...base };
   const { StartFirst, ...out } = merge<MigrateStrategy>({ StartFirst: false, ...base }, input);
   return StartFirst === true ? { ...out, StartFirst } : out;
 }

@@ -1,6 +1,7 @@
 import { defineErrors } from "@steppe/shared";
 
 import type { Job } from "../objects/jobs/job.js";
+import type { Service } from "../objects/jobs/service.js";
 import type { Input } from "../schema/builders.js";
 
 // The catalog stores every check with the name of its node, and with the ID, name and tags of its service. So a small
@@ -31,9 +32,9 @@ export function limitCheckCopies<Check>(checks: Iterable<Check>, listCopied: (ch
 
 /** Limits the checks of all services of a job. Its lists may still hold nulls. @throws 400 */
 export function limitJobCheckCopies({ TaskGroups }: Input<Job>): void {
-  const services = (TaskGroups ?? [])
-    .flatMap((group) => [group, ...(group?.Tasks ?? [])])
-    .flatMap((owner) => owner?.Services ?? []);
-  const owners = services.flatMap((service) => service?.Checks?.map(() => service) ?? []);
+  const owners: Input<Service>[] = [];
+  for (const group of TaskGroups ?? [])
+    for (const part of [group, ...(group?.Tasks ?? [])])
+      for (const service of part?.Services ?? []) service?.Checks?.forEach(() => owners.push(service));
   limitCheckCopies(owners, ({ Name, Tags, CanaryTags }) => [Name, Tags, CanaryTags]);
 }

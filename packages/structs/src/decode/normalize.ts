@@ -18,7 +18,7 @@ function normalizeShape(shape: Shape, value: unknown): unknown {
       return isRecord(value) ? normalizeStruct(shape, value) : value;
     case "list": {
       if (!Array.isArray(value) || isFlat(shape.items, value)) return value;
-      return value.map((item) =>
+      return mapPacked(value, (item) =>
         item === null || item === undefined ? zeroOf(shape.items) : normalizeShape(shape.items, item),
       );
     }
@@ -63,7 +63,7 @@ function fillShape(shape: Shape, value: unknown): unknown {
     case "list": {
       const items = value as unknown[];
       if (items.length === 0) return shape.zero === null || shape.zero === undefined ? null : [];
-      return shape.items.kind === "scalar" ? items.slice() : items.map((item) => fillShape(shape.items, item));
+      return shape.items.kind === "scalar" ? items.slice() : mapPacked(items, (item) => fillShape(shape.items, item));
     }
     case "map": {
       if (isEmpty(value)) return shape.zero === null || shape.zero === undefined ? null : {};
@@ -91,6 +91,16 @@ function fillStruct(shape: StructShape, value: Record<string, unknown>): Record<
   }
   for (const field of shape.nested) if (out[field.name] === null) out[field.name] = fillShape(field.shape, {});
   return out;
+}
+
+/**
+ * Once V8 has optimized a caller, `map` returns another kind of array. V8 then discards the code of every function that
+ * reads a job, and compiles it again.
+ */
+function mapPacked(items: readonly unknown[], convert: (item: unknown) => unknown): unknown[] {
+  const converted: unknown[] = [];
+  for (const item of items) converted.push(convert(item));
+  return converted;
 }
 
 /** Whether the items are all non-null scalars, which need no normalization. */

@@ -1,4 +1,5 @@
 import { INGRESS_JOB } from "../objects/https.js";
+import { hasServices, servicesOf } from "../objects/jobs/job-parts.js";
 import type { Job } from "../objects/jobs/job.js";
 import type { Service } from "../objects/jobs/service.js";
 import type { TaskGroup } from "../objects/jobs/task-group.js";
@@ -53,14 +54,17 @@ export const domainsOfRoutes = (routes: readonly string[]): string[] => [
   ...new Set(routes.map((route) => splitRoute(route).domain)),
 ];
 
-export const httpsServicesOf = (group: TaskGroup): Service[] =>
-  [group, ...(group.Tasks ?? [])].flatMap(({ Services }) => (Services ?? []).filter(({ HTTPS }) => HTTPS?.length));
+export const httpsServicesOf = (group: TaskGroup): Service[] => servicesOf(group).filter(({ HTTPS }) => HTTPS?.length);
 
-export const routesOf = ({ TaskGroups }: Pick<Job, "TaskGroups">): string[] => [
-  ...new Set((TaskGroups ?? []).flatMap(httpsServicesOf).flatMap(({ HTTPS }) => HTTPS ?? [])),
-];
+export const routesOf = ({ TaskGroups }: Pick<Job, "TaskGroups">): string[] =>
+  TaskGroups?.some(hasServices)
+    ? [...new Set(TaskGroups.flatMap(httpsServicesOf).flatMap(({ HTTPS }) => HTTPS ?? []))]
+    : [];
 
-export const domainsOf = (job: Pick<Job, "TaskGroups">): string[] => domainsOfRoutes(routesOf(job));
+export function domainsOf(job: Pick<Job, "TaskGroups">): string[] {
+  const routes = routesOf(job);
+  return routes.length === 0 ? routes : domainsOfRoutes(routes);
+}
 
 export const isIngressAllocation = ({ Namespace, JobID }: { Namespace: string; JobID: string }): boolean =>
   Namespace === INGRESS_JOB.Namespace && JobID === INGRESS_JOB.ID;

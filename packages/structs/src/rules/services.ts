@@ -1,4 +1,5 @@
 // The names that a job uses in Consul's catalog, DNS and the mesh, where all namespaces meet.
+import { hasServices } from "../objects/jobs/job-parts.js";
 import type { Job } from "../objects/jobs/job.js";
 import type { TaskGroup } from "../objects/jobs/task-group.js";
 import type { Task } from "../objects/jobs/task.js";
@@ -89,10 +90,9 @@ export function declaredServiceNames(job: Job): Map<string, "consul" | "nomad"> 
  * its dispatch. In the cluster that a held job comes from, services of Nomad's provider are not in Consul's catalog.
  */
 export function heldServiceNames(job: Job): string[] {
-  const declared = job.ParentID ? [] : [...declaredServiceNames(job)];
-  if (declared.length === 0) return [];
+  if (job.ParentID || !job.TaskGroups?.some(hasServices)) return [];
   const unlisted = new Set(job.UnlistedServices);
-  return declared
+  return [...declaredServiceNames(job)]
     .filter(([name, provider]) => !unlisted.has(name) && !(provider === "nomad" && isHeld(job)))
     .map(([name]) => name);
 }

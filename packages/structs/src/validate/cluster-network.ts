@@ -1,3 +1,4 @@
+import { servicesOf } from "../objects/jobs/job-parts.js";
 import type { Job } from "../objects/jobs/job.js";
 import type { TaskGroup } from "../objects/jobs/task-group.js";
 import { CLUSTER_MODE } from "../objects/cluster-network.js";
@@ -18,7 +19,7 @@ export function* clusterNetworkProblems(group: TaskGroup): Generator<string> {
   if (!own) return;
   // The plugin `static` would take an address from these arguments.
   if (own.CNI) yield 'mode "cluster" takes no cni block';
-  const services = [group, ...group.Tasks].flatMap(({ Services }) => Services ?? []);
+  const services = servicesOf(group);
   if (services.flatMap((one) => [one, ...(one.Checks ?? [])]).some(({ AddressMode }) => AddressMode === "alloc_ipv6"))
     yield 'The cluster network has no IPv6 addresses: use address_mode = "alloc"';
   const aliases = own.Aliases ?? [];

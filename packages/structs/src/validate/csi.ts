@@ -40,11 +40,12 @@ export function validateCSI(group: TaskGroup, errors: string[]): void {
       problems.push("another volume has the same source and other modes: mount one volume twice instead");
     nest(errors, `Task group volume validation for ${name} failed`, problems);
   }
-  for (const task of group.Tasks) nest(errors, `Task ${task.Name} validation failed`, [...pluginProblems(task)]);
+  for (const task of group.Tasks)
+    if (task.CSIPluginConfig)
+      nest(errors, `Task ${task.Name} validation failed`, [...pluginProblems(task.CSIPluginConfig)]);
 }
 
-function* pluginProblems({ CSIPluginConfig: plugin }: Task): Generator<string> {
-  if (!plugin) return;
+function* pluginProblems(plugin: NonNullable<Task["CSIPluginConfig"]>): Generator<string> {
   const { ID, Type, MountDir, StagePublishBaseDir } = plugin;
   if (ID === "") yield "CSIPluginConfig must have a non-empty PluginID";
   const problem = csiNameProblem(ID);

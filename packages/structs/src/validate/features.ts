@@ -1,3 +1,4 @@
+import { hasNetworks } from "../objects/jobs/job-parts.js";
 import type { Job } from "../objects/jobs/job.js";
 import type { TaskGroup } from "../objects/jobs/task-group.js";
 import type { Task } from "../objects/jobs/task.js";
@@ -19,7 +20,7 @@ export function validateFeatures(job: Job, group: TaskGroup, errors: string[]): 
       );
   }
   validateRanges(group.Networks ?? [], errors);
-  for (const problem of clusterNetworkProblems(group)) errors.push(problem);
+  if (hasNetworks(group)) for (const problem of clusterNetworkProblems(group)) errors.push(problem);
   for (const task of group.Tasks)
     for (const problem of taskProblems(job, task)) errors.push(`Task ${task.Name}: ${problem}`);
 }

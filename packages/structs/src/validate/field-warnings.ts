@@ -2,6 +2,7 @@
 // test/cluster/jobs/fields-are-read.test.ts fails for a field that no code reads and that has no row here.
 import { DEFAULT_UPDATE } from "../defaults.js";
 import type { WorkloadIdentity } from "../objects/access/identity.js";
+import { tasksOf } from "../objects/jobs/job-parts.js";
 import type { Job, JobInput } from "../objects/jobs/job.js";
 import type { Connect, Gateway, TransparentProxy, Upstream } from "../objects/jobs/mesh.js";
 import type { UpdateStrategy } from "../objects/jobs/policies.js";
@@ -195,7 +196,8 @@ function isSet(value: unknown): boolean {
 export function fieldWarnings(job: Job): string[] {
   const warnings = new Set<string>();
   const check = <T>(table: Rows<T>, owners: readonly (T | null)[] | null, location: Location): void => {
-    for (const owner of owners ?? []) {
+    if (!owners) return;
+    for (const owner of owners) {
       if (!owner) continue;
       for (const field in table) {
         const row = isSet(owner[field]) ? table[field] : undefined;
@@ -205,8 +207,9 @@ export function fieldWarnings(job: Job): string[] {
     }
   };
   const checkServices = (services: readonly Service[] | null, location: Location): void => {
+    if (!services) return;
     check(FIELDS_WITHOUT_EFFECT.Service, services, location);
-    for (const service of services ?? []) {
+    for (const service of services) {
       check(FIELDS_WITHOUT_EFFECT.ServiceCheck, service.Checks, { ...location, service });
       if (!service.Connect) continue;
       const { SidecarTask: task, Gateway: gateway } = service.Connect;
@@ -251,7 +254,7 @@ export function inputWarnings({ Type, Reschedule }: Pick<JobInput, "Type" | "Res
 /** Warns about fields of `config` that a built-in driver does not have. The node rejects such a task when it starts. */
 export function driverFieldWarnings(job: Job): string[] {
   const drivers = new Map<string, object>(Object.entries(CONFIG_FIELD_RULES));
-  return job.TaskGroups.flatMap(({ Tasks }) => Tasks).flatMap(({ Name, Driver, Config }) => {
+  return tasksOf(job).flatMap(({ Name, Driver, Config }) => {
     const known = drivers.get(Driver);
     const given = Object.entries(Config ?? {}).filter(([, value]) => value !== null);
     const unknown = known ? given.map(([name]) => name).filter((name) => !Object.hasOwn(known, name)) : [];

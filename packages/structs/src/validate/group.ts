@@ -1,4 +1,5 @@
 import { formatDuration } from "@steppe/shared";
+import { hasNetworks, hasServices, servicesOf } from "../objects/jobs/job-parts.js";
 import type { Job } from "../objects/jobs/job.js";
 import type { Service } from "../objects/jobs/service.js";
 import type { TaskGroup } from "../objects/jobs/task-group.js";
@@ -42,13 +43,13 @@ export function validateGroup(job: Job, group: TaskGroup): string[] {
   validateUpdate(job, group, errors);
   validateMigrate(job, group, errors);
   validateFeatures(job, group, errors);
-  validateHttps(job, group, errors);
+  if (hasServices(group)) validateHttps(job, group, errors);
   validateCSI(group, errors);
   validateConnect(job, group, errors);
   if (group.EphemeralDisk.SizeMB < 10) errors.push(`Minimum DiskMB value is 10; got ${group.EphemeralDisk.SizeMB}`);
   validateScaling(group, errors);
   validateTasks(group, errors);
-  validatePorts(group, errors);
+  if (hasNetworks(group) || hasServices(group)) validatePorts(group, errors);
   return errors;
 }
 
@@ -191,8 +192,7 @@ function validatePorts(group: TaskGroup, errors: string[]): void {
     if (holder !== undefined && !IgnoreCollision) errors.push(`Static port ${Value} already reserved by ${holder}`);
     else holders.set(key, Label);
   }
-  const services = [...(group.Services ?? []), ...group.Tasks.flatMap((task) => task.Services ?? [])];
-  for (const service of services) validateService(service, labels, errors);
+  for (const service of servicesOf(group)) validateService(service, labels, errors);
 }
 
 function validateService(service: Service, labels: Set<string>, errors: string[]): void {
@@ -247,11 +247,11 @@ export function groupWarnings(job: Job, group: TaskGroup): string[] {
   for (const { Name } of group.Tasks)
     if (Name.length > TASK_NAME_RUNNABLE_MAX)
       warnings.push(`the name of task ${quote(Name)} is too long for the names of its log files: shorten it`);
-  for (const warning of group.Tasks.flatMap((task) => taskWarnings(group, task))) warnings.push(warning);
+  for (const task of group.Tasks) for (const warning of taskWarnings(group, task)) warnings.push(warning);
   for (const warning of clusterNetworkWarnings(group)) warnings.push(warning);
-  for (const warning of connectWarnings(group)) warnings.push(warning);
+  if (group.Services) for (const warning of connectWarnings(group)) warnings.push(warning);
   for (const warning of volumeWarnings(job, group)) warnings.push(warning);
-  for (const warning of group.Tasks.flatMap(vaultWarnings)) warnings.push(warning);
+  for (const task of group.Tasks) for (const warning of vaultWarnings(task)) warnings.push(warning);
   return warnings;
 }
 

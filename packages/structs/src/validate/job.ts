@@ -31,7 +31,7 @@ export function validateJob(job: Job): JobValidation {
     if (job.Spreads) errors.push("System jobs may not have a spread block");
   }
   validateGroups(job, errors);
-  for (const problem of sharedNameProblems(job)) errors.push(problem);
+  if (job.TaskGroups.length > 1) for (const problem of sharedNameProblems(job)) errors.push(problem);
   validateLaunch(job, errors);
   for (const each of validateDependencies(job)) errors.push(each);
   if (job.Multiregion) for (const each of validateMultiregion(job.Multiregion)) errors.push(each);

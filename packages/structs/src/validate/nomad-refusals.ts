@@ -4,6 +4,7 @@ import { formatDuration } from "@steppe/shared";
 
 import type { WorkloadIdentity } from "../objects/access/identity.js";
 import type { Affinity, Constraint, Spread } from "../objects/constraint.js";
+import { hasServices } from "../objects/jobs/job-parts.js";
 import type { Job } from "../objects/jobs/job.js";
 import type { ReschedulePolicy } from "../objects/jobs/policies.js";
 import type { TaskGroup } from "../objects/jobs/task-group.js";
@@ -27,7 +28,7 @@ export function nomadRefusalWarnings(job: Job): string[] {
     for (const problem of problems)
       if (warnings.size < WARNINGS_MAX) warnings.add(`${owner}: ${problem} (Nomad refuses this)`);
   };
-  add("the job", placementProblems(job));
+  if (hasPlacement(job)) add("the job", placementProblems(job));
   for (const group of job.TaskGroups) {
     add(`group "${group.Name}"`, groupProblems(job, group));
     for (const task of group.Tasks) add(`task "${task.Name}"`, taskProblems(job, group, task));
@@ -40,6 +41,9 @@ interface Placement {
   readonly Affinities: readonly Affinity[] | null;
   readonly Spreads?: readonly Spread[] | null;
 }
+
+const hasPlacement = ({ Constraints, Affinities, Spreads }: Placement): boolean =>
+  Boolean(Constraints ?? Affinities ?? Spreads);
 
 function* placementProblems({ Constraints, Affinities, Spreads }: Placement): Generator<string> {
   for (const { Operand, RTarget } of Constraints ?? [])
@@ -62,8 +66,8 @@ function* placementProblems({ Constraints, Affinities, Spreads }: Placement): Ge
 }
 
 function* groupProblems(job: Job, group: TaskGroup): Generator<string> {
-  yield* placementProblems(group);
-  yield* disconnectProblems(job, group);
+  if (hasPlacement(group)) yield* placementProblems(group);
+  if (group.Disconnect) yield* disconnectProblems(job, group.Disconnect);
   if (group.ReschedulePolicy) yield* rescheduleProblems(group.ReschedulePolicy);
   if (group.Migrate && group.Migrate.MinHealthyTime < 0) yield "migrate.min_healthy_time must not be negative";
   if (group.Scaling && !["", "horizontal"].includes(group.Scaling.Type)) yield "the type of scaling must be horizontal";
@@ -72,12 +76,11 @@ function* groupProblems(job: Job, group: TaskGroup): Generator<string> {
       yield 'ignore_collision needs network mode "host"';
   for (const { Name, PerAlloc, Sticky } of Object.values(group.Volumes ?? {}))
     if (PerAlloc && Sticky) yield `volume ${quote(Name)} should be either per_alloc or sticky`;
-  yield* serviceProblems(group);
+  if (hasServices(group)) yield* serviceProblems(group);
 }
 
-function* disconnectProblems({ Type }: Job, { Disconnect }: TaskGroup): Generator<string> {
-  if (!Disconnect) return;
-  const { LostAfter, StopOnClientAfter, Reconcile } = Disconnect;
+function* disconnectProblems({ Type }: Job, disconnect: NonNullable<TaskGroup["Disconnect"]>): Generator<string> {
+  const { LostAfter, StopOnClientAfter, Reconcile } = disconnect;
   if (LostAfter < 0 || (StopOnClientAfter ?? 0) < 0) yield "the durations of disconnect must not be negative";
   if (StopOnClientAfter && LostAfter > 0) yield "disconnect should have either lost_after or stop_on_client_after";
   if (StopOnClientAfter && Type !== JobType.service && Type !== JobType.batch)
@@ -99,14 +102,14 @@ function* rescheduleProblems(policy: ReschedulePolicy): Generator<string> {
 }
 
 function* taskProblems({ Type }: Job, group: TaskGroup, task: Task): Generator<string> {
-  yield* placementProblems(task);
+  if (hasPlacement(task)) yield* placementProblems(task);
   if (task.Constraints?.some(({ Operand }) => Operand.startsWith("distinct_")))
     yield "distinct_hosts and distinct_property belong in the group or the job";
   const deadline = group.Update?.ProgressDeadline ?? 0;
   if (Type === JobType.service && deadline > 0 && task.KillTimeout > deadline)
     yield `kill_timeout is longer than the progress_deadline of ${formatDuration(deadline)}, so a deployment can fail while it waits`;
   yield* resourceProblems(group, task);
-  yield* secretProblems(task);
+  if (task.Secrets) yield* secretProblems(task.Secrets);
   for (const template of task.Templates ?? []) yield* templateProblems(template);
   if (hasDuplicates((task.Templates ?? []).map(({ DestPath }) => DestPath))) yield "two templates have one destination";
   for (const { GetterMode, RelativeDest } of task.Artifacts ?? []) {
@@ -116,7 +119,7 @@ function* taskProblems({ Type }: Job, group: TaskGroup, task: Task): Generator<s
   if (task.DispatchPayload && pathEscapes(task.DispatchPayload.File, 2))
     yield "dispatch_payload.file is outside the allocation's directory";
   for (const identity of [task.Identity, ...(task.Identities ?? [])]) if (identity) yield* identityProblems(identity);
-  yield* serviceProblems(group, task);
+  if (task.Services) yield* serviceProblems(group, task);
 }
 
 function* resourceProblems({ EphemeralDisk }: TaskGroup, { Resources, LogConfig }: Task): Generator<string> {
@@ -127,10 +130,9 @@ function* resourceProblems({ EphemeralDisk }: TaskGroup, { Resources, LogConfig 
     yield "the size of logs must be less than ephemeral_disk, also if they are disabled";
 }
 
-function* secretProblems({ Secrets }: Task): Generator<string> {
-  if (!Secrets) return;
-  if (hasDuplicates(Secrets.map(({ Name }) => Name))) yield "two secret blocks have one name";
-  for (const { Name, Provider, Path } of Secrets) {
+function* secretProblems(secrets: NonNullable<Task["Secrets"]>): Generator<string> {
+  if (hasDuplicates(secrets.map(({ Name }) => Name))) yield "two secret blocks have one name";
+  for (const { Name, Provider, Path } of secrets) {
     if (!/^\w{1,128}$/.test(Name)) yield `secret ${quote(Name)} must be named with letters, digits and underscores`;
     if (Provider === "" || Path === "") yield `secret ${quote(Name)} needs a provider and a path`;
   }

@@ -6,6 +6,8 @@ import { type Field, type Shape, shapeOf, type StructShape } from "../schema/sha
 /** No real duration in a job is below a millisecond. A user who writes `kill_timeout = 30` intends seconds. */
 const SHORTEST_NS = 1e6;
 
+const isShort = (value: unknown): value is number => typeof value === "number" && value > 0 && value < SHORTEST_NS;
+
 /** Warns about each duration in a job that is so short that its unit must be missing. */
 export function shortDurationWarnings(job: Job): string[] {
   const warnings: string[] = [];
@@ -15,7 +17,7 @@ export function shortDurationWarnings(job: Job): string[] {
 
 function visit(shape: Shape, value: unknown, path: string, warnings: string[]): void {
   if (shape.kind === "scalar") {
-    if (shape.duration && typeof value === "number" && value > 0 && value < SHORTEST_NS)
+    if (shape.duration && isShort(value))
       warnings.push(`${path} is ${formatDuration(value)}: a number is nanoseconds; write a unit, as in "${value}s"`);
   } else if (shape.kind === "list") {
     for (const item of (value ?? []) as { Name?: unknown }[])
@@ -24,8 +26,11 @@ function visit(shape: Shape, value: unknown, path: string, warnings: string[]): 
     const children = value as Record<string, unknown>;
     const fields =
       shape.kind === "map" ? Object.keys(value).map((name) => ({ name, shape: shape.values })) : fieldsToVisit(shape);
-    for (const { name, shape: inner } of fields)
-      if (children[name]) visit(inner, children[name], path === "" ? name : `${path}.${name}`, warnings);
+    for (const { name, shape: inner } of fields) {
+      const child = children[name];
+      if (inner.kind === "scalar" ? isShort(child) : child)
+        visit(inner, child, path === "" ? name : `${path}.${name}`, warnings);
+    }
   }
 }
 

@@ -12,6 +12,8 @@ import {
   ROUTING_KINDS,
   routingWarning,
   sidecarProxyOf,
+  type Task,
+  tasksOf,
   type VolumeUse,
   writesAlone,
 } from "@steppe/structs";
@@ -25,20 +27,28 @@ const PATTERN_CHARACTERS_CHECKED = 512;
 
 /** Warnings about parts of a job that have no effect, or prevent placement, in this cluster's configuration. */
 export function clusterWarnings(state: ReadView, job: Job): string[] {
+  const [groups, tasks] = [job.TaskGroups, tasksOf(job)];
+  const constrained = [job, ...groups, ...tasks].filter(({ Constraints, Affinities }) => Constraints ?? Affinities);
+  return [
+    ...(constrained.length > 0 ? constraintWarnings(constrained) : []),
+    ...(tasks.some(isOversubscribed) ? oversubscriptionWarnings(state, job) : []),
+    ...(tasks.some(({ Resources }) => Resources.Devices) ? deviceWarnings(tasks) : []),
+    ...(groups.some(({ Services }) => Services) ? routingWarnings(state, job) : []),
+    ...(groups.some(({ Volumes }) => Volumes) ? volumeWarnings(state, job) : []),
+  ];
+}
+
+function volumeWarnings(state: ReadView, job: Job): string[] {
   const uses = job.TaskGroups.flatMap((group) => groupVolumeUses(group, 0)).slice(0, VOLUMES_CHECKED);
   const csiUses = job.TaskGroups.flatMap((group) => groupCSIUses(group, 0)).slice(0, VOLUMES_CHECKED);
   return [
-    ...constraintWarnings(job),
-    ...oversubscriptionWarnings(state, job),
-    ...deviceWarnings(job),
-    ...routingWarnings(state, job),
     ...uses.flatMap((use) => accessWarnings(state, job, use)),
     ...csiUses.flatMap((use) => csiWarnings(state, job, use)),
   ];
 }
 
-function constraintWarnings(job: Job): string[] {
-  return [job, ...job.TaskGroups, ...job.TaskGroups.flatMap(({ Tasks }) => Tasks)]
+function constraintWarnings(owners: readonly Pick<Task, "Constraints" | "Affinities">[]): string[] {
+  return owners
     .flatMap(({ Constraints, Affinities }) => [...(Constraints ?? []), ...(Affinities ?? [])])
     .filter(({ Operand, RTarget }) =>
       Operand === "regexp"
@@ -52,8 +62,7 @@ function constraintWarnings(job: Job): string[] {
     );
 }
 
-function deviceWarnings(job: Job): string[] {
-  const tasks = job.TaskGroups.flatMap(({ Tasks }) => Tasks);
+function deviceWarnings(tasks: readonly Task[]): string[] {
   const names = new Set(tasks.flatMap(({ Resources }) => (Resources.Devices ?? []).map(({ Name }) => Name)));
   return [...names]
     .filter((name) => !requestsKind(name, NVIDIA_GPU))
@@ -101,13 +110,15 @@ function csiWarnings(state: ReadView, { Namespace }: Job, { name, request }: Vol
   return [`CSI volume ${name} has no capability ${request.AccessMode} as ${request.AttachmentMode}: nothing is placed`];
 }
 
+const isOversubscribed = ({ Resources }: Task): boolean => Resources.MemoryMaxMB > Resources.MemoryMB;
+
 /** `memory_max` has an effect only if the scheduler's configuration or the job's node pool enables oversubscription. */
 function oversubscriptionWarnings(state: ReadView, job: Job): string[] {
   const ofPool = state.get("nodePools", job.NodePool)?.SchedulerConfiguration?.MemoryOversubscriptionEnabled;
   const enabled = ofPool ?? state.get("schedulerConfig", SCHEDULER_CONFIG_KEY)?.MemoryOversubscriptionEnabled ?? false;
   if (enabled) return [];
   return job.TaskGroups.flatMap((group) =>
-    group.Tasks.filter(({ Resources }) => Resources.MemoryMaxMB > Resources.MemoryMB).map(
+    group.Tasks.filter(isOversubscribed).map(
       (task) =>
         `Memory oversubscription is not enabled; Task "${group.Name}.${task.Name}" memory_max value will be ignored. ` +
         "Update the Scheduler Configuration to allow oversubscription.",

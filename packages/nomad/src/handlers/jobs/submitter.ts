@@ -7,7 +7,10 @@ const NAME_LENGTH_MAX = 100;
 export function submitterField({ acl }: ServerContext, { identity }: ParsedRequest): { submitter?: string } {
   const { token, workload } = identity;
   if (!acl.enabled) return {};
-  if (workload) return { submitter: `job ${workload.jobID.slice(0, NAME_LENGTH_MAX)}` };
+  // `join` makes one flat string. At a concatenated one, V8 abandons the entry's JSON and encodes it again, slowly.
+  if (workload) return { submitter: ["job", workload.jobID.slice(0, NAME_LENGTH_MAX)].join(" ") };
   if (!token) return {};
-  return { submitter: `${token.Name.slice(0, NAME_LENGTH_MAX) || "a token"} (${token.AccessorID.slice(0, 8)})` };
+  return {
+    submitter: [token.Name.slice(0, NAME_LENGTH_MAX) || "a token", `(${token.AccessorID.slice(0, 8)})`].join(" "),
+  };
 }

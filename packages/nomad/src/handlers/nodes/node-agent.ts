@@ -23,6 +23,7 @@ import {
   NodeRegisterRequestSchema,
   NodeStatus,
   serverTerminal,
+  servicesOf,
   SILENT_NODES_LOG_VERSION,
   wasEvicted,
 } from "@steppe/structs";
@@ -231,7 +232,7 @@ function withPromotionIndex(alloc: Allocation): Allocation {
   // After a restore, the index can be one of the former cluster.
   if (Canary || index <= alloc.AllocModifyIndex || index > alloc.ModifyIndex) return alloc;
   const group = alloc.Job.TaskGroups?.find(({ Name }) => Name === alloc.TaskGroup);
-  const services = group ? [group, ...group.Tasks].flatMap(({ Services }) => Services ?? []) : [];
+  const services = group ? servicesOf(group) : [];
   const differs = services.some(({ CanaryTags, CanaryMeta }) => CanaryTags?.length || CanaryMeta);
   return differs ? { ...alloc, AllocModifyIndex: index } : alloc;
 }

@@ -6,6 +6,7 @@ import {
   localSubnetsOf,
   LOOPBACK_NETWORK,
   type Service,
+  servicesOf,
   sharesMachine,
   type TaskGroup,
 } from "@steppe/structs";
@@ -18,7 +19,7 @@ export function addressScopeProblems(view: ReadView, job: Job): { errors: string
   const found = { errors: [] as string[], warnings: [] as string[] };
   if (job.Type === JobType.system) return found;
   for (const group of job.TaskGroups)
-    for (const service of [group, ...group.Tasks].flatMap(({ Services }) => Services ?? [])) {
+    for (const service of servicesOf(group)) {
       const cause = localCause(group, service);
       if (cause === undefined || !hasMachinesThatShare(view, cause)) continue;
       const text = `Service ${service.Name}: other nodes cannot reach its address, ${CAUSES[cause]}`;

@@ -47,6 +47,7 @@ interface Dependent {
 
 /** Defaults each dependency's job and namespace to those of the job itself, in place. */
 export function canonicalDependencies(job: Dependent): void {
+  if (!hasDependencies(job)) return;
   for (const dependency of [job, ...job.TaskGroups].flatMap(({ DependsOn }) => DependsOn ?? [])) {
     dependency.Job ||= job.ID;
     dependency.Namespace ||= job.Namespace;

@@ -2,6 +2,7 @@ import { CLUSTER_MODE, CLUSTER_NETWORK_LOG_VERSION } from "../../objects/cluster
 import { CSI_LOG_VERSION } from "../../objects/csi/volume.js";
 import { HTTPS_LOG_VERSION, HTTPS_PATHS_LOG_VERSION } from "../../objects/https.js";
 import { IMAGES_LOG_VERSION } from "../../objects/images.js";
+import { servicesOf } from "../../objects/jobs/job-parts.js";
 import type { Job } from "../../objects/jobs/job.js";
 import type { TaskGroup } from "../../objects/jobs/task-group.js";
 import type { Task } from "../../objects/jobs/task.js";
@@ -54,9 +55,7 @@ const JOB_FEATURES: Readonly<Record<string, JobFeature>> = {
   },
   container_healthcheck: {
     isUsedBy: (group) =>
-      [group, ...group.Tasks]
-        .flatMap(({ Services }) => Services ?? [])
-        .some(({ Checks }) => Checks?.some(({ ContainerHealthcheck }) => ContainerHealthcheck)),
+      servicesOf(group).some(({ Checks }) => Checks?.some(({ ContainerHealthcheck }) => ContainerHealthcheck)),
     needsNode: true,
     since: CONTAINER_HEALTHCHECK_LOG_VERSION,
   },
