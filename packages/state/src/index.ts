@@ -93,7 +93,6 @@ export { claimOnSuccessor, claimSlot, successorOf, volumeClaimsOf } from "./rule
 export { defaultPool, governanceErrors, unlimitedMemoryErrors } from "./rules/namespaces/governance.js";
 export { SEED_INDEX } from "./rules/seed.js";
 export type { TableChecksums } from "./persistence/content-hash.js";
-export { RetainedBytes } from "./store/retained-bytes.js";
 export { isUnusedCatalogIndex } from "./commands/services/catalog.js";
 export { rowHeapBytes, stateHeapBytes } from "./store/heap-size.js";
 export {
@@ -130,6 +129,7 @@ export {
   movedTasks,
   presentNamesIn,
   renamedGroups,
+  stickySources,
 } from "./rules/jobs/renamed-groups.js";
 export { claimConflict } from "./rules/volumes/claim-succession.js";
 export { findImage, isImageNeeded, isImageUsed } from "./rules/images.js";

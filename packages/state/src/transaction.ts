@@ -1,4 +1,4 @@
-import { assert } from "@steppe/shared";
+import { InvariantError } from "@steppe/shared";
 import type { RangeOptions } from "./collections/ordered-map.js";
 import type { Correction } from "./corrections.js";
 import { DerivedChanges, hooks } from "./rules/derived.js";
@@ -72,7 +72,7 @@ export class Transaction implements Txn {
     const data = this.live.tables[table];
     const key = data.spec.key(row as AnyRow);
     const before = data.get(key);
-    assert(before !== (row as AnyRow), `Row ${key} of ${table} is written in place.`);
+    if (before === (row as AnyRow)) throw new InvariantError(`Row ${key} of ${table} is written in place.`);
     if (data.spec.setsRowIndexes) {
       (row as AnyRow).CreateIndex = before?.CreateIndex ?? this.index;
       (row as AnyRow).ModifyIndex = this.index;

@@ -1,6 +1,6 @@
 import { EventLoopBudget } from "@steppe/pipeline";
 import { systemClock, EVENT_LOOP_BUDGET_MS } from "@steppe/shared";
-import { type Change, type CommandName, RetainedBytes, type StateStore } from "@steppe/state";
+import type { Change, CommandName, StateStore } from "@steppe/state";
 
 import { EventBatch } from "./event-batch.js";
 
@@ -40,7 +40,7 @@ export class EventBroker {
   constructor({ state, entriesMax = 1024 }: EventBrokerOptions) {
     this.#state = state;
     this.#entriesMax = entriesMax;
-    state.subscribe((changes, index, command) => this.#add(changes, index, command));
+    state.subscribe((changes, index, command, sizes) => this.#add(changes, index, command, sizes));
     state.onRestore(() => this.#clear());
     state.onDropHistory(() => this.#clear());
   }
@@ -83,12 +83,11 @@ export class EventBroker {
     }
   }
 
-  #add(changes: readonly Change[], index: number, command: CommandName): void {
+  #add(changes: readonly Change[], index: number, command: CommandName, sizes: readonly number[]): void {
     if (changes.length === 0 || this.#entriesMax === 0) return;
     this.#batches.push(new EventBatch(index, changes, command, this.#state));
     this.#changes += changes.length;
-    const retained = new RetainedBytes();
-    const bytes = changes.reduce((sum, change) => sum + retained.of(change), 0);
+    const bytes = sizes.reduce((sum, size) => sum + size, 0);
     this.#sizes.push(bytes);
     this.#bytes += bytes;
     // Drop in bulk: shifting a long array for every entry would cost more than the entry.

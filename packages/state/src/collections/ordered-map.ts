@@ -55,6 +55,7 @@ export class OrderedMap<V> {
   /** The values whose keys start with the prefix, in key order, as an array. */
   withPrefix(prefix: string): V[] {
     const found: V[] = [];
+    if (this.tree.isEmpty) return found;
     this.tree.forRange(prefix, prefixEnd(prefix), false, (_, value) => {
       found.push(value);
     });

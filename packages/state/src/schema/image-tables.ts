@@ -1,6 +1,6 @@
 import { parseImageReference, type StoredImage, storedImagesOf } from "@steppe/structs";
 
-import { type Job, jobKey } from "./rows.js";
+import { hasSameGroups, type Job, jobKey } from "./rows.js";
 import { table } from "./table-spec.js";
 
 export const imageKey = (image: Pick<StoredImage, "Namespace" | "Digest">): string =>
@@ -12,7 +12,7 @@ export function imageKeysOf({ Namespace, TaskGroups }: Job): string[] | undefine
   return images.length === 0 ? undefined : [...new Set(images.map(({ Digest }) => imageKey({ Namespace, Digest })))];
 }
 
-export const byImage = { value: imageKeysOf, addedLater: true } as const;
+export const byImage = { value: imageKeysOf, isUnchanged: hasSameGroups, addedLater: true } as const;
 
 export const imageTables = {
   images: table("images", (row: StoredImage) => imageKey(row), {}, { addedLater: true }),

@@ -169,3 +169,7 @@ export const orderKey = (domain: string, directory: string): string => `${domain
 /** What an entry of the cluster network holds, if it holds anything. */
 export const assignmentKey = ({ Kind, Assigned }: { Kind: string; Assigned?: string }): string | undefined =>
   Assigned ? `${Kind}\0${Assigned}` : undefined;
+
+/** Most writes of a job change only its status, and share the groups with the row before. */
+export const hasSameGroups = (before: Job, after: Job): boolean =>
+  before.TaskGroups === after.TaskGroups && before.ParentID === after.ParentID;

@@ -1,4 +1,4 @@
-import { assert } from "@steppe/shared";
+import { InvariantError } from "@steppe/shared";
 import { FlatEntries, GroupedEntries, type IndexEntries } from "../collections/index-entries.js";
 import { OrderedMap, type RangeOptions } from "../collections/ordered-map.js";
 import type { ReadView } from "./read-view.js";
@@ -36,7 +36,7 @@ class IndexData {
 
   /** Updates the index for a row that changes from `before` to `after`. */
   replace(key: string, before: AnyRow | undefined, after: AnyRow | undefined): void {
-    if (before && after && this.spec.fixed && !this.spec.holdsRows) return;
+    if (before && after && !this.spec.holdsRows && (this.spec.fixed || this.spec.isUnchanged?.(before, after))) return;
     const oldValue = before && this.spec.value(before);
     const newValue = after && this.spec.value(after);
     if (oldValue === newValue) {
@@ -140,7 +140,7 @@ export class TableData {
 
   index(name: string): IndexData {
     const index = this.indexes[name];
-    assert(index, `Table ${this.spec.name} has no index ${name}.`);
+    if (!index) throw new InvariantError(`Table ${this.spec.name} has no index ${name}.`);
     return index;
   }
 }
@@ -167,7 +167,7 @@ export class TableSet implements ReadView {
 
   /** A copy that must not be written to, in O(number of tables). No rows are copied. */
   snapshot(): TableSet {
-    const copies = {} as Record<TableName, TableData>;
+    const copies = { ...this.tables };
     for (const name of tableNames) copies[name] = this.tables[name].snapshot();
     const copy = new TableSet(copies);
     copy.appliedIndex = this.appliedIndex;

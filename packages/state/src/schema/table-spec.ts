@@ -8,6 +8,8 @@ export interface IndexSpec<Row> {
   readonly unique?: boolean;
   /** A row keeps its value for as long as it exists. */
   readonly fixed?: boolean;
+  /** For a costly value: true only if two states of a row have the same value. */
+  readonly isUnchanged?: (before: Row, after: Row) => boolean;
   /** Saves memory in a large table whose rows share values. Such an index cannot be scanned by prefix or range. */
   readonly grouped?: boolean;
   /**

@@ -1,7 +1,6 @@
 import type { TableSet } from "../schema/table-data.js";
 import { type TableName, tableNames, tables } from "../schema/tables.js";
 import type { Change } from "../transaction.js";
-import { RetainedBytes } from "./retained-bytes.js";
 
 const NONE: readonly Change[] = [];
 /** The limit for all tables together. Each table also has a limit on the number of its changes. */
@@ -68,13 +67,13 @@ export class RecentChanges {
     }
   }
 
-  add(changes: readonly Change[], index: number): void {
-    const retained = new RetainedBytes();
-    for (const change of changes) {
+  add(changes: readonly Change[], index: number, sizes: readonly number[]): void {
+    for (let at = 0; at < changes.length; at++) {
+      const change = changes[at] as Change;
       const history = this.#byTable.get(change.table);
       if (history === undefined) continue;
       this.#bytes -= history.bytes;
-      history.add(change, index, retained.of(change));
+      history.add(change, index, sizes[at] as number);
       this.#bytes += history.bytes;
     }
     // The largest history shrinks, so that one table with large rows does not evict the changes of the others.

@@ -15,6 +15,7 @@ import { type IndexOf, type RowOf, type TableName, tables as tableSpecs } from "
 import { type Change, type FreezeMode, Transaction } from "../transaction.js";
 import { commandIdOf, decodeCommand } from "./command-codec.js";
 import { RecentChanges } from "./recent-changes.js";
+import { retainedBytes } from "./retained-bytes.js";
 import { Watchers } from "./watchers.js";
 
 export interface StateStoreOptions {
@@ -33,8 +34,13 @@ export interface AppliedEntry {
   readonly data: Uint8Array;
 }
 
-/** Receives an entry's changes, its index, and the name of its command. */
-export type ChangeListener = (changes: readonly Change[], entryIndex: number, command: CommandName) => void;
+/** Receives an entry's changes, its index, the name of its command, and the bytes that each change keeps alive. */
+export type ChangeListener = (
+  changes: readonly Change[],
+  entryIndex: number,
+  command: CommandName,
+  sizes: readonly number[],
+) => void;
 
 /**
  * The replicated state machine. Entries are applied in log order, each in one transaction, synchronously and in memory.
@@ -123,8 +129,9 @@ export class StateStore implements ReadView {
     const changes = txn.finish();
     this.live.appliedIndex = entry.index;
     this.persistence.markDirty(changes);
-    this.recent.add(changes, txn.index);
-    for (const listener of this.listeners) listener(changes, txn.index, command.name);
+    const sizes = retainedBytes(changes);
+    this.recent.add(changes, txn.index, sizes);
+    for (const listener of this.listeners) listener(changes, txn.index, command.name, sizes);
     this.watchers.fire(changes, this.live.tables);
     return result;
   }

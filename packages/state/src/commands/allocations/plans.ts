@@ -81,7 +81,9 @@ export const planApply = command<PlanApplyPayload, PlanApplyResult>({
   fieldsSince: { nowNs: 2 },
   encode: ({ plans, ...rest }) => ({
     ...rest,
-    plans: plans.map((plan) => ({ ...plan, ...withoutRepetition(plan.allocsPlaced) })),
+    plans: plans.map((plan) =>
+      plan.allocsPlaced.length === 0 ? plan : { ...plan, ...withoutRepetition(plan.allocsPlaced) },
+    ),
   }),
   apply: (txn, { plans, nowNs }) => {
     const skippedAllocIDs: string[] = [];

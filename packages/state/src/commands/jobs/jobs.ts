@@ -129,7 +129,7 @@ export function putNextVersion(
     job.Status =
       job.Type === JobType.system || isPeriodic(job) || isParameterized(job) ? JobStatus.running : JobStatus.pending;
   }
-  stampScaling(txn.index, job, existing);
+  if (job.TaskGroups.some(({ Scaling }) => Scaling)) stampScaling(txn.index, job, existing);
   const written = txn.put("jobs", job);
   syncScalingPolicies(txn, existing, written);
   if (submission) {

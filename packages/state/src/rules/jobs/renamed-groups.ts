@@ -16,7 +16,7 @@ type Reader = Pick<Txn, "get">;
 
 type Trait = (group: TaskGroup) => string;
 
-const stickySources = ({ Volumes }: TaskGroup): string[] =>
+export const stickySources = ({ Volumes }: TaskGroup): string[] =>
   Object.values(Volumes ?? {})
     .flatMap(({ Sticky, Source }) => (Sticky ? [Source] : []))
     .sort();

@@ -9,6 +9,7 @@ import {
   runsContainers,
   type Task,
   type TaskGroup,
+  tasksOf,
   UNLIMITED_MEMORY_REFUSAL,
 } from "@steppe/structs";
 import type { Txn } from "../../txn.js";
@@ -49,19 +50,21 @@ function capabilityErrors(job: Job, namespace: Namespace, pool: NodePool | undef
     if (namespaceAllows(value, enabled, disabled)) return;
     found.push(`used ${what} "${value}" is not allowed in namespace "${namespace.Name}"`);
   };
-  const drivers = new Set(job.TaskGroups.flatMap((group) => (group.Tasks ?? []).map((task) => task.Driver)));
-  const modes = new Set(
-    job.TaskGroups.flatMap((group) => [
-      ...(group.Networks ?? []).map((network) => network.Mode || "host"),
-      ...group.Tasks.flatMap(ownNetwork),
-    ]),
-  );
-  // A job does not choose the driver of its sidecars.
-  drivers.delete(MESH_DRIVER);
-  for (const driver of drivers)
-    check("task driver", driver, capabilities?.EnabledTaskDrivers, capabilities?.DisabledTaskDrivers);
-  for (const mode of modes)
-    check("network mode", mode, capabilities?.EnabledNetworkModes, capabilities?.DisabledNetworkModes);
+  if (capabilities) {
+    const drivers = new Set(tasksOf(job).map(({ Driver }) => Driver));
+    const modes = new Set(
+      job.TaskGroups.flatMap((group) => [
+        ...(group.Networks ?? []).map((network) => network.Mode || "host"),
+        ...group.Tasks.flatMap(ownNetwork),
+      ]),
+    );
+    // A job does not choose the driver of its sidecars.
+    drivers.delete(MESH_DRIVER);
+    for (const driver of drivers)
+      check("task driver", driver, capabilities.EnabledTaskDrivers, capabilities.DisabledTaskDrivers);
+    for (const mode of modes)
+      check("network mode", mode, capabilities.EnabledNetworkModes, capabilities.DisabledNetworkModes);
+  }
   const { Allowed: allowed, Denied: denied, Default: byDefault } = poolsOf(namespace);
   if (job.NodePool !== byDefault) check("node pool", job.NodePool, allowed, denied);
   return [...found, ...unwrittenNetworkErrors(job, namespace)];
@@ -72,7 +75,7 @@ function capabilityErrors(job: Job, namespace: Namespace, pool: NodePool | undef
  * limit that the node fills in, or one that the quota does not count because it has no `memory_max`.
  */
 export function unlimitedMemoryErrors(view: Reader, job: Job): string[] {
-  const tasks = job.TaskGroups.flatMap(({ Tasks }) => Tasks).filter((task) => hardMemoryLimitMB(task) !== 0);
+  const tasks = tasksOf(job).filter((task) => hardMemoryLimitMB(task) !== 0);
   if (tasks.length === 0) return [];
   const quota = view.get("quotas", view.get("namespaces", job.Namespace)?.Quota ?? "");
   const limit = quota?.Limits.find(({ Region }) => Region === job.Region)?.RegionLimit;

@@ -23,6 +23,7 @@ interface Need {
  */
 export function passOnVolumeClaims(txn: Txn, existing: Job | undefined, job: Job): void {
   const rows = txn.byIndex("volumeClaims", "byJob", jobKey(job.Namespace, job.ID));
+  if (!existing && rows.length === 0) return;
   const needs = needsBySlot(txn, existing, job);
   const bySlot = new Map(rows.map((row) => [slotOf(row), row]));
   const put = (claim: VolumeClaim): void => {
