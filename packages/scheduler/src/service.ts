@@ -31,7 +31,13 @@ import { diskHolders } from "./reconciliation/disk-holders.js";
 import { evaluateAgain, FollowUps } from "./reconciliation/follow-ups.js";
 import { applyInterruptions } from "./reconciliation/interruptions.js";
 import { acceptLateResults } from "./reconciliation/late-results.js";
-import { type GroupChanges, reconcileGroup, stopGroup, type UpdateClassifier } from "./reconciliation/reconciler.js";
+import {
+  type GroupChanges,
+  reconcileGroup,
+  startGroup,
+  stopGroup,
+  type UpdateClassifier,
+} from "./reconciliation/reconciler.js";
 import { presentGroup } from "./reconciliation/renamed-copies.js";
 import { queueBlockedGroup, placeAll } from "./reconciliation/replacements.js";
 import { withoutNeedlessCanaries } from "./reconciliation/reverts.js";
@@ -126,14 +132,17 @@ function* reconcile(
   lists.interrupted = applyInterruptions(run, group, lists.interrupted);
   // The reconciler removes canaries from the lists, but they still count as placed on their nodes.
   const present = { ...lists };
-  const changes = yield* reconcileGroup(job, group, lists, rollout, updateClassifier(run, job, group), {
-    keptVersion,
-    approved,
-    approvedCount: approvedCount(run.view, job, group.Name),
-    countBehindCanaries: countBehindCanaries(run.view, job, group),
-    isRegrouped: run.regrouping?.added.includes(group) === true,
-    diskHolders: diskHolders(job, group, allocs),
-  });
+  const isNew = run.allocs.length === 0 && !current && !keptVersion && !run.regrouping && rollout.mayPlace;
+  const changes = isNew
+    ? startGroup(job, group)
+    : yield* reconcileGroup(job, group, lists, rollout, updateClassifier(run, job, group), {
+        keptVersion,
+        approved,
+        approvedCount: approvedCount(run.view, job, group.Name),
+        countBehindCanaries: countBehindCanaries(run.view, job, group),
+        isRegrouped: run.regrouping?.added.includes(group) === true,
+        diskHolders: diskHolders(job, group, allocs),
+      });
   run.builder.countUpdates(group.Name, changes.updates);
   yield;
   const waitsForJobs = run.holdsPlacements(job, group, placesAny(changes));

@@ -248,7 +248,7 @@ export class PlanApplier {
     const names = new Set(accepted(plan.placed).map(({ Name }) => Name));
     // During a rename, a replacement has the group's old name or its new one.
     const stored = state.byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID));
-    const leaving = [stored, copiesOf(state, job)].flatMap((allocs) => overlapping(allocs, names));
+    const leaving = [stored, copiesOf(state, job, stored)].flatMap((allocs) => overlapping(allocs, names));
     const ids = new Set([...stops, ...leaving].map((row) => row.ID));
     return [...ids].flatMap((id) => state.get("allocations", id) ?? []);
   }

@@ -39,6 +39,8 @@ interface Round {
   readonly marks: Map<Allocation, Partial<DesiredTransition>>;
   /** By job key and group. */
   readonly budgets: Map<string, DisruptionBudget>;
+  /** By job key. */
+  readonly copies: Map<string, Allocation[]>;
 }
 
 /**
@@ -85,6 +87,8 @@ export class Drainer implements Reconciler {
     this.#pluginOrders.clear();
   }
 
+  readonly observedTables = ["nodes", "allocations"] as const;
+
   observe(changes: readonly Change[], queue: LoopQueue): void {
     for (const change of changes) {
       if (change.table === "nodes") {
@@ -112,7 +116,7 @@ export class Drainer implements Reconciler {
 
   async reconcile(_keys: readonly string[], run: LoopRun): Promise<void> {
     const { state } = this.#context;
-    const round: Round = { marks: new Map(), budgets: new Map() };
+    const round: Round = { marks: new Map(), budgets: new Map(), copies: new Map() };
     const empty: string[] = [];
     for (const nodeID of this.#draining.keys()) {
       const node = state.get("nodes", nodeID);
@@ -143,7 +147,8 @@ export class Drainer implements Reconciler {
       else if (!this.#budgetOf(alloc, round).isDown(alloc)) this.#chooseWithinMaxParallel([alloc], round);
       return;
     }
-    const copies = copiesOf(state, state.get("jobs", keyOf(alloc)) ?? alloc.Job);
+    const copies = round.copies.get(keyOf(alloc)) ?? copiesOf(state, state.get("jobs", keyOf(alloc)) ?? alloc.Job);
+    round.copies.set(keyOf(alloc), copies);
     const leaving = copies.find(({ ID }) => ID === alloc.ID) ?? alloc;
     const successors = copies.filter((other) => succeeds(other, leaving) && !terminalStatus(other));
     const isReplaced = StartFirst === true && successors.some((other) => this.#keepsServing(other));

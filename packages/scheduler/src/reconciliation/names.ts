@@ -1,36 +1,46 @@
+import { stickySources } from "@steppe/state";
 import { AllocClientStatus, type Allocation, findGroup, type Job, nameIndex, type TaskGroup } from "@steppe/structs";
 
+import { allocationName } from "./allocation-row.js";
 import { isOfVersion } from "./classification.js";
 
-/** Which name indexes of a group are taken. The lowest free ones are given out first, so that names stay dense. */
-export class NameIndexes {
-  readonly #taken = new Set<number>();
+/** Chooses the names of a group's new allocations. The lowest free indexes come first, so that names stay dense. */
+export class CopyNames {
+  readonly #taken: Set<number>;
   #next = 0;
 
-  constructor(taken: Iterable<number>) {
-    for (const index of taken) if (index >= 0) this.#taken.add(index);
+  constructor(
+    private readonly job: Job,
+    private readonly group: TaskGroup,
+    kept: readonly Allocation[],
+  ) {
+    this.#taken = new Set(kept.map(nameIndex));
   }
 
-  /** Takes the lowest free index. */
-  next(): number {
+  /** Takes the name with the lowest free index. */
+  next(): string {
     while (this.#taken.has(this.#next)) this.#next++;
     this.#taken.add(this.#next);
-    return this.#next;
+    return allocationName(this.job, this.group.Name, this.#next);
   }
 
-  /** Takes a given index; false if it is taken already. */
-  take(index: number): boolean {
+  /** Takes an allocation's name; false if it is taken already. */
+  take(alloc: Allocation): boolean {
+    const index = nameIndex(alloc);
     if (index < 0 || this.#taken.has(index)) return false;
     this.#taken.add(index);
     return true;
   }
-}
 
-/** A lower count can leave a copy a high index. That would miss the claim on a sticky volume that its group gains. */
-export function needsLowerIndex(alloc: Allocation, group: TaskGroup): boolean {
-  const isSticky = (one: TaskGroup | undefined): boolean =>
-    Object.values(one?.Volumes ?? {}).some(({ Sticky }) => Sticky);
-  return nameIndex(alloc) >= group.Count && isSticky(group) && !isSticky(findGroup(alloc.Job, alloc.TaskGroup));
+  /**
+   * The name that a replacement in the job's version gets from its predecessor. A lower count can leave a copy a high
+   * index, which is not passed on if it would miss the claim on a sticky volume that the group gains.
+   */
+  inherited(previous: Allocation): string | undefined {
+    if (nameIndex(previous) < this.group.Count || stickySources(this.group).length === 0) return previous.Name;
+    const before = findGroup(previous.Job, previous.TaskGroup);
+    return before && stickySources(before).length > 0 ? previous.Name : undefined;
+  }
 }
 
 /** The highest `CreateIndex` for each name. */

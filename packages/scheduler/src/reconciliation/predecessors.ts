@@ -12,13 +12,15 @@ export function earlierAllocations(view: ReadView, previous: Allocation): string
   const earlier = hasStarted(previous) ? [] : predecessorsOf(previous);
   if (earlier.length <= EARLIER_ALLOCATIONS_MAX) return earlier;
   // A start can be reported after the replacement was placed. The newest one that has started ends the list.
-  const started = earlier.flatMap((id) => view.get("allocations", id) ?? []).find(hasStarted);
+  const started = firstStarted(view, earlier);
   const needed = started ? earlier.slice(0, earlier.indexOf(started.ID) + 1) : earlier;
   return needed.length > EARLIER_ALLOCATIONS_MAX ? needed.toSpliced(-2, 1) : needed;
 }
 
 /** The copy's last allocation that is known to have started, or else `previous`. */
 export function lastStarted(view: ReadView, previous: Allocation): Allocation {
-  const earlier = earlierAllocations(view, previous).flatMap((id) => view.get("allocations", id) ?? []);
-  return earlier.find(hasStarted) ?? previous;
+  return hasStarted(previous) ? previous : (firstStarted(view, predecessorsOf(previous)) ?? previous);
 }
+
+const firstStarted = (view: ReadView, ids: readonly string[]): Allocation | undefined =>
+  ids.flatMap((id) => view.get("allocations", id) ?? []).find(hasStarted);

@@ -5,18 +5,16 @@ import {
   type DesiredUpdates,
   findGroup,
   type Job,
-  nameIndex,
   PROJECT_META,
   type TaskGroup,
   writtenPlaces,
 } from "@steppe/structs";
 import { areInterchangeable, DisruptionBudget, dueForReplacement, stopsFirst } from "../availability.js";
-import { allocationName } from "./allocation-row.js";
 import { type CanaryGroup, separateCanaries } from "./canaries.js";
 import { type ClassifiedAllocations, isOfVersion, needsStop } from "./classification.js";
 import type { Rollout } from "./deployments.js";
 import { hasSlot } from "./displaced-copies.js";
-import { byName, NameIndexes, needsLowerIndex, newestByName, splitByCount } from "./names.js";
+import { byName, CopyNames, newestByName, splitByCount } from "./names.js";
 import { resolveReconnects } from "./reconnects.js";
 import { chooseStandIns, outdatedCopies, spareCopies } from "./stand-ins.js";
 import { isReleased, separateSucceeded, succeeds } from "./start-first.js";
@@ -132,6 +130,14 @@ export function stopGroup(allocs: readonly Allocation[]): GroupChanges {
   return changes;
 }
 
+/** A group without allocations, canaries or a predecessor has nothing to compare: all its copies are missing. */
+export function startGroup(job: Job, group: TaskGroup): GroupChanges {
+  const [changes, names] = [noChanges(), new CopyNames(job, group, [])];
+  changes.missing = changes.updates.Place = group.Count;
+  changes.nextMissing = () => missingCopy(names.next(), {});
+  return changes;
+}
+
 /**
  * Compares a group with its allocations. Names stay dense where possible: `splitByCount` chooses those that are kept,
  * and the lowest free ones are given out first. With `keptVersion`, nothing is updated, and the group is filled up
@@ -155,7 +161,8 @@ export function* reconcileGroup(
   for (const alloc of canaries.disconnecting) changes.disconnects.push(alloc);
   const slots = withSlots(job, group, lists, rollout, earlier);
   const mayWait = rollout.isUnfinished && keptVersion === undefined;
-  const { kept, excess, replaced, names } = yield* keepAndReplace(job, slots, lists, { succeeded, mayWait }, changes);
+  const { kept, excess, replaced } = yield* keepAndReplace(job, slots, lists, { succeeded, mayWait }, changes);
+  const names = new CopyNames(job, group, kept);
   if (slots !== group) changes.spare = spareCopies(job, group, kept, lists);
   // A halted deployment adds no copies, but one that only lacked room comes back.
   const returning = displacedWithSlot(job, lists, [...kept, ...replaced], rollout.hasFailed ? slots : group);
@@ -177,7 +184,7 @@ export function* reconcileGroup(
     const keepsVersion = canarying || waits || (isHalted && needsReplacement(previous.Job, job, group.Name));
     return keepsVersion && !isOfVersion(previous, job) ? withoutRejected(previous, approved) : undefined;
   };
-  replace(job, group, { lists, replaced, moved, names, versionOf }, changes);
+  replace({ lists, replaced, moved, names, versionOf }, changes);
   const fillsUp = waits || (rollout.mayPlace && !canarying);
   const missing = fillsUp ? Math.max(group.Count - kept.length - replaced.size, 0) : 0;
   // Added allocations count against `max_parallel`: they try the new version before a working allocation is stopped.
@@ -190,17 +197,16 @@ export function* reconcileGroup(
   const taken = due.length === 0 ? undefined : namesNotOutdated(kept, outdated.destructive);
   for (const previous of due) {
     // If the count has grown, an old allocation can outlast the promotion of the canary that has its name.
-    const isRenumbered = taken?.has(previous.Name) || needsLowerIndex(previous, group);
-    const name = isRenumbered ? allocationName(job, group.Name, names.next()) : previous.Name;
+    const name = (taken?.has(previous.Name) ? undefined : names.inherited(previous)) ?? names.next();
     changes.placements.push({ name, previous, cause: "update" });
   }
   changes.skipped = outdated.skipped.length;
   changes.waiting = outdated.destructive.length - due.length + (waits ? outdated.inPlace.length : 0);
   if (!waits) for (const each of outdated.inPlace) changes.inPlace.push(each);
   if (canarying && !waits)
-    placeCanaries(job, group, { canaries, rollout, outdated: [...outdated.destructive, ...away], names }, changes);
+    placeCanaries({ canaries, rollout, outdated: [...outdated.destructive, ...away], names }, changes);
   changes.missing = missing;
-  changes.nextMissing = () => missingCopy(allocationName(job, group.Name, names.next()), earlier);
+  changes.nextMissing = () => missingCopy(names.next(), earlier);
   const staying = new Set([...kept, ...canaries.own]);
   for (const alloc of due) staying.delete(alloc);
   for (const each of lists.later.filter(({ alloc }) => staying.has(alloc))) changes.later.push(each);
@@ -321,7 +327,7 @@ function* keepAndReplace(
   lists: ClassifiedAllocations,
   { succeeded, mayWait }: { succeeded: readonly Allocation[]; mayWait: boolean },
   changes: GroupChanges,
-): Generator<void, { kept: Allocation[]; excess: Allocation[]; replaced: Set<Allocation>; names: NameIndexes }> {
+): Generator<void, { kept: Allocation[]; excess: Allocation[]; replaced: Set<Allocation> }> {
   const disconnected = [...lists.disconnecting, ...lists.unknown];
   const present = [
     ...lists.live,
@@ -362,7 +368,7 @@ function* keepAndReplace(
     else if (alloc.ClientStatus !== AllocClientStatus.unknown) changes.disconnects.push(alloc);
   }
   yield;
-  return { kept, excess, replaced, names: new NameIndexes(kept.map(nameIndex)) };
+  return { kept, excess, replaced };
 }
 
 function stopLost(allocs: readonly Allocation[], changes: GroupChanges): void {
@@ -375,17 +381,12 @@ interface Replacements {
   readonly lists: ClassifiedAllocations;
   readonly replaced: ReadonlySet<Allocation>;
   readonly moved: readonly Allocation[];
-  readonly names: NameIndexes;
+  readonly names: CopyNames;
   /** The earlier version that a replacement gets while the newest is unpromoted, waits, is paused or has failed. */
   readonly versionOf: (previous: Allocation) => Job | undefined;
 }
 
-function replace(
-  job: Job,
-  group: TaskGroup,
-  { lists, replaced, moved, names, versionOf }: Replacements,
-  changes: GroupChanges,
-): void {
+function replace({ lists, replaced, moved, names, versionOf }: Replacements, changes: GroupChanges): void {
   const lost = new Set([...lists.lost, ...lists.displaced]);
   const rescheduled = new Set(lists.rescheduled);
   const version = (previous: Allocation): { job?: Job } => {
@@ -394,23 +395,20 @@ function replace(
   };
   for (const previous of replaced) {
     // A replacement takes its predecessor's name, unless that is taken.
-    const isRenumbered = needsLowerIndex(previous, group) && versionOf(previous) === undefined;
-    const keepsName = !isRenumbered && names.take(nameIndex(previous));
-    const name = keepsName ? previous.Name : allocationName(job, group.Name, names.next());
+    const mayInherit = versionOf(previous) !== undefined || names.inherited(previous) !== undefined;
+    const name = mayInherit && names.take(previous) ? previous.Name : names.next();
     const cause = lost.has(previous) ? "lost" : rescheduled.has(previous) ? "reschedule" : "disconnect";
     changes.placements.push({ name, previous, cause, ...version(previous) });
   }
   for (const previous of moved) {
-    // A move keeps the name, so such a copy moves in its own version and is updated afterwards.
-    const kept = needsLowerIndex(previous, group) ? { job: previous.Job } : version(previous);
+    // A move keeps the name, so a copy that needs another moves in its own version and is updated afterwards.
+    const kept = names.inherited(previous) === undefined ? { job: previous.Job } : version(previous);
     changes.placements.push({ name: previous.Name, previous, cause: "migrate", ...kept });
   }
 }
 
 /** Canaries take the names of the allocations that they will replace; any further canaries get new names. */
 function placeCanaries(
-  job: Job,
-  group: TaskGroup,
   {
     canaries,
     rollout,
@@ -420,7 +418,7 @@ function placeCanaries(
     canaries: CanaryGroup;
     rollout: Rollout;
     outdated: readonly Allocation[];
-    names: NameIndexes;
+    names: CopyNames;
   },
   changes: GroupChanges,
 ): void {
@@ -428,12 +426,12 @@ function placeCanaries(
     changes.placements.push({ name: alloc.Name, previous: alloc, cause, canary: true });
   if (!rollout.mayPlace) return;
   const taken = new Set(canaries.own.map(({ Name }) => Name));
-  const free = outdated.flatMap((alloc) => (taken.has(alloc.Name) || needsLowerIndex(alloc, group) ? [] : alloc.Name));
+  const free = outdated.flatMap((alloc) => (taken.has(alloc.Name) ? [] : (names.inherited(alloc) ?? [])));
   free.reverse();
   const missing = Math.max(rollout.canaries - canaries.own.length, 0);
   for (let i = 0; i < missing && i <= PLACEMENTS_PER_BATCH; i++) {
     let name = free.pop();
-    while (name === undefined || taken.has(name)) name = allocationName(job, group.Name, names.next());
+    while (name === undefined || taken.has(name)) name = names.next();
     taken.add(name);
     changes.placements.push({ name, previous: null, cause: "canary", canary: true });
   }

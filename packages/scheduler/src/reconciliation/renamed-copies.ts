@@ -12,9 +12,13 @@ import { allocationName } from "./allocation-row.js";
 type RenamedCopy = Allocation & { readonly RenamedTo?: string };
 
 /** The job's allocations, of which those of renamed groups have their new names. */
-export function copiesOf(view: ReadView, job: Job): Allocation[] {
+export function copiesOf(
+  view: ReadView,
+  job: Job,
+  stored: readonly Allocation[] = view.byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID)),
+): Allocation[] {
   const presentName = presentNamesIn(view, job);
-  return view.byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID)).map((alloc): RenamedCopy => {
+  return stored.map((alloc): RenamedCopy => {
     const RenamedTo = presentName(alloc);
     if (RenamedTo === alloc.TaskGroup) return alloc;
     return { ...alloc, RenamedTo, Name: allocationName(job, RenamedTo, Math.max(nameIndex(alloc), 0)) };

@@ -1,4 +1,4 @@
-import { findGroup, type Job, type Service, type Task, type TaskGroup } from "@steppe/structs";
+import { findGroup, type Job, type Service, servicesOf, type Task, type TaskGroup } from "@steppe/structs";
 
 /**
  * Whether a new version needs a destructive update rather than an in-place one. Changes to tasks, their configuration,
@@ -28,8 +28,6 @@ export function taskNeedsReplacement(oldJob: Job, newJob: Job, groupName: string
   if (!before || !after || !jsonEqual(before.fields, after.fields)) return true;
   return checksNeedCanary(after.group, before.services, after.services);
 }
-
-const servicesOf = (group: TaskGroup): Service[] => [group, ...group.Tasks].flatMap(({ Services }) => Services ?? []);
 
 /** In place, a wrong check takes all copies out of the catalog at once, so a group with canaries tries it on those. */
 function checksNeedCanary(group: TaskGroup, before: readonly Service[], after: readonly Service[]): boolean {
