@@ -44,6 +44,11 @@ export class Outbox {
       this.#sent.set(to, { term: message.term, index: message.index + entries.length });
     } else if (this.#isCommitNotice(message)) return this.#hold(message);
     else this.#held.delete(to);
+    // The next notice gets the whole delay.
+    if (this.#held.size === 0) {
+      this.#timer?.clear();
+      this.#timer = undefined;
+    }
     this.#options.transport.send(message);
   }
 

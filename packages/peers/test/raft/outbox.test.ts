@@ -41,6 +41,16 @@ describe("Outbox", () => {
     ]);
   });
 
+  test("a steady writer causes no commit notices", () => {
+    const { clock, sent, outbox } = setUp();
+    for (let index = 4; index < 10; index++) {
+      outbox.send(append(index, 1, index));
+      outbox.send(append(index + 1, 0, index + 1));
+      clock.advance(6);
+    }
+    expect(sent.map(([, , entries]) => entries)).toEqual([1, 1, 1, 1, 1, 1]);
+  });
+
   test("or alone, the newest one, when none come", () => {
     const { clock, sent, outbox } = setUp();
     outbox.send(append(4, 2, 4));
