@@ -29,6 +29,7 @@ export const errors = defineErrors({
   ambiguous: { message: 'prefix "{id}" matched several {kind}s:\n\n{list}' },
   ambiguousName: { message: 'several {kind}s have the name "{name}"; give the ID of one:\n\n{list}' },
   emptyArgument: { message: "a name or an ID is empty, so nothing was changed" },
+  prefixOfName: { message: "{found}, which was not changed: give its whole ID" },
   unconfirmedPrefix: { message: "{found}, which was not changed: give its whole ID, or add -yes" },
   declined: { message: '"{id}" was not changed' },
   template: { message: "the template given with -t: {reason}" },

@@ -1,10 +1,15 @@
 // Finds the target of a command that deletes, stops or overwrites it. An argument that is merely a prefix must be
-// confirmed: on a terminal by an answer, and in a script by -yes.
+// confirmed: on a terminal by an answer, and in a script by -yes, which covers only UUIDs.
 import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
 import type { NamespacedId } from "../request.js";
 import { hasYesFlag, prompt } from "./confirmation.js";
 import { findMatch, inOtherNamespaces, type KindName, type Match, namespacesOfJob, resolveJob } from "./resolve.js";
+
+const canAsk = (): boolean => process.stdin.isTTY === true && process.stderr.isTTY === true;
+
+const describePrefix = ({ ID, description, noun, given }: Match): string =>
+  `"${given}" is only a prefix of the ${noun} "${ID}" (${description})`;
 
 /** Like `resolveId`, with a prefix confirmed. */
 export async function targetId(invocation: Invocation, kind: KindName, given: string): Promise<string> {
@@ -20,16 +25,11 @@ export async function targetJob(invocation: Invocation, given: string): Promise<
   // The whole ID of a job in another namespace is a forgotten -namespace, not a prefix.
   const others = await namespacesOfJob(invocation.api, given);
   if (others.length > 0) throw inOtherNamespaces("job", given, others);
-  // `web` is a name of its own rather than short for `web-prod`: a script means a job that no longer exists.
-  if (hasYesFlag(invocation) && given !== "" && /^[-_./]/.test(job.ID.slice(given.length)))
-    throw errors.invalid({ reason: `no job has the ID "${given}". To change the job "${job.ID}", give its whole ID` });
-  await confirmMatch(invocation, {
-    ID: job.ID,
-    description: `in ${job.Namespace}`,
-    noun: "job",
-    given,
-    isExact: false,
-  });
+  if (given === "") throw errors.emptyArgument();
+  const match = { ID: job.ID, description: `in ${job.Namespace}`, noun: "job", given, isExact: false };
+  // A script that names `web` means a job that no longer exists, and not `webshop`. Only a person can tell.
+  if (hasYesFlag(invocation) || !canAsk()) throw errors.prefixOfName({ found: describePrefix(match) });
+  await confirmMatch(invocation, match);
   return job;
 }
 
@@ -38,12 +38,12 @@ export async function targetJob(invocation: Invocation, given: string): Promise<
  * shell loop, and wait forever in a CI job whose input stays open.
  */
 export async function confirmMatch(invocation: Invocation, match: Match): Promise<void> {
-  const { ID, description, noun, given, isExact } = match;
+  const { ID, given, isExact } = match;
   if (isExact) return;
   // An unset shell variable is a prefix of everything, so not even -yes confirms it.
   if (given === "") throw errors.emptyArgument();
-  const found = `"${given}" is only a prefix of the ${noun} "${ID}" (${description})`;
+  const found = describePrefix(match);
   if (hasYesFlag(invocation)) return invocation.note(`Warning: ${found}`);
-  if (process.stdin.isTTY !== true || process.stderr.isTTY !== true) throw errors.unconfirmedPrefix({ found });
+  if (!canAsk()) throw errors.unconfirmedPrefix({ found });
   if (!(await prompt(`${found}. Run \`steppe ${invocation.command.name}\` on it?`))) throw errors.declined({ id: ID });
 }

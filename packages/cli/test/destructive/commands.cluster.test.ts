@@ -86,11 +86,15 @@ describe.each(Object.entries(TARGETS))("%s", (command, makeTarget) => {
     withPlugin(async () => {
       const { id, rest, refusal } = await makeTarget(stage);
       const line = lineOf(rest, prefixOf(id));
-      await expectRefusal(line, new RegExp(`only a prefix of .*"${id}".* add -yes`));
+      await expectRefusal(line, new RegExp(`only a prefix of .*"${id}".* ${isUUID(id) ? "add -yes" : "whole ID"}`));
       await expectRefusal(`${lineOf(rest, "")} -yes`, /is empty|no .* found|matched several/);
       const declined = await withInput("n\n", line);
       expect([declined.code, declined.err, writes()]).toEqual([1, expect.stringContaining("[y/N]"), []]);
-      await expectAction(`${line} -yes`, refusal);
+      if (!isUUID(id)) {
+        await expectRefusal(`${line} -yes`, "give its whole ID");
+        expect([(await withInput("y\n", `${line} -yes`)).code, writes()]).toEqual([1, []]);
+      }
+      await expectAction(`${isUUID(id) ? line : lineOf(rest, id)} -yes`, refusal);
       expect(steppe.requests).toContain(id);
     }));
 

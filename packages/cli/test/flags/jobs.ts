@@ -126,12 +126,14 @@ async function jobVersions(stage: Stage): Promise<void> {
   await steppe.adds("job history web", "-full", '"TaskGroups"');
   for (const flag of ["-p", "-diff-version=0", "-diff-tag=first"])
     await steppe.adds("job history web", flag, '"one" => "two"');
-  await steppe.shows("job revert -detach -yes we first", EVALUATION_ID);
+  for (const line of ["revert we first", "tag unset -name=first we", "scale we a 2", "promote we", "stop we"])
+    await steppe.fails(`job ${line} -yes`, "give its whole ID");
+  await steppe.shows("job revert -detach -yes web first", EVALUATION_ID);
   await steppe.shows("job revert -verbose web 1", FULL_ID_IN_QUOTES);
-  await steppe.ok("job tag unset -name=first -yes we");
+  await steppe.ok("job tag unset -name=first -yes web");
   await steppe.fails("job revert web first", "no version");
   await steppe.fails("job scale -check-index=1 web a 2", /index/i);
-  await steppe.shows("job scale -detach -yes we a 2", /^Job scale successful\nEvaluation ID/);
+  await steppe.shows("job scale -detach -yes web a 2", /^Job scale successful\nEvaluation ID/);
   // A job cannot be scaled during a deployment.
   await until(async () => {
     const [{ Job }, deployment] = [
@@ -191,7 +193,7 @@ async function deployments(stage: Stage): Promise<void> {
   const { steppe } = stage;
   for (const [index, command] of ["job", "deployment"].entries()) {
     const id = await withCanaries(stage, `promoted-${index}`);
-    const promote = `${command} promote -yes ${command === "job" ? "we" : id.slice(0, 7)}`;
+    const promote = `${command} promote -yes ${command === "job" ? "web" : id.slice(0, 7)}`;
     await steppe.shows(`${promote} -detach -group=b`, EVALUATION_ID);
     expect((await steppe.json(`deployment status ${id}`)).TaskGroups).toMatchObject({
       a: { Promoted: false },
@@ -262,7 +264,7 @@ async function launches({ steppe }: Stage): Promise<void> {
 async function stopsAndEvaluations(stage: Stage): Promise<void> {
   const { steppe } = stage;
   await steppe.ok("job run -var release=last web.hcl");
-  const id = await steppe.onTerminal("job stop -yes -detach -eval-priority=60 -no-shutdown-delay -global we");
+  const id = await steppe.onTerminal("job stop -yes -detach -eval-priority=60 -no-shutdown-delay -global web");
   expect(steppe.requests).toMatch(/DELETE .*global=true.*no_shutdown_delay=true/);
   await steppe.formats(`eval status ${id}`, "Priority", 60);
   await steppe.adds(`eval status ${id}`, "-verbose", id);

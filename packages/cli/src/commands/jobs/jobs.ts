@@ -1,5 +1,7 @@
-import { type Command, CONFIRM_PREFIX, DETACH, flag, OUTPUT_FLAGS, VERBOSE } from "../../command.js";
+import { type Command, DETACH, flag, OUTPUT_FLAGS, VERBOSE } from "../../command.js";
 import type { Invocation } from "../../invocation.js";
+
+const NEVER_ASK = { yes: flag.switch("do not ask: the job needs its whole ID") };
 
 const FILE_FLAGS = {
   json: flag.switch("FILE is JSON"),
@@ -122,7 +124,7 @@ export const jobCommands: readonly Command[] = [
       ...VERBOSE,
       purge: flag.switch("delete the job too"),
       queued: flag.switch("stop only the job's children that wait because of max_running"),
-      ...CONFIRM_PREFIX,
+      ...NEVER_ASK,
       global: flag.switch("in all regions of a multiregion job"),
       "eval-priority": flag.number("the evaluation's priority"),
       "no-shutdown-delay": flag.switch("skip shutdown_delay"),
@@ -148,7 +150,7 @@ export const jobCommands: readonly Command[] = [
     name: "job revert",
     arguments: "JOB VERSION",
     summary: "runs an earlier version again; VERSION is a number or a tag",
-    flags: { ...DETACH, ...VERBOSE, ...CONFIRM_PREFIX },
+    flags: { ...DETACH, ...VERBOSE, ...NEVER_ASK },
     waits: true,
     run: async (invocation) => (await actions()).revertJob(invocation),
   },
@@ -168,14 +170,14 @@ export const jobCommands: readonly Command[] = [
     name: "job tag unset",
     arguments: "JOB",
     summary: "removes a version's name",
-    flags: { ...CONFIRM_PREFIX, name: flag.text("the tag's name") },
+    flags: { ...NEVER_ASK, name: flag.text("the tag's name") },
     run: async (invocation) => (await versions()).untagVersion(invocation),
   },
   {
     name: "job promote",
     arguments: "JOB",
     summary: "promotes the canaries of the newest deployment",
-    flags: { ...DETACH, ...VERBOSE, ...CONFIRM_PREFIX, group: flag.list("only this group") },
+    flags: { ...DETACH, ...VERBOSE, ...NEVER_ASK, group: flag.list("only this group") },
     waits: true,
     run: async (invocation) => (await actions()).promoteJob(invocation),
   },
@@ -186,7 +188,7 @@ export const jobCommands: readonly Command[] = [
     flags: {
       ...DETACH,
       ...VERBOSE,
-      ...CONFIRM_PREFIX,
+      ...NEVER_ASK,
       "check-index": flag.number("only if the job has this modify index"),
     },
     waits: true,
@@ -290,7 +292,7 @@ export const jobCommands: readonly Command[] = [
       reschedule: flag.switch("replace allocations instead of restarting them"),
       "no-shutdown-delay": flag.switch("with -reschedule: skip shutdown_delay"),
       "on-error": flag.text("after an error: ask or fail (ask; in scripts: fail)"),
-      yes: flag.switch("do not ask, and accept a prefix of an ID"),
+      ...NEVER_ASK,
     },
     waits: true,
     run: async (invocation) => (await import("../../handlers/jobs/job-restart.js")).restartJob(invocation),
