@@ -301,7 +301,7 @@ class NodeAgent implements Client {
       driversDirectory: path.join(clientDirectory, "drivers"),
       servicesSent: () => services.drain(DEREGISTRATION_WAIT_MS),
       outageMs: () => registration.outageMs,
-      ...killLimitOf(config),
+      maxKillTimeoutMs: settings.max_kill_timeout,
       hostVariables: inheritedVariables(config, process.env),
       ...logs,
     };
@@ -411,11 +411,6 @@ async function openState(config: ClientConfig, clientDirectory: string, clock: C
   const deletedLogs = await DeletedLogs.open(path.join(clientDirectory, "deleted-logs.json"));
   return { proof, memory, records, deletedLogs, store: await StateStore.open(directory, logger) };
 }
-
-const killLimitOf = (config: ClientConfig): { maxKillTimeoutMs: number; isKillLimitSet: boolean } => ({
-  maxKillTimeoutMs: CLIENT.settle(config).max_kill_timeout,
-  isKillLimitSet: config.max_kill_timeout !== undefined,
-});
 
 interface NodeApiParts extends Omit<
   NodeApiOptions,

@@ -147,6 +147,20 @@ describe("allocations", () => {
     expect(of(secretive).join("\n")).not.toContain("s3cret");
   });
 
+  test.each([
+    [600e9, 600e9],
+    [7200e9, 3600e9],
+  ])("with default settings, a kill_timeout of %i ns gives the task %i ns", async (asked, KillTimeout) => {
+    const server = await startServer();
+    await startClient(() => [server.address], await temporaryDirectory());
+    const row = allocation([shellTask("exec sleep 1000", { KillTimeout: asked })], { type: "service" });
+    server.assign(row);
+    await server.status(row.ID, "running");
+    server.stop(row.ID);
+    const { TaskStates } = await server.status(row.ID, "complete");
+    expect(TaskStates?.["t"]?.Events).toContainEqual(expect.objectContaining({ Type: "Killing", KillTimeout }));
+  });
+
   test("a stop reaches the whole process group and escalates after the kill timeout", async () => {
     const server = await startServer();
     const dataDir = await temporaryDirectory();

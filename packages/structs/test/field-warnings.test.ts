@@ -142,8 +142,8 @@ test.each([
 
 test("a pre_stop timeout above the nodes' usual limit gives a warning", () => {
   const withTimeout = (Timeout: number) => warnings({ task: { PreStop: { Command: "true", Timeout } } });
-  expect(withTimeout(300e9)).toEqual([expect.stringMatching(/^pre_stop of task "t" .*max_kill_timeout/)]);
-  expect(withTimeout(30e9)).toEqual([]);
+  expect(withTimeout(3601e9)).toEqual([expect.stringMatching(/^pre_stop of task "t" .*max_kill_timeout/)]);
+  expect(withTimeout(3600e9)).toEqual([]);
 });
 
 test.each([

@@ -201,7 +201,7 @@ const CLIENT = {
   IntroToken: "",
   LogFile: "",
   MaxDynamicPort: 32_000,
-  MaxKillTimeout: "30s",
+  MaxKillTimeout: "1h",
   Meta: {},
   MinDynamicPort: 20_000,
   NetworkSpeed: 0,

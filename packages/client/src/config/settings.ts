@@ -119,10 +119,7 @@ export const CLIENT = block({
     reserved_ports: text("", "Ports to keep from tasks besides the agent's own, such as `22,8000-8100`"),
   }),
   reservable_cores: unused("text", "client.reserved.cores keeps cores from tasks"),
-  max_kill_timeout: duration(
-    "30s",
-    "The longest `kill_timeout` of a task. Unless it is set, a Compose service has an hour",
-  ),
+  max_kill_timeout: duration("1h", "The longest `kill_timeout` of a task, and `timeout` of its `pre_stop`"),
   gc_interval: duration("1m", "How often to check the disk"),
   gc_disk_usage_threshold: decimal(80, "Remove finished allocations above this percentage of the disk"),
   gc_inode_usage_threshold: decimal(70, "The same for inodes"),

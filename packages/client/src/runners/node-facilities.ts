@@ -19,7 +19,6 @@ export interface NodeFacilities {
   allocationsDirectory: string;
   driversDirectory: string;
   maxKillTimeoutMs: number;
-  isKillLimitSet?: boolean;
   hostVariables: Readonly<Record<string, string | undefined>>;
   /** Resolves when the servers have the node's current services, or after a few seconds. */
   servicesSent: () => Promise<void>;

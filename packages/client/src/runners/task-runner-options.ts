@@ -5,7 +5,7 @@ import type { TaskSetupOptions } from "./task-setup.js";
 import type { TaskStopOptions } from "./task-stop.js";
 
 export interface TaskRunnerOptions
-  extends TaskSetupOptions, Pick<TaskStopOptions, "maxKillTimeoutMs" | "isKillLimitSet" | "servicesSent"> {
+  extends TaskSetupOptions, Pick<TaskStopOptions, "maxKillTimeoutMs" | "servicesSent"> {
   rotator: Pick<LogRotator, "add" | "remove">;
   logTimes: Pick<LogTimeRecorder, "add" | "remove">;
   /** Resolves when the task may start: the servers want it, and its lifecycle phase has begun. */

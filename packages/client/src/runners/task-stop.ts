@@ -1,6 +1,6 @@
 import type { TaskHandle } from "@steppe/drivers";
 import { BACKGROUND, type Clock, formatDuration, type Logger, NS_PER_MS, pause } from "@steppe/shared";
-import { GRACE_PERIOD_MAX_MS, isLikeCompose, type PreStop, type Task } from "@steppe/structs";
+import type { PreStop, Task } from "@steppe/structs";
 
 import { appendToLog } from "../directory/log-files.js";
 import { waitUnlessAborted } from "../tasks/abortable-wait.js";
@@ -28,10 +28,8 @@ export interface TaskStopOptions {
   readonly onSignalled: (killAt: Deadline) => void;
   /** Aborted when the task has exited, or the agent exits. */
   readonly signal: AbortSignal;
-  /** The node's limit, so that a job cannot hold up a drain. */
+  /** The node's limit, so that a job cannot hold up a drain for ever. A shutdown has a shorter one. */
   readonly maxKillTimeoutMs: number;
-  /** That limit is the operator's choice, and not the default. */
-  readonly isKillLimitSet?: boolean;
   /** Resolves when the servers know that the task's services are gone, or after a few seconds. */
   readonly servicesSent: () => Promise<void>;
   readonly clock: Clock;
@@ -86,10 +84,9 @@ async function runPreStop({ Command, Args, Timeout }: PreStop, options: TaskStop
   if (code !== 0) emit(code === undefined ? `${Command} failed: ${output}` : `${Command} exited with ${code}`);
 }
 
-async function kill({ Name, Config, KillTimeout, KillSignal }: Task, options: TaskStopOptions): Promise<void> {
-  const { handle, setup, isFinal, maxKillTimeoutMs, isKillLimitSet, clock, logger } = options;
-  const limitMs = isLikeCompose(Config) && !isKillLimitSet ? GRACE_PERIOD_MAX_MS : maxKillTimeoutMs;
-  const timeoutMs = Math.min(KillTimeout / NS_PER_MS, limitMs);
+async function kill({ Name, KillTimeout, KillSignal }: Task, options: TaskStopOptions): Promise<void> {
+  const { handle, setup, isFinal, maxKillTimeoutMs, clock, logger } = options;
+  const timeoutMs = Math.min(KillTimeout / NS_PER_MS, maxKillTimeoutMs);
   if (isFinal) setup.emit(events.killing(timeoutMs * NS_PER_MS));
   // If the engine cannot be reached, the kill below reports that.
   const ofImage = KillSignal === "" && handle.imageStopSignal && (await handle.imageStopSignal().catch(() => ""));

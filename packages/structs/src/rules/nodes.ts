@@ -408,7 +408,7 @@ export const CONFIG_FIELD_RULES = {
 export const isLikeCompose = (config: Readonly<Record<string, unknown>> | null): boolean =>
   ["like_compose", "warn_of_image_volumes"].some((field) => String(config?.[field]) === "true");
 
-/** The longest `kill_timeout` of such a task, unless the node sets `max_kill_timeout`. */
+/** The default of a node's `max_kill_timeout`. Servers do not know that setting. */
 export const GRACE_PERIOD_MAX_MS = 3_600_000;
 
 /** The options that the docker driver's `tmpfs` takes. Others, such as `bind`, would change what is mounted. */

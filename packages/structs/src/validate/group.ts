@@ -7,7 +7,7 @@ import type { Task } from "../objects/jobs/task.js";
 import { isReservedName } from "../objects/names.js";
 import type { NetworkResource, Port } from "../objects/network.js";
 import { JobType } from "../objects/status.js";
-import { isLikeCompose, runsContainers } from "../rules/nodes.js";
+import { GRACE_PERIOD_MAX_MS, isLikeCompose, runsContainers } from "../rules/nodes.js";
 import { validateConstraints } from "./constraint.js";
 import { validateCSI } from "./csi.js";
 import { clusterNetworkWarnings } from "./cluster-network.js";
@@ -255,18 +255,17 @@ export function groupWarnings(job: Job, group: TaskGroup): string[] {
   return warnings;
 }
 
-/** The default of a node's `max_kill_timeout`. Servers do not know that setting. */
-const USUAL_KILL_LIMIT_NS = 30e9;
+const USUAL_KILL_LIMIT_NS = GRACE_PERIOD_MAX_MS * 1e6;
 
 function taskWarnings({ Networks }: TaskGroup, { Name, Driver, Config, PreStop, KillTimeout }: Task): string[] {
   const warnings: string[] = [];
   if (PreStop && PreStop.Timeout > USUAL_KILL_LIMIT_NS)
     warnings.push(
-      `pre_stop of task ${quote(Name)} is killed before its timeout, unless the node raises max_kill_timeout from 30s`,
+      `pre_stop of task ${quote(Name)} is killed before its timeout, unless the node raises max_kill_timeout from 1h`,
     );
   if ((KillTimeout ?? 0) > USUAL_KILL_LIMIT_NS && !isLikeCompose(Config))
     warnings.push(
-      `task ${quote(Name)} is killed before its kill_timeout, unless the node raises max_kill_timeout from 30s`,
+      `task ${quote(Name)} is killed before its kill_timeout, unless the node raises max_kill_timeout from 1h`,
     );
   const [groupMode, ownMode] = [Networks?.[0]?.Mode ?? "", Config?.["network_mode"]];
   const leaves = runsContainers(Driver) && typeof ownMode === "string" && !/^$|^(container|task):/.test(ownMode);
