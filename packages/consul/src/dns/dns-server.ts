@@ -44,11 +44,24 @@ export class DnsServer {
   #udp: UdpListener | undefined;
   #tcp: net.Server | undefined;
   #inFlight = 0;
+  #hasReportedDenial = false;
 
   constructor(options: DnsServerOptions) {
     this.#options = options;
     this.#recursors = options.settings.recursors.length > 0 ? new Recursors(options) : undefined;
-    this.#resolution = new DnsResolution({ ...options, recursors: this.#recursors });
+    this.#resolution = new DnsResolution({ ...options, getJson: (url) => this.#read(url), recursors: this.#recursors });
+  }
+
+  /** A denial gives SERVFAIL, because the service may exist. Only the log can say why. */
+  async #read(url: string): ReturnType<GetJson> {
+    const response = await this.#options.getJson(url);
+    if (response.status === 403 && !this.#hasReportedDenial) {
+      this.#hasReportedDenial = true;
+      this.#options.logger.warn(
+        "dns: the catalog denies the lookup: set consul_api.dns.acl_token to a token that can read services and nodes",
+      );
+    }
+    return response;
   }
 
   /** Listens; resolves with the port. Rejects with `dnsPortInUse` or `dnsListenFailed`. */

@@ -2,7 +2,7 @@ import { createSocket } from "node:dgram";
 import { Resolver } from "node:dns/promises";
 import net from "node:net";
 
-import { afterEach, describe, expect, test } from "@jest/globals";
+import { afterEach, describe, expect, jest, test } from "@jest/globals";
 import { seededRandom, systemClock } from "@steppe/shared";
 import { decode, encode, type DecodedPacket, type Packet } from "dns-packet";
 
@@ -59,6 +59,14 @@ const question = (name: string, type: "A" | "SRV" | "SOA" | "TXT" | "NS" = "A", 
 const rcode = (packet: Packet): number => (packet.flags ?? 0) & 0xf;
 
 describe("services", () => {
+  test("do not count as missing if the catalog denies the lookup, and the log says once what to do", async () => {
+    const warn = jest.spyOn(logger, "warn");
+    const { port } = await start(() => Promise.resolve({ status: 403, data: undefined }));
+    for (const name of ["web", "db"]) expect(rcode(await overUdp(port, question(`${name}.service.consul`)))).toBe(2);
+    expect(warn.mock.calls).toEqual([[expect.stringContaining("consul_api.dns.acl_token")]]);
+    warn.mockRestore();
+  });
+
   test("are their healthy instances; who only warns is healthy unless told otherwise", async () => {
     const ask = answering(instance(1), instance(2, ["critical"]), instance(3, ["passing", "warning"]));
     const lax = await start(ask);
