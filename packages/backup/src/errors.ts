@@ -37,6 +37,11 @@ export const archiveErrors = defineErrors({
       "failed to restore from snapshot: the key does not open {keys} of its root keys, with {variables} variables. Give the right key, or add -force to restore without them",
     status: 400,
   },
+  drillNeedsNewCluster: {
+    message:
+      "failed to restore from snapshot: a drill would replace the state of this cluster, which is in use. Run it on a new one",
+    status: 400,
+  },
   otherRegion: {
     message:
       'failed to restore from snapshot: it is of the region "{saved}", and would replace the jobs of "{region}". Give its own region with -region, or add -force',

@@ -17,3 +17,4 @@ export {
 export { withoutOperation } from "./restored-volumes.js";
 export { saveState } from "./save.js";
 export { ImageBackups } from "./images.js";
+export { isDrillCopy } from "./drill.js";

@@ -61,7 +61,11 @@ export async function restoreSnapshot(context: ServerContext, { source, query }:
   const forwarded = await forwardUnlessLeader(context, source);
   if (forwarded !== undefined) return forwarded;
   const body = source.bodyStream ?? Readable.from(source.body === undefined ? [] : [source.body]);
-  const options = { keys: parseKeys(source.header(KEYS_HEADER) ?? ""), force: query.bool("force") ?? false };
+  const options = {
+    keys: parseKeys(source.header(KEYS_HEADER) ?? ""),
+    force: query.bool("force") ?? false,
+    isDrill: query.bool("drill") ?? false,
+  };
   const { index, unreadable } = await withProgress(context.clock, source, (progress) =>
     restoreArchive(context, body, { ...options, progress }),
   );

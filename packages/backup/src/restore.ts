@@ -24,6 +24,7 @@ import type { RootKey } from "@steppe/structs";
 import type { ArchiveMetadata } from "./archive.js";
 import { restoredCSIRows } from "./csi/restored-claims.js";
 import { checkRestoreSpace } from "./disk-space.js";
+import { isDrillCopy } from "./drill.js";
 import { archiveErrors } from "./errors.js";
 import { followerPace } from "./follower-pace.js";
 import { heapBudgetBytes, stateJsonBytesMax, swapBytes } from "./heap-budget.js";
@@ -51,6 +52,8 @@ export interface RestoreOptions {
   readonly keys: readonly KeyObject[];
   /** Restore even if `keys` leave variables unreadable (without any key that is not refused), or the region differs. */
   readonly force: boolean;
+  /** Restore a copy that runs no jobs, and contacts nobody. */
+  readonly isDrill?: boolean;
   readonly progress?: Progress;
 }
 
@@ -116,7 +119,7 @@ async function restore(
   context: ServerContext,
   restoreID: string,
   sealed: SavedRows,
-  { keys, force, progress = { text: "" } }: RestoreOptions,
+  { keys, force, isDrill = false, progress = { text: "" } }: RestoreOptions,
 ): Promise<RestoreResult> {
   const { logger, state } = context;
   await requireClusterIdentity(context);
@@ -136,17 +139,16 @@ async function restore(
   const saved = await checkSnapshot(checked, yieldToEventLoop, (view) => readSaved(context, view, firstIndex));
   if (saved.index !== archive.metadata.Index)
     throw archiveErrors.archiveInvalid({ reason: `its state has index ${saved.index}, not ${archive.metadata.Index}` });
-  const { region } = context.config;
-  const isForeign = saved.region !== undefined && saved.region !== region && !isOwnSnapshot(context, summary);
-  const hasContent = (["jobs", "variables", "regions"] as const).some((table) => state.count(table) > 0);
-  if (isForeign && hasContent && !force) throw archiveErrors.otherRegion({ saved: String(saved.region), region });
+  checkTarget(context, summary, saved.region, { force, isDrill });
   logger.warn(`restoring the snapshot of index ${saved.index}`);
   // These are staged last, and take rows from the live state as it is then.
   const replaced = async (): Promise<ReplacedTables> => {
-    const machineRows = await restoredMachineRows(context, saved.machines, rootKeys);
+    // The original's authority does not sign that of a drill, so neither cluster trusts the other's certificates.
+    const machines = isDrill ? { ...saved.machines, machineAuthority: [] } : saved.machines;
+    const machineRows = await restoredMachineRows(context, machines, rootKeys);
     const isOwn = isOwnSnapshot(context, summary);
     const { volumes, claims } = restoredCSIRows(state, saved.csi, isOwn);
-    const meta = restoredMeta(context, summary, saved.builtIns);
+    const meta = restoredMeta(context, summary, saved.builtIns, isDrill);
     const volumeRows = restoredVolumeRows(state, saved.volumes, isOwn);
     const encrypted = [
       ...volumeRows.backupSettings,
@@ -167,7 +169,7 @@ async function restore(
       problems: isOwn ? [...state.scan("problems")] : saved.problems,
     };
   };
-  const staging = { context, restoreID, archive, progress };
+  const staging = { context, restoreID, archive, progress, isDrill };
   let index: number;
   try {
     index = await proposeRows(staging, firstIndex, replaced).catch((error: unknown) => {
@@ -182,6 +184,21 @@ async function restore(
   }
   logger.warn(`the state of index ${saved.index} was restored at index ${index}`);
   return { index, unreadable };
+}
+
+/** Refuses a restore that was probably sent to the wrong cluster. */
+function checkTarget(
+  context: ServerContext,
+  summary: SnapshotSummary,
+  savedRegion: string | undefined,
+  { force, isDrill }: Pick<RestoreOptions, "force" | "isDrill">,
+): void {
+  const { state, config } = context;
+  const isOwn = isOwnSnapshot(context, summary);
+  const hasContent = (["jobs", "variables", "regions"] as const).some((table) => state.count(table) > 0);
+  if (isDrill && (isOwn || (hasContent && !isDrillCopy(state)))) throw archiveErrors.drillNeedsNewCluster();
+  const isForeign = savedRegion !== undefined && savedRegion !== config.region && !isOwn;
+  if (isForeign && hasContent && !force) throw archiveErrors.otherRegion({ saved: savedRegion, region: config.region });
 }
 
 /** The parts of the snapshot that the restore does not take as they are. */
@@ -245,6 +262,7 @@ interface Staging {
   readonly restoreID: string;
   readonly archive: SavedRows;
   readonly progress: Progress;
+  readonly isDrill: boolean;
 }
 
 /** Proposes the parts that `split` makes of the state, and returns their number if the last entry may follow. */
@@ -271,7 +289,7 @@ async function proposeRows(staging: Staging, index: number, replaced: () => Prom
   const { context, restoreID } = staging;
   const parts = await stage(
     staging,
-    (state) => restoredParts(state, replaced, index),
+    (state) => restoredParts(state, replaced, index, staging.isDrill),
     ({ table, rows }, number) => context.propose("restoreStageRows", { restoreID, number, table, rows }),
   );
   return (await context.propose("restoreCommit", { restoreID, parts, index })).result.index;

@@ -14,6 +14,7 @@ import {
 import { BUILT_IN_KEY, type MetaRow, type ReadView, snapshotRows, type TableName } from "@steppe/state";
 import type { RootKey } from "@steppe/structs";
 
+import { DRILL_KEY, drillRow } from "./drill.js";
 import { countUnreadable, type SnapshotSummary, type Unreadable } from "./summary.js";
 
 /** The approximate size of one log entry of a restore. */
@@ -73,9 +74,16 @@ export function withLiveKeys(
 }
 
 /** The snapshot's table `meta`, with the rows that describe the servers and not the data taken from the live state. */
-export function restoredMeta({ state }: ServerContext, summary: SnapshotSummary, builtIns: unknown): MetaRow[] {
+export function restoredMeta(
+  { state }: ServerContext,
+  summary: SnapshotSummary,
+  builtIns: unknown,
+  isDrill: boolean,
+): MetaRow[] {
   const rows = new Map(summary.meta);
-  const origin = originOf({ get: (_table, key) => rows.get(key) as never }) || originOf(state);
+  // A drill keeps its own origin, so a node that runs the original's tasks never obeys it.
+  const origin = (!isDrill && originOf({ get: (_table, key) => rows.get(key) as never })) || originOf(state);
+  if (isDrill) rows.set(DRILL_KEY, { Key: DRILL_KEY, Value: true, CreateIndex: state.index, ModifyIndex: 0 });
   rows.set(ORIGIN_KEY, { Key: ORIGIN_KEY, Value: origin, CreateIndex: state.index, ModifyIndex: 0 });
   // An older server would ignore this row, and apply imports differently.
   if (requiredLogVersion(state) < BUILT_IN_LOG_VERSION) rows.delete(BUILT_IN_KEY);
@@ -122,10 +130,13 @@ export async function* restoredParts(
   state: AsyncIterable<Uint8Array>,
   replaced: () => Promise<ReplacedTables>,
   index: number,
+  isDrill: boolean,
 ): AsyncGenerator<RowsPart> {
   let part: { table: TableName; rows: object[]; length: number } | undefined;
   for await (const batch of restoredRows(state, replaced)) {
-    for (const { table, row, textLength } of batch) {
+    for (const { table, row: saved, textLength } of batch) {
+      const row = isDrill ? drillRow(table, saved) : saved;
+      if (row === undefined) continue;
       if (part !== undefined && (part.table !== table || part.length >= PART_BYTES)) {
         yield part;
         part = undefined;

@@ -5,6 +5,7 @@ import { existsSync, readFileSync, renameSync, rmSync, statSync, writeFileSync }
 import { join, resolve } from "node:path";
 
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
+import { createCluster } from "@steppe/testing";
 
 import { missingPrograms, missingRoot, unlessMissing } from "../../../test/support/prerequisite.js";
 import { until } from "../../../test/support/until.js";
@@ -59,6 +60,32 @@ unlessMissing(missingRoot ?? missingPrograms("restic")).describe("backups", () =
     await steppe.shows("operator snapshot inspect -key backup.key state.snap", "The key opens this snapshot");
     await steppe.fails("backup restore-cluster -old-cluster-is-off", "this cluster has jobs");
     await steppe.fails("backup restore-cluster -force", "add -old-cluster-is-off");
+  });
+
+  test("a drill gets the data, runs only the job that is started, and leaves the repository as it is", async () => {
+    // The original may add backups to its own repository meanwhile, but makes none of the volumes within six hours.
+    const stored = (): string => execSync("find store/volumes-default/snapshots -type f | sort").toString();
+    const before = stored();
+    await steppe.fails("backup restore-cluster -drill -force", "which is in use");
+    const copy = await createCluster({ nodes: 1 });
+    try {
+      const at = `-address=${copy.address}`;
+      const [{ ID: node }] = await steppe.json(`node status ${at}`);
+      expect(await steppe.ok(`backup restore-cluster -drill ${at}`)).not.toContain("-resume");
+      await steppe.ok(`backup restore shop -node ${node} -old-node-is-off ${at}`);
+      const { HostPath, NodeID } = await steppe.json(`volume status shop_db ${at}`);
+      expect([NodeID, readFileSync(join(HostPath, "table.db"), "utf8")]).toEqual([node, "rows"]);
+      const placed = async () => (await copy.api.get(`/v1/node/${node}/allocations`)).data;
+      await steppe.ok(`job eval shop ${at}`);
+      expect(await placed()).toEqual([]);
+      await steppe.fails(`setup backup -resume ${at}`, "is a drill");
+      await steppe.fails(`backup now shop ${at}`, "was restored");
+      await steppe.ok(`job start -detach shop ${at}`);
+      await until(async () => (await placed()).some(({ ClientStatus }) => ClientStatus === "running"), "the job");
+    } finally {
+      await copy.stop();
+    }
+    expect([stored(), await contentOf("shop_db")]).toEqual([before, "rows"]);
   });
 
   test("a team reaches only its own", async () => {

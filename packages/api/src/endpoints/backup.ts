@@ -31,7 +31,7 @@ export const backupEndpoints = defineEndpoints({
     capability: "management",
     responseTypes: [],
     summary:
-      "Replaces the state with the snapshot in the body. `X-Steppe-Keys` has recovery keys (PKCS #8, base64); `force` accepts keys that open only a part.",
+      "Replaces the state with the snapshot in the body. `X-Steppe-Keys` has recovery keys (PKCS #8, base64); `force` accepts keys that open only a part; `drill` stops all jobs, and leaves out alerts and the ingress.",
   },
   setBackupSettings: {
     method: "PUT",

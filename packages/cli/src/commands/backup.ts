@@ -17,6 +17,9 @@ const TARGET = {
   volume: flag.list("only this volume, by name or ID"),
   ...DETACH,
 };
+const DRILL = {
+  drill: flag.switch("try it on a new cluster beside the real one: no jobs, alerts, certificate orders or backups"),
+};
 const FORCE = { force: flag.switch("go on although a job could not run on that node, or would lack data there") };
 
 export const backupCommands: readonly Command[] = [
@@ -115,6 +118,7 @@ export const backupCommands: readonly Command[] = [
     flags: {
       ...PLACE,
       ...AT,
+      ...DRILL,
       "old-cluster-is-off": flag.switch("confirm that the servers of the backup's cluster are switched off"),
       force: flag.switch("restore even if this cluster has jobs"),
     },
@@ -147,6 +151,7 @@ export const backupCommands: readonly Command[] = [
     summary: "replaces the state with a saved one",
     flags: {
       key: flag.list("the file of the recovery key, or an old server's keystore/server.key"),
+      ...DRILL,
       force: flag.switch("restore even if -key leaves variables unreadable, or the region differs"),
     },
     run: async (invocation) => (await snapshots()).restoreSnapshot(invocation),

@@ -41,7 +41,7 @@ async function backupSetup(stage: Stage): Promise<void> {
 
   writeFileSync("empty.env", "");
   const missing = `-key my.key -repository ${process.cwd()}/none -env-file empty.env -at b1`;
-  for (const line of ["fetch-state state.out", "restore-cluster -force -old-cluster-is-off"])
+  for (const line of ["fetch-state state.out", "restore-cluster -force -old-cluster-is-off", "restore-cluster -drill"])
     await steppe.fails(`backup ${line} ${missing}`, /has no backup of a cluster's state|restic .* is not installed/);
 
   const { id } = await hostVolume(stage, "create", { name: "saved" });

@@ -153,6 +153,7 @@ async function snapshots({ steppe }: Stage): Promise<void> {
   const other = await createCluster({ nodes: 0 });
   try {
     const restore = `operator snapshot restore -address=${other.address} state.snap`;
+    await steppe.fails("operator snapshot restore -drill -force state.snap", "which is in use");
     await steppe.fails(`${restore} -key=wrong.key`, /force/);
     expect((await steppe.run(`${restore} -key=wrong.key -force`)).err).toContain("cannot open");
     await steppe.ok(`${restore} -key=old.key`);

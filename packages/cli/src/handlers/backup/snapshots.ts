@@ -15,6 +15,7 @@ import { printRow } from "../../objects/object-output.js";
 import type { Row } from "../../objects/row.js";
 import { type ShowProgress, withByteCount, withProgressLine } from "../../progress-line.js";
 import { readPrivateKey } from "../keyring/recovery-key.js";
+import { readStatus } from "./status.js";
 
 /** An archive's first file, its metadata, ends within this many bytes. */
 const HEAD_BYTES = 64 * 1024;
@@ -109,16 +110,20 @@ export async function restoreSnapshot(invocation: Invocation): Promise<number> {
 
 export async function restoreFile(invocation: Invocation, path: string, keys: readonly KeyObject[]): Promise<void> {
   const { api, flags, out } = invocation;
+  const drill = flags.switch("drill") || undefined;
+  // A leader that is too old for backups would ignore `drill`, and run the jobs. This request fails there.
+  if (drill) await readStatus(invocation);
   const encodedKeys = keys.map((key) => key.export({ type: "pkcs8", format: "der" }).toString("base64"));
   const request = {
     raw: await openSnapshot(path),
-    query: { force: flags.switch("force") || undefined },
+    query: { force: flags.switch("force") || undefined, drill },
     headers: keys.length > 0 ? { "x-steppe-keys": encodedKeys.join(",") } : {},
     timeoutMs: 0,
   };
   const response = await withProgressLine((onProgress) => api.stream("restoreSnapshot", { ...request, onProgress }));
   response.resume();
   out.line("Snapshot Restored");
+  if (drill) out.line("This is a drill: all jobs are stopped, and there are no alerts, certificate orders or backups.");
   const { "x-steppe-unreadable-keys": rootKeys, "x-steppe-unreadable-variables": variables } = response.headers;
   if (rootKeys === undefined && keys.length > 0) invocation.note("Warning: the leader is too old to use -key.");
   else if (Number(rootKeys ?? 0) > 0)

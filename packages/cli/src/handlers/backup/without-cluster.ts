@@ -82,17 +82,19 @@ export async function restoreCluster(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
   const secrets = secretsOf(invocation);
   const [isForced, isOldOff] = [flags.switch("force"), flags.switch("old-cluster-is-off")];
+  const isDrill = flags.switch("drill");
   const jobs = await api.request("listJobs", { query: { namespace: "*", per_page: 1 } });
-  if (jobs.length > 0 && !isForced)
+  // For a drill the leader decides, because it knows whether the jobs are those of an earlier drill.
+  if (jobs.length > 0 && !isForced && !isDrill)
     throw errors.invalid({
       reason:
         "this cluster has jobs. If it is restored already, go on with `steppe backup restore`. To replace its whole state, add -force",
     });
   const download = await findState(invocation, secrets);
-  if (!isOldOff)
+  if (!isOldOff && !isDrill)
     throw errors.invalid({
       reason:
-        "this cluster would run all jobs of the old one, with their secrets. If the old servers are off, add -old-cluster-is-off",
+        "this cluster would run all jobs of the old one, with their secrets. If the old servers are off, add -old-cluster-is-off. For a trial, add -drill",
     });
   const nodeIDs = (await api.request("listNodes")).filter(isReady).map(({ ID }) => ID);
   const directory = await mkdtemp(join(tmpdir(), "steppe-state-"));
@@ -115,6 +117,6 @@ export async function restoreCluster(invocation: Invocation): Promise<number> {
     const names = own.map(({ Name }) => (/^\w[\w.@-]*$/.test(Name) ? Name : shellQuoted(Name)));
     out.line(`  steppe backup restore${namespaceFlag(namespace)} ${names.join(" ")} -node NODE -old-node-is-off`);
   }
-  out.line("  steppe setup backup -resume");
+  if (!isDrill) out.line("  steppe setup backup -resume");
   return 0;
 }

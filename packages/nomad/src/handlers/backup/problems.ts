@@ -1,3 +1,4 @@
+import { isDrillCopy } from "@steppe/backup";
 import {
   areBackupsSuspended,
   backupSetOf,
@@ -28,7 +29,7 @@ export function allBackupSets(view: ReadView): VolumeSet[] {
 }
 
 export function backupProblems(view: ReadView, nowMs: number): Finding[] {
-  if (!backupSettingsOf(view)) return [];
+  if (!backupSettingsOf(view) || isDrillCopy(view)) return [];
   if (!areBackupsSuspended(view)) return allBackupSets(view).flatMap((set) => problemsOfSet(view, set, nowMs));
   const Summary = "No backups are made, because this cluster was restored from another one's state";
   return [finding("snapshot", "backups", { Severity: "critical", Summary, Command: "steppe setup backup -resume" })];

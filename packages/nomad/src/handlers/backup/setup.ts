@@ -1,7 +1,7 @@
 import { createPublicKey, diffieHellman, generateKeyPairSync } from "node:crypto";
 
 import { awaitActiveKey, hasRootKey } from "@steppe/access";
-import { listSnapshots, probeRepository, repositoryOf, savedVolumesIn } from "@steppe/backup";
+import { isDrillCopy, listSnapshots, probeRepository, repositoryOf, savedVolumesIn } from "@steppe/backup";
 import { backupSecretsOf, backupSettingsOf, backupStorageOf, isNodeSilent, workOnNode } from "@steppe/leader";
 import { clusterOf, originOf, requiredLogVersion } from "@steppe/peers";
 import type { ServerContext } from "@steppe/server-context";
@@ -40,6 +40,10 @@ export async function setUpBackups(context: ServerContext, body: unknown): Promi
   const { state, keyring } = context;
   const given = decode(BackupSetupSchema, body ?? {});
   if (requiredLogVersion(state) < BACKUPS_LOG_VERSION) throw errors.backupsNeedUpgrade();
+  if (isDrillCopy(state))
+    throw invalid(
+      "this cluster is a drill, and writes no backups. To replace the original, restore again without -drill",
+    );
   const row = backupSettingsOf(state);
   const secrets = checkedSecrets(given, row && hasRootKey(state, row) ? backupSecretsOf(context) : undefined);
   const PublicKey = checkedKey(given.Seed ? given.PublicKey : row?.PublicKey);

@@ -8,7 +8,7 @@ import { describe, expect, test } from "@jest/globals";
 import { AbandonedRestores, LoopRunner } from "@steppe/leader";
 import { clusterOf, exportKey, makePropose, originOf } from "@steppe/peers";
 import { tableNames } from "@steppe/state";
-import { restoreOpenArchive, SnapshotSchedule } from "@steppe/backup";
+import { isDrillCopy, restoreOpenArchive, SnapshotSchedule } from "@steppe/backup";
 
 import { until } from "../../../../../test/support/until.js";
 import { ManualClock } from "../../../../shared/test/manual-clock.js";
@@ -58,6 +58,43 @@ test("another region's snapshot replaces a region's jobs only by force", async (
   expect((await emptyCluster("c").ask("PUT", SNAPSHOT, raw)).status).toBe(200);
   await server.ask("PUT", `${SNAPSHOT}?force=true`, raw);
   expect(jobs()).toEqual(["other"]);
+});
+
+describe("a drill", () => {
+  const DRILL = `${SNAPSHOT}?drill=true&force=true`;
+
+  test("has stopped jobs, no alerts, no ingress and its own origin, until a real restore", async () => {
+    const [server, copy] = [await clusterWithJob(), emptyCluster("b")];
+    await server.makeRootKey();
+    const row = { KeyID: server.context.keyring.active().KeyID, Data: "", CreateIndex: 0, ModifyIndex: 0 };
+    server.apply("alertsSet", { alerts: { ...row } });
+    server.apply("httpsWrite", { writes: [{ table: "ingress", row }] } as never);
+    const { raw } = await server.get(SNAPSHOT);
+    const restore = async (path: string) => {
+      expect((await copy.ask("PUT", path, raw)).text).toBe("");
+      const { state } = copy;
+      const rows = [state.count("alerts"), state.count("ingress")];
+      return {
+        stopped: state.get("jobs", "default\0web")?.Stop,
+        rows,
+        origin: originOf(state),
+        drill: isDrillCopy(state),
+      };
+    };
+    for (let time = 0; time < 2; time++)
+      expect(await restore(DRILL)).toEqual({ stopped: true, rows: [0, 0], origin: uuid("b"), drill: true });
+    expect(await restore(SNAPSHOT)).toEqual({ stopped: false, rows: [1, 1], origin: uuid("a"), drill: false });
+  });
+
+  test("is refused by a cluster with jobs, and by the snapshot's own", async () => {
+    const own = emptyCluster("b");
+    const { raw } = await own.get(SNAPSHOT);
+    for (const server of [own, await clusterWithJob()]) {
+      const { index } = server.state;
+      expect((await server.ask("PUT", DRILL, raw)).text).toContain("which is in use");
+      expect(server.state.index).toBe(index);
+    }
+  });
 });
 
 describe("the recovery key", () => {
