@@ -39,6 +39,17 @@ test("a slow start is no problem for ten minutes, and a missing variable is one 
   ]);
 });
 
+test("a release whose canary has no room is listed and sent, although the old version serves", async () => {
+  const { cluster, receiver } = await start();
+  await site.setUpAlerts();
+  await cluster.register(serviceJob("web", WITHOUT_DEPLOYMENT));
+  await report("web", "running", [{ Type: "Started" }]);
+  await cluster.register(serviceJob("web", { MemoryMB: 9_000_000, Update: { MaxParallel: 1, Canary: 1 } }));
+  await site.pass(180);
+  expect(await site.problems()).toMatchObject([{ Detail: expect.stringContaining("memory") }]);
+  expect(receiver.alerts).toEqual(["WARNING: Job web cannot be placed (1 of 1 healthy)"]);
+});
+
 test("a task that crashed only at its start is listed but not sent, and one that crashes again is sent", async () => {
   const { cluster, receiver } = await start();
   await site.setUpAlerts();

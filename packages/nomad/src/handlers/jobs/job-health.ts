@@ -190,9 +190,10 @@ function rollingOut({ job, deployment, current, evaluations, problems }: Finding
   if (canaries.length > 0 && canaries.every((group) => group.HealthyAllocs >= group.DesiredCanaries))
     return [JobHealthState.waitsForPromotion, `version ${job.Version} has healthy canaries`];
   // A job that cannot be placed or started is not deploying, whatever the deployment's status.
-  if (current.length === 0 && blocked(evaluations) !== undefined) return undefined;
+  const obstacle = blocked(evaluations);
+  if (current.length === 0 && obstacle !== undefined) return undefined;
   if (problem !== undefined && !current.some(isFullyRunning)) return undefined;
-  return [JobHealthState.deploying, detailed];
+  return [JobHealthState.deploying, obstacle === undefined ? detailed : `${obstacle}; ${detailed}`];
 }
 
 /** True after the copies of a failed deployment have been rescheduled with success. */
