@@ -93,7 +93,7 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
       }
       const { leaveOnInterrupt, leaveOnTerminate } = configuration;
       const leavesCluster = { leave: true, SIGINT: leaveOnInterrupt, SIGTERM: leaveOnTerminate }[reason];
-      if (leavesCluster) await agent.drain();
+      if (leavesCluster) await serviceManager.waitFor("drains the node", agent.drain());
       if (await serviceManager.isShuttingDown()) {
         logger.info("The machine shuts down");
         serviceManager.waiting("stops the tasks", SHUTDOWN_MAX_MS + 3 * STOP_TIMEOUT_MS);

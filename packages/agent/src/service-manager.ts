@@ -1,7 +1,7 @@
 import { execFile } from "node:child_process";
 
 import type { Logger } from "winston";
-import { BACKGROUND, systemClock, type Timer } from "@steppe/shared";
+import { BACKGROUND, type Clock, systemClock, type Timer } from "@steppe/shared";
 
 /** The timeout for sending one notification. */
 const SEND_MAX_MS = 5_000;
@@ -39,6 +39,12 @@ export class ServiceManager {
   /** Shows what the start or the stop waits for, and keeps systemd from ending it for this long. */
   waiting(status: string, extensionMs = WAIT_EXTENSION_MS): void {
     this.#send(`STATUS=${status}`, `EXTEND_TIMEOUT_USEC=${extensionMs * 1000}`);
+  }
+
+  /** Keeps systemd from ending the stop until the work has ended, which must have a time limit of its own. */
+  async waitFor(status: string, work: Promise<void>, clock: Clock = systemClock): Promise<void> {
+    const timer = clock.every(WAIT_EXTENSION_MS / 4, () => this.waiting(status), BACKGROUND);
+    await work.finally(() => timer.clear());
   }
 
   reloading(): void {

@@ -6,6 +6,7 @@ import { afterAll, expect, test } from "@jest/globals";
 import type { Logger } from "winston";
 
 import { until } from "../../../test/support/until.js";
+import { ManualClock } from "../../shared/test/manual-clock.js";
 import { ServiceManager } from "../src/service-manager.js";
 
 const directory = mkdtempSync(join(tmpdir(), "steppe-service-manager-"));
@@ -43,4 +44,18 @@ test("where no service manager asks, nothing is sent", async () => {
   new ServiceManager(environment(), logger).ready("listens later");
   await until(() => read().includes("later"));
   expect(read()).not.toContain("alone");
+});
+
+test("a drain that outlasts systemd's 90 seconds extends the stop again and again", async () => {
+  const clock = new ManualClock();
+  let end = (): void => undefined;
+  const drain = new Promise<void>((resolve) => (end = resolve));
+  const waited = new ServiceManager(environment(), logger).waitFor("drains", drain, clock);
+  const extensions = (): number => String(read()).split("STATUS=drains EXTEND_TIMEOUT_USEC=120000000").length - 1;
+  for (let count = 1; count <= 4; count++) {
+    clock.advance(30_000);
+    await until(() => extensions() === count);
+  }
+  end();
+  await expect(waited).resolves.toBeUndefined();
 });
