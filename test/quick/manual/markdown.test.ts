@@ -83,7 +83,7 @@ test.each(Object.values(PAGES).flat())("%s: its test can type every command", (p
   const skipped = commands.filter(({ language, lines, marks, on }) => {
     if (marks.includes("not run")) return false;
     // These two show a placeholder for a token, and a login at an identity provider (see test/cluster/access).
-    if (page === "docs/operating/security.md" && /SECRET_ID|auth-method/.test(lines)) return false;
+    if (/operating\/(security|cluster)\.md/.test(page) && /SECRET_ID|auth-method/.test(lines)) return false;
     if (PAGES.guides.includes(page)) return language !== "sh";
     return (
       language !== "sh" ||

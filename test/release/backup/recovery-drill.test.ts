@@ -64,7 +64,9 @@ async function json<T>(path: string, body?: unknown, agent = "s2"): Promise<T> {
 const putVariable = (path: string, v: string) => json<{ ModifyIndex: number }>(`/v1/var/${path}`, { Items: { v } });
 
 async function follow(heading: string): Promise<void> {
-  const blocks = stepsOf("docs/operating/backup.md").filter((block) => block.heading === heading);
+  const blocks = ["docs/operating/backup.md", "docs/operating/cluster.md"]
+    .flatMap(stepsOf)
+    .filter((block) => block.heading === heading);
   expect(blocks).not.toEqual([]);
   await terminal.follow(blocks);
 }
@@ -182,7 +184,7 @@ test("nodes keep their tasks while empty servers run at the old addresses", asyn
 });
 
 test("one command restores everything, and no task has restarted", async () => {
-  await follow("Into a new cluster");
+  await follow("Restore into a new cluster");
   for (const name of NODES) await until(async () => (await send(name, "/v1/agent/health")).status === 200);
   for (const server of SERVERS)
     for (const path of ["first", "second", "third", "nomad/jobs/web"]) {

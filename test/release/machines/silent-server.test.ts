@@ -104,7 +104,7 @@ unlessMissing(missingForMachines).describe("three servers that run jobs, and a f
     const state = (): Promise<string> => server.type("md5sum /etc/steppe.d/*; systemctl show -P MainPID steppe");
     const before = await state();
     await cluster.desk.copyTo(server, "node-1.sh", "node-1.sh");
-    const [, step] = sectionOf("security.md", "Nodes");
+    const [, step] = sectionOf("cluster.md", "Secure the nodes");
     expect(await server.type(`exec 2>&1\n${step.lines}`)).toContain("This machine is a server");
     expect(await state()).toBe(before);
   });

@@ -68,7 +68,7 @@ async function destroy(...names: string[]): Promise<void> {
 }
 
 // test/release/backup/recovery-drill.test.ts types the section that needs all servers destroyed.
-const steps = PAGES.machines.flatMap(stepsOf).filter(({ heading }) => heading !== "Into a new cluster");
+const steps = PAGES.machines.flatMap(stepsOf).filter(({ heading }) => heading !== "Restore into a new cluster");
 const typed = new Set<string>();
 const keyOf = ({ page, heading, lines }: Block): string => `${page}, ${heading}: ${lines}`;
 
@@ -140,9 +140,9 @@ unlessMissing(missing).describe("the manual", () => {
     /** Process number and start time of the job's task. */
     const task = (): Promise<string> => at("server-1").type("cut -d' ' -f1,22 /var/lib/steppe/client/drivers/*/*/task");
 
-    test("install.md: a service that runs a job, without Node and without the Internet", async () => {
+    test("cluster.md: a service that runs a job, without Node and without the Internet", async () => {
       await boot("server-1");
-      await follow("install.md", "Debian and Ubuntu");
+      await follow("cluster.md", "One server");
       expect(await at("server-1").type("systemd-analyze verify /lib/systemd/system/steppe.service 2>&1")).toBe("");
       expect(await at("server-1").type("systemctl show -P StatusText steppe")).toMatch(/^listens on http:/);
       expect(await at("server-1").type("stat -c '%a %G' /etc/steppe.d")).toBe("750 steppe\n");
@@ -174,7 +174,7 @@ unlessMissing(missing).describe("the manual", () => {
       const running = await task();
       await boot("server-2", "server-3");
       await Promise.all([
-        type(section("install.md", "Debian and Ubuntu").slice(0, 2), ["server-2"]),
+        type(section("cluster.md", "One server").slice(0, 2), ["server-2"]),
         type(section("cluster.md", "Install without starting"), ["server-3"]),
       ]);
       const grow = section("cluster.md", "Grow one server to three");
@@ -214,28 +214,28 @@ unlessMissing(missing).describe("the manual", () => {
     });
 
     test("security.md: HTTPS, tokens, a node that proves who it is, and a team", async () => {
-      await follow("security.md", "Certificates");
+      await follow("cluster.md", "Certificates");
       for (const name of servers) {
         for (const file of ["global-server-nomad.pem", "global-server-nomad-key.pem"])
           await at("desk").copyTo(at(name), `${name}/${file}`, `/etc/steppe/${file}`);
         await at("desk").copyTo(at(name), "nomad-agent-ca.pem", "/etc/steppe/nomad-agent-ca.pem");
       }
-      await follow("security.md", "Servers");
+      await follow("cluster.md", "Secure the servers");
       const leader = "curl -s --cacert nomad-agent-ca.pem https://10.0.0.1:4646/v1/status/leader";
       await see("desk", leader, /10\.0\.0\.\d:4647/);
-      const token = /Secret ID += (\S+)/.exec(await follow("security.md", "The first token"))?.[1] ?? "";
+      const token = /Secret ID += (\S+)/.exec(await follow("cluster.md", "The first token"))?.[1] ?? "";
       expect(token).toHaveLength(36);
       await at("desk").type(`export NOMAD_TOKEN=${token}`);
       await at("server-1").type(`export NOMAD_TOKEN=${token}`);
-      await type(section("security.md", "Nodes").slice(0, 1));
+      await type(section("cluster.md", "Secure the nodes").slice(0, 1));
       await at("desk").copyTo(at("node-1"), "node-1.sh", "/root/node-1.sh");
-      await type(section("security.md", "Nodes").slice(1));
+      await type(section("cluster.md", "Secure the nodes").slice(1));
       await see("desk", "steppe node status", /node-1 .*ready/);
       await see("desk", "steppe job allocs example", /\srunning\s/);
       expect(await follow("security.md", "Teams")).toContain("team-a");
     });
 
-    test("certificates.md: renewed certificates and a new root key are used without a restart", async () => {
+    test("cluster.md: renewed certificates and a new root key are used without a restart", async () => {
       const served = (address: string): Promise<string> =>
         at("desk").type(`curl -sk -o /dev/null -w '%{certs}' https://${address}:4646/v1/agent/health`);
       const renewals = [
@@ -244,16 +244,16 @@ unlessMissing(missing).describe("the manual", () => {
       ] as const;
       for (const [heading, name, from, to] of renewals) {
         const before = await served(ADDRESSES[name] ?? "");
-        await type(section("certificates.md", heading).slice(0, 1));
+        await type(section("cluster.md", heading).slice(0, 1));
         for (const ending of [".pem", "-key.pem"]) await at("desk").copyTo(at(name), from + ending, to + ending);
-        await type(section("certificates.md", heading).slice(1));
+        await type(section("cluster.md", heading).slice(1));
         await until(
           async () => (await served(ADDRESSES[name] ?? "").catch(notYet)) !== before,
           `the new certificate of ${name}`,
         );
       }
-      await follow("certificates.md", "Rotate the root key");
-      await follow("on-call.md", "On call");
+      await follow("security.md", "Rotate the root key");
+      await follow("cluster.md", "Commands on a server");
       expect(await follow("on-call.md", "My job is pending")).toMatch(/\srunning\s/);
     });
 
@@ -280,9 +280,9 @@ unlessMissing(missing).describe("the manual", () => {
       await see("desk", "steppe job allocs example", /\srunning\s/);
     });
 
-    test("on-call.md: the management token is lost", async () => {
+    test("cluster.md: the management token is lost", async () => {
       await at("server-1").type("unset NOMAD_TOKEN");
-      const token = /Secret ID += (\S+)/.exec(await follow("on-call.md", "The management token is lost"))?.[1];
+      const token = /Secret ID += (\S+)/.exec(await follow("cluster.md", "The management token is lost"))?.[1];
       expect(await at("desk").type(`NOMAD_TOKEN=${token} steppe acl token self`)).toContain("management");
     });
   });

@@ -161,7 +161,7 @@ export class ProductionCluster {
     if (this.#options.setup === "commands") {
       await this.join([node], tokenIn(await this.machine("server-1").type("steppe cluster token create node"), "node"));
     } else {
-      const [print, run] = sectionOf("security.md", "Nodes");
+      const [print, run] = sectionOf("cluster.md", "Secure the nodes");
       await typeBlock(print, (lines) => this.desk.type(lines));
       await this.desk.copyTo(node, "node-1.sh", "node-1.sh");
       await typeBlock(run, (lines) => node.type(lines));
@@ -249,17 +249,17 @@ export class ProductionCluster {
   }
 
   async #setUpByHand(): Promise<void> {
-    await this.follow("security.md", "Certificates");
+    await this.follow("cluster.md", "Certificates");
     await this.follow("cluster.md", "Grow one server to three");
     for (const server of this.servers) {
       const own = ["global-server-nomad.pem", "global-server-nomad-key.pem"];
       for (const file of own) await this.desk.copyTo(server, `${server.name}/${file}`, `/etc/steppe/${file}`);
       await this.desk.copyTo(server, "nomad-agent-ca.pem", "/etc/steppe/nomad-agent-ca.pem");
     }
-    await this.follow("security.md", "Servers");
+    await this.follow("cluster.md", "Secure the servers");
     const leader = "curl -s --cacert nomad-agent-ca.pem https://10.0.0.1:4646/v1/status/leader";
     await until(async () => (await this.desk.type(leader).catch(notYet)).includes(":4647"), "a leader with TLS");
-    const token = /Secret ID += (\S+)/.exec(await this.follow("security.md", "The first token"))?.[1];
+    const token = /Secret ID += (\S+)/.exec(await this.follow("cluster.md", "The first token"))?.[1];
     await this.desk.type(`export NOMAD_TOKEN=${token}`);
   }
 

@@ -50,7 +50,6 @@ export const PAGES = {
     "docs/getting-started/install.md",
     "docs/operating/cluster.md",
     "docs/operating/security.md",
-    "docs/operating/certificates.md",
     "docs/operating/backup.md",
     "docs/operating/upgrading.md",
     "docs/operating/on-call.md",

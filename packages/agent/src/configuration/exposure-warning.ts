@@ -24,5 +24,5 @@ export function exposureWarning({
   const where = exposed.map((listener) =>
     EVERY_ADDRESS.has(listener?.host ?? "") ? `port ${listener?.port}` : `${listener?.host}:${listener?.port}`,
   );
-  return `Anyone who can connect to ${where.join(", ")} on this machine can run commands on all nodes: set acl { enabled = true }, or bind_addr = "127.0.0.1" (docs/operating/security.md)`;
+  return `Anyone who can connect to ${where.join(", ")} on this machine can run commands on all nodes: set acl { enabled = true }, or bind_addr = "127.0.0.1" (docs/operating/cluster.md)`;
 }

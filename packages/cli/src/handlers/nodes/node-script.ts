@@ -81,7 +81,7 @@ function refuseServers({ directory, dataDirectory }: NodeSetup): string {
   return `refuse() {
   cat >&2 <<END
 This machine is a server: $1. Nothing was changed.
-A server that also runs jobs needs no script: its node uses the server's certificate (docs/operating/security.md, "Servers").
+A server that also runs jobs needs no script: its node uses the server's certificate (docs/operating/cluster.md, "Secure the servers").
 To make the machine a node only, remove the server from its cluster, reset the machine (docs/operating/cluster.md), and delete
 the server block from its configuration. Then run this script again.
 END

@@ -41,7 +41,7 @@ test.each([
   const { status, stderr, files } = await runScript({ [file]: text });
   expect(status).toBe(1);
   expect(stderr).toContain(`This machine is a server: ${reason}. Nothing was changed.`);
-  expect(stderr).toContain("docs/operating/security.md");
+  expect(stderr).toContain("docs/operating/cluster.md");
   expect(files).toEqual({ [file]: text });
 });
 
