@@ -16,11 +16,8 @@ const EXCEPTIONS: Readonly<Record<string, RegExp>> = {
   "vault.md": /^token_no_default_policy$/,
   "metrics-and-logs.md": /^exported_job$/,
   "monitoring.md": /^exported_job$/,
-  "postgresql.md": /^pg_dump$/,
   "https.md": /^client_ip$/,
   "virtual-machines.md": /^-(kernel|drive|cdrom|smbios|vnc|snapshot)$/,
-  // The source builds these names from parts.
-  "upgrading.md": /^(sprig_default|dispatch_id|periodic_id)$/,
   "consul-settings.ts": /^-steppe$/,
   // Cryptographic labels.
   "machine-key.ts": /^certificate$/,

@@ -17,6 +17,8 @@ const BUILDS_ON: Readonly<Record<string, string>> = {
 /** The only warning that a guide shows on purpose is that of a job that waits for its migration. */
 const UNEXPECTED_WARNING = /Job Warnings:(?!\s+1 warning:\s+\* waits for job)/;
 
+const restartsAgents = ({ lines }: Block): boolean => lines.includes("systemctl restart");
+
 unlessMissing(missingForMachines ?? missingForImages).describe("the guides, on one secured cluster", () => {
   let cluster: ProductionCluster;
   const outcomes = new Map<string, Promise<void>>();
@@ -26,11 +28,8 @@ unlessMissing(missingForMachines ?? missingForImages).describe("the guides, on o
 
   const machinesOf = ({ on }: Block): Machine[] => (on.length > 0 ? on : ["desk"]).map((name) => cluster.machine(name));
 
-  /** Does what the page asks for in words around the restart. No job runs yet, so all servers restart at once. */
+  /** No job runs yet, so all servers restart at once. */
   async function reconfigure(block: Block): Promise<void> {
-    for (const server of machinesOf(block))
-      for (const file of ["consul-api.hcl", "node.hcl"])
-        await cluster.desk.copyTo(server, file, `/etc/steppe.d/${file}`);
     await Promise.all(machinesOf(block).map((server) => type(block, server)));
     await cluster.leader();
     await cluster.waitUntilHealthy();
@@ -38,7 +37,7 @@ unlessMissing(missingForMachines ?? missingForImages).describe("the guides, on o
 
   async function follow(page: string): Promise<void> {
     await outcomes.get(BUILDS_ON[page] ?? "");
-    for (const block of stepsOf(page))
+    for (const block of stepsOf(page).filter((one) => !restartsAgents(one)))
       for (const machine of machinesOf(block)) expect(await type(block, machine)).not.toMatch(UNEXPECTED_WARNING);
   }
 
@@ -48,6 +47,8 @@ unlessMissing(missingForMachines ?? missingForImages).describe("the guides, on o
     await cluster.leader();
     for (const block of stepsOf(PREPARATION))
       await (block.on.length > 0 ? reconfigure(block) : type(block, cluster.desk));
+    // A restart would interrupt the commands of the other guides.
+    for (const block of GUIDES.flatMap(stepsOf).filter(restartsAgents)) await reconfigure(block);
     // The guides mostly wait for deployments, so they are typed side by side. Each one's test reports its failure.
     for (const page of GUIDES) {
       const outcome = follow(page);

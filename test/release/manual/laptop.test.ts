@@ -61,11 +61,7 @@ testWith()("README.md prints what it shows, and Ctrl-C leaves no task behind", a
   expect(machine.processes()).toEqual([]);
 });
 
-testWith(
-  "traefik",
-  "dig",
-  "dnsmasq",
-)("service-discovery.md: Traefik and DNS find the service", async () => {
+testWith("dig", "dnsmasq")("service-discovery.md: DNS finds the service", async () => {
   await using machine = await laptop();
   await startDevelopmentAgent(machine.terminal);
   await expect(machine.terminal.follow(stepsOf("docs/running-jobs/service-discovery.md"))).resolves.toBeUndefined();

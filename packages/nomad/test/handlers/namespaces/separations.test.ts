@@ -6,7 +6,7 @@ import { systemClock } from "@steppe/shared";
 
 import { jobInput, secretOf, TestServer, uuid } from "../fixture.js";
 
-/** Promises of docs/operating/security.md and policies.md that no table of endpoints or commands covers. */
+/** Promises of docs/operating/security.md and deploy-from-ci.md that no table of endpoints or commands covers. */
 const [NODE, OTHER_NODE, ALLOC] = [uuid("a"), uuid("b"), uuid("c")];
 let server: TestServer;
 let root: Record<string, string>;
@@ -44,7 +44,7 @@ async function identitiesFor(node: string): Promise<{ JWT: string }[]> {
 }
 
 test("the manual's token for CI deploys, but gets no stop, logs, variables or terminal", async () => {
-  const manual = readFileSync(new URL("../../../../../docs/operating/policies.md", import.meta.url), "utf8");
+  const manual = readFileSync(new URL("../../../../../docs/guides/deploy-from-ci.md", import.meta.url), "utf8");
   const ci = await tokenWith(/# deploy\.policy\.hcl\n([^`]*)/.exec(manual)![1]);
   await runWeb("default");
   const body = { Job: jobInput("web") };
