@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// `npm run release -- VERSION` makes a release in the repository of the working directory. It never pushes or publishes.
+// `npm run release -- VERSION` makes a release of the repository in which it runs. It never pushes or publishes.
 // The tag comes after all that can fail, so the same command continues after a correction.
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
