@@ -18,6 +18,8 @@ const EXCEPTIONS: Readonly<Record<string, RegExp>> = {
   "monitoring.md": /^exported_job$/,
   "https.md": /^client_ip$/,
   "virtual-machines.md": /^-(kernel|drive|cdrom|smbios|vnc|snapshot)$/,
+  // The source builds these names from parts.
+  "upgrading.md": /^(sprig_default|dispatch_id|periodic_id)$/,
   "consul-settings.ts": /^-steppe$/,
   // Cryptographic labels.
   "machine-key.ts": /^certificate$/,
