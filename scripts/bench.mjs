@@ -16,6 +16,7 @@ import * as deadMachine from "./bench/measures/dead-machine.mjs";
 import * as endurance from "./bench/measures/endurance.mjs";
 import * as failover from "./bench/measures/failover.mjs";
 import * as fleet from "./bench/measures/fleet.mjs";
+import * as idle from "./bench/measures/idle.mjs";
 import * as ingress from "./bench/measures/ingress.mjs";
 import * as kv from "./bench/measures/kv.mjs";
 import * as lists from "./bench/measures/lists.mjs";
@@ -25,8 +26,10 @@ import * as nomad from "./bench/measures/nomad.mjs";
 import * as placements from "./bench/measures/placements.mjs";
 import * as raft from "./bench/measures/raft.mjs";
 import * as reads from "./bench/measures/reads.mjs";
+import * as recovery from "./bench/measures/recovery.mjs";
 import * as regions from "./bench/measures/regions.mjs";
 import * as registrations from "./bench/measures/registrations.mjs";
+import * as restore from "./bench/measures/restore.mjs";
 import * as secure from "./bench/measures/secure.mjs";
 import * as start from "./bench/measures/start.mjs";
 import * as waiting from "./bench/measures/waiting.mjs";
@@ -56,6 +59,9 @@ const measures = [
   endurance,
   fleet,
   capacity,
+  restore,
+  recovery,
+  idle,
   backlog,
   comparison,
 ];

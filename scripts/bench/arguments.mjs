@@ -19,8 +19,11 @@ export const USAGE = `Usage: npm run bench -- [options]
                        waiting (what people wait for, with real nodes, beside nomad and consul; also only by name);
                        ingress (beside a plain Caddy and Traefik, with 1 and 250 domains; as root, only by name)
                        dead-machine (three machines lose power in turn, beside Docker Swarm; as root, only by name)
+                       also only by name: restore (a snapshot of 200,000 allocations), recovery (a killed node agent
+                       with 200 tasks), and idle (three machines with ten containers, for ten minutes; as root)
   --node FILE[,FILE]   beside Nomad and Consul, run Steppe on each of these Node programs (default: this one)
-  --baseline FILE      in the five of "beside", also measure another build's steppe.js, and print the ratios to it
+  --baseline FILE      in the five of "beside", and in restore, recovery and idle, also measure another build's
+                       steppe.js, and print the ratios to it
   --rounds N           repeat each measurement N times (default 3, and 9 beside Nomad and Consul, where a ratio
                        needs ${INTERVAL_ROUNDS_MIN} for its interval)
   --quick              small sizes and one repetition: a check that all works, not a measurement
@@ -35,6 +38,8 @@ export const USAGE = `Usage: npm run bench -- [options]
 wrk is used for plain GETs where it is installed; BENCH_ENGINE=node takes the built-in client instead.
 BENCH_FLEET=NODES,ALLOCATIONS_PER_NODE,SECONDS sizes the fleet, and the time for which it is watched after a failover.
 BENCH_CAPACITY=NODES,ALLOCATIONS_PER_NODE,SERVERS sizes the measurement of capacity.
+BENCH_RESTORE=ALLOCATIONS sizes the restore, in multiples of 500.
+BENCH_IDLE=SECONDS,SECONDS sets how long the idle machines settle, and how long they are measured.
 BENCH_WAITING=ROW[,ROW] measures only these rows of waiting: process, container, drain, update, variable, dispatch,
 status, page, dns.
 BENCH_AGENT=FILE starts that script (as FILE agent -config=...) instead of this checkout's.`;
@@ -65,6 +70,9 @@ const FULL = {
   fleet: { nodes: 5000, allocationsPerNode: 20, watchSeconds: 360 },
   capacity: { nodes: 10_000, allocationsPerNode: 100, servers: 3 },
   capacityRestSeconds: 60,
+  restore: { allocations: 200_000 },
+  recoveredTasks: 200,
+  idle: { settleSeconds: 120, seconds: 600 },
   beside: { rounds: 9, few: 1000, many: 10_000, watchers: 5000, seconds: 1, instances: [20, 500], tasks: 50 },
   waiting: { copies: 50, parallel: 10, dispatches: 1000, jobs: 5000, samples: 5, slowSamples: 3 },
 };
@@ -92,6 +100,9 @@ const QUICK = {
   fleet: { nodes: 300, allocationsPerNode: 10, watchSeconds: 5 },
   capacity: { nodes: 100, allocationsPerNode: 10, servers: 3 },
   capacityRestSeconds: 1,
+  restore: { allocations: 2000 },
+  recoveredTasks: 10,
+  idle: { settleSeconds: 1, seconds: 10 },
   beside: { rounds: 1, few: 100, many: 300, watchers: 200, seconds: 1, instances: [20, 50], tasks: 5 },
   waiting: { copies: 4, parallel: 2, dispatches: 10, jobs: 100, samples: 1, slowSamples: 1 },
 };

@@ -198,6 +198,21 @@ section("The largest state: a simulated fleet in which every allocation runs", [
   ["capacity.restore.memory", "  its memory", "MiB", undefined, true],
   ["capacity.heap", "  its heap after a full collection", "MiB", undefined, true],
 ]);
+section(
+  "Costs beside another build (a ratio above 1 means that this build costs less)",
+  [
+    ["restore.duration", "a snapshot is restored in", "ms"],
+    ["restore.processor", "processor time of that server", "ms"],
+    ["recovery.duration", "a killed node agent has its tasks again after", "ms"],
+    ["recovery.processor", "processor time of that agent", "ms"],
+    ["idle.processor", "processor time of three idle machines", "ms"],
+    ["idle.written", "bytes that they write", "B"],
+  ].flatMap(([id, label, unit]) => [
+    [id, label, unit, undefined, true],
+    [`${id}.baseline`, "  the baseline", unit, undefined, true],
+    [`${id}.ratio`, "  ratio", "×"],
+  ]),
+);
 section("The mesh: processor time of two sidecars together, and against two of consul connect proxy", [
   ["mesh.request", "a request, 32 connections", "µs", undefined, true],
   ["mesh.request.ratio", "  against Consul's", "×", 2.5, true],

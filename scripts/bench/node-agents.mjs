@@ -4,6 +4,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { checkedGet, until } from "./api.mjs";
+import { writeRate } from "./beside.mjs";
 import { NOMAD, WITHOUT_CONSUL } from "./cluster.mjs";
 import { nodeSecurity } from "./security.mjs";
 
@@ -64,4 +65,19 @@ export function untilNodesReady(address, count) {
     const ready = (await checkedGet(address, "/v1/nodes")).json.filter(({ Status }) => Status === "ready");
     return ready.length === count && ready;
   });
+}
+
+/** Registers a job with so many `raw_exec` tasks that sleep. */
+export function scaleSleepers(server, Count) {
+  const task = {
+    Name: "t",
+    Driver: "raw_exec",
+    Config: { command: "/bin/sleep", args: ["600"] },
+    Resources: { CPU: 20, MemoryMB: 16 },
+    LogConfig: { MaxFiles: 1, MaxFileSizeMB: 1 },
+  };
+  const group = { Name: "g", Count, EphemeralDisk: { SizeMB: 10 }, Tasks: [task] };
+  const body = JSON.stringify({ Job: { ID: "sleep", Type: "service", Datacenters: ["dc1"], TaskGroups: [group] } });
+  const make = () => ({ method: "PUT", path: "/v1/jobs", body });
+  return writeRate(server.address, { connections: 1, total: 1, maxMs: 120_000, make });
 }

@@ -36,6 +36,7 @@ export function medianInterval(numbers) {
 /** `30,000/s`, `1,200 ms`, `97 MiB`: whole numbers from 10 on, one decimal below. */
 export function formatFigure(value, unit) {
   if (value === undefined || !Number.isFinite(value)) return "-";
+  if (unit === "×") return `${value.toFixed(2)} ×`;
   const number =
     Math.abs(value) >= 10 ? Math.round(value).toLocaleString("en-US") : String(Math.round(value * 10) / 10);
   return unit === "/s" || unit === "%" ? number + unit : unit === "" ? number : `${number} ${unit}`;

@@ -141,3 +141,10 @@ export async function untilAccepted({ address }, method, path, body) {
       throw new Error(`${method} ${path}: ${answer.error ?? answer.body}`);
   }
 }
+
+export async function checkRunning(server, total) {
+  const { json: jobs } = await untilAccepted(server, "GET", "/v1/jobs");
+  const groups = jobs.flatMap(({ JobSummary }) => Object.values(JobSummary.Summary));
+  const running = groups.reduce((sum, { Running }) => sum + Running, 0);
+  if (running !== total) throw new Error(`${running} of ${total} allocations are running`);
+}

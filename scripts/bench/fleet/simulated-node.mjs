@@ -53,16 +53,17 @@ export class SimulatedNode {
       if (path.includes("/assignments")) for (const row of response.data) if (row.NodeID) this.#noteFullRow(row);
       return response;
     } catch (error) {
-      if (!signal?.aborted) this.#noteFailure(error);
+      if (!signal?.aborted) this.#noteFailure(path, error);
       throw error;
     } finally {
       if (path.endsWith("/heartbeat")) counts.heartbeatMs = Math.max(counts.heartbeatMs, performance.now() - beganAt);
     }
   }
 
-  /** Counts failures by their reason, without the request line and the numbers that differ between requests. */
-  #noteFailure({ message }) {
-    const reason = message.replace(/^[A-Z]+ \S+: /, "").replaceAll(/[\da-f-]{36}|[\d.]+:\d+/g, "...");
+  /** Counts failures by their endpoint and reason, without the numbers that differ between requests. */
+  #noteFailure(path, { message }) {
+    const text = message.replace(/^[A-Z]+ \S+: /, "").replaceAll(/[\da-f-]{36}|[\d.]+:\d+/g, "...");
+    const reason = `${/(\w+)(\?|$)/.exec(path)?.[1]}: ${text}`;
     this.#counts.failures[reason] = (this.#counts.failures[reason] ?? 0) + 1;
   }
 

@@ -7,13 +7,13 @@ import { promisify } from "node:util";
 import { pause } from "../api.mjs";
 import { agentScript } from "../cluster.mjs";
 import {
+  checkRunning,
   deliver,
   observe,
   place,
   probe,
   probedCluster,
   sizesFrom,
-  untilAccepted,
   withFleet,
 } from "../fleet/fleet-cluster.mjs";
 import { residentMiB } from "../processes.mjs";
@@ -72,10 +72,3 @@ async function restore(context, file, total) {
 
 const snapshot = ({ node }, verb, { address }, file) =>
   promisify(execFile)(node, [agentScript, "operator", "snapshot", verb, `-address=${address}`, file]);
-
-async function checkRunning(server, total) {
-  const { json: jobs } = await untilAccepted(server, "GET", "/v1/jobs");
-  const groups = jobs.flatMap(({ JobSummary }) => Object.values(JobSummary.Summary));
-  const running = groups.reduce((sum, { Running }) => sum + Running, 0);
-  if (running !== total) throw new Error(`${running} of ${total} allocations are running`);
-}

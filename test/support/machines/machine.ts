@@ -1,7 +1,7 @@
 import { type ChildProcess, execFile, spawn, spawnSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { existsSync, mkdirSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { text } from "node:stream/consumers";
@@ -121,6 +121,17 @@ export class Machine {
 
   resume(): void {
     writeFileSync(`${UNIFIED_CGROUPS}/${this.#cgroup}/cgroup.freeze`, "0");
+  }
+
+  /** What all its processes have used since the boot. The kernel adds a process's writes to its parent's at its exit. */
+  async usage(): Promise<{ processorMs: number; writtenBytes: number }> {
+    const counters = await this.type("cat /proc/[0-9]*/io 2>/dev/null || true");
+    const written = [...counters.matchAll(/^write_bytes: (\d+)/gm)].map(([, bytes]) => Number(bytes));
+    const times = readFileSync(`${UNIFIED_CGROUPS}/${this.#cgroup}/cpu.stat`, "utf8");
+    return {
+      processorMs: Number(/usage_usec (\d+)/.exec(times)?.[1]) / 1000,
+      writtenBytes: written.reduce((sum, bytes) => sum + bytes, 0),
+    };
   }
 
   /** Makes the machine a small one until it is powered off, so that a test can exhaust it without harm to the host. */

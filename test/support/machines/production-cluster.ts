@@ -11,8 +11,12 @@ import { Machine } from "./machine.js";
 import { Network } from "./network.js";
 import { BACKUP_PROGRAMS, debianWithDocker, packageProgram } from "./software.js";
 
-/** The release that stands for the code under test. Any other release is a commit, or the path of a `.deb`. */
+/**
+ * The release that stands for the code under test. Any other release is a commit, or the path of a `.deb`. A cluster
+ * can also start with the path of a built checkout's `steppe.js`.
+ */
 export const CHECKOUT = "checkout";
+const PROGRAM = "packages/cli/bin/steppe.js";
 /** The image that every machine's Docker has. */
 export const IMAGE = "busybox:1";
 const PAUSE_IMAGE = `registry.k8s.io/pause-${process.arch === "x64" ? "amd64" : process.arch}:3.3`;
@@ -264,11 +268,12 @@ export class ProductionCluster {
   }
 
   async #boot(name: MachineName, release = CHECKOUT): Promise<Machine> {
+    const checkouts = new Set([ROOT, release.endsWith(PROGRAM) ? release.slice(0, -PROGRAM.length) : ROOT]);
     const machine = new Machine({
       name,
       disk: join(this.#directory, name),
       layers: this.#layers,
-      shared: [process.execPath, ROOT, this.#releases, ...[BACKUP_PROGRAMS].filter(existsSync)],
+      shared: [process.execPath, ...checkouts, this.#releases, ...[BACKUP_PROGRAMS].filter(existsSync)],
       cards: [this.#public, this.#private].map((network) => ({ network, host: HOSTS[name] })),
     });
     this.#machines.set(name, machine);
@@ -293,11 +298,9 @@ export class ProductionCluster {
       copyFileSync(release, join(this.#releases, basename(release)));
       return join(this.#releases, basename(release));
     }
-    const program =
-      release === CHECKOUT
-        ? join(ROOT, "packages/cli/bin/steppe.js")
-        : await buildReleased(release, join(this.#releases, release));
-    const file = join(this.#releases, `steppe_${release}.deb`);
+    const built = release === CHECKOUT ? join(ROOT, PROGRAM) : release;
+    const program = built.endsWith(PROGRAM) ? built : await buildReleased(release, join(this.#releases, release));
+    const file = join(this.#releases, `steppe_${basename(release)}.deb`);
     await packageProgram(program, file);
     return file;
   }
