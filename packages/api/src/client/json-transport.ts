@@ -46,6 +46,12 @@ export interface JsonTransport {
 }
 
 /**
+ * An unused connection is closed after this time, which is longer than a node's query for work. Servers close it after
+ * 75 seconds, and a busy one does so even if a request has arrived that it has not read yet.
+ */
+const IDLE_MS = 68_000;
+
+/**
  * Bare node:http with keep-alive: four times the rate of got, for callers that send many small requests to
  * few servers (node agents: heartbeats, allocation updates, assignments).
  */
@@ -53,6 +59,7 @@ export function createJsonTransport(options: JsonTransportOptions = {}): JsonTra
   const agentOptions: http.AgentOptions = {
     keepAlive: true,
     keepAliveMsecs: 5_000,
+    timeout: IDLE_MS,
     maxSockets: options.maxSockets ?? 32,
     // A node's query for work then alternates between its two connections, and keeps both open. In a large fleet each
     // heartbeat would otherwise need a new connection, which a busy server is slow to accept.

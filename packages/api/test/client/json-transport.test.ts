@@ -20,6 +20,18 @@ afterEach(() => {
 });
 
 describe("json transport", () => {
+  test("closes an unused connection before the server does", async () => {
+    const address = await serve((_request, response) => response.end());
+    server!.keepAliveTimeout = 2000;
+    const closer = new Promise((resolve) =>
+      server!.on("connection", (socket) =>
+        socket.on("end", () => resolve("client")).on("close", () => resolve("server")),
+      ),
+    );
+    await createJsonTransport().request({ method: "GET", address, path: "/", timeoutMs: 5_000 });
+    expect(await closer).toBe("client");
+  });
+
   test("sends JSON and returns data with the headers' meaning", async () => {
     const sockets = new Set<unknown>();
     const address = await serve((request, response) => {

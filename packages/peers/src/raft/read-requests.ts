@@ -4,6 +4,8 @@ import { raftErrors } from "./errors.js";
 
 interface Waiter {
   readonly sinceMs: number;
+  /** The number of the first request that was sent after this read arrived. */
+  firstRequest?: number;
   resolve(): void;
   reject(error: SteppeError): void;
 }
@@ -53,6 +55,7 @@ export class ReadRequests {
     }
     if (this.#waiting.length === 0) return undefined;
     const context = `${this.#prefix}.${++this.#counter}`;
+    for (const waiter of this.#waiting) waiter.firstRequest ??= this.#counter;
     this.#inFlight = { context, sinceMs: nowMs, waiters: this.#waiting };
     this.#waiting = [];
     return context;
@@ -60,11 +63,27 @@ export class ReadRequests {
 
   /** Handles the result of a ReadIndex request. */
   confirmed(context: string, index: number, appliedIndex: number): void {
-    if (this.#inFlight?.context !== context) return;
-    const { waiters } = this.#inFlight;
-    this.#inFlight = undefined;
+    const waiters = this.#takeServed(context);
     if (index <= appliedIndex) for (const waiter of waiters) waiter.resolve();
     else for (const waiter of waiters) this.#applied.push({ ...waiter, index });
+  }
+
+  /**
+   * A response that arrives after the retry still serves the reads from before its own request. Otherwise no read would
+   * succeed for as long as busy servers take more than `RETRY_MS` for a round trip.
+   */
+  #takeServed(context: string): Waiter[] {
+    const inFlight = this.#inFlight;
+    if (inFlight === undefined || !context.startsWith(`${this.#prefix}.`)) return [];
+    const { waiters } = inFlight;
+    if (inFlight.context === context) {
+      this.#inFlight = undefined;
+      return waiters;
+    }
+    const request = Number(context.slice(this.#prefix.length + 1));
+    const isServed = ({ firstRequest = Infinity }: Waiter): boolean => firstRequest <= request;
+    inFlight.waiters = waiters.filter((waiter) => !isServed(waiter));
+    return waiters.filter(isServed);
   }
 
   /** Entries up to this index are applied. */
@@ -78,6 +97,7 @@ export class ReadRequests {
 
   /** Fails the reads that were not confirmed in time. Confirmed reads keep waiting for their entry. */
   expire(nowMs: number): void {
+    if (this.#inFlight === undefined && this.#waiting.length === 0) return;
     const all = [...(this.#inFlight?.waiters ?? []), ...this.#waiting];
     // The oldest is first. An in-flight request may have no waiters left.
     if (all[0] === undefined || nowMs - all[0].sinceMs < TIMEOUT_MS) return;

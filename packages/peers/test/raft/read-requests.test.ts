@@ -33,14 +33,17 @@ describe("ReadRequests", () => {
     expect(await outcomes([late])).toEqual(["done"]);
   });
 
-  test("asks again when no answer comes, and does not take the old one", async () => {
+  test("asks again when no answer comes, and takes the old one only for the reads from before it", async () => {
     const reads = new ReadRequests("p");
-    const read = reads.wait(0);
+    const early = reads.wait(0);
     const first = reads.next(0)!;
+    const read = reads.wait(0);
     const second = reads.next(301)!;
     expect(second).not.toBe(first);
+    reads.confirmed("earlier-process.9", 1, 1);
+    expect(await outcomes([early])).toEqual(["waiting"]);
     reads.confirmed(first, 1, 1);
-    expect(await outcomes([read])).toEqual(["waiting"]);
+    expect(await outcomes([early, read])).toEqual(["done", "waiting"]);
     reads.expire(4999);
     expect(await outcomes([read])).toEqual(["waiting"]);
     reads.expire(5000);
