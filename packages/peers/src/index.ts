@@ -57,7 +57,14 @@ export { fetchState, otherServers, serveState, STATE_TRANSFER_PATH } from "./raf
 export type { AppliedEntry, RaftStateMachine } from "./raft/state-machine.js";
 export type { RaftTransport } from "./raft/transport.js";
 export { ConnectionLimit } from "./rpc/connection-limit.js";
-export { countConnection, hasSpareFiles, reserveOpenFiles } from "./rpc/open-files.js";
+export {
+  countConnection,
+  hasSpareFiles,
+  openFilesFor,
+  openFilesMax,
+  reserveOpenFiles,
+  spareConnectionShare,
+} from "./rpc/open-files.js";
 export { FRAME_BYTES_MAX, FRAME_PAYLOAD } from "./rpc/frames.js";
 export { decodeMessage, encodeMessage } from "./rpc/message-codec.js";
 export { peerRequest, type PeerRequestHandler, routePeerRequests } from "./rpc/peer-requests.js";

@@ -55,6 +55,10 @@ export const httpErrors = defineErrors({
   },
   /** The request never left this server, so it is safe to retry. */
   notSent: { message: "The leader cannot be reached", status: 500 },
+  shortOfFiles: {
+    message: "The server is short of open files: raise its limit (LimitNOFILE, or ulimit -n)",
+    status: 429,
+  },
   overloaded: { message: "The server is overloaded, and has not processed this request: retry later", status: 429 },
   tooManyForwarded: {
     message:

@@ -80,3 +80,4 @@ export { HttpHop } from "./regions/http-hop.js";
 export { type RegionCalls, regionCalls } from "./regions/region-calls.js";
 export { RegionForwarder, type RegionServer } from "./regions/region-forwarder.js";
 export type { WireRequest, WireResponse } from "./messages/api-message.js";
+export { openFilesForNodes } from "./limits/node-connections.js";

@@ -1,9 +1,10 @@
-import { randomBytes } from "node:crypto";
+import { randomBytes, randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { Agent, type IncomingMessage, request } from "node:http";
 import { connect, type Socket } from "node:net";
 
 import { expect, test } from "@jest/globals";
+import { createJsonTransport, type JsonTransport } from "@steppe/api";
 
 import { until } from "../../support/until.js";
 import { Processes } from "../../support/processes/processes.js";
@@ -51,3 +52,48 @@ test.each(["http", "rpc", "serf"] as const)(
     }
   },
 );
+
+test("a fleet with more connections than files is reported, and keeps out neither heartbeats nor a save", async () => {
+  const [NODES, FILES] = [150, 256];
+  const server = { heartbeat_grace: "1h" };
+  const settings = { server, limits: { http_max_conns_per_client: 0 } };
+  const cluster = await Processes.layOut([{ name: "s", region: "global", role: "server" }], settings);
+  const { http: address } = cluster.agent("s");
+  const start = async (): Promise<void> => {
+    cluster.start("s", { prefix: ["sh", "-c", `ulimit -n ${FILES} && exec "$@"`, "sh"] });
+    await cluster.waitForLeader("global");
+  };
+  const transports: JsonTransport[] = [];
+  const newClient = (): JsonTransport => transports[transports.push(createJsonTransport()) - 1];
+  const common = { address, method: "GET", timeoutMs: 300_000 } as const;
+  const refusals = new Set<string>();
+  try {
+    await start();
+    for (let number = 0; number < NODES; number++) {
+      const Node = { ID: randomUUID(), SecretID: randomUUID(), Name: `n${number}`, Datacenter: "dc1", Status: "ready" };
+      const [transport, headers] = [newClient(), { "X-Steppe-Node-Secret": Node.SecretID }];
+      const send = (action: string, body?: object) =>
+        transport.request({
+          ...common,
+          method: body ? "PUT" : "GET",
+          path: `/v1/node/${Node.ID}/${action}`,
+          headers,
+          body,
+        });
+      await send("register", { Node });
+      send("assignments?index=1000000&wait=4m").catch((error: Error) => refusals.add(error.message));
+      await send("heartbeat", { Status: "ready" });
+    }
+    expect([...refusals]).toEqual([expect.stringContaining("short of open files")]);
+    const snapshot = await newClient().stream({ ...common, path: "/v1/operator/snapshot" });
+    expect(Buffer.concat(await snapshot.toArray()).length).toBeGreaterThan(1000);
+    const warning = `may have ${FILES} open files, and needs 631 for the nodes`;
+    await until(async () => JSON.stringify(await cluster.json("s", "/v1/problems")).includes(`Server s ${warning}`));
+    await cluster.kill("s", "SIGTERM");
+    await start();
+    await until(() => cluster.log("s").includes(warning), "the warning at the start");
+  } finally {
+    for (const transport of transports) transport.close();
+    await cluster.dispose();
+  }
+});

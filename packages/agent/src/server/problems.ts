@@ -6,7 +6,8 @@ import { diskLimits } from "@steppe/client";
 import { PROBLEM_INTERVAL_MS, QuorumAlert } from "@steppe/leader";
 import { diskSpace } from "@steppe/linux";
 import { ProblemMonitor, type ServerReport } from "@steppe/nomad";
-import { peerRequest, type PeerRequestHandler, raftIdOf, type RpcTransport } from "@steppe/peers";
+import { openFilesMax, peerRequest, type PeerRequestHandler, raftIdOf, type RpcTransport } from "@steppe/peers";
+import { openFilesForNodes } from "@steppe/pipeline";
 import type { ServerContext } from "@steppe/server-context";
 import { BACKGROUND, inBackground } from "@steppe/shared";
 import { readIfExists, writeDurably } from "@steppe/shared/small-file";
@@ -33,6 +34,7 @@ export class ServerProblems {
   readonly #transport: RpcTransport;
   #snapshots: SnapshotSchedule | undefined;
   #isDiskLow = false;
+  #hasWarnedOfFiles = false;
 
   constructor(parts: AgentParts, context: ServerContext, { transport, routes }: PeerChannel) {
     this.#parts = parts;
@@ -58,10 +60,12 @@ export class ServerProblems {
     const stopped = new AbortController();
     let running: Promise<unknown> | undefined;
     const step = (): void => {
+      this.#warnOfFiles();
       if (running) return;
       running = alert.step(this.monitor.quorum(), stopped.signal).finally(() => (running = undefined));
       inBackground(running);
     };
+    this.#warnOfFiles();
     const timers = [step, () => inBackground(this.#measureDisk())].map((run) =>
       clock.every(PROBLEM_INTERVAL_MS, run, BACKGROUND),
     );
@@ -78,9 +82,28 @@ export class ServerProblems {
       TimeMs: Math.round(clock.nowMs()),
       CertificateExpiryMs: overdueCertificateMs(this.#parts),
       LowDisk: this.#isDiskLow ? directory.path : undefined,
+      OpenFiles: this.#lackedFiles(),
       LackedImages: this.#context.images?.lacked(),
       Snapshots: this.#snapshots?.status(),
     };
+  }
+
+  /** The smallest majority of the servers must be able to take all nodes. */
+  #lackedFiles(): ServerReport["OpenFiles"] {
+    const { raft, state } = this.#context;
+    const majority = Math.floor(raft.configuration().filter(({ voter }) => voter).length / 2) + 1;
+    const [Limit, Needed] = [openFilesMax(), openFilesForNodes(state.count("nodes") / majority)];
+    return Limit < Needed ? { Limit, Needed } : undefined;
+  }
+
+  #warnOfFiles(): void {
+    const lacked = this.#lackedFiles();
+    if (lacked && !this.#hasWarnedOfFiles)
+      this.#context.logger.warn(
+        `this server may have ${lacked.Limit} open files, and needs ${lacked.Needed} for the nodes. ` +
+          "Raise that limit (LimitNOFILE, or ulimit -n), and restart it",
+      );
+    this.#hasWarnedOfFiles = lacked !== undefined;
   }
 
   /** By a node's default limits. A node agent in this process watches the directory itself. */

@@ -31,6 +31,8 @@ const LINKS_SHOWN_MAX = 3;
 export interface ServerReport extends AgentReport {
   /** The data directory, if it is nearly full. A server with a node agent leaves this to the node. */
   readonly LowDisk?: string | undefined;
+  /** Set if its limit of open files is too low for the fleet. */
+  readonly OpenFiles?: { readonly Limit: number; readonly Needed: number } | undefined;
   /** Absent from a server of an older release. */
   readonly LackedImages?: readonly LackedImage[] | undefined;
   /** Absent without scheduled snapshots. `Error` is that of the last attempt. */
@@ -129,6 +131,15 @@ export function diskProblems(nodes: readonly Node[], reports: ReadonlyMap<string
     found.push(finding("disk", name, { Severity: "warning", Summary, Command }));
   }
   return found;
+}
+
+export function openFileProblems(reports: ReadonlyMap<string, Received>): Finding[] {
+  return [...reports].flatMap(([name, { OpenFiles }]): Finding[] => {
+    if (!OpenFiles) return [];
+    const Summary = `Server ${name} may have ${OpenFiles.Limit} open files, and needs ${OpenFiles.Needed} for the nodes`;
+    const Command = onMachine(name, "systemctl show steppe -p LimitNOFILE");
+    return [finding("files", name, { Severity: "warning", Summary, Command })];
+  });
 }
 
 /** The median clock counts as right, because the leader's own may be the wrong one. */

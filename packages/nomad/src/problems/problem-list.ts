@@ -25,6 +25,7 @@ import {
   diskProblems,
   networkProblems,
   nodeProblems,
+  openFileProblems,
   type Received,
   serverProblems,
 } from "./machine-problems.js";
@@ -65,6 +66,7 @@ export function* findProblems(context: ServerContext, view: ReadView, seen: Obse
     // One machine that has died is one problem.
     () => nodeProblems(view, nodes).filter(({ Subject }) => !deadServers.has(Subject)),
     () => diskProblems(responding, seen.reports),
+    () => openFileProblems(seen.reports),
     () => clocks,
     () => networkProblems(responding),
     // A machine judges its certificate by its own clock.

@@ -28,7 +28,7 @@ const ELECTION_POLL_MS = 100;
 /** Requests share a list for this long while the state stays the same, which bounds what they can cost. */
 const LIST_REUSE_MS = 1000;
 /** These kinds come from a machine's own report, so nothing is known of them while it sends none. */
-const REPORTED_KINDS: readonly ProblemKind[] = ["clock", "certificate", "snapshot"];
+const REPORTED_KINDS: readonly ProblemKind[] = ["files", "clock", "certificate", "snapshot"];
 
 /** The requests between the servers. Each resolves with undefined for an older server, and rejects for a silent one. */
 export interface ServerCalls {

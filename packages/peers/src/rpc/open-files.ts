@@ -14,10 +14,13 @@ const RESERVE_SHARES = { client: 0, server: 0.25 } as const;
 
 const connections = new Set<Socket>();
 let clientConnectionsMax: number | undefined;
+let startLimit: number | undefined;
 let warnedAtMs = -Infinity;
 
-/** Infinity on a system that does not tell. */
-function openFilesMax(): number {
+/** The limit with which this process has started. Infinity on a system that does not tell. */
+export const openFilesMax = (): number => (startLimit ??= readLimit());
+
+function readLimit(): number {
   try {
     return Number(/^Max open files +(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8"))?.[1] ?? Infinity);
   } catch {
@@ -30,15 +33,22 @@ function connectionsMaxOf(filesMax: number, kind: keyof typeof RESERVE_SHARES): 
   return Math.floor(filesMax - reserved * (1 - RESERVE_SHARES[kind]));
 }
 
+/** The lowest limit of open files with which a listener accepts so many connections of clients. */
+export const openFilesFor = (clients: number): number =>
+  Math.ceil(clients + Math.min(Math.max(clients / 3, RESERVED_FILES_MIN), RESERVED_FILES_MAX, clients));
+
 /** Counts a connection until it closes. Besides listeners, those who connect on behalf of clients call it. */
 export function countConnection(socket: Socket): void {
   connections.add(socket);
   socket.once("close", () => connections.delete(socket));
 }
 
+/** The share of the connections on behalf of clients that is not in use. */
+export const spareConnectionShare = (): number =>
+  1 - connections.size / (clientConnectionsMax ??= connectionsMaxOf(openFilesMax(), "client"));
+
 /** Whether one more connection on behalf of a client leaves the reserve free. */
-export const hasSpareFiles = (): boolean =>
-  connections.size < (clientConnectionsMax ??= connectionsMaxOf(openFilesMax(), "client"));
+export const hasSpareFiles = (): boolean => spareConnectionShare() > 0;
 
 /** Makes the listener close each new connection while the process is close to its limit on open files. */
 export function reserveOpenFiles(

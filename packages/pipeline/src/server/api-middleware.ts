@@ -4,6 +4,7 @@ import { pipeline as pipeStream, Readable } from "node:stream";
 import { errorMessage, type Logger } from "@steppe/shared";
 
 import type { HttpLimiter } from "../limits/http-limiter.js";
+import { limitNodeConnection } from "../limits/node-connections.js";
 import { Admission } from "./admission.js";
 import type { ApiResponse } from "../messages/api-message.js";
 import { httpErrors } from "../errors.js";
@@ -86,7 +87,7 @@ function routeRequests(options: ApiOptions): Middleware {
   const { pipeline, logger, limiter, refuse, bodyBytesMax = BODY_BYTES_MAX } = options;
   const batch = new ResponseBatch();
   return (message, response, next) => {
-    const refusal = limiter?.refuse(message) ?? refuse?.(message);
+    const refusal = limiter?.refuse(message) ?? limitNodeConnection(message, response) ?? refuse?.(message);
     if (refusal !== undefined) return send(response, refusal, logger);
     if (isCrossOriginWrite(message)) return send(response, errorResponse(httpErrors.foreignOrigin()), logger);
     const url = message.url ?? "/";

@@ -13,6 +13,7 @@ export const PROBLEM_KINDS = {
   server: "node:read|operator:read",
   node: "node:read",
   disk: "node:read",
+  files: "node:read",
   clock: "node:read",
   network: "node:read",
   certificate: "node:read",
