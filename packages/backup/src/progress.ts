@@ -26,8 +26,16 @@ export async function withProgress<T>(
 }
 
 /** Passes the chunks of a state through and counts them. Throws `canceled()` once the signal is aborted. */
-export async function* countedChunks<Chunk extends Uint8Array>(
+export const countedChunks = <Chunk extends Uint8Array>(
   chunks: AsyncIterable<Chunk>,
+  progress: Progress,
+  pass: Pass,
+): AsyncGenerator<Chunk> => counted(chunks, (chunk) => chunk.byteLength, progress, pass);
+
+/** The same for chunks of any kind. */
+export async function* counted<Chunk>(
+  chunks: AsyncIterable<Chunk>,
+  bytesOf: (chunk: Chunk) => number,
   progress: Progress,
   { step, totalBytes, canceled = archiveErrors.archiveCanceled }: Pass,
 ): AsyncGenerator<Chunk> {
@@ -35,7 +43,7 @@ export async function* countedChunks<Chunk extends Uint8Array>(
   let bytes = 0;
   for await (const chunk of chunks) {
     if (progress.signal?.aborted === true) throw canceled();
-    bytes += chunk.byteLength;
+    bytes += bytesOf(chunk);
     progress.text = `${step}: ${Math.ceil(bytes / MIB)}${total} MiB`;
     yield chunk;
   }

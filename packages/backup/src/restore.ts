@@ -8,15 +8,19 @@ import {
   originOf,
   recordClusterIdentity,
   rememberedLogVersions,
+  requiredLogVersion,
 } from "@steppe/peers";
 import type { ServerContext } from "@steppe/server-context";
 import { errorMessage, EventLoopSlices, SteppeError, yieldToEventLoop } from "@steppe/shared";
 import {
-  checkSnapshot,
+  checkRows,
+  packAllocations,
+  PACKED_ALLOCATIONS_LOG_VERSION,
   type ReadView,
   restoredBuiltIns,
   restoredImport,
   type RowOf,
+  snapshotRows,
   stateHeapBytes,
 } from "@steppe/state";
 
@@ -30,7 +34,7 @@ import { followerPace } from "./follower-pace.js";
 import { heapBudgetBytes, stateJsonBytesMax, swapBytes } from "./heap-budget.js";
 import { machineRowsOf, restoredMachineRows } from "./machines.js";
 import { openArchive } from "./open-archive.js";
-import { type Progress, countedChunks } from "./progress.js";
+import { type Progress, counted, countedChunks } from "./progress.js";
 import {
   isOwnSnapshot,
   resealedRootKeys,
@@ -41,11 +45,17 @@ import {
   withLiveKeys,
 } from "./restored-rows.js";
 import { restoredVolumeRows, volumeRowsOf } from "./restored-volumes.js";
-import { withUnsealedSecrets } from "./sealed-secrets.js";
+import { appendRow, PART_BYTES, type RowsPart, SavedParts } from "./saved-parts.js";
+import { unsealRows, withUnsealedSecrets } from "./sealed-secrets.js";
 import { type SnapshotSummary, summarize, type Unreadable } from "./summary.js";
 import { wholeLines } from "./whole-lines.js";
 
 const PARTS_PER_DISK_CHECK = 16;
+/**
+ * An upload's rows are kept while they and the live state fill at most this share of the heap budget. The rest is for
+ * the row that is being parsed, and for the state's history. A larger snapshot is parsed again once it is known to fit.
+ */
+const UPLOAD_HEAP_SHARE = 0.5;
 
 export interface RestoreOptions {
   /** Recovery keys, or keys of the servers that saved the snapshot. */
@@ -67,6 +77,8 @@ export interface SavedRows {
   readonly metadata: Pick<ArchiveMetadata, "Index" | "Size" | "SealedSecrets">;
   /** Without it, the state is read once more. */
   readonly summary?: SnapshotSummary;
+  /** The rows that were parsed for the summary. */
+  readonly parts?: SavedParts;
   state(): AsyncIterable<Buffer>;
   /** Rejects unless the disk has room to write all rows once more. */
   checkDisk?(): Promise<void>;
@@ -74,6 +86,8 @@ export interface SavedRows {
 
 /** The servers that are running a restore. A second one at the same time would need a third copy of the state. */
 const restoring = new WeakSet<ServerContext["state"]>();
+/** The one upload of each server whose rows are kept. It takes no lock, because a stalled client would hold that. */
+const uploads = new WeakMap<ServerContext["state"], SavedParts>();
 
 /**
  * Replaces the cluster's state by that of an archive. Runs on the leader.
@@ -90,17 +104,26 @@ export async function restoreArchive(
   const restoreID = context.random.uuid();
   const { progress = { text: "" } } = options;
   const directory = context.operations.archiveDirectory;
-  const archive = await openArchive(source, {
-    directory,
-    id: restoreID,
-    stateBytesMax: stateJsonBytesMax(),
-    summarize: (state, totalBytes) =>
-      summarize(countedChunks(state, progress, { step: "Step 1 of 4, receiving", totalBytes }), heapBudgetBytes()),
-  });
-  const checkDisk = (): Promise<void> => checkRestoreSpace(directory, archive.metadata.Size);
-  return await restoreOpenArchive(context, restoreID, { ...archive, checkDisk }, options).finally(() =>
-    archive.close(),
-  );
+  const roomBytes = heapBudgetBytes() * UPLOAD_HEAP_SHARE - (await liveHeapBytes(context));
+  const parts = new SavedParts(restoring.has(context.state) ? 0 : roomBytes);
+  uploads.get(context.state)?.discard();
+  uploads.set(context.state, parts);
+  try {
+    const archive = await openArchive(source, {
+      directory,
+      id: restoreID,
+      stateBytesMax: stateJsonBytesMax(),
+      summarize: (state, totalBytes) => {
+        const chunks = countedChunks(state, progress, { step: "Step 1 of 4, receiving", totalBytes });
+        return summarize(chunks, heapBudgetBytes(), parts.add);
+      },
+    });
+    const checkDisk = (): Promise<void> => checkRestoreSpace(directory, archive.metadata.Size);
+    const saved = { ...archive, parts, checkDisk };
+    return await restoreOpenArchive(context, restoreID, saved, options).finally(() => archive.close());
+  } finally {
+    parts.discard();
+  }
 }
 
 /** The same for an archive whose checksums have been checked. */
@@ -128,15 +151,12 @@ async function restore(
   await checkFits(context, summary.heapBytes + swapBytes(summary.allocations, state.count("allocations")));
   const { rootKeys, unreadable } = resealedRootKeys(context, summary, keys);
   if (unreadable.keys > 0 && keys.length > 0 && !force) throw archiveErrors.keyDoesNotFit({ ...unreadable });
-  const archive = unsealed(context, sealed, rootKeys);
-  // The check builds the second copy of the state.
+  // The second copy of the state needs the memory.
   state.dropHistory();
+  const parts = await parsedParts(context, sealed, progress);
+  const archive = await unsealed(context, sealed, parts, rootKeys);
   const firstIndex = restoredIndex(context, summary);
-  const checked = countedChunks(archive.state(), progress, {
-    step: "Step 2 of 4, checking",
-    totalBytes: archive.metadata.Size,
-  });
-  const saved = await checkSnapshot(checked, yieldToEventLoop, (view) => readSaved(context, view, firstIndex));
+  const saved = await new EventLoopSlices(context.clock).run(readSaved(parts, summary, firstIndex));
   if (saved.index !== archive.metadata.Index)
     throw archiveErrors.archiveInvalid({ reason: `its state has index ${saved.index}, not ${archive.metadata.Index}` });
   checkTarget(context, summary, saved.region, { force, isDrill });
@@ -172,9 +192,10 @@ async function restore(
   const staging = { context, restoreID, archive, progress, isDrill };
   let index: number;
   try {
-    index = await proposeRows(staging, firstIndex, replaced).catch((error: unknown) => {
+    index = await proposeRows(staging, parts, firstIndex, replaced).catch((error: unknown) => {
       const hasOlderServer = error instanceof SteppeError && error.code === "olderServer";
       if (!hasOlderServer || keys.length > 0 || !isOwnSnapshot(context, summary)) throw error;
+      parts.length = 0;
       return proposeText(staging, summary);
     });
   } catch (error) {
@@ -201,17 +222,35 @@ function checkTarget(
   if (isForeign && hasContent && !force) throw archiveErrors.otherRegion({ saved: savedRegion, region: config.region });
 }
 
-/** The parts of the snapshot that the restore does not take as they are. */
-const readSaved = async ({ clock }: ServerContext, view: ReadView, firstIndex: number) => ({
-  index: view.index,
-  imports: await new EventLoopSlices(clock).run(restoredImports(view, firstIndex)),
-  builtIns: restoredBuiltIns(view, firstIndex),
-  machines: machineRowsOf(view),
-  csi: { volumes: [...view.scan("csiVolumes")], claims: [...view.scan("csiClaims")] },
-  volumes: volumeRowsOf(view),
-  problems: [...view.scan("problems")],
-  region: regionOf(view),
-});
+/** The rows that were kept during the upload, or else those of a second pass. */
+async function parsedParts({ state }: ServerContext, archive: SavedRows, progress: Progress): Promise<RowsPart[]> {
+  const pass = { step: "Step 2 of 4, checking", totalBytes: archive.metadata.Size };
+  progress.text = pass.step;
+  const kept = archive.parts?.take();
+  uploads.get(state)?.discard();
+  if (kept) return kept;
+  const parts: RowsPart[] = [];
+  await snapshotRows(countedChunks(archive.state(), progress, pass), (batch) => {
+    for (const row of batch) appendRow(parts, row);
+    return yieldToEventLoop();
+  });
+  return parts;
+}
+
+/** Checks the rows, and returns those that the restore does not take as they are. */
+function* readSaved(parts: readonly RowsPart[], { indexes }: SnapshotSummary, firstIndex: number) {
+  const view = yield* checkRows(parts, indexes);
+  return {
+    index: view.index,
+    imports: yield* restoredImports(view, firstIndex),
+    builtIns: restoredBuiltIns(view, firstIndex),
+    machines: machineRowsOf(view),
+    csi: { volumes: [...view.scan("csiVolumes")], claims: [...view.scan("csiClaims")] },
+    volumes: volumeRowsOf(view),
+    problems: [...view.scan("problems")],
+    region: regionOf(view),
+  };
+}
 
 /** An archive does not name its region, but its table of regions does, and so does each job. */
 function regionOf(view: ReadView): string | undefined {
@@ -229,9 +268,16 @@ async function requireClusterIdentity(context: ServerContext): Promise<void> {
   if (clusterOf(context.state) === "") await recordClusterIdentity(context, context.members.self().cluster, undefined);
 }
 
-function unsealed({ keyring, random }: ServerContext, archive: SavedRows, rootKeys: readonly RootKey[]): SavedRows {
+/** Unseals the secrets in `parts`, and returns the archive with the same secrets in its text. */
+async function unsealed(
+  { keyring, random, clock }: ServerContext,
+  archive: SavedRows,
+  parts: readonly RowsPart[],
+  rootKeys: readonly RootKey[],
+): Promise<SavedRows> {
   if (archive.metadata.SealedSecrets !== true) return archive;
   const [savedKeys, salt] = [keyring.withRootKeys(rootKeys), random.uuid()];
+  await new EventLoopSlices(clock).run(unsealRows(parts, savedKeys, salt));
   return { ...archive, state: () => withUnsealedSecrets(archive.state(), savedKeys, salt) };
 }
 
@@ -241,9 +287,13 @@ function* restoredImports(saved: ReadView, index: number): Generator<void, RowOf
   return records;
 }
 
+const liveHeapBytes = ({ state, clock }: ServerContext): Promise<number> =>
+  new EventLoopSlices(clock).run(stateHeapBytes(state.snapshotView()));
+
 /** Every server holds the live state and the snapshot at once. One that ran out of heap would do so at every start. */
-async function checkFits({ state, clock, members, raft, config }: ServerContext, neededBytes: number): Promise<void> {
-  const liveBytes = await new EventLoopSlices(clock).run(stateHeapBytes(state.snapshotView()));
+async function checkFits(context: ServerContext, neededBytes: number): Promise<void> {
+  const { members, raft, config } = context;
+  const liveBytes = await liveHeapBytes(context);
   const peers = new Set(raft.configuration().map(({ id }) => id));
   const servers = [
     { name: config.name, heapBudgetBytes: heapBudgetBytes() },
@@ -265,16 +315,17 @@ interface Staging {
   readonly isDrill: boolean;
 }
 
-/** Proposes the parts that `split` makes of the state, and returns their number if the last entry may follow. */
+/** Proposes the parts, and returns their number if the last entry may follow. */
 async function stage<Part>(
   { context, archive, progress }: Staging,
-  split: (state: AsyncIterable<Buffer>) => AsyncIterable<Part>,
+  source: AsyncIterable<Part>,
+  lengthOf: (part: Part) => number,
   propose: (part: Part, number: number) => Promise<unknown>,
 ): Promise<number> {
   const waitForFollowers = followerPace(context);
   const pass = { step: "Step 3 of 4, replicating", totalBytes: archive.metadata.Size };
   let parts = 0;
-  for await (const part of split(countedChunks(archive.state(), progress, pass))) {
+  for await (const part of counted(source, lengthOf, progress, pass)) {
     await propose(part, parts++);
     await waitForFollowers();
     // The staged rows stay on the disk until the restored rows have been written beside them.
@@ -285,12 +336,28 @@ async function stage<Part>(
   return parts;
 }
 
-async function proposeRows(staging: Staging, index: number, replaced: () => Promise<ReplacedTables>): Promise<number> {
+async function proposeRows(
+  staging: Staging,
+  saved: RowsPart[],
+  index: number,
+  replaced: () => Promise<ReplacedTables>,
+): Promise<number> {
   const { context, restoreID } = staging;
+  const canPack = requiredLogVersion(context.state) >= PACKED_ALLOCATIONS_LOG_VERSION;
   const parts = await stage(
     staging,
-    (state) => restoredParts(state, replaced, index, staging.isDrill),
-    ({ table, rows }, number) => context.propose("restoreStageRows", { restoreID, number, table, rows }),
+    restoredParts(saved, replaced, index, staging.isDrill),
+    (part) => part.textLength,
+    ({ table, rows, textLength }, number) => {
+      // Packing can lengthen a single large row, which has to fit into a frame.
+      const isPacked = canPack && table === "allocations" && textLength < 2 * PART_BYTES;
+      return context.propose("restoreStageRows", {
+        restoreID,
+        number,
+        table,
+        ...(isPacked ? packAllocations(rows) : { rows }),
+      });
+    },
   );
   return (await context.propose("restoreCommit", { restoreID, parts, index })).result.index;
 }
@@ -299,8 +366,11 @@ async function proposeRows(staging: Staging, index: number, replaced: () => Prom
 async function proposeText(staging: Staging, summary: SnapshotSummary): Promise<number> {
   const { context, restoreID, archive } = staging;
   await checkFits(context, summary.heapBytes + archive.metadata.Size);
-  const parts = await stage(staging, wholeLines, (lines, number) =>
-    context.propose("restoreStage", { restoreID, number, lines }),
+  const parts = await stage(
+    staging,
+    wholeLines(archive.state()),
+    (lines) => lines.length,
+    (lines, number) => context.propose("restoreStage", { restoreID, number, lines }),
   );
   const { index } = await context.propose("restoreSnapshot", { restoreID, parts });
   // See `restoredAt`.

@@ -11,14 +11,13 @@ import {
   originOf,
   requiredLogVersion,
 } from "@steppe/peers";
-import { BUILT_IN_KEY, type MetaRow, type ReadView, snapshotRows, type TableName } from "@steppe/state";
+import { BUILT_IN_KEY, type MetaRow, type ReadView, type TableName } from "@steppe/state";
 import type { RootKey } from "@steppe/structs";
 
 import { DRILL_KEY, drillRow } from "./drill.js";
+import { appendRow, type RowsPart } from "./saved-parts.js";
 import { countUnreadable, type SnapshotSummary, type Unreadable } from "./summary.js";
 
-/** The approximate size of one log entry of a restore. */
-export const PART_BYTES = 256 * 1024;
 /** More log entries than a cluster commits while a restore runs. */
 const INDEX_HEADROOM = 1_000_000;
 /** More log entries than any cluster commits in a millisecond. The result stays a safe integer until the year 4800. */
@@ -99,11 +98,6 @@ export function restoredMeta(
   return [...rows.values()];
 }
 
-interface RowsPart {
-  readonly table: TableName;
-  readonly rows: readonly object[];
-}
-
 const REPLACED_TABLES = [
   "imports",
   "rootKeys",
@@ -125,46 +119,31 @@ const REPLACED_TABLES = [
 /** The tables that a restore does not take from the snapshot as they are. */
 export type ReplacedTables = Readonly<Record<(typeof REPLACED_TABLES)[number], readonly object[]>>;
 
-/** The rows to restore, stamped with `index`, in parts of one table each. `replaced` is called after the other rows. */
+/**
+ * The rows to restore, stamped with `index`. It empties `saved` as it goes, because the staged rows need their memory.
+ * `replaced` is called after the other rows.
+ */
 export async function* restoredParts(
-  state: AsyncIterable<Uint8Array>,
+  saved: RowsPart[],
   replaced: () => Promise<ReplacedTables>,
   index: number,
   isDrill: boolean,
 ): AsyncGenerator<RowsPart> {
-  let part: { table: TableName; rows: object[]; length: number } | undefined;
-  for await (const batch of restoredRows(state, replaced)) {
-    for (const { table, row: saved, textLength } of batch) {
-      const row = isDrill ? drillRow(table, saved) : saved;
-      if (row === undefined) continue;
-      if (part !== undefined && (part.table !== table || part.length >= PART_BYTES)) {
-        yield part;
-        part = undefined;
-      }
-      part ??= { table, rows: [], length: 0 };
-      part.rows.push(stamped(table, row, index));
-      part.length += textLength;
+  const stamp = ({ table, rows, textLength }: RowsPart): RowsPart => {
+    const kept = isDrill ? rows.flatMap((row) => drillRow(table, row) ?? []) : rows;
+    return { table, rows: kept.map((row) => stamped(table, row, index)), textLength };
+  };
+  const skipped = new Set<TableName>(REPLACED_TABLES);
+  for (let part = saved.shift(); part; part = saved.shift()) if (!skipped.has(part.table)) yield stamp(part);
+  const tables = await replaced();
+  const parts: RowsPart[] = [];
+  for (const table of REPLACED_TABLES) {
+    for (const row of tables[table]) {
+      appendRow(parts, { table, row, textLength: JSON.stringify(row).length });
+      if (parts.length > 1) yield stamp(parts.shift() as RowsPart);
     }
   }
-  if (part !== undefined) yield part;
-}
-
-async function* restoredRows(
-  state: AsyncIterable<Uint8Array>,
-  replaced: () => Promise<ReplacedTables>,
-): AsyncGenerator<Iterable<{ table: TableName; row: object; textLength: number }>> {
-  // A snapshot contains `restoreParts` if it was saved during a restore.
-  const skipped = new Set<TableName>(["restoreParts", ...REPLACED_TABLES]);
-  for await (const batch of snapshotRows(state)) yield batch.filter(({ table }) => !skipped.has(table));
-  const tables = await replaced();
-  for (const table of REPLACED_TABLES) yield withLengths(table, tables[table]);
-}
-
-function* withLengths(
-  table: TableName,
-  rows: readonly object[],
-): Generator<{ table: TableName; row: object; textLength: number }> {
-  for (const row of rows) yield { table, row, textLength: JSON.stringify(row).length };
+  yield* parts.map(stamp);
 }
 
 /**
@@ -174,6 +153,7 @@ function* withLengths(
  */
 function stamped(table: TableName, row: object, index: number): object {
   if (table === "jobVersions" || table === "allocJobs" || !("ModifyIndex" in row)) return row;
-  // Node agents detect a changed allocation by AllocModifyIndex.
-  return { ...row, ModifyIndex: index, ...(table === "allocations" && { AllocModifyIndex: index }) };
+  // Node agents detect a changed allocation by AllocModifyIndex. A spread would decode the compact row.
+  if (table === "allocations") return Object.assign(row, { ModifyIndex: index, AllocModifyIndex: index });
+  return { ...row, ModifyIndex: index };
 }

@@ -3,6 +3,7 @@
 import { type Keyring, sealSecret, unsealSecret } from "@steppe/access";
 import type { TableName } from "@steppe/state";
 
+import type { RowsPart } from "./saved-parts.js";
 import { wholeLines } from "./whole-lines.js";
 
 const SECRET_FIELDS: ReadonlyMap<string, string> = new Map<TableName, string>([
@@ -26,6 +27,19 @@ export function withSealedSecrets(state: Chunks, keyring: Keyring): AsyncIterabl
 /** `keyring` has the snapshot's root keys. `salt` is random, and the same in each pass of one restore. */
 export const withUnsealedSecrets = (state: Chunks, keyring: Keyring, salt: string): AsyncIterable<Buffer> =>
   mapSecrets(state, (sealed) => unsealSecret(keyring, sealed, salt));
+
+/** The same for parsed rows, which it changes in steps of bounded work. */
+export function* unsealRows(parts: readonly RowsPart[], keyring: Keyring, salt: string): Generator<void, void> {
+  for (const { table, rows } of parts) {
+    const field = SECRET_FIELDS.get(table);
+    if (field === undefined) continue;
+    for (const row of rows as Record<string, unknown>[]) {
+      const sealed = row[field];
+      if (typeof sealed === "string" && sealed !== "") row[field] = unsealSecret(keyring, sealed, salt);
+      yield;
+    }
+  }
+}
 
 async function* mapSecrets(state: Chunks, map: (secret: string) => string): AsyncGenerator<Buffer> {
   let table = "";

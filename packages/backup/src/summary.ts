@@ -1,6 +1,13 @@
 import { isSecretNeeded } from "@steppe/access";
 import { yieldToEventLoop } from "@steppe/shared";
-import { SECRET_TABLES, type MetaRow, rowHeapBytes, snapshotRows } from "@steppe/state";
+import {
+  SECRET_TABLES,
+  type MetaRow,
+  rowHeapBytes,
+  type SnapshotIndexes,
+  type SnapshotRow,
+  snapshotRows,
+} from "@steppe/state";
 import type { CSIVolume, EncryptedVariable, RememberedRun, RootKey } from "@steppe/structs";
 
 import { archiveErrors } from "./errors.js";
@@ -11,6 +18,7 @@ const WORKING_SHARE = 0.25;
 
 /** What a restore must know about a snapshot before it loads the rows. */
 export interface SnapshotSummary {
+  readonly indexes: SnapshotIndexes;
   /** The estimated heap of its state. */
   readonly heapBytes: number;
   readonly allocations: number;
@@ -31,6 +39,7 @@ export interface SnapshotSummary {
 export async function summarize(
   state: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   budgetBytes = Infinity,
+  onRow?: (row: SnapshotRow, heapBytes: number) => void,
 ): Promise<SnapshotSummary> {
   let [heapBytes, retainedBytes, allocations, highestIndex] = [0, 0, 0, 0];
   const meta = new Map<string, MetaRow>();
@@ -38,12 +47,12 @@ export async function summarize(
   const variableCounts = new Map<string, number>();
   const otherKeysInUse = new Set<string>();
   const retainedCount = (): number => meta.size + rootKeys.length + variableCounts.size + otherKeysInUse.size;
-  for await (const batch of snapshotRows(withRowLimits(state, budgetBytes * WORKING_SHARE))) {
-    for (const { table, row } of batch) {
-      // A snapshot contains these if it was saved during a restore. They are not restored.
-      if (table === "restoreParts") continue;
+  const indexes = await snapshotRows(withRowLimits(state, budgetBytes * WORKING_SHARE), async (batch) => {
+    for (const parsed of batch) {
+      const { table, row } = parsed;
       const [rowBytes, countBefore] = [rowHeapBytes(table, row), retainedCount()];
       heapBytes += rowBytes;
+      onRow?.(parsed, rowBytes);
       for (const index of [row.CreateIndex, row.ModifyIndex])
         if (Number.isSafeInteger(index)) highestIndex = Math.max(highestIndex, index ?? 0);
       if (table === "allocations") allocations++;
@@ -64,8 +73,8 @@ export async function summarize(
     if (heapBytes > budgetBytes || retainedBytes > budgetBytes * WORKING_SHARE)
       throw archiveErrors.heapTooSmall({ budgetMiB: Math.round(budgetBytes / 2 ** 20) });
     await yieldToEventLoop();
-  }
-  return { heapBytes, allocations, highestIndex, meta, rootKeys, variableCounts, otherKeysInUse };
+  });
+  return { indexes, heapBytes, allocations, highestIndex, meta, rootKeys, variableCounts, otherKeysInUse };
 }
 
 /** How many needed root keys stay sealed, and how many variables are therefore unreadable. */

@@ -1,4 +1,4 @@
-import { PART_BYTES } from "./restored-rows.js";
+import { PART_BYTES } from "./saved-parts.js";
 
 const NEWLINE = 10;
 

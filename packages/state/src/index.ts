@@ -28,6 +28,8 @@ export type { PlanPayload } from "./commands/allocations/plans.js";
 export { checkWorkIDs, queuesOf, waitsForResult, type WorkSettlement } from "./commands/controller/work-items.js";
 export { namespaceOfEngine, namespaceOfInstance, queueState } from "./rules/controller/engines.js";
 export { errors as stateErrors } from "./errors.js";
+export { SUMMARY_BATCHES_LOG_VERSION } from "./commands/cluster.js";
+export { packAllocations, PACKED_ALLOCATIONS_LOG_VERSION } from "./schema/packed-allocations.js";
 export { mayHaveTaskField } from "./schema/compact-allocation.js";
 export type { RangeOptions, ReadView } from "./schema/read-view.js";
 export type { RowWrite } from "./persistence/row-store.js";
@@ -69,7 +71,7 @@ export {
 export { SNAPSHOT_CHUNK_BYTES } from "./persistence/snapshot.js";
 export { type AppliedEntry, StateStore } from "./store/state-store.js";
 export { type IndexOf, type RowOf, type TableName, tableNames, tables } from "./schema/tables.js";
-export { checkSnapshot, snapshotRows } from "./persistence/replacement.js";
+export { checkRows, type SnapshotIndexes, type SnapshotRow, snapshotRows } from "./persistence/replacement.js";
 export { formatTimestamp } from "./timestamp.js";
 export { tracked } from "./store/tracked-view.js";
 export type { Change } from "./transaction.js";

@@ -1,8 +1,10 @@
 import { InvariantError } from "@steppe/shared";
+import type { QuotaAmounts } from "@steppe/structs";
 import type { RangeOptions } from "./collections/ordered-map.js";
 import type { Correction } from "./corrections.js";
 import { DerivedChanges, hooks } from "./rules/derived.js";
 import type { JobTally } from "./rules/jobs/job-tally.js";
+import type { Allocation } from "./schema/rows.js";
 import type { AnyRow, TableSet } from "./schema/table-data.js";
 import type { IndexOf, RowOf, TableName } from "./schema/tables.js";
 import type { Txn } from "./txn.js";
@@ -64,6 +66,10 @@ export class Transaction implements Txn {
     return undefined;
   }
 
+  allocatedIn(namespace: string): QuotaAmounts {
+    return this.jobTally.usage.of(namespace, () => this.live.scan("allocations"));
+  }
+
   count(table: TableName): number {
     return this.live.count(table);
   }
@@ -106,18 +112,23 @@ export class Transaction implements Txn {
   /** Undoes all writes of the entry. */
   rollback(): void {
     for (const [table, byKey] of this.changes) {
-      const data = this.live.tables[table];
       for (const { key, before, after } of byKey.values()) {
         // In two steps: a row that was deleted and put again is another row, with other values even in fixed indexes.
-        data.replace(key, after, undefined);
-        data.replace(key, undefined, before);
+        this.replace(table, key, after, undefined);
+        this.replace(table, key, undefined, before);
       }
-      data.settle(undefined);
+      this.live.tables[table].settle(undefined);
     }
   }
 
-  private write(table: TableName, key: string, before: AnyRow | undefined, after: AnyRow | undefined): void {
+  private replace(table: TableName, key: string, before: AnyRow | undefined, after: AnyRow | undefined): void {
     this.live.tables[table].replace(key, before, after);
+    if (table === "allocations")
+      this.jobTally.usage.replace(before as Allocation | undefined, after as Allocation | undefined);
+  }
+
+  private write(table: TableName, key: string, before: AnyRow | undefined, after: AnyRow | undefined): void {
+    this.replace(table, key, before, after);
     let byKey = this.changes.get(table);
     if (!byKey) this.changes.set(table, (byKey = new Map<string, MutableChange>()));
     const change = byKey.get(key);

@@ -1,3 +1,4 @@
+import type { QuotaAmounts } from "@steppe/structs";
 import type { RangeOptions } from "./collections/ordered-map.js";
 import type { Correction } from "./corrections.js";
 import type { IndexOf, RowOf, TableName } from "./schema/tables.js";
@@ -10,10 +11,12 @@ export interface Txn {
   uses(correction: Correction): boolean;
   get<T extends TableName>(table: T, key: string): RowOf<T> | undefined;
   byIndex<T extends TableName>(table: T, index: IndexOf<T>, value: string): RowOf<T>[];
-  /** The rows in key order, as an array: safe to walk while writing. */
-  list<T extends TableName>(table: T, options?: RangeOptions): RowOf<T>[];
+  /** The rows in key order, as an array: safe to walk while writing. Allocations are too many for one step. */
+  list<T extends Exclude<TableName, "allocations">>(table: T, options?: RangeOptions): RowOf<T>[];
   /** The first row of an index whose value has this prefix, without scanning the rest. */
   first<T extends TableName>(table: T, index: IndexOf<T>, prefix: string): RowOf<T> | undefined;
+  /** The resources of a namespace's live allocations. */
+  allocatedIn(namespace: string): QuotaAmounts;
   count(table: TableName): number;
   /**
    * Writes a row and takes ownership of it. The row is frozen, and with `setsRowIndexes` its CreateIndex and

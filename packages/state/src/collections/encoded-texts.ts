@@ -34,7 +34,7 @@ export function encodeTexts(texts: readonly string[]): EncodedTexts {
 }
 
 /** Templates that differ, for example in the name of a task, still share the parts that are equal. */
-function sharedTemplate(constants: Template): Template {
+export function sharedTemplate(constants: Template): Template {
   // JSON text has no tab either, so different templates have different keys.
   const keys = constants.map((parts) => parts.join("\t"));
   return templates.shared(keys.join(BETWEEN_TEXTS), () =>

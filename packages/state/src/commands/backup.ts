@@ -1,6 +1,8 @@
 import { APPROVED_VERSIONS_LOG_VERSION, JOB_HISTORY_LOG_VERSION } from "@steppe/structs";
+import type { Template } from "../collections/encoded-texts.js";
 import { errors } from "../errors.js";
 import type { StagedSnapshot } from "../persistence/replacement.js";
+import { PACKED_ALLOCATIONS_LOG_VERSION } from "../schema/packed-allocations.js";
 import type { ReadView } from "../schema/read-view.js";
 import { type RestorePart, restorePartKey } from "../schema/rows.js";
 import type { TableName } from "../schema/tables.js";
@@ -19,6 +21,8 @@ export interface RestoreStageRowsPayload extends PartPayload {
   table: TableName;
   /** The rows exactly as they will be stored. */
   rows: readonly object[];
+  /** Set if the rows are those of `packAllocations`. */
+  templates?: readonly Template[];
 }
 
 /**
@@ -28,15 +32,22 @@ export interface RestoreStageRowsPayload extends PartPayload {
 export const restoreStageRows = command<RestoreStageRowsPayload, { index: number }>({
   since: 4,
   bulk: true,
-  needs: ({ table }) => {
+  needs: ({ table, templates }) => {
+    if (templates) return { name: "packed allocations", since: PACKED_ALLOCATIONS_LOG_VERSION };
     if (table === "approvedVersions")
       return { name: "a snapshot with the approved versions of jobs", since: APPROVED_VERSIONS_LOG_VERSION };
     return JOB_HISTORY_TABLES.includes(table)
       ? { name: "a snapshot with the history of jobs", since: JOB_HISTORY_LOG_VERSION }
       : undefined;
   },
-  apply: (txn, { restoreID, number, table, rows }) =>
-    putPart(txn, { RestoreID: restoreID, Number: number, Table: table, Rows: rows }),
+  apply: (txn, { restoreID, number, table, rows, templates }) =>
+    putPart(txn, {
+      RestoreID: restoreID,
+      Number: number,
+      Table: table,
+      Rows: rows,
+      ...(templates && { Templates: templates }),
+    }),
 });
 
 export interface RestoreCommitPayload extends RestoreSnapshotPayload {

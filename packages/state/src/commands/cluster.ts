@@ -20,10 +20,17 @@ export const schedulerConfigSet = command<SchedulerConfigSetPayload, { index: nu
   },
 });
 
-/** Recounts every job's summary from its allocations. Queued is preserved: only the scheduler knows it. */
-export const reconcileSummaries = command<Record<string, never>, { index: number }>({
-  apply: (txn) => {
-    for (const job of txn.list("jobs")) reconcileSummary(txn, job);
+export const SUMMARY_BATCHES_LOG_VERSION = 8;
+
+/**
+ * Recounts the summaries of these jobs, or else of all, from their allocations. Queued is preserved: only the scheduler
+ * knows it.
+ */
+export const reconcileSummaries = command<{ keys?: string[] }, { index: number }>({
+  fieldsSince: { keys: SUMMARY_BATCHES_LOG_VERSION },
+  apply: (txn, { keys }) => {
+    for (const job of keys?.flatMap((key) => txn.get("jobs", key) ?? []) ?? txn.list("jobs"))
+      reconcileSummary(txn, job);
     return { index: txn.index };
   },
 });

@@ -7,7 +7,7 @@ import type { AnyRow, TableSet } from "../schema/table-data.js";
 import { type TableName, tableNames } from "../schema/tables.js";
 import type { FreezeMode } from "../transaction.js";
 import { freshRowHash, rowHash } from "./content-hash.js";
-import { encodeText, TableLoader } from "./row-codec.js";
+import { encodeText, type LoadTarget, storedForm, TableLoader } from "./row-codec.js";
 import { SnapshotDecoder, SnapshotParser } from "./snapshot.js";
 
 /** The parts of a restore that was under way when the snapshot was taken. */
@@ -102,25 +102,24 @@ function allChangedAt(live: TableSet, appliedIndex: number, indexOffset: number)
   return numbers;
 }
 
+/** The indexes in a snapshot's header. */
+export type SnapshotIndexes = Pick<LoadTarget, "appliedIndex" | "tableIndexes">;
+
 /**
- * Builds the tables of a snapshot and discards them, to prove that servers can restore it. Resolves with what
- * `inspect` reads from them. Rejects with `snapshotInvalid` (400), or with the error of `chunks`.
+ * Builds tables of the rows from `snapshotRows`, in steps of bounded work, to prove that servers can restore
+ * them. The rows stay as they are. Throws `snapshotInvalid` (400).
  */
-export async function checkSnapshot<T = { index: number }>(
-  chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
-  yieldNow: () => Promise<void>,
-  inspect: (saved: ReadView) => T | Promise<T> = ({ index }) => ({ index }) as T,
-): Promise<T> {
-  const decoder = new SnapshotDecoder("none", NOT_RESTORED);
-  for await (const chunk of chunks) {
-    asInputError(() => decoder.add(chunk));
-    await yieldNow();
-  }
-  const steps = decoder.finish();
+export function* checkRows(
+  parts: Iterable<{ readonly table: TableName; readonly rows: readonly object[] }>,
+  { appliedIndex, tableIndexes }: SnapshotIndexes,
+): Generator<void, ReadView> {
+  const loader = new TableLoader("none");
+  for (const { table, rows } of parts) yield asInputError(() => rows.forEach((row) => loader.addStored(table, row)));
+  const steps = loader.finish({ appliedIndex, tableIndexes, keepsReferences: true });
   for (;;) {
     const step = asInputError(() => steps.next());
-    if (step.done) return await inspect(step.value);
-    await yieldNow();
+    if (step.done) return step.value;
+    yield;
   }
 }
 
@@ -132,21 +131,26 @@ export interface SnapshotRow {
   readonly textLength: number;
 }
 
-/** Yields the rows of a snapshot, one batch for each chunk, and retains none. Throws `snapshotInvalid` (400). */
-export async function* snapshotRows(
+/**
+ * Passes on the rows that a restore takes from a snapshot, in their stored form and in one batch for each chunk.
+ * Rejects with `snapshotInvalid` (400), or with the error of `chunks` or `onBatch`.
+ */
+export async function snapshotRows(
   chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
-): AsyncGenerator<SnapshotRow[]> {
+  onBatch: (rows: SnapshotRow[]) => Promise<void> | void,
+): Promise<SnapshotIndexes> {
   const batch: SnapshotRow[] = [];
   const parser = new SnapshotParser((table, text) => {
+    if (table === NOT_RESTORED) return;
     const row: unknown = JSON.parse(text);
     if (typeof row !== "object" || row === null) throw new Error(`A row of table ${table} is not an object.`);
-    batch.push({ table, row, textLength: text.length });
+    batch.push({ table, row: storedForm(table, row), textLength: text.length });
   });
   for await (const chunk of chunks) {
     asInputError(() => parser.add(chunk));
-    yield batch.splice(0);
+    await onBatch(batch.splice(0));
   }
-  asInputError(() => parser.finish());
+  return asInputError(() => parser.finish());
 }
 
 /** A fault in an uploaded file is the client's error, not a broken invariant of this server. */

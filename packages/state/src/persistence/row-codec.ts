@@ -2,7 +2,8 @@ import { must } from "@steppe/shared";
 import { jsonText } from "../collections/json-text.js";
 import { type Allocation, allocJobKey, type Job, jobKey, versionKey } from "../schema/rows.js";
 import { type AnyRow, type TableData, TableSet } from "../schema/table-data.js";
-import type { TableName } from "../schema/tables.js";
+import type { TableSpec } from "../schema/table-spec.js";
+import { type TableName, tables as tableSpecs } from "../schema/tables.js";
 import { freeze, type FreezeMode } from "../transaction.js";
 
 const encoder = new TextEncoder();
@@ -13,6 +14,10 @@ export function rowText(live: TableSet, table: TableName, row: AnyRow): string {
   return live.tables[table].spec.persisted?.text(row) ?? jsonText(row);
 }
 
+/** The row as its table keeps it in memory: itself, or a compact copy. */
+export const storedForm = (table: TableName, row: AnyRow): AnyRow =>
+  (tableSpecs[table] as unknown as TableSpec<AnyRow>).compact?.(row) ?? row;
+
 export const encodeText = (text: string): Uint8Array => encoder.encode(text);
 export const decodeText = (bytes: Uint8Array): string => decoder.decode(bytes);
 
@@ -22,6 +27,8 @@ export interface LoadTarget {
   readonly tableIndexes: Readonly<Record<string, number>>;
   /** Can modify each row before it is frozen, while an allocation's `Job` is still the stored reference. */
   readonly amend?: (table: TableName, row: AnyRow) => void;
+  /** An allocation's job must exist, but its `Job` stays the stored reference. */
+  readonly keepsReferences?: boolean;
 }
 
 /** Builds tables from rows in any order. `finish` links allocations to their jobs and freezes the rows. */
@@ -37,20 +44,27 @@ export class TableLoader {
 
   /** Adds a parsed row, which `finish` freezes. An allocation is copied, so the given one stays as it is. */
   addRow(table: TableName, given: AnyRow): void {
+    this.addStored(table, storedForm(table, given));
+  }
+
+  /** Adds a row that has its stored form already, without copying it. */
+  addStored(table: TableName, row: AnyRow): void {
     const data = this.tables.tables[table];
-    const row = data.spec.compact?.(given) ?? given;
     const key = data.spec.key(row);
     // A hand-edited snapshot may contain a row twice. The last one wins, in the indexes too.
     data.replace(key, data.get(key), row);
   }
 
   /** Links, freezes and stamps the rows in steps of bounded work, and returns the tables. */
-  *finish({ appliedIndex, tableIndexes, amend }: LoadTarget): Generator<void, TableSet> {
+  *finish({ appliedIndex, tableIndexes, amend, keepsReferences }: LoadTarget): Generator<void, TableSet> {
     let steps = 0;
     for (const [name, data] of Object.entries(this.tables.tables) as [TableName, TableData][]) {
       for (const [, row] of data.rows.entries()) {
         amend?.(name, row);
-        if (data.spec.name === "allocations") attachJob(this.tables, row as unknown as Allocation);
+        if (data.spec.name === "allocations") {
+          const job = referencedJob(this.tables, row as Allocation);
+          if (!keepsReferences) (row as Allocation).Job = job;
+        }
         freeze(row, this.freezeMode);
         if (++steps % 500 === 0) yield;
       }
@@ -83,9 +97,9 @@ export function jobOfVersion(
   return read.get("allocJobs", allocJobKey({ Namespace: namespace, ID: jobID, CreateIndex: wanted, Version: version }));
 }
 
-function attachJob(tables: TableSet, row: Allocation): void {
+function referencedJob(tables: TableSet, row: Allocation): Job {
   const { CreateIndex, Version } = row.Job;
-  row.Job = must(
+  return must(
     jobOfVersion(tables, row.Namespace, row.JobID, Version, CreateIndex),
     `Allocation ${row.ID} refers to version ${Version} of job ${row.JobID} (created at ${CreateIndex}), which is not stored.`,
   );

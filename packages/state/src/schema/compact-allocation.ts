@@ -1,4 +1,4 @@
-import { isRecord } from "@steppe/shared";
+import { isRecord, must } from "@steppe/shared";
 import type { TaskState } from "@steppe/structs";
 import {
   type EncodedTexts,
@@ -9,7 +9,7 @@ import {
 } from "../collections/encoded-texts.js";
 import { jsonText, objectText } from "../collections/json-text.js";
 import { sharedObject, sharedString } from "../collections/shared-values.js";
-import type { Allocation, RestorePart } from "./rows.js";
+import type { Allocation } from "./rows.js";
 
 // A server may hold millions of allocations, so each is few objects. The fields that scans and the scheduler read stay
 // ordinary properties, and share equal values. The others are getters that decode their value from one string.
@@ -36,7 +36,10 @@ const SHARED_OBJECTS = new Set<string>([
   "NetworkStatus",
 ] satisfies (keyof Allocation)[]);
 
-/** The encoded texts are these fields, and then each task's events, which most readers of a task's state skip. */
+/**
+ * The encoded texts are these fields, and then each task's events, which most readers of a task's state skip. The log
+ * entries of a restore contain them, so a change of their layout needs a new log version.
+ */
 const ENCODED_FIELDS: readonly string[] = [
   "DeploymentStatus",
   "TaskStates",
@@ -138,14 +141,31 @@ function encodeFields(fields: Fields): EncodedTexts {
 export function compactAllocation(allocation: Allocation, before?: Allocation): Allocation {
   const [fields, known] = [allocation, before] as unknown as [Fields, Fields?];
   const texts = encodedTextsOf(fields);
-  const row = new EncodedRow(texts ?? encodeFields(fields));
+  if (texts === undefined) return joinAllocation(fields, encodeFields(fields), known);
+  const row = new EncodedRow(texts);
   for (const name of Object.keys(fields)) {
-    const getter = GETTERS.get(name);
-    const isEncoded = getter !== undefined && (texts ? isEncodedField(fields, name) : isRecord(fields[name]));
-    // After many assignments with computed names, V8 would keep the properties in a hash table, which is larger.
-    Object.defineProperty(row, name, isEncoded ? getter : dataProperty(sharedValue(name, fields[name], known)));
+    const getter = isEncodedField(fields, name) ? GETTERS.get(name) : undefined;
+    Object.defineProperty(row, name, getter ?? dataProperty(fields[name]));
   }
   return row as unknown as Allocation;
+}
+
+/** The compact allocation with these fields. `texts` has the content of the encoded ones. */
+export function joinAllocation(fields: Fields, texts: EncodedTexts, known?: Fields): Allocation {
+  const row = new EncodedRow(texts);
+  for (const name of Object.keys(fields)) {
+    const value = fields[name];
+    const getter = isRecord(value) ? GETTERS.get(name) : undefined;
+    // After many assignments with computed names, V8 would keep the properties in a hash table, which is larger.
+    Object.defineProperty(row, name, getter ?? dataProperty(sharedValue(name, value, known)));
+  }
+  return row as unknown as Allocation;
+}
+
+/** The reverse of `joinAllocation`. An empty object keeps the place of each encoded field. */
+export function splitAllocation(row: object): EncodedTexts & { fields: Fields } {
+  const entries = Object.keys(row).map((name) => [name, isEncodedField(row, name) ? {} : (row as Fields)[name]]);
+  return { fields: Object.fromEntries(entries) as Fields, ...must(encodedTextsOf(row), "The allocation is compact.") };
 }
 
 const dataProperty = (value: unknown): PropertyDescriptor => ({
@@ -180,10 +200,4 @@ function taskStatesText(textAt: TextAt): string {
     if (!hasEvents(state)) return undefined;
     return objectText(state, (field) => (field === "Events" ? textAt(state[field] as number) : undefined));
   });
-}
-
-/** Staged rows are compacted too. Otherwise a restore would need more memory than the state that it replaces. */
-export function compactRestorePart(part: RestorePart): RestorePart {
-  if (!("Rows" in part) || part.Table !== "allocations") return part;
-  return { ...part, Rows: part.Rows.map((staged) => compactAllocation(staged as Allocation)) };
 }

@@ -1,4 +1,5 @@
 import type { CSIClaim, Job, JobRun, RememberedRun, WorkItem } from "@steppe/structs";
+import type { Template } from "../collections/encoded-texts.js";
 
 export type {
   Allocation,
@@ -51,9 +52,12 @@ export interface MetaRow {
   ModifyIndex: number;
 }
 
-/** A part of a snapshot that is about to be restored: rows of one table or, before log version 4, lines of text. */
+/**
+ * A part of a snapshot that is about to be restored: rows of one table or, before log version 4, lines of text. With
+ * `Templates`, the rows are packed allocations on the disk. In memory they are unpacked, and the list is empty.
+ */
 export type RestorePart = { RestoreID: string; Number: number } & (
-  { Table: string; Rows: readonly object[] } | { Lines: string }
+  { Table: string; Rows: readonly object[]; Templates?: readonly Template[] } | { Lines: string }
 );
 
 /** The key of a service's instance. The prefix up to the name, with its NUL, finds all instances. */

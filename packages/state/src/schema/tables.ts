@@ -54,10 +54,11 @@ import {
   type VolumeClaim,
   type Region,
 } from "@steppe/structs";
-import { allocationText, compactAllocation, compactRestorePart } from "./compact-allocation.js";
+import { allocationText, compactAllocation } from "./compact-allocation.js";
 import { controllerTables } from "./controller-tables.js";
 import { byImage, imageTables } from "./image-tables.js";
 import { multiregionTables } from "./multiregion-tables.js";
+import { compactRestorePart, restorePartText } from "./packed-allocations.js";
 import {
   type Allocation,
   allocJobKey,
@@ -471,7 +472,7 @@ export const tables = {
     "restoreParts",
     (row: RestorePart) => restorePartKey(row.RestoreID, row.Number),
     {},
-    { setsRowIndexes: false, compact: compactRestorePart },
+    { setsRowIndexes: false, compact: compactRestorePart, persisted: { value: (row) => row, text: restorePartText } },
   ),
   meta: table("meta", (row: MetaRow) => row.Key, {}),
 } as const;

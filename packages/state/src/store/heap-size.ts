@@ -25,12 +25,8 @@ type Fields = Record<string, unknown>;
 
 const specOf = (table: TableName): TableSpec<AnyRow> => tables[table] as unknown as TableSpec<AnyRow>;
 
-/** The approximate heap of a row of a snapshot once it is stored, with its entries in the table's indexes. */
+/** The approximate heap of a row in its stored form, with its entries in the table's indexes. */
 export function rowHeapBytes(table: TableName, row: object): number {
-  return storedRowBytes(table, specOf(table).compact?.(row) ?? row);
-}
-
-function storedRowBytes(table: TableName, row: object): number {
   const entries = Object.values(specOf(table).indexes).map(({ grouped }) => (grouped ? WORD_BYTES : TREE_ENTRY_BYTES));
   return entries.reduce<number>((sum, bytes) => sum + bytes, TREE_ENTRY_BYTES) + rowBytes(row);
 }
@@ -78,7 +74,7 @@ export function* stateHeapBytes(view: ReadView, samplesMax = Infinity): Generato
     for (const row of view.scan(table) as Iterable<AnyRow>) {
       if (position++ % stride !== 0) continue;
       samples++;
-      bytes += storedRowBytes(table, row);
+      bytes += rowHeapBytes(table, row);
       yield;
     }
     total += (bytes * count) / samples;

@@ -1,9 +1,14 @@
 import { expect, test } from "@jest/globals";
-import { checkSnapshot, encodeCommand, stateErrors } from "../../src/index.js";
+import {
+  checkRows,
+  encodeCommand,
+  packAllocations,
+  type SnapshotRow,
+  snapshotRows,
+  stateErrors,
+} from "../../src/index.js";
 import { allocation, evaluation, job, plan, TestStore, uuid } from "../fixtures.js";
 import { MemoryRowStore } from "../memory-row-store.js";
-
-const now = () => Promise.resolve();
 
 function filled(options: ConstructorParameters<typeof TestStore>[0] = {}): TestStore {
   const store = new TestStore(options);
@@ -124,8 +129,16 @@ test("a restore whose parts are not all there is refused, and changes nothing", 
 test("only what can be restored passes the check", async () => {
   const store = filled();
   const text = await saved(store);
-  const chunk = (content: string) => [Buffer.from(content)];
-  await expect(checkSnapshot(chunk(text), now)).resolves.toEqual({ index: 3 });
+  const check = async (content: string): Promise<{ index: number }> => {
+    const rows: SnapshotRow[] = [];
+    const indexes = await snapshotRows([Buffer.from(content)], (batch) => void rows.push(...batch));
+    const steps = checkRows(
+      rows.map(({ table, row }) => ({ table, rows: [row] })),
+      indexes,
+    );
+    for (let step = steps.next(); ; step = steps.next()) if (step.done) return { index: step.value.index };
+  };
+  await expect(check(text)).resolves.toEqual({ index: 3 });
   const lines = text.split("\n");
   for (const wrong of [
     "",
@@ -135,7 +148,36 @@ test("only what can be restored passes the check", async () => {
     text.replace("steppe-state", "other"),
     text.replace('{"', '{"x'),
   ])
-    await expect(checkSnapshot(chunk(wrong), now)).rejects.toMatchObject({ code: "snapshotInvalid", status: 400 });
+    await expect(check(wrong)).rejects.toMatchObject({ code: "snapshotInvalid", status: 400 });
+});
+
+test("packed allocations are restored unchanged, also by a server that restarts or copies the state meanwhile", async () => {
+  const source = filled();
+  const TaskStates = { t: { State: "running", Events: [{ Time: 12_345, Message: 'a "b",\n\t1.5' }] } };
+  const allocs = [{ ID: uuid(1, "a"), ClientStatus: "running", ClientDescription: "", TaskStates }];
+  source.run("allocClientUpdate", { allocs, evaluations: [], nowNs: 1 } as never);
+  const all: SnapshotRow[] = [];
+  await snapshotRows(source.snapshotChunks(), (batch) => void all.push(...batch));
+  const rowsOf = (name: string) => all.filter(({ table }) => table === name).map(({ row }) => row);
+  const rowStore = new MemoryRowStore();
+  const [leader, restarted, copy] = [new TestStore({ rowStore }), new TestStore({ rowStore }), new TestStore()];
+  leader.run("restoreStageRows", { restoreID: "r", number: 0, table: "jobs", rows: rowsOf("jobs") });
+  leader.run("restoreStageRows", {
+    restoreID: "r",
+    number: 1,
+    table: "allocations",
+    ...packAllocations(rowsOf("allocations")),
+  });
+  await leader.flush();
+  await restarted.load();
+  await copy.restore(leader.snapshotChunks());
+  expect([restarted.hash(), copy.hash()]).toEqual([leader.hash(), leader.hash()]);
+  const textOf = (store: TestStore) =>
+    JSON.stringify([...store.scan("allocations")].map((row) => ({ ...row, Job: row.Job.ID })));
+  for (const store of [leader, restarted, copy]) {
+    store.run("restoreCommit", { restoreID: "r", parts: 2, index: 100 });
+    expect(textOf(store)).toBe(textOf(source));
+  }
 });
 
 test("metaSet checks an index if asked", () => {

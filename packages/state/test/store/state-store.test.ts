@@ -14,6 +14,7 @@ import {
   tables,
   tracked,
 } from "../../src/index.js";
+import { TableSet } from "../../src/schema/table-data.js";
 import { allocation, deployment, evaluation, groups, job, node, plan, TestStore, uuid } from "../fixtures.js";
 import { MemoryRowStore } from "../memory-row-store.js";
 
@@ -121,6 +122,49 @@ function entryOf(s: Step, index: number): AppliedEntry {
 
 const history = (kinds = Object.keys(builders)): fc.Arbitrary<Step[]> =>
   fc.array(step(kinds), { minLength: 5, maxLength: 60 });
+
+test("no command reads the allocations of jobs and nodes that it does not name", () => {
+  const store = new TestStore();
+  const AllocatedResources = { Tasks: {}, Shared: { Ports: [{}] } } as never;
+  const other = { JobID: "other", NodeID: uuid(9, "d"), EvalID: uuid(1, "f"), AllocatedResources };
+  store.run("jobRegister", { job: job({ ID: "other" }), evaluation: null });
+  store.run("planApply", plan({ allocsPlaced: [1, 2, 3].map((n) => allocation({ ...other, ID: uuid(n, "f") })) }));
+  const commands = [
+    ["quotaUpsert", { quotas: [{ Name: "q", Limits: [] }] }],
+    ["namespaceUpsert", { namespaces: ["default", "empty"].map((Name) => ({ Name, Quota: "q" })) }],
+    ["quotaUpsert", { quotas: [{ Name: "q", Limits: [{ RegionLimit: { Ports: 9 } }] }] }],
+    ["namespaceDelete", { names: ["empty"] }],
+    ["namespaceUpsert", { namespaces: [{ Name: "default", Quota: "" }] }],
+    ["quotaDelete", { names: ["q"] }],
+    ["rootKeyUpsert", { key: { KeyID: "k", State: "inactive" } }],
+    ["rootKeyDelete", { keyIDs: ["k"], force: false }],
+    ["reconcileSummaries", { keys: [jobKey("default", jobID(0))] }],
+  ] as const;
+  const { scan, scanIndex, byIndex } = TableSet.prototype;
+  let rowsRead = 0;
+  for (const [name, read] of Object.entries({ scan, scanIndex, byIndex }))
+    TableSet.prototype[name] = function (table, ...rest) {
+      const rows = [...read.call(this, table, ...rest)];
+      if (table === "allocations") rowsRead += rows.filter(({ JobID }) => JobID === "other").length;
+      return rows;
+    };
+  try {
+    for (const [name, payload] of commands) {
+      store.run(name, payload as never);
+      expect([name, rowsRead]).toEqual([name, 0]);
+    }
+    for (const each of fc.sample(step(Object.keys(builders).filter((kind) => kind !== "reconcile")), 400)) {
+      store.apply([entryOf(each, store.appliedIndex + 1)]);
+      expect([each.kind, rowsRead]).toEqual([each.kind, 0]);
+    }
+    // Beside an older server, a recount is still one entry.
+    const data = encodeCommand("reconcileSummaries", { keys: [] }, 7);
+    store.apply([{ index: store.appliedIndex + 1, term: 1, data }]);
+    expect(rowsRead).toBe(3);
+  } finally {
+    Object.assign(TableSet.prototype, { scan, scanIndex, byIndex });
+  }
+});
 
 describe("replay", () => {
   test("from a flush and from a snapshot at any point gives the same state", async () => {

@@ -1,7 +1,11 @@
 import { EventLoopSlices } from "@steppe/shared";
-import { regionsOf } from "@steppe/peers";
+import { regionsOf, requiredLogVersion } from "@steppe/peers";
+import { jobKey, type ReadView, SUMMARY_BATCHES_LOG_VERSION } from "@steppe/state";
 
 import type { Handlers } from "../nomad-context.js";
+
+/** One log entry recounts about so many jobs and allocations. */
+const RECOUNTED_ROWS = 1000;
 
 /** The cluster's leader, peers and regions, and maintenance operations. */
 export const clusterHandlers = {
@@ -26,7 +30,25 @@ export const clusterHandlers = {
   },
 
   reconcileSummaries: async (context) => {
-    await context.propose("reconcileSummaries", {});
+    if (requiredLogVersion(context.state) < SUMMARY_BATCHES_LOG_VERSION)
+      await context.propose("reconcileSummaries", {});
+    else
+      for (const keys of jobBatches(context.state.snapshotView()))
+        await context.propose("reconcileSummaries", { keys });
     return {};
   },
 } satisfies Partial<Handlers>;
+
+function* jobBatches(view: ReadView): Generator<string[]> {
+  const keys: string[] = [];
+  let rows = 0;
+  for (const { Namespace, ID } of view.scan("jobs")) {
+    const key = jobKey(Namespace, ID);
+    keys.push(key);
+    rows += 1 + view.byIndex("allocations", "byJob", key).length;
+    if (rows < RECOUNTED_ROWS) continue;
+    yield keys.splice(0);
+    rows = 0;
+  }
+  yield keys;
+}

@@ -6,7 +6,7 @@ import { Readable } from "node:stream";
 
 import { describe, expect, test } from "@jest/globals";
 import { AbandonedRestores, LoopRunner } from "@steppe/leader";
-import { clusterOf, exportKey, makePropose, originOf } from "@steppe/peers";
+import { clusterOf, exportKey, LOG_VERSIONS_KEY, makePropose, originOf } from "@steppe/peers";
 import { tableNames } from "@steppe/state";
 import { isDrillCopy, restoreOpenArchive, SnapshotSchedule } from "@steppe/backup";
 
@@ -157,6 +157,23 @@ describe("a restore", () => {
       expect(next.state.get("jobs", "default\0new")).toMatchObject({ CreateIndex: seen + 1, JobModifyIndex: seen + 1 });
       seen = next.state.index;
     }
+  });
+
+  test.each([
+    [7, false],
+    [8, true],
+  ])("parses the archive once, and with log version %i packs allocations: %s", async (version, isPacked) => {
+    const { raw } = await (await clusterWithJob()).get(SNAPSHOT);
+    const server = emptyCluster("b");
+    server.apply("metaSet", { key: LOG_VERSIONS_KEY, value: { self: version } });
+    const { parse } = JSON;
+    const texts: string[] = [];
+    JSON.parse = (text: string): unknown => (texts.push(text), parse(text));
+    const { status } = await server.ask("PUT", SNAPSHOT, raw).finally(() => (JSON.parse = parse));
+    expect([status, server.state.count("allocations")]).toEqual([200, 1]);
+    const parsed = texts.filter((text) => text.includes(`"ID":"${uuid("c")}"`));
+    // The line of the archive, and the entry of the log.
+    expect(parsed.map((text) => text.includes('"templates"'))).toEqual([false, isPacked]);
   });
 
   test("is refused if any server lacks the heap", async () => {

@@ -1,6 +1,7 @@
 import { evalTerminal, terminalStatus } from "@steppe/structs";
 import { type Allocation, type Evaluation, jobKey } from "../../schema/rows.js";
 import type { TableSet } from "../../schema/table-data.js";
+import { UsageTally } from "../namespaces/usage-tally.js";
 import type { JobCounts } from "./job-delta.js";
 
 /** 1 for an allocation that is not terminal, else 0. */
@@ -12,6 +13,8 @@ export const liveEval = (row: Evaluation | undefined): number => (row && !evalTe
  * the same in a job of 1 and of 10,000. They are never stored, but recounted after a restart or a restore.
  */
 export class JobTally {
+  /** It is recounted in the same pass, but follows each write at once. */
+  readonly usage = new UsageTally();
   private readonly counts = new Map<string, JobCounts>();
 
   get(key: string): Readonly<JobCounts> {
@@ -32,6 +35,7 @@ export class JobTally {
     let steps = 0;
     for (const row of live.scan("allocations")) {
       const counts = { allocs: 1, liveAllocs: liveAlloc(row), evals: 0, liveEvals: 0 };
+      tally.usage.replace(undefined, row);
       tally.addTo(jobKey(row.Namespace, row.JobID), counts);
       if (++steps % 1000 === 0) yield;
     }

@@ -47,7 +47,7 @@ export function variableUsage(
   recordChange(deltas, (after ?? before)?.Namespace ?? "", txn, amounts(before), amounts(after));
 }
 
-/** Moves a namespace's usage to its new quota. This scans all allocations. */
+/** Moves a namespace's usage to its new quota. */
 export function namespaceUsage(
   deltas: QuotaDeltas,
   before: Namespace | undefined,
@@ -63,11 +63,7 @@ export function namespaceUsage(
 }
 
 function namespaceAmounts(txn: Txn, namespace: string): QuotaAmounts {
-  let total = noAmounts();
-  for (const alloc of txn.list("allocations")) {
-    const amounts = alloc.Namespace === namespace ? amountsOf(alloc) : undefined;
-    if (amounts) total = addAmounts(total, amounts);
-  }
+  const total = txn.allocatedIn(namespace);
   for (const row of txn.list("variables", { prefix: `${namespace}\0` })) total.VariableBytes += variableBytes(row);
   return total;
 }
@@ -114,8 +110,7 @@ export function setPortCounting(txn: Txn, quota: string, isCounted: boolean): vo
 
 function countPorts(txn: Txn, quota: string): number {
   let ports = 0;
-  for (const alloc of txn.list("allocations"))
-    if (txn.get("namespaces", alloc.Namespace)?.Quota === quota) ports += amountsOf(alloc)?.Ports ?? 0;
+  for (const { Name, Quota } of txn.list("namespaces")) if (Quota === quota) ports += txn.allocatedIn(Name).Ports ?? 0;
   return ports;
 }
 
