@@ -1,11 +1,13 @@
 import { createHash } from "node:crypto";
-import { access, constants, mkdir, readdir, readFile, rmdir, writeFile } from "node:fs/promises";
+import { accessSync, existsSync } from "node:fs";
+import { constants, mkdir, readdir, readFile, rmdir, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
 import { type Clock, errorMessage, Mutex, sleep, systemClock } from "@steppe/shared";
 
 import { type CgroupUsage, usageInV1, usageInV2 } from "./cgroup-usage.js";
 import { errors } from "./errors.js";
+import { readKernelFile, setKernelFile } from "./kernel-file.js";
 import { limitProcesses } from "./process-limits.js";
 
 export const ROOT = "/sys/fs/cgroup";
@@ -64,7 +66,7 @@ export async function findCgroupTree(clock: Clock, root = ROOT): Promise<CgroupT
   if (unified !== undefined) {
     const missing = ["cpu", "memory"].filter((controller) => !unified.includes(controller));
     if (missing.length > 0) return `the kernel has no cgroup controllers ${missing.join(", ")}`;
-    if (!(await isWritable(root))) return `${root} cannot be written`;
+    if (!isWritable(root)) return `${root} cannot be written`;
     try {
       await vacateContainerRoot(root);
       await writeFile(path.join(root, "cgroup.subtree_control"), "+cpu +memory");
@@ -74,7 +76,7 @@ export async function findCgroupTree(clock: Clock, root = ROOT): Promise<CgroupT
     return new CgroupV2Tree(root, clock);
   }
   for (const controller of ["memory", "cpu"])
-    if (!(await isWritable(path.join(root, controller)))) return `no cgroup hierarchy for ${controller} can be written`;
+    if (!isWritable(path.join(root, controller))) return `no cgroup hierarchy for ${controller} can be written`;
   const further: Controller[] = [];
   for (const controller of ["cpuacct", "cpuset"] as const)
     if (await canHoldTasks(root, controller)) further.push(controller);
@@ -86,15 +88,17 @@ export async function findCgroupTree(clock: Clock, root = ROOT): Promise<CgroupT
 
 /** Enables those of these v2 controllers for the cgroup's children that the cgroup has itself. */
 async function enableControllers(group: string, controllers: readonly string[]): Promise<void> {
+  const file = path.join(group, "cgroup.subtree_control");
+  const enabled = readKernelFile(file)?.split(/\s/) ?? [];
   for (const controller of controllers)
-    await writeFile(path.join(group, "cgroup.subtree_control"), `+${controller}`).catch(() => undefined);
+    if (!enabled.includes(controller)) await writeFile(file, `+${controller}`).catch(() => undefined);
 }
 
 /** Moves the processes of a v1 cgroup into cgroups of other hierarchies. One that has exited meanwhile is skipped. */
 async function copyMembers(from: string, groups: readonly string[]): Promise<void> {
   for (const group of groups) {
-    const members = new Set(await processesOf(group));
-    for (const pid of await processesOf(from))
+    const members = new Set(processesOf(group));
+    for (const pid of processesOf(from))
       if (!members.has(pid)) await writeFile(path.join(group, "cgroup.procs"), `${pid}`).catch(() => undefined);
   }
 }
@@ -102,7 +106,7 @@ async function copyMembers(from: string, groups: readonly string[]): Promise<voi
 /** Whether every task can join this v1 hierarchy. Another program's exclusive cpuset, for one, prevents that. */
 async function canHoldTasks(root: string, controller: Controller): Promise<boolean> {
   const hierarchy = path.join(root, controller);
-  if (!(await isWritable(hierarchy))) return false;
+  if (!isWritable(hierarchy)) return false;
   try {
     if (controller === "cpuset") await inheritCpuset(path.join(hierarchy, PARENT));
     return true;
@@ -126,7 +130,7 @@ async function vacateContainerRoot(root: string): Promise<void> {
   if (await isMachineRoot(root)) return;
   // A process can fork between the listing and its move, so list again.
   for (let round = 0; round < VACATE_ROUNDS; round++) {
-    const pids = await processesOf(root);
+    const pids = processesOf(root);
     if (pids.length === 0) return;
     await mkdir(path.join(root, LEAF), { recursive: true });
     // A process may have exited meanwhile. One that stays makes the caller's next step fail.
@@ -158,29 +162,29 @@ export async function findTrackingCgroup(
   { cpuShares }: TaskLimits,
   root = ROOT,
 ): Promise<TrackingCgroup | undefined> {
-  const isUnified = (await readFile(path.join(root, "cgroup.controllers")).catch(() => undefined)) !== undefined;
+  const isUnified = existsSync(path.join(root, "cgroup.controllers"));
   let base = isUnified ? root : path.join(root, "freezer");
-  if (!(await isWritable(base))) {
+  if (!isWritable(base)) {
     const memberships = await readFile("/proc/self/cgroup", "utf8").catch(() => "");
     base = path.join(base, (isUnified ? /^0::(.*)$/m : /^\d+:freezer:(.*)$/m).exec(memberships)?.[1] ?? "");
-    if (!(await isWritable(base))) return undefined;
+    if (!isWritable(base)) return undefined;
   }
   const directory = path.join(base, PARENT, name);
-  const groupIn = async (controller: string): Promise<string | undefined> => {
+  const groupIn = (controller: string): string | undefined => {
     if (isUnified) return directory;
-    return (await isWritable(path.join(root, controller))) ? path.join(root, controller, PARENT, name) : undefined;
+    return isWritable(path.join(root, controller)) ? path.join(root, controller, PARENT, name) : undefined;
   };
-  const [cpu, pids, blkio] = await Promise.all(["cpu", "pids", "blkio"].map(groupIn));
+  const [cpu, pids, blkio] = ["cpu", "pids", "blkio"].map(groupIn);
   const groups = [...new Set([directory, cpu, pids, blkio])].filter((group) => group !== undefined);
   const create = async (): Promise<void> => {
-    for (const group of groups) await mkdir(group, { recursive: true });
+    for (const group of groups) if (!existsSync(group)) await mkdir(group, { recursive: true });
     // A cgroup with processes of its own would become threaded, and no task could join its children.
     const canEnable = isUnified && base === root && (await isMachineRoot(root));
     if (canEnable) await enableControllers(root, ["cpu", "memory", "pids"]);
     if (isUnified) await enableControllers(path.dirname(directory), ["cpu", "memory", "pids"]);
     // The default weight would starve the isolated tasks.
     const [file, weight] = isUnified ? ["cpu.weight", weightOf(cpuShares)] : ["cpu.shares", Math.max(2, cpuShares)];
-    if (cpu) await writeFile(path.join(cpu, file), `${weight}`).catch(() => undefined);
+    if (cpu) await setKernelFile(path.join(cpu, file), weight);
     if (pids) await limitProcesses(pids, root);
   };
   return {
@@ -192,7 +196,7 @@ export async function findTrackingCgroup(
     oomKilled: () => hasOomKills(path.join(directory, "memory.events")),
     usage: async () => {
       // A task also runs if it could not join.
-      if ((await processesOf(directory)).length === 0) return { cpu: undefined, memory: undefined };
+      if (processesOf(directory).length === 0) return { cpu: undefined, memory: undefined };
       const { cpu, memory } = await usageInV2(directory);
       // Without a limit the cache can fill the machine, so the total says nothing about what the task needs.
       return { cpu, memory: memory && { ...memory, usageBytes: 0, maxUsageBytes: 0 } };
@@ -200,7 +204,7 @@ export async function findTrackingCgroup(
     remove: () => removeGroups(groups, systemClock),
     create,
     adopt: async () => {
-      if ((await processesOf(directory)).length === 0) return;
+      if (processesOf(directory).length === 0) return;
       await create().catch(() => undefined);
       await copyMembers(directory, groups.slice(1));
     },
@@ -220,19 +224,22 @@ export async function supervisorJoinFiles(task: Cgroup | undefined): Promise<str
 }
 
 /** The file lists a process of another PID namespace as 0. */
-async function processesOf(group: string): Promise<number[]> {
-  const text = await readFile(path.join(group, "cgroup.procs"), "utf8").catch(() => "");
+function processesOf(group: string): number[] {
+  const text = readKernelFile(path.join(group, "cgroup.procs")) ?? "";
   return text
     .split("\n")
     .map(Number)
     .filter((pid) => pid > 0);
 }
 
-const isWritable = (directory: string): Promise<boolean> =>
-  access(path.join(directory, "cgroup.procs"), constants.W_OK).then(
-    () => true,
-    () => false,
-  );
+function isWritable(directory: string): boolean {
+  try {
+    accessSync(path.join(directory, "cgroup.procs"), constants.W_OK);
+    return true;
+  } catch {
+    return false;
+  }
+}
 
 const megabytes = (count: number): string => String(count * 1024 * 1024);
 const hardMB = ({ memoryMB, memoryMaxMB }: TaskLimits): number => Math.max(memoryMB, memoryMaxMB);
@@ -422,7 +429,7 @@ async function removeGroups(groups: readonly string[], clock: Clock): Promise<vo
 }
 
 async function emptyGroup(group: string, clock: Clock): Promise<void> {
-  for (const pid of await processesOf(group)) {
+  for (const pid of processesOf(group)) {
     try {
       process.kill(pid, "SIGKILL");
     } catch {

@@ -1,5 +1,6 @@
 // How much of a file system is free, and how much of it directories and processes hold.
 import { execFile } from "node:child_process";
+import { type StatsFs, statfsSync } from "node:fs";
 import { readFile, realpath, statfs } from "node:fs/promises";
 
 import { mountAt, type MountEntry } from "./mount-table.js";
@@ -15,12 +16,24 @@ export interface DiskSpace {
   readonly available: number;
 }
 
+const EXT4_TYPE = 0xef53;
 const DU_TIMEOUT_MS = 5 * 60_000;
 /** A request to one of these file systems can block a thread for as long as its server is unreachable. */
 const REMOTE_TYPES = /^(nfs|cifs|smb|ceph|9p|lustre|fuse)/;
 
 export async function diskSpace(directory: string): Promise<Record<DiskUnit, DiskSpace>> {
-  const { bsize, blocks, bfree, bavail, files, ffree } = await statfs(directory);
+  return spaceOf(await statfs(directory));
+}
+
+/**
+ * Returns a synchronous `diskSpace` for a directory on ext4, which answers from counters in memory. The thread pool
+ * costs several times as much as that call. Other file systems can wait for a lock or for their disk.
+ */
+export async function instantDiskSpace(directory: string): Promise<(() => Record<DiskUnit, DiskSpace>) | undefined> {
+  return (await statfs(directory)).type === EXT4_TYPE ? () => spaceOf(statfsSync(directory)) : undefined;
+}
+
+function spaceOf({ bsize, blocks, bfree, bavail, files, ffree }: StatsFs): Record<DiskUnit, DiskSpace> {
   return {
     bytes: { total: blocks * bsize, used: (blocks - bfree) * bsize, available: bavail * bsize },
     inodes: { total: files, used: files - ffree, available: ffree },

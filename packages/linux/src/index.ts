@@ -16,6 +16,7 @@ export { type Compression, compressionOf, DECOMPRESSORS } from "./decompression.
 export {
   type DiskSpace,
   diskSpace,
+  instantDiskSpace,
   type DiskUnit,
   locateFile,
   machineWrittenBytes,
@@ -37,7 +38,15 @@ export { defaultRouteInterface, engineSubnets, isContainerBridge } from "./netwo
 export { measureOpenFiles, type WrittenFile } from "./open-files.js";
 export { chownTree, joinBytes, type TaskOwner } from "./ownership.js";
 export { containerParent, containerProcessLimit, ContainerProcessLimits } from "./process-limits.js";
-export { bootId, isAlive, parseProcessStat, type ProcessIdentity, readProcessStat } from "./process-stat.js";
+export {
+  bootId,
+  isAlive,
+  isAliveSync,
+  mayLeadSession,
+  parseProcessStat,
+  type ProcessIdentity,
+  readProcessStat,
+} from "./process-stat.js";
 export { listPids, ProcessTable, type ProcessUsage } from "./process-table.js";
 export { findPrograms, findLimitedProgram, findSetsid, isExecutable } from "./programs.js";
 export { quoted } from "./shell-words.js";

@@ -3,6 +3,8 @@ import * as path from "node:path";
 
 import { Mutex } from "@steppe/shared";
 
+import { readKernelFile, setKernelFile } from "./kernel-file.js";
+
 /**
  * The parts of the machine's processes and threads that tasks can have. No cgroup holds both processes and containers,
  * so the sum of `allTasks` and `allContainers` must leave a part for the agent and for logins. A container gets what
@@ -14,16 +16,16 @@ const PARENT_SHARE = 0.7;
 const ROOT = "/sys/fs/cgroup";
 
 /** The lowest of the kernel's two limits, and of that of the container in which this process runs. */
-async function processCapacity(root: string): Promise<number> {
+function processCapacity(root: string): number {
   const kernel = ["/proc/sys/kernel/pid_max", "/proc/sys/kernel/threads-max"];
   const files = [...kernel, path.join(root, "pids.max"), path.join(root, "pids/pids.max")];
-  const texts = await Promise.all(files.map((file) => readFile(file, "utf8").catch(() => "")));
+  const texts = files.map(readKernelFile);
   return Math.min(...texts.map((text) => (Number(text) > 0 ? Number(text) : Infinity)));
 }
 
 /** The default limit for the processes and threads of one container. Undefined if the machine's own is unknown. */
-export async function containerProcessLimit(): Promise<number | undefined> {
-  const capacity = await processCapacity(ROOT);
+export function containerProcessLimit(): number | undefined {
+  const capacity = processCapacity(ROOT);
   return capacity < Infinity ? Math.floor(capacity * SHARES.container) : undefined;
 }
 
@@ -32,9 +34,9 @@ export async function containerProcessLimit(): Promise<number | undefined> {
  * kernel lacks the controller, because the task can run without it.
  */
 export async function limitProcesses(group: string, root: string): Promise<void> {
-  const capacity = await processCapacity(root);
+  const capacity = processCapacity(root);
   const limit = (directory: string, share: number): Promise<void> =>
-    writeFile(path.join(directory, "pids.max"), String(Math.floor(capacity * share))).catch(() => undefined);
+    setKernelFile(path.join(directory, "pids.max"), Math.floor(capacity * share));
   await Promise.all([limit(path.dirname(group), SHARES.allTasks), limit(group, SHARES.task)]);
 }
 
@@ -77,7 +79,7 @@ export class ContainerProcessLimits {
       if (this.#parents.size === 0) return;
       const files = [...this.#parents].map((parent) => path.join(parent, "pids.max"));
       const limits = await Promise.all(files.map((file) => readFile(file, "utf8").catch(() => "")));
-      let left = (await processCapacity(this.#root)) * SHARES.allContainers;
+      let left = processCapacity(this.#root) * SHARES.allContainers;
       // An operator's higher limit must not leave another engine without processes.
       for (const limit of limits.map(Number).sort((a, b) => (b || 0) - (a || 0)))
         left -= Math.min(limit || 0, left * PARENT_SHARE);

@@ -1,4 +1,7 @@
+import { readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
+
+import { readKernelFile } from "./kernel-file.js";
 
 /** Identifies a process. The start time distinguishes it from a later process with the same PID. */
 export interface ProcessIdentity {
@@ -40,9 +43,24 @@ export function parseProcessStat(line: string):
 
 /** Whether this very process is still running. A zombie does not count. */
 export async function isAlive(identity: ProcessIdentity): Promise<boolean> {
-  const stat = await readProcessStat(identity.pid);
-  return stat !== undefined && stat.startTicks === identity.startTicks && stat.state !== "Z";
+  return isRunningAs(identity, await readProcessStat(identity.pid));
 }
+
+/** For a tenth of the cost. The read waits while the process loads a program, so this is not for a task's process. */
+export function isAliveSync(identity: ProcessIdentity): boolean {
+  try {
+    return isRunningAs(identity, parseProcessStat(readFileSync(`/proc/${identity.pid}/stat`, "utf8")));
+  } catch (error) {
+    if (hasExited(error)) return false;
+    throw error;
+  }
+}
+
+const isRunningAs = ({ startTicks }: ProcessIdentity, stat: ProcessStat | undefined): boolean =>
+  stat?.startTicks === startTicks && stat.state !== "Z";
+
+const hasExited = (error: unknown): boolean =>
+  ["ENOENT", "ESRCH"].includes((error as NodeJS.ErrnoException).code ?? "");
 
 export type ProcessStat = NonNullable<ReturnType<typeof parseProcessStat>>;
 
@@ -50,9 +68,14 @@ export async function readProcessStat(pid: number): Promise<ProcessStat | undefi
   try {
     return parseProcessStat(await readFile(`/proc/${pid}/stat`, "utf8"));
   } catch (error) {
-    if (["ENOENT", "ESRCH"].includes((error as NodeJS.ErrnoException).code ?? "")) return undefined;
+    if (hasExited(error)) return undefined;
     throw error;
   }
+}
+
+/** False only if the process is known not to lead a session. Unlike `stat` and `cmdline`, `status` never waits. */
+export function mayLeadSession(pid: number): boolean {
+  return Number(/^NSsid:\s+(\d+)/m.exec(readKernelFile(`/proc/${pid}/status`) ?? "")?.[1] ?? pid) === pid;
 }
 
 let currentBoot: Promise<string> | undefined;

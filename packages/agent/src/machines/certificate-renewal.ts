@@ -163,15 +163,17 @@ export class CertificateRenewal {
     const { signal } = this.#stop;
     const backoff = new Backoff({ minMs: 500, maxMs: 10_000, random });
     while (!signal.aborted) {
+      let wasNeeded = true;
       try {
-        if (isNeeded()) await step();
+        wasNeeded = isNeeded();
+        if (wasNeeded) await step();
       } catch (error) {
         if (signal.aborted) return;
         if (isRemoval(error)) return onRemoved();
         const reason = errorMessage(error);
         if (backoff.isNewReason(reason)) logger.warn(`tls: cannot renew the machine's credentials yet: ${reason}`);
       }
-      const isDone = !isNeeded();
+      const isDone = !wasNeeded || !isNeeded();
       if (isDone) backoff.reset();
       await pause(clock, isDone ? CHECK_INTERVAL_MS : backoff.nextMs(), signal);
     }

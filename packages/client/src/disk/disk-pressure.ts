@@ -1,8 +1,8 @@
 import * as path from "node:path";
 import { crc32 } from "node:zlib";
 
-import { diskSpace, type DiskUnit, locateFile, readMountTable } from "@steppe/linux";
-import { errorMessage, groupBy, inBackground, pause } from "@steppe/shared";
+import { diskSpace, type DiskUnit, instantDiskSpace, locateFile, readMountTable } from "@steppe/linux";
+import { BACKGROUND, errorMessage, groupBy, inBackground, type Timer } from "@steppe/shared";
 
 import { diskLimits, reserveBytes } from "../config/disk-limits.js";
 import { DiskRelief, type ReliefOptions } from "./disk-relief.js";
@@ -13,6 +13,8 @@ const UNITS: readonly DiskUnit[] = ["bytes", "inodes"];
 /** A task can take all free space with one call, however much that is. A check costs one `statfs`. */
 const INTERVAL_MS = 50;
 const SEARCH_INTERVAL_MS = 1000;
+/** Free space counts as unchanged while this share of it is left. */
+const UNCHANGED_SHARE = 0.99;
 
 export interface DiskPressureOptions extends ReliefOptions {
   /** The agent's data directory, which gets the reserve. */
@@ -35,7 +37,11 @@ export class DiskPressure {
   readonly #reliefs: DiskRelief[] = [];
   readonly #known = new Set<string>();
   readonly #checks = new Set<Promise<void>>();
-  #loop: Promise<void> | undefined;
+  /** For each watched file system, whether it is known to have so much room that its check can wait for a second. */
+  readonly #roomTests: (() => boolean)[] = [];
+  #timer: Timer | undefined;
+  #round: Promise<void> | undefined;
+  #searchAtMs = 0;
   #isSearching = false;
   #lowDirectory: string | undefined;
   #lastFailure = "";
@@ -52,32 +58,33 @@ export class DiskPressure {
     await this.#watch(dataDir, await DiskReserve.open(path.join(dataDir, "reserve"), reserveBytes(limits)));
     for (const relief of this.#reliefs) await relief.begin();
     this.#report();
-    this.#loop = this.#run().catch((error: unknown) => this.#warn(error));
+    if (this.#stop.signal.aborted) return;
+    this.#timer = this.#options.clock.every(INTERVAL_MS, () => this.#tick(), BACKGROUND);
+    this.#tick();
   }
 
   async stop(): Promise<void> {
     this.#stop.abort();
+    this.#timer?.clear();
     for (const relief of this.#reliefs) relief.stop();
-    await this.#loop;
+    await this.#round;
     for (const relief of this.#reliefs) relief.stop();
     await Promise.all(this.#checks);
   }
 
-  async #run(): Promise<void> {
-    const { clock } = this.#options;
-    const { signal } = this.#stop;
-    let searchAtMs = 0;
-    while (!signal.aborted) {
-      const isSearchDue = clock.monotonicMs() >= searchAtMs;
-      if (isSearchDue) {
-        searchAtMs = clock.monotonicMs() + SEARCH_INTERVAL_MS;
-        this.#findDirectories();
-      }
+  #tick(): void {
+    if (this.#round) return;
+    const nowMs = this.#options.clock.monotonicMs();
+    const isSearchDue = nowMs >= this.#searchAtMs;
+    if (isSearchDue) {
+      this.#searchAtMs = nowMs + SEARCH_INTERVAL_MS;
+      this.#findDirectories();
+    } else if (this.#roomTests.every((hasRoom) => hasRoom())) return;
+    const round = async (): Promise<void> => {
       await this.#check().catch((error: unknown) => this.#warn(error));
-      if (signal.aborted) return;
-      if (isSearchDue) this.#report();
-      await pause(clock, INTERVAL_MS, signal);
-    }
+      if (isSearchDue && !this.#stop.signal.aborted) this.#report();
+    };
+    inBackground((this.#round = round().finally(() => (this.#round = undefined))));
   }
 
   /** Does not wait for what the checks do, which can take seconds. */
@@ -115,6 +122,7 @@ export class DiskPressure {
     if (device === undefined) return;
     this.#known.add(directory);
     if (this.#reliefs.some(({ disk }) => disk.device === device)) return;
+    this.#roomTests.push(await roomTest(directory, this.#options.minFreeMB));
     for (const unit of UNITS) {
       // A device can have another number after a reboot.
       const file = path.join(this.#options.stateDirectory, `disk-${unit}-${crc32(directory).toString(16)}.json`);
@@ -139,4 +147,23 @@ export class DiskPressure {
     if (reason !== this.#lastFailure) this.#options.logger.warn("cannot watch the disk", { error: reason });
     this.#lastFailure = reason;
   }
+}
+
+/** The test passes while the file system is far from full, and has lost no noticeable space since it last failed. */
+async function roomTest(directory: string, minFreeMB: DiskPressureOptions["minFreeMB"]): Promise<() => boolean> {
+  const read = await instantDiskSpace(directory).catch(() => undefined);
+  if (read === undefined) return () => false;
+  let floor = { bytes: Infinity, inodes: Infinity };
+  return () => {
+    try {
+      const space = read();
+      if (space.bytes.available >= floor.bytes && space.inodes.available >= floor.inodes) return true;
+      const floorOf = (unit: DiskUnit): number =>
+        Math.max(space[unit].available * UNCHANGED_SHARE, 2 * diskLimits(unit, space[unit].total, minFreeMB).minFree);
+      floor = { bytes: floorOf("bytes"), inodes: floorOf("inodes") };
+    } catch {
+      // The check that follows reports the error.
+    }
+    return false;
+  };
 }

@@ -9,6 +9,7 @@ import { parseChecked, withChecksum } from "./checksum.js";
 
 /** The limit for all records together, as a share of the machine's memory. One takes about 8 KiB. */
 const SIZE_MAX = "10%";
+const READS_AT_ONCE = 64;
 
 /** One part of a task's record. Its value is plain JSON, and is replaced instead of changed. */
 export interface RecordPart<T> {
@@ -92,7 +93,7 @@ export class TaskRecords {
     const { directory, logger } = options;
     const records = new TaskRecords(options);
     await mkdir(directory, { recursive: true, mode: 0o700 });
-    for (const name of await readdir(directory)) {
+    const load = async (name: string): Promise<void> => {
       const file = path.join(directory, name);
       const isUnfinished = name.endsWith(".tmp");
       const found = isUnfinished
@@ -101,7 +102,9 @@ export class TaskRecords {
       if (!found && !isUnfinished) logger.warn("a task's record is damaged, and is worked out again", { file });
       if (found?.boot === (await bootId())) records.#files.set(name, found.parts);
       else await rm(file);
-    }
+    };
+    const names = await readdir(directory);
+    while (names.length > 0) await Promise.all(names.splice(0, READS_AT_ONCE).map(load));
     return records;
   }
 

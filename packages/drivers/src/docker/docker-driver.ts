@@ -243,7 +243,7 @@ export class DockerDriver implements Driver {
     const request = () => engine.json<{ CgroupDriver?: string }>({ path: "/info" }).catch(() => undefined);
     const driver = this.#cgroupDrivers.get(version) ?? (await request())?.CgroupDriver;
     if (driver !== undefined) this.#cgroupDrivers.set(version, driver);
-    return driver === "systemd" ? {} : { PidsLimit: await containerProcessLimit() };
+    return driver === "systemd" ? {} : { PidsLimit: containerProcessLimit() };
   }
 
   /** The gateway of the network `bridge`. Empty with Podman, which has no such network. */

@@ -1,8 +1,17 @@
 import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
-import { bootId, isAlive, listPids, type ProcessIdentity, ProcessTable, readProcessStat } from "@steppe/linux";
-import { type Clock, type Logger, sleep } from "@steppe/shared";
+import {
+  bootId,
+  isAlive,
+  isAliveSync,
+  listPids,
+  mayLeadSession,
+  type ProcessIdentity,
+  ProcessTable,
+  readProcessStat,
+} from "@steppe/linux";
+import { type Clock, type Logger, sleep, yieldToEventLoop } from "@steppe/shared";
 
 import { errors } from "../contract/errors.js";
 import { readSupervisor, START_TIMEOUT_MS, type SupervisorState } from "./supervisor.js";
@@ -34,7 +43,8 @@ async function scan(): Promise<RunningSupervisor[]> {
     if (supervisor?.session === pid) found.push({ directory, supervisor });
   };
   const pids = await listPids();
-  while (pids.length > 0) await Promise.all(pids.splice(0, READS_AT_ONCE).map(inspect));
+  while (pids.length > 0)
+    await Promise.all([yieldToEventLoop(), ...pids.splice(0, READS_AT_ONCE).filter(mayLeadSession).map(inspect)]);
   return found;
 }
 
@@ -60,7 +70,7 @@ export async function findSupervised(directory: string, clock: Clock, logger: Lo
 
 async function isConclusive({ attempted, supervisor, task, exitCode }: SupervisorState): Promise<boolean> {
   if (!task || exitCode !== undefined) return task !== undefined;
-  return attempted && supervisor !== undefined && (await isAlive(supervisor)) && (await isAlive(task));
+  return attempted && supervisor !== undefined && isAliveSync(supervisor) && (await isAlive(task));
 }
 
 /** Writes the files again. Returns false while the supervisor has no task: before its start, or after its exit. */

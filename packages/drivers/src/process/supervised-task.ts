@@ -1,6 +1,6 @@
 import * as os from "node:os";
 
-import { type Cgroup, isAlive, type ProcessIdentity } from "@steppe/linux";
+import { type Cgroup, isAlive, isAliveSync, type ProcessIdentity } from "@steppe/linux";
 import { BACKGROUND, type Clock, inBackground, type Logger, type Timer } from "@steppe/shared";
 
 import type {
@@ -63,7 +63,7 @@ export async function recoverSupervised(
     return undefined;
   }
   const watcher = new ExitWatcher(directory, clock, logger);
-  watcher.start(POLL_INTERVAL_MS);
+  watcher.start(POLL_INTERVAL_MS, hadExited ? undefined : found.supervisor);
   watcher.poll();
   const needsLogRotation = !(await hasPipes(directory));
   return new SupervisedHandle(found.task, watcher, options, { needsLogRotation, hadExited });
@@ -92,7 +92,8 @@ class ExitWatcher {
     this.exited = new Promise((resolve) => (this.#resolve = resolve));
   }
 
-  start(intervalMs: number): void {
+  start(intervalMs: number, supervisor?: ProcessIdentity): void {
+    this.#supervisor ??= supervisor;
     if (!this.#done) this.#timer = this.#clock.every(intervalMs, () => this.poll(), BACKGROUND);
   }
 
@@ -125,7 +126,7 @@ class ExitWatcher {
   }
 
   async #check(): Promise<void> {
-    if (this.#supervisor && (await isAlive(this.#supervisor))) return;
+    if (this.#supervisor && isAliveSync(this.#supervisor)) return;
     const found = await readSupervisor(this.#directory);
     const running = await isSupervising(found);
     this.#supervisor = found.attempted ? found.supervisor : undefined;

@@ -8,6 +8,7 @@ import {
   findPrograms,
   findLimitedProgram,
   isAlive,
+  isAliveSync,
   openDirectory,
   openLog,
   parseProcessStat,
@@ -216,8 +217,8 @@ export function hasPipes(directory: string): Promise<boolean> {
 /** Whether the supervisor or its task still runs. */
 export async function isSupervising(state: SupervisorState): Promise<boolean> {
   if (!state.attempted) return false;
-  for (const process of [state.supervisor, state.task]) if (process && (await isAlive(process))) return true;
-  return false;
+  if (state.supervisor && isAliveSync(state.supervisor)) return true;
+  return state.task !== undefined && (await isAlive(state.task));
 }
 
 function identity(line: string | undefined): ProcessIdentity | undefined {

@@ -21,8 +21,10 @@ export interface RaftTiming {
  * An election starts only after 1.5 to 3 seconds of silence, so that a busy leader is not replaced. With half a million
  * jobs and no spare core, V8's garbage collection has paused a leader for 1.35 s. A leader whose process has exited is
  * replaced as soon as its lease expires: see FastElection.
+ *
+ * Heartbeats are most of the work of an idle cluster. Two of them fit into the 200 ms for which a leader trusts a lease.
  */
-export const DEFAULT_TIMING: RaftTiming = { tickMs: 50, heartbeatTicks: 1, electionTicks: 30, leaseTicks: 6 };
+export const DEFAULT_TIMING: RaftTiming = { tickMs: 50, heartbeatTicks: 2, electionTicks: 30, leaseTicks: 6 };
 
 export interface RaftDriverOptions {
   /** The server's UUID; see `raftIdOf`. */

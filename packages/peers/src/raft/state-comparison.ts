@@ -13,6 +13,8 @@ const SLICE_MS = 2;
 const PAUSE_MS = 38;
 /** The leader waits this many times its computing time before the next round, so large states cost 1% of a core. */
 const REST_FACTOR = 100;
+/** A round writes to every disk, so a state that was equal and has had no entry since leaves out this many. */
+const IDLE_ROUNDS_SKIPPED = 2;
 const RESTART_CHECK_MS = 1000;
 const RESEND_MS = 2000;
 
@@ -70,6 +72,7 @@ export class StateComparison {
   #comparedIndex = 0;
   #computing = false;
   #restUntilMs = 0;
+  #skippedRounds = 0;
   #timers: Timer[] = [];
   /** The `followerRuns` at the start of the last round. */
   #comparedRuns: readonly string[] = [];
@@ -95,7 +98,7 @@ export class StateComparison {
     this.#timers = [clock.every(RESEND_MS, () => this.#sendToUnreached(), BACKGROUND)];
     if (intervalMs === 0) return;
     this.#timers.push(
-      clock.every(intervalMs, () => this.#startRound(), BACKGROUND),
+      clock.every(intervalMs, () => this.#startRoundUnlessIdle(), BACKGROUND),
       clock.every(RESTART_CHECK_MS, () => this.#startRoundAfterRestart(), BACKGROUND),
     );
   }
@@ -129,6 +132,14 @@ export class StateComparison {
     this.#computing = false;
     this.#own = undefined;
     this.#differing.clear();
+  }
+
+  #startRoundUnlessIdle(): void {
+    const isSettled = this.#differing.size === 0 && this.#unreached.size === 0;
+    const isIdle = isSettled && this.#own?.index === this.#options.state.appliedIndex;
+    if (isIdle && this.#skippedRounds++ < IDLE_ROUNDS_SKIPPED) return;
+    this.#skippedRounds = 0;
+    this.#startRound();
   }
 
   #startRoundAfterRestart(): void {

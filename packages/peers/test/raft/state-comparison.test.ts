@@ -56,6 +56,17 @@ test("equal states agree, whatever the order of a row's keys", async () => {
   expect(results()).toEqual([agreeing(2), agreeing(2), agreeing(2)]);
 });
 
+test("an idle cluster takes every third round, and the next one after a write", async () => {
+  const { write, round, results } = cluster();
+  const indexes = [];
+  for (let minute = 0; minute < 5; minute++) {
+    if (minute === 4) write(1, 1, 1);
+    await round();
+    indexes.push(results()[0].index);
+  }
+  expect(indexes).toEqual([1, 1, 1, 2, 4]);
+});
+
 test("only the server that the majority differs from has diverged, until its state is right again", async () => {
   const { servers, write, round, results } = cluster();
   write(1, 1, 2);
