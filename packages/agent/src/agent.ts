@@ -105,7 +105,7 @@ export async function startAgent(resolved: Configuration, options: AgentOptions)
       );
       if (configuration.server !== undefined) {
         server ??= await startServerWhenRoom(parts, client, options.onWaiting);
-        stops.push(keepLogHeadroom(parts));
+        stops.push(keepLogHeadroom(parts, server.context));
       }
     }
     return {

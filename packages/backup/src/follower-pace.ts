@@ -1,7 +1,7 @@
 import type { ServerContext } from "@steppe/server-context";
 import { sleep } from "@steppe/shared";
 
-/** How many parts a follower may lag behind. With 256 KiB each, the log keeps them through any compaction. */
+/** How many parts a follower may lag behind. With up to 512 KiB each, the log keeps them through any compaction. */
 export const LAG_PARTS_MAX = 128;
 const POLL_MS = 20;
 /** A follower that stores no entry for this long is not waited for, until it stores one again. */

@@ -45,7 +45,7 @@ import {
   withLiveKeys,
 } from "./restored-rows.js";
 import { restoredVolumeRows, volumeRowsOf } from "./restored-volumes.js";
-import { appendRow, PART_BYTES, type RowsPart, SavedParts } from "./saved-parts.js";
+import { ALLOCATION_PART_BYTES, appendRow, type RowsPart, SavedParts } from "./saved-parts.js";
 import { unsealRows, withUnsealedSecrets } from "./sealed-secrets.js";
 import { type SnapshotSummary, summarize, type Unreadable } from "./summary.js";
 import { wholeLines } from "./whole-lines.js";
@@ -350,7 +350,7 @@ async function proposeRows(
     (part) => part.textLength,
     ({ table, rows, textLength }, number) => {
       // Packing can lengthen a single large row, which has to fit into a frame.
-      const isPacked = canPack && table === "allocations" && textLength < 2 * PART_BYTES;
+      const isPacked = canPack && table === "allocations" && textLength < 2 * ALLOCATION_PART_BYTES;
       return context.propose("restoreStageRows", {
         restoreID,
         number,

@@ -2,6 +2,8 @@ import type { SnapshotRow, TableName } from "@steppe/state";
 
 /** The approximate size of one log entry of a restore. */
 export const PART_BYTES = 256 * 1024;
+/** Allocations take less than half of their text once they are packed. */
+export const ALLOCATION_PART_BYTES = 2 * PART_BYTES;
 
 /** The rows of one log entry. */
 export interface RowsPart {
@@ -13,8 +15,9 @@ export interface RowsPart {
 
 /** Adds the row to the last part, or to a new one. */
 export function appendRow(parts: RowsPart[], { table, row, textLength }: SnapshotRow): void {
+  const lengthMax = table === "allocations" ? ALLOCATION_PART_BYTES : PART_BYTES;
   let part = parts.at(-1);
-  if (part?.table !== table || part.textLength >= PART_BYTES) parts.push((part = { table, rows: [], textLength: 0 }));
+  if (part?.table !== table || part.textLength >= lengthMax) parts.push((part = { table, rows: [], textLength: 0 }));
   part.rows.push(row);
   part.textLength += textLength;
 }

@@ -44,7 +44,8 @@ export const systemClock: Clock = {
       let timer = systemClock.after(DELAY_MAX_MS, waitForRest, background);
       return { clear: () => timer.clear() };
     }
-    const handle = setTimeout(runGuarded, delayMs, fn);
+    // Node would drop the fraction, and a caller that waits for a deadline would have to wake up a second time.
+    const handle = setTimeout(runGuarded, Math.ceil(delayMs), fn);
     // In a browser a timer is a number, without `unref`.
     if (background) handle.unref?.();
     return { clear: () => clearTimeout(handle) };

@@ -16,7 +16,8 @@ const JOBS_AT_ONCE = 8;
 const DELIVERY_STEP = 2000;
 const DELIVERY_BACKLOG_MAX = 6000;
 const REQUEST_MAX_MS = 600_000;
-const CONNECTIONS_PER_NODE = 2;
+/** A node holds two, and a server keeps a fifth of its connections from nodes. */
+const CONNECTIONS_PER_NODE = 2.5;
 const LOG_END_CHARACTERS = 2000;
 
 /** The defaults, or the numbers that this environment variable lists in their order. */

@@ -11,6 +11,8 @@ export const name = "idle";
 export const onlyByName = true;
 
 const CONTAINERS = 10;
+/** The data is on ext4, as on a rented machine, and not on the overlay of a test machine. */
+const DISK_MB = 8192;
 const JOB = `job "site" {
   group "web" {
     count = ${CONTAINERS}
@@ -50,7 +52,7 @@ export async function run(context) {
   try {
     for (const release of buildsOf(context)) {
       context.say(`idle: starting the machines of ${release}`);
-      clusters.push(await ProductionCluster.start({ setup: "commands", release }));
+      clusters.push(await ProductionCluster.start({ setup: "commands", release, diskMB: DISK_MB }));
     }
     await Promise.all(clusters.map((cluster) => cluster.runJob(JOB)));
     for (const cluster of clusters) await until("the containers", () => runsAll(cluster), { intervalMs: 2000 });

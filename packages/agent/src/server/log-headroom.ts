@@ -3,6 +3,7 @@ import { readdir, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
+import type { ServerContext } from "@steppe/server-context";
 import { BACKGROUND, type Clock, inBackground, isDiskFull, type Timer } from "@steppe/shared";
 
 import type { AgentParts } from "../parts.js";
@@ -13,10 +14,15 @@ const HEADROOM_BYTES = 4 * 1024 * 1024;
 const CHECK_INTERVAL_MS = 1000;
 
 /** For a server beside a node agent. Without a reserve, no room would be made. Returns the function that stops it. */
-export function keepLogHeadroom(parts: AgentParts): () => Promise<void> {
+export function keepLogHeadroom(parts: AgentParts, { raft, state }: ServerContext): () => Promise<void> {
   const { directory, wireClock } = parts;
   if (!hasReserve(parts)) return () => Promise.resolve();
-  const headroom = new LogHeadroom([directory.subdirectory("raft"), directory.subdirectory("state")], wireClock);
+  const position = (): string => `${raft.term()} ${raft.keptEntries().last} ${state.durableIndex}`;
+  const headroom = new LogHeadroom(
+    [directory.subdirectory("raft"), directory.subdirectory("state")],
+    wireClock,
+    position,
+  );
   return () => headroom.stop();
 }
 
@@ -30,9 +36,13 @@ class LogHeadroom {
   /** For each database, its current file and the offset up to which blocks were requested. */
   readonly #allocated = new Map<string, { readonly name: string; readonly end: number }>();
   readonly #timer: Timer;
+  /** Changes with the writes to either database. */
+  readonly #position: () => string;
+  #checkedPosition = "";
   #round: Promise<unknown> | undefined;
 
-  constructor(directories: readonly string[], clock: Clock) {
+  constructor(directories: readonly string[], clock: Clock, position: () => string) {
+    this.#position = position;
     this.#directories = directories;
     this.#timer = clock.every(CHECK_INTERVAL_MS, () => this.#check(), BACKGROUND);
     this.#check();
@@ -44,9 +54,14 @@ class LogHeadroom {
   }
 
   #check(): void {
-    // LevelDB can delete a file at any time, and the disk may be full. The next round tries again.
-    this.#round ??= Promise.allSettled(this.#directories.map((directory) => this.#extend(directory))).finally(
-      () => (this.#round = undefined),
+    const position = this.#position();
+    if (position === this.#checkedPosition) return;
+    this.#round ??= Promise.allSettled(this.#directories.map((directory) => this.#extend(directory))).then(
+      (results) => {
+        // LevelDB can delete a file at any time, and the disk may be full. The next round tries again.
+        if (results.every(({ status }) => status === "fulfilled")) this.#checkedPosition = position;
+        this.#round = undefined;
+      },
     );
     inBackground(this.#round);
   }

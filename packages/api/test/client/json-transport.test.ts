@@ -20,15 +20,19 @@ afterEach(() => {
 });
 
 describe("json transport", () => {
-  test("closes an unused connection before the server does", async () => {
-    const address = await serve((_request, response) => response.end());
+  test("closes an unused connection before the server does, but none that waits for a response", async () => {
+    const address = await serve(
+      ({ url }, response) => void setTimeout(() => response.end(), url === "/slow" ? 1200 : 0),
+    );
+    // The client takes a second less than the server announces.
     server!.keepAliveTimeout = 2000;
     const closer = new Promise((resolve) =>
       server!.on("connection", (socket) =>
         socket.on("end", () => resolve("client")).on("close", () => resolve("server")),
       ),
     );
-    await createJsonTransport().request({ method: "GET", address, path: "/", timeoutMs: 5_000 });
+    const transport = createJsonTransport();
+    for (const path of ["/", "/slow"]) await transport.request({ method: "GET", address, path, timeoutMs: 30_000 });
     expect(await closer).toBe("client");
   });
 

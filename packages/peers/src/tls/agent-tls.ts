@@ -252,6 +252,10 @@ export class AgentTls implements OutboundTls {
 
   #verifyServer(socket: Socket, region: string | undefined): Error | undefined {
     if (!(socket instanceof TLSSocket)) return undefined;
+    // Every message of the gossip comes here, so the usual case does not read the certificate again.
+    const names = certifiedNames(socket);
+    if (region !== undefined && names.includes(serverName("server", region)) && !this.#isRevoked(names))
+      return undefined;
     return this.#wrongServer(socket.remoteAddress ?? "?", socket.getPeerCertificate(), region);
   }
 

@@ -145,7 +145,8 @@ export function compactAllocation(allocation: Allocation, before?: Allocation): 
   const row = new EncodedRow(texts);
   for (const name of Object.keys(fields)) {
     const getter = isEncodedField(fields, name) ? GETTERS.get(name) : undefined;
-    Object.defineProperty(row, name, getter ?? dataProperty(fields[name]));
+    if (getter) Object.defineProperty(row, name, getter);
+    else addField(row, name, fields[name]);
   }
   return row as unknown as Allocation;
 }
@@ -156,8 +157,8 @@ export function joinAllocation(fields: Fields, texts: EncodedTexts, known?: Fiel
   for (const name of Object.keys(fields)) {
     const value = fields[name];
     const getter = isRecord(value) ? GETTERS.get(name) : undefined;
-    // After many assignments with computed names, V8 would keep the properties in a hash table, which is larger.
-    Object.defineProperty(row, name, getter ?? dataProperty(sharedValue(name, value, known)));
+    if (getter) Object.defineProperty(row, name, getter);
+    else addField(row, name, sharedValue(name, value, known));
   }
   return row as unknown as Allocation;
 }
@@ -168,12 +169,37 @@ export function splitAllocation(row: object): EncodedTexts & { fields: Fields } 
   return { fields: Object.fromEntries(entries) as Fields, ...must(encodedTextsOf(row), "The allocation is compact.") };
 }
 
-const dataProperty = (value: unknown): PropertyDescriptor => ({
-  value,
-  enumerable: true,
-  writable: true,
-  configurable: true,
-});
+/**
+ * After many assignments with computed names, V8 would keep the properties in a hash table, which is larger.
+ * `defineProperty` avoids that, but takes several times as long, so the usual fields are assigned by their names.
+ */
+function addField(row: object, name: string, value: unknown): void {
+  const assign = ASSIGNMENTS.get(name);
+  if (assign) assign(row, value);
+  else Object.defineProperty(row, name, { value, enumerable: true, writable: true, configurable: true });
+}
+
+const ASSIGNMENTS = new Map<string, (row: Partial<Record<keyof Allocation, unknown>>, value: unknown) => unknown>([
+  ["ID", (row, value) => (row.ID = value)],
+  ["Namespace", (row, value) => (row.Namespace = value)],
+  ["EvalID", (row, value) => (row.EvalID = value)],
+  ["Name", (row, value) => (row.Name = value)],
+  ["NodeID", (row, value) => (row.NodeID = value)],
+  ["NodeName", (row, value) => (row.NodeName = value)],
+  ["JobID", (row, value) => (row.JobID = value)],
+  ["Job", (row, value) => (row.Job = value)],
+  ["TaskGroup", (row, value) => (row.TaskGroup = value)],
+  ["AllocatedResources", (row, value) => (row.AllocatedResources = value)],
+  ["DesiredStatus", (row, value) => (row.DesiredStatus = value)],
+  ["ClientStatus", (row, value) => (row.ClientStatus = value)],
+  ["ClientDescription", (row, value) => (row.ClientDescription = value)],
+  ["DeploymentID", (row, value) => (row.DeploymentID = value)],
+  ["CreateIndex", (row, value) => (row.CreateIndex = value)],
+  ["ModifyIndex", (row, value) => (row.ModifyIndex = value)],
+  ["AllocModifyIndex", (row, value) => (row.AllocModifyIndex = value)],
+  ["CreateTime", (row, value) => (row.CreateTime = value)],
+  ["ModifyTime", (row, value) => (row.ModifyTime = value)],
+]);
 
 function sharedValue(name: string, value: unknown, known: Fields | undefined): unknown {
   if (typeof value === "string" && SHARED_STRINGS.has(name))
