@@ -123,7 +123,7 @@ export class Machine {
     writeFileSync(`${UNIFIED_CGROUPS}/${this.#cgroup}/cgroup.freeze`, "0");
   }
 
-  /** What all its processes have used since the boot. The kernel adds a process's writes to its parent's at its exit. */
+  /** What its processes have used since the boot. The kernel adds a process's writes to its parent's at its exit. */
   async usage(): Promise<{ processorMs: number; writtenBytes: number }> {
     const counters = await this.type("cat /proc/[0-9]*/io 2>/dev/null || true");
     const written = [...counters.matchAll(/^write_bytes: (\d+)/gm)].map(([, bytes]) => Number(bytes));

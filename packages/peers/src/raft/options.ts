@@ -22,7 +22,7 @@ export interface RaftTiming {
  * jobs and no spare core, V8's garbage collection has paused a leader for 1.35 s. A leader whose process has exited is
  * replaced as soon as its lease expires: see FastElection.
  *
- * Heartbeats are most of the work of an idle cluster. Two of them fit into the 200 ms for which a leader trusts a lease.
+ * Heartbeats are much of an idle cluster's work. Two of them fit into the 200 ms for which a leader trusts a lease.
  */
 export const DEFAULT_TIMING: RaftTiming = { tickMs: 50, heartbeatTicks: 2, electionTicks: 30, leaseTicks: 6 };
 
