@@ -46,7 +46,7 @@ export async function saveSnapshot(scenario: Scenario): Promise<void> {
   scenario.snapshots.push({ savedMs, staleMs, index: saved.index, chunks });
 }
 
-/** An archive is a file, so the restore begins after it was unpacked. `isInterrupted`: the last read of it fails. */
+/** An archive is a file, so the restore begins after it was unpacked. `isInterrupted`: its client leaves midway. */
 export async function restoreSnapshot(scenario: Scenario, random: Random, isInterrupted: boolean): Promise<void> {
   const { servers, story, model } = scenario.parts;
   const snapshot = chance(random, 0.7) ? scenario.snapshots.at(-1) : pick(random, scenario.snapshots);
@@ -55,20 +55,24 @@ export async function restoreSnapshot(scenario: Scenario, random: Random, isInte
   const { savedMs, staleMs, index, chunks } = snapshot;
   const { process } = program.opened;
   story.tell(`$ operator snapshot restore (the one of ${(savedMs / 1000).toFixed(1)} s)`);
-  let reads = 0;
   async function* state(): AsyncGenerator<Buffer> {
     await process.sleep(5);
     yield* chunks;
-    if (++reads === 3 && isInterrupted) throw new Error("the archive cannot be read");
   }
   const archive = { metadata: { Index: index, Size: Buffer.concat(chunks).length }, state };
   const finish = model.begin({ kind: "restore", fromMs: staleMs, toMs: savedMs });
-  const restored = restoreOpenArchive(program.parts.context, random.uuid(), archive, { keys: [], force: false });
+  const { context } = program.parts;
+  const client = new AbortController();
+  const unsubscribe = context.state.subscribe(() => {
+    if (isInterrupted && context.state.count("restoreParts") > 0) client.abort();
+  });
+  const options = { keys: [], force: false, progress: { text: "", signal: client.signal } };
+  const restored = restoreOpenArchive(context, random.uuid(), archive, options).finally(unsubscribe);
   await scenario.awaitOutcome(restored).then(
     () => finish("acknowledged"),
     (error: unknown) => {
       story.tell(`  the restore fails: ${errorMessage(error)}`);
-      finish(errorMessage(error).includes("cannot be read") ? "refused" : "unknown");
+      finish(errorMessage(error).includes("the client has gone") ? "refused" : "unknown");
     },
   );
 }
