@@ -56,6 +56,11 @@ const CORRECTIONS = {
       "multiregionFinish",
     ],
   },
+  /** A Compose project drops the versions that only changed a count before it drops a release. */
+  keepReleases: {
+    since: 8,
+    commands: ["jobRegister", "jobScale", "jobDeregister", "deploymentStatusUpdate", "deploymentAllocHealth"],
+  },
   /** A new count of a multiregion job waits for no other region, and copies no version that waits for its turn. */
   actAlone: { since: 8, commands: ["jobScale", "jobDeregister"] },
   /** A region that has copied tokens from another counts as bootstrapped. */

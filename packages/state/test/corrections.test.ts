@@ -108,3 +108,19 @@ describe("an entry with a log version", () => {
     expect(() => apply(new TestStore(), encodeCommand("noop", {}, LOG_VERSION + 1))).toThrow("older than its leader");
   });
 });
+
+test.each([
+  [{ compose_project: "web" }, 8, [0, 1, 7, 8, 9, 10]],
+  [{ compose_project: "web" }, 7, [5, 6, 7, 8, 9, 10]],
+  [{}, 8, [5, 6, 7, 8, 9, 10]],
+])("two releases and ten counts of a job with %j at log version %i leave %j", (Meta, logVersion, kept) => {
+  const [store, name] = [new TestStore(), { namespace: "default", jobID: "web" }];
+  const scaling = { ...name, group: job().TaskGroups[0].Name, event: {}, evaluation: null };
+  for (let version = 0; version < 12; version++) {
+    if (version < 2) store.run("jobRegister", { job: job({ Meta, Priority: version + 1 }), evaluation: null });
+    else
+      apply(store, encodeCommand("jobScale", { ...scaling, count: 20 + version, submitTimeNs: version }, logVersion));
+    store.run("jobStability", { ...name, version, stable: true });
+  }
+  expect([...store.scan("jobVersions")].map(({ Version }) => Version)).toEqual(kept);
+});

@@ -1,3 +1,5 @@
+import { jobSpecEqual, PROJECT_META } from "@steppe/structs";
+
 import { errors } from "../../errors.js";
 import { allocJobKey, type Job, jobKey, versionKey } from "../../schema/rows.js";
 import type { Txn } from "../../txn.js";
@@ -14,8 +16,23 @@ export function supersedeVersion(txn: Txn, job: Job, keepStable: boolean, approv
   const untagged = versions.filter((version) => !version.VersionTag);
   const excess = Math.max(0, untagged.length - SUPERSEDED_VERSIONS);
   const unneeded = untagged.filter((each) => each !== stable && !approved.includes(each.Version));
-  for (const version of unneeded.slice(0, excess)) deleteVersion(txn, version);
+  const keepsReleases = excess > 0 && job.Meta?.[PROJECT_META] !== undefined && txn.uses("keepReleases");
+  const scaled = keepsReleases ? unneeded.filter((each) => isOnlyScaled(each, versions)) : [];
+  for (const version of [...new Set([...scaled, ...unneeded])].slice(0, excess)) deleteVersion(txn, version);
 }
+
+/** Whether the version before serves a rollback as well. A stop is recognized by its predecessor, so that one stays. */
+function isOnlyScaled(version: Job, versions: readonly Job[]): boolean {
+  const at = versions.indexOf(version);
+  const [before, next] = [versions[at - 1], versions[at + 1]];
+  if (!before || !next || before.Stop || version.Stop || next.Stop || (version.Stable && !before.Stable)) return false;
+  return jobSpecEqual(withoutCounts(before), withoutCounts(version));
+}
+
+const withoutCounts = (job: Job): Job => ({
+  ...job,
+  TaskGroups: job.TaskGroups.map((group) => ({ ...group, Count: 0 })),
+});
 
 function deleteVersion(txn: Txn, version: Job): void {
   keepForAllocations(txn, version);
