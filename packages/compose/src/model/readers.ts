@@ -3,7 +3,17 @@ import { variablesHint } from "./interpolation.js";
 import type { Budget } from "./limits.js";
 import { hint, printable, quoted, type Report } from "./problems.js";
 import { normalizeBytes, normalizeDecimal, normalizeDuration } from "./quantities.js";
-import { derive, deriveMap, type Entries, type KeyPath, type Node, type Scalar, textOf } from "./tree.js";
+import {
+  derive,
+  deriveMap,
+  type Entries,
+  entriesOf,
+  type KeyPath,
+  type Node,
+  present,
+  type Scalar,
+  textOf,
+} from "./tree.js";
 
 export interface Context {
   readonly path: KeyPath;
@@ -165,9 +175,26 @@ export function pairs(absent: "" | null): Reader {
       if (absent === null && /\s$/.test(name)) refuse(item, context, "has a space after a name. Write `NAME=VALUE`.");
       else entries.set(name, derive(item, name === item.value ? absent : textOf(item).slice(name.length + 1)));
     }
-    return derive(node, entries);
+    return { ...derive(node, entries), isPairList: true };
   });
-  return either({ list: fromList, map: fromMap }, "a map, or a list of `NAME=VALUE`");
+  const forms = either({ list: fromList, map: fromMap }, "a map, or a list of `NAME=VALUE`");
+  return refine(forms, (node, context) => ({
+    ...node,
+    afterMerge: (merged, base) => mergedPairs(merged, base, context),
+  }));
+}
+
+/** Compose finds no name to reset in a list. It says nothing, although the value may be one for development. */
+function mergedPairs(merged: Node, base: Node, context: Context): Node {
+  const entries = new Map(entriesOf(merged));
+  for (const [name, value] of base.isPairList ? entries : []) {
+    const earlier = present(entriesOf(base).get(name));
+    if (!earlier || !value.isOmitted || !value.isReplacement) continue;
+    const reason = "as under Compose, `!reset` removes no name from a list or from a merged value";
+    warn(value, context, `keeps ${quoted(name)}: ${reason}. Replace the whole value with \`!override\`.`);
+    entries.set(name, earlier);
+  }
+  return { ...merged, value: entries, isPairList: base.value instanceof Map || merged.isPairList === true };
 }
 
 interface ObjectRules {

@@ -19,6 +19,8 @@ export interface Node extends Location {
   readonly isOmitted?: boolean;
   /** In a merge, it replaces the earlier value instead of adding to it. */
   readonly isReplacement?: boolean | undefined;
+  /** Compose holds this map as a list of `NAME=VALUE`: it is written as one, or is the result of a merge. */
+  readonly isPairList?: boolean;
   /** Corrects the result of a merge over `base`, for a key with a rule of its own. */
   readonly afterMerge?: (merged: Node, base: Node) => Node;
   /** The items of a list for which this gives the same text are one item. */

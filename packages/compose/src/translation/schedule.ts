@@ -1,6 +1,6 @@
 import { isRecord } from "@steppe/shared";
 import { decode, type PeriodicConfig, PeriodicConfigSchema } from "@steppe/structs";
-import { periodicErrors } from "@steppe/structs/periodic";
+import { hasLaunches, periodicErrors } from "@steppe/structs/periodic";
 
 import { printable, quoted } from "../model/problems.js";
 import type { Subject } from "./context.js";
@@ -30,7 +30,10 @@ export function scheduleOf(subject: Subject, runsDatabase: boolean): PeriodicCon
     return decode(PeriodicConfigSchema, {});
   }
   const periodic = decode(PeriodicConfigSchema, { Specs: [cron.trim()], TimeZone, ProhibitOverlap: true });
-  for (const error of periodicErrors(periodic))
+  const errors = periodicErrors(periodic);
+  if (errors.length === 0 && !hasLaunches(cron.trim()))
+    refuse("`x-schedule` names a day that no year has. Its fields are minute, hour, day, month and weekday.");
+  for (const error of errors)
     refuse(subject.isInterpolated([KEY]) ? "`x-schedule` is not valid." : `${printable(error)}.`);
   return periodic;
 }

@@ -50,3 +50,10 @@ test.each([
   const { problems } = load({ "a.yaml": a, "b.yaml": b, "c.yaml": "" });
   expect(problems.map((problem) => problem.message).join("\n")).toContain(message);
 });
+
+test("a `!reset` that Compose ignores has no effect, and gets a warning", () => {
+  const file = (environment) => `services: { web: { image: a, environment: ${environment} } }`;
+  const { project, warnings } = load({ "a.yaml": file("[A=1]"), "b.yaml": file("{ A: !reset null }") }, "b.yaml");
+  expect(project.services.web.environment).toEqual({ A: "1" });
+  expect(warnings).toMatchObject([{ file: "b.yaml", message: expect.stringContaining("keeps `A`") }]);
+});

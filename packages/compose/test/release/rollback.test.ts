@@ -229,6 +229,7 @@ test.each([
   [[web(1, 'x-schedule: "0 30 3 * * *"')], "five fields"],
   [[web(1, "x-schedule: null")], "five fields"],
   [[web(1, 'x-schedule: "61 * * * *"')], "Invalid cron"],
+  [[web(1, 'x-schedule: "0 0 30 2 *"')], "no year has"],
   [[web(1, 'x-schedule: { cron: "@daily", time_zone: Berlin }')], "Invalid time zone"],
   [[nightly(1), web(1, "depends_on: [report]")], "cannot depend on it"],
   [[database().replace("{", '{ x-schedule: "@daily",')], "would start a database server"],

@@ -36,3 +36,6 @@ export function periodicErrors(periodic: PeriodicConfig): string[] {
   for (const spec of cronSpecs(periodic)) attempt(`Invalid cron spec "${spec}"`, () => parseCron(spec));
   return errors;
 }
+
+/** False for a valid expression whose day no year has, such as February 30. */
+export const hasLaunches = (spec: string): boolean => nextCron(parseCron(spec), 0) !== undefined;

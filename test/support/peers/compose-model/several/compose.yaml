@@ -26,3 +26,8 @@ services:
   debug: { image: debug }
   tool: { extends: cache }
   db: { environment: [OWN=1], volumes: ["./dumps:/dumps"] }
+  listed: { image: a, environment: [A=1, B=1], labels: [A=1] }
+  mapped: { image: a, environment: { A: "1", B: "1" } }
+  from-list: { extends: listed, environment: { A: !reset null } }
+  from-map: { extends: mapped }
+  merged: { extends: mapped, environment: { C: "1" } }

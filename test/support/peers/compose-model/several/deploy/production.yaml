@@ -21,6 +21,10 @@ services:
     build: { target: production }
     depends_on: { cache: { condition: service_healthy }, db: { restart: true, condition: service_healthy } }
     logging: { options: { max-file: "2" } }
+  listed: { environment: { A: !reset null, C: "2" }, labels: { A: !reset null } }
+  mapped: { environment: [!reset A] }
+  from-map: { environment: { A: !reset null } }
+  merged: { environment: { A: !reset null } }
   debug: !reset null
   cache:
   db: { restart: always }
