@@ -28,9 +28,16 @@ export {
   type Wanted,
 } from "./release/model.js";
 export { nextStep, rehearse } from "./release/next-step.js";
-export { ONE_OFF_META, oneOffJob, oneOffPrefix, type OneOffRequest, type OneOffSource } from "./release/one-off.js";
+export {
+  ONE_OFF_META,
+  oneOffJob,
+  oneOffPrefix,
+  type OneOffRequest,
+  type OneOffSource,
+  withTypedWords,
+} from "./release/one-off.js";
 export { foreignJobReason, isReleasedJob } from "./release/refusals.js";
-export { releasesOf, rollbackTargetOf } from "./release/releases.js";
+export { releaseOf, releasesOf, rollbackTargetOf } from "./release/releases.js";
 export { planRollback } from "./release/rollback.js";
 export { selectedServices, selectServices } from "./release/selection.js";
 export { mayRunDatabase } from "./release/storage-places.js";

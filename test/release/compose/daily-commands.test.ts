@@ -166,7 +166,10 @@ unlessMissing(missingForDockerMachine).describe("the daily commands, with a team
       /\/dev\/(pts|console)/,
     );
     expect(await steppe("compose run tool", { env: { RELEASE: "1" } })).toContain("a tool\n");
-    expect(await steppe("compose run --entrypoint /absent web", { code: 1 })).toMatch(/not started.*no such file/);
+    expect(await steppe("compose run --entrypoint /absent web exec", { code: 1 })).toMatch(
+      /not started.*exec: "\/absent".*no such file/,
+    );
+    expect(await steppe("compose run db absent", { code: 1 })).toContain('"absent": executable file not found');
     expect((await steppe("job status")) + (await steppe("var list"))).not.toContain("~run-");
   });
 
@@ -189,6 +192,7 @@ unlessMissing(missingForDockerMachine).describe("the daily commands, with a team
     expect(await outcome).toMatchObject({ code: 1, output: expect.stringContaining("may have done a part") });
     await until(() => machine.containers("migrate").length === 0, "the command's end");
     expect(await inside("db", "cat /notes/runs")).toBe("begun\n");
+    expect((await machine.steppe("cluster health")).output).not.toContain("~run-");
   });
 
   test("a release leaves a detached command running, and the schedule follows it", async () => {
@@ -214,6 +218,15 @@ unlessMissing(missingForDockerMachine).describe("the daily commands, with a team
     expect(machine.containers("db")).toEqual(db);
     await up("2");
     expect(await inside("db", "cat /notes/migrations")).toBe("migrated 1\nmigrated 2\n");
+  });
+
+  test("scaling keeps the releases, and `job revert` takes the schedule back too", async () => {
+    await up("3");
+    for (const count of [2, 1, 2, 1, 2, 1, 2, 1]) await steppe(`job scale shop web ${count}`);
+    const plan = await steppe("compose rollback -dry-run");
+    expect(plan).toMatch(/web returns to \S+shop:2/);
+    await steppe(`job revert shop ${/Back to release (\d+)/.exec(plan)![1]}`);
+    expect(await steppe("compose ps report")).toContain("shop:2");
   });
 
   test("down stops everything, and the next up finds the data", async () => {

@@ -149,6 +149,30 @@ async function forwardedPorts({ steppe, cluster }: Stage): Promise<void> {
   await steppe.ok("acl policy delete forward");
 }
 
+/** Each copy stops listening after its first connection, and still counts as healthy. */
+async function forwardedCopies({ steppe }: Stage): Promise<void> {
+  const script = `const { env } = process; setInterval(() => {}, 1e6);
+    const server = net.createServer((socket) => (server.close(), socket.on("error", () => {}).end(env.NOMAD_ALLOC_INDEX)))
+      .listen(env.NOMAD_PORT_once, env.NOMAD_IP_once, () => console.log("listens"))`;
+  const Tasks = [{ Name: "t", Driver: "raw_exec", Config: { command: process.execPath, args: ["-e", script] } }];
+  const TaskGroups = [
+    { Name: "g", Count: 2, Update: { MinHealthyTime: 0 }, Networks: [{ DynamicPorts: [{ Label: "once" }] }], Tasks },
+  ];
+  writeFileSync("pair.json", JSON.stringify({ ID: "pair", TaskGroups }));
+  await steppe.ok("job run pair.json");
+  await until(async () => (await steppe.run("job logs pair")).out.split("listens").length > 2, "the listeners");
+  const call = promisify(execFile)(process.execPath, [program, "port-forward", "pair", "once"], { env: process.env });
+  try {
+    const [line] = await once(call.child.stdout!, "data");
+    const read = async () => (await connect(Number(/:(\d+)/.exec(line)![1]), "127.0.0.1").toArray()).join("");
+    expect([await read(), await read()].sort()).toEqual(["0", "1"]);
+  } finally {
+    call.child.kill("SIGINT");
+  }
+  await call;
+  await steppe.ok("job stop -purge -detach pair");
+}
+
 async function composeDown({ steppe, cluster }: Stage): Promise<void> {
   writeFileSync("blog/compose.yaml", "services: { api: { image: a } }");
   await steppe.fails("compose down -f blog/compose.yaml", "If it is yours, add -project-name blog");
@@ -156,7 +180,7 @@ async function composeDown({ steppe, cluster }: Stage): Promise<void> {
   const schedule = { Type: "batch", Meta: { compose_project: "blog" }, Periodic: { Spec: "0 0 29 2 *" }, TaskGroups };
   const ids = ["blog-nightly", "blog-paused"];
   for (const ID of ids) await cluster.api.put("/v1/jobs", { Job: { ...schedule, ID } });
-  expect((await steppe.run("job revert -detach blog 0")).err).toContain("schedules stay as they are");
+  expect((await steppe.run("job revert -detach blog 0")).err).toContain('"blog-nightly" stays as it is');
   await steppe.ok("job stop blog-paused");
   await steppe.ok("compose down -p blog");
   await steppe.ok("job start -detach blog");
@@ -180,4 +204,11 @@ async function registryLogins({ steppe }: Stage): Promise<void> {
   await steppe.shows("registry list", "No logins");
 }
 
-export const composeCommandAreas = [composeProjects, composeServices, forwardedPorts, composeDown, registryLogins];
+export const composeCommandAreas = [
+  composeProjects,
+  composeServices,
+  forwardedPorts,
+  forwardedCopies,
+  composeDown,
+  registryLogins,
+];

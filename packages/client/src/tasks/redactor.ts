@@ -22,8 +22,21 @@ export class Redactor {
     }
   }
 
-  redact(message: string): string {
-    const longestFirst = [...this.#values].sort((a, b) => b.length - a.length);
-    return longestFirst.reduce((text, value) => text.replaceAll(value, "<redacted>"), message);
+  /** `names` has names for some of the values, by which a reader who knows them can put them back. */
+  redact(message: string, names?: ReadonlyMap<string, string>): string {
+    // Every second part is a label, in which no shorter value is replaced.
+    let parts = [message];
+    for (const value of [...this.#values]
+      .filter((each) => message.includes(each))
+      .sort((a, b) => b.length - a.length)) {
+      const label = names?.has(value) ? `<redacted ${names.get(value)}>` : "<redacted>";
+      const labelled = (part: string): string[] =>
+        part
+          .split(value)
+          .flatMap((text) => [label, text])
+          .slice(1);
+      parts = parts.flatMap((part, at) => (at % 2 === 0 ? labelled(part) : part));
+    }
+    return parts.join("");
   }
 }

@@ -1,6 +1,8 @@
 // The batch job of `steppe compose run`: one service's container with another command, and without its names and ports.
 import {
+  ATTACHED_META,
   CLUSTER_MODE,
+  COMMAND_SECRET,
   type Job,
   jobValuesPrefix,
   PROJECT_META,
@@ -58,6 +60,8 @@ export interface OneOffSource {
 export interface OneOff extends ProjectJob {
   /** The volumes and paths that the service can write to and the command cannot, each with the reason. */
   readonly readOnly: ReadonlyMap<string, string>;
+  /** The variable of `COMMAND_SECRET`. */
+  readonly typed: Variable | undefined;
 }
 
 export function oneOffJob(request: OneOffRequest, source: OneOffSource): OneOff {
@@ -66,7 +70,7 @@ export function oneOffJob(request: OneOffRequest, source: OneOffSource): OneOff 
   // A job can read only its own variables, so it gets copies.
   const moved = (text: string): string => text.replaceAll(jobValuesPrefix(source.jobID), jobValuesPrefix(ID));
   const readOnly = readOnlyPlaces(request, source);
-  const values = new Values(ID, "command", nonce, "command");
+  const values = new Values(ID, "command", nonce, COMMAND_SECRET);
   const task = withCommand(JSON.parse(moved(JSON.stringify(source.task))) as Task, request, values);
   const { Mode, DNS } = source.group.Networks?.[0] ?? {};
   const volumes = volumesOf(source.group)
@@ -82,14 +86,23 @@ export function oneOffJob(request: OneOffRequest, source: OneOffSource): OneOff 
     ReschedulePolicy: { Attempts: 0, Unlimited: false },
     Tasks: [{ ...withReadOnly(task, readOnly), RestartPolicy: null, Services: null, PreStop: null }],
   };
-  const Meta = { [PROJECT_META]: project, [ONE_OFF_META]: task.Name };
+  const Meta = {
+    [PROJECT_META]: project,
+    [ONE_OFF_META]: task.Name,
+    ...(!request.detaches && { [ATTACHED_META]: "true" }),
+  };
   const copies = source.variables.map(({ path, items }) => ({ path: moved(path), items }));
   return {
     job: { ID, Name: ID, Type: "batch", Meta, TaskGroups: [group] },
     variables: [...copies, ...values.variables()],
     readOnly,
+    typed: values.variables()[0],
   };
 }
+
+/** Puts the words that the user has typed back into a node's message, which has only the names of their items. */
+export const withTypedWords = (message: string, { typed }: OneOff): string =>
+  message.replace(/<redacted ((?:command|entrypoint)[.\d]*)>/g, (label, item: string) => typed?.items[item] ?? label);
 
 /** A command is not judged by its words: a shell can start a second server too. */
 function readOnlyPlaces(

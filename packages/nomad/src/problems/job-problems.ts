@@ -6,6 +6,7 @@ import { type Change, jobKey, type ReadView } from "@steppe/state";
 import {
   type Allocation,
   type AllocationProblem,
+  ATTACHED_META,
   databaseFaultsOf,
   databaseWaitOf,
   DeploymentStatus,
@@ -119,6 +120,7 @@ const isAboutJob = (change: Change): change is Extract<Change, { table: (typeof 
   (JOB_TABLES as readonly string[]).includes(change.table);
 
 function examine(view: ReadView, job: Job, health: JobHealth, nowMs: number): Verdict {
+  if (job.Meta?.[ATTACHED_META] !== undefined) return undefined;
   if (!needsEvaluation(job)) return examineParent(view, job, health, nowMs);
   const database = databaseFinding(view, job);
   if (WELL.includes(health.State) || database?.Severity === "critical") return database;

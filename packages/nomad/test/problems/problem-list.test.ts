@@ -3,7 +3,7 @@ import { jobKey } from "@steppe/state";
 import { decode, DISK_ATTRIBUTES, NETWORK_ATTRIBUTES, TaskEventSchema } from "@steppe/structs";
 
 import { secretOf, uuid } from "../handlers/fixture.js";
-import { NODE, parentJob } from "../handlers/jobs/history-cluster.js";
+import { batchJob, NODE, parentJob } from "../handlers/jobs/history-cluster.js";
 import { addWorker } from "../handlers/scheduling.js";
 import { ProblemCluster, serviceJob } from "./problem-cluster.js";
 
@@ -95,6 +95,15 @@ test("a failed run is its parent's problem until a run succeeds", async () => {
   expect(await site.summaries()).toEqual(["warning: Job backup has failed in its last run"]);
   await cluster.runAll("backup", [0]);
   expect(await site.summaries()).toEqual([]);
+});
+
+test("a one-off command is a problem only if it was detached", async () => {
+  const { cluster } = await start();
+  for (const [id, Meta] of Object.entries({ killed: { compose_attached: "true" }, detached: {} })) {
+    await cluster.register(batchJob(id, { Meta: { compose_one_off: "web", ...Meta } }));
+    await cluster.exit(id, 137);
+  }
+  expect(await site.summaries()).toEqual(["warning: Job detached has failed"]);
 });
 
 test("a node that is down is a problem, unless it was drained or has been set up anew", async () => {

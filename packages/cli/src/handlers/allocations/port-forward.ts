@@ -15,12 +15,17 @@ import { upgradeError } from "./allocation-exec.js";
 
 const LOOPBACK = "127.0.0.1";
 const HANDSHAKE_TIMEOUT_MS = 30_000;
+const COPIES_MAX = 10;
+
+type PortRequest = ApiRequest<"forwardAllocationPort">;
 
 interface Target {
   readonly job: NamespacedId;
   readonly group: string;
   /** A number or a label. */
   readonly port: string;
+  /** The copies whose last attempt has failed. They come later, so that a silent node delays only one connection. */
+  readonly failed: Set<string>;
 }
 
 /** Listens on this machine's loopback until it is interrupted. */
@@ -28,14 +33,16 @@ export async function forwardPort(invocation: Invocation): Promise<number> {
   const { api, args, out } = invocation;
   const { local, port } = parsePorts(args.at(-1) ?? "");
   const job = await resolveJob(api, invocation.arg(0));
-  const target = { job, group: await groupOf(invocation, job), port };
-  if (!(await api.find("forwardAllocationPort", await requestFor(invocation, target))))
+  const target = { job, group: await groupOf(invocation, job), port, failed: new Set<string>() };
+  await withCopy(invocation, target, async (request) => {
+    if (await api.find("forwardAllocationPort", request)) return;
     throw errors.invalid({ reason: "the allocation has just ended, or the servers need an upgrade to forward ports" });
+  });
   const sockets = new Set<Socket>();
   const server = createServer({ allowHalfOpen: true, pauseOnConnect: true }, (socket) => {
     sockets.add(socket);
     socket.on("error", () => socket.destroy()).on("close", () => sockets.delete(socket));
-    openTunnel(invocation, target, socket).catch((error: unknown) => {
+    withCopy(invocation, target, (request) => openTunnel(invocation, request, socket)).catch((error: unknown) => {
       invocation.note(`A connection has failed: ${errorMessage(error)}`);
       if (!socket.destroyed) socket.resetAndDestroy();
     });
@@ -71,21 +78,37 @@ async function groupOf({ api, args }: Invocation, job: NamespacedId): Promise<st
   throw errors.invalid({ reason: `name one of the groups of job "${job.ID}" before the port: ${names}` });
 }
 
-/** Each connection goes to the oldest healthy copy of that moment, so the command outlasts releases. */
-async function requestFor(
+/** Tries the copies of that moment, from the oldest healthy one, so the command outlasts releases and failures. */
+async function withCopy<T>(
   { api }: Invocation,
-  { job, group, port }: Target,
-): Promise<ApiRequest<"forwardAllocationPort">> {
+  { job, group, port, failed }: Target,
+  attempt: (request: PortRequest) => Promise<T>,
+): Promise<T> {
   const copies = (await api.request("listJobAllocations", byId(job)))
     .filter((each) => each.TaskGroup === group && each.ClientStatus === "running" && each.DesiredStatus === "run")
-    .sort((a, b) => a.CreateIndex - b.CreateIndex);
-  const chosen = copies.find(isServing) ?? copies[0];
-  if (!chosen) throw errors.invalid({ reason: `no copy of ${group} runs. See ${commandFor("why", job)}` });
-  return byId(chosen, { port });
+    .sort(
+      (a, b) =>
+        Number(isServing(b)) - Number(isServing(a)) ||
+        Number(failed.has(a.ID)) - Number(failed.has(b.ID)) ||
+        a.CreateIndex - b.CreateIndex,
+    );
+  let failure: Error | undefined;
+  for (const copy of copies.slice(0, COPIES_MAX)) {
+    try {
+      const result = await attempt(byId(copy, { port }));
+      failed.delete(copy.ID);
+      return result;
+    } catch (error) {
+      failed.add(copy.ID);
+      failure ??= error as Error;
+    }
+  }
+  throw failure ?? errors.invalid({ reason: `no copy of ${group} runs. See ${commandFor("why", job)}` });
 }
 
-async function openTunnel(invocation: Invocation, target: Target, socket: Socket): Promise<void> {
-  const { url, headers, tls } = invocation.api.socket("forwardAllocationPort", await requestFor(invocation, target));
+/** It fails only before the socket's first byte is read, so another copy can take the connection. */
+async function openTunnel({ api }: Invocation, request: PortRequest, socket: Socket): Promise<void> {
+  const { url, headers, tls } = api.socket("forwardAllocationPort", request);
   const limits = { maxPayload: TUNNEL_MESSAGE_BYTES_MAX, handshakeTimeout: HANDSHAKE_TIMEOUT_MS };
   const tunnel = new WebSocket(url, { headers, ...tls, ...limits, perMessageDeflate: false });
   await new Promise<void>((resolve, reject) => {

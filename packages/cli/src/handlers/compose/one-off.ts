@@ -14,6 +14,7 @@ import {
   type OneOffSource,
   type ProjectJob,
   splitCommand,
+  withTypedWords,
 } from "@steppe/compose";
 import { errorMessage, NS_PER_MS, StatusError } from "@steppe/shared";
 import { AWAITING_ATTACH, canonicalizeJob, clientTerminal, decodeJob, FAILED_ATTACHED_START } from "@steppe/structs";
@@ -69,6 +70,9 @@ export async function runOneOff(invocation: Invocation): Promise<number> {
     invocation.out.line(job.ID);
     invocation.note(`${commandFor("logs", job)} shows its output`);
     return code;
+  } catch (error) {
+    const reason = withTypedWords(errorMessage(error), oneOff);
+    throw reason === errorMessage(error) ? error : errors.invalid({ reason });
   } finally {
     if (!goesOn) await cleanUp();
     for (const signal of SIGNALS) process.off(signal, interrupt);

@@ -9,7 +9,7 @@ import { keyAndValue } from "../../flags.js";
 import { idText, timeText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { findCollectedJob } from "../../objects/collected-job.js";
-import { findProject, projectOf } from "../../objects/project-jobs.js";
+import { findProject, type ProjectJobRow, projectOf } from "../../objects/project-jobs.js";
 import { resolveJob, undefinedIfDenied } from "../../objects/resolve.js";
 import { targetJob } from "../../objects/target.js";
 import { byId, type NamespacedId } from "../../request.js";
@@ -154,10 +154,43 @@ export async function revertJob(invocation: Invocation): Promise<number> {
     if (tagged === undefined) throw errors.notFound({ kind: "version", id: version });
     number = tagged.Version;
   }
+  const schedules = (await findProject(api, name.ID)).filter(({ Periodic }) => Periodic);
+  // The revert can push its target out of the history.
+  const history =
+    schedules.length > 0 ? await api.request("listJobVersions", byId(name)).catch(undefinedIfDenied) : undefined;
   const response = await api.request("revertJob", { ...byId(name), body: { JobID: name.ID, JobVersion: number } });
-  if ((await findProject(api, name.ID)).some(({ Periodic }) => Periodic))
-    invocation.note("Warning: the project's schedules stay as they are. `steppe compose rollback` takes them back too");
-  return follow(invocation, response, "Reverted", true);
+  const code = await follow(invocation, response, "Reverted", true);
+  if (code === 0 && schedules.length > 0) await revertSchedules(invocation, schedules, history?.Versions ?? [], number);
+  return code;
+}
+
+/** Gives a Compose project's schedules the versions that they had with version `number` of its main job. */
+async function revertSchedules(
+  invocation: Invocation,
+  schedules: readonly ProjectJobRow[],
+  versions: readonly ResponseOf<"getJob">[],
+  number: number,
+): Promise<void> {
+  const { api } = invocation;
+  const { releaseOf, REVISION_META } = await import("@steppe/compose");
+  const target = versions.find(({ Version }) => Version === number);
+  const revisions = (target && releaseOf(versions, target)?.Schedules) ?? {};
+  for (const row of schedules) {
+    const revision = revisions[row.ID];
+    if (revision && revision === row.Meta?.[REVISION_META]) continue;
+    // A revert would start a paused schedule.
+    const own = revision && !row.Stop ? (await api.request("listJobVersions", byId(row))).Versions : [];
+    const found = own?.find(({ Meta, Stop }) => !Stop && Meta?.[REVISION_META] === revision);
+    if (found) {
+      await api.request("revertJob", { ...byId(row), body: { JobID: row.ID, JobVersion: found.Version } });
+      invocation.note(`Job "${row.ID}" of the project reverted to version ${found.Version}`);
+    } else {
+      const reason = row.Stop ? "it is stopped" : "it has no version of that release";
+      invocation.note(
+        `Warning: the schedule "${row.ID}" stays as it is, because ${reason}. See \`steppe compose rollback\``,
+      );
+    }
+  }
 }
 
 export async function promoteJob(invocation: Invocation): Promise<number> {
