@@ -40,6 +40,7 @@ import { NodeProof } from "./servers/node-proof.js";
 import { removeCopiesIn } from "./state/state-file.js";
 import { isFromEarlierRelease, StateStore } from "./state/state-store.js";
 import { TaskRecords } from "./state/task-records.js";
+import { startedTasksOf } from "./tasks/started-tasks.js";
 import { HostStatistics } from "./usage/host-statistics.js";
 import { UsageHistory } from "./usage/usage-history.js";
 import { UsageSampler } from "./usage/usage-sampler.js";
@@ -242,6 +243,14 @@ class NodeAgent implements Client {
     return (await Promise.all(this.#running.hooks.flatMap((provider) => provider.metrics?.() ?? []))).flat();
   }
 
+  #imageSource(nodeId: string): ReturnType<typeof imagesOfServers> {
+    return imagesOfServers(
+      () => this.#running.pool,
+      nodeId,
+      () => startedTasksOf(this.allocations()),
+    );
+  }
+
   async #assemble(): Promise<Parts> {
     const { dataDir, region, tls, sockaddr, catalogDns, clock, random, logger, devMode = false } = this.#options;
     const config = { ...(devMode && { network_interface: "lo", disk_min_free_mb: 0 }), ...this.#options.config };
@@ -255,7 +264,7 @@ class NodeAgent implements Client {
     const identity = await loadIdentity(clientDirectory, random);
     const { proof, ...state } = await openState(config, clientDirectory, clock, logger);
     const ownership = { owner, stateDirectory: path.join(clientDirectory, "state"), cgroups: this.#cgroups };
-    const sources = { usesExternalConsul: !!consul, imageSource: imagesOfServers(() => pool, identity.nodeId) };
+    const sources = { usesExternalConsul: !!consul, imageSource: this.#imageSource(identity.nodeId) };
     const drivers = createDrivers({ ...ownership, ...sources, config, devMode, clock, logger });
     const providersDirectory = path.join(settings.common_plugin_dir || path.join(dataDir, "common_plugins"), "secrets");
     const needs = agentNeeds(this.#options, settings, state.store.entries());

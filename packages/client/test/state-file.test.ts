@@ -3,9 +3,9 @@ import * as path from "node:path";
 
 import { afterEach, expect, test } from "@jest/globals";
 import { MemoryDirectories } from "@steppe/linux";
+import { parseChecked, withChecksum } from "@steppe/shared/checksum";
 import fc from "fast-check";
 
-import { parseChecked, withChecksum } from "../src/state/checksum.js";
 import { readState, writeState } from "../src/state/state-file.js";
 import { TaskRecords } from "../src/state/task-records.js";
 import { recordingLogger, removeTemporaryDirectories, temporaryDirectory } from "./fixtures.js";

@@ -2,7 +2,7 @@
 // Several namespaces on one real engine. Each start has a new driver, as after a restart of the agent.
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
-import { copyFileSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -17,6 +17,7 @@ import { createPodmanDriver } from "../../../packages/drivers/src/podman/index.j
 import { preparedTask, quietLogger, random } from "../../../packages/drivers/test/fixtures.js";
 import { Engines, missingForEngines } from "../../support/containers/engines.js";
 import { archiveOf, digestOf, imageOf } from "../../support/images/archives.js";
+import { missingRegistry, startRealRegistry } from "../../support/images/real-registry.js";
 import { unlessMissing } from "../../support/prerequisite.js";
 
 const OCI = "application/vnd.oci.image.";
@@ -84,23 +85,30 @@ class Registry {
   }
 }
 
-unlessMissing(missingForEngines).describe("the images of a namespace", () => {
+unlessMissing(missingForEngines || missingRegistry).describe("the images of a namespace", () => {
   const [engines, registry] = [new Engines(), new Registry()];
   let base: Buffer;
   let stored: Buffer[];
+  let real: Awaited<ReturnType<typeof startRealRegistry>>;
+  /** Those that the agent sends itself. */
+  let proofRequests = 0;
+  const ofAgent = imagesOfServers(undefined, "", () => []);
   const imageSource = {
-    ...imagesOfServers(undefined, ""),
+    ...ofAgent,
+    sendToRegistry: (url, request) => (proofRequests++, ofAgent.sendToRegistry(url, request)),
     blobs: async () => stored.map((bytes) => ({ Digest: digestOf(bytes), Bytes: bytes.length })),
     read: async (_image, { Digest }) => stored.filter((bytes) => digestOf(bytes) === Digest),
   };
 
   beforeAll(async () => {
+    real = await startRealRegistry();
     await engines.start();
     await once(registry.server.listen(0, "127.0.0.1"), "listening");
     base = layerWith("cat", readFileSync("/bin/busybox"));
   });
 
   afterAll(async () => {
+    await real?.stop();
     await engines.stop();
     registry.server.close().closeAllConnections();
   });
@@ -110,7 +118,7 @@ unlessMissing(missingForEngines).describe("the images of a namespace", () => {
     const withCode = (text: string): Image => runnable([base, layerWith("code", text)]);
 
     /** Resolves with the image's code, or with the error. An object is loaded from an archive. */
-    async function run(namespace: string, image: string | Image, login?: string): Promise<string> {
+    async function run(namespace: string, image: string | Image, login?: string, more = {}): Promise<string> {
       const [create, socket, extra, archive] =
         engine === "docker"
           ? [createDockerDriver, "endpoint", {}, { image: image.id, load: "a.tar" }]
@@ -136,7 +144,8 @@ unlessMissing(missingForEngines).describe("the images of a namespace", () => {
         registryLogin: async () => login && { Username: login, Password: "secret" },
         config: {
           ...(image.id ? archive : { image }),
-          ...extra,
+          ...(String(image).startsWith(real.host) ? {} : extra),
+          ...more,
           command: "/cat",
           args: ["/code"],
           network_mode: "host",
@@ -184,6 +193,35 @@ unlessMissing(missingForEngines).describe("the images of a namespace", () => {
       expect(await run("steppe-ingress", tag)).toBe("proxy");
     });
 
+    test("with a real registry, one namespace proves nothing, and others prove what they share", async () => {
+      const layers = [layerWith("system", engine), base];
+      const push = (code) =>
+        real.push(
+          engines.endpoint("docker"),
+          archiveOf(runnable([...layers, layerWith("code", code)])),
+          `${engine}/${code}`,
+        );
+      const [first, second, third] = ["first", "second", "third"].map(push);
+      const before = proofRequests;
+      expect([await run("a", first.tag, "team"), await run("a", second.digest, "team")]).toEqual(["first", "second"]);
+      expect(proofRequests).toBe(before);
+      for (const login of [undefined, "wrong"])
+        expect(await run("f", second.digest, login)).toContain("steppe registry login");
+      expect([await run("f", second.digest, "team"), await run("g", third.tag, "team")]).toEqual(["second", "third"]);
+      expect(proofRequests).toBeGreaterThan(before);
+      expect(await run("h", third.tag.replace(real.host, real.localHost), "team")).toBe("third");
+    });
+
+    test("a namespace keeps its image when another pulls a newer one under the tag", async () => {
+      const { tag } = registry.add("a/moving", withCode("older"));
+      expect([await run("a", tag, "a"), await run("staging", tag, "a")]).toEqual(["older", "older"]);
+      registry.add("a/moving", withCode("newer"));
+      expect(await run("staging", tag, "a", { force_pull: true })).toBe("newer");
+      const { requests } = registry;
+      expect(await run("a", tag)).toBe("older");
+      expect(registry.requests).toBe(requests);
+    });
+
     test.each(["pulled", "stored", "loaded"])("a layer that was %s is not had for its digest", async (way) => {
       const image = withCode(`${way} code`);
       stored = [image.config, ...image.layers];
@@ -197,6 +235,14 @@ unlessMissing(missingForEngines).describe("the images of a namespace", () => {
       }
       expect(await run("a", own[way])).toBe(`${way} code`);
       expect(await run("c", registry.add(`c/${way}`, image).tag, "c")).toBe(`${way} code`);
+    });
+
+    test("damage to both lists opens none, and takes none from its namespace", async () => {
+      for (const name of readdirSync(stateDirectory))
+        if (/^image-access-\w+(\.copy)?$/.test(name)) writeFileSync(join(stateDirectory, name), "");
+      const tag = `${registry.host}/a/app:1`;
+      expect(await run("b", tag)).toContain("steppe registry login");
+      expect(await run("a", tag)).toBe("pulled");
     });
   });
 });

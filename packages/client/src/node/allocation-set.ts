@@ -128,7 +128,7 @@ export class AllocationSet {
         else if (terminalStatus(assignment)) this.#ignored.set(assignment.ID, assignment.AllocModifyIndex);
         else created.push(assignment);
       }
-      for (const field of ["DiskReleased", "ConfinedFrom", "AwaitedAllocation"] as const)
+      for (const field of ["DiskReleased", "ConfinedFrom", "AwaitedAllocation", "NamespaceIndex"] as const)
         if (runner && (runner.allocation as AssignmentAdditions)[field] !== assignment[field])
           this.#amend(runner, { [field]: assignment[field] });
       if (runner) this.#syncStatus(runner, assignment);

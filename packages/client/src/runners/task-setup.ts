@@ -4,6 +4,7 @@ import { type Clock, errorMessage, inBackground, type Logger, NS_PER_MS, type Ra
 import {
   type Allocation,
   type AllocNetworkStatus,
+  COMMAND_SECRET,
   keepsDisk,
   type Node,
   type Task,
@@ -17,6 +18,7 @@ import { taskOwner } from "../directory/task-owner.js";
 import type { StopReason, TaskContext, TaskCredentials, TaskHook } from "../hooks/hook.js";
 import type { RecordPart, TaskRecord } from "../state/task-records.js";
 import { Redactor } from "../tasks/redactor.js";
+import { namespaceOf } from "../tasks/started-tasks.js";
 import type { SecretSource } from "../tasks/secret-source.js";
 import type { TaskChange } from "../tasks/task-change.js";
 import { type NodeValues, type TaskEnvironment, taskEnvironment } from "../tasks/task-environment.js";
@@ -235,7 +237,11 @@ export class TaskSetup implements TaskContext {
   redact(message: string): string {
     const redactor = new Redactor();
     redactor.add(this.#hooks.all.map((hook) => hook.attributes));
-    return redactor.redact(message);
+    const prefix = `secret.${COMMAND_SECRET}.`;
+    const typed = this.#hooks.all
+      .flatMap((hook) => Object.entries(hook.attributes ?? {}))
+      .filter(([key]) => key.startsWith(prefix));
+    return redactor.redact(message, new Map(typed.map(([key, value]) => [value, key.slice(prefix.length)])));
   }
 
   /** Call this when the task has got a process. */
@@ -328,7 +334,7 @@ export class TaskSetup implements TaskContext {
       registryLogin: this.#hooks.all.find((hook) => hook.registryLogin)?.registryLogin,
       dns: taskDns(this.group, task, (text) => environment.interpolate(text)),
       mounts: [],
-      namespace: allocation.Namespace,
+      ...namespaceOf(allocation),
       jobID: allocation.JobID,
       jobName: allocation.Job.Name,
       groupName: allocation.TaskGroup,

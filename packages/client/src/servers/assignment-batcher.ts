@@ -1,11 +1,11 @@
 import type { Clock } from "@steppe/shared";
-import type { Allocation, AssignedConfinement, AssignedDisk, AssignedWait } from "@steppe/structs";
+import type { Allocation, AssignedConfinement, AssignedDisk, AssignedNamespace, AssignedWait } from "@steppe/structs";
 
 /** A full allocation, or only a stub if it has not changed since the query's index. */
 export type Assignment = (Allocation | AssignmentStub) & AssignmentAdditions;
 
 /** What can change without the allocation's index. Stubs have it too. */
-export type AssignmentAdditions = AssignedDisk & AssignedConfinement & AssignedWait;
+export type AssignmentAdditions = AssignedDisk & AssignedConfinement & AssignedNamespace & AssignedWait;
 
 /** Older servers leave out `ClientStatus`. */
 type AssignmentStub = Pick<Allocation, "ID" | "AllocModifyIndex" | "DesiredStatus"> & { ClientStatus?: string };

@@ -13,13 +13,18 @@ const destinationRule = (address: string): string | undefined =>
   isLinkLocal(address) ? "a registry cannot have a link-local address" : undefined;
 
 /** Reads stored images from the servers, with the node's secret. */
-export function imagesOfServers(pool: () => ServerPool, nodeId: string): ImageSource {
+export function imagesOfServers(
+  pool: () => ServerPool,
+  nodeId: string,
+  startedTasks: ImageSource["startedTasks"],
+): ImageSource {
   const request = ({ namespace, digest, allocationId: allocation }: WantedImage, rest = ""): PoolRequest => ({
     method: "GET",
     path: `/v1/node/${nodeId}/image/${digest}${rest}?${new URLSearchParams({ namespace, allocation }).toString()}`,
     timeoutMs: IDLE_TIMEOUT_MS,
   });
   return {
+    startedTasks,
     blobs: async (image) => (await pool().request<{ Blobs: ImageBlob[] }>(request(image))).data.Blobs,
     read: (image, { Digest }) => pool().stream(request(image, `/blob/${Digest}`)),
     sendToRegistry: (url, request) =>

@@ -3,10 +3,10 @@ import { readdir, rm } from "node:fs/promises";
 import * as path from "node:path";
 
 import { errorMessage, type Logger } from "@steppe/shared";
+import { parseChecked, withChecksum } from "@steppe/shared/checksum";
 import { readIfExists, writeDurably } from "@steppe/shared/small-file";
 
 import { errors } from "../errors/index.js";
-import { parseChecked, withChecksum } from "./checksum.js";
 
 const copyOf = (file: string): string => `${file}.copy`;
 

@@ -5,13 +5,13 @@ import * as path from "node:path";
 import type { ExitResult, HandleState } from "@steppe/drivers";
 import { bootId } from "@steppe/linux";
 import { errorMessage, isDiskFull, type Logger, yieldToEventLoop } from "@steppe/shared";
+import { parseChecked, withChecksum } from "@steppe/shared/checksum";
 import { readIfExists } from "@steppe/shared/small-file";
 import type { Allocation, AllocDeploymentStatus, AllocNetworkStatus, Job, TaskState } from "@steppe/structs";
 
 import { errors } from "../errors/index.js";
 import type { Attachment, AttachmentResult } from "../network/attachment.js";
 import type { Deadline } from "../tasks/deadline.js";
-import { parseChecked, withChecksum } from "./checksum.js";
 import { directoryLocation } from "./directory-location.js";
 
 /** What the node agent needs to know about a task after its own restart. */

@@ -4,8 +4,7 @@ import * as path from "node:path";
 
 import { bootId, type MemoryDirectories } from "@steppe/linux";
 import type { Logger } from "@steppe/shared";
-
-import { parseChecked, withChecksum } from "./checksum.js";
+import { parseChecked, withChecksum } from "@steppe/shared/checksum";
 
 /** The limit for all records together, as a share of the machine's memory. One takes about 8 KiB. */
 const SIZE_MAX = "10%";

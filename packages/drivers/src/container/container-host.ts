@@ -133,7 +133,7 @@ export class ContainerHost {
 
   /** Returns the first endpoint that responds. Once one has, only that one is used. @throws `engineAbsent` */
   async connect(): Promise<EngineConnection> {
-    const { endpoints, tls, requestTimeoutMs, clock, imageSource, stateDirectory } = this.#options;
+    const { endpoints, tls, requestTimeoutMs, clock, imageSource } = this.#options;
     const candidates = this.#connection
       ? [this.#connection.engine]
       : endpoints.map((endpoint) => new Engine(endpoint, tls, requestTimeoutMs));
@@ -141,7 +141,7 @@ export class ContainerHost {
     for (const engine of candidates) {
       try {
         const version = await engine.version(PING_TIMEOUT_MS);
-        const access = this.#connection?.access ?? new ImageAccess(engine, clock, stateDirectory, this.#options.logger);
+        const access = this.#connection?.access ?? new ImageAccess(engine, clock, this.#options);
         this.#connection ??= {
           engine,
           access,
@@ -229,6 +229,13 @@ export class ContainerHost {
   async sweep(isLive: (allocationId: string) => boolean): Promise<void> {
     this.#isLive = isLive;
     if (this.cleaner) this.cleaner.isLive = isLive;
+    // The allocations tell whose the images of an earlier release are, so the list cannot wait for their collection.
+    if (this.#options.imageSource?.startedTasks().length)
+      inBackground(
+        this.connect()
+          .then(({ access }) => access.open())
+          .catch(() => undefined),
+      );
     if (this.#options.sweep?.enabled === false) return;
     this.#sweptAtMs = this.#options.clock.monotonicMs();
     const found = await this.connect().catch(() => undefined);

@@ -1,6 +1,6 @@
 import { posix } from "node:path";
 
-import type { ImageReport } from "@steppe/structs";
+import { type ImageReport, namesRegistry, registryHostOf, STORED_IMAGE_PREFIX } from "@steppe/structs";
 
 import { type Engine, engineStatus } from "../engine/engine.js";
 
@@ -59,7 +59,7 @@ export function reportOf(image: ImageDetails, repository: string): Omit<ImageRep
   const { Interval = 0, Timeout = 0, StartPeriod = 0, Retries = 0 } = image.Config?.Healthcheck ?? {};
   const DataDirectory = image.Config?.Env?.find((entry) => /^PGDATA=.{1,1024}$/.test(entry))?.slice("PGDATA=".length);
   return {
-    ID: image.Id.replace(/^(?!sha256:)/, "sha256:"),
+    ID: idOf(image),
     Digest: digest?.replace(/^[^@]*/, () => repository) ?? "",
     Created: image.Created ?? "",
     Volumes: volumesOf(image),
@@ -67,4 +67,35 @@ export function reportOf(image: ImageDetails, repository: string): Omit<ImageRep
     ...(DataDirectory && { DataDirectory }),
     Healthcheck: healthcheckCommand(image) ? { Interval, Timeout, StartPeriod, Retries } : null,
   };
+}
+
+/** Splits an image into name and tag. A registry's port has a colon too, so a tag can only follow the last slash. */
+export function parseReference(image: string): { name: string; tag: string } {
+  const at = image.indexOf("@");
+  const named = at > 0 ? image.slice(0, at) : image;
+  const colon = named.indexOf(":", named.lastIndexOf("/") + 1);
+  const [name, tag] = colon < 0 ? [named, "latest"] : [named.slice(0, colon), named.slice(colon + 1)];
+  // A digest is more specific than a tag, and not every engine accepts both.
+  return { name, tag: at > 0 ? image.slice(at + 1) : tag };
+}
+
+/** `HOST/PATH`, for a name without a tag. */
+export function repositoryOf(name: string): string {
+  const [host, rest] = [registryHostOf(name), namesRegistry(name) ? name.slice(name.indexOf("/") + 1) : name];
+  return `${host}/${host === "docker.io" && !rest.includes("/") ? "library/" : ""}${rest}`;
+}
+
+export const idOf = ({ Id }: ImageDetails): string => Id.replace(/^(?!sha256:)/, "sha256:");
+export const layersOf = (image: ImageDetails | undefined): readonly string[] => image?.RootFS?.Layers ?? [];
+export const isStoredName = (name: string): boolean => name.startsWith(STORED_IMAGE_PREFIX);
+
+export const namesOf = ({ RepoTags, RepoDigests }: ImageDetails): string[] =>
+  [...(RepoTags ?? []), ...(RepoDigests ?? [])].filter((name) => !name.startsWith("<none>"));
+
+/** The rows have no layers. */
+export const listImages = (engine: Engine): Promise<ImageDetails[]> => engine.json({ path: "/images/json" });
+
+/** One image or name that the engine cannot read must not stop all others. */
+export function skipUnreadable(error: unknown): undefined {
+  if (engineStatus(error) === undefined) throw error;
 }

@@ -11,17 +11,19 @@ import type { ConfigReader } from "../config/config-reader.js";
 import type { TaskConfig } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import type { ImageSource, RegistryCredentials } from "../contract/image-source.js";
-import type { Engine } from "../engine/engine.js";
-import { progressFailure, progressLines, type PullProgress } from "../engine/progress.js";
+import { type Engine, engineStatus } from "../engine/engine.js";
+import { describeLayers, isAboutLayer, progressFailure, progressLines, type PullProgress } from "../engine/progress.js";
 import type { ImageAccess } from "./image-access.js";
 import type { ImageCleaner } from "./image-cleaner.js";
-import { type ImageDetails, inspectImage } from "./image-details.js";
-import { proofByRegistry, repositoryOf } from "./registry-proof.js";
+import { type ImageDetails, inspectImage, parseReference, repositoryOf } from "./image-details.js";
+import { hasOwnLogin } from "./image-owners.js";
+import { proofByRegistry } from "./registry-proof.js";
+import { namespaceOf, tenantOf } from "./tenants.js";
 
 export interface ImageRequest {
   readonly image: string;
   /** Undefined for an image that the node needs itself. */
-  readonly namespace?: string;
+  readonly tenant?: string;
   /** The allocation that needs the image. Without it, the image is never removed. */
   readonly allocationId?: string;
   readonly forcePull: boolean;
@@ -50,7 +52,7 @@ interface Download {
   readonly name: string;
   readonly tag: string;
   readonly signal: AbortSignal;
-  readonly onActivity: () => void;
+  readonly onActivity: (line: PullProgress) => void;
 }
 
 export const DEFAULT_PULL_TIMEOUT_MS = 5 * 60_000;
@@ -88,12 +90,9 @@ export class Images {
   }
 
   /** The ID of the first of `digests` that the namespace has. Each is `NAME@DIGEST`, or an image's ID. */
-  async findOneOf(
-    digests: readonly string[],
-    { allocationId, namespace }: Pick<TaskConfig, "allocationId" | "namespace">,
-  ): Promise<string | undefined> {
+  async findOneOf(digests: readonly string[], allocationId: string, tenant: string): Promise<string | undefined> {
     for (const digest of digests) {
-      const id = (await this.find({ image: digest, namespace }))?.Id;
+      const id = (await this.find({ image: digest, tenant }))?.Id;
       if (id === undefined) continue;
       await this.#cleaner?.use(id, allocationId);
       return id;
@@ -101,14 +100,14 @@ export class Images {
     return undefined;
   }
 
-  /** The engine's image, unless only other namespaces may run it. */
+  /** The image that the name means for the tenant. */
   async find({
     image,
     libpod,
-    namespace,
-  }: Pick<ImageRequest, "image" | "libpod" | "namespace">): Promise<ImageDetails | undefined> {
+    tenant,
+  }: Pick<ImageRequest, "image" | "libpod" | "tenant">): Promise<ImageDetails | undefined> {
     const found = await inspectImage(this.#engine, image, libpod && "/libpod");
-    return found && (namespace === undefined || (await this.access.allows(found, namespace))) ? found : undefined;
+    return tenant === undefined ? found : await this.access.resolve(image, found, tenant);
   }
 
   /** Like `ensure`, for the one of `digests` that names a registry's image. */
@@ -150,7 +149,7 @@ export class Images {
   async #pullOnce(request: ImageRequest, name: string, tag: string, known: string | undefined): Promise<void> {
     const { credentials, libpod } = request;
     // The key has the password too, so that a wrong one of another team cannot fail this pull.
-    const key = JSON.stringify([name, tag, credentials, libpod, request.namespace]);
+    const key = JSON.stringify([name, tag, credentials, libpod, request.tenant]);
     let pull = this.#pulls.get(key);
     if (pull === undefined) {
       pull = this.#acquire(request, name, tag, known).finally(() => this.#pulls.delete(key));
@@ -161,17 +160,17 @@ export class Images {
   }
 
   async #acquire(request: ImageRequest, name: string, tag: string, known: string | undefined): Promise<void> {
-    const { image, namespace, isPrivate = false, libpod, timeoutMs } = request;
+    const { image, tenant, isPrivate = false, libpod, timeoutMs } = request;
     let credentials: RegistryCredentials | undefined;
-    const pull = async (): Promise<string[]> => {
-      credentials = await this.#pull(request, name, tag);
+    const pull = async (onRefusal?: () => void): Promise<string[]> => {
+      credentials = await this.#pull(request, name, tag, onRefusal);
       await this.#recordPull(request, known);
       return [];
     };
     // Only operators choose the ingress's image, so HTTPS need not wait for a proof of a base that a team's image has.
-    const isOperators = namespace === INGRESS_JOB.Namespace && !isPrivate;
-    if (namespace === undefined || isOperators) return void (await pull());
-    const wanted = { namespace, isPrivate, source: repositoryOf(name), references: [image], timeoutMs };
+    const isOperators = namespaceOf(tenant ?? "") === INGRESS_JOB.Namespace && !isPrivate;
+    if (tenant === undefined || isOperators) return void (await pull());
+    const wanted = { tenant, isPrivate, source: repositoryOf(name), references: [image], timeoutMs };
     const skipsVerification = libpod?.["tlsVerify"] === "false";
     const pulled = { engine: this.#engine, send: this.source?.sendToRegistry, name, tag, skipsVerification, timeoutMs };
     await this.access
@@ -194,7 +193,12 @@ export class Images {
   }
 
   /** Resolves with the credentials that the registry has accepted. */
-  async #pull(request: ImageRequest, name: string, tag: string): Promise<RegistryCredentials | undefined> {
+  async #pull(
+    request: ImageRequest,
+    name: string,
+    tag: string,
+    onRefusal?: () => void,
+  ): Promise<RegistryCredentials | undefined> {
     const { image, credentials, softFail, timeoutMs, activityTimeoutMs = Infinity } = request;
     // The pull has its own signal: other tasks may be waiting for it when the first one is killed.
     const stop = new AbortController();
@@ -205,7 +209,12 @@ export class Images {
       BACKGROUND,
     );
     let lastActivityMs = this.#clock.monotonicMs();
-    const onActivity = (): void => void (lastActivityMs = this.#clock.monotonicMs());
+    const seen = { layer: false, failure: false };
+    const onActivity = (line: PullProgress): void => {
+      lastActivityMs = this.#clock.monotonicMs();
+      seen.layer ||= isAboutLayer(line);
+      seen.failure = progressFailure(line) !== undefined;
+    };
     const activityTimer = this.#clock.every(
       Math.min(ACTIVITY_CHECK_MS, activityTimeoutMs),
       () => {
@@ -225,6 +234,7 @@ export class Images {
         },
       );
     } catch (error) {
+      if (!seen.layer && !stop.signal.aborted && (seen.failure || engineStatus(error) !== undefined)) onRefusal?.();
       const cause = (stop.signal.aborted ? stop.signal.reason : error) as Error;
       throw recoverable(errors.imageFailed({ image, reason: withLoginAdvice(cause.message, image) }, error));
     } finally {
@@ -249,13 +259,13 @@ export class Images {
     const layers = new Map<string, PullProgress>();
     let reportAtMs = this.#clock.monotonicMs() + FIRST_REPORT_MS;
     for await (const line of progressLines(body)) {
-      onActivity();
+      onActivity(line);
       const failure = progressFailure(line);
       if (failure !== undefined) throw new Error(failure);
       if (line.id !== undefined && line.progressDetail !== undefined) layers.set(line.id, line);
       if (request.libpod || this.#clock.monotonicMs() < reportAtMs) continue;
       reportAtMs = this.#clock.monotonicMs() + REPORT_INTERVAL_MS;
-      request.notify(`Docker image pull progress: ${describe(layers)}`);
+      request.notify(`Docker image pull progress: ${describeLayers(layers)}`);
     }
   }
 }
@@ -263,11 +273,11 @@ export class Images {
 /** A task's own `auth` block comes before the namespace's login. */
 export const rightsOf = (
   reader: ConfigReader,
-  { namespace, registryLogin }: TaskConfig,
-): Pick<ImageRequest, "namespace" | "isPrivate" | "storedLogin"> =>
-  reader.blocks("auth").some((auth) => auth.string("username") || auth.string("password"))
-    ? { namespace, isPrivate: true }
-    : { namespace, storedLogin: registryLogin };
+  task: TaskConfig,
+): Pick<ImageRequest, "tenant" | "isPrivate" | "storedLogin"> => ({
+  tenant: tenantOf(task),
+  ...(hasOwnLogin(reader) ? { isPrivate: true } : { storedLogin: task.registryLogin }),
+});
 
 const foreignImage = (image: string): Error => errors.imageFailed({ image, reason: "it belongs to another namespace" });
 
@@ -291,16 +301,6 @@ const withLoginAdvice = (reason: string, image: string): string =>
   REFUSED_PULL.test(reason)
     ? `${reason}. If it needs a login, or another one, run \`steppe registry login ${registryHostOf(image)}\` in the job's namespace`
     : reason;
-
-/** Splits an image into name and tag. A registry's port has a colon too, so a tag can only follow the last slash. */
-export function parseReference(image: string): { name: string; tag: string } {
-  const at = image.indexOf("@");
-  const named = at > 0 ? image.slice(0, at) : image;
-  const colon = named.indexOf(":", named.lastIndexOf("/") + 1);
-  const [name, tag] = colon < 0 ? [named, "latest"] : [named.slice(0, colon), named.slice(colon + 1)];
-  // A digest is more specific than a tag, and not every engine accepts both.
-  return { name, tag: at > 0 ? image.slice(at + 1) : tag };
-}
 
 /** An image's registry, under the name that Docker's configuration file uses. */
 function registryOf(image: string): string {
@@ -455,15 +455,6 @@ function registryAuth(credentials: RegistryCredentials): string {
     .toString("base64")
     .replaceAll("+", "-")
     .replaceAll("/", "_");
-}
-
-function describe(layers: ReadonlyMap<string, PullProgress>): string {
-  const all = [...layers.values()];
-  const done = all.filter(({ status = "" }) => /complete|exists/i.test(status)).length;
-  const bytes = (field: "current" | "total"): number =>
-    all.reduce((sum, { progressDetail }) => sum + (progressDetail?.[field] ?? 0), 0);
-  const [current, total] = [bytes("current"), bytes("total")].map((value) => (value / 1e6).toFixed(1));
-  return `${done} of ${all.length} layers, ${current} of ${total} MB`;
 }
 
 export function aborted(signal: AbortSignal, image: string): Promise<never> {

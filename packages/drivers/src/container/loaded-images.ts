@@ -13,11 +13,15 @@ import type { TaskConfig } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import type { Engine } from "../engine/engine.js";
 import { progressFailure, progressLines } from "../engine/progress.js";
-import { ARCHIVE_SOURCE, type ImageAccess } from "./image-access.js";
+import type { ImageAccess } from "./image-access.js";
 import { inspectImage, shortName } from "./image-details.js";
+import { ARCHIVE_SOURCE } from "./image-owners.js";
 import { digestsIn, type ListedImage, withoutNames } from "./nameless-archive.js";
+import { tenantOf } from "./tenants.js";
 
 const NAMES_MAX = 1_000;
+/** How long an engine may go on with a load whose agent has died. */
+const LOAD_MS_MAX = 30 * 60_000;
 /** Tasks of one group often load the same archive at the same time. */
 const writes = new KeyedMutex();
 
@@ -31,12 +35,17 @@ export async function loadArchive(
   try {
     const listed: ListedImage[] = [];
     let digests: string[] = [];
-    const load = async (): Promise<string[]> => {
-      digests = await sendArchive(engine, api, file, listed, task.abort);
+    const load = async (onRefusal: () => void): Promise<string[]> => {
+      digests = await sendArchive(engine, api, file, listed, task.abort).catch((error: unknown) => {
+        // An engine takes no layer before it has the list of the images.
+        if (listed.length === 0) onRefusal();
+        throw error;
+      });
       return digests.map((digest) => `sha256:${digest}`);
     };
-    const wanted = { namespace: task.namespace, isPrivate: true, source: ARCHIVE_SOURCE, references: [], timeoutMs: 0 };
-    await access.acquire(wanted, load, () => digestsIn(readDecompressed(file)));
+    const wanted = { tenant: tenantOf(task), isPrivate: true, source: ARCHIVE_SOURCE, references: [] };
+    const subject = [task.jobID, task.taskName, path.basename(file)].join();
+    await access.acquire({ ...wanted, subject, timeoutMs: LOAD_MS_MAX }, load, () => digestsIn(readDecompressed(file)));
     if (digests[0] === undefined) throw new Error("the engine has reported no image");
     await recordNames(task, listed, digests);
     return `sha256:${digests[0]}`;

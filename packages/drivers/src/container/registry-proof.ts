@@ -1,5 +1,6 @@
 // Downloads the layers that an engine has skipped, to see that the registry has them (OCI distribution-spec).
 // A job chooses its registry, so neither a manifest nor a response to HEAD proves anything.
+import { lookup } from "node:dns/promises";
 import { readdir, readFile } from "node:fs/promises";
 import * as path from "node:path";
 import type { Readable } from "node:stream";
@@ -7,12 +8,14 @@ import { buffer, json } from "node:stream/consumers";
 import { rootCertificates } from "node:tls";
 
 import { errorMessage } from "@steppe/shared";
+import { addressesIn } from "@steppe/shared/destinations";
 import { isImageDigest, namesRegistry, registryHostOf } from "@steppe/structs";
 
 import type { ImageSource, RegistryCredentials, RegistryRequest } from "../contract/image-source.js";
 import type { Engine } from "../engine/engine.js";
 import { contentDigest, digestOf, LAYER_BYTES_MAX } from "./content-digests.js";
 import type { Proof } from "./image-access.js";
+import { repositoryOf } from "./image-details.js";
 
 const DOCUMENT_BYTES_MAX = 4 * 1024 * 1024;
 const PLATFORMS_MAX = 4;
@@ -39,12 +42,6 @@ export interface PulledImage {
   readonly credentials: RegistryCredentials | undefined;
   readonly skipsVerification: boolean;
   readonly timeoutMs: number;
-}
-
-/** `HOST/PATH`, for a name without a tag. */
-export function repositoryOf(name: string): string {
-  const [host, rest] = [registryHostOf(name), namesRegistry(name) ? name.slice(name.indexOf("/") + 1) : name];
-  return `${host}/${host === "docker.io" && !rest.includes("/") ? "library/" : ""}${rest}`;
 }
 
 export const proofByRegistry =
@@ -84,6 +81,7 @@ function checked(digest: unknown): string {
 }
 
 interface EngineRegistries {
+  readonly InsecureRegistryCIDRs?: readonly string[] | null;
   readonly Mirrors?: readonly string[] | null;
   readonly IndexConfigs?: Readonly<Record<string, { readonly Secure?: boolean; readonly Mirrors?: string[] | null }>>;
 }
@@ -104,14 +102,16 @@ class Repository {
   async connect(): Promise<void> {
     const { engine, skipsVerification } = this.pulled;
     const info = await engine.json<{ RegistryConfig?: EngineRegistries }>({ path: "/info" }).catch(() => undefined);
-    const { IndexConfigs: known, Mirrors } = info?.RegistryConfig ?? {};
+    const { IndexConfigs: known, Mirrors, InsecureRegistryCIDRs: ranges } = info?.RegistryConfig ?? {};
     const isHub = this.#host === "docker.io";
     const mirrors = known?.[this.#host]?.Mirrors ?? (isHub ? Mirrors : undefined) ?? [];
     let failure: unknown;
     for (const address of [isHub ? "registry-1.docker.io" : this.#host, ...mirrors]) {
       const host = address.replace(/^https?:\/\/|\/.*$/g, "");
       const isLocal = /^(localhost|127(\.\d+){3}|\[::1\])(:\d+)?$/.test(host);
-      const isInsecure = skipsVerification || isLocal || known?.[host]?.Secure === false || address.startsWith("http:");
+      const isSecure =
+        known?.[host]?.Secure ?? (address === "registry-1.docker.io" || !(await isInRanges(host, ranges ?? [])));
+      const isInsecure = skipsVerification || isLocal || !isSecure || address.startsWith("http:");
       this.#tls = { ...(await certificatesFor(host)), rejectUnauthorized: !isInsecure };
       for (const scheme of isInsecure ? ["https", "http"] : ["https"]) {
         this.#origin = `${scheme}://${host}`;
@@ -164,6 +164,12 @@ class Repository {
     if (!send) throw new Error("this driver cannot reach registries");
     return send(url, { timeoutMs, bytesMax: DOCUMENT_BYTES_MAX, redirectsMax: 5, tls: this.#tls, ...request });
   }
+}
+
+/** Docker takes a registry for insecure if one of its name's addresses is in such a range, by default loopback. */
+async function isInRanges(host: string, ranges: readonly string[]): Promise<boolean> {
+  const found = await lookup(host.replace(/^\[|\]?(:\d+)?$/g, ""), { all: true }).catch(() => []);
+  return found.map(({ address }) => address).some(addressesIn(...ranges));
 }
 
 /** What the engines use for a registry: the system's authorities, and the files of containers-certs.d(5). */

@@ -9,14 +9,15 @@ import { errorMessage } from "@steppe/shared";
 import { type ImageBlob, parseImageReference, STORED_IMAGE_PREFIX } from "@steppe/structs";
 
 import type { TaskConfig } from "../contract/driver.js";
-import type { ImageSource, WantedImage } from "../contract/image-source.js";
+import type { ImageSource, TaskNamespace, WantedImage } from "../contract/image-source.js";
 import { errors } from "../contract/errors.js";
 import type { Engine } from "../engine/engine.js";
 import { progressFailure, progressLines } from "../engine/progress.js";
-import { type ImageAccess, markOf } from "./image-access.js";
+import type { ImageAccess } from "./image-access.js";
 import type { ImageCleaner } from "./image-cleaner.js";
 import { inspectImage } from "./image-details.js";
 import { aborted, recoverable } from "./images.js";
+import { markOf, tenantOf } from "./tenants.js";
 
 const OCI = "application/vnd.oci.image.";
 const BLOCK_BYTES = 512;
@@ -26,7 +27,8 @@ const COMPARED_IMAGES_MAX = 20;
 /** For an engine that neither reads the archive nor responds. It is silent while it unpacks. */
 const ENGINE_IDLE_MS = 30 * 60_000;
 
-type ImageUser = Pick<TaskConfig, "namespace" | "allocationId" | "notify" | "abort">;
+type ImageUser = TaskNamespace & Pick<TaskConfig, "allocationId" | "notify" | "abort">;
+type Wanted = WantedImage & { readonly tenant: string };
 
 export class StoredImages {
   readonly #loads = new Map<string, Promise<void>>();
@@ -39,19 +41,21 @@ export class StoredImages {
   ) {}
 
   /** Resolves with the ID. An image that the engine has needs no server. @throws `imageFailed` */
-  async ensure(image: string, { namespace, allocationId, notify, abort }: ImageUser): Promise<string> {
+  async ensure(image: string, user: ImageUser): Promise<string> {
+    const { namespace, allocationId, notify, abort } = user;
+    const tenant = tenantOf(user);
     const { engine, source, cleaner } = this;
     const { Name, Digest: digest } = parseImageReference(image) ?? {};
     if (!Name || !digest || !source)
       throw errors.imageFailed({ image, reason: "it is not a reference that `steppe image push` has printed" });
-    const tag = STORED_IMAGE_PREFIX + Name.replace(/:.*/, "") + markOf(namespace) + digest.replace("sha256:", "");
+    const tag = STORED_IMAGE_PREFIX + Name.replace(/:.*/, "") + markOf(tenant) + digest.replace("sha256:", "");
     await cleaner?.use(tag, allocationId);
     if (this.#loads.has(tag) || !(await inspectImage(engine, tag))) {
       notify("Downloading image from the servers");
       // The load goes on when this task is killed, because others may be waiting for it.
       const load =
         this.#loads.get(tag) ??
-        this.#load(source, { namespace, digest, allocationId }, tag).finally(() => this.#loads.delete(tag));
+        this.#load(source, { namespace, tenant, digest, allocationId }, tag).finally(() => this.#loads.delete(tag));
       this.#loads.set(tag, load);
       const loaded = load.catch((error: unknown) => {
         throw recoverable(errors.imageFailed({ image, reason: errorMessage(error) }, error));
@@ -68,19 +72,19 @@ export class StoredImages {
     return id;
   }
 
-  async #load(source: ImageSource, wanted: WantedImage, tag: string): Promise<void> {
+  async #load(source: ImageSource, wanted: Wanted, tag: string): Promise<void> {
     const blobs = await source.blobs(wanted);
     // The namespace has uploaded each of these files.
     const owned = blobs.map(({ Digest }) => Digest);
-    const rights = { namespace: wanted.namespace, isPrivate: true, source: "", owned };
+    const rights = { tenant: wanted.tenant, isPrivate: true, source: "", owned };
     await this.access.acquire({ ...rights, references: [tag], timeoutMs: ENGINE_IDLE_MS }, () =>
       this.#transfer(source, wanted, tag, blobs).then(() => []),
     );
   }
 
-  async #transfer(source: ImageSource, wanted: WantedImage, tag: string, blobs: readonly ImageBlob[]): Promise<void> {
+  async #transfer(source: ImageSource, wanted: Wanted, tag: string, blobs: readonly ImageBlob[]): Promise<void> {
     // An engine needs no file for a layer that it has. If it refuses such an archive, it gets all layers.
-    let skipped = await this.#presentLayers(blobs.slice(1), wanted.namespace);
+    let skipped = await this.#presentLayers(blobs.slice(1), wanted.tenant);
     for (let failures = 0; ; skipped = 0) {
       try {
         await this.#send(archiveOf(blobs, skipped, tag, (blob) => source.read(wanted, blob)));
@@ -95,12 +99,12 @@ export class StoredImages {
   }
 
   /** How many of the first layers the engine has in one of the namespace's newest images. */
-  async #presentLayers(layers: readonly ImageBlob[], namespace: string): Promise<number> {
+  async #presentLayers(layers: readonly ImageBlob[], tenant: string): Promise<number> {
     const all = await this.engine.json<{ Id: string; Created: number; RepoTags?: string[] | null }[]>({
       path: "/images/json",
     });
     const own = all.filter(({ RepoTags }) =>
-      RepoTags?.some((tag) => tag.startsWith(STORED_IMAGE_PREFIX) && tag.includes(markOf(namespace))),
+      RepoTags?.some((tag) => tag.startsWith(STORED_IMAGE_PREFIX) && tag.includes(markOf(tenant))),
     );
     let most = 0;
     for (const { Id } of own.sort((a, b) => b.Created - a.Created).slice(0, COMPARED_IMAGES_MAX)) {

@@ -4,6 +4,7 @@ import type { ProcessUsage, TaskLimits } from "@steppe/linux";
 import type { ImagePull, ImageReport, RegistryLogin } from "@steppe/structs";
 
 import type { TaskLogs } from "./task-logs.js";
+import type { TaskNamespace } from "./image-source.js";
 
 /** How a task exited. `exitCode` is 128 + the signal's number if a signal killed it. */
 export interface ExitResult {
@@ -27,7 +28,7 @@ export interface TaskDirectories {
 }
 
 /** Everything a driver needs to run one task. Values are interpolated already. */
-export interface TaskConfig {
+export interface TaskConfig extends TaskNamespace {
   allocationId: string;
   taskName: string;
   /** The task's `config` block. */
@@ -61,7 +62,6 @@ export interface TaskConfig {
   gpus?: TaskGpus | undefined;
   /** Fetches the login that the namespace has stored for the registry of an image. */
   registryLogin?: ((image: string) => Promise<RegistryLogin | undefined>) | undefined;
-  namespace: string;
   jobID: string;
   jobName: string;
   groupName: string;

@@ -29,8 +29,25 @@ export interface WantedImage {
   readonly allocationId: string;
 }
 
+export interface TaskNamespace {
+  namespace: string;
+  /** The namespace's CreateIndex. Older servers do not send it. */
+  namespaceIndex?: number | undefined;
+  /** The allocation's CreateIndex, at which its namespace has existed. */
+  allocationIndex?: number | undefined;
+}
+
+export interface StartedTask extends TaskNamespace {
+  readonly allocationId: string;
+  readonly taskName: string;
+  /** As the job has it, before interpolation. */
+  readonly config: Record<string, unknown>;
+}
+
 /** Where a driver gets the images that the cluster stores, and how it reaches a registry without the engine. */
 export interface ImageSource {
+  /** The container tasks that have run in the node's allocations, including the ended ones. */
+  readonly startedTasks: () => readonly StartedTask[];
   /** The configuration, and then the layers. */
   blobs(image: WantedImage): Promise<readonly ImageBlob[]>;
   /** The stream fails before its end if the file does not match its digest. */

@@ -33,6 +33,7 @@ import {
   rightsOf,
 } from "../container/images.js";
 import { findLoadedImage, loadArchive, loadedImageId } from "../container/loaded-images.js";
+import { tenantOf } from "../container/tenants.js";
 import type {
   Attach,
   Driver,
@@ -157,10 +158,7 @@ export class DockerDriver implements Driver {
     const id = loaded ?? (await this.#ensureImage(images, digests, reader, task));
     const HostConfig = { ...(await this.#defaultProcessLimit(engine, version)), ...spec.HostConfig, Tmpfs };
     // `docker ps` and monitoring show the image as it is named here. Podman could resolve a short name differently.
-    const isNamed =
-      loaded === undefined &&
-      !isPodman(version) &&
-      (digests.length === 0 || (await inspectImage(engine, image))?.Id === id);
+    const isNamed = loaded === undefined && !isPodman(version) && (await inspectImage(engine, image))?.Id === id;
     const withImage = { ...spec, HostConfig, Image: isNamed ? image : id };
     for (const name of reader.strings("create_directories"))
       await (await makeDirectoryInside(task.directories.task, joinInside(task.directories.task, name))).close();
@@ -267,7 +265,7 @@ export class DockerDriver implements Driver {
     task: TaskConfig,
   ): Promise<string> {
     // A credential helper can need the network too, so it is not run for an image that the engine has.
-    const present = await images.findOneOf(digests, task);
+    const present = await images.findOneOf(digests, task.allocationId, tenantOf(task));
     if (present !== undefined) return present;
     const image = imageOf(reader);
     const request = {

@@ -3,8 +3,9 @@ import { errorMessage } from "@steppe/shared";
 import { type ImagePull, type ImageReport, isStoredImage, registryHostOf } from "@steppe/structs";
 
 import type { EngineConnection } from "../container/container-host.js";
-import { reportOf } from "../container/image-details.js";
-import { type ImageRequest, parseReference } from "../container/images.js";
+import { parseReference, reportOf } from "../container/image-details.js";
+import type { ImageRequest } from "../container/images.js";
+import { tenantOf } from "../container/tenants.js";
 import { errors } from "../contract/errors.js";
 
 /** No allocation has this ID, so the image counts as unused until one starts with it. */
@@ -13,13 +14,15 @@ const RELEASE = "release";
 /** @throws `imageFailed` */
 export async function pullForRelease(
   { images, stored }: EngineConnection,
-  { Image: image, Digests: digests, Policy: policy, Login, Namespace: namespace = "" }: ImagePull,
+  { Image: image, Digests: digests, Policy: policy, Login, Namespace: namespace = "", NamespaceIndex }: ImagePull,
   settings: Pick<ImageRequest, "timeoutMs" | "activityTimeoutMs" | "credentials">,
 ): Promise<ImageReport> {
+  const owner = { namespace, namespaceIndex: NamespaceIndex };
+  const tenant = tenantOf(owner);
   const request: ImageRequest = {
     ...settings,
     image,
-    namespace,
+    tenant,
     allocationId: RELEASE,
     forcePull: true,
     // The caller chooses the digests, which can name another registry than the one that the login is for.
@@ -29,13 +32,13 @@ export async function pullForRelease(
     signal: new AbortController().signal,
   };
   const report = async (reference: string, more: Partial<ImageReport> = {}): Promise<ImageReport> => {
-    const details = await images.find({ image: reference, namespace });
+    const details = await images.find({ image: reference, tenant });
     if (!details) throw errors.imageFailed({ image, reason: "the node lacks it, and the pull policy is `never`" });
     return { ...reportOf(details, parseReference(image).name), IsPulled: false, Warning: "", ...more };
   };
   if (isStoredImage(image)) {
     const id = await stored.ensure(image, {
-      namespace,
+      ...owner,
       allocationId: RELEASE,
       notify: request.notify,
       abort: request.signal,
@@ -44,8 +47,7 @@ export async function pullForRelease(
   }
   if (digests.length > 0)
     return await report(
-      (await images.findOneOf(digests, { allocationId: RELEASE, namespace })) ??
-        (await images.pullOneOf(digests, request)),
+      (await images.findOneOf(digests, RELEASE, tenant)) ?? (await images.pullOneOf(digests, request)),
     );
   const known = await images.find(request);
   if (policy === "never" || (known && policy === "missing")) return await report(image);

@@ -24,3 +24,16 @@ export async function* progressLines(body: AsyncIterable<Buffer>): AsyncGenerato
   }
   if (buffered.trim() !== "") yield JSON.parse(buffered) as PullProgress;
 }
+
+export function describeLayers(layers: ReadonlyMap<string, PullProgress>): string {
+  const all = [...layers.values()];
+  const done = all.filter(({ status = "" }) => /complete|exists/i.test(status)).length;
+  const bytes = (field: "current" | "total"): number =>
+    all.reduce((sum, { progressDetail }) => sum + (progressDetail?.[field] ?? 0), 0);
+  const [current, total] = [bytes("current"), bytes("total")].map((value) => (value / 1e6).toFixed(1));
+  return `${done} of ${all.length} layers, ${current} of ${total} MB`;
+}
+
+/** In Docker's API or in Podman's. */
+export const isAboutLayer = (line: PullProgress): boolean =>
+  line.progressDetail !== undefined || line.stream?.includes("Copying") === true;

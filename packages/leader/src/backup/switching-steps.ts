@@ -57,9 +57,10 @@ export async function pullImages(run: StepRun): Promise<StepResult> {
     if (Driver !== "docker" || typeof image !== "string" || image.includes("${") || auth || load) continue;
     run.report(`Pulling ${image}`);
     const Login = registryLoginOf(context, run.row.Namespace, image);
+    const NamespaceIndex = context.state.get("namespaces", run.row.Namespace)?.CreateIndex;
     const request = {
       url: "/v1/client/image-pull",
-      body: { Image: image, Digests, Login, Namespace: run.row.Namespace, Attempt: Operation.ID },
+      body: { Image: image, Digests, Login, Namespace: run.row.Namespace, NamespaceIndex, Attempt: Operation.ID },
     };
     await waitUntilClear(run, PULL_MS_MAX, async () => {
       const { Status, Error: reason = "it takes too long" } = await requestOfNode<Partial<NodeImage>>(

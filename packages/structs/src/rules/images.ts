@@ -71,3 +71,9 @@ export function addedBytes(counted: Set<string>, image: StoredImage): number {
   }
   return bytes;
 }
+
+/** What the servers add to a node's assignment, and to a pull. Older servers add nothing. */
+export interface AssignedNamespace {
+  /** The namespace's CreateIndex, which tells it from a deleted one of the same name. */
+  readonly NamespaceIndex?: number | undefined;
+}

@@ -4,8 +4,8 @@ import * as path from "node:path";
 import { isDeepStrictEqual } from "node:util";
 
 import { readIfExists, writeDurably } from "@steppe/shared/small-file";
+import { parseChecked, withChecksum } from "@steppe/shared/checksum";
 
-import { parseChecked, withChecksum } from "../../state/checksum.js";
 import type { Place, Volume } from "./places.js";
 
 /** Where the servers of one service have their data. It outlasts allocations and a purge, as the volumes do. */

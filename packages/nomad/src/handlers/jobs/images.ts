@@ -46,7 +46,8 @@ export const imageHandlers = {
     const input = checkedInput({ ID: JobID, TaskGroups: [{ Name: TaskGroup, Constraints, Tasks }] });
     const nodes = nodesFor(context.state, admit(context, request, input).job);
     const Login = registryLoginOf(context, request.namespace, pull.Image);
-    const complete = { ...pull, Login, Namespace: request.namespace };
+    const NamespaceIndex = context.state.get("namespaces", request.namespace)?.CreateIndex ?? 0;
+    const complete = { ...pull, Login, Namespace: request.namespace, NamespaceIndex };
     return { data: { Nodes: await Promise.all(nodes.map((node) => pullOn(context, node, complete))) } };
   },
 

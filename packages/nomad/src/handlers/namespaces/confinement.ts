@@ -1,6 +1,6 @@
 import { rangeInForce } from "@steppe/leader";
 import type { ReadView } from "@steppe/state";
-import { type Allocation, type AssignedConfinement, namespaceAllows } from "@steppe/structs";
+import { type Allocation, type AssignedConfinement, type AssignedNamespace, namespaceAllows } from "@steppe/structs";
 
 /**
  * A node sends checks and downloads artifacts from its own network. A namespace that forbids that network to tasks
@@ -14,4 +14,13 @@ export function assignedConfinement(
   const { EnabledNetworkModes, DisabledNetworkModes } = view.get("namespaces", Namespace)?.Capabilities ?? {};
   if (namespaceAllows("host", EnabledNetworkModes, DisabledNetworkModes)) return undefined;
   return { ConfinedFrom: rangeInForce(view) ?? configuredRange };
+}
+
+/** `default` is never deleted. An allocation that is older than its namespace is left from a deleted one. */
+export function assignedNamespace(
+  view: ReadView,
+  { Namespace, CreateIndex }: Allocation,
+): AssignedNamespace | undefined {
+  const NamespaceIndex = Namespace === "default" ? undefined : view.get("namespaces", Namespace)?.CreateIndex;
+  return NamespaceIndex !== undefined && NamespaceIndex <= CreateIndex ? { NamespaceIndex } : undefined;
 }

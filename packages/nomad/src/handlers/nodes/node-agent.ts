@@ -45,7 +45,7 @@ import { errors } from "../../errors.js";
 import { authenticatedNode, isSecretOf } from "../authorization.js";
 import { parseID } from "../ids.js";
 import { withMachine } from "../machines/machines.js";
-import { assignedConfinement } from "../namespaces/confinement.js";
+import { assignedConfinement, assignedNamespace } from "../namespaces/confinement.js";
 import { refusalOfReport } from "../report-order.js";
 import { writeResult } from "../response-meta.js";
 import { withoutVaultFallback } from "../vault.js";
@@ -138,7 +138,10 @@ export const nodeAgentHandlers = {
       if (disk?.DiskReleased) index = Math.max(index, releaseIndex(view, alloc));
       const confinement = assignedConfinement(view, alloc, config.settings.cluster_network_range);
       const awaited = wait.awaitedID === undefined ? undefined : { AwaitedAllocation: wait.awaitedID };
-      return disk || confinement || awaited ? { ...row, ...disk, ...confinement, ...awaited } : row;
+      const namespace = assignedNamespace(view, alloc);
+      return disk || confinement || awaited || namespace
+        ? { ...row, ...disk, ...confinement, ...awaited, ...namespace }
+        : row;
     });
     return { data, index };
   },

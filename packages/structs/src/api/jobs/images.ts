@@ -24,6 +24,7 @@ export const RegistryLoginResponseSchema = struct("RegistryLoginResponse", { Log
 export const ImagePullSchema = struct("ImagePull", {
   ...IMAGE_PULL,
   Namespace: omit(str()),
+  NamespaceIndex: omit(int()),
   Login: omit(ptr(RegistryLoginSchema)),
 });
 export interface ImagePull extends Static<typeof ImagePullSchema> {}
