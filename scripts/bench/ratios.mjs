@@ -39,10 +39,10 @@ const TABLES = [
     suffix: ", with TLS and ACLs",
     targets: {
       "secure.read": 2,
-      "secure.register.first": undefined,
-      "secure.register.one": 2,
-      "secure.register.16": 2,
-      "secure.register.64": 2,
+      "secure.register.first": 1,
+      "secure.register.one": 2.2,
+      "secure.register.16": 2.2,
+      "secure.register.64": 2.2,
     },
   },
   { title: "Between regions", peer: "Nomad", targets: { "region.read": 1.5, "region.cost": undefined } },
@@ -64,7 +64,7 @@ const TABLES = [
   },
   { title: "Waiting, beside Consul", peer: "Consul", targets: { "waiting.dns": 2 } },
 ];
-const HEADLINES = ["register.64", "failover", "start", "memory.many", "agent.memory.tasks"];
+const HEADLINES = ["secure.register.64", "failover", "start", "memory.many", "agent.memory.tasks"];
 
 /** For each round, how many times better Steppe is on one version of Node: a higher rate, or a lower time or size. */
 const ratiosOf = ({ unit, steppe, peer }, node = 0) =>
@@ -133,9 +133,20 @@ function withoutTargets(cells) {
   return cells.map((row) => row.toSpliced(column, 1));
 }
 
+/** A run that has only some of the recorded rows replaces those, and each of them names that run. */
+export function mergeRuns(recorded, { rows, ...run }) {
+  const kept = (recorded?.rows ?? []).filter((old) => rows.every(({ id }) => id !== old.id));
+  if (kept.length === 0 || recorded.nodes.join() !== run.nodes.join()) return { ...run, rows };
+  const { commit, date, machine } = run;
+  return { ...recorded, rows: [...kept, ...rows.map((row) => ({ ...row, run: { commit, date, machine } }))] };
+}
+
 export function pageSection(beside, measured) {
+  const describe = ({ commit, date, machine }) =>
+    `With figures from a run of commit ${commit} on ${date}${machine === measured.machine ? "" : `: ${machine}`}.\n\n`;
+  const notes = tablesOf(beside.rows).map(({ rows }) => new Set(rows.flatMap(({ run }) => (run ? describe(run) : []))));
   const tables = ratioTables(beside).map(
-    ({ title, cells }) => `### ${title}\n\n${markdownTable(withoutTargets(cells))}`,
+    ({ title, cells }, at) => `### ${title}\n\n${[...notes[at]].join("")}${markdownTable(withoutTargets(cells))}`,
   );
   return [describeRun(beside, measured), ...tables].join("\n\n");
 }
@@ -149,7 +160,8 @@ export function readmeSection(beside, measured) {
         const [own, other] = figuresOf(row);
         const interval = formatInterval(row);
         if (!interval) throw new Error(`"${row.label}" has no interval: measure ${INTERVAL_ROUNDS_MIN} rounds or more`);
-        return [row.label + suffix, own, `${peer}: ${other}`, formatRatio(median(ratiosOf(row))), interval];
+        const label = row.label + suffix + (row.run ? ` (commit ${row.run.commit})` : "");
+        return [label, own, `${peer}: ${other}`, formatRatio(median(ratiosOf(row))), interval];
       }),
   );
   const table = markdownTable([["", "Steppe", "Beside it", "Ratio", "Interval"], ...cells]);

@@ -6,7 +6,15 @@ import { execFileSync } from "node:child_process";
 
 import { FIGURES } from "./figures.mjs";
 import { hasWrk } from "./load.mjs";
-import { baselineTables, describeRun, pageSection, ratioTables, readmeSection, withSection } from "./ratios.mjs";
+import {
+  baselineTables,
+  describeRun,
+  mergeRuns,
+  pageSection,
+  ratioTables,
+  readmeSection,
+  withSection,
+} from "./ratios.mjs";
 import { formatFigure } from "./statistics.mjs";
 
 /** The figure against its anchor: a share of the bare rate, or how many times the bare time or size. */
@@ -66,12 +74,13 @@ export function writeReport(root, { results, beside }) {
     const run = circumstances(root, beside.nodes[0]);
     const rounded = (_, value) => (typeof value === "number" ? Number(value.toPrecision(4)) : value);
     const rows = beside.rows.map((row) => ({ ...row, baseline: undefined }));
-    const stored = JSON.parse(JSON.stringify({ ...run, ...beside, rows }, rounded));
+    const recorded = JSON.parse(readFileSync(join(root, "docs/internals/benchmarks.json"), "utf8")).beside;
+    const stored = mergeRuns(recorded, JSON.parse(JSON.stringify({ ...run, ...beside, rows }, rounded)));
     rewrite("docs/internals/benchmarks.json", (text) =>
       JSON.stringify({ ...JSON.parse(text), beside: stored }, null, 2),
     );
-    rewrite("docs/internals/benchmarks.md", (text) => withSection(text, pageSection(beside, run)));
-    rewrite("README.md", (text) => withSection(text, readmeSection(beside, run)));
+    rewrite("docs/internals/benchmarks.md", (text) => withSection(text, pageSection(stored, stored)));
+    rewrite("README.md", (text) => withSection(text, readmeSection(stored, stored)));
   }
   const prettier = join(root, "node_modules/prettier/bin/prettier.cjs");
   if (written.length > 0) execFileSync(process.execPath, [prettier, "--write", ...written], { cwd: root });

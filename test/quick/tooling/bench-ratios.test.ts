@@ -4,6 +4,7 @@ import { expect, test } from "@jest/globals";
 
 import {
   baselineTables,
+  mergeRuns,
   pageSection,
   ratioTables,
   readmeSection,
@@ -52,6 +53,16 @@ test("the rows that were measured on a baseline are also compared with that", ()
       ["start", "400 ms", "320 ms", "0.80", "-", "1"],
     ],
   ]);
+});
+
+test("a run of some rows keeps the others, and its table names its commit", () => {
+  const recorded = { ...measured, ...beside };
+  const later = { ...recorded, commit: "def5678", rows: [{ ...rows[1], peer: [50] }] };
+  const merged = mergeRuns(recorded, later);
+  expect(pageSection(merged, merged)).toMatch(
+    /abc1234[^]*\| failover [^]*Consul's API\n\n.*def5678[^]*149\/s \| 50\/s/,
+  );
+  expect(mergeRuns(merged, recorded)).toEqual(recorded);
 });
 
 test("the manual shows no targets", () => {
