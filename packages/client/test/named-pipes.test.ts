@@ -53,7 +53,7 @@ test.each(["pipe", "large"] as const)("a template replaces local/%s without read
 test("a pipe is neither loaded as an image nor opened as the secrets directory", async () => {
   const { pipe } = await prepare();
   const engine = { stream: ({ body }) => body.toArray() };
-  const access = { acquire: (_wanted, load) => load() };
+  const access = { acquire: (_wanted, load) => load(() => undefined) };
   await expect(loadArchive({ engine, access } as never, "docker", pipe, await preparedTask())).rejects.toThrow(
     "not a regular file",
   );
