@@ -10,12 +10,12 @@ const running = (startedAt = "t1"): TaskState =>
 const pending = { State: "pending", Failed: false, StartedAt: null } as TaskState;
 const dead = (failed: boolean): TaskState => ({ State: "dead", Failed: failed, StartedAt: "t1" }) as TaskState;
 
-function watch(tasks: Task[] = [mockTask({})], checksHealthy = () => true) {
+function watch(tasks: Task[] = [mockTask({})], checksHealthy = () => true, handle?: object) {
   const clock = new ManualClock();
   const verdicts: HealthVerdict[] = [];
   const rules = { minHealthyMs: 1_000, deadlineMs: 10_000, checks: true };
   const onVerdict = (verdict: HealthVerdict): void => void verdicts.push(verdict);
-  const health = new AllocationHealth({ rules, tasks, clock, checksHealthy, onVerdict });
+  const health = new AllocationHealth({ rules, tasks, clock, checksHealthy, onVerdict, handleOf: () => handle });
   const observe = (...states: TaskState[]): void =>
     health.observe(new Map(states.map((state, i) => [tasks[i]?.Name ?? "", state])));
   return { clock, verdicts, observe };
@@ -37,6 +37,26 @@ describe("health", () => {
     observe(dead(true));
     clock.advance(60_000);
     expect(verdicts).toHaveLength(1);
+  });
+
+  test("waits until the engine confirms that a container runs", async () => {
+    let runs = false;
+    const { clock, verdicts, observe } = watch(undefined, undefined, { isRunning: () => Promise.resolve(runs) });
+    observe(running());
+    await clock.pass(3_000);
+    expect(verdicts).toEqual([]);
+    runs = true;
+    await clock.pass(1_000);
+    expect(verdicts).toEqual([{ healthy: true, reason: "" }]);
+  });
+
+  test("takes no confirmation from before a restart", async () => {
+    const { clock, verdicts, observe } = watch(undefined, undefined, { isRunning: () => Promise.resolve(true) });
+    observe(running());
+    clock.advance(1_000);
+    observe(running("t2"));
+    await clock.pass(900);
+    expect(verdicts).toEqual([]);
   });
 
   test("is lost by a failure, a dead task, or the deadline", () => {

@@ -1,4 +1,5 @@
-import { BACKGROUND, type Clock, formatDuration, NS_PER_MS, type Timer } from "@steppe/shared";
+import type { TaskHandle } from "@steppe/drivers";
+import { BACKGROUND, type Clock, formatDuration, inBackground, NS_PER_MS, type Timer } from "@steppe/shared";
 import {
   type Allocation,
   JobType,
@@ -9,6 +10,10 @@ import {
   TaskStateName,
   usesStagger,
 } from "@steppe/structs";
+
+const CONFIRM_RETRY_MS = 1000;
+
+export type HandleOf = (taskName: string) => Pick<TaskHandle, "isRunning"> | undefined;
 
 /** The rules for an allocation's deployment health. Times are in milliseconds. */
 export interface HealthRules {
@@ -81,6 +86,7 @@ export class AllocationHealth {
   readonly #clock: Clock;
   readonly #onVerdict: (verdict: HealthVerdict) => void;
   readonly #checksHealthy: () => boolean;
+  readonly #handleOf: HandleOf | undefined;
   /** What is unhealthy at the moment. It becomes the reason if the deadline passes. */
   #missing = "tasks";
   #deadline: Timer;
@@ -96,12 +102,14 @@ export class AllocationHealth {
     /** Whether all relevant service checks pass. */
     checksHealthy: () => boolean;
     onVerdict: (verdict: HealthVerdict) => void;
+    handleOf?: HandleOf;
     /** The time that does not count towards the deadline: the servers' outages, and the wait for predecessors. */
     outageMs?: () => number;
   }) {
     this.#rules = options.rules;
     this.#tasks = options.tasks;
     this.#clock = options.clock;
+    this.#handleOf = options.handleOf;
     this.#onVerdict = options.onVerdict;
     this.#checksHealthy = options.rules.checks ? options.checksHealthy : () => true;
     const { minHealthyMs, deadlineMs } = options.rules;
@@ -151,12 +159,21 @@ export class AllocationHealth {
     this.#countedStarts = starts;
     this.#healthy?.clear();
     this.#healthy = undefined;
-    if (starts === "") return;
-    this.#healthy = this.#clock.after(
-      this.#rules.minHealthyMs,
-      () => this.#finish({ healthy: true, reason: "" }),
-      BACKGROUND,
-    );
+    if (starts !== "") this.#confirmAfter(this.#rules.minHealthyMs);
+  }
+
+  /** An exit can reach a task's state later than a short `min_healthy_time`, so the driver has to confirm the state. */
+  #confirmAfter(delayMs: number): void {
+    const confirm = async (): Promise<void> => {
+      const pending = this.#tasks
+        .filter(isLongRunning)
+        .flatMap(({ Name }) => this.#handleOf?.(Name)?.isRunning?.() ?? []);
+      const allRun = pending.length === 0 || (await Promise.all(pending)).every(Boolean);
+      if (this.#done || this.#healthy !== timer) return;
+      if (allRun) this.#finish({ healthy: true, reason: "" });
+      else this.#confirmAfter(CONFIRM_RETRY_MS);
+    };
+    const timer = (this.#healthy = this.#clock.after(delayMs, () => inBackground(confirm()), BACKGROUND));
   }
 
   #finish(verdict: HealthVerdict): void {

@@ -91,6 +91,7 @@ export class AllocationRunner implements AllocationContext {
     const watched = { owner: this, states: () => this.#tasks.statesForHealth(), checksHealthy, clock };
     this.#health = new DeploymentHealth(stored?.deploymentStatus ?? allocation.DeploymentStatus ?? null, {
       ...watched,
+      handleOf: (name) => this.tasks.get(name)?.handle,
       onVerdict: () => this.#onVerdict(),
       outageMs: () => context.outageMs() + this.#hooks.waitedMs,
     });

@@ -3,12 +3,13 @@ import type { AllocDeploymentStatus, TaskState } from "@steppe/structs";
 
 import type { AllocationContext } from "../hooks/hook.js";
 import * as events from "../tasks/task-events.js";
-import { AllocationHealth, healthRules, type HealthVerdict } from "./allocation-health.js";
+import { AllocationHealth, type HandleOf, healthRules, type HealthVerdict } from "./allocation-health.js";
 
 interface DeploymentHealthOptions {
   readonly owner: Pick<AllocationContext, "allocation" | "group" | "emit">;
   readonly states: () => ReadonlyMap<string, TaskState>;
   readonly checksHealthy: () => boolean;
+  readonly handleOf: HandleOf;
   readonly onVerdict: () => void;
   readonly outageMs: () => number;
   readonly clock: Clock;
@@ -27,11 +28,19 @@ export class DeploymentHealth {
 
   /** Begins to watch, unless there is a verdict. */
   start(): void {
-    const { owner, checksHealthy, outageMs, clock } = this.#options;
+    const { owner, checksHealthy, handleOf, outageMs, clock } = this.#options;
     const rules = healthRules(owner.allocation, owner.group);
     if (!rules || this.#watch || typeof this.status?.Healthy === "boolean") return;
     const onVerdict = (verdict: HealthVerdict): void => this.#record(verdict);
-    this.#watch = new AllocationHealth({ rules, tasks: owner.group.Tasks, clock, checksHealthy, onVerdict, outageMs });
+    this.#watch = new AllocationHealth({
+      rules,
+      tasks: owner.group.Tasks,
+      clock,
+      checksHealthy,
+      handleOf,
+      onVerdict,
+      outageMs,
+    });
     this.observe();
   }
 

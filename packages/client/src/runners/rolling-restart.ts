@@ -69,6 +69,7 @@ export class RollingRestarts {
       tasks: group.Tasks,
       clock: this.#clock,
       checksHealthy: this.#checksHealthy,
+      handleOf: (name) => this.#owner.tasks.get(name)?.handle,
       onVerdict: (verdict) => this.#record(verdict),
     });
     this.#health.observe(new Map([...this.#owner.tasks].map(([name, { state }]) => [name, withoutOutdated(state)])));

@@ -58,6 +58,11 @@ export class ContainerHandle implements TaskHandle {
     return this.#exited;
   }
 
+  async isRunning(): Promise<boolean> {
+    const found = await inspectContainer(this.#options.engine, this.#options.id).catch(() => undefined);
+    return found?.State.Running === true;
+  }
+
   async kill(signal: string, timeoutMs: number): Promise<void> {
     const { clock } = this.#options;
     await this.#send(signal);

@@ -209,6 +209,8 @@ export interface TaskHandle {
   readonly takesExecOptions?: boolean;
   /** The command of the HEALTHCHECK of a container's image, if it has one. */
   imageHealthcheck?(): Promise<readonly string[] | undefined>;
+  /** For a driver whose `wait` can resolve seconds after the exit. False if it cannot tell. Never rejects. */
+  isRunning?(): Promise<boolean>;
   /** The STOPSIGNAL of a container's image, if it has one. */
   imageStopSignal?(): Promise<string | undefined>;
   /** Called when the agent exits: stops watching the task and leaves it running. Resolves after the last write. */

@@ -162,6 +162,7 @@ withEngine("a container engine", () => {
     expect(again?.state).toEqual(handle.state);
     expect(await again?.wait()).toMatchObject({ exitCode: 9 });
     expect(await output(task)).toBe("1\n2\n3\n4\n5\n6\n7\n8\n");
+    expect(await again?.isRunning?.()).toBe(false);
     // Nobody had saved its id: it is found by its name, though it has ended.
     await again?.detach();
     const third = await newDriver().recover(undefined, task);
