@@ -6,6 +6,7 @@ import {
   namespaceAllows,
   type NodePool,
   poolServes,
+  PROJECT_META,
   runsContainers,
   type Task,
   type TaskGroup,
@@ -13,6 +14,9 @@ import {
   UNLIMITED_MEMORY_REFUSAL,
 } from "@steppe/structs";
 import type { Txn } from "../../txn.js";
+
+const PROJECT_ADVICE =
+  ". This release has a service without a memory limit. Run `steppe compose up` with its file, which adds a limit";
 
 type Reader = Pick<Txn, "get">;
 
@@ -86,7 +90,7 @@ export function unlimitedMemoryErrors(view: Reader, job: Job): string[] {
     limit?.MemoryMB || limit?.MemoryMaxMB ? byQuota : `node pool "${job.NodePool}" forbids oversubscription`;
   const found = tasks.flatMap((task) => {
     const hardMB = hardMemoryLimitMB(task);
-    if (hardMB === -1) return `${UNLIMITED_MEMORY_REFUSAL}: ${reason}`;
+    if (hardMB === -1) return `${UNLIMITED_MEMORY_REFUSAL}: ${reason}${job.Meta?.[PROJECT_META] ? PROJECT_ADVICE : ""}`;
     if (!Number.isSafeInteger(hardMB))
       return `task "${task.Name}": write memory_hard_limit as a whole number, because ${reason}`;
     const isUncounted = limit?.MemoryMB && !limit.MemoryMaxMB && hardMB > task.Resources.MemoryMB;
