@@ -16,6 +16,8 @@ import type { Problem } from "@steppe/structs";
 import { overdueCertificateMs } from "../apis/certificate-metric.js";
 import type { AgentParts } from "../parts.js";
 
+/** A server's databases, listeners and peers need these, however few nodes it has. */
+const OPEN_FILES_MIN = 128;
 const REPORT_PATH = "/problems/report";
 const LIST_PATH = "/problems/list";
 const REPORT_TIMEOUT_MS = 2000;
@@ -92,7 +94,8 @@ export class ServerProblems {
   #lackedFiles(): ServerReport["OpenFiles"] {
     const { raft, state } = this.#context;
     const majority = Math.floor(raft.configuration().filter(({ voter }) => voter).length / 2) + 1;
-    const [Limit, Needed] = [openFilesMax(), openFilesForNodes(state.count("nodes") / majority)];
+    const Limit = openFilesMax();
+    const Needed = Math.max(OPEN_FILES_MIN, openFilesForNodes(state.count("nodes") / majority));
     return Limit < Needed ? { Limit, Needed } : undefined;
   }
 
