@@ -1,7 +1,7 @@
 // Tags: guard
 // The work of one registration on real servers, from the request until its evaluation is complete and on the disk.
 // A feature that needs more raises the count here and in docs/internals/benchmarks.md.
-import { existsSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -47,8 +47,6 @@ beforeAll(async () => {
   roles = { leader, follower };
   cluster.token = (await cluster.json(leader, "/v1/acl/bootstrap", { method: "PUT" })).SecretID;
   await cluster.json(observer, "/v1/jobs?consistent");
-  for (const name of [leader, follower]) process.kill(cluster.pid(name), "SIGWINCH");
-  await until(() => existsSync(fileOf(leader)) && existsSync(fileOf(follower)));
   for (let number = 0; number < JOBS; number++) {
     const body = { Job: { ID: `${PREFIX}${1000 + number}`, TaskGroups: [GROUP] } };
     const { EvalID } = await cluster.json(leader, "/v1/jobs", { method: "PUT", body });
@@ -60,12 +58,16 @@ beforeAll(async () => {
 });
 afterAll(() => cluster?.dispose());
 
-/** Each function's share is rounded by itself, which drops the calls that timers and the shutdown have made. */
+const sum = (counts: number[]): number => counts.reduce((total, count) => total + count, 0);
+const namesOf = (period: object, pattern: RegExp): string[] => Object.keys(period).filter((name) => pattern.test(name));
+
 function costOn(server: string) {
-  const { encoded, decoded, calls } = JSON.parse(readFileSync(fileOf(server), "utf8"));
+  const { encoded, decoded, periods } = JSON.parse(readFileSync(fileOf(server), "utf8"));
   const share = (count: number): number => Math.round(count / JOBS);
   const callsOf = (pattern: RegExp): number =>
-    calls.filter(({ name }) => pattern.test(name)).reduce((sum, { count }) => sum + share(count), 0);
+    share(sum(periods.flatMap((period) => namesOf(period, pattern).map((name) => period[name]))));
+  // The minimum over several registrations leaves out what timers call, which depends on the machine's speed.
+  const fewestCalls = (name: string): number => Math.min(...periods.map((period) => period[name] ?? 0));
   return {
     entries: callsOf(/ decodeCommand$/),
     rowWrites: callsOf(/\/transaction.js write$/),
@@ -75,13 +77,13 @@ function costOn(server: string) {
     jobsDecoded: share(decoded.jobs),
     bytesEncoded: share(encoded.bytes),
     bytesDecoded: share(decoded.bytes),
-    calls: callsOf(COUNTED_PACKAGES),
+    calls: sum(namesOf(periods[0], COUNTED_PACKAGES).map(fewestCalls)),
   };
 }
 
 test.each([
-  ["leader", 2, { bytesEncoded: 9800, bytesDecoded: 5390, calls: 2270 }],
-  ["follower", 1, { bytesEncoded: 4800, bytesDecoded: 5040, calls: 580 }],
+  ["leader", 2, { bytesEncoded: 9800, bytesDecoded: 5390, calls: 2070 }],
+  ["follower", 1, { bytesEncoded: 4800, bytesDecoded: 5040, calls: 525 }],
 ])("a registration costs the %s what is recorded", (role, jobs, recorded) => {
   const cost = costOn(roles[role]);
   console.log(role, JSON.stringify(cost));
@@ -93,7 +95,7 @@ test.each([
     jobsEncoded: jobs,
     jobsDecoded: jobs,
   });
-  // The periodic work of a slow machine adds a little. A count that falls is recorded too, so that it stays low.
+  // A few rows are stored twice on a slow machine. A count that falls is recorded too, so that it stays low.
   const changed = Object.entries(recorded).filter(([name, count]) => Math.abs(cost[name] / count - 1) > 0.08);
   expect(changed.map(([name, count]) => `${name}: ${cost[name]} instead of ${count}`)).toEqual([]);
 });

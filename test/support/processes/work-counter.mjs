@@ -1,5 +1,5 @@
-// Preloaded into an agent. From SIGWINCH until the exit it counts the calls of each function, and the JSON texts that
-// contain COUNTED_TEXT. It then writes the counts to COUNTS_FILE.
+// Preloaded into an agent. It counts the JSON texts that contain COUNTED_TEXT, and from the first log entry with such a
+// job the calls of each function. At its exit it writes the counts to COUNTS_FILE.
 import { writeFileSync } from "node:fs";
 import { Session } from "node:inspector";
 
@@ -17,23 +17,36 @@ function count(totals, text) {
   return text;
 }
 
-Object.assign(JSON, {
-  parse: (text, reviver) => parse(count(decoded, text), reviver),
-  stringify: (value, replacer, space) => count(encoded, stringify(value, replacer, space)),
-});
-
 const session = new Session();
 session.connect();
 session.post("Profiler.enable");
 session.post("Profiler.startPreciseCoverage", { callCount: true });
 
-// Taking the counts resets them.
-process.on("SIGWINCH", () => session.post("Profiler.takePreciseCoverage", () => writeFileSync(COUNTS_FILE, "")));
-process.on("exit", () =>
+/** The calls by function: before the first job's entry, between the next entries, and from then until the exit. */
+const periods = [];
+const PERIODS = 12;
+
+function endPeriod() {
   session.post("Profiler.takePreciseCoverage", (_error, { result }) => {
     const calls = result.flatMap(({ url, functions }) =>
-      functions.map(({ functionName, ranges }) => ({ name: `${url} ${functionName}`, count: ranges[0].count })),
+      functions.map(({ functionName, ranges: [whole] }) => [
+        `${whole.startOffset} ${url} ${functionName}`,
+        whole.count,
+      ]),
     );
-    writeFileSync(COUNTS_FILE, stringify({ encoded, decoded, calls }));
-  }),
-);
+    periods.push(Object.fromEntries(calls));
+  });
+}
+
+Object.assign(JSON, {
+  parse(text, reviver) {
+    if (periods.length < PERIODS && String(text).startsWith('{"job":') && text.includes(COUNTED_TEXT)) endPeriod();
+    return parse(count(decoded, text), reviver);
+  },
+  stringify: (value, replacer, space) => count(encoded, stringify(value, replacer, space)),
+});
+
+process.on("exit", () => {
+  endPeriod();
+  writeFileSync(COUNTS_FILE, stringify({ encoded, decoded, periods: periods.slice(1) }));
+});
