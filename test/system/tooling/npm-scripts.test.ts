@@ -56,6 +56,7 @@ const SCRIPTS = {
   presubmit: [["--list"], /fields-are-read/],
   // test/release/manual/manual.test.ts builds and installs the packages.
   package: [["--arch=none"], /x64/, 1],
+  release: [[], /^Usage: npm run release/, 1],
   bench: [["--quick", "--only", "placements"], /This was --quick/],
   sim: [["--seed", "1", "--seeds", "1"], /1/],
   // test/release/tooling/mutations.test.ts searches for some of them.
