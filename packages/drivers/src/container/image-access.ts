@@ -25,7 +25,8 @@ import {
 import {
   addOrigin,
   ARCHIVE_SOURCE,
-  originsOf,
+  BEGUN,
+  inheritedOrigins,
   type Parts,
   readOrigins,
   rebuildParts,
@@ -183,6 +184,7 @@ export class ImageAccess {
     prove?: Proof,
   ): Promise<void> {
     const intention = await this.#update((rights) => this.#begin(rights, wanted));
+    if (wanted.isPrivate) await this.#addOrigin(wanted.tenant, BEGUN);
     const end = (changes: Partial<Intention>): Promise<void> =>
       this.#update(async (rights) => {
         const others = rights.intentions.filter(({ number }) => number !== intention.number);
@@ -327,11 +329,15 @@ export class ImageAccess {
     const { stateDirectory, imageSource, logger } = this.options;
     if (isDamaged) logger?.warn("both lists of private images are damaged, and are rebuilt", { file });
     const uses = await usesOf(this.engine, imageSource?.startedTasks() ?? []);
-    const inherited = isDamaged ? [] : uses.flatMap(originsOf);
+    const inherited = isDamaged ? [] : await inheritedOrigins(this.engine, uses);
     const origins = [...inherited, ...(stateDirectory ? await readOrigins(`${file}.origins`) : [])];
     for (const { tenant, hash } of inherited) await this.#addOrigin(tenant, hash);
     const parts = await rebuildParts(this.engine, origins, uses);
-    const rights: Rights = { parts, intentions: [], unfinished: [], tags: [], count: 0 };
+    // Nothing shows any more which of these have ended halfway.
+    const unfinished = origins
+      .filter(({ hash }) => hash === BEGUN)
+      .map(({ tenant }) => ({ tenant, source: "", isPrivate: true, subject: "" }));
+    const rights: Rights = { parts, intentions: [], unfinished, tags: [], count: 0 };
     for (const { tenant, name, image } of uses)
       if (image && namesOf(image).length > 0) recordTag(rights, tenant, name, idOf(image));
     return rights;

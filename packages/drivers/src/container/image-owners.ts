@@ -20,11 +20,15 @@ import {
   repositoryOf,
   skipUnreadable,
 } from "./image-details.js";
-import { isSameTenant, markOf, shortHash, tenantOf } from "./tenants.js";
+import { isIngress, isSameTenant, markOf, shortHash, tenantOf } from "./tenants.js";
 
 export const ARCHIVE_SOURCE = "archive";
 /** In a tenant's place for the ID of a refused image, which stays in the engine with the layers of others. */
 export const REFUSED = "!";
+/** In a tenant's place for a repository that any of several namespaces may have used. */
+const UNKNOWN = "?";
+/** In a hash's place: the tenant has begun a private pull or load. */
+export const BEGUN = "begun";
 
 /** By an image's ID or a layer's digest. */
 export type Parts = Record<string, { users: string[]; readonly source: string }>;
@@ -84,12 +88,29 @@ const repositoriesOf = (image: ImageDetails | undefined): string[] =>
     .map((name) => repositoryOf(parseReference(name).name));
 
 /** Earlier releases had neither logins nor stored images, so a task's own settings show what was private. */
-export function originsOf({ tenant, name, reader, image }: Use): Origin[] {
+function originsOf({ tenant, name, reader, image }: Use): Origin[] {
   if (loadsArchive(reader)) return [{ tenant, hash: shortHash(ARCHIVE_SOURCE) }];
   if (!hasOwnLogin(reader)) return [];
   const written = parseReference(name).name;
   const resolved = repositoriesOf(image).filter((each) => written.includes("${") || each.endsWith(`/${written}`));
   return [repositoryOf(written), ...resolved].map((source) => ({ tenant, hash: shortHash(source) }));
+}
+
+/**
+ * The private sources of an earlier release. A repository that no task shows to be open can be that of a collected job.
+ * The node's only namespace keeps it, so that an image which the operator has pulled with a login still runs.
+ */
+export async function inheritedOrigins(engine: Engine, uses: readonly Use[]): Promise<Origin[]> {
+  if (uses.length === 0) return [];
+  const known = uses.flatMap(originsOf);
+  const used = uses.flatMap(({ image }) => repositoriesOf(image)).map(shortHash);
+  const shown = new Set([...used, ...known.map(({ hash }) => hash)]);
+  const [first = "default", ...others] = uses.map(({ tenant }) => tenant).filter((each) => !isIngress(each));
+  const tenant = others.every((each) => isSameTenant(each, first)) ? first : UNKNOWN;
+  // Podman gives this host to an image that was built on the node.
+  const pulled = (await listImages(engine)).flatMap(repositoriesOf).filter((each) => !each.startsWith("localhost/"));
+  const unexplained = [...new Set(pulled.map(shortHash))].filter((hash) => !shown.has(hash));
+  return [...known, ...unexplained.map((hash) => ({ tenant, hash }))];
 }
 
 /** An image from a private source belongs to the tenants that have used that source, and to those that have run it. */

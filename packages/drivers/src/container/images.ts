@@ -5,7 +5,7 @@ import * as path from "node:path";
 
 import { BACKGROUND, type Clock, errorMessage } from "@steppe/shared";
 import { readJson } from "@steppe/shared/json";
-import { INGRESS_JOB, namesRegistry, registryHostOf } from "@steppe/structs";
+import { namesRegistry, registryHostOf } from "@steppe/structs";
 
 import type { ConfigReader } from "../config/config-reader.js";
 import type { TaskConfig } from "../contract/driver.js";
@@ -18,7 +18,7 @@ import type { ImageCleaner } from "./image-cleaner.js";
 import { type ImageDetails, inspectImage, parseReference, repositoryOf } from "./image-details.js";
 import { hasOwnLogin } from "./image-owners.js";
 import { proofByRegistry } from "./registry-proof.js";
-import { namespaceOf, tenantOf } from "./tenants.js";
+import { isIngress, tenantOf } from "./tenants.js";
 
 export interface ImageRequest {
   readonly image: string;
@@ -107,7 +107,7 @@ export class Images {
     tenant,
   }: Pick<ImageRequest, "image" | "libpod" | "tenant">): Promise<ImageDetails | undefined> {
     const found = await inspectImage(this.#engine, image, libpod && "/libpod");
-    return tenant === undefined ? found : await this.access.resolve(image, found, tenant);
+    return tenant === undefined || isIngress(tenant) ? found : await this.access.resolve(image, found, tenant);
   }
 
   /** Like `ensure`, for the one of `digests` that names a registry's image. */
@@ -167,9 +167,7 @@ export class Images {
       await this.#recordPull(request, known);
       return [];
     };
-    // Only operators choose the ingress's image, so HTTPS need not wait for a proof of a base that a team's image has.
-    const isOperators = namespaceOf(tenant ?? "") === INGRESS_JOB.Namespace && !isPrivate;
-    if (tenant === undefined || isOperators) return void (await pull());
+    if (tenant === undefined || (isIngress(tenant) && !isPrivate)) return void (await pull());
     const wanted = { tenant, isPrivate, source: repositoryOf(name), references: [image], timeoutMs };
     const skipsVerification = libpod?.["tlsVerify"] === "false";
     const pulled = { engine: this.#engine, send: this.source?.sendToRegistry, name, tag, skipsVerification, timeoutMs };

@@ -2,6 +2,8 @@
 // send that, and their allocations are of `NAME<INDEX`, the namespace that had the name at the allocation's index.
 import { createHash } from "node:crypto";
 
+import { INGRESS_JOB } from "@steppe/structs";
+
 import type { TaskNamespace } from "../contract/image-source.js";
 
 /** No namespace has this name. */
@@ -13,7 +15,10 @@ export function tenantOf({ namespace, namespaceIndex, allocationIndex }: TaskNam
   return allocationIndex ? `${namespace}<${allocationIndex}` : namespace;
 }
 
-export const namespaceOf = (tenant: string): string => tenant.replace(/[@<].*/, "");
+const namespaceOf = (tenant: string): string => tenant.replace(/[@<].*/, "");
+
+/** Only operators choose the ingress's image, so HTTPS never waits for a proof of what a team has pulled too. */
+export const isIngress = (tenant: string): boolean => namespaceOf(tenant) === INGRESS_JOB.Namespace;
 
 const earliestCreation = (tenant: string): number => Number(/@(.*)/.exec(tenant)?.[1] ?? 0);
 const latestCreation = (tenant: string): number => Number(/[@<](.*)/.exec(tenant)?.[1] ?? Infinity);

@@ -4,9 +4,11 @@ import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { afterEach, expect, test } from "@jest/globals";
+import { INGRESS_JOB } from "@steppe/structs";
 
 import { ManualClock } from "../../../shared/test/manual-clock.js";
 import { ImageAccess } from "../../src/container/image-access.js";
+import { Images } from "../../src/container/images.js";
 import { Engine } from "../../src/engine/engine.js";
 import { removeTemporaryDirectories, temporaryDirectory } from "../fixtures.js";
 import { closeStandIns, startStandIn } from "./engine-stand-in.js";
@@ -46,6 +48,7 @@ async function startNode(...images: (typeof APP)[]) {
   /** The tenants whose sources have all that they name. No other proof succeeds. */
   const complete = new Set<string>();
   return {
+    endpoint,
     images,
     clock,
     agent,
@@ -237,4 +240,35 @@ test("a tag keeps its meaning for a namespace when another pulls a newer image, 
     undefined,
   ]);
   expect([await resolve(undefined, "a"), await resolve(undefined, "b")]).toEqual([undefined, old.Id]);
+});
+
+test("a namespace's first pull stays unfinished through damage to both lists", async () => {
+  const node = await startNode();
+  await expect(node.pull("a", APP, fail)).rejects.toThrow("broken");
+  node.damage();
+  await expect(node.pull("b", imageOf("other", "code"), undefined, false)).rejects.toThrow("which its source lacks");
+  node.complete.add("b");
+  await node.pull("b", imageOf("own", "1"));
+});
+
+test.each([
+  [["a"], "a"],
+  [["a", INGRESS_JOB.Namespace], "a"],
+  [["a", "b"], ""],
+])("after an upgrade with tasks of %j, the image of a collected job is for %j", async (namespaces, users) => {
+  const [open, built] = [imageOf("open", "base"), { ...imageOf("built"), RepoDigests: ["localhost/built@1"] }];
+  const node = await startNode(APP, open, BY_HAND, built);
+  for (const namespace of namespaces) node.hasRun(namespace, { image: open.RepoTags[0] });
+  expect(await Promise.all(node.images.map(node.usersOf))).toEqual([users, "ab", "ab", "ab"]);
+  await expect(node.pull("b", imageOf("other", "code"))).rejects.toThrow("which its source lacks");
+  await node.pull("b", APP, () => undefined);
+  expect(await node.usersOf(APP)).toBe(`${users}b`);
+});
+
+test("the ingress finds its image although a team has pulled the same with a login", async () => {
+  const node = await startNode();
+  await node.pull("a", APP);
+  const images = new Images(new Engine(node.endpoint), node.clock, undefined, node.agent());
+  expect(await images.find({ image: APP.RepoTags[0], tenant: "b" })).toBeUndefined();
+  expect(await images.find({ image: APP.RepoTags[0], tenant: `${INGRESS_JOB.Namespace}@5` })).toEqual(APP);
 });
