@@ -34,6 +34,7 @@ export {
   oneOffPrefix,
   type OneOffRequest,
   type OneOffSource,
+  withMemoryLimit,
   withTypedWords,
 } from "./release/one-off.js";
 export { foreignJobReason, isReleasedJob } from "./release/refusals.js";

@@ -229,6 +229,22 @@ unlessMissing(missingForDockerMachine).describe("the daily commands, with a team
     expect(await steppe("compose ps report")).toContain("shop:2");
   });
 
+  test("a new quota on memory leaves the way back, and limits a one-off command", async () => {
+    const env = { NOMAD_TOKEN: machine.token };
+    expect(await up("3")).toContain("have no backup");
+    const db = machine.containers("db");
+    const Limits = [{ Region: "global", RegionLimit: { MemoryMB: 4096 } }];
+    await steppe("quota apply -json -", { env, input: JSON.stringify({ Name: "small", Limits }) });
+    await steppe("namespace apply -quota small team", { env });
+    expect(await steppe("compose rollback")).toMatch(/web returns to \S+shop:2/);
+    expect(machine.containers("db")).toEqual(db);
+    expect(await steppe("compose run web printenv NOMAD_MEMORY_LIMIT")).toContain("512\n");
+    await steppe("quota apply -json -", {
+      env,
+      input: JSON.stringify({ Name: "small", Limits: [{ Region: "global", RegionLimit: {} }] }),
+    });
+  });
+
   test("down stops everything, and the next up finds the data", async () => {
     await inside("db", `echo a row >${DATA}/row`);
     expect(await steppe("compose down -v", { code: 1 })).toContain("deletes no data");

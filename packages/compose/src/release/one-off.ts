@@ -3,6 +3,7 @@ import {
   ATTACHED_META,
   CLUSTER_MODE,
   COMMAND_SECRET,
+  hardMemoryLimitMB,
   type Job,
   jobValuesPrefix,
   PROJECT_META,
@@ -12,6 +13,7 @@ import {
   writtenPlaces,
 } from "@steppe/structs";
 
+import { DEMANDED_LIMIT_MB } from "../translation/container.js";
 import { overlaps } from "../translation/databases.js";
 import type { NamedGroup, ProjectJob } from "../translation/translate.js";
 import { Values, type Variable } from "../translation/values.js";
@@ -186,3 +188,16 @@ function withCommand(task: Task, request: OneOffRequest, values: Values): Task {
     Secrets: [...(task.Secrets ?? []), ...values.secretBlocks()] as Task["Secrets"],
   };
 }
+
+/** For a service that is older than the cluster's demand for a memory limit. */
+export const withMemoryLimit = (task: Task): Task => ({
+  ...task,
+  Config: { ...task.Config, memory_hard_limit: undefined },
+  Resources: {
+    ...task.Resources,
+    MemoryMB: Math.max(
+      task.Resources.MemoryMB,
+      hardMemoryLimitMB(task) > 0 ? hardMemoryLimitMB(task) : DEMANDED_LIMIT_MB,
+    ),
+  },
+});

@@ -13,7 +13,7 @@ type Config = Record<string, unknown>;
 const MIB = 1024 * 1024;
 const RESERVED_MB = 128;
 /** The limit of a service without one, where the cluster demands a limit. */
-const DEMANDED_LIMIT_MB = 512;
+export const DEMANDED_LIMIT_MB = 512;
 const MEMORY_MIN_MB = 10;
 const DEFAULT_MHZ = 100;
 /** Nodes differ, and a reservation is only a share. */

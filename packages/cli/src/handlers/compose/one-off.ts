@@ -14,10 +14,18 @@ import {
   type OneOffSource,
   type ProjectJob,
   splitCommand,
+  withMemoryLimit,
   withTypedWords,
 } from "@steppe/compose";
 import { errorMessage, NS_PER_MS, StatusError } from "@steppe/shared";
-import { AWAITING_ATTACH, canonicalizeJob, clientTerminal, decodeJob, FAILED_ATTACHED_START } from "@steppe/structs";
+import {
+  AWAITING_ATTACH,
+  canonicalizeJob,
+  clientTerminal,
+  decodeJob,
+  FAILED_ATTACHED_START,
+  hardMemoryLimitMB,
+} from "@steppe/structs";
 import { failureReason } from "@steppe/structs/outcomes";
 
 import { errors } from "../../errors.js";
@@ -32,7 +40,7 @@ import { buildImages } from "./builds.js";
 import { environmentOf, usesTerminal } from "./command-flags.js";
 import { findFiles, findReleased, findService, type ReleasedProject, requireService, servicesOf } from "./lookup.js";
 import { Observer } from "./observer.js";
-import { Project, withPolicyHint } from "./project.js";
+import { allowsUnlimitedMemory, Project, withPolicyHint } from "./project.js";
 import { readStorageValues, readValues, storeValues } from "./values.js";
 
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
@@ -110,12 +118,13 @@ async function sourceOf(invocation: Invocation, project: ReleasedProject): Promi
   const written = findService(project.services, name) ? undefined : await sourceInFile(invocation, name);
   if (written) return { ...running, ...written, isReleased: false };
   const { job, group, task } = requireService(project, name);
+  const needsLimit = hardMemoryLimitMB(task) !== 0 && !(await allowsUnlimitedMemory(invocation, project.name));
   return {
     ...running,
     isReleased: true,
     jobID: job.ID,
     group,
-    task,
+    task: needsLimit ? withMemoryLimit(task) : task,
     variables: await readValues(invocation.api, job.ID, [task]),
   };
 }

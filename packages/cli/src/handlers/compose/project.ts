@@ -126,7 +126,7 @@ export class Project {
       throw withPolicyHint(error, this.name);
     });
     this.state = variable?.Items ?? {};
-    this.#allowsUnlimitedMemory = await this.#probeMemory();
+    this.#allowsUnlimitedMemory = await allowsUnlimitedMemory(this.invocation, this.name);
     await this.readVolumes();
   }
 
@@ -155,20 +155,20 @@ export class Project {
     };
     return translateProject(withBuiltImages(this.#loaded, this.built), this.directory, target);
   }
+}
 
-  /** A team's token cannot read quotas and node pools, so the servers are asked with the plan of a small job. */
-  async #probeMemory(): Promise<boolean> {
-    const Tasks = [{ Name: "probe", Driver: "docker", Config: { image: "probe", memory_hard_limit: -1 } }];
-    const Job = { ID: this.name, TaskGroups: [{ Name: "probe", Count: 0, Tasks }] };
-    // Any other refusal comes again for the project's own jobs.
-    return this.invocation.api.request("planJob", { id: Job.ID, body: { Job } }).then(
-      () => true,
-      (error: unknown) => {
-        if (!(error instanceof StatusError)) throw error;
-        return !error.message.includes(UNLIMITED_MEMORY_REFUSAL);
-      },
-    );
-  }
+/** A team's token cannot read quotas and node pools, so the servers are asked with the plan of a small job. */
+export function allowsUnlimitedMemory({ api }: Invocation, project: string): Promise<boolean> {
+  const Tasks = [{ Name: "probe", Driver: "docker", Config: { image: "probe", memory_hard_limit: -1 } }];
+  const Job = { ID: project, TaskGroups: [{ Name: "probe", Count: 0, Tasks }] };
+  // Any other refusal comes again for the project's own jobs.
+  return api.request("planJob", { id: Job.ID, body: { Job } }).then(
+    () => true,
+    (error: unknown) => {
+      if (!(error instanceof StatusError)) throw error;
+      return !error.message.includes(UNLIMITED_MEMORY_REFUSAL);
+    },
+  );
 }
 
 /** The arguments are the files. */

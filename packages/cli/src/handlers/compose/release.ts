@@ -10,7 +10,7 @@ import { printPorts } from "./ports.js";
 import type { ProjectLock } from "./project-lock.js";
 import type { Project } from "./project.js";
 import { Steps, type StorageStep } from "./steps.js";
-import { createVolume, findNode, setBackupMethods } from "./storage.js";
+import { createVolume, findNode, mentionMissingBackups, setBackupMethods } from "./storage.js";
 
 export class Release {
   readonly #invocation: Invocation;
@@ -43,6 +43,7 @@ export class Release {
     await readThroughOutage(invocation, () => setBackupMethods(project, translation.storage));
     const { main } = translation;
     if (code !== 0 || !main || invocation.flags.switch("detach")) return code;
+    await mentionMissingBackups(project, translation.storage);
     await readThroughOutage(invocation, () => printPorts(invocation, main.job));
     await reportUrls(invocation, main.job);
     return 0;

@@ -184,3 +184,11 @@ export async function setBackupMethods({ invocation, volumes }: Project, storage
     if (weakness) invocation.out.line(`The volume ${Name} ${weakness}. \`x-backup: auto\` changes that.`);
   }
 }
+
+/** Older servers have no backups, and a token may lack the permission to see them. */
+export async function mentionMissingBackups({ invocation: { api, out } }: Project, storage: Storage): Promise<void> {
+  if (storage.volumes.every((name) => storage.backups.get(name)?.Method === "off")) return;
+  const status = await api.find("getBackupStatus", {}).catch(() => undefined);
+  if (status && !status.Schedule)
+    out.line("The volumes are on one machine, and have no backup. Run `steppe setup backup -repository URL`.");
+}

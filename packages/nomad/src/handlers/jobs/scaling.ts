@@ -66,8 +66,9 @@ export const scalingHandlers = {
     if (!group) throw unknownGroup(context.state, job, name);
     checkCount(job, group, input);
     // The job may be older than its namespace's quota, or than the rule.
-    const isGrowing = input.Count !== null && input.Count > group.Count;
-    const uncounted = isGrowing ? unlimitedMemoryErrors(context.state, { ...job, TaskGroups: [group] }) : [];
+    const scaled = { ...group, Count: input.Count ?? group.Count };
+    const isGrowing = scaled.Count > group.Count;
+    const uncounted = isGrowing ? unlimitedMemoryErrors(context.state, { ...job, TaskGroups: [scaled] }) : [];
     if (uncounted.length > 0) throw errors.invalidJob({ text: formatErrors(uncounted) });
     const changes = input.Count !== null;
     const evaluation = changes && needsEvaluation(job) ? jobEvaluation(context, job, EvalTrigger.jobScaling) : null;

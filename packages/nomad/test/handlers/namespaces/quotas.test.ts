@@ -63,6 +63,25 @@ describe("quotas", () => {
     },
   );
 
+  test("on memory let an older job return to a kept container, and to nothing else without a limit", async () => {
+    const server = await prepared();
+    await server.ask("PUT", "/v1/quota", spec("team", { CPU: 1000 }));
+    const run = async (image: string, Count = 2, memory_hard_limit = -1, ID = "web") => {
+      const Tasks = [{ Name: "t", Driver: "docker", Config: { image, memory_hard_limit } }];
+      return (await server.ask("PUT", "/v1/jobs", { Job: { ID, TaskGroups: [{ Name: "g", Count, Tasks }] } })).status;
+    };
+    await run("app:1", 1);
+    await run("app:2");
+    await server.ask("PUT", "/v1/quota", spec("team", { MemoryMB: 1000 }));
+    expect(await run("app:3", 3, 0)).toBe(200);
+    expect([await run("app:3"), await run("app:1", 3), await run("app:1", 1, -1, "other")]).toEqual([400, 400, 400]);
+    expect(await run("app:1")).toBe(200);
+    await server.ask("DELETE", "/v1/job/web");
+    expect((await server.ask("PUT", "/v1/job/web/revert", { JobID: "web", JobVersion: 1 })).status).toBe(200);
+    await server.ask("DELETE", "/v1/job/web?purge=true");
+    expect(await run("app:1")).toBe(400);
+  });
+
   test("are written, read with their hashes, listed by prefix, and deleted once nobody has them", async () => {
     const server = await prepared();
     const read = (await server.get("/v1/quota/team")).json as { Hash: string; Limits: { Hash: string }[] };

@@ -1,4 +1,6 @@
 import {
+  deepEqual,
+  findGroup,
   hardMemoryLimitMB,
   type Job,
   MESH_DRIVER,
@@ -13,12 +15,13 @@ import {
   tasksOf,
   UNLIMITED_MEMORY_REFUSAL,
 } from "@steppe/structs";
-import type { Txn } from "../../txn.js";
+import type { ReadView } from "../../schema/read-view.js";
+import { jobKey } from "../../schema/rows.js";
 
 const PROJECT_ADVICE =
-  ". This release has a service without a memory limit. Run `steppe compose up` with its file, which adds a limit";
+  ". A service without a limit cannot get more copies than it has had. `steppe compose up` adds a limit";
 
-type Reader = Pick<Txn, "get">;
+type Reader = Pick<ReadView, "get" | "scan">;
 
 interface PoolConfiguration {
   Default?: string;
@@ -79,8 +82,7 @@ function capabilityErrors(job: Job, namespace: Namespace, pool: NodePool | undef
  * limit that the node fills in, or one that the quota does not count because it has no `memory_max`.
  */
 export function unlimitedMemoryErrors(view: Reader, job: Job): string[] {
-  const tasks = tasksOf(job).filter((task) => hardMemoryLimitMB(task) !== 0);
-  if (tasks.length === 0) return [];
+  if (!tasksOf(job).some(hasOwnLimit)) return [];
   const quota = view.get("quotas", view.get("namespaces", job.Namespace)?.Quota ?? "");
   const limit = quota?.Limits.find(({ Region }) => Region === job.Region)?.RegionLimit;
   const byQuota = `the quota of namespace "${job.Namespace}" limits memory`;
@@ -88,6 +90,9 @@ export function unlimitedMemoryErrors(view: Reader, job: Job): string[] {
   if (!limit?.MemoryMB && !limit?.MemoryMaxMB && !isBanned) return [];
   const reason =
     limit?.MemoryMB || limit?.MemoryMaxMB ? byQuota : `node pool "${job.NodePool}" forbids oversubscription`;
+  const tasks = job.TaskGroups.flatMap((group) =>
+    group.Tasks.filter((task) => hasOwnLimit(task) && !wasAdmitted(view, job, group, task)),
+  );
   const found = tasks.flatMap((task) => {
     const hardMB = hardMemoryLimitMB(task);
     if (hardMB === -1) return `${UNLIMITED_MEMORY_REFUSAL}: ${reason}${job.Meta?.[PROJECT_META] ? PROJECT_ADVICE : ""}`;
@@ -99,6 +104,24 @@ export function unlimitedMemoryErrors(view: Reader, job: Job): string[] {
       : [];
   });
   return [...new Set(found)];
+}
+
+const hasOwnLimit = (task: Task): boolean => hardMemoryLimitMB(task) !== 0;
+
+/**
+ * A new rule on memory stops nothing that runs, and must not take away the way back from a bad release. So a job may
+ * return to the container of a kept version, with as many copies as have had that limit. To add a limit instead would
+ * restart the databases, and could kill the release that is known to work.
+ */
+function wasAdmitted(view: Reader, job: Job, { Name, Count }: TaskGroup, task: Task): boolean {
+  const earlier = [...view.scan("jobVersions", { prefix: `${jobKey(job.Namespace, job.ID)}\0` })].flatMap((version) => {
+    const group = version.NodePool === job.NodePool ? findGroup(version, Name) : undefined;
+    const own = group?.Tasks.find((each) => each.Name === task.Name);
+    const hasSameMemory =
+      own?.Resources.MemoryMB === task.Resources.MemoryMB && Object.is(hardMemoryLimitMB(own), hardMemoryLimitMB(task));
+    return group && hasSameMemory ? [{ count: group.Count, config: own.Config }] : [];
+  });
+  return earlier.some(({ count }) => count >= Count) && earlier.some(({ config }) => deepEqual(config, task.Config));
 }
 
 /** Checks the networks that a job gets without naming them: by leaving the block out, or through a variable. */
