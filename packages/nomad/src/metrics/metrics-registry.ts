@@ -14,6 +14,8 @@ const INTERVAL_MS = 10_000;
 const PIECE_LENGTH = 65_536;
 /** The sampling interval for the event loop's delay. */
 const PROBE_MS = 20;
+/** The same until the first report. Without a reader, frequent probes would be half of an idle agent's wake-ups. */
+const UNREAD_PROBE_MS = 250;
 const QUANTILES = [0.5, 0.9, 0.99];
 
 type Labels = Readonly<Record<string, string>>;
@@ -62,7 +64,8 @@ export class MetricsRegistry implements Metrics {
   readonly #collectors = new Set<() => Promise<void> | void>();
   /** prom-client's process metrics. They are set up at the first scrape, because the library is slow to load. */
   #process: Registry | undefined;
-  readonly #eventLoop: IntervalHistogram;
+  #probeMs = UNREAD_PROBE_MS;
+  #eventLoop = monitorEventLoopDelay({ resolution: this.#probeMs });
   #eventLoopMaxMs = 0;
   /** The event-loop delays since the last report, in Nomad's sample format. */
   #eventLoopSample: unknown[] = [];
@@ -72,7 +75,6 @@ export class MetricsRegistry implements Metrics {
   constructor(clock: Clock) {
     this.#clock = clock;
     this.#current = newInterval(clock.nowMs());
-    this.#eventLoop = monitorEventLoopDelay({ resolution: PROBE_MS });
     this.#eventLoop.enable();
   }
 
@@ -209,12 +211,18 @@ export class MetricsRegistry implements Metrics {
     this.gauge("nomad.runtime.alloc_bytes", memory.heapUsed);
     this.gauge("nomad.runtime.sys_bytes", memory.rss);
     // The histogram records the time between probes, so subtract their interval.
-    const holdMs = Math.max(0, this.#eventLoop.max / NS_PER_MS - PROBE_MS);
+    const holdMs = Math.max(0, this.#eventLoop.max / NS_PER_MS - this.#probeMs);
     this.#eventLoopMaxMs = Math.max(this.#eventLoopMaxMs, holdMs);
     this.gauge("steppe.runtime.event_loop_hold_ms", holdMs);
     this.gauge("steppe.runtime.event_loop_hold_max_ms", this.#eventLoopMaxMs);
     this.#eventLoopSample = [this.#renderAggregate(probes(this.#eventLoop))];
     this.#eventLoop.reset();
+    // `disable` returns false after `stop`.
+    if (this.#probeMs !== PROBE_MS && this.#eventLoop.disable()) {
+      this.#probeMs = PROBE_MS;
+      this.#eventLoop = monitorEventLoopDelay({ resolution: PROBE_MS });
+      this.#eventLoop.enable();
+    }
     await Promise.all([...this.#collectors].map(async (collector) => collector()));
   }
 

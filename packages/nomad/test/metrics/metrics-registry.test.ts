@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from "@jest/globals";
-import { systemClock } from "@steppe/shared";
+import { sleep, systemClock } from "@steppe/shared";
 
 import { MetricsRegistry } from "../../src/metrics/metrics-registry.js";
 
@@ -30,6 +30,15 @@ test("the first report has a gauge, a counter and a sample: clients look for one
   const { Counters, Gauges, Samples } = (await metrics.summary()) as unknown as Record<string, { Name: string }[]>;
   for (const list of [Counters, Gauges, Samples]) expect(list?.[0]?.Name).toMatch(/^(nomad|steppe)\./);
   expect(Samples).toMatchObject([{ Count: expect.any(Number), Mean: expect.any(Number), Stddev: expect.any(Number) }]);
+});
+
+test("the event loop is still probed after the first report has changed the interval", async () => {
+  metrics = new MetricsRegistry(systemClock);
+  await metrics.summary();
+  const probes = async () => (await sleep(systemClock, 100), (await metrics.summary()).Samples[0].Count);
+  let count = 0;
+  while (count < 2) count = await probes();
+  expect(count).toBeGreaterThan(1);
 });
 
 test("Prometheus gets totals since the start, with one metric for all label sets of a name", async () => {
