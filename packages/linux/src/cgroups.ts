@@ -204,7 +204,10 @@ export async function findTrackingCgroup(
     remove: () => removeGroups(groups, systemClock),
     create,
     adopt: async () => {
-      if (processesOf(directory).length === 0) return;
+      const { length } = processesOf(directory);
+      // These are the results of the last steps below.
+      const isLimited = pids !== undefined && Number(readKernelFile(path.join(pids, "pids.max"))) > 0;
+      if (length === 0 || (isLimited && processesOf(groups.at(-1) ?? directory).length === length)) return;
       await create().catch(() => undefined);
       await copyMembers(directory, groups.slice(1));
     },

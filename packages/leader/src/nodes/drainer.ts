@@ -147,8 +147,7 @@ export class Drainer implements Reconciler {
       else if (!this.#budgetOf(alloc, round).isDown(alloc)) this.#chooseWithinMaxParallel([alloc], round);
       return;
     }
-    const copies = round.copies.get(keyOf(alloc)) ?? copiesOf(state, state.get("jobs", keyOf(alloc)) ?? alloc.Job);
-    round.copies.set(keyOf(alloc), copies);
+    const copies = this.#copiesOf(alloc, round);
     const leaving = copies.find(({ ID }) => ID === alloc.ID) ?? alloc;
     const successors = copies.filter((other) => succeeds(other, leaving) && !terminalStatus(other));
     const isReplaced = StartFirst === true && successors.some((other) => this.#keepsServing(other));
@@ -220,18 +219,25 @@ export class Drainer implements Reconciler {
     }
   }
 
+  #copiesOf(alloc: Allocation, round: Round): readonly Allocation[] {
+    const { state } = this.#context;
+    const copies = round.copies.get(keyOf(alloc)) ?? copiesOf(state, state.get("jobs", keyOf(alloc)) ?? alloc.Job);
+    round.copies.set(keyOf(alloc), copies);
+    return copies;
+  }
+
   /** The copies on nodes whose deadline has passed are about to go, whatever the budget says. */
-  #budgetOf(alloc: Allocation, { budgets }: Round): DisruptionBudget {
+  #budgetOf(alloc: Allocation, round: Round): DisruptionBudget {
     const { state } = this.#context;
     const job = state.get("jobs", keyOf(alloc)) ?? alloc.Job;
     const group = presentNamesIn(state, job)(alloc);
     const key = `${keyOf(alloc)}\0${group}`;
-    let budget = budgets.get(key);
+    let budget = round.budgets.get(key);
     if (!budget) {
-      const allocs = withoutSilentCopies(state, copiesOf(state, job));
+      const allocs = withoutSilentCopies(state, this.#copiesOf(alloc, round));
       budget = new DisruptionBudget(job, group, allocs, { approvedCount: approvedCount(state, job, group) });
       for (const one of allocs) if (this.#isOverdue(one)) budget.take(one, Infinity);
-      budgets.set(key, budget);
+      round.budgets.set(key, budget);
     }
     return budget;
   }
