@@ -149,4 +149,16 @@ unlessMissing(missingForMachines ?? withoutReleased).describe("the ports of a ma
     expect(await cluster.desk.type(`curl -sS ${ADDRESS}:53 203.0.113.3:53 '[2001:db8::3]:53'`)).toBe("tasktasktask");
     expect(await machine.type("curl -sS 127.0.0.53:53 127.0.0.1:53")).toBe("programtask");
   });
+
+  test("with the setting of new machines, a dynamic port is closed on the public addresses", async () => {
+    await machine.type("cat >/etc/steppe.d/ports.hcl", "client { bind_dynamic_ports = true }");
+    await cluster.restartAgent(machine);
+    for (const mode of ["bridge", "cluster"]) {
+      expect(await run(job(`dynamic-${mode}`, mode, [0]))).not.toMatch(/exit \d/);
+      const [{ ID }] = await cluster.request(`/v1/job/dynamic-${mode}/allocations`);
+      const [{ Value }] = (await cluster.request(`/v1/allocation/${ID}`)).AllocatedResources.Shared.Ports;
+      await waitForTask(Value);
+      expect(await cluster.desk.type(`curl -s -m 5 203.0.113.3:${Value} '[2001:db8::3]:${Value}' || true`)).toBe("");
+    }
+  });
 });

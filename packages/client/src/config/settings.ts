@@ -169,6 +169,7 @@ export const CLIENT = block({
     "The bridge's IPv6 addresses, if the node has IPv6; empty for none",
   ),
   bridge_network_hairpin_mode: toggle(false, "Let tasks reach their own ports through the node's address"),
+  bind_dynamic_ports: toggle(false, "Open a job file's dynamic ports only on their registered address"),
   bind_wildcard_default_host_network: toggle(true, "Open ports on all addresses, if there is no `host_network`"),
   cluster_network: block(
     {

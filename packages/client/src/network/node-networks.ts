@@ -42,6 +42,8 @@ export interface NodeNetworks {
   readonly attributes: Readonly<Record<string, string>>;
   /** Each port is mapped on one host address instead of all: see `client.bind_wildcard_default_host_network`. */
   readonly bindsAddresses: boolean;
+  /** The same for only the dynamic ports of job files. */
+  readonly bindsDynamicPorts: boolean;
 }
 
 /** Every namespace gets a loopback interface, whatever its mode. */
@@ -89,6 +91,7 @@ export async function findNodeNetworks(
       ...(bindsAddresses && { [BINDS_ADDRESSES_ATTRIBUTE]: "true" }),
     },
     bindsAddresses,
+    bindsDynamicPorts: settings.bind_dynamic_ports,
   };
 }
 

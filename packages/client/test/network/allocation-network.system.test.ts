@@ -46,13 +46,25 @@ describe("what plugins and tasks are told", () => {
   ];
 
   test("ports are mapped for both protocols; for one address where a host network is named, or all are", () => {
-    const tcp = (binds: boolean) => portMappings(row, binds).filter(({ protocol }) => protocol === "tcp");
-    expect(portMappings(row, false)).toHaveLength(4);
+    const tcp = (binds: boolean) =>
+      portMappings(row, { bindsAddresses: binds }).filter(({ protocol }) => protocol === "tcp");
+    expect(portMappings(row, {})).toHaveLength(4);
     expect(tcp(false)).toEqual([
       { hostPort: 20001, containerPort: 8080, protocol: "tcp" },
       { hostPort: 20002, containerPort: 20002, protocol: "tcp", hostIP: "192.0.2.1" },
     ]);
     expect(tcp(true)[0]).toMatchObject({ hostIP: "10.0.0.5" });
+  });
+
+  test("`bind_dynamic_ports` leaves static ports, and those of a Compose project, on all addresses", () => {
+    const [{ Label }] = row.AllocatedResources.Shared.Ports;
+    const address = (kind: string, Meta = {}) => {
+      const Job = { Meta, TaskGroups: [{ Name: "g", Networks: [{ [kind]: [{ Label }] }] }] };
+      return portMappings({ ...row, Job }, { bindsDynamicPorts: true })[0].hostIP;
+    };
+    expect(address("DynamicPorts")).toBe("10.0.0.5");
+    expect(address("ReservedPorts")).toBeUndefined();
+    expect(address("DynamicPorts", { compose_project: "shop" })).toBeUndefined();
   });
 
   test("arguments name the allocation; one that plugins would not take is refused", () => {

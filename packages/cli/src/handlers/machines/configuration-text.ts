@@ -35,6 +35,7 @@ export function configurationText(plan: MachinePlan): string {
     server === undefined && `servers = ${listed(servers)}`,
     nodePool !== "" && `node_pool = ${quoted(nodePool)}`,
     networkInterface !== undefined && `network_interface = ${quoted(networkInterface)} # for the ports of tasks`,
+    "bind_dynamic_ports = true # they stay closed on other addresses",
   ];
   const tls = [
     "managed = true",

@@ -162,7 +162,9 @@ export class LocalMachine {
         dnsName: text("tls.dns_name"),
       },
     };
-    const keys = differingKeys(earlier, parseConfiguration(configurationText(plan), path));
+    // 0.2.0 has not written this setting.
+    const completed = mergeConfiguration({ client: { bind_dynamic_ports: true } }, earlier);
+    const keys = differingKeys(completed, parseConfiguration(configurationText(plan), path));
     if (keys.length > 0) throw setupErrors.editedFile({ path, keys: keys.join(", ") });
     return plan;
   }

@@ -4,8 +4,10 @@ import {
   type Allocation,
   type AllocNetworkStatus,
   CLUSTER_MODE,
+  findGroup,
   JobType,
   type NetworkResource,
+  PROJECT_META,
   shortNames,
   singlePorts,
   type TaskGroup,
@@ -157,7 +159,7 @@ export class AllocationNetwork {
     const namespace = namespaceFile(allocation.ID);
     const target = { containerId: allocation.ID, namespace };
     const args = list ? networkArguments(allocation, this.#options.region, lease ? {} : network) : "";
-    const mappings = mapsPorts(list) ? await this.#claimPorts() : portMappings(allocation, networks.bindsAddresses);
+    const mappings = mapsPorts(list) ? await this.#claimPorts() : portMappings(allocation, networks);
     const attachment = list ? { ...target, list, interfaceName: INTERFACE, args, portMappings: mappings } : null;
     try {
       const initial = { namespace, sandbox: null, attachment, result: null, status: null };
@@ -197,7 +199,7 @@ export class AllocationNetwork {
   async #claimPorts(): Promise<PortMapping[]> {
     const { networks, allocation } = this.#options;
     try {
-      return await networks.ports.claim(allocation.ID, portMappings(allocation, networks.bindsAddresses));
+      return await networks.ports.claim(allocation.ID, portMappings(allocation, networks));
     } catch (error) {
       throw allocation.Job.Type === JobType.system ? Object.assign(error as Error, { recoverable: true }) : error;
     }
@@ -216,7 +218,7 @@ export class AllocationNetwork {
 
   async #takeOverPorts(notify: (message: string) => void): Promise<void> {
     const { networks, allocation, logger } = this.#options;
-    const wanted = mapsPorts(this.#stored?.attachment?.list) ? portMappings(allocation, networks.bindsAddresses) : [];
+    const wanted = mapsPorts(this.#stored?.attachment?.list) ? portMappings(allocation, networks) : [];
     const [withheld] = networks.ports.agentConflicts(wanted);
     const [taken] = await networks.ports.programConflicts(allocation.ID, this.#mappings);
     await this.#hold();
@@ -365,13 +367,22 @@ async function tearDownStored(
 }
 
 /** The port mappings from the host into the namespace, for both TCP and UDP, because jobs do not specify a protocol. */
-export function portMappings(allocation: Allocation, bindsAddresses: boolean): PortMapping[] {
-  return singlePorts(allocation).flatMap(({ Value, To = 0, HostIP, HostNetwork }) =>
+export function portMappings(
+  allocation: Allocation,
+  { bindsAddresses, bindsDynamicPorts }: Pick<NodeNetworks, "bindsAddresses" | "bindsDynamicPorts">,
+): PortMapping[] {
+  // Callers find a dynamic port in the catalog, which has one address. Compose's `ports` are meant for all addresses.
+  const group =
+    bindsDynamicPorts && !allocation.Job.Meta?.[PROJECT_META]
+      ? findGroup(allocation.Job, allocation.TaskGroup)
+      : undefined;
+  const bound = new Set(group?.Networks?.[0]?.DynamicPorts?.map(({ Label }) => Label));
+  return singlePorts(allocation).flatMap(({ Label, Value, To = 0, HostIP, HostNetwork }) =>
     (["tcp", "udp"] as const).map((protocol) => ({
       hostPort: Value,
       containerPort: To > 0 ? To : Value,
       protocol,
-      ...((bindsAddresses || HostNetwork) && HostIP !== "" && { hostIP: HostIP }),
+      ...((bindsAddresses || bound.has(Label) || HostNetwork) && HostIP !== "" && { hostIP: HostIP }),
     })),
   );
 }
