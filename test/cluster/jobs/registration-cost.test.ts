@@ -82,7 +82,7 @@ function costOn(server: string) {
 }
 
 test.each([
-  ["leader", 2, { bytesEncoded: 9800, bytesDecoded: 5390, calls: 2070 }],
+  ["leader", 2, { bytesEncoded: 9800, bytesDecoded: 5390, calls: 2000 }],
   ["follower", 1, { bytesEncoded: 4800, bytesDecoded: 5040, calls: 525 }],
 ])("a registration costs the %s what is recorded", (role, jobs, recorded) => {
   const cost = costOn(roles[role]);

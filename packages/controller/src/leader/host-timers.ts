@@ -75,8 +75,6 @@ export class HostTimers implements Reconciler, RenewableDeadlines {
     this.#retention.set(id, Math.max(silenceMs, retentionMs));
   }
 
-  readonly observedTables = ["controllerHosts"] as const;
-
   observe(changes: readonly Change[]): void {
     for (const change of changes) {
       if (change.table !== "controllerHosts" || change.after !== undefined) continue;

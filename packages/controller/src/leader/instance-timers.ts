@@ -80,8 +80,6 @@ export class InstanceTimers implements Reconciler, RenewableDeadlines {
     this.#checkIns.set(id, this.#settings.checkInMs * this.#settings.missedCheckIns);
   }
 
-  readonly observedTables = ["engineInstances", "allocations"] as const;
-
   observe(changes: readonly Change[]): void {
     for (const change of changes) {
       if (change.table === "engineInstances") {

@@ -50,8 +50,6 @@ export class WorkLeases implements Reconciler, RenewableDeadlines {
     if (this.#leases.has(id)) this.#leases.set(id, this.#settings.leaseMs);
   }
 
-  readonly observedTables = ["workItems"] as const;
-
   observe(changes: readonly Change[]): void {
     for (const change of changes) {
       if (change.table !== "workItems") continue;

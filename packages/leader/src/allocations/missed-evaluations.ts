@@ -46,8 +46,6 @@ export class MissedEvaluations implements Reconciler {
     for (const nodeID of this.#race.nodesAtStart?.(this.#context.state) ?? []) queue.enqueue(nodeID, CHECK_AFTER_MS);
   }
 
-  readonly observedTables = ["nodes", "allocations"] as const;
-
   observe(changes: readonly Change[], queue: LoopQueue): void {
     const { state, clock } = this.#context;
     for (const nodeID of this.#race.changedNodes(state, changes, clock.nowMs())) queue.enqueue(nodeID, CHECK_AFTER_MS);

@@ -63,8 +63,6 @@ export class BackupLoop implements Reconciler {
       if (isRunning(row)) queue.enqueue(jobKey(row.Namespace, row.Name));
   }
 
-  readonly observedTables = ["backupSettings", "backupSets"] as const;
-
   observe(changes: readonly Change[], queue: LoopQueue): void {
     for (const change of changes) {
       if (change.table === "backupSettings" || change.table === "backupSets") queue.enqueue(TICK, SCHEDULE_DELAY_MS);

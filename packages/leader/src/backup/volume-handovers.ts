@@ -43,8 +43,6 @@ export class VolumeHandovers implements Reconciler {
       this.#note(id, queue);
   }
 
-  readonly observedTables = ["hostVolumes", "nodes"] as const;
-
   observe(changes: readonly Change[], queue: LoopQueue): void {
     for (const change of changes) {
       if (change.table === "hostVolumes" && change.after) this.#note(change.after.NodeID, queue);

@@ -33,8 +33,6 @@ export class ReleaseWatcher implements Reconciler {
     this.#memories.clear();
   }
 
-  readonly observedTables = ["deployments"] as const;
-
   observe(changes: readonly Change[], queue: LoopQueue): void {
     for (const change of changes) if (change.table === "deployments" && change.after) this.#track(change.after, queue);
   }

@@ -67,8 +67,6 @@ export class CSIClaimDriver implements Reconciler {
     for (const call of this.#nodeCalls.values()) call.abort();
   }
 
-  readonly observedTables = ["csiClaims", "allocations", "nodes"] as const;
-
   observe(changes: readonly Change[], queue: LoopQueue): void {
     const hasClaims = this.#context.state.count("csiClaims") > 0;
     for (const change of changes) {

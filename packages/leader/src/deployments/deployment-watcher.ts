@@ -84,8 +84,6 @@ export class DeploymentWatcher implements Reconciler {
     this.#active.clear();
   }
 
-  readonly observedTables = ["allocations", "nodes", "deployments"] as const;
-
   observe(changes: readonly Change[], queue: LoopQueue): void {
     for (const change of changes) {
       if (change.table === "allocations" && this.#active.size > 0) this.#allocationChanged(change, queue);

@@ -31,8 +31,6 @@ export class RunOutputReader implements Reconciler {
     this.#context = context;
   }
 
-  readonly observedTables = ["jobRuns"] as const;
-
   observe(changes: readonly Change[], queue: LoopQueue): void {
     for (const change of changes)
       if (change.table === "jobRuns" && change.after?.OutputStatus === RunOutputStatus.pending)

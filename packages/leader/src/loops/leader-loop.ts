@@ -1,4 +1,4 @@
-import type { Change, ReadView, TableName } from "@steppe/state";
+import type { Change, ReadView } from "@steppe/state";
 
 /** The key that `pace.intervalMs` queues. A loop that compares everything at once needs no other. */
 export const TICK = "";
@@ -13,8 +13,6 @@ export interface LeaderLoop {
   start?(queue: LoopQueue): void;
   /** Forgets the loop's memory. */
   stop?(): void;
-  /** If set, `observe` gets only the entries that change one of these tables. */
-  readonly observedTables?: readonly TableName[];
   /** Called inside the application of each log entry, so it only takes notes and queues keys. */
   observe?(changes: readonly Change[], queue: LoopQueue, index: number): void;
 }

@@ -1,5 +1,5 @@
 import { EventLoopSlices, inBackground, Mutex, pause } from "@steppe/shared";
-import type { Change, TableName } from "@steppe/state";
+import type { Change } from "@steppe/state";
 
 import { KeyQueue } from "./key-queue.js";
 import type { LeaderContext } from "./leader-context.js";
@@ -82,12 +82,9 @@ export class LoopRunner {
   }
 
   #observe(changes: readonly Change[], index: number): void {
-    const changedTables = new Set<TableName>();
-    for (const { table } of changes) changedTables.add(table);
-    const isChanged = (table: TableName): boolean => changedTables.has(table);
     for (const queue of this.#queues.values()) {
       if (queue.signal === undefined) this.#startIfNeeded(queue);
-      else if (queue.loop.observedTables?.some(isChanged) !== false) queue.loop.observe?.(changes, queue, index);
+      else queue.loop.observe?.(changes, queue, index);
     }
   }
 

@@ -20,8 +20,6 @@ export class DisconnectedNodes implements Reconciler {
     this.#context = context;
   }
 
-  readonly observedTables = ["nodes", "allocations"] as const;
-
   observe(changes: readonly Change[], queue: LoopQueue): void {
     for (const change of changes) {
       if (change.table === "nodes" && isDisconnected(change.after)) queue.enqueue(change.key);

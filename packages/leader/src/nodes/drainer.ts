@@ -87,8 +87,6 @@ export class Drainer implements Reconciler {
     this.#pluginOrders.clear();
   }
 
-  readonly observedTables = ["nodes", "allocations"] as const;
-
   observe(changes: readonly Change[], queue: LoopQueue): void {
     for (const change of changes) {
       if (change.table === "nodes") {

@@ -151,8 +151,6 @@ export class Heartbeats implements LeaderLoop {
     return nowMs < this.#partitionUntilMs;
   }
 
-  readonly observedTables = ["nodes"] as const;
-
   /** Starts tracking new and reconnected nodes, and stops tracking those that are down or removed. */
   observe(changes: readonly Change[]): void {
     for (const change of changes) {

@@ -28,8 +28,6 @@ export class LostAddresses implements Reconciler {
     this.#context = context;
   }
 
-  readonly observedTables = ["nodes"] as const;
-
   observe(changes: readonly Change[], queue: LoopQueue): void {
     for (const change of changes) if (change.table === "nodes" && lostBy(change.after)) queue.enqueue(change.key);
   }

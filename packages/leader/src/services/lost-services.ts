@@ -18,8 +18,6 @@ export class LostServices implements Reconciler {
     this.#context = context;
   }
 
-  readonly observedTables = ["serviceRegistrations", "allocations"] as const;
-
   observe(changes: readonly Change[], queue: LoopQueue): void {
     for (const change of changes) {
       const id = change.table === "serviceRegistrations" ? change.after?.AllocID : undefined;

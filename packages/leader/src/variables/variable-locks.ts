@@ -56,8 +56,6 @@ export class VariableLocks implements LeaderLoop {
     return delay.hasPassed ? Math.max(nowMs, delay.dueAtMs) : Math.min(nowMs, delay.dueAtMs - 1);
   }
 
-  readonly observedTables = ["variables"] as const;
-
   observe(changes: readonly Change[]): void {
     for (const change of changes) {
       if (change.table !== "variables") continue;

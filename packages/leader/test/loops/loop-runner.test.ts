@@ -190,11 +190,3 @@ describe("the full pass", () => {
     expect(status()).toMatchObject({ failures: 1, repairs: 1, lastRepairedKey: "b" });
   });
 });
-
-test("a loop that names its tables observes only the entries that change one of them", async () => {
-  const seen: string[] = [];
-  await start({}, { observedTables: ["nodes", "meta"], observe: ([change]) => void seen.push(change?.table) });
-  await leader.propose("namespaceUpsert", { namespaces: [{ Name: "team", Quota: "" }] });
-  await leader.propose("metaSet", { key: "a", value: 1 });
-  expect(seen).toEqual(["meta"]);
-});

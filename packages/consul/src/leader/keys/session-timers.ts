@@ -41,8 +41,6 @@ export class SessionTimers implements Reconciler {
     for (const session of this.#context.state.scan("sessions")) this.#arm(session);
   }
 
-  readonly observedTables = ["keyLockDelays", "sessions"] as const;
-
   observe(changes: readonly Change[]): void {
     const { clock } = this.#context;
     for (const change of changes) {
