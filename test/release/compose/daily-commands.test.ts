@@ -238,7 +238,7 @@ unlessMissing(missingForDockerMachine).describe("the daily commands, with a team
     await steppe("namespace apply -quota small team", { env });
     expect(await steppe("compose rollback")).toMatch(/web returns to \S+shop:2/);
     expect(machine.containers("db")).toEqual(db);
-    expect(await steppe("compose run web printenv NOMAD_MEMORY_LIMIT")).toContain("512\n");
+    expect(await steppe("compose run web env")).toContain("NOMAD_MEMORY_LIMIT=512\n");
     await steppe("quota apply -json -", {
       env,
       input: JSON.stringify({ Name: "small", Limits: [{ Region: "global", RegionLimit: {} }] }),
