@@ -22,7 +22,7 @@ export const USAGE = `Usage: npm run bench -- [options]
                        also only by name: restore (a snapshot of 200,000 allocations), recovery (a killed node agent
                        with 200 tasks), and idle (three machines with ten containers, for ten minutes; as root)
   --node FILE[,FILE]   beside Nomad and Consul, run Steppe on each of these Node programs (default: this one)
-  --baseline FILE      in the five of "beside", and in restore, recovery and idle, also measure another build's
+  --baseline FILE      in beside, waiting, restore, recovery and idle, also measure another build's
                        steppe.js, and print the ratios to it
   --rounds N           repeat each measurement N times (default 3, and 9 beside Nomad and Consul, where a ratio
                        needs ${INTERVAL_ROUNDS_MIN} for its interval)

@@ -17,7 +17,7 @@ export const count = (number) => number.toLocaleString("en-US");
  * on the further versions of Node. The stage starts the cluster, which has `options`.
  * Its figures go to `context.beside`, unless a round fails.
  */
-export async function alternate(context, { peer, stage, options = {}, withBaseline = true }) {
+export async function alternate(context, { peer, stage, options = {} }) {
   const { addresses, basePort, directory, nodes, baseline, beside, sizes } = context;
   if (addresses !== undefined) throw new Skipped("needs servers of its own, which --addr does not give");
   beside.versions.Steppe = JSON.parse(readFileSync(join(root, "package.json"), "utf8")).version;
@@ -31,7 +31,7 @@ export async function alternate(context, { peer, stage, options = {}, withBaseli
     })),
     { title: peer, start: { script: peer }, valuesOf: (row) => row.peer },
   ];
-  if (withBaseline && baseline !== undefined) {
+  if (baseline !== undefined) {
     const start = { node: nodes[0].path, script: baseline };
     programs.unshift({ title: "the baseline", start, valuesOf: (row) => (row.baseline ??= []) });
   }
@@ -77,3 +77,11 @@ export async function writeRate(address, load) {
 }
 
 export const writers = (number) => `${number} writer${number === 1 ? "" : "s"}`;
+
+/** One writer after a load of its own, because batches run a commit's code too rarely for V8's compiler. */
+export async function recordSteadyWriter(address, { few, seconds }, { id, label, make }, record) {
+  const total = 1.5 * few;
+  await writeRate(address, { connections: 1, total, maxMs: 300_000, make });
+  const rate = await writeRate(address, { connections: 1, maxMs: seconds * 1000, make: (i) => make(total + i) });
+  record(`${id}.steady`, `${label}, ${writers(1)}, ${count(total)} writes later`, "/s", rate);
+}

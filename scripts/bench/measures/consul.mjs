@@ -1,6 +1,6 @@
 // Steppe's Consul-compatible API against the `consul` on the PATH: keys, and the health of services.
 import { checkedGet } from "../api.mjs";
-import { alternate, readRate, writeRate, writers } from "../beside.mjs";
+import { alternate, readRate, recordSteadyWriter, writeRate, writers } from "../beside.mjs";
 import { CONSUL } from "../cluster.mjs";
 
 export const name = "consul";
@@ -14,7 +14,7 @@ export async function run(context) {
 const keyPath = (i) => `/v1/kv/bench/${i % KEYS}`;
 const put = (i) => ({ method: "PUT", path: keyPath(i), body: VALUE });
 
-async function stage(cluster, { seconds, instances }, record) {
+async function stage(cluster, { few, seconds, instances }, record) {
   await cluster.start();
   const [{ consul: leader }] = await cluster.leaderFirst();
   await writeRate(leader, { connections: 64, total: KEYS, maxMs: 300_000, make: put });
@@ -22,6 +22,7 @@ async function stage(cluster, { seconds, instances }, record) {
     const rate = await writeRate(leader, { connections, maxMs: seconds * 1000, make: put });
     record(`consul.put.${connections}`, `put a key, ${writers(connections)}`, "/s", rate);
   }
+  await recordSteadyWriter(leader, { few, seconds }, { id: "consul.put.1", label: "put a key", make: put }, record);
   const keyPaths = Array.from({ length: KEYS }, (_, i) => keyPath(i));
   record("consul.get", "get a key", "/s", await readRate(leader, 64, seconds, keyPaths));
 

@@ -1,6 +1,7 @@
 // Steppe against the `nomad` on the PATH as production runs them: HTTPS, mutual TLS between the servers, and a token
 // with one policy.
-import { alternate } from "../beside.mjs";
+import { registration } from "../api.mjs";
+import { alternate, recordSteadyWriter } from "../beside.mjs";
 import { NOMAD } from "../cluster.mjs";
 import { firstRegistrations, jobReads, registrations, settle } from "../job-loads.mjs";
 import { createToken, secureOptions, withToken } from "../security.mjs";
@@ -23,4 +24,6 @@ async function stage(cluster, sizes, record) {
   await firstRegistrations(leader, sizes, recordSecure);
   await jobReads(leader, follower, sizes, recordSecure);
   await registrations(leader, sizes, recordSecure);
+  const row = { id: "register.one", label: "register jobs", make: (i) => registration(`steady-${i}`) };
+  await recordSteadyWriter(leader, sizes, row, recordSecure);
 }

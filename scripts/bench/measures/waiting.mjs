@@ -74,5 +74,5 @@ function measureStage(context, { peer, start, rows, options }, engine) {
       for (const row of rows) record(`${name}.${row.name}`, row.label(sizes), "ms", await row.measure(site, sizes));
       await site.stop?.();
     });
-  return alternate(context, { peer, stage, withBaseline: false, options: { ...secureOptions(context), ...options } });
+  return alternate(context, { peer, stage, options: { ...secureOptions(context), ...options } });
 }
