@@ -1,7 +1,7 @@
 import { mkdir, open, readdir, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
-import { recoveryStatus } from "@steppe/access";
+import { activeRootOf, machineAuthorityOf, recoveryStatus } from "@steppe/access";
 import type { ServerContext } from "@steppe/server-context";
 import { clusterOf } from "@steppe/peers";
 import { BACKGROUND, errorMessage, type Timer } from "@steppe/shared";
@@ -50,6 +50,8 @@ export class SnapshotSchedule {
   #error = "";
   /** The fingerprint of the recovery key that opens the last snapshot, or "". Another key makes the next one due. */
   #savedKey: string | undefined;
+  /** The machines' root in the last snapshot. Nodes trust no cluster that is restored from before a rotation. */
+  #savedRoot: string | undefined;
 
   constructor(context: ServerContext, settings: ScheduleSettings) {
     this.#context = context;
@@ -103,12 +105,16 @@ export class SnapshotSchedule {
     const isOld = this.#newestMs === null || Math.abs(clock.nowMs() - this.#newestMs) >= intervalMs;
     const { Complete, Fingerprint } = recoveryStatus(state);
     if (Complete) this.#savedKey ??= Fingerprint;
-    const hasNewKey = Complete && Fingerprint !== this.#savedKey;
+    const authority = machineAuthorityOf(state);
+    const root = authority && activeRootOf(authority).ID;
+    this.#savedRoot ??= root;
+    const hasNewKey = (Complete && Fingerprint !== this.#savedKey) || root !== this.#savedRoot;
     // A failure is retried even if no snapshot is due, because only a success shows that its cause is gone.
     if (!(isOld || hasNewKey || this.#error !== "") || raft.leader() === undefined) return;
     // A server that is cut off must not replace its snapshots by copies of an outdated state.
     await raft.readIndex();
     const saved = await this.#save(prefix);
+    this.#savedRoot = root;
     await this.#followRename(cluster);
     const older = (await this.#list(prefix)).filter(({ name }) => name !== saved);
     for (const { name } of older.slice(retain - 1)) await rm(join(directory, name), { force: true });

@@ -317,7 +317,7 @@ test("a renamed server prunes its earlier snapshots, and none of another server 
   expect(kept.sort()).toEqual(["new 4", "new 5", "other 2"]);
 });
 
-test("a new recovery key makes a scheduled snapshot due at once", async () => {
+test("a new recovery key, or a new root for machines, makes a scheduled snapshot due at once", async () => {
   const { server } = await clusterWithVariable();
   const clock = server.context.clock as ManualClock;
   const directory = mkdtempSync(join(tmpdir(), "steppe-scheduled-"));
@@ -327,12 +327,19 @@ test("a new recovery key makes a scheduled snapshot due at once", async () => {
       clock.advance(1000);
       return readdirSync(directory).filter((name) => name.endsWith(".snap")).length === count;
     });
+  const setRoot = (ID: string) => {
+    const [{ ModifyIndex = 0 } = {}] = server.state.scan("machineAuthority");
+    return server.context.propose("machineAuthoritySet", { authority: { Roots: [{ ID }], ModifyIndex } });
+  };
   try {
+    await setRoot("first");
     schedule.start();
     await saved(1);
     const PublicKey = exportKey(generateKeyPairSync("x25519").publicKey);
     await server.ask("PUT", RECOVERY, { PublicKey, Replace: true });
     expect(await saved(2)).toBe(true);
+    await setRoot("second");
+    expect(await saved(3)).toBe(true);
   } finally {
     await schedule.stop();
     rmSync(directory, { recursive: true });
