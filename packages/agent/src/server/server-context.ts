@@ -106,6 +106,7 @@ export function makeContext(options: ContextParts): MadeContext {
     members: membership,
     isExcluded: () => membership.exclusion !== undefined,
     hasCaughtUp: options.hasCaughtUp,
+    hasDiverged: options.stateComparison.hasDiverged,
     duties: {
       heartbeat: (nodeID) => loops.heartbeats.beat(nodeID),
       timeForLockMs: (namespace, path) => loops.variableLocks.timeForLockMs(namespace, path),

@@ -232,7 +232,7 @@ function makeRaft(
     intervalMs: configuration.settings.server.state_comparison_interval,
     followerRuns: () => followerRuns(raft, late.membership),
   });
-  const source = { isLeader: () => raft.isLeader(), hasDiverged: () => stateComparison.result().diverged };
+  const source = { isLeader: () => raft.isLeader(), hasDiverged: stateComparison.hasDiverged };
   peerRoutes.set(STATE_TRANSFER_PATH, serveState({ log: disk.log, stateMachine: disk.state, ...source }));
   peerRoutes.set(STATE_COMPARISON_PATH, (body) => stateComparison.respond(body));
   return { transport, peerRoutes, raft, stateComparison };

@@ -115,6 +115,9 @@ export class StateComparison {
     return { index: this.#comparedIndex, differingServers, diverged: differingServers.length > servers.length / 2 };
   }
 
+  /** Every stale read calls this, so the usual case does no work. */
+  readonly hasDiverged = (): boolean => this.#differing.size > 0 && this.result().diverged;
+
   /** Whether the server's state differed from this one's at their last comparison. */
   differs(id: string): boolean {
     return this.#differing.has(id);

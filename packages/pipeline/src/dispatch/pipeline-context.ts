@@ -18,6 +18,8 @@ export interface PipelineContext {
   readonly isExcluded?: () => boolean;
   /** False until this server has once had all of the state. Until then, a missing row says nothing. */
   readonly hasCaughtUp?: () => boolean;
+  /** Whether the state of a majority of the servers differs from this one's. */
+  readonly hasDiverged?: () => boolean;
 }
 
 type RegionContext = Pick<PipelineContext, "acl" | "config" | "state">;

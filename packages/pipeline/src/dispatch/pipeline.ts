@@ -224,9 +224,10 @@ export class Pipeline implements RequestServer {
 
   /** Whether this server may respond from its own state. @throws if not, and no leader can be asked instead */
   #hasState(): boolean {
-    const { isExcluded, hasCaughtUp, raft } = this.#context;
+    const { isExcluded, hasCaughtUp, hasDiverged, raft } = this.#context;
     if (isExcluded?.() === true) throw httpErrors.excluded();
-    if (hasCaughtUp?.() !== false) return true;
+    // Without a leader, a state with a wrong row still serves callers better than no response.
+    if (hasCaughtUp?.() !== false) return hasDiverged?.() !== true || raft.leaderId() === 0;
     if (raft.leaderId() === 0) throw httpErrors.noState();
     return false;
   }

@@ -170,6 +170,7 @@ export interface RunOptions {
   readonly headers?: Readonly<Record<string, string>>;
   readonly clock?: Clock;
   readonly cluster?: Cluster;
+  readonly hasDiverged?: () => boolean;
   readonly hasCaughtUp?: () => boolean;
   readonly region?: string;
   readonly authoritativeRegion?: string;
@@ -207,10 +208,11 @@ export function makePipeline(cluster: Cluster, raft: FakeRaft, options: RunOptio
     authoritativeRegion,
     access,
     leaderWaitMs = 5000,
+    hasDiverged = () => false,
     hasCaughtUp = () => true,
   } = options;
   return new Pipeline({
-    context: { ...makeContext(cluster, raft, clock, region, authoritativeRegion), hasCaughtUp },
+    context: { ...makeContext(cluster, raft, clock, region, authoritativeRegion), hasCaughtUp, hasDiverged },
     handlers: makeHandlers(handlers),
     callLeader,
     forwardToRegion,

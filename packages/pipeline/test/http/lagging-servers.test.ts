@@ -45,3 +45,11 @@ test("a default blocking query ends at a leader that is cut off, and a stale one
   server.cluster.register("b");
   expect((await stale).json()).toHaveLength(2);
 });
+
+test("a server whose state differs from the majority's forwards a stale read while it has a leader", async () => {
+  server = await run({ hasDiverged: () => true, callLeader: () => Promise.resolve(textResponse(200, "the leader's")) });
+  server.raft.follow();
+  expect((await server.get("/v1/jobs?stale")).text).toBe("the leader's");
+  server.raft.follow(0);
+  expect(await server.get("/v1/jobs?stale")).toMatchObject({ status: 200, text: "[]" });
+});
