@@ -4,6 +4,7 @@ import { join } from "node:path";
 import {
   closeServer,
   createHttpServer,
+  DNS_HEADER,
   type HttpServerOptions,
   listen,
   makeRequest,
@@ -67,6 +68,7 @@ export interface AgentRuntimeOptions {
   readonly aliasStatus: CheckRunnerOptions["aliasStatus"];
   /** Sends a request to the catalog with the agent's own token. */
   readonly callCatalog: AntiEntropyOptions["callCatalog"];
+  readonly ownToken: () => string;
   readonly tokens: TokenLookup;
   /** Set on a node agent, whose DNS needs a server for each query. */
   readonly isCatalogRemote?: true;
@@ -142,10 +144,11 @@ export class AgentRuntime {
   }
 
   async #startDns(unaudited: RequestServer): Promise<void> {
-    const { settings, region, clock, random, logger } = this.#options;
+    const { settings, region, ownToken, clock, random, logger } = this.#options;
     const { dns, ownNode } = settings;
     if (dns === undefined) return;
-    const read = (url: string, signal?: AbortSignal) => getJsonFrom(unaudited, url, dns.token ?? "", signal);
+    const read = (url: string, signal?: AbortSignal) =>
+      getJsonFrom(unaudited, url, dns.token ?? "", { signal, headers: { [DNS_HEADER]: ownToken() } });
     const getJson = this.#options.isCatalogRemote ? new LastResponses(read, clock).getJson : read;
     const { host, port } = dns;
     const server = new DnsServer({
@@ -174,9 +177,9 @@ export async function getJsonFrom(
   server: RequestServer,
   url: string,
   token: string,
-  signal?: AbortSignal,
+  { signal, headers: others = {} }: { signal?: AbortSignal | undefined; headers?: Record<string, string> } = {},
 ): Promise<JsonResponse> {
-  const headers: Record<string, string> = token === "" ? {} : { "x-consul-token": token };
+  const headers = token === "" ? others : { ...others, "x-consul-token": token };
   const request = makeRequest({ url, headers }, signal && { signal });
   const respond = server.find(request.path);
   if (respond === undefined) return { status: 404, data: undefined, headers: {} };

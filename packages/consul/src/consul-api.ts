@@ -4,7 +4,7 @@ import { type ApiRequest, type ApiResponse, bodyText, makeRequest, Pipeline, sta
 import type { SideApiOptions } from "@steppe/server-context";
 import type { CatalogNode } from "@steppe/structs";
 
-import { ServerTokens } from "./access/agent-tokens.js";
+import { ServerTokens, withoutDnsProof } from "./access/agent-tokens.js";
 import { ConsulAccess } from "./access/consul-access.js";
 import { TokenLookup } from "./access/token-lookup.js";
 import { TokenRegion } from "./access/token-region.js";
@@ -70,6 +70,7 @@ export class ConsulApi {
     const tokens = new TokenLookup((request) => this.#serve(request), clock);
     this.#runtime = new AgentRuntime({
       tokens,
+      ownToken: () => this.#tokens.serversToken(),
       settings: options,
       region: context.config.region,
       node: () => this.#node(),
@@ -96,7 +97,7 @@ export class ConsulApi {
       access: this.#access,
       handlers: this.#handlers(),
       callLeader: options.callLeader,
-      forwardToRegion: options.forwardToRegion,
+      forwardToRegion: (request, region) => options.forwardToRegion(withoutDnsProof(request), region),
       ...(options.leaderWaitMs === undefined ? {} : { leaderWaitMs: options.leaderWaitMs }),
     });
     this.#cache = new AgentCache({

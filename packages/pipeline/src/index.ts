@@ -16,6 +16,7 @@ export {
   type WorkloadClaims,
 } from "./messages/access.js";
 export {
+  DNS_HEADER,
   type ApiRequest,
   type ApiResponse,
   bodyText,

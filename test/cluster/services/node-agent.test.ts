@@ -103,6 +103,32 @@ test("a session is of the node whose agent was asked; what concerns servers is r
   });
 });
 
+test.each(["one", "node"])(
+  "DNS of %s follows the policy steppe-dns, which gives HTTP callers nothing",
+  async (name) => {
+    const resolver = new Resolver({ timeout: 20_000, tries: 1 });
+    resolver.setServers([cluster.agent(name).dns]);
+    const resolve = () => resolver.resolve4("consul.service.consul").catch(({ code }) => code);
+    const path = "/v1/acl/policy/steppe-dns";
+    cluster.token = root;
+    const allow = (service: string) => {
+      const Rules = `service "${service}" { policy = "read" }\nnode_prefix "" { policy = "read" }`;
+      return cluster.request("one", path, { method: "PUT", body: { Name: "steppe-dns", Rules } });
+    };
+    expect(await resolve()).toBe("ENOTFOUND");
+    expect((await allow("web")).status).toBe(200);
+    expect(await resolve()).toBe("ENOTFOUND");
+    await allow("consul");
+    expect(await resolve()).toEqual(["127.0.0.1"]);
+    for (const sent of [{}, { "x-steppe-dns": "" }, { "x-steppe-dns": "node/a/b" }]) {
+      const url = `http://${cluster.agent(name).consul}/v1/health/service/consul?stale=`;
+      expect(await (await fetch(url, { headers: sent })).json()).toEqual([]);
+    }
+    await cluster.request("one", path, { method: "DELETE" });
+    expect(await resolve()).toBe("ENOTFOUND");
+  },
+);
+
 test("the node agent resolves a name that is in use while the server is silent, and fails for another", async () => {
   await ask("node", "/v1/agent/token/default", { token: root, method: "PUT", body: { Token: root } });
   const resolver = new Resolver({ timeout: 20_000, tries: 1 });

@@ -19,3 +19,7 @@ test.each(GUIDES)("%s: every block is typed, saved or compared, or says why it i
   const outputs = steps.filter(({ output }) => output !== "");
   expect(steps.length + outputs.length + withReason.length).toBe(blockCount);
 });
+
+test.each(PAGES.guides)("%s changes no machine's configuration", (page) => {
+  expect(stepsOf(page).filter(({ lines }) => /systemctl|\/etc\/steppe/.test(lines))).toEqual([]);
+});

@@ -1,6 +1,8 @@
+import { dirname, resolve } from "node:path";
+
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
-import { type Block, PAGES, sectionOf, stepsOf, typeBlock } from "../../support/manual/blocks.js";
+import { type Block, PAGES, ROOT, sectionOf, stepsOf, typeBlock } from "../../support/manual/blocks.js";
 import { unlessMissing } from "../../support/prerequisite.js";
 import { notYet, until } from "../../support/until.js";
 import { installGuideImages, missingForImages } from "../../support/machines/guide-images.js";
@@ -17,7 +19,11 @@ const BUILDS_ON: Readonly<Record<string, string>> = {
 /** The only warning that a guide shows on purpose is that of a job that waits for its migration. */
 const UNEXPECTED_WARNING = /Job Warnings:(?!\s+1 warning:\s+\* waits for job)/;
 
-const restartsAgents = ({ lines }: Block): boolean => lines.includes("systemctl restart");
+/** The real package is below /usr, which `exec` tasks see. That of the tests starts the checkout with the host's Node. */
+const VISIBLE = ["/bin", "/etc", "/lib", "/lib64", "/sbin", "/usr", resolve(ROOT), dirname(process.execPath)].filter(
+  (path, _, all) => !all.some((other) => path.startsWith(`${other}/`)),
+);
+const CHECKOUT_IN_TASKS = `client {\nchroot_env = { ${VISIBLE.map((path) => `"${path}" = "${path}"`).join(", ")} }\n}\n`;
 
 unlessMissing(missingForMachines ?? missingForImages).describe("the guides, on one secured cluster", () => {
   let cluster: ProductionCluster;
@@ -28,27 +34,20 @@ unlessMissing(missingForMachines ?? missingForImages).describe("the guides, on o
 
   const machinesOf = ({ on }: Block): Machine[] => (on.length > 0 ? on : ["desk"]).map((name) => cluster.machine(name));
 
-  /** No job runs yet, so all servers restart at once. */
-  async function reconfigure(block: Block): Promise<void> {
-    await Promise.all(machinesOf(block).map((server) => type(block, server)));
-    await cluster.leader();
-    await cluster.waitUntilHealthy();
-  }
-
   async function follow(page: string): Promise<void> {
     await outcomes.get(BUILDS_ON[page] ?? "");
-    for (const block of stepsOf(page).filter((one) => !restartsAgents(one)))
+    for (const block of stepsOf(page))
       for (const machine of machinesOf(block)) expect(await type(block, machine)).not.toMatch(UNEXPECTED_WARNING);
   }
 
   beforeAll(async () => {
-    cluster = await ProductionCluster.start({ setup: "commands", configuration: HEARTBEAT_GRACE + PATIENT_RAFT });
-    await installGuideImages(cluster.servers, ["postgres", "traefik", "prometheus", "rsyslog", "dig"]);
+    cluster = await ProductionCluster.start({
+      setup: "commands",
+      configuration: CHECKOUT_IN_TASKS + HEARTBEAT_GRACE + PATIENT_RAFT,
+    });
+    await installGuideImages(cluster.servers, ["postgres", "traefik", "prometheus", "dig"]);
     await cluster.leader();
-    for (const block of stepsOf(PREPARATION))
-      await (block.on.length > 0 ? reconfigure(block) : type(block, cluster.desk));
-    // A restart would interrupt the commands of the other guides.
-    for (const block of GUIDES.flatMap(stepsOf).filter(restartsAgents)) await reconfigure(block);
+    for (const block of stepsOf(PREPARATION)) await type(block, cluster.desk);
     // The guides mostly wait for deployments, so they are typed side by side. Each one's test reports its failure.
     for (const page of GUIDES) {
       const outcome = follow(page);
@@ -84,7 +83,6 @@ unlessMissing(missingForMachines ?? missingForImages).describe("the guides, on o
   test.each([
     ["PostgreSQL", "server-1", 5432],
     ["Prometheus", "server-3", 9090],
-    ["the log store", "server-3", 5140],
   ])("%s accepts connections only on the private network", async (_what, name, port) => {
     const addresses = cluster.addresses(cluster.machine(name));
     const connect = (host: string): Promise<string> => cluster.desk.type(`bash -c ': </dev/tcp/${host}/${port}'`);
@@ -92,7 +90,17 @@ unlessMissing(missingForMachines ?? missingForImages).describe("the guides, on o
     for (const host of [addresses.public, addresses.publicIPv6]) await expect(connect(host)).rejects.toThrow("refused");
   });
 
-  test("the token for DNS gives HTTP requests no permissions", async () => {
+  test("the log store goes on where it was, and has each line of any namespace once", async () => {
+    const inStore = (script: string): Promise<string> =>
+      cluster.desk.type(`steppe alloc exec -i=false -namespace platform -job log-store sh -c '${script}'`);
+    const position = () => inStore("cat /logs/platform.prometheus/next");
+    const before = await position();
+    await until(async () => (await position()) !== before, "the next round");
+    expect((await inStore('cat /logs/platform.prometheus/*.log | grep -c "ready to receive"')).trim()).toBe("1");
+    expect(await inStore("cat /logs/default.postgres/*.log")).toContain("ready to accept connections");
+  });
+
+  test("the policy for DNS gives HTTP requests no permissions", async () => {
     const curl = "curl -sS --cacert /var/lib/steppe/tls/ca.pem https://127.0.0.1:8500/v1/catalog/services";
     expect(await until(() => cluster.machine("server-1").type(curl).catch(notYet))).toBe("Permission denied");
   });

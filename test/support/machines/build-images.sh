@@ -37,13 +37,6 @@ postgres_home() {
   ls -d /usr/lib/postgresql/* | tail -n 1
 }
 
-add_rsyslog() {
-  add_program rsyslogd
-  cp -r --parents /usr/lib/*/rsyslog "$root"
-  # The C library loads libgcc when a thread exits.
-  cp -L --parents /lib/*/libgcc_s.so.1 "$root"
-}
-
 add_postgres() {
   home=$(postgres_home)
   cp -r --parents "$home/bin" "$home/lib/plpgsql.so" "$home/lib/dict_snowball.so" /usr/share/postgresql "$root"
@@ -100,7 +93,6 @@ add_rabbitmq() {
 for name; do
   begin "$name"
   case $name in
-  rsyslog) add_rsyslog ;;
   postgres) add_postgres ;;
   redis) add_redis ;;
   rabbitmq) add_rabbitmq ;;

@@ -22,7 +22,6 @@ const INSTALL = {
     -c 'ENV HOME=/var/lib/rabbitmq LANG=C.UTF-8 RABBITMQ_LOGS=- PATH=/usr/lib/rabbitmq/sbin:/usr/lib/erlang/bin:/bin' - rabbitmq:3`,
   traefik: `docker import -c 'ENTRYPOINT ["traefik"]' - traefik:v3.7`,
   prometheus: `docker import -c 'ENTRYPOINT ["prometheus"]' -c 'USER nobody' - prom/prometheus:v3.5.0`,
-  rsyslog: "docker import - rsyslog/rsyslog:2025-04",
   dig: `mkdir /opt/dig; tar -x -C /opt/dig
     printf '#!/bin/sh\\nexec chroot /opt/dig dig "$@"\\n' >/usr/bin/dig; chmod +x /usr/bin/dig`,
   caddy: "docker import -c 'ENV PATH=/bin' - caddy:2.11.2",
@@ -39,7 +38,7 @@ const INSTALL = {
 
 /** Why this host cannot make the images, or undefined if it can. */
 export const missingForImages =
-  missingPrograms("busybox", "traefik", "prometheus", "rsyslogd", "dig", "caddy", "pebble") ??
+  missingPrograms("busybox", "traefik", "prometheus", "dig", "caddy", "pebble") ??
   (existsSync("/usr/lib/postgresql") ? undefined : "PostgreSQL is not installed");
 
 /** Gives the machines images that the guides name, or programs. */

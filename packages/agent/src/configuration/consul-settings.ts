@@ -16,7 +16,11 @@ export const CONSUL_API = block({
     enabled: toggle(undefined, "Answer DNS queries", { otherwise: "`true`" }),
     address: text(undefined, "The address to listen on", { addresses: true, otherwise: "the API's" }),
     port: port(8600, "The port, UDP and TCP"),
-    acl_token: text("", "The token for DNS queries only. Without it they use the API's `acl_token`", { secret: true }),
+    acl_token: text(
+      "",
+      "The token for DNS queries only. Without it they use the API's `acl_token`, or else [a policy](../running-jobs/service-discovery.md#dns-with-acls)",
+      { secret: true },
+    ),
     domain: text("consul", "The domain of all names"),
     node_ttl: duration("0s", "How long clients may cache nodes"),
     service_ttl: named(duration("0s", ""), "The same for each service; `*` is any"),

@@ -1,5 +1,5 @@
 import { bearerOf } from "@steppe/access";
-import { type ApiRequest, withChanges } from "@steppe/pipeline";
+import { type ApiRequest, DNS_HEADER, withChanges } from "@steppe/pipeline";
 import type { ReadView } from "@steppe/state";
 
 import { agentIdentity } from "./identity.js";
@@ -44,6 +44,10 @@ export class AgentTokens {
 export function tokenOf(request: ApiRequest): string {
   return request.query.get("token") || request.header("x-consul-token") || bearerOf(request) || "";
 }
+
+/** An agent's own token must not leave its region. */
+export const withoutDnsProof = (request: ApiRequest): ApiRequest =>
+  request.header(DNS_HEADER) ? withChanges(request, { headers: { [DNS_HEADER]: "" } }) : request;
 
 /** The tokens of a server, including the token that all servers share. */
 export class ServerTokens extends AgentTokens {

@@ -1,9 +1,16 @@
 import type { Endpoint } from "@steppe/api";
-import { type AccessControl, type ApiRequest, type Identity, makeRequest } from "@steppe/pipeline";
+import {
+  type AccessControl,
+  type ApiRequest,
+  DNS_HEADER,
+  type Identity,
+  makeRequest,
+  openAccess,
+} from "@steppe/pipeline";
 import { withToken } from "@steppe/access";
 import { must, SteppeError } from "@steppe/shared";
 import type { Change, StateStore } from "@steppe/state";
-import { type ConsulRole, taskRoleName } from "@steppe/structs";
+import { type AclPolicy, type ConsulRole, taskRoleName } from "@steppe/structs";
 
 import { errors } from "../errors.js";
 import { roleOf } from "./admission.js";
@@ -19,7 +26,7 @@ import {
   rulesOf,
   sharedPolicies,
 } from "./grants.js";
-import { type ConsulIdentity, consulIdentity, isAuthenticated, assertAllowed } from "./identity.js";
+import { agentIdentity, type ConsulIdentity, consulIdentity, isAuthenticated, assertAllowed } from "./identity.js";
 import { nativeServicesOf } from "./mesh.js";
 import { isForNodes, nodeIdentity, nodeOfToken } from "./node-tokens.js";
 import { ALL_PERMISSIONS, RulePermissions } from "./permissions.js";
@@ -45,6 +52,11 @@ interface Requirement {
   readonly where: string;
 }
 
+/** The policy that says what DNS may look up at agents that have no token for it. */
+const DNS_POLICY = "steppe-dns";
+/** The reads of the DNS interface. That policy gives an agent no others, whatever its rules. */
+const DNS_PATHS = /^\/v1\/(catalog\/|health\/|connect\/virtual-addresses$|query\/[^/]+\/execute$)/;
+
 const TABLES: ReadonlySet<string> = new Set(["consulPolicies", "consulRoles", "consulTokenGrants", "meta"]);
 
 /**
@@ -54,7 +66,7 @@ const TABLES: ReadonlySet<string> = new Set(["consulPolicies", "consulRoles", "c
  */
 export class ConsulAccess implements AccessControl {
   readonly #options: ConsulAccessOptions;
-  #cache = new WeakMap<Identity, ConsulIdentity>();
+  #cache = new WeakMap<Identity | AclPolicy, ConsulIdentity>();
   #generation = 0;
 
   constructor(options: ConsulAccessOptions) {
@@ -75,6 +87,8 @@ export class ConsulAccess implements AccessControl {
     if (given !== "" && tokens.isServersToken(given)) return tokens.serversIdentity;
     const node = nodeOfToken(this.#options.state, given);
     if (node !== undefined) return nodeIdentity(node);
+    const dns = given === "" ? this.#dnsIdentity(request) : undefined;
+    if (dns !== undefined) return dns;
     try {
       const identity = access.authenticate(withToken(request, given));
       if (!(identity instanceof Promise)) return this.#withPermissions(identity);
@@ -103,6 +117,21 @@ export class ConsulAccess implements AccessControl {
       throw errors.taskRoleMissing({ namespace: workload.namespace, role: taskRoleName(workload.namespace) });
     authorizeEndpoint(identity, endpoint, params, this.#options.nodeName);
   };
+
+  /** Undefined unless the request is an agent's DNS lookup and the policy exists. The caller is then anonymous. */
+  #dnsIdentity(request: ApiRequest): ConsulIdentity | undefined {
+    const { access, state, tokens } = this.#options;
+    const proof = request.header(DNS_HEADER);
+    if (!proof || request.method !== "GET" || !DNS_PATHS.test(request.path) || access === openAccess) return undefined;
+    const policy = state.get("aclPolicies", DNS_POLICY);
+    if (policy === undefined || !(tokens.isServersToken(proof) || nodeOfToken(state, proof))) return undefined;
+    let known = this.#cache.get(policy);
+    if (known === undefined) {
+      const permissions = new RulePermissions(rulesOf(sharedPolicies(state, [DNS_POLICY])));
+      this.#cache.set(policy, (known = agentIdentity(`dns ${policy.ModifyIndex}`, permissions)));
+    }
+    return known;
+  }
 
   #withPermissions(identity: Identity): ConsulIdentity {
     // A task has the rights of its native services only while its allocation runs, so those are never cached.

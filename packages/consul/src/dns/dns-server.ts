@@ -58,7 +58,7 @@ export class DnsServer {
     if (response.status === 403 && !this.#hasReportedDenial) {
       this.#hasReportedDenial = true;
       this.#options.logger.warn(
-        "dns: the catalog denies the lookup: set consul_api.dns.acl_token to a token that can read services and nodes",
+        "dns: the catalog denies the lookup: create the policy steppe-dns, or set consul_api.dns.acl_token (docs/running-jobs/service-discovery.md#dns-with-acls)",
       );
     }
     return response;

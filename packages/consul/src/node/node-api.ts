@@ -72,6 +72,7 @@ export class NodeConsulApi implements RequestServer {
     const tokens = this.#storedTokens.lookup;
     this.#runtime = new AgentRuntime({
       tokens,
+      ownToken: () => this.#ownToken(),
       isCatalogRemote: true,
       settings: options,
       region,

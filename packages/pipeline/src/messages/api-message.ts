@@ -102,6 +102,9 @@ export const VIA_HEADER = "x-steppe-via";
 /** Asks the server that authorizes a request to say what it has authorized. See `authorized-request.ts`. */
 export const AUDIT_HEADER = "x-steppe-audit";
 
+/** An agent's own token, with which it proves that a request without a token is a lookup of its DNS interface. */
+export const DNS_HEADER = "x-steppe-dns";
+
 /** The headers that the leader needs. All others are dropped. */
 const FORWARDED_HEADERS = [
   "accept-encoding",
@@ -114,6 +117,7 @@ const FORWARDED_HEADERS = [
   "x-steppe-node-secret",
   "x-steppe-forwarded-region",
   AUDIT_HEADER,
+  DNS_HEADER,
   VIA_HEADER,
 ];
 
