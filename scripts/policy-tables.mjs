@@ -1,4 +1,4 @@
-// The tables of docs/operating/policies.md. Their rows come from the lists that the policy parsers use, so a rule or a
+// The tables of docs/reference/capabilities.md. Their rows come from the lists that the policy parsers use, so a rule or a
 // capability without a description here fails `npm run generate`.
 import { DENY, expandRule, RULE_KINDS, VARIABLE_CAPABILITIES } from "../packages/access/dist/acl/capabilities.js";
 import { builtInPolicy, GLOBAL_MANAGEMENT_ID, rulesOf } from "../packages/consul/dist/access/grants.js";
@@ -79,7 +79,8 @@ const CAPABILITIES = {
     "license-read": NO_EFFECT,
     "license-write": NO_EFFECT,
     read: "reading the settings of autopilot and the scheduler",
-    "snapshot-save": "saving a snapshot, with all jobs. [Without a recovery key](backup.md), also with all tokens",
+    "snapshot-save":
+      "saving a snapshot, with all jobs. [Without a recovery key](../operating/backup.md), also with all tokens",
     write: "changing the settings of autopilot and the scheduler",
   },
 };

@@ -177,7 +177,7 @@ function cliPage() {
     "`steppe COMMAND -help` shows a command with all its flags, and `steppe -help` all commands. Flags take one dash or two, before or after the arguments; those with `…` may be repeated. Defaults are in brackets.",
     "A flag that has no effect in a call gets a warning on stderr: `-namespace` for an object that has none, `-json` with `-t`, or a flag of Nomad's for something that Steppe does not do. It is refused where the command would otherwise do more or less than you asked, as in `intention allow -namespace` or `node drain -force -deadline`. Variables and contexts get neither.",
     "`-y` is `-yes`, and `list` is `status` for jobs, allocations, nodes, volumes and plugins. For a command of `consul`, `docker` or `kubectl`, such as `get pods`, the error names Steppe's. A file named `-` is the standard input or output; where that cannot work, as for a new recovery key, it is refused.",
-    "A command that deletes or stops something acts on a prefix of an ID only [when it is confirmed](../operating/garbage-collection.md#names-ids-and-prefixes).",
+    "A command that deletes or stops something acts on a prefix of an ID only [when it is confirmed](retention.md#names-ids-and-prefixes).",
     "An error is one line, and exit code 1; `STEPPE_DEBUG=1` adds the stack. [Exit codes](../running-jobs/exit-codes.md) has the others, and what each command waits for.",
     "`run`, `plan`, `stop`, `status`, `validate`, `inspect`, `init`, `logs`, `exec` and `fs` work without their first word. `steppe agent -config=FILE_OR_DIRECTORY` starts an agent, and `steppe agent -dev` one with temporary state. Its other flags override [settings](configuration.md).",
     "## Common flags",
@@ -398,8 +398,8 @@ function withSections(path, sections) {
   );
 }
 
-const COMPATIBILITY = fileURLToPath(new URL("../docs/moving-in/compatibility.md", import.meta.url));
-const POLICIES = fileURLToPath(new URL("../docs/operating/policies.md", import.meta.url));
+const COMPATIBILITY = fileURLToPath(new URL("../docs/reference/compatibility.md", import.meta.url));
+const POLICIES = fileURLToPath(new URL("../docs/reference/capabilities.md", import.meta.url));
 const policySections = () =>
   Object.entries(policyTables()).map(([name, [headings, ...rows]]) => [name, table(headings, rows)]);
 

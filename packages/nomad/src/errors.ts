@@ -2,7 +2,7 @@ import { defineErrors } from "@steppe/shared";
 
 /**
  * The errors of the handlers. The texts are Nomad's. Where Nomad responds to a client error with 500, the status here
- * is 4xx (docs/moving-in/compatibility.md lists these).
+ * is 4xx (docs/reference/requests.md lists these).
  */
 export const errors = defineErrors({
   jobMissing: { message: "Job must be specified", status: 400 },

@@ -213,7 +213,7 @@ describe("every endpoint", () => {
 const CHECKED_BY_HANDLERS = ["alloc-node-exec", "csi-register-plugin", "mount-readonly", "mount-readwrite"];
 
 test("every capability is checked, or the manual says that it has no effect", () => {
-  const manual = readFileSync(new URL("../../../docs/operating/policies.md", import.meta.url), "utf8");
+  const manual = readFileSync(new URL("../../../docs/reference/capabilities.md", import.meta.url), "utf8");
   const withoutEffect = [...manual.matchAll(/\| `([\w-]+)` +\| nothing: accepted/g)].map(([, name]) => name);
   const checked = endpointEntries.flatMap(([, { capability }]) => requirementOf(capability).flat());
   const unchecked = Object.entries(RULE_KINDS).flatMap(([rule, { capabilities }]) => {

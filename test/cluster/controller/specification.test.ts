@@ -8,7 +8,7 @@ import { type Agent, type Answer, ask, startAgent } from "../../support/specific
 
 /**
  * The Controller's API as its page describes it ("page", with the line), and a note on what else is known of it ("note"), statement by statement.
- * What Steppe does otherwise on purpose is in docs/moving-in/compatibility.md, and said here.
+ * What Steppe does otherwise on purpose is in docs/reference/compatibility.md, and said here.
  */
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 const REQUESTS_MAX = 20;

@@ -38,7 +38,7 @@ const OTHERS = {
   scaleJob: "the read is a status, not what was written",
   updateNodeAllocations: "only node agents write it",
   setConsulDatacenter: "one field, in packages/consul/test/access/datacenter-name.test.ts",
-  setAutopilotConfiguration: "omitted settings stay, as docs/moving-in/compatibility.md says",
+  setAutopilotConfiguration: "omitted settings stay, as docs/reference/compatibility.md says",
   putQuota: "only Nomad's paid edition has quotas",
   rebalance: "the read is a new plan",
   importObjects: "test/release/migration compares what steppe migrate has copied",

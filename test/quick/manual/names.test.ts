@@ -10,9 +10,9 @@ import { unknownFlags, unknownInSpan, unknownInText } from "../../support/manual
 /** What looks like a name of Steppe's, and is none. */
 const EXCEPTIONS: Readonly<Record<string, RegExp>> = {
   // Names of Nomad, Consul, Terraform, Vault, Prometheus, PostgreSQL, Caddy and QEMU.
-  "compatibility.md": /^(alloc pause|operator utilization|operator client-state)$/,
+  "compatibility.md":
+    /^(alloc pause|operator utilization|operator client-state|-tag|-wan|(acl|consul|config)_\w+|default_policy|prepared_query|certificate_authority|catalog_entry|agent_service|autopilot_config|ignore_changes)$/,
   "differences-from-nomad.md": /^(alloc pause|job_acl)$/,
-  "consul-api.md": /^(-tag|-wan|\w+_\w+)$/,
   "vault.md": /^token_no_default_policy$/,
   "metrics-and-logs.md": /^exported_job$/,
   "monitoring.md": /^exported_job$/,
@@ -26,6 +26,8 @@ const EXCEPTIONS: Readonly<Record<string, RegExp>> = {
   "exchange.ts": /^members$/,
   "sealed-box.ts": /^sealed$/,
 };
+
+const GENERATED = /^docs\/reference\/(api|cli|configuration|drivers|job-file|metrics)\.md$/;
 
 const read = (file: string): string => readFileSync(join(ROOT, file), "utf8");
 
@@ -66,7 +68,7 @@ function unknownInMessages(source: string): string[] {
 }
 
 test("every command, flag and setting that the manual or a message names exists", () => {
-  const pages = ["README.md", ...manualPages().filter((page) => !page.startsWith("docs/reference/"))];
+  const pages = ["README.md", ...manualPages().filter((page) => !GENERATED.test(page))];
   const found = [
     ...pages.map((file) => ({ file, names: unknownInPage(file) })),
     ...sources.map(({ file, text }) => ({ file, names: unknownInMessages(text) })),

@@ -27,7 +27,7 @@ const IN_GROUP = {
 };
 
 test("the manual has a row for each difference from Nomad", () => {
-  const manual = readFileSync(new URL("../../../docs/moving-in/compatibility.md", import.meta.url), "utf8");
+  const manual = readFileSync(new URL("../../../docs/reference/compatibility.md", import.meta.url), "utf8");
   expect(Object.keys(DIFFERENCES).filter((topic) => !manual.includes(`| ${topic} `))).toEqual([]);
 });
 

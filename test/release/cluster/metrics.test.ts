@@ -6,7 +6,7 @@ import { runWorkload, scrape, type Series } from "../../support/peers/metrics-wo
 import { startPeer } from "../../support/peers/peer.js";
 import { startSingleAgent, type Target } from "../../support/peers/target.js";
 
-/** The metrics that docs/operating/monitoring.md says Steppe lacks. */
+/** The metrics that docs/reference/compatibility.md says Steppe lacks. */
 const ABSENT = {
   "Go's runtime": /^(go_|process_(network|virtual_memory_max)|nomad_runtime_(?!alloc_bytes|sys_bytes))/,
   "Serf and memberlist": /^nomad_(serf|memberlist)_/,

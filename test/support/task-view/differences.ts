@@ -1,4 +1,4 @@
-// The differences between Steppe and Nomad that are meant. "What a task sees" in docs/moving-in/compatibility.md has a
+// The differences between Steppe and Nomad that are meant. "What a task sees" in docs/reference/compatibility.md has a
 // row for each topic, with the reason.
 
 /** One value that the probe has printed on both programs. A missing value is `-`. */

@@ -18,7 +18,7 @@ import {
 
 import type { CopyRecords } from "./copy-records.js";
 
-// What the garbage collector may delete. docs/operating/garbage-collection.md states the same rules for operators.
+// What the garbage collector may delete. docs/reference/retention.md states the same rules for operators.
 
 /** How long finished objects are kept, in milliseconds. */
 export interface GarbageThresholds {

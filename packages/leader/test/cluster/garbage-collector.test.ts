@@ -7,7 +7,7 @@ import { makeJob, type JobOptions, TestState } from "../../../scheduler/test/fix
 import { ManualClock } from "../../../shared/test/manual-clock.js";
 import { TestLeader } from "../fixtures.js";
 
-// One test for each line of "What the servers' collector keeps" in docs/operating/garbage-collection.md.
+// One test for each line of "Objects that are still needed" in docs/reference/retention.md.
 
 const HOUR_MS = 3600e3;
 let cluster: TestState;

@@ -4,7 +4,7 @@ import { jobKey } from "@steppe/state";
 import { jobInput, TestServer, uuid } from "./fixture.js";
 import { addWorker, settle } from "./scheduling.js";
 
-// One test for each line of "Deleting by hand" and "Job versions" in docs/operating/garbage-collection.md.
+// One test for each line of "Deleting by hand" in docs/reference/retention.md, and of the manual's "Job versions".
 
 let server: TestServer;
 

@@ -10,7 +10,7 @@ import { group, register, registerExamples } from "../../../support/specificatio
 
 /**
  * Nomad's HTTP API as its two documents describe it, statement by statement and in their order, tried at one agent: "1.3" is the page of Nomad 1.3,
- * "0.1" the first one, each with its section and the line. What Steppe does otherwise on purpose is in docs/moving-in/compatibility.md, and said here.
+ * "0.1" the first one, each with its section and the line. What Steppe does otherwise on purpose is in docs/reference/compatibility.md, and said here.
  */
 let agent: Agent;
 let firstIndex: string | null;

@@ -1,4 +1,4 @@
-// What the servers must keep, and what they must delete, by the tables of docs/operating/garbage-collection.md.
+// What the servers must keep, and what they must delete, by the tables of docs/reference/retention.md.
 import { NS_PER_SECOND } from "@steppe/shared";
 import { type Change, jobKey } from "@steppe/state";
 import {
