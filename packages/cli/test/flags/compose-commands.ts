@@ -1,5 +1,6 @@
 // These nodes have no Docker, so processes stand in for the containers. test/release/compose has real ones.
 import { execFile, spawn } from "node:child_process";
+import { createServer } from "node:http";
 import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
@@ -191,13 +192,41 @@ async function composeDown({ steppe, cluster }: Stage): Promise<void> {
   await steppe.ok("job stop -purge -detach blog");
 }
 
-async function registryLogins({ steppe }: Stage): Promise<void> {
-  await steppe.fails("registry login -u a ghcr.io", "-password-stdin, or a terminal");
-  await steppe.fails("registry login -u a -password-stdin ghcr.io/team", "a host without a path");
-  const words = "registry login -u a -password-stdin https://index.docker.io/v1/".split(" ");
+function logIn(password: string, ...rest: string[]) {
+  const words = ["registry", "login", "-u", "a", "-password-stdin", ...rest];
   const call = promisify(execFile)(process.execPath, [program, ...words], { env: process.env });
-  call.child.stdin!.end(" b \r\n");
-  await call;
+  call.child.stdin!.end(password);
+  return call;
+}
+
+async function triedLogins({ steppe }: Stage): Promise<void> {
+  let [challenge, checkedAt] = ['Basic realm="r"', "/v2/"];
+  const registry = createServer(({ url, headers }, response) => {
+    const isRight = url === checkedAt && headers.authorization === `Basic ${btoa("a:right")}`;
+    response.writeHead(isRight ? 200 : 401, { "WWW-Authenticate": challenge }).end("{}");
+  });
+  await new Promise<void>((resolve) => registry.listen(0, "127.0.0.1", resolve));
+  const host = `127.0.0.1:${registry.address().port}`;
+  try {
+    await expect(logIn("wrong", host)).rejects.toThrow("has refused the login");
+    await steppe.shows("registry list", "No logins");
+    expect((await logIn("right", host)).stdout).toContain("accepts it");
+    [challenge, checkedAt] = [`Bearer realm="http://${host}/token",service="s"`, "/token?service=s"];
+    await expect(logIn("wrong", host)).rejects.toThrow("has refused the login");
+    expect((await logIn("right", host)).stdout).toContain("accepts it");
+    expect((await logIn("wrong", "-no-verify", host)).stdout).toContain("The next pull tries it");
+    registry.on("connection", (socket) => socket.destroy());
+    expect((await logIn("wrong", host)).stderr).toContain("could not be tried");
+  } finally {
+    registry.close();
+  }
+  await steppe.shows(`registry logout ${host}`, "Deleted");
+}
+
+async function registryLogins({ steppe }: Stage): Promise<void> {
+  await steppe.fails("registry login -u a -no-verify ghcr.io", "-password-stdin, or a terminal");
+  await steppe.fails("registry login -u a -password-stdin ghcr.io/team", "a host without a path");
+  await logIn(" b \r\n", "-no-verify", "https://index.docker.io/v1/");
   expect((await steppe.json("var get nomad/registries/docker_io")).Items).toEqual({ username: "a", password: " b " });
   await steppe.shows("registry list", /docker\.io +default/);
   await steppe.shows("registry logout docker.io", "Deleted");
@@ -211,4 +240,5 @@ export const composeCommandAreas = [
   forwardedCopies,
   composeDown,
   registryLogins,
+  triedLogins,
 ];

@@ -10,6 +10,7 @@ export const registryCommands: readonly Command[] = [
     flags: {
       username: flag.short("u", flag.text("the user's name")),
       "password-stdin": flag.switch("read the password or token from stdin, instead of asking"),
+      "no-verify": flag.switch("do not try the login at the registry first"),
     },
     run: async (invocation) => (await logins()).logIn(invocation),
   },

@@ -1,6 +1,6 @@
 import { createInterface } from "node:readline";
 
-import { StatusError } from "@steppe/shared";
+import { errorMessage, StatusError } from "@steppe/shared";
 import {
   hostOfLoginPath,
   namesRegistry,
@@ -12,18 +12,31 @@ import {
 import { errors } from "../../errors.js";
 import { timeText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
+import { acceptsLogin } from "./registry-check.js";
 
 export async function logIn(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
   const [username, isPiped] = [flags.text("username"), flags.switch("password-stdin")];
+  const skipsCheck = flags.switch("no-verify");
   const { host, path } = registryOf(invocation);
   if (!username) throw errors.usage({ expected: "-username NAME", command: "steppe registry login" });
   if (!isPiped && !process.stdin.isTTY)
     throw errors.usage({ expected: "-password-stdin, or a terminal", command: "steppe registry login" });
   const password = isPiped ? invocation.readFile("-").replace(/\r?\n$/, "") : await askForPassword();
   if (password === "") throw errors.invalid({ reason: "the password is empty, so nothing was stored" });
+  // The nodes may reach a registry that this machine does not, so only a refusal is an error.
+  const accepted = skipsCheck
+    ? undefined
+    : await acceptsLogin(host, username, password).catch((error: unknown) =>
+        invocation.note(`The login could not be tried at ${host}: ${errorMessage(error)}`),
+      );
+  if (accepted === false)
+    throw errors.invalid({
+      reason: `${host} has refused the login, so nothing was stored. If it is right, add -no-verify`,
+    });
+  const verdict = accepted === true ? "The registry accepts it" : "The next pull tries it";
   await api.request("putVariable", { path, body: { Items: { username, password } } }).catch(explain);
-  out.line(`Stored the login for ${host} in namespace "${api.namespace ?? "default"}". The next pull tries it`);
+  out.line(`Stored the login for ${host} in namespace "${api.namespace ?? "default"}". ${verdict}`);
   return 0;
 }
 
