@@ -1,4 +1,4 @@
-// The tables of docs/reference/capabilities.md. Their rows come from the lists that the policy parsers use, so a rule or a
+// The tables of docs/reference/capabilities.md. Rows come from the lists that the policy parsers use, so a rule or a
 // capability without a description here fails `npm run generate`.
 import { DENY, expandRule, RULE_KINDS, VARIABLE_CAPABILITIES } from "../packages/access/dist/acl/capabilities.js";
 import { builtInPolicy, GLOBAL_MANAGEMENT_ID, rulesOf } from "../packages/consul/dist/access/grants.js";

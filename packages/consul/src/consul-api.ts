@@ -82,8 +82,7 @@ export class ConsulApi {
     });
     this.agent = this.#runtime.agent;
     context.state.onRestore(() => this.#runtime.syncCatalog());
-    const regionOf = (name: string): string => datacenterNames(context).get(name) ?? name;
-    const dialect = { ...consulDialect(context.acl.enabled), regionOf };
+    const dialect = dialectOf(context);
     this.#access = new ConsulAccess({
       access: options.access,
       state: context.state,
@@ -114,7 +113,7 @@ export class ConsulApi {
       nodeName: options.nodeName,
       region: context.config.region,
       translateWanAddresses: options.translateWanAddresses ?? false,
-      regionOf,
+      regionOf: dialect.regionOf,
       otherRegions: () => otherRegions(context),
       tokenRegion: new TokenRegion(context),
       tokens: this.#tokens,
@@ -205,4 +204,10 @@ export class ConsulApi {
     const { state } = this.#options.context;
     return aliasResult(state.byIndex("catalogChecks", "byNode", node || this.#options.nodeName), service);
   }
+}
+
+/** A region also answers to its datacenter's name. */
+function dialectOf(context: ConsulApiOptions["context"]) {
+  const regionOf = (name: string): string => datacenterNames(context).get(name) ?? name;
+  return { ...consulDialect(context.acl.enabled), regionOf };
 }

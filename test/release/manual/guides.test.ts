@@ -19,7 +19,7 @@ const BUILDS_ON: Readonly<Record<string, string>> = {
 /** The only warning that a guide shows on purpose is that of a job that waits for its migration. */
 const UNEXPECTED_WARNING = /Job Warnings:(?!\s+1 warning:\s+\* waits for job)/;
 
-/** The real package is below /usr, which `exec` tasks see. That of the tests starts the checkout with the host's Node. */
+/** A real package is below /usr, which `exec` tasks see. The tests' one starts the checkout with the host's Node. */
 const VISIBLE = ["/bin", "/etc", "/lib", "/lib64", "/sbin", "/usr", resolve(ROOT), dirname(process.execPath)].filter(
   (path, _, all) => !all.some((other) => path.startsWith(`${other}/`)),
 );
