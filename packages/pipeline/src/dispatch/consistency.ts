@@ -19,6 +19,7 @@ export interface ConsistencyOptions {
   readonly clock: Clock;
   /** How long a request waits for a leader to be elected. */
   readonly leaderWaitMs: number;
+  readonly hasDiverged?: (() => boolean) | undefined;
 }
 
 /**
@@ -42,6 +43,8 @@ export class Consistency {
 
   /** Routes a read that is not stale. `clientSignal` is given for blocking queries. */
   forRead(mode: ConsistencyMode, request: ApiRequest, clientSignal: AbortSignal | undefined): Promise<Decision> {
+    // A wrong state stays wrong at the read index. The forwarded request keeps its mode.
+    if (this.#options.hasDiverged?.()) return this.#decideRead("default", request, clientSignal);
     if (mode !== "consistent" || request.forwarded) return this.#decideRead(mode, request, clientSignal);
     // The read index is requested after the last of these reads has arrived, so each sees all earlier writes.
     return (this.#sharedDecision ??= yieldToEventLoop().then(() => {

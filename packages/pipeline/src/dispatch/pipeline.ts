@@ -101,8 +101,9 @@ export class Pipeline implements RequestServer {
     };
     this.#reads = new Reads(context, options.handlers, dialect);
     const calls = new LeaderCalls(options.callLeader, context.raft, context.clock);
-    this.#consistency = new Consistency({ raft: context.raft, calls, clock: context.clock, leaderWaitMs });
-    this.#leaderLoss = new LeaderLoss(context.raft, context.clock, leaderWaitMs);
+    const { raft, clock, hasDiverged } = context;
+    this.#consistency = new Consistency({ raft, calls, clock, leaderWaitMs, hasDiverged });
+    this.#leaderLoss = new LeaderLoss(raft, clock, leaderWaitMs);
   }
 
   /** How many blocking queries are waiting. */

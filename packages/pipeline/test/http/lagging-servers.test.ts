@@ -46,7 +46,7 @@ test("a default blocking query ends at a leader that is cut off, and a stale one
   expect((await stale).json()).toHaveLength(2);
 });
 
-test("a server whose state differs from the majority's forwards a stale read while it has a leader", async () => {
+test("a server whose state differs from the majority's forwards reads while it has a leader", async () => {
   server = await run({ hasDiverged: () => true, callLeader: () => Promise.resolve(textResponse(200, "the leader's")) });
   server.raft.follow();
   expect((await server.get("/v1/jobs?stale")).text).toBe("the leader's");
