@@ -1,5 +1,5 @@
-// Finds the target of a command that deletes, stops or overwrites it. An argument that is merely a prefix must be
-// confirmed: on a terminal by an answer, and in a script by -yes, which covers only UUIDs.
+// Finds the target of a command that runs, deletes, stops or overwrites it. An argument that is merely a prefix must
+// be confirmed: on a terminal by an answer, and in a script by -yes, which covers only UUIDs.
 import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
 import type { NamespacedId } from "../request.js";

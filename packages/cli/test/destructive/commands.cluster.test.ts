@@ -13,7 +13,7 @@ import { Caller, type Stage, withServer } from "../flags/caller.js";
 import { startStage, stopStage } from "../flags/stage.js";
 import type { Shown } from "../transcript.js";
 import { csiVolume, hostVolume, newName, registerJob } from "./objects.js";
-import { claimedCSIVolume, HARMLESS, TARGETS, WITHOUT_PREFIXES } from "./targets.js";
+import { claimedCSIVolume, HARMLESS, RUNNING, TARGETS, WITHOUT_PREFIXES } from "./targets.js";
 
 const steppe = new Caller();
 let stage: Stage;
@@ -66,7 +66,7 @@ test("every command that changes a named object is in a list of targets.ts", () 
   );
   // A new command that deletes, stops or overwrites finds its object with handlers/target.ts, and joins TARGETS.
   expect(new Set(namesObject.map(({ name }) => name).filter((name) => !reads.test(name)))).toEqual(
-    new Set([...Object.keys(TARGETS), ...WITHOUT_PREFIXES, ...HARMLESS]),
+    new Set([...Object.keys(TARGETS), ...Object.keys(RUNNING), ...WITHOUT_PREFIXES, ...HARMLESS]),
   );
 });
 
@@ -115,6 +115,17 @@ describe("a job's prefix", () => {
     expect((await withInput("y\n", "job stop -detach shop")).code).toBe(0);
     expect(await isStopped("shop-prod")).toBe(true);
   });
+
+  test.each(Object.entries(RUNNING))(
+    "is refused by %s in a script, and questioned on a terminal",
+    async (name, rest) => {
+      const id = await registerJob(stage);
+      const line = `${name} ${rest.replace("@", id.slice(0, -1))}`;
+      await expectRefusal(line, new RegExp(`only a prefix of .*"${id}".* whole ID`));
+      const declined = await withInput("n\n", line);
+      expect([declined.code, declined.err, writes()]).toEqual([1, expect.stringContaining("[y/N]"), []]);
+    },
+  );
 
   test("is not what an ID becomes by being given twice", async () => {
     for (const id of ["cart", "cart-prod"]) await registerJob(stage, { id });

@@ -99,6 +99,16 @@ export async function claimedCSIVolume(stage: Stage): Promise<string> {
   return volume;
 }
 
+/** Commands that run a job's programs or connect to them, with `@` in place of the job. They have no -yes. */
+export const RUNNING = {
+  "job start": "-detach @",
+  "job dispatch": "-detach @",
+  "job periodic force": "-detach @",
+  "job action": "-i=false -job=@ reset",
+  "alloc exec": "-i=false -job @ /bin/true",
+  "port-forward": "@ 5432",
+};
+
 /** Commands that accept only a whole name, or an ID as their list shows it. */
 export const WITHOUT_PREFIXES = [
   ...["policy", "token", "role", "auth-method", "binding-rule"].map((kind) => `acl ${kind} delete`),
@@ -152,13 +162,7 @@ export const HARMLESS = [
   "job plan",
   "job domains",
   "job tag apply",
-  "job dispatch",
-  "job periodic force",
-  "job start",
   "job eval",
-  "job action",
-  "alloc exec",
-  "port-forward",
   "deployment pause",
   "deployment resume",
   "deployment unblock",

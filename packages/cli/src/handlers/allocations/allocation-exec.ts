@@ -8,7 +8,7 @@ import { outlastClosedOutput } from "../../closed-output.js";
 import { readBody } from "../../connection.js";
 import { errors, unreachable } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
-import { resolveJob } from "../../objects/resolve.js";
+import { targetJob } from "../../objects/target.js";
 import { type ApiRequest, byId } from "../../request.js";
 import { loadAllocation, targetAllocation, taskOf } from "./allocation.js";
 import { EscapeFilter } from "./escape.js";
@@ -24,7 +24,7 @@ interface Frame {
 /** Runs a command in a task, and returns its exit code. */
 export async function execAllocation(invocation: Invocation): Promise<number> {
   const { flags } = invocation;
-  const alloc = await targetAllocation(invocation);
+  const alloc = await targetAllocation(invocation, (given) => targetJob(invocation, given));
   const command = invocation.args.slice(1);
   if (command.length === 0)
     throw errors.usage({ expected: "ALLOC COMMAND [ARGUMENT...]", command: "steppe alloc exec" });
@@ -34,7 +34,7 @@ export async function execAllocation(invocation: Invocation): Promise<number> {
 
 /** Runs one of a job's actions, and returns its exit code. */
 export async function runJobAction(invocation: Invocation): Promise<number> {
-  const { api, flags } = invocation;
+  const { flags } = invocation;
   const action = invocation.arg(0);
   const prefix = flags.text("alloc");
   const given = flags.text("job");
@@ -43,7 +43,9 @@ export async function runJobAction(invocation: Invocation): Promise<number> {
   const alloc = prefix === undefined ? undefined : await loadAllocation(invocation, prefix);
 
   const job =
-    given === undefined && alloc ? { ID: alloc.JobID, Namespace: alloc.Namespace } : await resolveJob(api, given ?? "");
+    given === undefined && alloc
+      ? { ID: alloc.JobID, Namespace: alloc.Namespace }
+      : await targetJob(invocation, given ?? "");
   const query = { action, allocID: alloc?.ID, group: flags.text("group"), task: flags.text("task") };
   return connectTerminal(invocation, "runJobAction", byId(job, query));
 }

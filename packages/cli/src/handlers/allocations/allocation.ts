@@ -180,10 +180,13 @@ export function taskOf(alloc: Allocation, given: string | undefined): string {
  * The allocation that the first argument names. With -job the argument names a job, and a running allocation is
  * preferred. If none runs, the newest is taken, because its failure is the one that the user looks for.
  */
-export async function targetAllocation(invocation: Invocation): Promise<Allocation> {
+export async function targetAllocation(
+  invocation: Invocation,
+  findJob = (given: string) => resolveJob(invocation.api, given),
+): Promise<Allocation> {
   if (!invocation.flags.switch("job")) return loadAllocationOrSuggestJob(invocation, invocation.arg(0));
 
-  const name = await resolveJob(invocation.api, invocation.arg(0));
+  const name = await findJob(invocation.arg(0));
   const group = invocation.flags.text("group");
   const own = await invocation.api.request("listJobAllocations", byId(name));
   const all = own.length > 0 ? own : await allocationsOfLastRun(invocation, name);

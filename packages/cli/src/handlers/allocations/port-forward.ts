@@ -8,7 +8,7 @@ import { WebSocket } from "ws";
 
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
-import { resolveJob } from "../../objects/resolve.js";
+import { targetJob } from "../../objects/target.js";
 import { type ApiRequest, byId, type NamespacedId } from "../../request.js";
 import { commandFor } from "../../waiting/verdict.js";
 import { upgradeError } from "./allocation-exec.js";
@@ -32,7 +32,7 @@ interface Target {
 export async function forwardPort(invocation: Invocation): Promise<number> {
   const { api, args, out } = invocation;
   const { local, port } = parsePorts(args.at(-1) ?? "");
-  const job = await resolveJob(api, invocation.arg(0));
+  const job = await targetJob(invocation, invocation.arg(0));
   const target = { job, group: await groupOf(invocation, job), port, failed: new Set<string>() };
   await withCopy(invocation, target, async (request) => {
     if (await api.find("forwardAllocationPort", request)) return;

@@ -249,7 +249,7 @@ export async function scaleJob(invocation: Invocation): Promise<number> {
 
 export async function dispatchJob(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
-  const name = await resolveJob(api, invocation.arg(0));
+  const name = await targetJob(invocation, invocation.arg(0));
   const source = invocation.args[1];
   const Payload = source === undefined ? undefined : readFile(source).toString("base64");
   const Meta = Object.fromEntries(flags.list("meta").map((pair) => keyAndValue("meta", pair)));
@@ -284,7 +284,7 @@ export async function dispatchJob(invocation: Invocation): Promise<number> {
 
 export async function forcePeriodic(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
-  const name = await resolveJob(api, invocation.arg(0));
+  const name = await targetJob(invocation, invocation.arg(0));
   const response = await api.request("forcePeriodicJob", byId(name));
   if (!flags.switch("detach")) return follow(invocation, response, "Launched");
   out.line("Force periodic successful");
@@ -295,7 +295,7 @@ export async function forcePeriodic(invocation: Invocation): Promise<number> {
 /** Starts a stopped job by registering its latest version again. */
 export async function startJob(invocation: Invocation): Promise<number> {
   const { api } = invocation;
-  const name = await resolveJob(api, invocation.arg(0));
+  const name = await targetJob(invocation, invocation.arg(0));
   const job = await api.request("getJob", byId(name));
   if (!job.Stop) throw errors.invalid({ reason: `the job "${name.ID}" is not stopped` });
   // Submit the original job file again, so that the new version has its source too.
