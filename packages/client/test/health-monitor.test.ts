@@ -6,7 +6,7 @@ import { ManualClock } from "../../shared/test/manual-clock.js";
 import { HealthMonitor } from "../src/runners/health-monitor.js";
 import type { CheckResult } from "../src/tasks/check-result.js";
 
-function watch(Job = makeJob()) {
+function watch(Job = makeJob(), confirmRunning = (): Promise<boolean>[] => []) {
   const clock = new ManualClock();
   const now = { State: "running", StartedAt: "2027-01-15T08:00:00Z", check: "success" };
   const monitor = new HealthMonitor({
@@ -15,6 +15,7 @@ function watch(Job = makeJob()) {
     checksHealthy: () => now.check === "success",
     checkResults: () => ({ one: { Mode: "healthiness", Status: now.check } as CheckResult }),
     onChange: () => undefined,
+    confirmRunning,
     clock,
   });
   const after = (change: Partial<typeof now>, ms = 0) => {
@@ -23,7 +24,7 @@ function watch(Job = makeJob()) {
     clock.advance(ms);
     return monitor.health;
   };
-  return { monitor, after };
+  return { monitor, after, clock };
 }
 
 test("an allocation is healthy after min_healthy_time, and needs that time again after a failure or a restart", () => {
@@ -45,6 +46,17 @@ test("checks that start again, after an update in place or a restart of the agen
   const { monitor, after } = watch();
   monitor.trustRunningTasks();
   expect([after({ check: "pending" }), after({ check: "success" })]).toEqual(["unknown", "healthy"]);
+});
+
+test("a container is not healthy until its engine confirms that it runs", async () => {
+  let isRunning = false;
+  const { after, clock } = watch(makeJob(), () => [Promise.resolve(isRunning)]);
+  after({});
+  await clock.pass(15_000);
+  expect(after({})).toBe("starting");
+  isRunning = true;
+  await clock.pass(2000);
+  expect(after({})).toBe("healthy");
 });
 
 test("batch work has no health", () => {

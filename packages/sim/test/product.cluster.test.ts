@@ -56,6 +56,12 @@ describe("a whole simulated cluster keeps the manual's promises", () => {
     expect((await run(script)).story.join("\n")).toContain("from a Compose file");
   });
 
+  test("with crashes that the driver reports after min_healthy_time", async () => {
+    const steps = Array.from({ length: 8 }, (_, at) => ({ name: "deploy", number: at + 1, atMs: at * 4000 }));
+    const script = { ...scriptOf(1, { jobs: ["web"], servers: 1, seconds: 32 }), steps, hasSlowStops: false };
+    expect((await run({ ...script, hasLateExits: true })).story.join("\n")).toMatch(/on n\d crashes/);
+  });
+
   test("with a drain just as a node returns", async () => {
     expect((await run(scriptOf(84))).commands).toContain("nodeDrain");
   });

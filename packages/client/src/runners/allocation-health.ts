@@ -1,5 +1,4 @@
-import type { TaskHandle } from "@steppe/drivers";
-import { BACKGROUND, type Clock, formatDuration, inBackground, NS_PER_MS, type Timer } from "@steppe/shared";
+import { BACKGROUND, type Clock, formatDuration, NS_PER_MS, type Timer } from "@steppe/shared";
 import {
   type Allocation,
   JobType,
@@ -11,9 +10,7 @@ import {
   usesStagger,
 } from "@steppe/structs";
 
-const CONFIRM_RETRY_MS = 1000;
-
-export type HandleOf = (taskName: string) => Pick<TaskHandle, "isRunning"> | undefined;
+import { type ConfirmRunning, HealthProof } from "./health-proof.js";
 
 /** The rules for an allocation's deployment health. Times are in milliseconds. */
 export interface HealthRules {
@@ -86,13 +83,10 @@ export class AllocationHealth {
   readonly #clock: Clock;
   readonly #onVerdict: (verdict: HealthVerdict) => void;
   readonly #checksHealthy: () => boolean;
-  readonly #handleOf: HandleOf | undefined;
+  readonly #proof: HealthProof;
   /** What is unhealthy at the moment. It becomes the reason if the deadline passes. */
   #missing = "tasks";
   #deadline: Timer;
-  #healthy: Timer | undefined;
-  /** The task start times for which the `#healthy` timer is running. A restart resets the timer. */
-  #countedStarts = "";
   #done = false;
 
   constructor(options: {
@@ -102,14 +96,15 @@ export class AllocationHealth {
     /** Whether all relevant service checks pass. */
     checksHealthy: () => boolean;
     onVerdict: (verdict: HealthVerdict) => void;
-    handleOf?: HandleOf;
+    confirmRunning?: ConfirmRunning;
     /** The time that does not count towards the deadline: the servers' outages, and the wait for predecessors. */
     outageMs?: () => number;
   }) {
     this.#rules = options.rules;
     this.#tasks = options.tasks;
     this.#clock = options.clock;
-    this.#handleOf = options.handleOf;
+    const { confirmRunning = () => [], outageMs = () => 0 } = options;
+    this.#proof = new HealthProof(options.clock, confirmRunning, () => this.#finish({ healthy: true, reason: "" }));
     this.#onVerdict = options.onVerdict;
     this.#checksHealthy = options.rules.checks ? options.checksHealthy : () => true;
     const { minHealthyMs, deadlineMs } = options.rules;
@@ -118,7 +113,6 @@ export class AllocationHealth {
       ` by healthy_deadline of ${formatDuration(deadlineMs * NS_PER_MS)}`;
     const deadline = formatDuration(deadlineMs * NS_PER_MS);
     const checkReason = `Services not healthy by healthy_deadline of ${deadline}`;
-    const { outageMs = () => 0 } = options;
     const wait = (delayMs: number): Timer => {
       const outageBeforeMs = outageMs();
       const onDue = (): void => {
@@ -145,35 +139,14 @@ export class AllocationHealth {
     const starts = startsOfRunningTasks(this.#tasks, states);
     const checked = starts !== undefined && this.#checksHealthy();
     this.#missing = starts !== undefined && !checked ? "checks" : "tasks";
-    this.#count(checked ? starts : "");
+    if (checked) this.#proof.count(starts, this.#rules.minHealthyMs);
+    else this.#proof.cancel();
   }
 
   stop(): void {
     this.#done = true;
     this.#deadline.clear();
-    this.#healthy?.clear();
-  }
-
-  #count(starts: string): void {
-    if (starts === this.#countedStarts) return;
-    this.#countedStarts = starts;
-    this.#healthy?.clear();
-    this.#healthy = undefined;
-    if (starts !== "") this.#confirmAfter(this.#rules.minHealthyMs);
-  }
-
-  /** An exit can reach a task's state later than a short `min_healthy_time`, so the driver has to confirm the state. */
-  #confirmAfter(delayMs: number): void {
-    const confirm = async (): Promise<void> => {
-      const pending = this.#tasks
-        .filter(isLongRunning)
-        .flatMap(({ Name }) => this.#handleOf?.(Name)?.isRunning?.() ?? []);
-      const allRun = pending.length === 0 || (await Promise.all(pending)).every(Boolean);
-      if (this.#done || this.#healthy !== timer) return;
-      if (allRun) this.#finish({ healthy: true, reason: "" });
-      else this.#confirmAfter(CONFIRM_RETRY_MS);
-    };
-    const timer = (this.#healthy = this.#clock.after(delayMs, () => inBackground(confirm()), BACKGROUND));
+    this.#proof.cancel();
   }
 
   #finish(verdict: HealthVerdict): void {

@@ -88,10 +88,10 @@ export class AllocationRunner implements AllocationContext {
       stored,
     });
     const checksHealthy = (): boolean => this.#hooks.healthy;
-    const watched = { owner: this, states: () => this.#tasks.statesForHealth(), checksHealthy, clock };
+    const confirmRunning = (): Promise<boolean>[] => this.#tasks.confirmRunning();
+    const watched = { owner: this, states: () => this.#tasks.statesForHealth(), checksHealthy, confirmRunning, clock };
     this.#health = new DeploymentHealth(stored?.deploymentStatus ?? allocation.DeploymentStatus ?? null, {
       ...watched,
-      handleOf: (name) => this.tasks.get(name)?.handle,
       onVerdict: () => this.#onVerdict(),
       outageMs: () => context.outageMs() + this.#hooks.waitedMs,
     });
@@ -101,7 +101,7 @@ export class AllocationRunner implements AllocationContext {
       onChange: () => context.onChange(this),
     });
     this.#runLimit = new RunLimit(clock, stored?.startedAtMs, (limitNs) => this.#timeOut(limitNs));
-    this.#rolling = new RollingRestarts(this, clock, checksHealthy);
+    this.#rolling = new RollingRestarts(watched);
     this.signal.addEventListener("abort", () => this.#stopWatching());
     // An allocation whose job lacks its group fails at once, and needs no hooks.
     this.#hooks = new AllocationHooks(this.#group ? context.hooks : [], this, context);

@@ -5,6 +5,7 @@ import { errors } from "../errors/index.js";
 import type { StoredProgress, StoredTask } from "../state/state-store.js";
 import * as events from "../tasks/task-events.js";
 import { newGate, type PhaseGate, type StopCause, taskOrder, type TaskPhase, taskPhase } from "../tasks/task-order.js";
+import { isLongRunning } from "./allocation-health.js";
 import type { TaskRunnerOptions } from "./task-runner-options.js";
 import type { TaskRunner } from "./task-runner.js";
 
@@ -86,6 +87,11 @@ export class AllocationTasks {
   /** A task that has ended for a restart of all tasks has not died. */
   statesForHealth(): Map<string, TaskState> {
     return this.#intention === "restart" ? new Map(this.all.map(({ name }) => [name, NEW_TASK_STATE])) : this.states();
+  }
+
+  confirmRunning(): Promise<boolean>[] {
+    const longRunning = this.all.filter(({ name }) => isLongRunning(this.definitionOf(name)));
+    return longRunning.flatMap(({ handle }) => handle?.isRunning?.() ?? []);
   }
 
   definitionOf(name: string): Task | undefined {

@@ -3,13 +3,14 @@ import type { AllocDeploymentStatus, TaskState } from "@steppe/structs";
 
 import type { AllocationContext } from "../hooks/hook.js";
 import * as events from "../tasks/task-events.js";
-import { AllocationHealth, type HandleOf, healthRules, type HealthVerdict } from "./allocation-health.js";
+import { AllocationHealth, healthRules, type HealthVerdict } from "./allocation-health.js";
+import type { ConfirmRunning } from "./health-proof.js";
 
 interface DeploymentHealthOptions {
   readonly owner: Pick<AllocationContext, "allocation" | "group" | "emit">;
   readonly states: () => ReadonlyMap<string, TaskState>;
   readonly checksHealthy: () => boolean;
-  readonly handleOf: HandleOf;
+  readonly confirmRunning: ConfirmRunning;
   readonly onVerdict: () => void;
   readonly outageMs: () => number;
   readonly clock: Clock;
@@ -28,7 +29,7 @@ export class DeploymentHealth {
 
   /** Begins to watch, unless there is a verdict. */
   start(): void {
-    const { owner, checksHealthy, handleOf, outageMs, clock } = this.#options;
+    const { owner, checksHealthy, confirmRunning, outageMs, clock } = this.#options;
     const rules = healthRules(owner.allocation, owner.group);
     if (!rules || this.#watch || typeof this.status?.Healthy === "boolean") return;
     const onVerdict = (verdict: HealthVerdict): void => this.#record(verdict);
@@ -37,7 +38,7 @@ export class DeploymentHealth {
       tasks: owner.group.Tasks,
       clock,
       checksHealthy,
-      handleOf,
+      confirmRunning,
       onVerdict,
       outageMs,
     });

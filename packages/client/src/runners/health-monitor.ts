@@ -1,15 +1,17 @@
-import { BACKGROUND, type Clock, type Timer } from "@steppe/shared";
+import type { Clock } from "@steppe/shared";
 import { JobType, PresentHealth, type TaskState } from "@steppe/structs";
 
 import type { AllocationContext } from "../hooks/hook.js";
 import type { CheckResult } from "../tasks/check-result.js";
 import { healthRules, type HealthRules, startsOfRunningTasks } from "./allocation-health.js";
+import { type ConfirmRunning, HealthProof } from "./health-proof.js";
 
 interface HealthMonitorOptions {
   readonly owner: Pick<AllocationContext, "allocation" | "group">;
   readonly states: () => ReadonlyMap<string, TaskState>;
   readonly checksHealthy: () => boolean;
   readonly checkResults: () => Readonly<Record<string, CheckResult>> | null;
+  readonly confirmRunning: ConfirmRunning;
   readonly onChange: () => void;
   readonly clock: Clock;
 }
@@ -21,11 +23,15 @@ export class HealthMonitor {
   readonly #options: HealthMonitorOptions;
   /** The task starts that have been healthy for `min_healthy_time`, and have failed no check since. */
   #provenStarts: string | undefined;
-  #proof: { readonly starts: string; readonly timer: Timer } | undefined;
+  readonly #proof: HealthProof;
   #isStopped = false;
 
   constructor(options: HealthMonitorOptions) {
     this.#options = options;
+    this.#proof = new HealthProof(options.clock, options.confirmRunning, (starts) => {
+      this.#provenStarts = starts;
+      this.observe();
+    });
   }
 
   /** Call this after every change of the allocation, of a task's state or of a check. */
@@ -35,8 +41,9 @@ export class HealthMonitor {
     const starts = rules && startsOfRunningTasks(this.#options.owner.group.Tasks, this.#options.states());
     const health = rules && (starts === undefined ? PresentHealth.unhealthy : this.#ofRunningTasks(rules, starts));
     if (health === PresentHealth.unhealthy) this.#provenStarts = undefined;
-    if (health !== PresentHealth.starting || this.#proof?.starts !== starts) this.#cancelProof();
-    if (rules && starts !== undefined && health === PresentHealth.starting) this.#prove(rules, starts);
+    const isProving = health === PresentHealth.starting && (!rules?.checks || this.#options.checksHealthy());
+    if (rules && starts !== undefined && isProving) this.#proof.count(starts, rules.minHealthyMs);
+    else this.#proof.cancel();
     if (health === this.health) return;
     this.health = health;
     this.#options.onChange();
@@ -49,7 +56,7 @@ export class HealthMonitor {
 
   stop(): void {
     this.#isStopped = true;
-    this.#cancelProof();
+    this.#proof.cancel();
   }
 
   #rules(): HealthRules | undefined {
@@ -68,19 +75,5 @@ export class HealthMonitor {
       if (results.length === 0 || results.some(({ Status }) => Status === "pending")) return PresentHealth.unknown;
     }
     return starts === this.#provenStarts ? PresentHealth.healthy : PresentHealth.starting;
-  }
-
-  #prove({ checks, minHealthyMs }: HealthRules, starts: string): void {
-    if (checks && !this.#options.checksHealthy()) return this.#cancelProof();
-    const onProof = (): void => {
-      this.#provenStarts = starts;
-      this.observe();
-    };
-    this.#proof ??= { starts, timer: this.#options.clock.after(minHealthyMs, onProof, BACKGROUND) };
-  }
-
-  #cancelProof(): void {
-    this.#proof?.timer.clear();
-    this.#proof = undefined;
   }
 }

@@ -11,6 +11,7 @@ import {
 
 import * as events from "../tasks/task-events.js";
 import { AllocationHealth, type HealthVerdict, rulesOf } from "./allocation-health.js";
+import type { ConfirmRunning } from "./health-proof.js";
 import type { TaskRunner } from "./task-runner.js";
 
 /** Every property returns the current value. */
@@ -19,6 +20,13 @@ export interface RestartedAllocation {
   readonly group: TaskGroup;
   readonly tasks: ReadonlyMap<string, TaskRunner>;
   restartAll(): void;
+}
+
+interface RollingRestartOptions {
+  readonly owner: RestartedAllocation;
+  readonly checksHealthy: () => boolean;
+  readonly confirmRunning: ConfirmRunning;
+  readonly clock: Clock;
 }
 
 const { waiting, restarting, failed, done } = RollingRestartStatus;
@@ -30,17 +38,15 @@ const { waiting, restarting, failed, done } = RollingRestartStatus;
  */
 export class RollingRestarts {
   readonly #owner: RestartedAllocation;
-  readonly #clock: Clock;
-  readonly #checksHealthy: () => boolean;
+  readonly #options: RollingRestartOptions;
   #health: AllocationHealth | undefined;
   /** The requests whose restarts this agent has issued. */
   readonly #issued = new WeakSet<RollingRestart>();
   #stopped = false;
 
-  constructor(owner: RestartedAllocation, clock: Clock, checksHealthy: () => boolean) {
-    this.#owner = owner;
-    this.#clock = clock;
-    this.#checksHealthy = checksHealthy;
+  constructor(options: RollingRestartOptions) {
+    this.#owner = options.owner;
+    this.#options = options;
   }
 
   /** Called when a file or a secret of a task has changed, or an operator restarts the job. */
@@ -65,11 +71,9 @@ export class RollingRestarts {
     if (this.#watched().length === 0) return this.#forgetHealth();
     const { group } = this.#owner;
     this.#health ??= new AllocationHealth({
+      ...this.#options,
       rules: rulesOf(group.Update ?? group.Migrate ?? DEFAULT_MIGRATE),
       tasks: group.Tasks,
-      clock: this.#clock,
-      checksHealthy: this.#checksHealthy,
-      handleOf: (name) => this.#owner.tasks.get(name)?.handle,
       onVerdict: (verdict) => this.#record(verdict),
     });
     this.#health.observe(new Map([...this.#owner.tasks].map(([name, { state }]) => [name, withoutOutdated(state)])));

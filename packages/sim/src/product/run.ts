@@ -20,6 +20,7 @@ import { asProject } from "./steps/compose.js";
 import { oneOf } from "./steps/choices.js";
 import { configureScheduler } from "./steps/commands.js";
 import {
+  withLateExits,
   withLifecycle,
   withPriority,
   withRenames,
@@ -164,6 +165,7 @@ function defineJobs(world: World, script: Script): SimulatedJob[] {
     .map((job) => (script.hasProject && job.needs ? asProject(job, job.needs) : job))
     .map((job, at) => (script.hasLastOutage && at === 0 ? withShortLostAfter(job) : job))
     .map((job) => (script.hasSlowStops ? withSlowStop(job) : job))
+    .map((job) => (script.hasLateExits ? withLateExits(job) : job))
     .map((job) => (script.hasLifecycle ? withLifecycle(job) : job))
     .map((job) =>
       script.hasPreemption ? withPriority(job, oneOf(world.randomFor(`priority ${job.id}`), 30, 50, 70)) : job,

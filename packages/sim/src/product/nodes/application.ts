@@ -83,7 +83,7 @@ export class Application implements Copy {
     return this.isRunning && !this.isStopping && this.isWarm && isSound;
   }
 
-  milliseconds(variable: "WARM_UP_MS" | "RUN_MS" | "STOP_MS"): number {
+  milliseconds(variable: "WARM_UP_MS" | "RUN_MS" | "STOP_MS" | "EXIT_REPORT_MS"): number {
     return Number(this.env[variable] ?? 0);
   }
 

@@ -57,11 +57,13 @@ export class SimulatedDriver implements Driver {
   }
 
   #handleOf(application: Application, hadExited: boolean): TaskHandle {
-    const wait = () => application.exited.then((exit) => this.#agent.sleep(1).then(() => exit));
+    const lateMs = application.milliseconds("EXIT_REPORT_MS");
+    const wait = () => application.exited.then((exit) => this.#agent.sleep(1 + lateMs).then(() => exit));
     return {
       state: { pid: this.#kernel.applications.indexOf(application) },
       hadExited,
       wait,
+      ...(lateMs > 0 && { isRunning: () => this.#agent.sleep(1).then(() => application.isRunning) }),
       kill: async (_signal, timeoutMs) => {
         if (this.#agent.alive) this.#kernel.terminate(application, timeoutMs);
         await wait();

@@ -13,6 +13,8 @@ const UPDATE = "a release replaces what it changes";
 
 const releaseOf = ({ Job, TaskGroup }: Allocation): string => versionOf(Job, TaskGroup).release;
 
+const reportsHealth = ({ TaskStates }: Allocation): boolean => TaskStates?.["app"]?.Health === "healthy";
+
 const isJudgedByHand = ({ model, state }: Entry, job: string): boolean =>
   model.hasHappened("verdictByHand", job, state.earliestDecisionMs);
 
@@ -25,6 +27,9 @@ export function wrongUpdate(entry: Entry, { before, after }: ChangeOf<"allocatio
   });
   if (isLive(after) && before.Job !== after.Job && releaseOf(before) !== releaseOf(after))
     return broken(UPDATE, `goes from release ${releaseOf(before)} to ${releaseOf(after)} in place`);
+  if (after.Job.Type === "service" && reportsHealth(after) && !reportsHealth(before) && !wasHealthy(entry, after))
+    if (!entry.model.hasHappened("verdictByHand", after.JobID, 0))
+      return broken(VERDICT, "is reported as healthy before its min_healthy_time");
   const verdict = after.DeploymentStatus?.Healthy;
   if (typeof verdict === "boolean" && verdict !== before.DeploymentStatus?.Healthy) {
     if (verdict && !wasHealthy(entry, after)) return broken(VERDICT, "is healthy before its min_healthy_time");

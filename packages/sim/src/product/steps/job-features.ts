@@ -27,13 +27,21 @@ export function withGroups(
   return { ...job, summary: `${job.summary}, ${summary}`, specification };
 }
 
-/** The deadlines leave time for that, as the manual advises. */
+/** The same job with tasks that are slow to exit. */
 export const withSlowStop = (job: SimulatedJob): SimulatedJob =>
   withGroups(job, `${SLOW_STOP_MS / 1000} s to stop`, ({ Tasks, Update, Migrate }) => ({
     Tasks: Tasks.map((task) => ({ ...task, KillTimeout: 10e9, Env: { ...task.Env, STOP_MS: String(SLOW_STOP_MS) } })),
     ShutdownDelay: 0.5e9,
     Update: { ...Update, HealthyDeadline: 16e9, ProgressDeadline: 22e9 },
     Migrate: Migrate && { ...Migrate, HealthyDeadline: 16e9 },
+  }));
+
+/** As on a busy container engine, a crash is reported after `min_healthy_time`, and before the next check. */
+export const withLateExits = (job: SimulatedJob): SimulatedJob =>
+  withGroups(job, "exits are reported late", ({ Tasks, Update, Migrate }) => ({
+    Tasks: Tasks.map((task) => ({ ...task, Env: { ...task.Env, WARM_UP_MS: "0", EXIT_REPORT_MS: "500" } })),
+    Update: { ...Update, MinHealthyTime: 0.5e9 },
+    Migrate: Migrate && { ...Migrate, MinHealthyTime: 0.5e9 },
   }));
 
 const lifecycleTask = (Name: string, Hook: string, runMs: number): object => ({

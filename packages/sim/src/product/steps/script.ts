@@ -104,6 +104,8 @@ export interface Script {
   readonly hasRenames: boolean;
   /** Whether tasks take six seconds to stop. */
   readonly hasSlowStops: boolean;
+  /** Whether drivers report exits late. Only tests set it. */
+  readonly hasLateExits?: boolean;
   /** Whether groups have prestart, sidecar and poststop tasks. */
   readonly hasLifecycle: boolean;
   /** Whether a node has room for only two or three copies. */
