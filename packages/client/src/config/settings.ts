@@ -13,7 +13,7 @@ import {
   toggle,
   unused,
 } from "@steppe/structs/setting";
-import { DEFAULT_BRIDGE_SUBNETS } from "@steppe/structs";
+import { DEFAULT_BRIDGE_SUBNETS, GRACE_PERIOD_MAX_MS } from "@steppe/structs";
 
 const WITHOUT_SUCH = "there is no such setting here";
 const ONE_FORMAT = "templates ask their agent's own servers";
@@ -119,7 +119,10 @@ export const CLIENT = block({
     reserved_ports: text("", "Ports to keep from tasks besides the agent's own, such as `22,8000-8100`"),
   }),
   reservable_cores: unused("text", "client.reserved.cores keeps cores from tasks"),
-  max_kill_timeout: duration("1h", "The longest `kill_timeout` of a task, and `timeout` of its `pre_stop`"),
+  max_kill_timeout: duration(
+    `${GRACE_PERIOD_MAX_MS / 3_600_000}h`,
+    "The longest `kill_timeout` of a task, and `timeout` of its `pre_stop`",
+  ),
   gc_interval: duration("1m", "How often to check the disk"),
   gc_disk_usage_threshold: decimal(80, "Remove finished allocations above this percentage of the disk"),
   gc_inode_usage_threshold: decimal(70, "The same for inodes"),

@@ -68,7 +68,9 @@ export class RollingRestarts {
   observe(): void {
     if (this.#stopped) return;
     for (const task of this.#owner.tasks.values()) this.#advance(task);
-    if (this.#watched().length === 0) return this.#forgetHealth();
+    const watched = this.#watched();
+    // The `healthy_deadline` begins when the old process has exited, which may take its whole `kill_timeout`.
+    if (watched.length === 0 || watched.some(({ state }) => isOutdated(state))) return this.#forgetHealth();
     const { group } = this.#owner;
     this.#health ??= new AllocationHealth({
       ...this.#options,
@@ -76,7 +78,7 @@ export class RollingRestarts {
       tasks: group.Tasks,
       onVerdict: (verdict) => this.#record(verdict),
     });
-    this.#health.observe(new Map([...this.#owner.tasks].map(([name, { state }]) => [name, withoutOutdated(state)])));
+    this.#health.observe(new Map([...this.#owner.tasks].map(([name, { state }]) => [name, state])));
   }
 
   stop(): void {
@@ -131,7 +133,3 @@ export class RollingRestarts {
 
 const isOutdated = ({ State, StartedAt, RollingRestart: request }: TaskState): boolean =>
   State === TaskStateName.running && StartedAt === request?.OutdatedStart;
-
-/** The process that is about to be restarted does not count as running. */
-const withoutOutdated = (state: TaskState): TaskState =>
-  state.RollingRestart?.Status !== waiting && isOutdated(state) ? { ...state, State: TaskStateName.pending } : state;

@@ -6,6 +6,7 @@ import {
   parseTimestampMs,
   rescheduleDecision,
 } from "@steppe/scheduler";
+import { NS_PER_MS } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
   AllocClientStatus,
@@ -20,6 +21,7 @@ import {
   type Job,
   JobType,
   serverTerminal,
+  type TaskGroup,
 } from "@steppe/structs";
 
 import { newIdAndTime, type RowSource } from "../evaluations/job-evaluation.js";
@@ -65,6 +67,25 @@ export function isBehind(view: ReadView, deployment: Deployment, name: string): 
   const allocs = view.byIndex("allocations", "byDeployment", deployment.ID);
   return allocs.filter((alloc) => alloc.TaskGroup === name && counts(alloc)).length < group.DesiredTotal;
 }
+
+/** The time that the job's stopping copies may take to exit, if the group may be waiting for them. Otherwise 0. */
+export function awaitedStopMs(view: ReadView, { ID, Namespace, JobID, TaskGroups }: Deployment, name: string): number {
+  const allocs = view.byIndex("allocations", "byJob", jobKey(Namespace, JobID));
+  const { PlacedAllocs = 0, HealthyAllocs = 0 } = TaskGroups[name] ?? {};
+  const isUnstarted = (alloc: Allocation): boolean =>
+    alloc.ClientStatus === AllocClientStatus.pending && alloc.DeploymentID === ID && alloc.TaskGroup === name;
+  if (PlacedAllocs > HealthyAllocs && !allocs.some(isUnstarted)) return 0;
+  return allocs
+    .filter((alloc) => serverTerminal(alloc) && !clientTerminal(alloc))
+    .reduce((longest, alloc) => Math.max(longest, stopMs(findGroup(alloc.Job, alloc.TaskGroup))), 0);
+}
+
+/** Tasks can stop one after the other: the leader, the other main tasks, and the sidecars. */
+const stopMs = (group: TaskGroup | undefined): number =>
+  (group?.Tasks ?? []).reduce(
+    (sum, { ShutdownDelay, PreStop, KillTimeout }) => sum + ShutdownDelay + (PreStop?.Timeout ?? 0) + KillTimeout,
+    group?.ShutdownDelay ?? 0,
+  ) / NS_PER_MS;
 
 /** A group's progress deadline begins with its first allocation. Infinity if it has none. */
 export function progressDeadlineMs(group: DeploymentState): number {

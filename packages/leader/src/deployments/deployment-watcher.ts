@@ -15,6 +15,7 @@ import { type FullPass, type LoopQueue, type LoopRun, type Pace, type Reconciler
 import type { Heartbeats } from "../nodes/heartbeats.js";
 import { failDeployment } from "./deployment-failure.js";
 import {
+  awaitedStopMs,
   changesBudget,
   deploymentEvaluation,
   failedGroups,
@@ -33,6 +34,8 @@ interface Progress {
   readonly deadline: MonotonicDeadline;
   /** When the group last lacked nothing, on the monotonic clock. After a setback it gets the full time again. */
   onTrackMs: number;
+  /** Since when the group waits for old copies to exit, on the same clock. */
+  waitingSinceMs?: number | undefined;
 }
 
 /**
@@ -191,8 +194,12 @@ export class DeploymentWatcher implements Reconciler {
     let overdue = false;
     for (const [name, progress] of groups) {
       const allowedMs = (deployment.TaskGroups[name]?.ProgressDeadline ?? 0) / NS_PER_MS;
+      const stopMs = behind.includes(name) ? awaitedStopMs(state, deployment, name) : 0;
+      if (!behind.includes(name)) progress.waitingSinceMs = undefined;
+      // The wait is limited, or a copy that never exits would keep the deployment from failing.
+      const isWaiting = stopMs > 0 && nowMs - (progress.waitingSinceMs ??= nowMs) < stopMs;
       // Nodes that cannot reach the servers cannot report their progress.
-      if (!behind.includes(name) || this.#heartbeats.suspectsPartition()) progress.onTrackMs = nowMs;
+      if (!behind.includes(name) || isWaiting || this.#heartbeats.suspectsPartition()) progress.onTrackMs = nowMs;
       else overdue ||= progress.deadline.hasPassed && nowMs - progress.onTrackMs >= allowedMs;
     }
     return overdue ? behind : [];

@@ -230,6 +230,24 @@ describe("on a manual clock", () => {
     await settle();
   };
 
+  test.each([
+    { exits: true, status: "successful" },
+    { exits: false, status: "failed" },
+  ])("the progress deadline waits for an old copy's kill_timeout, and no longer: %j", async ({ exits, status }) => {
+    const job = makeJob({ count: 2, group: { Update: update }, task: { KillTimeout: 110e9 } });
+    await run(job);
+    const old = fresh(job, 0);
+    await report(old, true);
+    await run(version(1));
+    await clock.pass(105_000);
+    if (exits) leader.report(old, "complete");
+    await clock.pass(50_000);
+    expect(latest()?.Status).toBe("running");
+    if (exits) await report(fresh(job, 1), true);
+    await clock.pass(80_000);
+    expect(latest()?.Status).toBe(status);
+  });
+
   /** Group `g` has no `auto_revert`, and group `h` has. */
   const twoGroups = (n: number, reschedules: boolean): Job => {
     const job = version(n);

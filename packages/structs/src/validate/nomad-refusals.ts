@@ -107,7 +107,7 @@ function* taskProblems({ Type }: Job, group: TaskGroup, task: Task): Generator<s
     yield "distinct_hosts and distinct_property belong in the group or the job";
   const deadline = group.Update?.ProgressDeadline ?? 0;
   if (Type === JobType.service && deadline > 0 && task.KillTimeout > deadline)
-    yield `kill_timeout is longer than the progress_deadline of ${formatDuration(deadline)}, so a deployment can fail while it waits`;
+    yield `kill_timeout is longer than the progress_deadline of ${formatDuration(deadline)}`;
   yield* resourceProblems(group, task);
   if (task.Secrets) yield* secretProblems(task.Secrets);
   for (const template of task.Templates ?? []) yield* templateProblems(template);
