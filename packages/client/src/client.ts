@@ -310,6 +310,7 @@ class NodeAgent implements Client {
       driversDirectory: path.join(clientDirectory, "drivers"),
       servicesSent: () => services.drain(DEREGISTRATION_WAIT_MS),
       outageMs: () => registration.outageMs,
+      ordersRestarts: () => registration.ordersRestarts,
       maxKillTimeoutMs: settings.max_kill_timeout,
       hostVariables: inheritedVariables(config, process.env),
       ...logs,

@@ -88,23 +88,23 @@ test("start_first: while the replacement is unhealthy the old one runs, until th
   expect(await cluster.json("/v1/job/late/allocations")).toHaveLength(2);
 });
 
-test("rolling: a changed variable restarts at most max_parallel copies at once, and a bad one only one", async () => {
-  const set = (value: string) => cluster.json("/v1/var/nomad/jobs/ten", { Items: { value } });
+test.each(["rolling", "restart"])("%s: a change restarts max_parallel copies, and a bad one only one", async (mode) => {
+  const set = (value: string) => cluster.json(`/v1/var/nomad/jobs/${mode}`, { Items: { value } });
   const script =
-    '[ "$VALUE" = bad ] && exit 1; trap \'echo "ten +$NOMAD_ALLOC_INDEX" >>$JOURNAL; exit\' INT; ' +
-    'echo "ten -$VALUE" >>$JOURNAL; sleep 600 & wait';
-  const EmbeddedTmpl = '{{ with nomadVar "nomad/jobs/ten" }}VALUE={{ .value }}{{ end }}';
-  const task = { Templates: [{ EmbeddedTmpl, DestPath: "secrets/env", Envvars: true, ChangeMode: "rolling" }] };
+    '[ "$VALUE" = bad ] && exit 1; trap \'echo "$NOMAD_JOB_ID +$NOMAD_ALLOC_INDEX" >>$JOURNAL; exit\' INT; ' +
+    'echo "$NOMAD_JOB_ID -$VALUE" >>$JOURNAL; sleep 600 & wait';
+  const EmbeddedTmpl = `{{ with nomadVar "nomad/jobs/${mode}" }}VALUE={{ .value }}{{ end }}`;
+  const task = { Templates: [{ EmbeddedTmpl, DestPath: "secrets/env", Envvars: true, ChangeMode: mode, Splay: 0 }] };
   const RestartPolicy = { Attempts: 1000, Delay: SECOND_NS / 2, Interval: 3600 * SECOND_NS };
   const group = { Count: 10, RestartPolicy, Update: { MaxParallel: 2, MinHealthyTime: SECOND_NS } };
   const started = (value: string, count: number) =>
-    until(() => cluster.journal("ten").filter((line) => line === `-${value}`).length >= count, `${count} ${value}`);
+    until(() => cluster.journal(mode).filter((line) => line === `-${value}`).length >= count, `${count} ${value}`);
   const statuses = async () =>
-    (await cluster.running("ten")).map(({ TaskStates }) => TaskStates.t.RollingRestart?.Status);
+    (await cluster.running(mode)).map(({ TaskStates }) => TaskStates.t.RollingRestart?.Status);
   const settled = () => until(async () => (await statuses()).filter((one) => one === "done").length === 10, "health");
   await set("first");
-  await cluster.run("ten", script, { group, task });
-  await cluster.deployed("ten");
+  await cluster.run(mode, script, { group, task });
+  await cluster.deployed(mode);
   await set("second");
   await started("second", 3);
   await cluster.killLeader();
@@ -112,20 +112,21 @@ test("rolling: a changed variable restarts at most max_parallel copies at once, 
   await started("second", 10);
   await settled();
 
-  const before = cluster.journal("ten").length;
+  const before = cluster.journal(mode).length;
   await set("bad");
   await until(async () =>
-    /9 still run with an old value, because ten.g\[\d\] is being restarted/.test(await notesOf("ten")),
+    /9 still run with an old value, because \w+.g\[\d\] is being restarted/.test(await notesOf(mode)),
   );
-  const restarts = async () => (await cluster.json("/v1/job/ten/allocations")).map((one) => one.TaskStates.t.Restarts);
+  const restarts = async () =>
+    (await cluster.json(`/v1/job/${mode}/allocations`)).map((one) => one.TaskStates.t.Restarts);
   await until(async () => Math.max(...(await restarts())) >= 6, "the first copy to crash several times");
-  expect(cluster.journal("ten").slice(before)).toEqual([expect.stringMatching(/^\+/)]);
+  expect(cluster.journal(mode).slice(before)).toEqual([expect.stringMatching(/^\+/)]);
 
   await set("third");
   await started("third", 10);
   await settled();
-  expect(peakOf(cluster.journal("ten").slice(10))).toBeLessThanOrEqual(2);
-  expect(await cluster.json("/v1/job/ten/allocations")).toHaveLength(10);
+  expect(peakOf(cluster.journal(mode).slice(10))).toBeLessThanOrEqual(2);
+  expect(await cluster.json(`/v1/job/${mode}/allocations`)).toHaveLength(10);
 });
 
 test("max_running: ten children run at once, each once and in order, while the leader is killed twice", async () => {

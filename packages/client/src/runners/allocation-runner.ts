@@ -71,7 +71,7 @@ export class AllocationRunner implements AllocationContext {
   #markDone: () => void = () => undefined;
 
   constructor(context: RunnerContext, allocation: Allocation, stored?: StoredProgress) {
-    const { clock } = context;
+    const { clock, ordersRestarts } = context;
     this.id = allocation.ID;
     this.#context = context;
     this.#allocation = allocation;
@@ -101,7 +101,7 @@ export class AllocationRunner implements AllocationContext {
       onChange: () => context.onChange(this),
     });
     this.#runLimit = new RunLimit(clock, stored?.startedAtMs, (limitNs) => this.#timeOut(limitNs));
-    this.#rolling = new RollingRestarts(watched);
+    this.#rolling = new RollingRestarts({ ...watched, ordersRestarts, health: () => this.#monitor.health });
     this.signal.addEventListener("abort", () => this.#stopWatching());
     // An allocation whose job lacks its group fails at once, and needs no hooks.
     this.#hooks = new AllocationHooks(this.#group ? context.hooks : [], this, context);
@@ -266,7 +266,7 @@ export class AllocationRunner implements AllocationContext {
     const returning = this.#tasks.all.filter((task) => isBetweenStarts(task) && (name ?? task.name) === task.name);
     const asked = waits ? [...chosen, ...returning] : [];
     const serving = asked.filter((task) => isLongRunning(this.#tasks.definitionOf(task.name)));
-    if (serving.length > 0) for (const task of serving) this.#rolling.request(task, USER_RESTART_REASON, allTasks);
+    if (serving.length > 0) for (const task of serving) this.#rolling.request(task, USER_RESTART_REASON, { allTasks });
     else if (allTasks) this.restartAll();
     else if (chosen.length + finished.length === 0) throw errors.taskNotRunning();
     else for (const task of chosen) task.restart();
@@ -411,7 +411,7 @@ export class AllocationRunner implements AllocationContext {
       createHooks: (context) => this.#hooks.forTask(context),
       isStopped: () => this.#tasks.intention === "stop",
       onStopping: () => this.#beforeTaskStops(runner),
-      onRollingChange: (reason) => this.#rolling.request(runner, reason),
+      requestRestart: (change) => this.#rolling.requestFor(runner, change),
       onChange: () => this.#tasksChanged(),
       saved: () => this.#saved(),
     });

@@ -15,15 +15,16 @@ interface ChangedTask {
 
 /** Applies a `change_mode`. A failure becomes a task event. */
 export async function applyChangeMode(
-  { mode, signal, script, reason }: TaskChange,
+  change: TaskChange,
   task: ChangedTask,
-  { onRollingChange, saved }: Pick<TaskRunnerOptions, "onRollingChange" | "saved">,
+  { requestRestart, saved }: Pick<TaskRunnerOptions, "requestRestart" | "saved">,
 ): Promise<void> {
+  const { mode, signal, script, reason } = change;
   const { handle } = task;
   try {
-    if (mode === "rolling") onRollingChange(reason);
-    else if (mode === "restart") task.restart(reason);
-    else if (mode === "signal") {
+    if (mode === "rolling" || mode === "restart") {
+      if (!requestRestart(change)) task.restart(reason);
+    } else if (mode === "signal") {
       task.emit(events.signaling(signal, reason));
       return await handle?.signal(signal);
     } else if (mode === "script" && script && handle) {

@@ -24,6 +24,8 @@ export interface NodeFacilities {
   servicesSent: () => Promise<void>;
   /** `Registration.outageMs` */
   outageMs: () => number;
+  /** `Registration.ordersRestarts` */
+  ordersRestarts: () => boolean;
   rotator: Pick<LogRotator, "add" | "remove">;
   logTimes: Pick<LogTimeRecorder, "add" | "remove">;
   store: Pick<StateStore, "putAllocation" | "putProgress" | "remove" | "removeNetwork" | "flush" | "copied">;

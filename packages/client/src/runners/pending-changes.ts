@@ -13,8 +13,13 @@ export interface ChangeTarget {
   applyChange(change: TaskChange): Promise<void>;
 }
 
-const keyOf = ({ mode, signal, script }: TaskChange): string =>
-  JSON.stringify([mode, mode === "signal" && signal, mode === "script" && script]);
+const keyOf = ({ mode, signal, script, isUrgent, expiryMs }: TaskChange): string =>
+  JSON.stringify([
+    mode,
+    mode === "signal" && signal,
+    mode === "script" && script,
+    mode === "restart" && [isUrgent, expiryMs !== undefined],
+  ]);
 
 /**
  * The changes that a task has not been notified of. They are part of its record, so the next agent applies what this

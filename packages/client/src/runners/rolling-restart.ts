@@ -1,7 +1,8 @@
-import type { Clock } from "@steppe/shared";
+import { BACKGROUND, type Clock, type Timer } from "@steppe/shared";
 import {
   type Allocation,
   DEFAULT_MIGRATE,
+  PresentHealth,
   type RollingRestart,
   RollingRestartStatus,
   type TaskGroup,
@@ -9,9 +10,11 @@ import {
   TaskStateName,
 } from "@steppe/structs";
 
+import type { TaskChange } from "../tasks/task-change.js";
 import * as events from "../tasks/task-events.js";
-import { AllocationHealth, type HealthVerdict, rulesOf } from "./allocation-health.js";
+import { AllocationHealth, type HealthVerdict, isLongRunning, rulesOf } from "./allocation-health.js";
 import type { ConfirmRunning } from "./health-proof.js";
+import { dueBeforeExpiryMs, takesTurns, waitWithoutLeaderMs } from "./restart-turns.js";
 import type { TaskRunner } from "./task-runner.js";
 
 /** Every property returns the current value. */
@@ -26,13 +29,17 @@ interface RollingRestartOptions {
   readonly owner: RestartedAllocation;
   readonly checksHealthy: () => boolean;
   readonly confirmRunning: ConfirmRunning;
+  readonly health: () => PresentHealth | undefined;
+  readonly ordersRestarts: () => boolean;
   readonly clock: Clock;
 }
+
+const DUE_CHECK_MS = 500;
 
 const { waiting, restarting, failed, done } = RollingRestartStatus;
 
 /**
- * The node's part of `change_mode = "rolling"` and of `job restart`. A task asks for a restart in its state, and the
+ * The node's part of a `change_mode` and of `job restart`. A task asks for a restart in its state, and the
  * leader grants it in the allocation's `DesiredTransition`. The node then reports whether the allocation became healthy
  * again. Everything is in the tasks' states, so the next agent continues where this one stopped.
  */
@@ -42,6 +49,8 @@ export class RollingRestarts {
   #health: AllocationHealth | undefined;
   /** The requests whose restarts this agent has issued. */
   readonly #issued = new WeakSet<RollingRestart>();
+  /** Set while a required restart waits. `withoutLeaderMs` is the part of the wait in which none could grant it. */
+  #wait: { readonly timer: Timer; withoutLeaderMs: number } | undefined;
   #stopped = false;
 
   constructor(options: RollingRestartOptions) {
@@ -49,18 +58,37 @@ export class RollingRestarts {
     this.#options = options;
   }
 
-  /** Called when a file or a secret of a task has changed, or an operator restarts the job. */
-  request(task: TaskRunner, Reason: string, allTasks = false): void {
+  /** Called when a file or a secret of a task has changed. Returns false if the task is simply to restart now. */
+  requestFor(task: TaskRunner, { mode, reason, isUrgent, expiryMs }: TaskChange): boolean {
+    if (mode === "rolling") this.request(task, reason);
+    else if (isUrgent || !this.#hasTurn(task)) return false;
+    else {
+      const nowMs = this.#options.clock.nowMs();
+      const dueMs = expiryMs === undefined ? Infinity : dueBeforeExpiryMs(this.#owner, expiryMs, nowMs);
+      this.request(task, reason, { isRequired: true, dueMs });
+    }
+    return true;
+  }
+
+  /** A request that is still waiting becomes part of the new one. */
+  request(task: TaskRunner, Reason: string, { allTasks = false, isRequired = false, dueMs = Infinity } = {}): void {
     const { State, StartedAt, RollingRestart: before } = task.state;
     if (StartedAt === null || task.dead) return;
     const known = [...this.#owner.tasks.values()].map(({ state }) => state.RollingRestart?.Request ?? 0);
     const Request = Math.max(this.#granted, ...known) + 1;
+    // If changes come faster than `min_healthy_time`, a copy that is back must leave the next turn to the others.
+    const isBack = isRequired && !isOutdated(task.state) && this.#options.health() === PresentHealth.starting;
     // A task that serves nothing at the moment needs no permission.
-    const isDown = State !== TaskStateName.running || before?.Status === restarting || before?.Status === failed;
+    const isDown = State !== TaskStateName.running || (isOnTrial(task) && !isBack);
     if (isDown) this.#forgetHealth();
-    const AllTasks = allTasks || (before?.Status === waiting && before.AllTasks);
-    const Status = isDown ? restarting : waiting;
-    const request = { Status, Request, Reason, OutdatedStart: StartedAt, ...(AllTasks && { AllTasks }) };
+    const open = before?.Status === waiting ? before : undefined;
+    const DueMs = Math.min(dueMs, open?.DueMs || Infinity);
+    const request = {
+      ...{ Status: isDown ? restarting : waiting, Request, Reason, OutdatedStart: StartedAt },
+      ...((allTasks || open?.AllTasks) && { AllTasks: true }),
+      ...((isRequired || open?.Required) && { Required: true }),
+      ...(DueMs < Infinity && { DueMs }),
+    };
     task.setRollingRestart(request, ...(isDown ? [] : [events.waitingForRollingRestart(Reason)]));
   }
 
@@ -68,6 +96,7 @@ export class RollingRestarts {
   observe(): void {
     if (this.#stopped) return;
     for (const task of this.#owner.tasks.values()) this.#advance(task);
+    this.#timeWait();
     const watched = this.#watched();
     // The `healthy_deadline` begins when the old process has exited, which may take its whole `kill_timeout`.
     if (watched.length === 0 || watched.some(({ state }) => isOutdated(state))) return this.#forgetHealth();
@@ -83,6 +112,7 @@ export class RollingRestarts {
 
   stop(): void {
     this.#stopped = true;
+    this.#wait?.timer.clear();
     this.#forgetHealth();
   }
 
@@ -90,9 +120,37 @@ export class RollingRestarts {
     return this.#owner.allocation.DesiredTransition?.RestartGranted ?? 0;
   }
 
+  /** A copy that was down before the change proves nothing about the new value, so it must not hold up the others. */
+  #hasTurn(task: TaskRunner): boolean {
+    const definition = this.#owner.group.Tasks.find(({ Name }) => Name === task.name);
+    if (this.#stopped || !takesTurns(this.#owner) || !isLongRunning(definition)) return false;
+    return this.#options.health() !== PresentHealth.unhealthy || [...this.#owner.tasks.values()].some(isOnTrial);
+  }
+
+  #timeWait(): void {
+    const { clock, ordersRestarts } = this.#options;
+    const waits = ({ dead, state: { RollingRestart: request } }: TaskRunner): boolean =>
+      !dead && request?.Status === waiting && request.Required === true;
+    const check = (): void => {
+      if (this.#wait && !ordersRestarts()) this.#wait.withoutLeaderMs += DUE_CHECK_MS;
+      this.observe();
+    };
+    if ([...this.#owner.tasks.values()].some(waits))
+      this.#wait ??= { timer: clock.every(DUE_CHECK_MS, check, BACKGROUND), withoutLeaderMs: 0 };
+    else {
+      this.#wait?.timer.clear();
+      this.#wait = undefined;
+    }
+  }
+
+  #mayRestart({ Request, Required, DueMs }: RollingRestart): boolean {
+    if (Request <= this.#granted || (DueMs && DueMs <= this.#options.clock.nowMs())) return true;
+    return Required === true && (this.#wait?.withoutLeaderMs ?? 0) >= waitWithoutLeaderMs(this.#owner);
+  }
+
   #advance(task: TaskRunner): void {
     const { RollingRestart: request, StartedAt } = task.state;
-    if (request?.Status === waiting && (request.Request <= this.#granted || StartedAt !== request.OutdatedStart)) {
+    if (request?.Status === waiting && (this.#mayRestart(request) || StartedAt !== request.OutdatedStart)) {
       this.#forgetHealth();
       task.setRollingRestart({ ...request, Status: restarting });
     } else if (request?.Status === restarting && isOutdated(task.state) && task.handle && !this.#issued.has(request)) {
@@ -109,9 +167,7 @@ export class RollingRestarts {
       const task = this.#owner.tasks.get(Name);
       return task?.state.Failed === true || (task?.dead === true && (!Lifecycle || Lifecycle.Sidecar));
     });
-    const isWatched = ({ state, dead }: TaskRunner): boolean =>
-      !dead && (state.RollingRestart?.Status === restarting || state.RollingRestart?.Status === failed);
-    return hasEnded ? [] : tasks.filter(isWatched);
+    return hasEnded ? [] : tasks.filter(isOnTrial);
   }
 
   #record({ healthy, reason }: HealthVerdict): void {
@@ -130,6 +186,10 @@ export class RollingRestarts {
     this.#health = undefined;
   }
 }
+
+/** The task has begun a restart, and the allocation has not been healthy since. */
+const isOnTrial = ({ state, dead }: TaskRunner): boolean =>
+  !dead && (state.RollingRestart?.Status === restarting || state.RollingRestart?.Status === failed);
 
 const isOutdated = ({ State, StartedAt, RollingRestart: request }: TaskState): boolean =>
   State === TaskStateName.running && StartedAt === request?.OutdatedStart;

@@ -1,6 +1,7 @@
 import type { LogRotator } from "../directory/log-files.js";
 import type { LogTimeRecorder } from "../directory/log-time-recorder.js";
 import type { StoredTask } from "../state/state-store.js";
+import type { TaskChange } from "../tasks/task-change.js";
 import type { TaskSetupOptions } from "./task-setup.js";
 import type { TaskStopOptions } from "./task-stop.js";
 
@@ -12,8 +13,8 @@ export interface TaskRunnerOptions
   mayStart: Promise<void>;
   /** Called before the running task is killed or restarted. Returns its shutdown delay in nanoseconds. */
   onStopping: () => number;
-  /** Called when a change with `change_mode = "rolling"` asks for a restart. */
-  onRollingChange: (reason: string) => void;
+  /** Requests a restart in turn with the group's other copies. Returns false if the task has no turn to wait for. */
+  requestRestart: (change: TaskChange) => boolean;
   /** Called after each change of `stored`. */
   onChange: () => void;
   /** Resolves when the journal has every change so far, or has failed to take them. */

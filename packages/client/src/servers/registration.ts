@@ -101,6 +101,7 @@ export class Registration {
   #lastContactMs: number | undefined;
   readonly #createdMs: number;
   #pastOutagesMs = 0;
+  #ordersRestarts = false;
   #ttlMs = DEFAULT_TTL_MS;
   #intervalMs: number | undefined;
   #rebalancedMs: number | undefined;
@@ -152,6 +153,11 @@ export class Registration {
   get outageMs(): number {
     const silentMs = this.lastContactMs ?? this.#clock.monotonicMs() - this.#createdMs;
     return this.#pastOutagesMs + (silentMs > this.#ttlMs ? silentMs : 0);
+  }
+
+  /** Whether a leader responds that grants the restarts of `change_mode = "restart"`. */
+  get ordersRestarts(): boolean {
+    return this.#ordersRestarts && (this.lastContactMs ?? Infinity) <= this.#ttlMs;
   }
 
   get heartbeatTtlMs(): number {
@@ -301,6 +307,7 @@ export class Registration {
     this.#lastContactMs = this.#clock.monotonicMs();
     if (response.HeartbeatTTL > 0) this.#ttlMs = response.HeartbeatTTL / NS_PER_MS;
     this.#intervalMs = response.HeartbeatInterval ? response.HeartbeatInterval / NS_PER_MS : undefined;
+    this.#ordersRestarts = response.OrdersRestarts === true;
     this.#eligibility = response.SchedulingEligibility;
     this.#missedIndex = response.LastMissedHeartbeatIndex ?? this.#missedIndex;
     this.#pool.announce(response.Servers);

@@ -11,8 +11,11 @@ export interface TemplatePass {
   readonly destination: string;
   /** Watches a path of this cluster's API. Returns null if the object does not exist, undefined if not yet fetched. */
   read(input: TemplateInput): unknown;
-  /** Records that the template uses data that the source watches itself. `value` is its JSON. */
-  use(path: string, value: unknown): void;
+  /**
+   * Records that the template uses data that the source watches itself. `value` is its JSON, and `replacedExpiryMs` the
+   * time at which the value before it expires.
+   */
+  use(path: string, value: unknown, replacedExpiryMs?: number): void;
   /** Makes rendering wait for data from `read` that does not exist. */
   require(input: TemplateInput): void;
   /** Makes rendering wait for data that the source has not fetched. `failure` is empty during its first attempt. */

@@ -10,4 +10,8 @@ export interface TaskChange {
   readonly reason: string;
   /** The change is applied after this delay. */
   readonly delayMs?: number;
+  /** The task cannot work until it restarts, so it waits for no other copy. */
+  readonly isUrgent?: boolean;
+  /** When a credential expires that the change replaces, by the wall clock. */
+  readonly expiryMs?: number | undefined;
 }

@@ -32,7 +32,7 @@ import { hasOpenRequest, newestRequest, nextRestarts, nodesLackingCopy, openRequ
 const COALESCE_MS = 50;
 
 /**
- * Grants the restarts of `change_mode = "rolling"` and `job restart`, within each group's `max_parallel`. The loop's
+ * Grants the restarts of a `change_mode` and of `job restart`, within each group's `max_parallel`. The loop's
  * keys are job keys. An allocation requests a restart when an operator asks for it, or when the data in one of its
  * templates changes. That data is called the "value".
  */

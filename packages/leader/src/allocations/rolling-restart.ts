@@ -84,7 +84,7 @@ export function nextRestarts(
 ): RestartRound {
   const allocs = all.filter((one) => presentGroup(one) === group.Name && one.Job.CreateIndex === job.CreateIndex);
   const live = allocs.filter((alloc) => !terminalStatus(alloc));
-  const asking = live.filter(hasOpenRequest).sort((a, b) => a.CreateIndex - b.CreateIndex);
+  const asking = inTurn(live.filter(hasOpenRequest));
   const budget = new DisruptionBudget(job, group.Name, allocs, {
     approvedCount,
     lacking: nodesLackingCopy(job, allocs, knowledge),
@@ -100,7 +100,32 @@ export function nextRestarts(
     granted.push(alloc);
     tries--;
   }
+  const next = granted.length + busy.length === 0 && !broken ? asking.find(requiredRequest) : undefined;
+  if (next && mayExceedLimit(next, allocs, budget)) granted.push(next);
   return { granted, waiting: asking.length - granted.length, reason: reasonOf(broken, busy[0], down) };
+}
+
+const requiredRequest = (alloc: Allocation): RollingRestart | undefined =>
+  restartRequests(alloc, waiting).find(({ Required }) => Required);
+
+/** Of required restarts, the oldest process goes first, or frequent changes would always restart the same copy. */
+const inTurn = (asking: readonly Allocation[]): Allocation[] =>
+  asking
+    .map((alloc) => ({ alloc, startMs: Date.parse(requiredRequest(alloc)?.OutdatedStart ?? "") || 0 }))
+    .sort((a, b) => a.startMs - b.startMs || a.alloc.CreateIndex - b.alloc.CreateIndex)
+    .map(({ alloc }) => alloc);
+
+/**
+ * A required restart does not wait for copies that may never return, as long as another one serves. The last that
+ * serves waits for those that start or fail, because they have the new value. Without any, it is like a single copy.
+ */
+function mayExceedLimit(next: Allocation, allocs: readonly Allocation[], budget: DisruptionBudget): boolean {
+  const others = allocs.filter(
+    (alloc) =>
+      alloc !== next && (awaitsReschedule(alloc) || (!terminalStatus(alloc) && alloc.ClientStatus !== "unknown")),
+  );
+  const isStaying = (alloc: Allocation): boolean => budget.isServing(alloc) && !alloc.DesiredTransition?.Migrate;
+  return others.length === 0 || others.some(isStaying);
 }
 
 /** Whether an allocation can be replaced now, within the limit that a restart in place has. */

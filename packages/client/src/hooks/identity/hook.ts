@@ -136,9 +136,11 @@ class IdentityHook implements TaskHook, TaskCredentials {
     this.#tokens.set({ ...this.#tokens.value, [name]: { jwt, renewAt } });
     context.ensureAgain(this, renewAt.lengthMs);
     if (!known) return;
-    this.#revoked.delete(known.jwt);
+    const validForMs = claimedTimeMs(known.jwt, "exp") - claimedTimeMs(jwt, "iat");
+    const expiryMs = this.#revoked.delete(known.jwt) ? 0 : clock.nowMs() + (validForMs || 0);
     const { ChangeMode: mode, ChangeSignal: signal } = identity;
-    context.applyNewToken({ mode, signal, script: null, reason: `identity ${JSON.stringify(name)} was renewed` });
+    const reason = `identity ${JSON.stringify(name)} was renewed`;
+    context.applyNewToken({ mode, signal, script: null, reason, expiryMs });
   }
 
   async #write(name: string, identity: Identity, token: string): Promise<void> {

@@ -16,6 +16,7 @@ import { NameServer } from "./name-server.js";
 
 const NETWORK_LOST: TaskChange = {
   mode: "restart",
+  isUrgent: true,
   signal: "",
   script: null,
   reason: "The group's network was lost, and is created again",

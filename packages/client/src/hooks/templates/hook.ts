@@ -42,6 +42,8 @@ interface Written {
   readonly variables?: Readonly<Record<string, string>> | undefined;
   /** The file was found with another text, which the running task keeps. The next start gets the new text. */
   readonly differs?: boolean;
+  /** `Rendering.expiriesMs`. Each belongs only to the first change that has it. */
+  readonly expiriesMs?: readonly number[];
 }
 
 /** The next step for one template. */
@@ -247,13 +249,13 @@ class TemplatesHook implements TaskHook {
     if (template.Once && known?.text !== undefined && !isLost) return undefined;
     const parsed = (this.#parsed[index] ??= await this.#parse(index, template));
     const rendering = render(template, parsed, sources);
-    const { text, inputs } = rendering;
+    const { text, inputs, expiriesMs } = rendering;
     missing.push(...rendering.missing);
     if (rendering.missing.length > 0) return undefined;
     if (!sources.isEnvKnown && (rendering.readsEnvironment || template.DestPath.includes("${"))) return undefined;
     const rewrites = isLost || (!running && (task.RestartPolicy.RenderTemplates || known?.differs));
     if (inputs === known?.inputs && !rewrites) return undefined;
-    const written = { ...describe(template, text), inputs };
+    const written = { ...describe(template, text), inputs, expiriesMs };
     if (known?.inputs === UNRECORDED && running) {
       const again = render(template, parsed, { ...sources, nowMs: sources.nowMs + ANOTHER_TIME_MS });
       if (showsNewData(await this.#files.current(template), rendering, again))
@@ -284,7 +286,7 @@ class TemplatesHook implements TaskHook {
   async #write({ index, template, text }: Update): Promise<void> {
     if (text === undefined) return;
     const before = this.#written.value?.[index];
-    if (before) this.#record(index, { variables: before.variables });
+    if (before) this.#record(index, { variables: before.variables, expiriesMs: before.expiriesMs ?? [] });
     await this.#context.saveRecord();
     await this.#files.write(template, text);
   }
@@ -292,17 +294,19 @@ class TemplatesHook implements TaskHook {
   /** Records the files together with the changes that they cause. */
   #commit(updates: readonly Update[]): void {
     const { running, task } = this.#context;
-    // Splay: a random delay, because restarting all tasks that read the same data at once would cause an outage.
+    // Splay: a random delay, so that the tasks of all jobs that read the same data do not act at once.
     const splayMs =
       this.#node.random.next() * Math.max(...(task.Templates ?? []).map(({ Splay }) => Splay / NS_PER_MS));
     for (const { index, template, written, text } of updates) {
       const { ChangeMode: mode, ChangeSignal: signal, ChangeScript: script, Once: once } = template;
       const isChange = text !== undefined && !once && (running || this.#written.value?.[index] !== undefined);
+      const handled = new Set(this.#written.value?.[index]?.expiriesMs);
+      const [expiryMs] = (written.expiriesMs ?? []).filter((atMs) => !handled.has(atMs)).sort((a, b) => a - b);
       this.#record(index, written);
       const reason = `Template with change_mode ${mode} re-rendered`;
       // The servers space rolling restarts out, and must learn of all allocations before the first has restarted.
-      if (isChange)
-        this.#context.applyChangeMode({ mode, signal, script, reason, delayMs: mode === "rolling" ? 0 : splayMs });
+      const delayMs = mode === "rolling" ? 0 : splayMs;
+      if (isChange) this.#context.applyChangeMode({ mode, signal, script, reason, delayMs, expiryMs });
     }
   }
 

@@ -46,6 +46,8 @@ export interface Rendering {
   /** A digest of all that the template has read, apart from the clock and random values. */
   readonly inputs: string;
   readonly missing: readonly MissingData[];
+  /** When the credentials expire that those in the text have replaced. */
+  readonly expiriesMs: readonly number[];
   readonly readsData: boolean;
   readonly readsEnvironment: boolean;
 }
@@ -56,12 +58,14 @@ export function render(template: Template, parsed: ParsedTemplate, sources: Rend
   const hash = createHash("sha256").update(template.DestPath);
   const note = <T>(name: unknown, value: T): T => (hash.update(JSON.stringify([name, value])), value);
   const missing: MissingData[] = [];
+  const expiriesMs: number[] = [];
   /** What may be secret, besides the data from Vault. */
   const sensitive: unknown[] = [];
   let [readsData, readsEnvironment, isOverLimit] = [false, false, false];
   const pass: TemplatePass = {
     destination: template.DestPath,
-    use: (key, value) => {
+    use: (key, value, replacedExpiryMs) => {
+      if (replacedExpiryMs !== undefined) expiriesMs.push(replacedExpiryMs);
       readsData = true;
       used.add(key);
       note(key, value);
@@ -114,7 +118,7 @@ export function render(template: Template, parsed: ParsedTemplate, sources: Rend
     // Missing data may be the cause, for example `index` on a variable that has not been fetched yet.
     if (missing.length === 0 || isOverLimit) throw withoutValues(error, sensitive);
   }
-  return { text, inputs: hash.digest("base64"), missing, readsData, readsEnvironment };
+  return { text, inputs: hash.digest("base64"), missing, expiriesMs, readsData, readsEnvironment };
 }
 
 /** A function's error may quote its argument, and it ends up in task events. */

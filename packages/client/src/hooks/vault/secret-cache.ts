@@ -33,6 +33,10 @@ interface Entry {
   failure: string;
   /** It was fetched with a token that has been replaced. */
   isOutdated?: boolean;
+  /** When the lease ends, if a renewal or the token's end has changed that. */
+  leaseEndMs?: number | undefined;
+  /** When the credential expires that `fetched` has replaced, and that the task may still use. */
+  replacedExpiryMs?: number | undefined;
 }
 
 export const keyOf = ({ kind, path, data, destination }: SecretQuery): string =>
@@ -72,7 +76,7 @@ export class SecretCache {
   }
 
   /** Returns the cached secret or the reason why there is none. The first call starts to watch it. */
-  read(query: SecretQuery): { secret: VaultSecret | undefined; failure: string } {
+  read(query: SecretQuery): { secret: VaultSecret | undefined } & Pick<Entry, "failure" | "replacedExpiryMs"> {
     const key = keyOf(query);
     let entry = this.#entries.get(key);
     if (entry === undefined) {
@@ -82,7 +86,7 @@ export class SecretCache {
       if (!this.#options.session.signal.aborted)
         inBackground(this.#watch(entry, entry.fetched ? "restored" : "missing"));
     }
-    return { secret: entry.fetched?.secret, failure: entry.failure };
+    return { secret: entry.fetched?.secret, failure: entry.failure, replacedExpiryMs: entry.replacedExpiryMs };
   }
 
   /** Stops watching all other keys. */
@@ -96,7 +100,7 @@ export class SecretCache {
   }
 
   /** Tries once to fetch everything with a new token, because leases end with the old one. Certificates stay valid. */
-  async refresh(): Promise<void> {
+  async refresh(tokenExpiryMs: number): Promise<void> {
     for (const key of this.#restored.keys()) if (!key.startsWith(PKI_KEY_PREFIX)) this.#restored.delete(key);
     const stale = [...this.#entries.values()].filter(({ query, fetched }) => query.kind !== "pki" || !fetched);
     await Promise.all(
@@ -104,6 +108,7 @@ export class SecretCache {
         entry.stop.abort();
         entry.stop = new AbortController();
         entry.isOutdated = true;
+        if (entry.fetched?.secret.lease_id) entry.leaseEndMs = Math.min(expiryOf(entry) ?? Infinity, tokenExpiryMs);
         inBackground(this.#watch(entry, (await this.#fetch(entry)) ? "fetched" : "missing"));
       }),
     );
@@ -129,6 +134,8 @@ export class SecretCache {
     try {
       const secret = await fetchSecret(session, token(), query);
       if (stop.signal.aborted) return false;
+      entry.replacedExpiryMs = expiryOf(entry);
+      entry.leaseEndMs = undefined;
       entry.fetched = { secret, fetchedAtMs: session.clock.nowMs() };
       entry.failure = "";
       entry.isOutdated = false;
@@ -146,20 +153,20 @@ export class SecretCache {
     }
   }
 
-  async #waitUntilStale({ query, fetched }: Entry, isRestored: boolean, signal: AbortSignal): Promise<void> {
+  async #waitUntilStale(entry: Entry, isRestored: boolean, signal: AbortSignal): Promise<void> {
+    const { query, fetched } = entry;
     if (fetched === undefined) return;
     const { clock, random } = this.#options.session;
     const { secret, fetchedAtMs } = fetched;
-    if (secret.renewable && secret.lease_id) return await this.#renewWhilePossible(secret, isRestored, signal);
-    const { rotation_period: period, rotation_schedule: schedule, ttl } = secret.data ?? {};
+    if (secret.renewable && secret.lease_id) return await this.#renewWhilePossible(entry, secret, isRestored, signal);
+    const rotationMs = untilRotationMs(secret);
     // Vault rotates the password of a static role when `ttl` has passed, so an earlier read would return the old one.
-    if ((period ?? schedule) !== undefined && typeof ttl === "number")
-      return await pause(clock, Math.min(POLL_MS, (ttl + 1) * 1000), signal);
+    if (rotationMs !== undefined) return await pause(clock, Math.min(POLL_MS, rotationMs + 1000), signal);
     const staleAfterMs = Math.max(LIFETIME_MIN_MS, lifetimeMs(query, fetched)) * (0.85 + 0.1 * random.next());
     await pause(clock, Math.max(0, staleAfterMs - (isRestored ? clock.nowMs() - fetchedAtMs : 0)), signal);
   }
 
-  async #renewWhilePossible(secret: VaultSecret, atOnce: boolean, signal: AbortSignal): Promise<void> {
+  async #renewWhilePossible(entry: Entry, secret: VaultSecret, atOnce: boolean, signal: AbortSignal): Promise<void> {
     const { session, token } = this.#options;
     const { clock, random } = session;
     const leaseMs = Math.max(LIFETIME_MIN_MS, (secret.lease_duration ?? 0) * 1000);
@@ -173,15 +180,33 @@ export class SecretCache {
         const renewal = { method: "PUT", path: "sys/leases/renew", token: token(), body } as const;
         const grantedMs = ((await session.request<VaultSecret>(renewal)).lease_duration ?? 0) * 1000;
         retry.reset();
+        if (signal.aborted) return;
+        entry.leaseEndMs = clock.nowMs() + grantedMs;
         delayMs = grantedMs * 0.6;
         if (grantedMs < leaseMs * SHORTEST_RENEWAL_SHARE) return await pause(clock, grantedMs / 2, signal);
       } catch (error) {
         reportDeniedRenewal(session, error, "the lease of a secret", "sys/leases/renew");
-        if (error instanceof VaultError && !error.isTemporary) return;
+        if (error instanceof VaultError && !error.isTemporary) {
+          if (!signal.aborted) entry.leaseEndMs = clock.nowMs();
+          return;
+        }
         delayMs = retry.nextMs();
       }
     }
   }
+}
+
+/** Undefined unless the secret is the password of a static role. */
+function untilRotationMs({ data }: VaultSecret): number | undefined {
+  const { rotation_period: period, rotation_schedule: schedule, ttl } = data ?? {};
+  return (period ?? schedule) !== undefined && typeof ttl === "number" ? ttl * 1000 : undefined;
+}
+
+/** By the wall clock. Undefined for a stored secret, which does not expire. */
+function expiryOf({ query, fetched, leaseEndMs }: Entry): number | undefined {
+  if (!fetched) return undefined;
+  const validMs = isIssued(query, fetched.secret) ? lifetimeMs(query, fetched) : untilRotationMs(fetched.secret);
+  return leaseEndMs ?? (validMs === undefined ? undefined : fetched.fetchedAtMs + validMs);
 }
 
 function lifetimeMs(query: SecretQuery, { secret, fetchedAtMs }: FetchedSecret): number {

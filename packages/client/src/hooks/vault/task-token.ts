@@ -33,6 +33,8 @@ export function isRefusal(error: unknown): boolean {
 export class TokenRenewal {
   /** Resolves when the token is revoked or about to expire, or the session ends. */
   readonly spent: Promise<void>;
+  /** By the wall clock. */
+  expiryMs: number;
   readonly #session: VaultSession;
   #renewNow: () => void = () => undefined;
   #checkedAtMs: number;
@@ -42,6 +44,7 @@ export class TokenRenewal {
     const { clock, random, signal } = session;
     this.#session = session;
     this.#checkedAtMs = clock.monotonicMs();
+    this.expiryMs = clock.nowMs() - ageMs + auth.lease_duration * 1000;
     const usableMs = auth.lease_duration * 1000 * (REPLACEMENT_SHARE + 0.1 * random.next());
     this.spent = auth.renewable
       ? this.#renewWhilePossible(auth, ageMs > 0)
@@ -68,11 +71,15 @@ export class TokenRenewal {
         const renewal = { method: "PUT", path: "auth/token/renew-self", token, body: { increment } } as const;
         const { lease_duration: seconds } = (await request<{ auth: VaultAuth }>(renewal)).auth;
         retry.reset();
+        this.expiryMs = clock.nowMs() + seconds * 1000;
         delayMs = seconds * 500;
         if (!(seconds >= increment * SHORTEST_RENEWAL_SHARE)) return await pause(clock, delayMs, signal);
       } catch (error) {
         reportDeniedRenewal(this.#session, error, "the Vault token", "auth/token/renew-self");
-        if (signal.aborted || (error instanceof VaultError && !error.isTemporary)) return;
+        if (signal.aborted || (error instanceof VaultError && !error.isTemporary)) {
+          this.expiryMs = clock.nowMs();
+          return;
+        }
         const reason = errorMessage(error);
         if (retry.isNewReason(reason)) notify(`Cannot renew the Vault token, retrying: ${reason}`);
         delayMs = retry.nextMs();

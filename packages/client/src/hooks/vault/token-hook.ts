@@ -138,6 +138,7 @@ export class TokenHook implements TaskHook {
   async #replaceToken(): Promise<void> {
     const context = this.#context;
     const hadToken = this.#isSpent || context.running;
+    const expiryMs = this.#renewal?.expiryMs ?? this.#node.clock.nowMs();
     const auth = await this.#logIn(hadToken);
     this.#redactor.add(auth.client_token);
     await this.#expose(auth.client_token);
@@ -148,8 +149,8 @@ export class TokenHook implements TaskHook {
     const { ChangeMode: given, ChangeSignal: signal } = this.#block;
     const mode = ["noop", "signal", "rolling"].includes(given) ? given : "restart";
     // The files are brought up to date first, so that a restarted task finds credentials of the new token.
-    context.applyNewToken({ mode, signal, script: null, reason: "Vault: new Vault token acquired" }, () =>
-      this.#cache.refresh(),
+    context.applyNewToken({ mode, signal, script: null, reason: "Vault: new Vault token acquired", expiryMs }, () =>
+      this.#cache.refresh(expiryMs),
     );
     this.#recordIssued();
   }

@@ -16,9 +16,9 @@ export function vaultFunctions(
     // The path is empty while the data that it is computed from is missing.
     if (query.path === "") return undefined;
     const path = keyOf(query);
-    const { secret, failure } = cache.read(query);
+    const { secret, failure, replacedExpiryMs } = cache.read(query);
     // The other fields differ with every response.
-    pass.use(path, [secret?.exactData ?? secret?.data, secret?.lease_id, secret?.auth?.client_token]);
+    pass.use(path, [secret?.exactData ?? secret?.data, secret?.lease_id, secret?.auth?.client_token], replacedExpiryMs);
     if (secret === undefined)
       pass.lack({ path, label: redactor.redact(`vault.${query.kind}(${query.path})`) }, redactor.redact(failure));
     else if (query.kind !== "list") redactor.add([secret.exactData ?? secret.data, secret.auth?.client_token]);

@@ -300,6 +300,7 @@ async function heartbeatResponse(
   const data: NodeContactResponse = {
     HeartbeatTTL: duties.heartbeat(node.ID) * NS_PER_MS,
     ...(intervalMs !== undefined && { HeartbeatInterval: Math.round(intervalMs) * NS_PER_MS }),
+    OrdersRestarts: true,
     Servers: members
       .members()
       .filter((member) => member.region === config.region && member.status === "alive")

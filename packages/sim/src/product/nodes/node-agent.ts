@@ -100,6 +100,7 @@ export class SimulatedNodeAgent {
       hostVariables: {},
       servicesSent: () => services.drain(REPORT_MS),
       outageMs: () => this.#connection.registration.outageMs,
+      ordersRestarts: () => this.#connection.registration.ordersRestarts,
       rotator: { add: () => undefined, remove: () => undefined },
       logTimes: { add: () => Promise.resolve(), remove: () => Promise.resolve() },
       store: this.#journal,

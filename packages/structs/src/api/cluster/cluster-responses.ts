@@ -62,6 +62,8 @@ export const NodeContactResponseSchema = struct("NodeContactResponse", {
   HeartbeatTTL: duration(),
   /** The time between heartbeats, if it is to be shorter than the TTL requires. */
   HeartbeatInterval: omit(duration()),
+  /** The leader knows `RollingRestart.Required`. An older one may never grant such a restart. */
+  OrdersRestarts: omit(bool()),
   Servers: always(list(str()), []),
   Index: uint(),
   /** The servers own this field, so the node agent learns it from here. */

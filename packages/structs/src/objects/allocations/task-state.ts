@@ -45,7 +45,7 @@ export const TaskEventSchema = struct("TaskEvent", {
 });
 export interface TaskEvent extends Static<typeof TaskEventSchema> {}
 
-/** The last restart that `change_mode = "rolling"` or `job restart` has requested. */
+/** The last restart that a `change_mode` or `job restart` has requested. */
 const RollingRestartSchema = struct("RollingRestart", {
   Status: str(),
   /** It grows with every change. */
@@ -55,6 +55,10 @@ const RollingRestartSchema = struct("RollingRestart", {
   OutdatedStart: str(),
   /** The whole lifecycle runs again, including tasks that have ended. */
   AllTasks: omit(bool()),
+  /** Of `change_mode = "restart"`: it waits neither for absent servers, nor for copies that are down anyway. */
+  Required: omit(bool()),
+  /** When the node restarts the task without a grant, because a credential of the old process is about to expire. */
+  DueMs: omit(int()),
 });
 export interface RollingRestart extends Static<typeof RollingRestartSchema> {}
 
