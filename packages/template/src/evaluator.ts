@@ -2,6 +2,7 @@ import { errorMessage, SteppeError } from "@steppe/shared";
 
 import type { Command, Node, Operand, Pipe, Template } from "./ast.js";
 import { templateErrors } from "./errors.js";
+import { OwnSyntax } from "./own-syntax.js";
 import { entriesOf, fieldOf, isTrue, Mapping, MISSING, textOf } from "./values.js";
 
 /** A function that templates can call. Its arguments are evaluated before the call. */
@@ -13,6 +14,8 @@ export interface EvaluationOptions {
   readonly missingKeyFails: boolean;
   /** The initial value of dot. Omit it if the template gets all its data from functions. */
   readonly data?: unknown;
+  /** Gets the output piece by piece. `isData`: an action has written it, and the template has not quoted it. */
+  readonly onOutput?: ((text: string, isData: boolean) => void) | undefined;
 }
 
 const STEPS_MAX = 1_000_000;
@@ -52,7 +55,9 @@ class Evaluation {
   readonly #template: Template;
   readonly #options: EvaluationOptions;
   readonly #functions: Readonly<Record<string, TemplateFunction>>;
-  #output: string[] = [];
+  readonly #ownSyntax: OwnSyntax | undefined;
+  readonly #result: string[] = [];
+  #output = this.#result;
   #bytes = 0;
   #steps = 0;
   #callDepth = 0;
@@ -60,6 +65,7 @@ class Evaluation {
   constructor(template: Template, options: EvaluationOptions) {
     this.#template = template;
     this.#options = options;
+    this.#ownSyntax = options.onOutput && new OwnSyntax();
     this.#functions = {
       ...options.functions,
       executeTemplate: (name, data = null, ...more) => {
@@ -97,7 +103,7 @@ class Evaluation {
       case "action": {
         const value = this.#pipe(node.pipe, dot, scope);
         // An assignment produces no output.
-        if (node.pipe.variables.length === 0) this.#write(textOf(value));
+        if (node.pipe.variables.length === 0) this.#write(textOf(value), !this.#ownSyntax?.has(value));
         return "next";
       }
       case "if": {
@@ -201,13 +207,10 @@ class Evaluation {
       const found = Object.hasOwn(functions, name) ? functions[name] : undefined;
       const lazy = SHORT_CIRCUIT_FUNCTIONS.has(first.name);
       if (!found && !lazy) throw templateErrors.unknownFunction({ line, name: first.name });
-      const value = lazy
-        ? this.#shortCircuit(first.name === "and", rest, piped, dot, scope, line)
-        : this.#apply(
-            found as TemplateFunction,
-            [...rest.map((o) => this.#operand(o, dot, scope, line)), ...piped],
-            line,
-          );
+      if (lazy) return this.#fields(this.#shortCircuit(name === "and", rest, piped, dot, scope, line), path, line);
+      const args = [...rest.map((operand) => this.#operand(operand, dot, scope, line)), ...piped];
+      const value = this.#apply(found as TemplateFunction, args, line);
+      this.#ownSyntax?.noteCall(name, args, value);
       return this.#fields(value, path, line);
     }
     if (first.kind !== "literal") {
@@ -225,7 +228,7 @@ class Evaluation {
     }
     if (first.kind === "literal" && first.value === null)
       throw templateErrors.evaluation({ line, reason: "nil is not a command" });
-    return first.kind === "literal" ? first.value : null;
+    return first.kind === "literal" ? this.#resolve(first, dot, scope, line) : null;
   }
 
   #apply(call: TemplateFunction, args: readonly unknown[], line: number): unknown {
@@ -266,6 +269,7 @@ class Evaluation {
   #resolve(operand: Operand, dot: unknown, scope: Scope, line: number): unknown {
     switch (operand.kind) {
       case "literal":
+        this.#ownSyntax?.add(operand.value);
         return operand.value;
       case "dot":
         return this.#fields(dot, operand.path, line);
@@ -303,10 +307,11 @@ class Evaluation {
     return value;
   }
 
-  #write(text: string): void {
+  #write(text: string, isData = false): void {
     this.#bytes += text.length;
     if (this.#bytes > BYTES_MAX) throw templateErrors.tooMuch({ limit: STEPS_MAX, bytes: BYTES_MAX });
     this.#output.push(text);
+    if (this.#output === this.#result) this.#options.onOutput?.(text, isData);
   }
 
   #countStep(): void {

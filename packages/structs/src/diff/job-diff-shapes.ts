@@ -46,6 +46,7 @@ const HIDDEN: Readonly<Record<string, readonly string[]>> = {
     "Update",
     "Reschedule",
     "Migrate",
+    "QuotesEnvValues",
     "ComposeRelease",
     "ComposeDatabases",
   ],

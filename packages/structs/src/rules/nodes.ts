@@ -278,7 +278,7 @@ export const JOB_FIELD_RULES: FieldRules<Job> = {
   ...own("Stop", "Region", "Namespace", "ID", "ParentID", "Name", "Type", "Priority", "AllAtOnce", "Datacenters"),
   ...own("Dispatched", "DispatchIdempotencyToken", "Payload", "Meta", "ConsulNamespace", "VaultNamespace"),
   ...own("NomadTokenID", "Status", "StatusDescription", "Stable", "Version", "SubmitTime", "CreateIndex"),
-  ...own("ModifyIndex", "JobModifyIndex", "UnlistedServices"),
+  ...own("ModifyIndex", "JobModifyIndex", "UnlistedServices", "QuotesEnvValues"),
   ...rule("pool", "NodePool"),
   Constraints: CONSTRAINT,
   Affinities: AFFINITY,

@@ -98,6 +98,7 @@ class TemplatesHook implements TaskHook {
   /** Denied queries that the next event will name. */
   #denied: { readonly queries: Dependency[]; readonly timer: Timer } | undefined;
   #hasReportedPolling = false;
+  #hasReportedUnquoted = false;
 
   constructor(
     node: PortableContext,
@@ -222,6 +223,7 @@ class TemplatesHook implements TaskHook {
       node,
       env: { ...environment.interpolationValues, ...secrets?.variables?.() },
       isEnvKnown: this.#context.environmentKnown,
+      quotesValues: allocation.Job.QuotesEnvValues === true,
       queries: this.#queries,
       secrets,
       files: this.#files,
@@ -256,6 +258,7 @@ class TemplatesHook implements TaskHook {
     const rewrites = isLost || (!running && (task.RestartPolicy.RenderTemplates || known?.differs));
     if (inputs === known?.inputs && !rewrites) return undefined;
     const written = { ...describe(template, text), inputs, expiriesMs };
+    this.#reportUnquoted(rendering.unquoted);
     if (known?.inputs === UNRECORDED && running) {
       const again = render(template, parsed, { ...sources, nowMs: sources.nowMs + ANOTHER_TIME_MS });
       if (showsNewData(await this.#files.current(template), rendering, again))
@@ -338,6 +341,15 @@ class TemplatesHook implements TaskHook {
     };
     this.#denied ??= { queries: [], timer: this.#node.clock.after(MISSING_REPORT_MS, report, BACKGROUND) };
     this.#denied.queries.push(dependency);
+  }
+
+  #reportUnquoted(names: readonly string[]): void {
+    if (names.length === 0 || this.#hasReportedUnquoted) return;
+    this.#hasReportedUnquoted = true;
+    const message =
+      `Quotes, # and the like in ${names.join(", ")} are read as syntax, because the job or its variable is from ` +
+      "an older release or from Nomad. To get the whole value add toJSON, and change what uses the shortened one";
+    this.#context.emit(events.templateMessage(message));
   }
 
   #reportPolling(): void {

@@ -3,11 +3,12 @@ import * as path from "node:path";
 
 import { errorMessage } from "@steppe/shared";
 import { type Node, type Template } from "@steppe/structs";
-import { evaluate, PURE_FUNCTIONS, type Template as ParsedTemplate } from "@steppe/template";
+import { evaluate, PURE_FUNCTIONS, type Template as ParsedTemplate, type TemplateFunction } from "@steppe/template";
 
 import type { Dependency, WatchedQueries } from "../../servers/watched-queries.js";
 import { Redactor } from "../../tasks/redactor.js";
 import type { SecretSource, TemplatePass } from "../../tasks/secret-source.js";
+import { EnvQuoting } from "./env-quoting.js";
 import type { TemplateStorage } from "./template-files.js";
 import { clusterFunctions, withoutDenied } from "./template-functions.js";
 import type { TemplateSettings } from "./template-settings.js";
@@ -25,6 +26,8 @@ export interface RenderSources {
   readonly env: Readonly<Record<string, string>>;
   /** False if that environment may still lack values. */
   readonly isEnvKnown: boolean;
+  /** The job's `QuotesEnvValues`. */
+  readonly quotesValues: boolean;
   readonly queries: WatchedQueries;
   readonly secrets: SecretSource | undefined;
   readonly files: TemplateStorage;
@@ -43,6 +46,8 @@ export interface MissingData extends Dependency {
 export interface Rendering {
   /** Meaningless if data is missing. */
   readonly text: string;
+  /** The environment variables that do not get their data whole, in a job without `QuotesEnvValues`. */
+  readonly unquoted: readonly string[];
   /** A digest of all that the template has read, apart from the clock and random values. */
   readonly inputs: string;
   readonly missing: readonly MissingData[];
@@ -111,14 +116,28 @@ export function render(template: Template, parsed: ParsedTemplate, sources: Rend
     { ...PURE_FUNCTIONS, ...cluster, file, ...secrets?.functions(pass) },
     settings.denied,
   );
-  let text = "";
+  let output: Output = { text: "", unquoted: [] };
   try {
-    text = evaluate(parsed, { functions, missingKeyFails: template.ErrMissingKey });
+    output = outputOf(template, parsed, functions, sources.quotesValues);
   } catch (error) {
     // Missing data may be the cause, for example `index` on a variable that has not been fetched yet.
     if (missing.length === 0 || isOverLimit) throw withoutValues(error, sensitive);
   }
-  return { text, inputs: hash.digest("base64"), missing, expiriesMs, readsData, readsEnvironment };
+  return { ...output, inputs: hash.digest("base64"), missing, expiriesMs, readsData, readsEnvironment };
+}
+
+type Output = Pick<Rendering, "text" | "unquoted">;
+
+function outputOf(
+  { Envvars, ErrMissingKey: missingKeyFails }: Template,
+  parsed: ParsedTemplate,
+  functions: Readonly<Record<string, TemplateFunction>>,
+  quotesValues: boolean,
+): Output {
+  const quoting = Envvars ? new EnvQuoting() : undefined;
+  const text = evaluate(parsed, { functions, missingKeyFails, onOutput: quoting?.write.bind(quoting) });
+  if (quoting && quotesValues) return { text: quoting.text, unquoted: [] };
+  return { text, unquoted: [...(quoting?.names ?? [])].slice(0, LABELS_MAX) };
 }
 
 /** A function's error may quote its argument, and it ends up in task events. */

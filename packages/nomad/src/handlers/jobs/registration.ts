@@ -33,6 +33,7 @@ import { addressScopeProblems } from "../services/address-scope.js";
 import { consulWarnings } from "../services/consul-checks.js";
 import { checkVaultUse } from "../vault.js";
 import { clusterWarnings } from "./cluster-warnings.js";
+import { admitEnvQuoting } from "./env-quoting.js";
 import { hiddenDomainProblems } from "./hidden-domains.js";
 import { checkDependencies } from "./job-dependencies.js";
 import { submitterField } from "./submitter.js";
@@ -184,6 +185,7 @@ export function admit(
     ...vault.errors,
   ];
   if (problems.length > 0) throw errors.invalidJob({ text: formatErrors(problems) });
+  admitEnvQuoting(state, job, existing);
   const namespaceWarnings = admitInNamespace(context, request, job);
   const dependencyWarnings = checkDependencies(state, request, job);
   return {

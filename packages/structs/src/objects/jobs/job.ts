@@ -141,6 +141,8 @@ export const JobSchema = struct("Job", {
   Migrate: omit(ptr(MigrateStrategySchema)),
   /** Set by the servers: services of Nomad's provider whose names another namespace owns in Consul's catalog. */
   UnlistedServices: extension(list(str())),
+  /** Set by the servers: nodes quote the data in templates with `env = true`, so that it arrives whole. */
+  QuotesEnvValues: extension(bool()),
   ComposeRelease: extension(ptr(ComposeReleaseSchema)),
   ComposeDatabases: extension(ptr(ComposeDatabasesSchema)),
 });
