@@ -278,7 +278,7 @@ describe("allocations", () => {
     const events = (await server.status(moved.ID, "complete")).TaskStates?.["t"]?.Events;
     expect(events?.map(({ DisplayMessage }) => DisplayMessage)).toContain(
       "Starting with an empty disk: cannot migrate the disk of allocation elsewhere: it is not on this node, and the ephemeral_disk does not set migrate. " +
-        'The node n2 keeps the files for 7 days after it has stopped that allocation, in elsewhere/alloc/data of its alloc_dir. Copy them from there: see "steppe node status"',
+        'The node n2 keeps the files in elsewhere/alloc/data of its alloc_dir. Copy them from there: see "steppe node status"',
     );
   });
 

@@ -84,8 +84,8 @@ test("an empty sticky disk goes when the servers have forgotten its allocation, 
   await collected(failed as Allocation);
 });
 
-/** A service with data, which the servers stop in one of two ways when its node returns after an outage. */
-async function leaveDisk(how: "stop" | "remove") {
+/** A service with data, which the servers stop, forget, or stop with these fields. */
+async function leaveDisk(how: "stop" | "remove" | Partial<Allocation>) {
   const rig = await setUp();
   const { server, client, directory } = rig;
   const task = shellTask('echo kept >"$NOMAD_ALLOC_DIR/data/file"; exec sleep 3600');
@@ -93,27 +93,43 @@ async function leaveDisk(how: "stop" | "remove") {
   const file = path.join(directory(row), "alloc/data/file");
   server.assign(row);
   await until(() => existsSync(file), "the data");
-  server[how](row.ID);
+  if (typeof how === "string") server[how](row.ID);
+  else server.assign({ ...row, DesiredStatus: "stop", ...how });
   await client.allocation(row.ID)?.done;
   return { ...rig, row, file };
 }
 
-test.each(["stop", "remove"] as const)("a disk without a successor stays for 7 days after a %s", async (how) => {
-  const { server, client, start, directory, collected, collectorRan, row, file } = await leaveDisk(how);
+async function restartAfter({ start }, agent, days: number) {
+  await agent.stop({ leaveTasksRunning: true });
+  const nowMs = (): number => systemClock.nowMs() + days * 86_400_000;
+  return await start(Object.assign(Object.create(systemClock) as typeof systemClock, { nowMs }));
+}
+
+test.each([
+  ["was collected while its node was away", undefined],
+  ["was lost", { ClientStatus: "lost" }],
+  ["has a successor on another node", { NextAllocation: "elsewhere" }],
+])("the disk of a copy that %s stays until a person deletes it", async (_, fields) => {
+  const { server, client, start, directory, collectorRan, row, file } = await leaveDisk(fields ?? "remove");
   server.remove(row.ID);
   await collectorRan();
-  const restartAfter = async (agent: typeof client, days: number) => {
-    await agent.stop({ leaveTasksRunning: true });
-    const nowMs = (): number => systemClock.nowMs() + days * 86_400_000;
-    return await start(Object.assign(Object.create(systemClock) as typeof systemClock, { nowMs }));
-  };
-  const later = await restartAfter(client, 6.9);
+  await restartAfter({ start }, client, 100);
+  await collectorRan();
+  expect(await readFile(file, "utf8")).toBe("kept\n");
+  expect(server.node?.Attributes[`unique.storage.kept.${row.ID}`]).toBe(`${directory(row)} until you delete them`);
+});
+
+test("a disk without a successor stays for 7 days after a stop", async () => {
+  const { server, client, start, directory, collected, collectorRan, row, file } = await leaveDisk("stop");
+  server.remove(row.ID);
+  await collectorRan();
+  const later = await restartAfter({ start }, client, 6.9);
   await collectorRan();
 
   expect(await readFile(file, "utf8")).toBe("kept\n");
   const key = `unique.storage.kept.${row.ID}`;
   expect(server.node?.Attributes[key]?.replace(/\d{4}-\d\d-\d\d$/, "DAY")).toBe(`${directory(row)} until DAY`);
-  await restartAfter(later, 7.1);
+  await restartAfter({ start }, later, 7.1);
   await collected(row);
   await until(() => server.node?.Attributes[key] === undefined, "the attribute to go");
 });

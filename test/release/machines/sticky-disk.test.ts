@@ -83,7 +83,8 @@ test("a returning node keeps the disk of a copy that has started empty, and the 
     const id = await replacement();
     return id !== undefined && !old.ID.startsWith(id) && id;
   }, "the replacement");
-  expect(await ask(`alloc status ${next}`)).toContain(`The node ${old.NodeName} keeps the files for 7 days`);
+  expect(await ask(`alloc status ${next}`)).toContain(`The node ${old.NodeName} keeps the files in`);
+  expect(await ask("cluster health")).toContain("replaced without its sticky disk");
   await until(async () => {
     await ask("system gc");
     return !(await ask("job allocs site")).includes(old.ID.slice(0, 8));
@@ -93,6 +94,7 @@ test("a returning node keeps the disk of a copy that has started empty, and the 
   await cluster.waitUntilHealthy();
   const event = `Its files stay in ${directoryOf(old)} until`;
   await until(async () => (await ask(`node status ${old.NodeID}`)).includes(event), "the node's event");
+  await until(async () => (await ask("cluster health")).includes(directoryOf(old)), "the problem");
   await steppe(`operator api -X PUT '/v1/client/gc?node_id=${old.NodeID}'`);
   await machine.type(`tar -C ${directoryOf(old)}/alloc/data -c . | steppe alloc exec ${next} tar -C /alloc/data -x`);
   expect(await steppe(`alloc fs ${next} alloc/data/file`)).toContain("the only copy");

@@ -5,8 +5,10 @@ import {
   type AssignedDisk,
   DISK_ATTRIBUTES,
   findGroup,
+  isTrialCanary,
   JobType,
   KEPT_DISK_DAYS,
+  KEPT_DISK_ENDINGS,
   keepsDisk,
   keepsFiles,
   type Node,
@@ -35,7 +37,24 @@ export function leavesDisk({ allocation, status }: AllocationRunner): boolean {
  */
 export async function hasKeptDisk(runner: AllocationRunner, nowMs: number): Promise<boolean> {
   if (!leavesDisk(runner) || !keepsFiles(runner.allocation.Job, runner.group)) return false;
-  return !(nowMs - endedMs(runner) >= KEPT_MS) && (await runner.directory.hasFiles(runner.stickyPaths));
+  if (nowMs - endedMs(runner) >= KEPT_MS && !(await isStranded(runner))) return false;
+  return await runner.directory.hasFiles(runner.stickyPaths);
+}
+
+/** Whether a copy was lost or moved without its disk. Nobody has chosen that, so only a person deletes the files. */
+async function isStranded({ allocation, directory }: AllocationRunner): Promise<boolean> {
+  const { ClientStatus, NextAllocation, DesiredTransition, Job } = allocation;
+  const hasLeft = ClientStatus === AllocClientStatus.lost || NextAllocation || DesiredTransition?.Migrate;
+  if (!hasLeft || Job.Type.endsWith("batch") || isTrialCanary(allocation)) return false;
+  // A successor on this node has taken `alloc/data`, and left only the files of tasks that it no longer has.
+  return await directory.hasDisk([]);
+}
+
+async function describeDisk(runner: AllocationRunner): Promise<string> {
+  const { directory, allocation } = runner;
+  if (await isStranded(runner)) return directory.root + KEPT_DISK_ENDINGS.stranded;
+  const day = new Date(endedMs(runner) + KEPT_MS).toISOString().slice(0, 10);
+  return `${directory.root} until ${day}${isTrialCanary(allocation) ? KEPT_DISK_ENDINGS.canary : ""}`;
 }
 
 /** NaN if no task has recorded its end. */
@@ -51,7 +70,7 @@ interface KeptDiskOptions {
   readonly clock: Clock;
 }
 
-/** Shows each kept disk as an attribute of the node, from which the servers make an event. */
+/** Shows each kept disk as an attribute of the node, from which the servers make an event and a problem. */
 export class KeptDiskAttributes {
   readonly #options: KeptDiskOptions;
   #timer: Timer | undefined;
@@ -77,15 +96,18 @@ export class KeptDiskAttributes {
     const { allocations, node, changeNode, clock } = this.#options;
     const nowMs = clock.nowMs();
     const kept: [string, string][] = [];
-    for (const runner of [...allocations.values()].filter(({ terminal }) => terminal).reverse()) {
+    // The limit must not hide the disks that are deleted next, or that wait for a person, behind those of canaries.
+    const rank = ({ allocation }: AllocationRunner): number => Number(isTrialCanary(allocation));
+    const ended = [...allocations.values()].filter(({ terminal }) => terminal);
+    for (const runner of ended.sort((a, b) => rank(a) - rank(b))) {
       if (kept.length === SHOWN_MAX) break;
       if (!leavesDisk(runner) || !isSettled(runner, nowMs) || !(await hasKeptDisk(runner, nowMs))) continue;
-      const day = new Date(endedMs(runner) + KEPT_MS).toISOString().slice(0, 10);
-      kept.push([DISK_ATTRIBUTES.keptPrefix + runner.id, `${runner.directory.root} until ${day}`]);
+      kept.push([DISK_ATTRIBUTES.keptPrefix + runner.id, await describeDisk(runner)]);
     }
     const { Attributes: all } = node.row;
     const others = Object.entries(all).filter(([key]) => !key.startsWith(DISK_ATTRIBUTES.keptPrefix));
-    const isSame = others.length + kept.length === Object.keys(all).length && kept.every(([key]) => key in all);
+    const isSame =
+      others.length + kept.length === Object.keys(all).length && kept.every(([key, value]) => all[key] === value);
     if (!isSame) changeNode({ ...node.row, Attributes: Object.fromEntries([...others, ...kept]) });
   }
 }

@@ -30,6 +30,7 @@ import {
   serverProblems,
 } from "./machine-problems.js";
 import { multiregionProblems } from "./multiregion-problems.js";
+import { stickyDiskProblems } from "./sticky-disk-problems.js";
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 86_400_000;
@@ -86,6 +87,7 @@ export function* findProblems(context: ServerContext, view: ReadView, seen: Obse
     for (const one of found) if (isWorse(one.Severity, byId.get(one.ID)?.Severity ?? "")) byId.set(one.ID, one);
   };
   for (const part of parts) yield add(part());
+  for (const node of nodes) yield add(stickyDiskProblems(view, node, clock.nowMs()));
   const isServed = ingressProblem(view) === undefined;
   for (const job of new Set<Job>(view.scanIndex("jobs", "byDomain")))
     yield add(domainProblems(view, job, isServed, clock.nowMs()));

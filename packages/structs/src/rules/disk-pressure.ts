@@ -10,8 +10,15 @@ export const DISK_ATTRIBUTES = {
   keptPrefix: "unique.storage.kept.",
 } as const;
 
-/** For how long a node keeps a sticky disk that no successor has taken. */
+/** For how long a node keeps the sticky disk of a canary, of batch work, or of a copy that has no successor. */
 export const KEPT_DISK_DAYS = 7;
+
+/** How the attribute of a kept disk ends, if not with the day of its deletion. */
+export const KEPT_DISK_ENDINGS = {
+  /** The copy has gone on without its files. */
+  stranded: " until you delete them",
+  canary: " (a canary's)",
+} as const;
 
 /** What the servers add to a node's assignment of an allocation with a sticky disk. Older servers add nothing. */
 export interface AssignedDisk {

@@ -120,8 +120,8 @@ async function inheritDisk(
   if (oldest === undefined || context.localAllocation(oldest)) return reason;
   const { DiskNodeName: name } = context.allocation as AssignedDisk;
   return (
-    `${reason}. ${name ? `The node ${name}` : "Its node"} keeps the files for ${KEPT_DISK_DAYS} days after it has ` +
-    `stopped that allocation, in ${oldest}/alloc/data of its alloc_dir. Copy them from there: see "steppe node status"`
+    `${reason}. ${name ? `The node ${name}` : "Its node"} keeps the files in ${oldest}/alloc/data of its ` +
+    `alloc_dir. Copy them from there: see "steppe node status"`
   );
 }
 

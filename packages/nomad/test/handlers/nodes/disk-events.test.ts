@@ -1,6 +1,7 @@
 import { expect, test } from "@jest/globals";
 import type { AssignedDisk, Job } from "@steppe/structs";
 
+import { stickyDiskProblems } from "../../../src/problems/sticky-disk-problems.js";
 import { jobInput, secretOf, TestServer, uuid } from "../fixture.js";
 
 const NODE = uuid("a");
@@ -97,4 +98,26 @@ test("a successor learns where the disk is, and releases it by starting with a c
   await report(next, "running", started(`Received the disk of allocation ${old}`));
   expect(await index()).toBeGreaterThan(before);
   expect(await assignment(old)).toMatchObject({ DiskReleased: true });
+});
+
+test.each([
+  ["until you delete them", ["Allocation 1234 was replaced without its sticky disk, whose only copy is on n1"]],
+  ["until 2027-01-04", ["Allocation 1234 has left a sticky disk, which n1 deletes on 2027-01-04"]],
+  ["until 2027-01-05", []],
+  ["until 2027-01-02 (a canary's)", []],
+])("the problems of a disk that is kept %s", (ending, expected) => {
+  const node = { ID: NODE, Name: "n1", Status: "ready", Attributes: { "unique.storage.kept.1234": `/a ${ending}` } };
+  const found = stickyDiskProblems(new TestServer().state, node, Date.parse("2027-01-01T12:00:00Z"));
+  expect(found.map(({ Summary }) => Summary)).toEqual(expected);
+});
+
+test("a copy that is replaced while its node is down is a problem at once", async () => {
+  const { server, job, next } = await endedAllocation();
+  const lost = uuid("d");
+  const TaskStates = { web: { State: "running", StartedAt: "2026-01-01T00:00:00Z" } };
+  server.place(job(), lost, NODE, { ClientStatus: "lost", TaskStates });
+  const problems = () => stickyDiskProblems(server.state, { ...server.state.get("nodes", NODE), Status: "down" }, 0);
+  expect(problems()).toEqual([]);
+  server.place(job(), next, NODE, { PreviousAllocation: lost });
+  expect(problems()).toMatchObject([{ Summary: expect.stringContaining("replaced without its sticky disk") }]);
 });

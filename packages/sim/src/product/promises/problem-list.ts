@@ -47,11 +47,18 @@ export async function unlistedMachine(cluster: Cluster, { name, settings }: Mach
 function isWell(cluster: Cluster, kind: string, subject: string): boolean {
   if (kind === "job") return verdictOn(cluster, subject) === "well";
   if (kind === "loop" && subject === "csi-claims") return !awaitsForcedDetach(cluster);
+  if (kind === "disk") return !hasLostItsMachine(cluster, subject.split("/")[1]);
   if (kind !== "domain") return true;
   // The proxies may lack room or a node for the same reason as a job.
   const allAreWell = [...cluster.model.rules.keys()].every((job) => verdictOn(cluster, job) === "well");
   return allAreWell && !cluster.authority.misdirected.has(subject);
 }
+
+/** Whether an allocation's sticky disk was on a machine that has been erased. */
+const hasLostItsMachine = ({ servers, nodes }: Cluster, shortID: string | undefined): boolean =>
+  [...(servers.leader?.state?.scan("allocations") ?? [])].some(
+    ({ ID, NodeID }) => ID.slice(0, 8) === shortID && !nodes.machineOf(NodeID),
+  );
 
 /** After a restore, only an operator can confirm that a machine which is gone does not use its volume. */
 const awaitsForcedDetach = ({ model, servers, nodes }: Cluster): boolean =>

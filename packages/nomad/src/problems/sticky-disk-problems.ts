@@ -1,0 +1,49 @@
+// Sticky disks that no allocation has. Each may be the only copy of its data.
+import type { Finding } from "@steppe/leader";
+import type { ReadView } from "@steppe/state";
+import {
+  AllocClientStatus,
+  type Allocation,
+  DISK_ATTRIBUTES,
+  findGroup,
+  hasStarted,
+  isTrialCanary,
+  isUnreachableNode,
+  KEPT_DISK_ENDINGS,
+  keepsFiles,
+  type Node,
+} from "@steppe/structs";
+
+import { finding } from "../finding.js";
+
+/** Long enough for a weekend, and short enough that a job which is stopped for one raises no alert. */
+const NOTICE_MS = 3 * 86_400_000;
+
+/** Each disk is its own problem, so that one which the team has left does not suppress the alert for the next. */
+export function stickyDiskProblems(view: ReadView, node: Node, nowMs: number): Finding[] {
+  const { keptPrefix } = DISK_ATTRIBUTES;
+  const Command = `steppe node status -verbose ${node.ID.slice(0, 8)}`;
+  const problem = (id: string, what: string, Detail = ""): Finding => {
+    const Summary = `Allocation ${id.slice(0, 8)} ${what}`;
+    return finding("disk", `${node.Name}/${id.slice(0, 8)}`, { Severity: "warning", Summary, Detail, Command });
+  };
+  const stranded = `was replaced without its sticky disk, whose only copy is on ${node.Name}`;
+  const kept = Object.keys(node.Attributes).filter((key) => key.startsWith(keptPrefix));
+  const reported = kept.flatMap((key) => {
+    const [id, value = ""] = [key.slice(keptPrefix.length), node.Attributes[key]];
+    const Detail = `the files stay in ${value}`;
+    if (value.endsWith(KEPT_DISK_ENDINGS.stranded)) return problem(id, stranded, Detail);
+    const day = /\d{4}-\d\d-\d\d$/.exec(value)?.[0];
+    if (day === undefined || Date.parse(day) - nowMs > NOTICE_MS) return [];
+    return problem(id, `has left a sticky disk, which ${node.Name} deletes on ${day}`, Detail);
+  });
+  // A node that is away reports nothing, and may never return.
+  const away = isUnreachableNode(node) ? view.byIndex("allocations", "byNode", node.ID) : [];
+  return [...reported, ...away.filter(isReplacedWithoutDisk).map(({ ID }) => problem(ID, stranded))];
+}
+
+function isReplacedWithoutDisk(alloc: Allocation): boolean {
+  const isAway = alloc.ClientStatus === AllocClientStatus.lost || alloc.ClientStatus === AllocClientStatus.unknown;
+  const group = isAway && alloc.NextAllocation ? findGroup(alloc.Job, alloc.TaskGroup) : undefined;
+  return group !== undefined && keepsFiles(alloc.Job, group) && !isTrialCanary(alloc) && hasStarted(alloc);
+}
