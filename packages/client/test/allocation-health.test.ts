@@ -15,7 +15,14 @@ function watch(tasks: Task[] = [mockTask({})], checksHealthy = () => true, handl
   const verdicts: HealthVerdict[] = [];
   const rules = { minHealthyMs: 1_000, deadlineMs: 10_000, checks: true };
   const onVerdict = (verdict: HealthVerdict): void => void verdicts.push(verdict);
-  const health = new AllocationHealth({ rules, tasks, clock, checksHealthy, onVerdict, handleOf: () => handle });
+  const health = new AllocationHealth({
+    rules,
+    tasks,
+    clock,
+    checksHealthy,
+    onVerdict,
+    confirmRunning: () => (handle ? [handle.isRunning()] : []),
+  });
   const observe = (...states: TaskState[]): void =>
     health.observe(new Map(states.map((state, i) => [tasks[i]?.Name ?? "", state])));
   return { clock, verdicts, observe };

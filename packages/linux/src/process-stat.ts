@@ -49,28 +49,25 @@ export async function isAlive(identity: ProcessIdentity): Promise<boolean> {
 /** For a tenth of the cost. The read waits while the process loads a program, so this is not for a task's process. */
 export function isAliveSync(identity: ProcessIdentity): boolean {
   try {
-    return isRunningAs(identity, parseProcessStat(readFileSync(`/proc/${identity.pid}/stat`, "utf8")));
+    return isRunningAs(identity, parseProcessStat(readFileSync(statFile(identity.pid), "utf8")));
   } catch (error) {
-    if (hasExited(error)) return false;
-    throw error;
+    return isRunningAs(identity, absentIfExited(error));
   }
 }
+
+export type ProcessStat = NonNullable<ReturnType<typeof parseProcessStat>>;
+
+export const readProcessStat = (pid: number): Promise<ProcessStat | undefined> =>
+  readFile(statFile(pid), "utf8").then(parseProcessStat, absentIfExited);
+
+const statFile = (pid: number): string => `/proc/${pid}/stat`;
 
 const isRunningAs = ({ startTicks }: ProcessIdentity, stat: ProcessStat | undefined): boolean =>
   stat?.startTicks === startTicks && stat.state !== "Z";
 
-const hasExited = (error: unknown): boolean =>
-  ["ENOENT", "ESRCH"].includes((error as NodeJS.ErrnoException).code ?? "");
-
-export type ProcessStat = NonNullable<ReturnType<typeof parseProcessStat>>;
-
-export async function readProcessStat(pid: number): Promise<ProcessStat | undefined> {
-  try {
-    return parseProcessStat(await readFile(`/proc/${pid}/stat`, "utf8"));
-  } catch (error) {
-    if (hasExited(error)) return undefined;
-    throw error;
-  }
+/** Any other error, such as too many open files, does not prove that the process has exited. */
+function absentIfExited(error: unknown): undefined {
+  if (!["ENOENT", "ESRCH"].includes((error as NodeJS.ErrnoException).code ?? "")) throw error;
 }
 
 /** False only if the process is known not to lead a session. Unlike `stat` and `cmdline`, `status` never waits. */
