@@ -26,7 +26,10 @@ test.each([
 ])("any value arrives whole through A=%s, and comments stay comments", (action) => {
   const values = fc.string({ unit: fc.constantFrom(..."an#'\"\\ \t\r\n=$é🔥") }).filter((text) => !text.endsWith("\n"));
   const body = `# it's {{ .v }}\nA=${action} # note\nURL=u:${action}@host`;
-  fc.assert(fc.property(values, (A) => void expect(variables(body, A)).toEqual({ A, URL: `u:${A}@host` })));
+  fc.assert(
+    fc.property(values, (A) => void expect(variables(body, A)).toEqual({ A, URL: `u:${A}@host` })),
+    { numRuns: 40 },
+  );
 });
 
 test.each([

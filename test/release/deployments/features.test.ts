@@ -122,8 +122,8 @@ test.each(["rolling", "restart"])("%s: a change restarts max_parallel copies, an
   await until(async () => Math.max(...(await restarts())) >= 6, "the first copy to crash several times");
   expect(cluster.journal(mode).slice(before)).toEqual([expect.stringMatching(/^\+/)]);
 
-  await set("third");
-  await started("third", 10);
+  await set("th#ird");
+  await started("th#ird", 10);
   await settled();
   expect(peakOf(cluster.journal(mode).slice(10))).toBeLessThanOrEqual(2);
   expect(await cluster.json(`/v1/job/${mode}/allocations`)).toHaveLength(10);

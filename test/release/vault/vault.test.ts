@@ -234,6 +234,22 @@ unlessMissing(missingPrograms("vault", "nomad", "consul")).describe("with the re
     await job.stop();
   });
 
+  test.each([
+    ["token", { Vault: { Role: "brief" } }],
+    [
+      "certificate",
+      { Templates: [template(`{{ (pkiCert ${CERTIFICATE} "ttl=5s").Cert }}`, { ChangeMode: "restart" })] },
+    ],
+  ])("an expiring %s restarts copies that the leader would not", async (name, task) => {
+    await vault.role("brief", { token_type: "batch", token_ttl: "4s" });
+    // No copy counts as serving before this time, so none can be spared.
+    const group = { Count: 2, Update: { MinHealthyTime: 3000e9, HealthyDeadline: 3300e9, ProgressDeadline: 3600e9 } };
+    const job = await TestJob.run(cluster, `expiring-${name}`, task, group);
+    await job.file("local/starts", (text) => lines(text).length > 1);
+    expect((await job.state()).RollingRestart).toMatchObject({ Required: true, DueMs: expect.any(Number) });
+    await job.stop();
+  });
+
   test("a token that cannot be renewed is replaced", async () => {
     await vault.role("batch", { token_type: "batch", token_ttl: "4s" });
     const job = await run("batch", { Vault: { Role: "batch" } });

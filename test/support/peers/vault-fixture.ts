@@ -103,7 +103,8 @@ export class TestJob {
     readonly id: string,
   ) {}
 
-  static async run(cluster: Processes, id: string, task: object): Promise<TestJob> {
+  /** With `serviceGroup`, the job is a service whose group has these fields. */
+  static async run(cluster: Processes, id: string, task: object, serviceGroup?: object): Promise<TestJob> {
     const Config = { command: "/bin/sh", args: ["-c", SCRIPT] };
     const Resources = { CPU: 10, MemoryMB: 32 };
     const Tasks = [{ Name: "t", Driver: "raw_exec", Config, Resources, KillSignal: "SIGTERM", Vault: {}, ...task }];
@@ -113,8 +114,8 @@ export class TestJob {
     };
     const Job = {
       ID: id,
-      Type: "batch",
-      TaskGroups: [{ Name: "g", Tasks, EphemeralDisk: { SizeMB: 101 }, ...policies }],
+      Type: serviceGroup ? "service" : "batch",
+      TaskGroups: [{ Name: "g", Tasks, EphemeralDisk: { SizeMB: 101 }, ...policies, ...serviceGroup }],
     };
     await cluster.json("server", "/v1/jobs", { method: "PUT", body: { Job } });
     return new TestJob(cluster, id);

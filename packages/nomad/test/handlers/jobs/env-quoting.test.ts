@@ -1,6 +1,5 @@
 import { expect, test } from "@jest/globals";
 import { LOG_VERSIONS_KEY } from "@steppe/peers";
-import { encodeCommand } from "@steppe/state";
 import { NODE_FEATURES } from "@steppe/structs";
 
 import { jobInput, TestServer, uuid } from "../fixture.js";
@@ -35,8 +34,7 @@ test("a new job reads a variable from before the upgrade as older jobs do, also 
   const { server, quotes } = cluster(8);
   const write = (Path: string, logVersion: number) => {
     const variable = { Namespace: "default", Path, KeyID: "", Data: "", CreateTime: 0, ModifyTime: 0 };
-    const data = encodeCommand("variableSet", { variable, checkIndex: null, lockID: "" }, logVersion);
-    server.state.apply({ index: server.state.appliedIndex + 1, term: 1, data });
+    server.apply("variableSet", { variable, checkIndex: null, lockID: "" }, logVersion);
   };
   write("old", 7);
   write("old", 8);
