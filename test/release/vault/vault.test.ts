@@ -242,10 +242,11 @@ unlessMissing(missingPrograms("vault", "nomad", "consul")).describe("with the re
     ],
   ])("an expiring %s restarts copies that the leader would not", async (name, task) => {
     await vault.role("brief", { token_type: "batch", token_ttl: "4s" });
-    // No copy counts as serving before this time, so none can be spared.
+    // The second copy gets no grant before the first has been healthy for this time.
     const group = { Count: 2, Update: { MinHealthyTime: 3000e9, HealthyDeadline: 3300e9, ProgressDeadline: 3600e9 } };
     const job = await TestJob.run(cluster, `expiring-${name}`, task, group);
-    await job.file("local/starts", (text) => lines(text).length > 1);
+    const copies = () => cluster.json("server", `/v1/job/${job.id}/allocations`);
+    await until(async () => (await copies()).filter(({ TaskStates }) => TaskStates?.t.Restarts > 0).length === 2);
     expect((await job.state()).RollingRestart).toMatchObject({ Required: true, DueMs: expect.any(Number) });
     await job.stop();
   });

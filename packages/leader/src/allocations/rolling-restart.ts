@@ -124,8 +124,10 @@ function mayExceedLimit(next: Allocation, allocs: readonly Allocation[], budget:
     (alloc) =>
       alloc !== next && (awaitsReschedule(alloc) || (!terminalStatus(alloc) && alloc.ClientStatus !== "unknown")),
   );
-  const isStaying = (alloc: Allocation): boolean => budget.isServing(alloc) && !alloc.DesiredTransition?.Migrate;
-  return others.length === 0 || others.some(isStaying);
+  // If no copy is known to serve, as when all checks give a warning, the change may be what they need.
+  const isAsWell = (alloc: Allocation): boolean =>
+    budget.isServing(next) ? budget.isServing(alloc) : !budget.isDown(alloc);
+  return others.length === 0 || others.some((alloc) => isAsWell(alloc) && !alloc.DesiredTransition?.Migrate);
 }
 
 /** Whether an allocation can be replaced now, within the limit that a restart in place has. */

@@ -83,6 +83,13 @@ describe("a restart of the default change_mode", () => {
     expect(granted(web())).toHaveLength(expected);
   });
 
+  test("begins although no copy is known to serve", async () => {
+    leader.addNode();
+    report(await run(web()), "unknown", { request: 1, fields: { Required: true } });
+    await settle();
+    expect(granted(web())).toHaveLength(1);
+  });
+
   test("does not wait for a copy that has no node", async () => {
     leader.addNode();
     ask(await run(web({ count: 2, group: { Constraints: [{ Operand: "distinct_hosts" }] } })));
