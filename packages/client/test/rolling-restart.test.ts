@@ -10,7 +10,11 @@ function copy({ job = {}, index = 0, health = "healthy", hasLeader = true, clock
   const Job = makeJob({ count: 3, ...job });
   const allocation = { ID: "8000", Name: `web.g[${index}]`, Job, DesiredTransition: { RestartGranted: 0 } };
   const task = {
-    ...{ name: "t", handle: {}, dead: false, restarts: 0, health },
+    name: "t",
+    handle: {},
+    dead: false,
+    restarts: 0,
+    health,
     state: { State: "running", StartedAt: "first", RollingRestart: undefined },
     restart: () => task.restarts++,
     setRollingRestart(request) {

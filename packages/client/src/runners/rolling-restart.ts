@@ -84,7 +84,10 @@ export class RollingRestarts {
     const open = before?.Status === waiting ? before : undefined;
     const DueMs = Math.min(dueMs, open?.DueMs || Infinity);
     const request = {
-      ...{ Status: isDown ? restarting : waiting, Request, Reason, OutdatedStart: StartedAt },
+      Status: isDown ? restarting : waiting,
+      Request,
+      Reason,
+      OutdatedStart: StartedAt,
       ...((allTasks || open?.AllTasks) && { AllTasks: true }),
       ...((isRequired || open?.Required) && { Required: true }),
       ...(DueMs < Infinity && { DueMs }),

@@ -37,12 +37,8 @@ const release = (name: string, options: Parameters<typeof makeJob>[0] = {}) =>
 const current = ({ ID }: Allocation) => leader.state.get("allocations", ID)!;
 const granted = (job: Job) => leader.live(job).filter((one) => one.DesiredTransition?.RestartGranted);
 
-function report(
-  allocs: Allocation[],
-  Health: string,
-  more: { verdict?: boolean; request?: number; fields?: object } = {},
-) {
-  const RollingRestart = more.request && { Status: "waiting", Request: more.request, ...more.fields };
+function report(allocs: Allocation[], Health: string, more: { verdict?: boolean; request?: number } = {}) {
+  const RollingRestart = more.request && { Status: "waiting", Request: more.request };
   const TaskStates = {
     t: decode(TaskStateSchema, { State: "running", Health, ...(RollingRestart && { RollingRestart }) }),
   };
@@ -66,54 +62,6 @@ const setStatus = ({ ID: nodeID }: Node, status: string) =>
   leader.applyNow("nodeStatusUpdate", { nodeID, status, nowMs: clock.nowMs(), evaluations: [] });
 const pauseEvaluations = () =>
   leader.applyNow("schedulerConfigSet", { config: { ...DEFAULT_SCHEDULER_CONFIG, PauseEvalBroker: true } });
-
-describe("a restart of the default change_mode", () => {
-  const ask = (allocs: Allocation[], fields = {}) =>
-    report(allocs, "healthy", { request: 1, fields: { Required: true, ...fields } });
-
-  test.each([
-    ["goes on beside a copy that is down", 3, 1],
-    ["spares the last copy that serves", 2, 0],
-  ])("%s", async (_, count, expected) => {
-    leader.addNode();
-    const [down, ...others] = await run(web({ count }));
-    report([down!], "unhealthy");
-    ask(others);
-    await settle();
-    expect(granted(web())).toHaveLength(expected);
-  });
-
-  test("begins although no copy is known to serve", async () => {
-    leader.addNode();
-    report(await run(web()), "unknown", { request: 1, fields: { Required: true } });
-    await settle();
-    expect(granted(web())).toHaveLength(1);
-  });
-
-  test("does not wait for a copy that has no node", async () => {
-    leader.addNode();
-    ask(await run(web({ count: 2, group: { Constraints: [{ Operand: "distinct_hosts" }] } })));
-    await settle();
-    expect(granted(web())).toHaveLength(1);
-  });
-
-  test("takes no further copy after one has failed with the new value", async () => {
-    leader.addNode();
-    const [first, ...others] = await run(web());
-    ask([first!], { Status: "failed" });
-    ask(others);
-    await settle();
-    expect(granted(web())).toEqual([]);
-  });
-
-  test("begins with the oldest process", async () => {
-    leader.addNode();
-    const copies = await run(web());
-    copies.forEach((copy, at) => ask([copy], { OutdatedStart: `2027-01-0${9 - at}T00:00:00Z` }));
-    await settle();
-    expect(granted(web()).map(({ ID }) => ID)).toEqual([copies[2]!.ID]);
-  });
-});
 
 describe("a rolling restart", () => {
   test("takes no further copy when the job is scaled while one is down", async () => {

@@ -23,6 +23,7 @@ describe("node agents", () => {
     expect(beat.json).toEqual({
       ...{ HeartbeatTTL: 12e9, Servers: ["127.0.0.1:4646"], Index: server.state.index },
       SchedulingEligibility: "eligible",
+      OrdersRestarts: true,
       ClusterID: "",
       RestoredAt: 0,
     });
