@@ -291,10 +291,9 @@ class NodeAgent implements Client {
     const { pool, registration, queue, services } = contact;
     const logs = { rotator: new LogRotator({ clock, logger }), logTimes: new LogTimeRecorder({ clock, logger }) };
     const common = { ...state, clientDirectory, node: () => node.row, region, drivers, consul, clock, random, logger };
-    const given = { tls, sockaddr, catalogDns, config, changeNode, pool, pauses: backups.pauses };
+    const given = { ...machine, tls, sockaddr, catalogDns, config, changeNode, pool, pauses: backups.pauses };
     const nodeContext: NodeContext = {
       ...common,
-      ...machine,
       ...given,
       networks: await machine.networks,
       consulToken: nodeToken(identity.nodeId, identity.secretId),
