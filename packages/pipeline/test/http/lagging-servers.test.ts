@@ -50,6 +50,7 @@ test("a server whose state differs from the majority's forwards reads while it h
   server = await run({ hasDiverged: () => true, callLeader: () => Promise.resolve(textResponse(200, "the leader's")) });
   server.raft.follow();
   expect((await server.get("/v1/jobs?stale")).text).toBe("the leader's");
+  expect((await server.get("/v1/jobs?consistent")).text).toBe("the leader's");
   server.raft.follow(0);
   expect(await server.get("/v1/jobs?stale")).toMatchObject({ status: 200, text: "[]" });
 });
