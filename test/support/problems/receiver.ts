@@ -54,4 +54,5 @@ export class Receiver {
 }
 
 /** The first line of each alert in a message. */
-export const alertsIn = (message: string): string[] => message.match(/^(NOW )?(CRITICAL|WARNING|ENDED): .*/gm) ?? [];
+export const alertsIn = (message: string): string[] =>
+  message.match(/^(NOW |STILL )?(CRITICAL|WARNING|ENDED): .*/gm) ?? [];

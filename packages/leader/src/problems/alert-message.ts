@@ -7,7 +7,10 @@ const LINE_CHARACTERS_MAX = 240;
 /** Discord's flag SUPPRESS_EMBEDS. */
 const NO_LINK_PREVIEWS = 4;
 
-export type AlertEntry = Pick<ProblemRecord, "Summary" | "Command" | "SinceMs" | "EndMs" | "Due" | "Sent">;
+export type AlertEntry = Pick<
+  ProblemRecord,
+  "Summary" | "Command" | "SinceMs" | "EndMs" | "Severity" | "Due" | "Sent" | "SentMs"
+>;
 
 export interface AlertSender {
   readonly name: string;
@@ -19,9 +22,10 @@ export const minuteText = (ms: number): string => `${new Date(ms).toISOString().
 
 export const titleOf = ({ name, region }: AlertSender): string => plainLine(`Steppe, region ${region}, from ${name}`);
 
-/** One message for all entries: critical ones first, ends last. What does not fit is counted. */
+/** One message for all entries: critical ones first, then warnings, reminders and ends. What does not fit is counted. */
 export function alertText(sender: AlertSender, entries: readonly AlertEntry[]): string {
-  const rank = ({ EndMs, Due }: AlertEntry): number => (EndMs > 0 ? 2 : Due === "critical" ? 0 : 1);
+  const rank = ({ EndMs, Due, Sent }: AlertEntry): number =>
+    EndMs > 0 ? 3 : Sent === Due ? 2 : Due === "critical" ? 0 : 1;
   const sorted = entries.toSorted((a, b) => rank(a) - rank(b));
   const shown: string[] = [];
   let bytes = 0;
@@ -33,18 +37,21 @@ export function alertText(sender: AlertSender, entries: readonly AlertEntry[]): 
   }
   const rest = sorted.slice(shown.length);
   const ended = rest.filter(({ EndMs }) => EndMs > 0).length;
+  const lasting = rest.filter(({ EndMs, Due, Sent }) => EndMs === 0 && Sent === Due).length;
+  const begun = rest.length - ended - lasting;
   return [
     titleOf(sender),
     ...shown,
-    ...(rest.length > ended ? [`${rest.length - ended} more have begun or worsened: steppe cluster health`] : []),
+    ...(begun > 0 ? [`${begun} more have begun or worsened: steppe cluster health`] : []),
+    ...(lasting > 0 ? [`${lasting} more go on: steppe cluster health`] : []),
     ...(ended > 0 ? [`${ended} more have ended`] : []),
   ].join("\n");
 }
 
-function linesOf({ Summary, Command, SinceMs, EndMs, Due, Sent }: AlertEntry): string[] {
+function linesOf({ Summary, Command, SinceMs, EndMs, Severity, Due, Sent }: AlertEntry): string[] {
   const summary = plainLine(Summary);
   if (EndMs > 0) return [`ENDED: ${summary}`, `From ${minuteText(SinceMs)} to ${minuteText(EndMs)}`];
-  const label = `${Sent === "" ? "" : "NOW "}${Due.toUpperCase()}`;
+  const label = Sent === Due ? `STILL ${Severity.toUpperCase()}` : `${Sent === "" ? "" : "NOW "}${Due.toUpperCase()}`;
   return [`${label}: ${summary}`, `Since ${minuteText(SinceMs)}. Next: ${plainLine(Command)}`];
 }
 

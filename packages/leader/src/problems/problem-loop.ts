@@ -100,7 +100,7 @@ export class ProblemLoop implements Reconciler {
     const failure = await sendAlert(targets, alertText(config, due), signal).then(() => undefined, errorMessage);
     if (signal.aborted) return;
     this.#noteFailure("webhook", failure);
-    if (failure === undefined) await this.#write(afterAlert(due), signal);
+    if (failure === undefined) await this.#write(afterAlert(due, clock.nowMs()), signal);
   }
 
   /** The heartbeat says that alerts work. It stops while the webhook fails, which nothing else could report. */

@@ -5,6 +5,7 @@ import { isWorse, type Problem, type ProblemRecord } from "@steppe/structs";
 export const ALERT_AFTER_MS = 120_000;
 /** A shorter problem costs no write, and an election restarts its time. */
 const RECORD_AFTER_MS = 20_000;
+const REMINDER_AFTER_MS = 86_400_000;
 const WORSE_AFTER_MS = 30_000;
 /** A problem that returns within this time is the same one, so that one that comes and goes is sent once. */
 const END_AFTER_MS = 60_000;
@@ -127,16 +128,24 @@ function changedRecord(sighting: Sighting, stored: ProblemRecord | undefined): P
   const { Due = "", Sent = "" } = stored ?? {};
   const hasLasted = Due === "" ? lastedMs >= ALERT_AFTER_MS : criticalMs >= WORSE_AFTER_MS;
   const isDue = hasLasted && !finding.isFading && isWorse(finding.Severity, Due);
-  if (stored && !isDue) return stored.EndMs === 0 ? undefined : { ...stored, EndMs: 0 };
+  const reminds = stored !== undefined && !finding.isFading && needsReminder(stored, sighting.last.nowMs);
+  if (stored && !isDue && !reminds) return stored.EndMs === 0 ? undefined : { ...stored, EndMs: 0 };
   const { ID, Kind, Severity, Namespace, Subject, Summary, Command } = finding;
-  const progress = { Due: isDue ? Severity : Due, Sent, EndMs: 0, CreateIndex: 0, ModifyIndex: 0 };
+  const progress = { Due: isDue ? Severity : Due, Sent, SentMs: 0, EndMs: 0, CreateIndex: 0, ModifyIndex: 0 };
   return { ID, Kind, Severity, Namespace, Subject, Summary, Command, SinceMs: sinceMs, ...progress };
 }
 
-export const awaitsAlert = ({ Due, Sent, EndMs }: ProblemRecord): boolean => EndMs > 0 || isWorse(Due, Sent);
+/** A time far in the future was written by a wrong clock. */
+export const needsReminder = ({ SentMs }: Pick<ProblemRecord, "SentMs">, nowMs: number): boolean =>
+  SentMs > 0 && Math.abs(nowMs - SentMs) >= REMINDER_AFTER_MS;
+
+export const awaitsAlert = ({ Due, SentMs, EndMs }: Pick<ProblemRecord, "Due" | "SentMs" | "EndMs">): boolean =>
+  EndMs > 0 || (Due !== "" && !SentMs);
 
 /** The writes after the webhook has accepted a message with these records. */
-export const afterAlert = (sent: readonly ProblemRecord[]): RecordChanges => ({
-  records: sent.filter(({ EndMs }) => EndMs === 0).map((record) => ({ ...record, Sent: record.Due })),
+export const afterAlert = (sent: readonly ProblemRecord[], nowMs: number): RecordChanges => ({
+  records: sent
+    .filter(({ EndMs }) => EndMs === 0)
+    .map((record) => ({ ...record, Sent: record.Due, SentMs: Math.round(nowMs) })),
   removed: sent.filter(({ EndMs }) => EndMs > 0).map(({ ID }) => ID),
 });

@@ -5,7 +5,7 @@ import { ALERTS_KEY } from "@steppe/structs";
 import { type AlertEntry, alertText } from "./alert-message.js";
 import { alertTargetsOf, sendAlert } from "./alert-targets.js";
 import { MESSAGE_INTERVAL_MS } from "./problem-loop.js";
-import { ALERT_AFTER_MS, type Finding } from "./problem-timeline.js";
+import { ALERT_AFTER_MS, awaitsAlert, type Finding, needsReminder } from "./problem-timeline.js";
 
 /** Where a server keeps its alert across a restart, which a recovery usually needs. */
 export interface AlertFile {
@@ -42,7 +42,16 @@ export class QuorumAlert {
     else if (entry && problem && entry.EndMs > 0) await this.#store({ ...entry, EndMs: 0 });
     else if (!entry && problem && this.#isDue()) {
       const { Summary, Command, SinceMs = clock.nowMs() } = problem;
-      await this.#store({ Summary, Command, SinceMs, EndMs: 0, Due: "critical", Sent: "" });
+      await this.#store({
+        Summary,
+        Command,
+        SinceMs,
+        EndMs: 0,
+        Severity: "critical",
+        Due: "critical",
+        Sent: "",
+        SentMs: 0,
+      });
     }
     await this.#send(signal);
   }
@@ -57,7 +66,8 @@ export class QuorumAlert {
   async #send(signal: AbortSignal): Promise<void> {
     const { clock, config, logger } = this.#context;
     const entry = this.#entry;
-    if (!entry || (entry.Sent !== "" && entry.EndMs === 0) || clock.monotonicMs() < this.#nextMessageMs) return;
+    if (!entry || clock.monotonicMs() < this.#nextMessageMs) return;
+    if (!awaitsAlert(entry) && !needsReminder(entry, clock.nowMs())) return;
     this.#nextMessageMs = clock.monotonicMs() + MESSAGE_INTERVAL_MS;
     try {
       const targets = alertTargetsOf(this.#context);
@@ -65,7 +75,7 @@ export class QuorumAlert {
     } catch (error) {
       return logger.warn(`alerts: ${errorMessage(error)}`);
     }
-    await this.#store(entry.EndMs > 0 ? null : { ...entry, Sent: entry.Due });
+    await this.#store(entry.EndMs > 0 ? null : { ...entry, Sent: entry.Due, SentMs: Math.round(clock.nowMs()) });
   }
 
   /** A damaged file must not keep later alerts from being sent. */

@@ -9,7 +9,9 @@ const entry = (fields: Partial<AlertEntry>): AlertEntry => ({
   SinceMs: Date.UTC(2027, 0, 2, 3, 4, 5),
   EndMs: 0,
   Due: "critical",
+  Severity: "critical",
   Sent: "",
+  SentMs: 0,
   ...fields,
 });
 

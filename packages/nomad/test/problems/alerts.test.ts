@@ -41,6 +41,32 @@ test("a problem is sent once after two minutes, without its detail, and again at
   expect(receiver.beats).toHaveLength(1 + 9);
 });
 
+test("a problem that lasts is sent again every day, also by another leader", async () => {
+  const { receiver, cluster } = await start();
+  const sent = (): string[] => receiver.alerts.filter((line) => line.endsWith(FAILS));
+  const skipHours = async (hours: number): Promise<void> => {
+    cluster.loops.stop();
+    cluster.clock.advance(hours * 3_600_000);
+    site.elect();
+    await site.pass(60);
+  };
+  site.loopErrors = { drainer: "no" };
+  await site.pass(130);
+  for (const [hours, count] of [
+    [23, 1],
+    [1, 2],
+    [23, 2],
+    [1, 3],
+  ]) {
+    await skipHours(hours);
+    expect(sent()).toHaveLength(count);
+  }
+  site.loopErrors = {};
+  await site.pass(90);
+  await skipHours(25);
+  expect(sent()).toEqual(["WARNING", "STILL WARNING", "STILL WARNING", "ENDED"].map((label) => `${label}: ${FAILS}`));
+});
+
 test("a shorter problem is never sent, and leaves no record", async () => {
   const { receiver, cluster } = await start();
   site.loopErrors = { drainer: "no" };
@@ -136,9 +162,12 @@ test("a server without a leader sends that itself, and the end also after its re
   expect(receiver.alerts).toEqual([]);
   await run(200, false);
   await run(200, false);
+  cluster.clock.advance(86_400_000);
+  await run(200, false);
   await run(60, true);
   expect(receiver.alerts.map((line) => line.split(",")[0])).toEqual([
     "CRITICAL: Server golden has no leader",
+    "STILL CRITICAL: Server golden has no leader",
     "ENDED: Server golden has no leader",
   ]);
 });

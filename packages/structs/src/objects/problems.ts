@@ -73,6 +73,8 @@ export interface ProblemRecord extends Omit<Problem, "Detail"> {
   Due: Severity | "";
   /** The highest severity that the webhook has accepted. */
   Sent: Severity | "";
+  /** When the webhook has accepted the last alert. 0 while one is due. */
+  SentMs: number;
   /** 0 while the problem lasts. The row is deleted when the webhook has accepted the end. */
   EndMs: number;
   CreateIndex: number;
