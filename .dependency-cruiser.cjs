@@ -18,7 +18,7 @@ const MAY_IMPORT = {
   pipeline: "shared structs state api peers",
   access: "shared structs state api hcl peers pipeline",
   "server-context": "structs api peers pipeline access shared state",
-  backup: "access peers pipeline server-context shared state structs",
+  backup: "access api peers pipeline server-context shared state structs",
   leader: "shared structs state scheduler api peers pipeline access server-context backup compose",
   // Three APIs on one state stand side by side: none knows of another.
   nomad: "shared structs state scheduler api hcl template peers pipeline access server-context leader backup job-logs",

@@ -18,7 +18,7 @@ export async function findSavedState(
   signal: AbortSignal,
 ): Promise<{ saved: SavedVolume; download: (output: Writable) => Promise<void> }> {
   const repository = new Restic(repositoryOf(secrets, STATE_SET.Namespace), { signal });
-  const all = savedVolumesIn(await listSnapshots(repository));
+  const all = savedVolumesIn(await listSnapshots(repository, secrets));
   if (all.length === 0) throw errors.noSavedState();
   const saved = all.find(({ BackupID }) => id === undefined || BackupID === id);
   if (saved) return { saved, download: (output) => repository.restoreStream(saved.Snapshot, STATE_FILE, output) };

@@ -22,6 +22,7 @@ export { filterRowSchemas, type RowSchema } from "./filter/row-schema.js";
 export {
   createJsonTransport,
   type JsonResponse,
+  type ResponseStream,
   type JsonRequest,
   type JsonTransport,
   readJsonResponse,
@@ -43,8 +44,9 @@ export {
   nodeProof,
 } from "./client/node-proof.js";
 export { type OutboundTls, type PeerName, type PeerTls, ResumingAgent, withoutDelay } from "./client/peer-tls.js";
-export { limitBytes, type LimitedRequest, sendLimitedRequest } from "./client/limited-request.js";
+export { limitBytes, type LimitedRequest, type LimitedResponse, sendLimitedRequest } from "./client/limited-request.js";
 export { addressForProxy, proxyAgent, proxyOf } from "./client/proxy.js";
 export type { ResponseMeta, QueryValues } from "./client/query.js";
 export { aborted, timedOut, unreachable } from "./client/errors.js";
 export { destroyRequest } from "./client/destroy-request.js";
+export { listObjects, xmlText } from "./client/s3-listing.js";

@@ -1,5 +1,9 @@
 import { getHeapStatistics } from "node:v8";
 
+import type { ServerContext } from "@steppe/server-context";
+import { EventLoopSlices } from "@steppe/shared";
+import { stateHeapBytes } from "@steppe/state";
+
 import { reserveFor } from "./disk-space.js";
 
 const MIB = 1024 * 1024;
@@ -14,6 +18,11 @@ const JSON_PER_HEAP_MAX = 64;
 /** The free disk that a restore needs for each byte of heap: for the archive, the staged rows and the state's JSON. */
 const DISK_PER_HEAP = 5;
 const ALLOCATION_COPY_BYTES = 380;
+const SAMPLES_PER_TABLE = 500;
+
+/** The heap of the state, from a sample of its rows, which keeps a report cheap. */
+export const estimateStateBytes = ({ state, clock }: Pick<ServerContext, "state" | "clock">): Promise<number> =>
+  new EventLoopSlices(clock).run(stateHeapBytes(state.snapshotView(), SAMPLES_PER_TABLE));
 
 /** How much of this process's heap states may fill. During a restore there are two. */
 export function heapBudgetBytes(): number {

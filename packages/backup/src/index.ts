@@ -1,6 +1,6 @@
 export { restoreSnapshot, saveSnapshot } from "./requests.js";
 export { freeDiskBytes } from "./disk-space.js";
-export { heapBudgetBytes, stateLimitBytes } from "./heap-budget.js";
+export { estimateStateBytes, heapBudgetBytes, stateLimitBytes } from "./heap-budget.js";
 export { inspectArchive } from "./inspect.js";
 export { isRestoring, restoreOpenArchive } from "./restore.js";
 export { SnapshotSchedule } from "./schedule.js";
@@ -18,3 +18,5 @@ export { withoutOperation } from "./restored-volumes.js";
 export { saveState } from "./save.js";
 export { ImageBackups } from "./images.js";
 export { isDrillCopy } from "./drill.js";
+export { repositoryForNode } from "./relay/grants.js";
+export { serveRepository } from "./relay/node-requests.js";

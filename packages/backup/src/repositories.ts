@@ -2,6 +2,7 @@
 //
 // A backup is complete when its manifest exists: a small snapshot whose tags describe each volume. So one call lists
 // all backups, and a snapshot that was interrupted or turned out to be inconsistent is never restored.
+// Nodes can add snapshots with any tags, so the servers sign theirs.
 import { createHmac } from "node:crypto";
 import { Readable } from "node:stream";
 
@@ -40,26 +41,40 @@ export interface StoredSnapshot {
   readonly saved: readonly SavedVolume[] | undefined;
 }
 
+type Signer = Pick<BackupSecrets, "Seed">;
+
+/** No repository's name begins with `SAVED_PREFIX`, so a signature is never a password. */
+const signed = (text: string, { Seed }: Signer): string =>
+  `${text}.${createHmac("sha256", Seed).update(text).digest("base64url")}`;
+
+const unsigned = (tag: string): string => tag.split(".", 1).join("");
+
 export async function saveManifest(
   repository: Pick<Repository, "saveStream">,
+  signer: Signer,
   saved: readonly SavedVolume[],
 ): Promise<void> {
-  const tags = saved.map((each) => SAVED_PREFIX + Buffer.from(JSON.stringify(each)).toString("base64url"));
+  const tags = saved.map((each) =>
+    signed(SAVED_PREFIX + Buffer.from(JSON.stringify(each)).toString("base64url"), signer),
+  );
   const file = Readable.from([`${JSON.stringify(saved, null, 2)}\n`]);
   await repository.saveStream("manifest.json", file, [OWN_TAG, MANIFEST_TAG, ...tags]);
 }
 
-export async function listSnapshots(repository: Pick<Repository, "snapshots">): Promise<StoredSnapshot[]> {
-  return (await repository.snapshots()).flatMap(({ id, time, tags = [] }) =>
-    tags.includes(OWN_TAG)
-      ? { id, timeMs: Date.parse(time), saved: tags.includes(MANIFEST_TAG) ? tags.flatMap(parseTag) : undefined }
-      : [],
-  );
+export async function listSnapshots(
+  repository: Pick<Repository, "snapshots">,
+  signer: Signer,
+): Promise<StoredSnapshot[]> {
+  const isSigned = (tag: string): boolean => tag.startsWith(SAVED_PREFIX) && tag === signed(unsigned(tag), signer);
+  return (await repository.snapshots()).flatMap(({ id, time, tags = [] }) => {
+    if (!tags.includes(OWN_TAG)) return [];
+    const saved = tags.filter(isSigned).map(unsigned);
+    return { id, timeMs: Date.parse(time), saved: saved.length > 0 ? saved.flatMap(parseTag) : undefined };
+  });
 }
 
 /** One tag that cannot be read must not keep the other backups from being restored. */
 function parseTag(tag: string): SavedVolume[] {
-  if (!tag.startsWith(SAVED_PREFIX)) return [];
   try {
     return [decode(SavedVolumeSchema, JSON.parse(Buffer.from(tag.slice(SAVED_PREFIX.length), "base64url").toString()))];
   } catch {
@@ -75,6 +90,8 @@ export function savedVolumesIn(snapshots: readonly StoredSnapshot[]): SavedVolum
   const ids = new Set(snapshots.map(({ id }) => id));
   const all = snapshots
     .flatMap(({ saved = [] }) => saved)
-    .filter((each) => snapshotsOf(each).every((id) => ids.has(id)));
-  return [...new Map(all.map((each) => [each.Snapshot, each])).values()].sort((a, b) => b.TimeMs - a.TimeMs);
+    .filter((each) => each.Snapshot !== "" && snapshotsOf(each).every((id) => ids.has(id)));
+  // A node reports the snapshot's ID, and must not displace another backup by naming that one's.
+  const distinct = new Map(all.map((each) => [`${each.BackupID} ${each.ID} ${each.Snapshot}`, each]));
+  return [...distinct.values()].sort((a, b) => b.TimeMs - a.TimeMs);
 }

@@ -7,6 +7,7 @@ import { listSnapshots, savedVolumesIn, saveManifest, type StoredSnapshot } from
 
 const DAY_MS = 86_400_000;
 const RULE = { IntervalMs: DAY_MS, KeepDaily: 3, KeepWeekly: 2, KeepMonthly: 3 };
+const SIGNER = { Seed: "of the servers" };
 const NOW_MS = Date.parse("2027-03-31T03:00Z");
 
 function backup(daysAgo: number, fields: object = {}, FirstID = "v"): StoredSnapshot[] {
@@ -63,10 +64,33 @@ test("a manifest's tags carry any name, and other people's snapshots are not lis
         Promise.resolve(
           String(stored.push({ id: "own", time: "", tags: [...tags.join().split(","), `saved=AA${junk}`] })),
         );
-      await saveManifest({ saveStream }, [saved]);
-      expect(await listSnapshots({ snapshots: () => Promise.resolve(stored) })).toMatchObject([
+      await saveManifest({ saveStream }, SIGNER, [saved]);
+      expect(await listSnapshots({ snapshots: () => Promise.resolve(stored) }, SIGNER)).toMatchObject([
         { id: "own", saved: [saved] },
       ]);
     }),
   );
+});
+
+test("a manifest that a node has written is no backup, and makes none expire", async () => {
+  const stored: { id: string; time: string; tags: string[] }[] = [];
+  const add = (id: string, tags: readonly string[]) =>
+    Promise.resolve(String(stored.push({ id, time: "2001-02-03", tags: [...tags] })));
+  for (const [daysAgo, signer] of [
+    [9, SIGNER],
+    [2, { Seed: "of a node" }],
+  ] as const) {
+    const [data, manifest] = backup(daysAgo);
+    await add(data.id, ["steppe"]);
+    await saveManifest({ saveStream: (_name, _input, tags) => add(manifest.id, tags) }, signer, manifest.saved!);
+  }
+  const snapshots = await listSnapshots({ snapshots: () => Promise.resolve(stored) }, SIGNER);
+  expect(expiredSnapshots(snapshots, { ...RULE, KeepDaily: 1, KeepWeekly: 0 }, NOW_MS)).toEqual([
+    "v 03-29",
+    "manifest of v 03-29",
+  ]);
+});
+
+test("a node that reports another volume's snapshot as its own does not displace that backup", () => {
+  expect(kept([...backup(9), ...backup(2, { Snapshot: "v 03-22" }, "w")])).toEqual(["w 03-29", "v 03-22"]);
 });

@@ -139,6 +139,7 @@ export const ROUTES: Readonly<Record<string, readonly [method: HttpMethod, path:
   listBackups: ["GET", "/v1/backups"],
   startBackupOperation: ["PUT", "/v1/backup/operation"],
   cancelBackupOperation: ["DELETE", "/v1/backup/operation"],
+  useBackupRepository: ["PUT", "/v1/node/:id/backup-repository"],
   setVolumeBackup: ["PUT", "/v1/volume/host/:id/backup"],
   planJob: ["PUT", "/v1/job/:id+/plan"],
   pullImage: ["PUT", "/v1/images/pull"],

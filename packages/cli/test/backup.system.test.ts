@@ -9,6 +9,8 @@ import { createCluster } from "@steppe/testing";
 
 import { missingPrograms, missingRoot, unlessMissing } from "../../../test/support/prerequisite.js";
 import { until } from "../../../test/support/until.js";
+import { saveManifest } from "../../backup/src/repositories.js";
+import { readKeyFile, seedOf } from "../src/handlers/backup/key-file.js";
 import { hostVolume } from "./destructive/objects.js";
 import { Caller, type Stage } from "./flags/caller.js";
 import { startStage, stopStage } from "./flags/stage.js";
@@ -213,7 +215,8 @@ unlessMissing(missingRoot ?? missingPrograms("restic")).describe("backups", () =
     const saveOld = (tags: string): string =>
       restic(`backup --stdin --time '2001-02-03 04:05:06' --tag ${tags}`).snapshot_id;
     const old = { ...newest, BackupID: "old", TimeMs: 1, Snapshot: saveOld("steppe") };
-    saveOld(`steppe,manifest,saved=${Buffer.from(JSON.stringify(old)).toString("base64url")}`);
+    const saveStream = (_name, _input, tags) => Promise.resolve(saveOld(tags.join()));
+    await saveManifest({ saveStream }, { Seed: seedOf(readKeyFile("backup.key").key) }, [old]);
     const foreign = saveOld("mine");
     await steppe.shows("backup list", /^old /m);
     await steppe.ok("backup check");

@@ -278,6 +278,7 @@ class NodeAgent implements Client {
       node: (): Node => node.row,
       onChange: () => changeNode(volumes.fingerprint(node.row, hostVolumes(config))),
       runners: () => allocations.values(),
+      pool: (): Connection["pool"] => pool,
     });
     const changeNode = (row: Node): void => {
       node.row = { ...row, ComputedClass: computedClass(row) };

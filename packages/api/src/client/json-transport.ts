@@ -5,7 +5,7 @@ import type { Readable } from "node:stream";
 
 import { SteppeError, systemClock } from "@steppe/shared";
 
-import { destroyRequest } from "./destroy-request.js";
+import { destroyRequest, sendBody } from "./destroy-request.js";
 import { aborted, badAnswer, type RequestLine, timedOut, unexpectedResponse, unreachable } from "./errors.js";
 import { type PeerTls, ResumingAgent, withoutDelay } from "./peer-tls.js";
 import { type ResponseMeta, responseMeta } from "./query.js";
@@ -19,6 +19,8 @@ export interface JsonRequest {
   headers?: Readonly<Record<string, string>>;
   /** Sent as JSON. */
   body?: unknown;
+  /** The body of a request with `stream`. */
+  upload?: Readable;
   /** Resolves with null for a 404 that carries an index, so that a blocking query can continue from it. */
   nullIfMissing?: boolean;
   /** The limit from the start of the request to the end of the response. */
@@ -30,6 +32,8 @@ export interface JsonResponse<T> extends ResponseMeta {
   data: T;
 }
 
+export type ResponseStream = Readable & { readonly headers?: http.IncomingHttpHeaders };
+
 export interface JsonTransport {
   /**
    * Sends one request and never retries. Rejects with a SteppeError: with the server's status if that is not 2xx, or
@@ -40,7 +44,7 @@ export interface JsonTransport {
    * Streams a response body. Here `timeoutMs` is an idle timeout, before and during the response. Rejects as `request`
    * does. A truncated response is an error of the stream.
    */
-  stream(request: JsonRequest): Promise<Readable>;
+  stream(request: JsonRequest): Promise<ResponseStream>;
   /** Closes all connections. Pending requests are rejected. */
   close(): void;
 }
@@ -142,7 +146,7 @@ function send<T>(open: Open, request: JsonRequest): Promise<JsonResponse<T>> {
 /** How much of an error response's body is kept. */
 const ERROR_BODY_BYTES_MAX = 64 * 1024;
 
-function openStream(open: Open, request: JsonRequest): Promise<Readable> {
+function openStream(open: Open, request: JsonRequest): Promise<ResponseStream> {
   const { method, address, path, timeoutMs, signal } = request;
   const line: RequestLine = { method, address, path };
   return new Promise((resolve, reject) => {
@@ -165,7 +169,8 @@ function openStream(open: Open, request: JsonRequest): Promise<Readable> {
     // The socket's idle timer restarts with every byte, so a long response has no overall limit.
     outgoing.setTimeout(timeoutMs, () => destroyRequest(outgoing, timedOut(line, timeoutMs)));
     outgoing.on("error", (error) => reject(error instanceof SteppeError ? error : unreachable(line, error)));
-    outgoing.end();
+    if (request.upload) sendBody(request.upload, outgoing);
+    else outgoing.end();
   });
 }
 

@@ -8,14 +8,15 @@ import { connectOptions, destinationOf, type DestinationRule } from "@steppe/sha
 import { HttpsProxyAgent } from "https-proxy-agent";
 
 import { addressForProxy, proxyAgent, proxyOf } from "./proxy.js";
-import { ignoreSocketError } from "./destroy-request.js";
+import { ignoreSocketError, sendBody } from "./destroy-request.js";
 
 const MIB = 1024 * 1024;
 
 export interface LimitedRequest {
   readonly method?: string;
   readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: string | undefined;
+  /** A stream cannot follow a redirect. If it fails, so does the request. */
+  readonly body?: string | Readable | undefined;
   /** For the whole exchange, with its redirects and the response's body. */
   readonly timeoutMs: number;
   /** For each pause of the server. */
@@ -116,6 +117,7 @@ async function open(url: URL, request: LimitedRequest, deadlineMs: number): Prom
       timer.clear();
       signal?.removeEventListener("abort", onAbort);
     });
-    outgoing.end(body);
+    if (typeof body === "object") sendBody(body, outgoing);
+    else outgoing.end(body);
   });
 }

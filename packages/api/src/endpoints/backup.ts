@@ -31,7 +31,7 @@ export const backupEndpoints = defineEndpoints({
     capability: "management",
     responseTypes: [],
     summary:
-      "Replaces the state with the snapshot in the body. `X-Steppe-Keys` has recovery keys (PKCS #8, base64); `force` accepts keys that open only a part; `drill` stops all jobs, and leaves out alerts and the ingress.",
+      "Replaces the state with the snapshot in the body. `X-Steppe-Keys` has recovery keys (PKCS #8, base64); `force` accepts keys that open only a part; `require_keys` refuses unreadable secrets also without any key; `drill` stops all jobs, and leaves out alerts and the ingress.",
   },
   setBackupSettings: {
     method: "PUT",
@@ -86,6 +86,16 @@ export const backupEndpoints = defineEndpoints({
     capability: CHANGES_VOLUMES,
     responseTypes: [],
     summary: "Cancels the operation of `name`, unless it has switched the volumes.",
+  },
+  /** Authorized by the node's secret, and by the grant that came with its work. */
+  useBackupRepository: {
+    method: "PUT",
+    path: "/v1/node/:id/backup-repository",
+    kind: "stream",
+    readsState: "own",
+    capability: "none",
+    responseTypes: ["application/octet-stream"],
+    summary: "A node agent reads or adds a file of the repository for which it has work.",
   },
   setVolumeBackup: {
     method: "PUT",

@@ -4,7 +4,7 @@ import * as path from "node:path";
 
 import { findTrackingCgroup, quoted, Restic } from "@steppe/linux";
 import { type Clock, errorMessage, inBackground, pause } from "@steppe/shared";
-import type { BackupWork, BackupWorkResult, Node, VolumeToSave } from "@steppe/structs";
+import type { BackupWork, BackupWorkResult, Node, RepositoryAccess, VolumeToSave } from "@steppe/structs";
 
 import type { AllocationRunner } from "../runners/allocation-runner.js";
 import { HostNames } from "../volumes/host-names.js";
@@ -13,6 +13,7 @@ import { usersOfVolume } from "../volumes/volume-users.js";
 import { errors } from "./errors.js";
 import { fillDirectory } from "./fill.js";
 import { Pauses } from "./pauses.js";
+import { type RelayOptions, RepositoryRelay } from "./repository-relay.js";
 import { COPIES_DIRECTORY, removeCopies, saveVolumes, type Source } from "./save.js";
 import { type WorkRun, WorkSlots } from "./work-slots.js";
 import { progressText, type Workspace } from "./workspace.js";
@@ -29,6 +30,7 @@ export interface NodeBackupsOptions {
   readonly volumes: HostVolumes;
   readonly node: () => Node;
   readonly runners: () => Iterable<AllocationRunner>;
+  readonly pool: () => RelayOptions["pool"];
   readonly clock: Clock;
 }
 
@@ -53,8 +55,20 @@ export class NodeBackups {
   }
 
   async #perform(work: BackupWork, run: WorkRun): Promise<BackupWorkResult> {
-    const { Task: task, Index, Namespace = "" } = work;
-    const workspace = await this.#workspace(work, run);
+    if (process.getuid?.() !== 0) throw errors.needsRoot();
+    const { Password, Directory = "", Grant: grant } = work.Repository;
+    if (!grant && !(await stat(Directory).catch(() => false))) throw errors.noRepositoryDirectory({ path: Directory });
+    const { pool, node, clock } = this.options;
+    const relay = grant ? new RepositoryRelay({ pool: pool(), nodeId: node().ID, grant, clock }) : undefined;
+    try {
+      const place = (await relay?.listen()) ?? { Location: Directory, Environment: {} };
+      return await this.#runTask(work, await this.#workspace({ ...place, Password }, run));
+    } finally {
+      relay?.close();
+    }
+  }
+
+  async #runTask({ Task: task, Index, Namespace = "" }: BackupWork, workspace: Workspace): Promise<BackupWorkResult> {
     if (task.Kind === "save") return await this.#save(workspace, Namespace, task.Volumes);
     if (task.Kind !== "fill") await workspace.restic("").probe();
     else
@@ -92,11 +106,7 @@ export class NodeBackups {
     return { Copies, Errors: [...refusals, ...Errors] };
   }
 
-  async #workspace({ Repository }: BackupWork, run: WorkRun): Promise<Workspace> {
-    if (process.getuid?.() !== 0) throw errors.needsRoot();
-    const { Location } = Repository;
-    if (Location.startsWith("/") && !(await stat(Location).catch(() => false)))
-      throw errors.noRepositoryDirectory({ path: Location });
+  async #workspace(access: RepositoryAccess, run: WorkRun): Promise<Workspace> {
     await this.#swept?.catch(() => undefined);
     const root = path.join(this.options.clientDirectory, "backup-root");
     await mkdir(root, { recursive: true });
@@ -104,7 +114,7 @@ export class NodeBackups {
     const restic = (action: string, signal = run.signal): Restic => {
       run.report(action);
       const onProgress = (done: number, total: number): void => run.report(progressText(action, done, total));
-      return new Restic(Repository, { root, prefix, signal, onProgress });
+      return new Restic(access, { root, prefix, signal, onProgress });
     };
     return { ...this.options, ...run, root, restic };
   }

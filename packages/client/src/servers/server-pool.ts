@@ -1,7 +1,7 @@
 import { setMaxListeners } from "node:events";
 import type { Readable } from "node:stream";
 
-import type { JsonResponse, JsonRequest, JsonTransport } from "@steppe/api";
+import type { JsonResponse, JsonRequest, JsonTransport, ResponseStream } from "@steppe/api";
 import {
   BACKGROUND,
   type Clock,
@@ -185,6 +185,24 @@ export class ServerPool {
     return await this.#withFailover(request, (address) =>
       this.#queries.stream({ ...request, address, headers: this.#proof() }),
     );
+  }
+
+  /** One attempt at one server, which ends if that goes silent. A failure does not count against the server. */
+  async streamFrom(request: JsonRequest & { signal: AbortSignal }): Promise<ResponseStream> {
+    const silent = new AbortController();
+    const endWatch = this.watch(request.address, () => silent.abort());
+    const signal = AbortSignal.any([request.signal, silent.signal]);
+    try {
+      const body = await this.#queries.stream({
+        ...request,
+        signal,
+        headers: { ...request.headers, ...this.#proof() },
+      });
+      return body.once("close", endWatch);
+    } catch (error) {
+      endWatch();
+      throw error;
+    }
   }
 
   #configuredInOrder(): string[] {

@@ -8,7 +8,7 @@ import { decode, isUnresponsiveNode, type SavedVolume, SavedVolumeSchema, STATE_
 
 import { errors } from "./errors.js";
 import type { StepResult } from "./operation.js";
-import { areBackupsSuspended, backupSettingsOf, backupStorageOf, openRepository } from "./settings.js";
+import { areBackupsSuspended, backupSecretsOf, backupSettingsOf, backupStorageOf, openRepository } from "./settings.js";
 import { runTask, type StepRun, waitUntilClear } from "./step-run.js";
 import { backupSetsIn, firstIdOf, isCurrentVolume, nodeNameOf, volumeBackupOf, volumeSets } from "./volume-sets.js";
 
@@ -120,7 +120,7 @@ export async function recordBackup({ context, row, signal, report }: StepRun): P
   });
   if (saved.length === 0) return {};
   report("Recording the backup");
-  await saveManifest(openRepository(context, row.Namespace, signal), saved);
+  await saveManifest(openRepository(context, row.Namespace, signal), backupSecretsOf(context), saved);
   const others = row.Saved.filter(
     ({ FirstID }) => existing.has(FirstID) && saved.every((each) => each.FirstID !== FirstID),
   );
@@ -142,7 +142,7 @@ export async function checkRepository(run: StepRun): Promise<StepResult> {
   const repository = openRepository(context, row.Namespace, run.signal);
   const { TimeMs = 0, NextPart = 0, Damage: known = "" } = row.Check ?? {};
   const nowMs = Math.round(context.clock.nowMs());
-  const stored = savedVolumesIn(await listSnapshots(repository));
+  const stored = savedVolumesIn(await listSnapshots(repository, backupSecretsOf(context)));
   const lost = volumeSets(context.state)
     .flatMap((set) => (set.row.Namespace === row.Namespace ? set.row.Saved : []))
     .find(({ Name, TimeMs: savedMs }) => !stored.some((each) => each.Name === Name && each.TimeMs >= savedMs));
@@ -159,7 +159,7 @@ export async function expireBackups(run: StepRun): Promise<StepResult> {
   const { context, row, signal } = run;
   if (row.Check?.Damage || areBackupsSuspended(context.state)) return {};
   const { Schedule } = must(backupSettingsOf(context.state), "a set has settings");
-  const snapshots = await listSnapshots(openRepository(context, row.Namespace, signal));
+  const snapshots = await listSnapshots(openRepository(context, row.Namespace, signal), backupSecretsOf(context));
   const expired = expiredSnapshots(snapshots, Schedule, context.clock.nowMs());
   if (expired.length === 0) return {};
   const repository = await prepareRepository(run);

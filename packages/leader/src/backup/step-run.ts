@@ -1,4 +1,4 @@
-import { repositoryOf } from "@steppe/backup";
+import { repositoryForNode, repositoryOf } from "@steppe/backup";
 import type { ServerContext } from "@steppe/server-context";
 import { pause } from "@steppe/shared";
 import { jobKey } from "@steppe/state";
@@ -22,8 +22,11 @@ export interface StepRun {
 
 export function runTask(run: StepRun, nodeID: string, Task: BackupTask): Promise<BackupWorkResult> {
   const { Namespace, Name, ModifyIndex: Index } = run.row;
-  const Repository = repositoryOf(backupSecretsOf(run.context), Namespace);
-  return workOnNode(run.context, nodeID, { Slot: jobKey(Namespace, Name), Namespace, Index, Repository, Task }, run);
+  const Slot = jobKey(Namespace, Name);
+  const access = repositoryOf(backupSecretsOf(run.context), Namespace);
+  const terms = { canAdd: Task.Kind === "save", until: { set: Slot, index: Index } };
+  const Repository = repositoryForNode(run.context, nodeID, access, terms);
+  return workOnNode(run.context, nodeID, { Slot, Namespace, Index, Repository, Task }, run);
 }
 
 /** Waits until `look` finds no obstacle. After the limit, it throws the obstacle. */

@@ -7,8 +7,6 @@ import { quoted } from "../shell-words.js";
 
 /** Programs and their libraries. */
 const SYSTEM_PATHS = ["/bin", "/lib", "/lib64", "/usr/bin", "/usr/lib", "/usr/lib64", "/dev/null"];
-/** What a connection with TLS needs. */
-const NETWORK_PATHS = ["/etc/resolv.conf", "/etc/hosts", "/etc/ssl/certs", "/etc/pki/ca-trust/extracted"];
 
 export interface Confinement {
   /** An empty directory. Only the program sees the file system in memory that is mounted on it. */
@@ -16,14 +14,14 @@ export interface Confinement {
   /** The directories whose content a task controls, by their path inside. */
   readonly read?: Readonly<Record<string, string>>;
   readonly write?: Readonly<Record<string, string>>;
-  /** A program outside the system's directories that uses the network. */
-  readonly networkProgram?: string;
+  /** A program outside the system's directories. */
+  readonly program?: string;
 }
 
 /** The words to put before a command. It needs root, and the command keeps the process ID. */
-export function confined({ root, read = {}, write = {}, networkProgram }: Confinement): string[] {
+export function confined({ root, read = {}, write = {}, program }: Confinement): string[] {
   const at = (path: string): string => quoted(`${root}${path}`);
-  const trusted = [...SYSTEM_PATHS, ...(networkProgram ? [...NETWORK_PATHS, networkProgram] : [])].filter(existsSync);
+  const trusted = [...SYSTEM_PATHS, ...(program ? [program] : [])].filter(existsSync);
   const files = trusted.filter((path) => !statSync(path).isDirectory());
   const parents = trusted.map((path) => (files.includes(path) ? dirname(path) : path));
   const lines = [

@@ -1,7 +1,8 @@
-import type { Writable } from "node:stream";
+import { PassThrough, type Writable } from "node:stream";
 
 import { defineErrors } from "@steppe/shared";
 
+import { runChild } from "./child-program.js";
 import { type Confinement, confined } from "./confinement.js";
 import {
   findRestic,
@@ -93,8 +94,14 @@ export class Restic {
 
   /** Deletes the snapshots, and the data that only they have. */
   async forget(snapshots: readonly string[]): Promise<void> {
+    // Of two copies of a blob, restic keeps one without reading it. A node could have added a false one.
+    const hasCopies = snapshots.length > 0 && (await this.#hasDuplicateBlobs());
+    const reason = hasCopies ? await this.check("1/1") : "";
+    if (reason !== "") throw errors.resticFailed({ command: "forget", reason });
+    // Copies that stayed would have all data read again each time.
+    const flags = ["--prune", ...(hasCopies ? ["--max-unused=0"] : [])];
     for (let at = 0; at < snapshots.length; at += FORGET_BATCH)
-      await this.#run(["forget", "--prune", "--", ...snapshots.slice(at, at + FORGET_BATCH)], {});
+      await this.#run(["forget", ...flags, "--", ...snapshots.slice(at, at + FORGET_BATCH)], {});
   }
 
   /** Reads a part of the stored data, such as `1/8`. Resolves with the damage, or "". */
@@ -102,6 +109,18 @@ export class Restic {
     const accepts = ({ result }: ResticOutcome): boolean => Boolean(parseMessage(result).num_errors);
     const { code } = await this.#run(["check", "--no-lock", `--read-data-subset=${part}`], { accepts });
     return code === 0 ? "" : "`restic check --read-data` finds errors, and says how to repair them";
+  }
+
+  async #hasDuplicateBlobs(): Promise<boolean> {
+    const blobs = new PassThrough();
+    let found = false;
+    // `sort` keeps a list of millions out of this process. Its failure counts as a duplicate.
+    const script = "{ sort --buffer-size=32M || { cat >/dev/null; echo; echo; }; } | uniq -d";
+    await Promise.all([
+      runChild(["sh", "-c", script], { signal: this.options.signal, input: blobs, onLine: () => (found = true) }),
+      this.#run(["list", "blobs", "--no-lock"], { output: blobs }).finally(() => blobs.end()),
+    ]);
+    return found;
   }
 
   async #backUp(args: readonly string[], tags: readonly string[], run: Run): Promise<string> {
@@ -120,7 +139,7 @@ export class Restic {
     const cacheDirectory = root ? "/tmp/cache" : ["forget", "check"].includes(args[0] ?? "") && options.cacheDirectory;
     const program = await findRestic(options.signal);
     const write = { ...run.write, ...(access.Location.startsWith("/") && { [access.Location]: access.Location }) };
-    const confinement = root === undefined ? [] : confined({ ...run, root, write, networkProgram: program });
+    const confinement = root === undefined ? [] : confined({ ...run, root, write, program });
     const cache = cacheDirectory ? [`--cache-dir=${cacheDirectory}`, "--cleanup-cache"] : ["--no-cache"];
     const command = [...prefix, ...confinement, program, "--json", ...cache, ...args];
     const outcome = await runRestic(command, access, { stallMs: STALL_MS.transfer, ...options, ...run });

@@ -82,7 +82,7 @@ export class TestServer {
   readonly state = new StateStore({ freeze: "deep" });
   readonly heartbeats: string[] = [];
   readonly renewed: string[] = [];
-  readonly #pipeline: Pipeline;
+  readonly pipeline: Pipeline;
   collected = 0;
   reloads = 0;
   left = 0;
@@ -217,7 +217,7 @@ export class TestServer {
     const access = options.acl
       ? new AclSystem({ state, clock, raft: context.raft, verifier: identities, region: context.config.region })
       : openAccess;
-    this.#pipeline = new Pipeline({ context, handlers, access, callLeader: unused, forwardToRegion: unused });
+    this.pipeline = new Pipeline({ context, handlers, access, callLeader: unused, forwardToRegion: unused });
   }
 
   apply<N extends CommandName>(
@@ -233,7 +233,7 @@ export class TestServer {
 
   async ask(method: string, url: string, body?: unknown, headers: Record<string, string> = {}): Promise<Answer> {
     const bytes = bytesOf(body);
-    const response = await this.#pipeline.handle(
+    const response = await this.pipeline.handle(
       makeRequest({ method, url, headers, ...(bytes ? { body: bytes } : {}) }),
     );
     const raw =
@@ -254,7 +254,7 @@ export class TestServer {
   ): Promise<{ status: number; text: string }> {
     const [method = "", url = ""] = line.split(" ");
     const bytes = bytesOf(body);
-    const response = await this.#pipeline.handle(
+    const response = await this.pipeline.handle(
       makeRequest({ method, url, headers, ...(bytes ? { body: bytes } : {}) }),
     );
     if (response.body instanceof Readable) throw new TypeError(`${url} responded with a stream`);
@@ -263,7 +263,7 @@ export class TestServer {
 
   /** The answer of an endpoint whose body has no end. */
   async open(url: string, headers: Record<string, string> = {}): Promise<{ contentType: string; body: Readable }> {
-    const { body, headers: sent } = await this.#pipeline.handle(makeRequest({ url, headers }));
+    const { body, headers: sent } = await this.pipeline.handle(makeRequest({ url, headers }));
     if (!(body instanceof Readable)) throw new TypeError(`${url} did not answer with a stream: ${body.toString()}`);
     return { contentType: sent["Content-Type"] ?? "", body };
   }
@@ -271,7 +271,7 @@ export class TestServer {
   /** The status alone; an answer that streams is not waited for. */
   async statusOf(method: string, url: string, body?: unknown, headers: Record<string, string> = {}): Promise<number> {
     const bytes = bytesOf(body);
-    const response = await this.#pipeline.handle(
+    const response = await this.pipeline.handle(
       makeRequest({ method, url, headers, ...(bytes ? { body: bytes } : {}) }),
     );
     if (response.body instanceof Readable) response.body.destroy();

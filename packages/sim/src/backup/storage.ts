@@ -115,7 +115,7 @@ export class SimulatedStorage {
       if (Method === "stopped") requireUnused(agent, name);
       const writes = [...(this.contents.get(ID) ?? []), ...(Method === "live" ? [DAMAGE] : [])];
       await this.#transfer(agent.process, signal, TRANSFER_MS);
-      const Snapshot = this.#store(Repository.Location, ["steppe"], writes);
+      const Snapshot = this.#store(Repository.Directory ?? "", ["steppe"], writes);
       result.Copies[ID] = decode(SavedVolumeSchema, { Snapshot, Method, Files: 1, Bytes: writes.length });
     }
     for (const { TargetID, Saved } of Task.Kind === "fill" ? Task.Volumes : []) {

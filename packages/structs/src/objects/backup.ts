@@ -235,6 +235,16 @@ export interface RepositoryAccess {
   readonly Password: string;
 }
 
+/** What a node gets of a repository: a directory that it mounts, or a grant with which the servers act for it. */
+export interface NodeRepository {
+  readonly Password: string;
+  readonly Directory?: string;
+  readonly Grant?: string;
+}
+
+export type RepositoryAction = "list" | "size" | "read" | "claim" | "add" | "unlock";
+export const REPOSITORY_HEADERS = { grant: "x-steppe-backup-grant", receipt: "x-steppe-lock-receipt" } as const;
+
 export const BACKUP_NODE_PATHS = { work: "/v1/client/backup-work", handOver: "/v1/client/volume-handover" } as const;
 
 export interface VolumeToSave {
@@ -256,7 +266,7 @@ export interface BackupWork {
   /** Of the volumes. */
   readonly Namespace?: string;
   readonly Index: number;
-  readonly Repository: RepositoryAccess;
+  readonly Repository: NodeRepository;
   readonly Task: BackupTask;
 }
 

@@ -2,6 +2,7 @@ import { createPrivateKey, sign } from "node:crypto";
 import { mkdir, readFile } from "node:fs/promises";
 import * as path from "node:path";
 
+import { listObjects } from "@steppe/api";
 import { joinInside } from "@steppe/linux";
 import { readJson } from "@steppe/shared/json";
 import aws4 from "aws4";
@@ -69,30 +70,16 @@ async function fetchObjects({ url, location, target, sign }: ObjectRequest): Pro
   }
 }
 
-/** Lists keys page by page (docs.aws.amazon.com/AmazonS3/latest/API, "ListObjectsV2"). GCS supports the same call. */
 async function listKeys({ bucket, prefix }: ObjectRequest["location"], sign: ObjectRequest["sign"]): Promise<string[]> {
   const keys: string[] = [];
-  let next: string | undefined;
-  do {
-    const list = new URL(bucket);
-    const token = next === undefined ? {} : { "continuation-token": next };
-    list.search = new URLSearchParams({ ...token, "list-type": "2", prefix }).toString();
-    const page = await downloadText(list, sign(list));
-    keys.push(...[...page.matchAll(/<Key>([^<]*)<\/Key>/g)].map(([, key = ""]) => unescaped(key)));
-    next = /<NextContinuationToken>([^<]*)</.exec(page)?.[1];
-    if (next !== undefined) next = unescaped(next);
-  } while (next !== undefined && keys.length < KEYS_MAX);
-  if (next !== undefined) throw new Error(`the folder has more than ${KEYS_MAX} objects`);
+  const getPage = (query: string): Promise<string> => {
+    if (keys.length >= KEYS_MAX) throw new Error(`the folder has more than ${KEYS_MAX} objects`);
+    const list = new URL(`?${query}`, bucket);
+    return downloadText(list, sign(list));
+  };
+  for await (const page of listObjects(prefix, getPage)) for (const { key } of page) keys.push(key);
   return keys;
 }
-
-const unescaped = (text: string): string =>
-  text
-    .replaceAll("&lt;", "<")
-    .replaceAll("&gt;", ">")
-    .replaceAll("&quot;", '"')
-    .replaceAll("&#39;", "'")
-    .replaceAll("&amp;", "&");
 
 /** Splits a URL into bucket and prefix. The bucket is in the host name (AWS only) or is the first path segment. */
 function bucketAndPrefix(url: URL): { bucket: string; prefix: string } {

@@ -1,11 +1,11 @@
-import { restoreSnapshot, saveSnapshot } from "@steppe/backup";
+import { restoreSnapshot, saveSnapshot, serveRepository } from "@steppe/backup";
 import { backupSettingsOf, firstIdOf, volumeBackupOf } from "@steppe/leader";
 import { requiredLogVersion } from "@steppe/peers";
 import { mutexesOf } from "@steppe/shared";
 import { BACKUP_PAUSE_MS_MAX, BACKUPS_LOG_VERSION, decode, VolumeBackupSchema } from "@steppe/structs";
 
 import { errors as nomadErrors } from "../../errors.js";
-import { requireNamespace } from "../authorization.js";
+import { authenticatedNode, requireNamespace } from "../authorization.js";
 import type { Handlers } from "../nomad-context.js";
 import { errors, invalid } from "./errors.js";
 import { cancelOperation, repositoryNamespace, requireMount, startOperation } from "./operations.js";
@@ -52,6 +52,9 @@ export const backupHandlers = {
   }),
 
   cancelBackupOperation: async (context, request) => ({ index: (await cancelOperation(context, request)).index }),
+
+  useBackupRepository: async (context, request) =>
+    await serveRepository(context, authenticatedNode(context.state, request).ID, request),
 
   setVolumeBackup: async ({ state, propose }, request) => {
     const stored = state.get("hostVolumes", request.params.id.toLowerCase());

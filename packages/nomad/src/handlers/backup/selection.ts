@@ -1,6 +1,14 @@
 // Finds the volumes, the backups and the node that a request names.
 import { listSnapshots, savedVolumesIn } from "@steppe/backup";
-import { backupSetOf, firstIdOf, isNodeSilent, openRepository, type VolumeSet, volumeSets } from "@steppe/leader";
+import {
+  backupSecretsOf,
+  backupSetOf,
+  firstIdOf,
+  isNodeSilent,
+  openRepository,
+  type VolumeSet,
+  volumeSets,
+} from "@steppe/leader";
 import type { ParsedRequest } from "@steppe/pipeline";
 import type { ServerContext } from "@steppe/server-context";
 import { errorMessage, mutexesOf } from "@steppe/shared";
@@ -24,7 +32,7 @@ export function storedBackups(
   const isOwn = ({ NamespaceIndex }: SavedVolume): boolean =>
     identity.management || NamespaceIndex === context.state.get("namespaces", namespace)?.CreateIndex;
   return mutexesOf(context.state)
-    .run(`backups of ${namespace}`, () => listSnapshots(repository))
+    .run(`backups of ${namespace}`, () => listSnapshots(repository, backupSecretsOf(context)))
     .then(
       (snapshots) => savedVolumesIn(snapshots).filter(isOwn),
       (error: unknown) => {

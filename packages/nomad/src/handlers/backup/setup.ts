@@ -1,7 +1,14 @@
 import { createPublicKey, diffieHellman, generateKeyPairSync } from "node:crypto";
 
 import { awaitActiveKey, hasRootKey } from "@steppe/access";
-import { isDrillCopy, listSnapshots, probeRepository, repositoryOf, savedVolumesIn } from "@steppe/backup";
+import {
+  isDrillCopy,
+  listSnapshots,
+  probeRepository,
+  repositoryForNode,
+  repositoryOf,
+  savedVolumesIn,
+} from "@steppe/backup";
 import { backupSecretsOf, backupSettingsOf, backupStorageOf, isNodeSilent, workOnNode } from "@steppe/leader";
 import { clusterOf, originOf, requiredLogVersion } from "@steppe/peers";
 import type { ServerContext } from "@steppe/server-context";
@@ -25,6 +32,7 @@ const INTERVAL_MS = { least: 60_000, most: 31 * 86_400_000 };
 const KEPT_MAX = 1000;
 const VALUE = /^[^\p{Cc}]{0,4096}$/u;
 const PROBED_NODES_MAX = 16;
+const PROBE_GRANT_MS = 600_000;
 const PROBE_SILENCE_MS = 5000;
 /** Other variables of restic would run commands or read files on the machines. */
 const VARIABLES = [
@@ -116,9 +124,9 @@ function checkedSchedule(given: Setup, stored: BackupSchedule): BackupSchedule {
 async function testRepository(context: ServerContext, secrets: BackupSecrets, isInUse: boolean): Promise<string[]> {
   const { state, random } = context;
   const { signal } = new AbortController();
-  const Repository = probeRepository(secrets);
+  const ofProbe = probeRepository(secrets);
   const ofState = backupStorageOf(context).open(repositoryOf(secrets, STATE_SET.Namespace), signal);
-  const stored = savedVolumesIn(await listSnapshots(ofState));
+  const stored = savedVolumesIn(await listSnapshots(ofState, secrets));
   // The state of a new cluster would become the newest backup of the one that is to be restored.
   if (stored.some(({ FirstID }) => FirstID !== originOf(state)))
     throw invalid(
@@ -130,7 +138,7 @@ async function testRepository(context: ServerContext, secrets: BackupSecrets, is
     state.get("backupSets", jobKey(STATE_SET.Namespace, STATE_SET.Name))?.Saved.length
   )
     throw invalid("the repository has lost its backups: bring it back, or first run `steppe setup backup -destroy`");
-  for (const repository of [backupStorageOf(context).open(Repository, signal), ofState])
+  for (const repository of [backupStorageOf(context).open(ofProbe, signal), ofState])
     if (!(await repository.unlock())) await repository.create();
   const volumes = ({ ID }: Node): number => state.byIndex("hostVolumes", "byNode", ID).length;
   const nodes = [...state.scan("nodes")]
@@ -138,6 +146,8 @@ async function testRepository(context: ServerContext, secrets: BackupSecrets, is
     .sort((a, b) => volumes(b) - volumes(a))
     .slice(0, PROBED_NODES_MAX);
   const probe = async ({ ID, Name }: Node): Promise<string> => {
+    const until = { timeMs: context.clock.nowMs() + PROBE_GRANT_MS };
+    const Repository = repositoryForNode(context, ID, ofProbe, { canAdd: true, until });
     const work = { Slot: random.uuid(), Index: 0, Repository, Task: { Kind: "probe" } } as const;
     const [error] = (await workOnNode(context, ID, work, { signal, silenceMsMax: PROBE_SILENCE_MS })).Errors;
     if (error !== undefined) throw invalid(error);
