@@ -1,5 +1,7 @@
 import { statfs } from "node:fs/promises";
 
+import type { ServerContext } from "@steppe/server-context";
+
 import { archiveErrors } from "./errors.js";
 
 const MIB = 1024 * 1024;
@@ -36,8 +38,24 @@ export const checkDiskSpace = (directory: string, bytes: number): Promise<void> 
  * The error names what is enough for rows that do not compress, because the staged rows use up space too.
  */
 export async function checkRestoreSpace(directory: string, stateBytes: number): Promise<void> {
+  requireRestoreSpace(directory, await freeDiskBytes(directory), stateBytes);
+}
+
+/** The same for the other servers, which would stop when their disks are full. */
+export async function checkFollowerSpace(
+  { raft, members, config, backups }: ServerContext,
+  stateBytes: number,
+): Promise<void> {
+  const isDown = (id: string): boolean => members.members().some((each) => each.id === id && each.status !== "alive");
+  for (const { id, name } of raft.configuration()) {
+    if (id === config.id || isDown(id)) continue;
+    requireRestoreSpace(`the data directory of ${name}`, (await backups?.freeBytesOf?.(id)) ?? Infinity, stateBytes);
+  }
+}
+
+function requireRestoreSpace(directory: string, freeBytes: number, stateBytes: number): void {
   const reserveBytes = reserveFor(stateBytes);
-  if ((await freeDiskBytes(directory)) >= stateBytes + reserveBytes) return;
+  if (freeBytes >= stateBytes + reserveBytes) return;
   const neededMiB = Math.ceil((RESTORE_COPIES * stateBytes + reserveBytes) / MIB);
   throw archiveErrors.restoreDiskTooFull({ directory, neededMiB });
 }

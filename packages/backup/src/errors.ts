@@ -1,6 +1,6 @@
 import { defineErrors } from "@steppe/shared";
 
-/** Reasons to refuse a snapshot. The state is unchanged after each of them. */
+/** Reasons to refuse a snapshot. The state is unchanged after each of them, except `restoreUnconfirmed`. */
 export const archiveErrors = defineErrors({
   archiveInvalid: { message: "failed to restore from snapshot: failed to read snapshot file: {reason}", status: 400 },
   archiveTooLarge: {
@@ -27,6 +27,16 @@ export const archiveErrors = defineErrors({
     status: 507,
   },
   restoreRunning: { message: "failed to restore from snapshot: another restore is running", status: 409 },
+  restoreInterrupted: {
+    message:
+      "failed to restore from snapshot: the leader has stopped or changed during the restore. The state is unchanged. Restore again when `steppe server members` shows a leader",
+    status: 500,
+  },
+  restoreUnconfirmed: {
+    message:
+      "the leader was lost before it confirmed the restore. The cluster has either its former state or the whole snapshot. Restore again when `steppe server members` shows a leader",
+    status: 500,
+  },
   recoveryUnrecorded: {
     message: "failed to restore from snapshot: the leader has not yet recorded the cluster's recovery. Try again",
     status: 503,
@@ -35,6 +45,11 @@ export const archiveErrors = defineErrors({
   keyDoesNotFit: {
     message:
       "failed to restore from snapshot: the key does not open {keys} of its root keys, with {variables} variables. Give the right key, or add -force to restore without them",
+    status: 400,
+  },
+  keyMissing: {
+    message:
+      "failed to restore from snapshot: the servers cannot open {keys} of its root keys, with {variables} variables. Give the recovery key with -key, or add -force to restore without them",
     status: 400,
   },
   drillNeedsNewCluster: {

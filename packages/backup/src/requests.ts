@@ -64,6 +64,7 @@ export async function restoreSnapshot(context: ServerContext, { source, query }:
   const options = {
     keys: parseKeys(source.header(KEYS_HEADER) ?? ""),
     force: query.bool("force") ?? false,
+    requiresKeys: query.bool("require_keys") ?? false,
     isDrill: query.bool("drill") ?? false,
   };
   const { index, unreadable } = await withProgress(context.clock, source, (progress) =>

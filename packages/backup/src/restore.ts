@@ -27,7 +27,7 @@ import {
 import type { RootKey } from "@steppe/structs";
 import type { ArchiveMetadata } from "./archive.js";
 import { restoredCSIRows } from "./csi/restored-claims.js";
-import { checkRestoreSpace } from "./disk-space.js";
+import { checkFollowerSpace, checkRestoreSpace } from "./disk-space.js";
 import { isDrillCopy } from "./drill.js";
 import { archiveErrors } from "./errors.js";
 import { followerPace } from "./follower-pace.js";
@@ -35,6 +35,7 @@ import { heapBudgetBytes, stateJsonBytesMax, swapBytes } from "./heap-budget.js"
 import { machineRowsOf, restoredMachineRows } from "./machines.js";
 import { openArchive } from "./open-archive.js";
 import { type Progress, counted, countedChunks } from "./progress.js";
+import { restoredLaunches, savedLaunches } from "./restored-launches.js";
 import {
   isOwnSnapshot,
   resealedRootKeys,
@@ -62,6 +63,8 @@ export interface RestoreOptions {
   readonly keys: readonly KeyObject[];
   /** Restore even if `keys` leave variables unreadable (without any key that is not refused), or the region differs. */
   readonly force: boolean;
+  /** Refuse that also without any key. The clients of Nomad and Consul can send neither keys nor `force`. */
+  readonly requiresKeys?: boolean;
   /** Restore a copy that runs no jobs, and contacts nobody. */
   readonly isDrill?: boolean;
   readonly progress?: Progress;
@@ -118,7 +121,10 @@ export async function restoreArchive(
         return summarize(chunks, heapBudgetBytes(), parts.add);
       },
     });
-    const checkDisk = (): Promise<void> => checkRestoreSpace(directory, archive.metadata.Size);
+    const checkDisk = async (): Promise<void> => {
+      await checkRestoreSpace(directory, archive.metadata.Size);
+      await checkFollowerSpace(context, archive.metadata.Size);
+    };
     const saved = { ...archive, parts, checkDisk };
     return await restoreOpenArchive(context, restoreID, saved, options).finally(() => archive.close());
   } finally {
@@ -142,10 +148,10 @@ async function restore(
   context: ServerContext,
   restoreID: string,
   sealed: SavedRows,
-  { keys, force, isDrill = false, progress = { text: "" } }: RestoreOptions,
+  { keys, force, requiresKeys, isDrill = false, progress = { text: "" } }: RestoreOptions,
 ): Promise<RestoreResult> {
   const { logger, state } = context;
-  await requireClusterIdentity(context);
+  await requireClusterIdentity(context).catch(interrupted);
   const summary = sealed.summary ?? (await summarize(sealed.state()));
   await sealed.checkDisk?.();
   await checkFits(context, summary.heapBytes + swapBytes(summary.allocations, state.count("allocations")));
@@ -160,41 +166,15 @@ async function restore(
   if (saved.index !== archive.metadata.Index)
     throw archiveErrors.archiveInvalid({ reason: `its state has index ${saved.index}, not ${archive.metadata.Index}` });
   checkTarget(context, summary, saved.region, { force, isDrill });
+  if (unreadable.keys > 0 && requiresKeys && !force) throw archiveErrors.keyMissing({ ...unreadable });
   logger.warn(`restoring the snapshot of index ${saved.index}`);
   // These are staged last, and take rows from the live state as it is then.
-  const replaced = async (): Promise<ReplacedTables> => {
-    // The original's authority does not sign that of a drill, so neither cluster trusts the other's certificates.
-    const machines = isDrill ? { ...saved.machines, machineAuthority: [] } : saved.machines;
-    const machineRows = await restoredMachineRows(context, machines, rootKeys);
-    const isOwn = isOwnSnapshot(context, summary);
-    const { volumes, claims } = restoredCSIRows(state, saved.csi, isOwn);
-    const meta = restoredMeta(context, summary, saved.builtIns, isDrill);
-    const volumeRows = restoredVolumeRows(state, saved.volumes, isOwn);
-    const encrypted = [
-      ...volumeRows.backupSettings,
-      ...volumes.map((volume) => volume.Encrypted),
-      ...machineRows.machineAuthority,
-    ];
-    return {
-      ...machineRows,
-      ...volumeRows,
-      // An older table would undo a promotion, and a copy for a drill would take the place of its original.
-      regions: [...state.scan("regions")],
-      imports: saved.imports,
-      rootKeys: withLiveKeys(state, rootKeys, encrypted),
-      meta,
-      csiVolumes: volumes,
-      csiClaims: claims,
-      // These record which alerts have been sent, and so which ends are still to be sent.
-      problems: isOwn ? [...state.scan("problems")] : saved.problems,
-    };
-  };
+  const replaced = (): Promise<ReplacedTables> => replacedTables(context, summary, saved, { rootKeys, isDrill });
   const staging = { context, restoreID, archive, progress, isDrill };
   let index: number;
   try {
     index = await proposeRows(staging, parts, firstIndex, replaced).catch((error: unknown) => {
-      const hasOlderServer = error instanceof SteppeError && error.code === "olderServer";
-      if (!hasOlderServer || keys.length > 0 || !isOwnSnapshot(context, summary)) throw error;
+      if (!hasCode(error, "olderServer") || keys.length > 0 || !isOwnSnapshot(context, summary)) throw error;
       parts.length = 0;
       return proposeText(staging, summary);
     });
@@ -205,6 +185,43 @@ async function restore(
   }
   logger.warn(`the state of index ${saved.index} was restored at index ${index}`);
   return { index, unreadable };
+}
+
+type SavedTables = ReturnType<typeof readSaved> extends Generator<unknown, infer Tables> ? Tables : never;
+
+async function replacedTables(
+  context: ServerContext,
+  summary: SnapshotSummary,
+  saved: SavedTables,
+  { rootKeys, isDrill }: { readonly rootKeys: RootKey[]; readonly isDrill: boolean },
+): Promise<ReplacedTables> {
+  const { state, clock } = context;
+  // The original's authority does not sign that of a drill, so neither cluster trusts the other's certificates.
+  const machines = isDrill ? { ...saved.machines, machineAuthority: [] } : saved.machines;
+  const machineRows = await restoredMachineRows(context, machines, rootKeys);
+  const isOwn = isOwnSnapshot(context, summary);
+  const { volumes, claims } = restoredCSIRows(state, saved.csi, isOwn);
+  const meta = restoredMeta(context, summary, saved.builtIns, isDrill);
+  const volumeRows = restoredVolumeRows(state, saved.volumes, isOwn);
+  const encrypted = [
+    ...volumeRows.backupSettings,
+    ...volumes.map((volume) => volume.Encrypted),
+    ...machineRows.machineAuthority,
+  ];
+  return {
+    ...machineRows,
+    ...volumeRows,
+    // An older table would undo a promotion, and a copy for a drill would take the place of its original.
+    regions: [...state.scan("regions")],
+    imports: saved.imports,
+    rootKeys: withLiveKeys(state, rootKeys, encrypted),
+    meta,
+    csiVolumes: volumes,
+    csiClaims: claims,
+    // These record which alerts have been sent, and so which ends are still to be sent.
+    problems: isOwn ? [...state.scan("problems")] : saved.problems,
+    periodicLaunches: restoredLaunches(isOwn ? state : undefined, saved.launches, clock.nowMs()),
+  };
 }
 
 /** Refuses a restore that was probably sent to the wrong cluster. */
@@ -248,6 +265,7 @@ function* readSaved(parts: readonly RowsPart[], { indexes }: SnapshotSummary, fi
     csi: { volumes: [...view.scan("csiVolumes")], claims: [...view.scan("csiClaims")] },
     volumes: volumeRowsOf(view),
     problems: [...view.scan("problems")],
+    launches: yield* savedLaunches(view),
     region: regionOf(view),
   };
 }
@@ -315,6 +333,19 @@ interface Staging {
   readonly isDrill: boolean;
 }
 
+const hasCode = (error: unknown, ...codes: string[]): boolean =>
+  error instanceof SteppeError && codes.includes(error.code);
+
+/** Staged rows change nothing, so it does not matter whether the last of them were committed. */
+function interrupted(error: unknown): never {
+  throw hasCode(error, "noLeader", "unknownOutcome", "stopped") ? archiveErrors.restoreInterrupted() : error;
+}
+
+function interruptedAtEnd(error: unknown): never {
+  if (hasCode(error, "unknownOutcome", "stopped")) throw archiveErrors.restoreUnconfirmed();
+  interrupted(error);
+}
+
 /** Proposes the parts, and returns their number if the last entry may follow. */
 async function stage<Part>(
   { context, archive, progress }: Staging,
@@ -326,7 +357,7 @@ async function stage<Part>(
   const pass = { step: "Step 3 of 4, replicating", totalBytes: archive.metadata.Size };
   let parts = 0;
   for await (const part of counted(source, lengthOf, progress, pass)) {
-    await propose(part, parts++);
+    await propose(part, parts++).catch(interrupted);
     await waitForFollowers();
     // The staged rows stay on the disk until the restored rows have been written beside them.
     if (parts % PARTS_PER_DISK_CHECK === 0) await archive.checkDisk?.();
@@ -359,7 +390,7 @@ async function proposeRows(
       });
     },
   );
-  return (await context.propose("restoreCommit", { restoreID, parts, index })).result.index;
+  return (await context.propose("restoreCommit", { restoreID, parts, index }).catch(interruptedAtEnd)).result.index;
 }
 
 /** Restores with the commands that older servers know, during an upgrade. Their staged text is one more copy. */
@@ -372,7 +403,7 @@ async function proposeText(staging: Staging, summary: SnapshotSummary): Promise<
     (lines) => lines.length,
     (lines, number) => context.propose("restoreStage", { restoreID, number, lines }),
   );
-  const { index } = await context.propose("restoreSnapshot", { restoreID, parts });
+  const { index } = await context.propose("restoreSnapshot", { restoreID, parts }).catch(interruptedAtEnd);
   // See `restoredAt`.
   await context.propose("metaSet", { key: ORIGIN_KEY, value: originOf(context.state) });
   return index;

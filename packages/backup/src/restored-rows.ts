@@ -110,6 +110,7 @@ const REPLACED_TABLES = [
   "regions",
   "aclTokens",
   "problems",
+  "periodicLaunches",
   "hostVolumes",
   "volumeClaims",
   "backupSets",

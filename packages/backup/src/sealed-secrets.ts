@@ -1,16 +1,19 @@
 // Keeps the secrets with which callers authenticate out of a snapshot, by rewriting its text. The rest of the restore
 // sees the state as it was.
 import { type Keyring, sealSecret, unsealSecret } from "@steppe/access";
+import { isRecord } from "@steppe/shared";
 import type { TableName } from "@steppe/state";
 
 import type { RowsPart } from "./saved-parts.js";
 import { wholeLines } from "./whole-lines.js";
 
-const SECRET_FIELDS: ReadonlyMap<string, string> = new Map<TableName, string>([
-  ["aclTokens", "SecretID"],
-  ["oneTimeTokens", "OneTimeSecretID"],
-  ["preparedQueries", "Token"],
-  ["nodes", "SecretID"],
+/** The paths of the fields, by table. */
+const SECRET_FIELDS: ReadonlyMap<string, string[]> = new Map<TableName, string[]>([
+  ["aclTokens", ["SecretID"]],
+  ["authMethods", ["Config.OIDCClientSecret", "Config.OIDCClientAssertion.PrivateKey.PemKey"]],
+  ["oneTimeTokens", ["OneTimeSecretID"]],
+  ["preparedQueries", ["Token"]],
+  ["nodes", ["SecretID"]],
 ]);
 /** The rows of a running restore. They contain secrets, and no restore reads them. */
 const OMITTED_TABLE: TableName = "restoreParts";
@@ -31,14 +34,20 @@ export const withUnsealedSecrets = (state: Chunks, keyring: Keyring, salt: strin
 /** The same for parsed rows, which it changes in steps of bounded work. */
 export function* unsealRows(parts: readonly RowsPart[], keyring: Keyring, salt: string): Generator<void, void> {
   for (const { table, rows } of parts) {
-    const field = SECRET_FIELDS.get(table);
-    if (field === undefined) continue;
-    for (const row of rows as Record<string, unknown>[]) {
-      const sealed = row[field];
-      if (typeof sealed === "string" && sealed !== "") row[field] = unsealSecret(keyring, sealed, salt);
+    const paths = SECRET_FIELDS.get(table);
+    if (paths === undefined) continue;
+    for (const row of rows) {
+      for (const path of paths) replaceAt(row, path.split("."), (sealed) => unsealSecret(keyring, sealed, salt));
       yield;
     }
   }
+}
+
+function replaceAt(object: unknown, [name = "", ...rest]: string[], map: (secret: string) => string): void {
+  if (!isRecord(object)) return;
+  const value = object[name];
+  if (rest.length > 0) replaceAt(value, rest, map);
+  else if (typeof value === "string" && value !== "") Object.assign(object, { [name]: map(value) });
 }
 
 async function* mapSecrets(state: Chunks, map: (secret: string) => string): AsyncGenerator<Buffer> {
@@ -49,11 +58,11 @@ async function* mapSecrets(state: Chunks, map: (secret: string) => string): Asyn
     if (line.startsWith("#")) table = line.slice(1, -1);
     else if (table === OMITTED_TABLE) omitted++;
     if (table === OMITTED_TABLE) return "";
-    const field = SECRET_FIELDS.get(table);
-    if (field === undefined || line.startsWith("#")) return line;
-    const row = JSON.parse(line) as Record<string, unknown>;
-    const secret = row[field];
-    return typeof secret === "string" && secret !== "" ? `${JSON.stringify({ ...row, [field]: map(secret) })}\n` : line;
+    const paths = SECRET_FIELDS.get(table);
+    if (paths === undefined || line.startsWith("#")) return line;
+    const row: unknown = JSON.parse(line);
+    for (const path of paths) replaceAt(row, path.split("."), map);
+    return `${JSON.stringify(row)}\n`;
   };
   for await (const text of wholeLines(state)) yield Buffer.from((text.match(LINE) ?? []).map(mapLine).join(""));
 }

@@ -13,6 +13,14 @@ export const errors = defineErrors({
   refused: { message: "{text} (status {status})" },
   timedOut: { message: "no answer from {address} within {seconds} s" },
   outcomeUnknown: { message: "{reason}. The work goes on in the cluster: `steppe job status` shows its outcome" },
+  restoreNotBegun: {
+    message:
+      "the restore has failed, because the cluster has no leader. The state is unchanged. Restore again when `steppe server members` shows a leader",
+  },
+  restoreUnconfirmed: {
+    message:
+      "the connection to the leader was lost during the restore. The cluster has either its former state or the whole snapshot. Restore again when `steppe server members` shows a leader",
+  },
   cutOff: { message: "the connection was lost: the agent, or the region that it asked, has stopped answering" },
   logsFailed: { message: "cannot read the logs: {reason}" },
   logsNeedUpgrade: { message: "the server is too old to merge logs: upgrade it, or use `steppe alloc logs`" },

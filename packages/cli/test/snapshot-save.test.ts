@@ -37,3 +37,18 @@ test("each of two overlapping saves to one path leaves its whole snapshot there"
     rmSync(directory, { recursive: true });
   }
 }, 60_000);
+
+test.each([
+  ["The state is unchanged", (response: ServerResponse) => response.writeHead(500).end("No cluster leader")],
+  ["either its former state or the whole snapshot", (response: ServerResponse) => response.destroy()],
+])(
+  "a restore without a leader's response says: %s",
+  async (outcome, respond) => {
+    const server = createServer((request, response) => request.resume().on("end", () => respond(response)));
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    const address = `-address=http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const restore = promisify(execFile)(process.execPath, [steppe, "operator", "snapshot", "restore", address, steppe]);
+    await expect(restore.finally(() => server.close())).rejects.toThrow(`${outcome}. Restore again when`);
+  },
+  60_000,
+);

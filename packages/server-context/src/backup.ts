@@ -16,6 +16,8 @@ export interface BackupStorage {
   open(access: RepositoryAccess, signal: AbortSignal): Repository;
   /** A snapshot of this server's state. The caller destroys the stream. */
   archiveState(signal: AbortSignal): Promise<{ readonly stream: Readable; readonly sizeBytes: number }>;
+  /** The free disk space of another server. Undefined if it does not respond, or is of an older release. */
+  freeBytesOf?(serverID: string): Promise<number | undefined>;
   /** `ImageBackups` of `@steppe/backup`. Absent in a context that stores no images. */
   readonly images?: {
     save(stateSnapshot: string, signal: AbortSignal): Promise<string[]>;

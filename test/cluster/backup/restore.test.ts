@@ -122,4 +122,9 @@ test("a state of 40% of the heap is restored, and one above the limit is refused
   expect(await saveAndRestore()).toEqual([507, expect.stringContaining("Give the servers more memory")]);
   // The leader writes a few entries of its own after a start. The snapshot would be more than a hundred.
   expect(await gauge("nomad.raft.lastIndex")).toBeLessThan(lastIndex + 20);
+
+  // A server measures its state soon after its start, and then rarely.
+  await cluster.kill("s1", "SIGKILL");
+  await start();
+  await until(async () => (await cluster.request("s1", "/v1/problems")).text.includes("s1 needs more memory"));
 });

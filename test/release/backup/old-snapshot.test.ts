@@ -26,7 +26,8 @@ unlessMissing(withoutReleased).test("a snapshot and a server.key of 06cd51e rest
   const leader = await cluster.waitForLeader("global");
   const follower = names.find((name) => name !== leader) ?? "";
   const restore = `steppe operator snapshot restore -address http://${cluster.agent(follower).http}`;
-  expect(await terminal.type(`${restore} old.snap`)).toContain("cannot open 1 root keys, with 1 variables");
+  expect(await terminal.type(`${restore} old.snap 2>&1 || true`)).toContain("Give the recovery key with -key");
+  expect(await terminal.type(`${restore} -force old.snap`)).toContain("cannot open 1 root keys, with 1 variables");
   // The way that the release's manual describes, on a server that does not lead.
   copyFileSync(join(cluster.directory, "old.key"), join(cluster.agent(follower).dataDir, "keystore/old.key"));
   await cluster.kill(follower, "SIGTERM");

@@ -137,7 +137,7 @@ unlessMissing(missingForMachines ?? withoutReleased).describe("a service that is
     await web.setHealthy(broken, false);
     const before = await web.waitForCatalog();
 
-    await cluster.follow("backup.md", "Restore");
+    await cluster.follow("volume-backups.md", "Restore the state", [cluster.desk]);
     expect(await settle("restore")).toEqual(before);
     expect(failed(await web.takeCalls())).toEqual([]);
   });

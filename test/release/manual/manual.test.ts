@@ -262,7 +262,7 @@ unlessMissing(missing).describe("the manual", () => {
       await follow("backup.md", "Create the recovery key");
       await follow("backup.md", "Save");
       await at("desk").type("steppe var put -force nomad/jobs/example user=other; steppe job stop -purge example");
-      await follow("backup.md", "Restore");
+      await type(section("volume-backups.md", "Restore the state"), ["desk"]);
       expect(await at("desk").type("steppe var get -item user nomad/jobs/example")).toContain("admin");
       await see("desk", "steppe job allocs example", /\srunning\s/);
     });

@@ -3,19 +3,31 @@ import { join, resolve } from "node:path";
 import { Restic } from "@steppe/linux";
 import type { BackupStorage, ServerContext } from "@steppe/server-context";
 import type { MetricsRegistry } from "@steppe/nomad";
-import { EventLoopSlices } from "@steppe/shared";
-import { stateHeapBytes } from "@steppe/state";
+import { peerRequest, raftIdOf } from "@steppe/peers";
 import type { RepositoryAccess } from "@steppe/structs";
-import { freeDiskBytes, saveState, SnapshotSchedule, stateLimitBytes } from "@steppe/backup";
+import { estimateStateBytes, freeDiskBytes, saveState, SnapshotSchedule, stateLimitBytes } from "@steppe/backup";
 
-/** The size of the state is estimated from this many rows of each table, which keeps a metrics report cheap. */
-const SAMPLES_PER_TABLE = 500;
+import type { PeerChannel } from "./problems.js";
+
+const FREE_BYTES_PATH = "/backup/free-bytes";
+const FREE_BYTES_TIMEOUT_MS = 2000;
 
 export const openRestic = (access: RepositoryAccess, signal: AbortSignal, dataDirectory: string): Restic =>
   new Restic(access, { signal, cacheDirectory: join(dataDirectory, "restic-cache") });
 
-export function backupStorage(context: () => ServerContext, dataDirectory: string): BackupStorage {
+export function backupStorage(context: () => ServerContext, dataDirectory: string, peers: PeerChannel): BackupStorage {
+  peers.routes.set(FREE_BYTES_PATH, async () => ({
+    status: 200,
+    headers: {},
+    body: String(await freeDiskBytes(dataDirectory)),
+  }));
   return {
+    freeBytesOf: async (id) => {
+      const response = await peers.transport
+        .call(raftIdOf(id), peerRequest(FREE_BYTES_PATH, {}), AbortSignal.timeout(FREE_BYTES_TIMEOUT_MS))
+        .catch(() => undefined);
+      return response?.status === 200 ? Number(response.body) : undefined;
+    },
     open: (access, signal) => openRestic(access, signal, dataDirectory),
     archiveState: (signal) => saveState(context(), { text: "", signal }),
     progress: new Map(),
@@ -47,7 +59,7 @@ export function registerStateSizeGauges(
   metrics.onCollect(async () => {
     if (state.index === measuredIndex) return;
     measuredIndex = state.index;
-    const bytes = await new EventLoopSlices(clock).run(stateHeapBytes(state.snapshotView(), SAMPLES_PER_TABLE));
+    const bytes = await estimateStateBytes({ state, clock });
     metrics.gauge("steppe.state.size_bytes", bytes);
   });
   metrics.onCollect(async () => {

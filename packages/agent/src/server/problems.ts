@@ -1,7 +1,7 @@
 // Connects a server's list of problems to the other servers, to its own disk, certificate and snapshots, and to time.
 import { join } from "node:path";
 
-import type { SnapshotSchedule } from "@steppe/backup";
+import { estimateStateBytes, type SnapshotSchedule, stateLimitBytes } from "@steppe/backup";
 import { diskLimits } from "@steppe/client";
 import { PROBLEM_INTERVAL_MS, QuorumAlert } from "@steppe/leader";
 import { diskSpace } from "@steppe/linux";
@@ -18,6 +18,7 @@ import type { AgentParts } from "../parts.js";
 
 /** A server's databases, listeners and peers need these, however few nodes it has. */
 const OPEN_FILES_MIN = 128;
+const STATE_SIZE_INTERVAL_MS = 300_000;
 const REPORT_PATH = "/problems/report";
 const LIST_PATH = "/problems/list";
 const REPORT_TIMEOUT_MS = 2000;
@@ -36,6 +37,7 @@ export class ServerProblems {
   readonly #transport: RpcTransport;
   #snapshots: SnapshotSchedule | undefined;
   #isDiskLow = false;
+  #stateShare = 0;
   #hasWarnedOfFiles = false;
 
   constructor(parts: AgentParts, context: ServerContext, { transport, routes }: PeerChannel) {
@@ -71,6 +73,14 @@ export class ServerProblems {
     const timers = [step, () => inBackground(this.#measureDisk())].map((run) =>
       clock.every(PROBLEM_INTERVAL_MS, run, BACKGROUND),
     );
+    const measureState = async (): Promise<void> => {
+      this.#stateShare = (await estimateStateBytes(this.#context)) / stateLimitBytes();
+    };
+    const measure = (): void => inBackground(measureState());
+    timers.push(
+      clock.after(PROBLEM_INTERVAL_MS, measure, BACKGROUND),
+      clock.every(STATE_SIZE_INTERVAL_MS, measure, BACKGROUND),
+    );
     return async () => {
       for (const timer of timers) timer.clear();
       stopped.abort();
@@ -85,6 +95,7 @@ export class ServerProblems {
       CertificateExpiryMs: overdueCertificateMs(this.#parts),
       LowDisk: this.#isDiskLow ? directory.path : undefined,
       OpenFiles: this.#lackedFiles(),
+      StateShare: this.#stateShare,
       LackedImages: this.#context.images?.lacked(),
       Snapshots: this.#snapshots?.status(),
     };

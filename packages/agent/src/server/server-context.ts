@@ -132,7 +132,7 @@ export function makeContext(options: ContextParts): MadeContext {
     identities: new WorkloadIdentities(signing, configuration.settings.vault.default_identity),
     nodeIdentities: new NodeIdentities(signing),
     acme: ACME,
-    backups: { ...backupStorage(() => context, parts.directory.path), images: images.backups },
+    backups: { ...backupStorage(() => context, parts.directory.path, options.peers), images: images.backups },
     images: images.store,
     events: makeEvents(configuration, state),
     agent: makeAgentOperations(parts, membership),

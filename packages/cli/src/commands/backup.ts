@@ -152,7 +152,7 @@ export const backupCommands: readonly Command[] = [
     flags: {
       key: flag.list("the file of the recovery key, or an old server's keystore/server.key"),
       ...DRILL,
-      force: flag.switch("restore even if -key leaves variables unreadable, or the region differs"),
+      force: flag.switch("restore even if variables stay unreadable, or the region differs"),
     },
     run: async (invocation) => (await snapshots()).restoreSnapshot(invocation),
   },

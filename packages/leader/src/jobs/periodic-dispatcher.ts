@@ -1,3 +1,4 @@
+import { isRestoring } from "@steppe/backup";
 import { ClockJumps, NS_PER_MS, WALL_CLOCK_CHECK_MS } from "@steppe/shared";
 import { type Change, jobKey } from "@steppe/state";
 import { deepEqual, type Job, JobStatus, hasActiveSchedule, nextPeriodicLaunch } from "@steppe/structs";
@@ -9,6 +10,7 @@ import { launchPeriodic } from "./periodic-launch.js";
 const JUMP_MS = 5000;
 /** Limits concurrent launches: many jobs may be due at midnight. */
 const MAX_CONCURRENT = 16;
+const RESTORE_POLL_MS = 1000;
 
 /**
  * Launches periodic jobs on schedule. A new leader reads each job's last launch from the state, and makes up for the
@@ -89,6 +91,8 @@ export class PeriodicDispatcher implements Reconciler {
     const [job, atMs] = [state.get("jobs", key), this.#due.get(key)];
     if (!job || atMs === undefined) return;
     if (atMs > clock.nowMs()) return run.enqueue(key, this.#waitMs(atMs));
+    // The restore would stop this run, and could lose the record of its launch.
+    if (isRestoring(state)) return run.enqueue(key, RESTORE_POLL_MS);
     await this.#launchOrSkip(job, key, atMs);
     if (run.signal.aborted || this.#due.get(key) !== atMs) return;
     // Any further missed launches are skipped.

@@ -25,6 +25,7 @@ const LAG_MS_MIN = 10_000;
 const CLOCK_OFFSET_MS_MAX = 15_000;
 /** An agent with `tls.managed` renews its certificate by itself, so it has hours where a person needs days. */
 const CRITICAL_EXPIRY_MS = { managed: 2 * 3_600_000, byHand: 3 * 86_400_000 };
+const STATE_SHARE_MAX = 0.8;
 const LINKS_SHOWN_MAX = 3;
 
 /** What a server reports to the leader. */
@@ -33,6 +34,8 @@ export interface ServerReport extends AgentReport {
   readonly LowDisk?: string | undefined;
   /** Set if its limit of open files is too low for the fleet. */
   readonly OpenFiles?: { readonly Limit: number; readonly Needed: number } | undefined;
+  /** The size of its state, as a share of the largest one that it has the memory to restore. */
+  readonly StateShare?: number;
   /** Absent from a server of an older release. */
   readonly LackedImages?: readonly LackedImage[] | undefined;
   /** Absent without scheduled snapshots. `Error` is that of the last attempt. */
@@ -139,6 +142,15 @@ export function openFileProblems(reports: ReadonlyMap<string, Received>): Findin
     const Summary = `Server ${name} may have ${OpenFiles.Limit} open files, and needs ${OpenFiles.Needed} for the nodes`;
     const Command = onMachine(name, "systemctl show steppe -p LimitNOFILE");
     return [finding("files", name, { Severity: "warning", Summary, Command })];
+  });
+}
+
+export function stateSizeProblems(reports: ReadonlyMap<string, Received>): Finding[] {
+  return [...reports].flatMap(([name, { StateShare = 0 }]): Finding[] => {
+    if (StateShare < STATE_SHARE_MAX) return [];
+    const Summary = `Server ${name} needs more memory: the state has ${Math.round(StateShare * 100)}% of the size that it can restore`;
+    const parts = { Severity: StateShare < 1 ? "warning" : "critical", Summary, Command: "steppe system gc" } as const;
+    return [{ ...finding("snapshot", name, parts), ID: `snapshot/${name}/size` }];
   });
 }
 

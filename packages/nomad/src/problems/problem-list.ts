@@ -28,6 +28,7 @@ import {
   openFileProblems,
   type Received,
   serverProblems,
+  stateSizeProblems,
 } from "./machine-problems.js";
 import { multiregionProblems } from "./multiregion-problems.js";
 import { stickyDiskProblems } from "./sticky-disk-problems.js";
@@ -68,6 +69,7 @@ export function* findProblems(context: ServerContext, view: ReadView, seen: Obse
     () => nodeProblems(view, nodes).filter(({ Subject }) => !deadServers.has(Subject)),
     () => diskProblems(responding, seen.reports),
     () => openFileProblems(seen.reports),
+    () => stateSizeProblems(seen.reports),
     () => clocks,
     () => networkProblems(responding),
     // A machine judges its certificate by its own clock.

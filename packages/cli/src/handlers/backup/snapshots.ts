@@ -116,11 +116,13 @@ export async function restoreFile(invocation: Invocation, path: string, keys: re
   const encodedKeys = keys.map((key) => key.export({ type: "pkcs8", format: "der" }).toString("base64"));
   const request = {
     raw: await openSnapshot(path),
-    query: { force: flags.switch("force") || undefined, drill },
+    query: { force: flags.switch("force") || undefined, drill, require_keys: true },
     headers: keys.length > 0 ? { "x-steppe-keys": encodedKeys.join(",") } : {},
     timeoutMs: 0,
   };
-  const response = await withProgressLine((onProgress) => api.stream("restoreSnapshot", { ...request, onProgress }));
+  const response = await withProgressLine((onProgress) =>
+    api.stream("restoreSnapshot", { ...request, onProgress }),
+  ).catch(explainInterruption);
   response.resume();
   out.line("Snapshot Restored");
   if (drill) out.line("This is a drill: all jobs are stopped, and there are no alerts, certificate orders or backups.");
@@ -131,6 +133,15 @@ export async function restoreFile(invocation: Invocation, path: string, keys: re
       `Warning: the servers cannot open ${String(rootKeys)} root keys, with ${String(variables)} variables. ` +
         "Restore again with -key and the recovery key.",
     );
+}
+
+/** A leader that survives explains the interruption itself. These errors are of the connection, or of another server. */
+function explainInterruption(error: unknown): never {
+  const text = errorMessage(error);
+  if (text.startsWith("No cluster leader (")) throw errors.restoreNotBegun({}, error);
+  const { code = "" } = ((error as Error).cause ?? error) as NodeJS.ErrnoException;
+  const isLost = ["ECONNRESET", "EPIPE", "ETIMEDOUT"].includes(code) || text.includes("may or may not have been done");
+  throw isLost ? errors.restoreUnconfirmed({}, error) : error;
 }
 
 /** With `-key`, exits with 1 unless the keys open every root key that a restore needs. */

@@ -5,6 +5,7 @@ import { RECOVERY_KEY } from "@steppe/access";
 import { clusterOf, exportKey, LOG_VERSIONS_KEY, originOf } from "@steppe/peers";
 import { LOG_VERSION } from "@steppe/state";
 
+import { raftErrors } from "../../../../peers/src/raft/errors.js";
 import { shareRootKeys } from "../../../../leader/src/keyring/keyring-manager.js";
 import { StorageCluster, userJob } from "../csi/fixture.js";
 import { uuid } from "../fixture.js";
@@ -41,6 +42,72 @@ test("a restore in a cluster's first second leaves it with an ID of its own", as
   expect(clusterOf(cluster.server.state)).toMatch(/^[\da-f-]{36}$/);
   expect(clusterOf(cluster.server.state)).not.toBe(uuid("1"));
   expect(originOf(cluster.server.state)).toBe(uuid("1"));
+});
+
+test.each([
+  ["restoreStageRows", "noLeader", "The state is unchanged"],
+  ["restoreStageRows", "unknownOutcome", "The state is unchanged"],
+  ["restoreCommit", "noLeader", "The state is unchanged"],
+  ["restoreCommit", "unknownOutcome", "either its former state or the whole snapshot"],
+] as const)("a restore whose %s ends with %s says what has happened", async (command, code, outcome) => {
+  const snapshot = await save();
+  const { context } = cluster.server;
+  const { propose } = context;
+  context.propose = (name, payload) => (name === command ? Promise.reject(raftErrors[code]()) : propose(name, payload));
+  expect((await cluster.server.ask("PUT", SNAPSHOT, snapshot)).text).toContain(`${outcome}. Restore again when`);
+});
+
+test("a restore is refused if another server's disk lacks the room", async () => {
+  const snapshot = await save();
+  const { server } = cluster;
+  server.peers.push({ ...server.peers[0], id: uuid("9"), name: "full" });
+  server.context.backups = { freeBytesOf: () => Promise.resolve(1) };
+  const { status, text } = await server.ask("PUT", SNAPSHOT, snapshot);
+  expect([status, text]).toEqual([507, expect.stringContaining("the data directory of full")]);
+});
+
+describe("a periodic launch", () => {
+  const launches = () => cluster.server.state.byIndex("jobs", "byParent", "default\0bill").map(({ ID }) => ID);
+  let snapshot;
+
+  beforeEach(async () => {
+    const TaskGroups = [{ Name: "g", Tasks: [{ Name: "t", Driver: "mock_driver" }] }];
+    await cluster.pass(65_000 - (cluster.clock.nowMs() % 60_000));
+    await cluster.run({ ID: "bill", Type: "batch", Periodic: { Spec: "* * * * *" }, TaskGroups });
+    snapshot = await save();
+  });
+
+  test.each(["the same cluster", "a cluster that has purged the job", "a new cluster"])(
+    "is not repeated in %s",
+    async (where) => {
+      await cluster.pass(60_000);
+      const [done, nowMs] = [launches(), cluster.clock.nowMs()];
+      expect(done).toHaveLength(1);
+      if (where.includes("purged")) await cluster.stop("bill?purge=true");
+      if (where === "a new cluster") {
+        cluster.loops.stop();
+        cluster = newCluster("2");
+        await cluster.pass(nowMs - cluster.clock.nowMs());
+      }
+      await restore(snapshot);
+      expect(launches()).toEqual([]);
+      await cluster.pass(60_000);
+      expect(launches()).toEqual([expect.not.stringContaining(done[0])]);
+    },
+  );
+
+  test("that becomes due during a restore happens after it", async () => {
+    const { context } = cluster.server;
+    const { propose } = context;
+    let during;
+    context.propose = async (name, payload) => {
+      if (name === "restoreCommit") during = await cluster.pass(60_000).then(launches);
+      return propose(name, payload);
+    };
+    await restore(snapshot);
+    await cluster.pass(1000);
+    expect([during, launches().length]).toEqual([[], 1]);
+  });
 });
 
 describe("CSI attachments", () => {

@@ -53,6 +53,28 @@ test("a snapshot has no secret of a token or a node, and the recovery key brings
   }
 });
 
+test("the secret of an auth method is sealed too", async () => {
+  const { server, root, key } = await saved();
+  const Config = {
+    OIDCClientID: "id",
+    OIDCClientSecret: "of-the-provider",
+    OIDCDiscoveryURL: "https://sso.invalid",
+    AllowedRedirectURIs: ["http://localhost/"],
+  };
+  const method = { Name: "sso", Type: "OIDC", TokenLocality: "local", MaxTokenTTL: "1h", Config };
+  expect(await server.ask("PUT", "/v1/acl/auth-method", method, as(root))).toMatchObject({ status: 200 });
+  const { raw } = await server.get(SNAPSHOT, as(root));
+  expect(gunzipSync(raw).includes(Config.OIDCClientSecret)).toBe(false);
+  expect((await restored("c", raw, key)).state.get("authMethods", "sso")).toMatchObject({ Config });
+});
+
+test("without the key, a restore that requires keys needs force", async () => {
+  const [{ raw }, { server, root }] = [await saved(), await cluster("c")];
+  const restore = (query: string) => server.ask("PUT", `${SNAPSHOT}?require_keys=true${query}`, raw, as(root));
+  expect((await restore("")).text).toContain("Give the recovery key with -key");
+  expect((await restore("&force=true")).status).toBe(200);
+});
+
 test("without the key, the holders of tokens still get in, and nothing from the snapshot does", async () => {
   const { root, raw, text } = await saved();
   const server = await restored("c", raw);
