@@ -8,7 +8,7 @@ export const xmlText = (xml: string, name: string): string | undefined =>
     .replaceAll("&#39;", "'")
     .replaceAll("&amp;", "&");
 
-/** Lists objects page by page (docs.aws.amazon.com/AmazonS3/latest/API, "ListObjectsV2"). GCS supports the same call. */
+/** Lists objects page by page (docs.aws.amazon.com/AmazonS3/latest/API, "ListObjectsV2"). GCS has the same call. */
 export async function* listObjects(
   prefix: string,
   getPage: (query: string) => Promise<string>,

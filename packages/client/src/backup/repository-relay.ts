@@ -105,7 +105,7 @@ export class RepositoryRelay {
 
   async #add(exchange: Exchange): Promise<void> {
     const { request, file, signal } = exchange;
-    // In an outage an upload waits unread. Its repetitions would count as restic's progress, and the work would not end.
+    // In an outage an upload waits unread. Its repetitions would count as progress, and the work would not end.
     while (this.#isFailing)
       await this.#send("size", exchange).then(text, async (error: unknown) => {
         if (signal.aborted || finalStatusOf(error)) throw error;

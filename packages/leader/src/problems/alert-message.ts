@@ -22,7 +22,7 @@ export const minuteText = (ms: number): string => `${new Date(ms).toISOString().
 
 export const titleOf = ({ name, region }: AlertSender): string => plainLine(`Steppe, region ${region}, from ${name}`);
 
-/** One message for all entries: critical ones first, then warnings, reminders and ends. What does not fit is counted. */
+/** One message for all entries: critical ones, then warnings, reminders and ends. What does not fit is counted. */
 export function alertText(sender: AlertSender, entries: readonly AlertEntry[]): string {
   const rank = ({ EndMs, Due, Sent }: AlertEntry): number =>
     EndMs > 0 ? 3 : Sent === Due ? 2 : Due === "critical" ? 0 : 1;

@@ -135,7 +135,7 @@ export async function restoreFile(invocation: Invocation, path: string, keys: re
     );
 }
 
-/** A leader that survives explains the interruption itself. These errors are of the connection, or of another server. */
+/** A leader that survives explains the interruption. These errors are of the connection, or of another server. */
 function explainInterruption(error: unknown): never {
   const text = errorMessage(error);
   if (text.startsWith("No cluster leader (")) throw errors.restoreNotBegun({}, error);
