@@ -128,3 +128,17 @@ test("a state of 40% of the heap is restored, and one above the limit is refused
   await start();
   await until(async () => (await cluster.request("s1", "/v1/problems")).text.includes("s1 needs more memory"));
 });
+
+test("a restore whose leader dies behind a follower says what to do", async () => {
+  const names = ["s1", "s2", "s3"];
+  await layOut(names.map(server));
+  cluster.startAll();
+  const leader = await cluster.waitForLeader("global");
+  const address = `-address http://${cluster.agent(names.find((name) => name !== leader)!).http}`;
+  await terminal.type(`steppe operator snapshot save ${address} state.snap`);
+  // The upload stays incomplete until the leader has opened its file, and has been killed.
+  const pid = cluster.pid(leader);
+  const upload = `head -c -20 state.snap; until ls -l /proc/${pid}/fd | grep -q archives; do sleep 0.1; done; kill -9 ${pid}`;
+  const printed = await terminal.type(`{ ${upload}; } | steppe operator snapshot restore ${address} - 2>&1 || true`);
+  expect(printed).toMatch(/lost during the restore.*Restore again/);
+});

@@ -1,5 +1,5 @@
 // restic's REST protocol on loopback, for one work. The servers have the credentials, and decide what is allowed.
-import { randomBytes } from "node:crypto";
+import { createHash, randomBytes, timingSafeEqual } from "node:crypto";
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -7,7 +7,6 @@ import { text } from "node:stream/consumers";
 import { finished, pipeline } from "node:stream/promises";
 
 import type { JsonRequest, ResponseStream } from "@steppe/api";
-import { sameSecret } from "@steppe/pipeline";
 import { type Clock, inBackground, pause } from "@steppe/shared";
 import { REPOSITORY_HEADERS, type RepositoryAccess, type RepositoryAction } from "@steppe/structs";
 
@@ -22,6 +21,8 @@ const FINAL_STATUSES = [
   [410, 404],
   [416, 416],
 ] as const;
+
+const hashOf = (value = ""): Buffer => createHash("sha256").update(value).digest();
 
 const finalStatusOf = (error: unknown): number | undefined =>
   FINAL_STATUSES.find(([status]) => hasStatus(error, status))?.[1];
@@ -66,7 +67,7 @@ export class RepositoryRelay {
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    if (!sameSecret(`Basic ${btoa(`steppe:${this.#password}`)}`, request.headers.authorization))
+    if (!timingSafeEqual(hashOf(`Basic ${btoa(`steppe:${this.#password}`)}`), hashOf(request.headers.authorization)))
       return void response.writeHead(401, { Connection: "close" }).end();
     const gone = new AbortController();
     response.on("close", () => response.writableFinished || gone.abort());
