@@ -73,9 +73,10 @@ describe("quotas", () => {
     await run("app:1", 1);
     await run("app:2");
     await server.ask("PUT", "/v1/quota", spec("team", { MemoryMB: 1000 }));
+    expect(await run("app:2")).toBe(200);
     expect(await run("app:3", 3, 0)).toBe(200);
-    expect([await run("app:3"), await run("app:1", 3), await run("app:1", 1, -1, "other")]).toEqual([400, 400, 400]);
-    expect(await run("app:1")).toBe(200);
+    expect([await run("app:3"), await run("app:1", 4), await run("app:1", 1, -1, "other")]).toEqual([400, 400, 400]);
+    expect(await run("app:1", 3)).toBe(200);
     await server.ask("DELETE", "/v1/job/web");
     expect((await server.ask("PUT", "/v1/job/web/revert", { JobID: "web", JobVersion: 1 })).status).toBe(200);
     await server.ask("DELETE", "/v1/job/web?purge=true");

@@ -110,18 +110,17 @@ const hasOwnLimit = (task: Task): boolean => hardMemoryLimitMB(task) !== 0;
 
 /**
  * A new rule on memory stops nothing that runs, and must not take away the way back from a bad release. So a job may
- * return to the container of a kept version, with as many copies as have had that limit. To add a limit instead would
+ * return to the container of a kept version, with as many copies as its group has had. To add a limit instead would
  * restart the databases, and could kill the release that is known to work.
  */
 function wasAdmitted(view: Reader, job: Job, { Name, Count }: TaskGroup, task: Task): boolean {
-  const earlier = [...view.scan("jobVersions", { prefix: `${jobKey(job.Namespace, job.ID)}\0` })].flatMap((version) => {
-    const group = version.NodePool === job.NodePool ? findGroup(version, Name) : undefined;
-    const own = group?.Tasks.find((each) => each.Name === task.Name);
-    const hasSameMemory =
-      own?.Resources.MemoryMB === task.Resources.MemoryMB && Object.is(hardMemoryLimitMB(own), hardMemoryLimitMB(task));
-    return group && hasSameMemory ? [{ count: group.Count, config: own.Config }] : [];
-  });
-  return earlier.some(({ count }) => count >= Count) && earlier.some(({ config }) => deepEqual(config, task.Config));
+  const key = jobKey(job.Namespace, job.ID);
+  const groups = [view.get("jobs", key), ...view.scan("jobVersions", { prefix: `${key}\0` })]
+    .filter((version) => version?.NodePool === job.NodePool)
+    .flatMap((version) => findGroup(version, Name) ?? []);
+  const isSame = ({ Name, Resources, Config }: Task): boolean =>
+    Name === task.Name && Resources.MemoryMB === task.Resources.MemoryMB && deepEqual(Config, task.Config);
+  return groups.some((each) => each.Count >= Count) && groups.some(({ Tasks }) => Tasks.some(isSame));
 }
 
 /** Checks the networks that a job gets without naming them: by leaving the block out, or through a variable. */
