@@ -1,14 +1,12 @@
 // Downloads the layers that an engine has skipped, to see that the registry has them (OCI distribution-spec).
 // A job chooses its registry, so neither a manifest nor a response to HEAD proves anything.
 import { lookup } from "node:dns/promises";
-import { readdir, readFile } from "node:fs/promises";
-import * as path from "node:path";
 import type { Readable } from "node:stream";
 import { buffer, json } from "node:stream/consumers";
-import { rootCertificates } from "node:tls";
 
 import { errorMessage } from "@steppe/shared";
 import { addressesIn } from "@steppe/shared/destinations";
+import { certificatesFor } from "@steppe/shared/registry-certificates";
 import { isImageDigest, namesRegistry, registryHostOf } from "@steppe/structs";
 
 import type { ImageSource, RegistryCredentials, RegistryRequest } from "../contract/image-source.js";
@@ -26,7 +24,6 @@ const MANIFEST_TYPES = [
   "docker.distribution.manifest.list.v2",
   "docker.distribution.manifest.v2",
 ].map((type) => `application/vnd.${type}+json`);
-const SYSTEM_AUTHORITIES = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
 
 interface Manifest {
   readonly manifests?: readonly { readonly digest: string; readonly platform?: { readonly architecture?: string } }[];
@@ -170,17 +167,4 @@ class Repository {
 async function isInRanges(host: string, ranges: readonly string[]): Promise<boolean> {
   const found = await lookup(host.replace(/^\[|\]?(:\d+)?$/g, ""), { all: true }).catch(() => []);
   return found.map(({ address }) => address).some(addressesIn(...ranges));
-}
-
-/** What the engines use for a registry: the system's authorities, and the files of containers-certs.d(5). */
-async function certificatesFor(host: string): Promise<RegistryRequest["tls"]> {
-  const files = [...SYSTEM_AUTHORITIES];
-  for (const directory of ["docker", "containers"].map((name) => path.join("/etc", name, "certs.d", host)))
-    for (const name of await readdir(directory).catch(() => [])) files.push(path.join(directory, name));
-  const read = async (ending: string): Promise<string[]> => {
-    const texts = files.filter((file) => file.endsWith(ending)).map((file) => readFile(file, "utf8").catch(() => ""));
-    return (await Promise.all(texts)).filter(Boolean);
-  };
-  const [[cert], [key]] = [await read(".cert"), await read(".key")];
-  return { ca: [...new Set([...rootCertificates, ...(await read(".crt"))])], ...(cert && key && { cert, key }) };
 }

@@ -1,5 +1,6 @@
 // Tries a login as `docker login` does. Source: distribution.github.io, "Token authentication".
 import { sendLimitedRequest } from "@steppe/api";
+import { certificatesFor } from "@steppe/shared/registry-certificates";
 
 const LIMITS = { timeoutMs: 10_000, bytesMax: 1024 * 1024 };
 const LOOPBACK = /^(localhost|127(\.\d+){3})$/;
@@ -28,7 +29,7 @@ export async function acceptsLogin(host: string, username: string, password: str
 }
 
 async function get(url: URL, headers: Record<string, string> = {}): ReturnType<typeof sendLimitedRequest> {
-  const response = await sendLimitedRequest(url, { ...LIMITS, headers });
+  const response = await sendLimitedRequest(url, { ...LIMITS, headers, tls: await certificatesFor(url.host) });
   response.body.destroy();
   return response;
 }
