@@ -17,16 +17,16 @@ export function supersedeVersion(txn: Txn, job: Job, keepStable: boolean, approv
   const excess = Math.max(0, untagged.length - SUPERSEDED_VERSIONS);
   const unneeded = untagged.filter((each) => each !== stable && !approved.includes(each.Version));
   const keepsReleases = excess > 0 && job.Meta?.[PROJECT_META] !== undefined && txn.uses("keepReleases");
-  const scaled = keepsReleases ? unneeded.filter((each) => isOnlyScaled(each, versions)) : [];
-  for (const version of [...new Set([...scaled, ...unneeded])].slice(0, excess)) deleteVersion(txn, version);
+  const repeated = keepsReleases ? unneeded.filter((each) => isOnlyScaledOrStopped(each, versions)) : [];
+  for (const version of [...new Set([...repeated, ...unneeded])].slice(0, excess)) deleteVersion(txn, version);
 }
 
 /** Whether the version before serves a rollback as well. A stop is recognized by its predecessor, so that one stays. */
-function isOnlyScaled(version: Job, versions: readonly Job[]): boolean {
+function isOnlyScaledOrStopped(version: Job, versions: readonly Job[]): boolean {
   const at = versions.indexOf(version);
   const [before, next] = [versions[at - 1], versions[at + 1]];
-  if (!before || !next || before.Stop || version.Stop || next.Stop || (version.Stable && !before.Stable)) return false;
-  return jobSpecEqual(withoutCounts(before), withoutCounts(version));
+  if (!before || !next || before.Stop || next.Stop || (version.Stable && !before.Stable)) return false;
+  return jobSpecEqual(withoutCounts(before), withoutCounts({ ...version, Stop: false }));
 }
 
 const withoutCounts = (job: Job): Job => ({
