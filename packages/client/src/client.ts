@@ -255,9 +255,7 @@ class NodeAgent implements Client {
     const { dataDir, region, tls, sockaddr, catalogDns, clock, random, logger, devMode = false } = this.#options;
     const config = { ...(devMode && { network_interface: "lo", disk_min_free_mb: 0 }), ...this.#options.config };
     const settings = CLIENT.settle(config);
-    const clientDirectory = settings.state_dir || path.join(dataDir, "client");
-    const allocationsDirectory = settings.alloc_dir || path.join(dataDir, "alloc");
-    await prepareDirectories(clientDirectory, allocationsDirectory);
+    const { clientDirectory, allocationsDirectory } = await prepareDirectories(dataDir, settings);
     // Unlike the node's ID, this survives the loss of the data directory, so containers and services are still found.
     const owner = `${this.#options.nodeName}:${allocationsDirectory}`;
     const consul = await ExternalConsul.open({ ...this.#options, directory: clientDirectory, owner });
@@ -403,11 +401,18 @@ async function createHooks(factories: readonly HookFactory[], node: NodeContext)
 }
 
 /** Call this before any state is read, and before the journal is written again. */
-async function prepareDirectories(clientDirectory: string, allocationsDirectory: string): Promise<void> {
+async function prepareDirectories(
+  dataDir: string,
+  settings: { state_dir: string; alloc_dir: string },
+): Promise<{ clientDirectory: string; allocationsDirectory: string }> {
+  const clientDirectory = settings.state_dir || path.join(dataDir, "client");
+  const allocationsDirectory = settings.alloc_dir || path.join(dataDir, "alloc");
   // Tasks can run as any user, and must be able to traverse this directory but not to list it.
   await mkdir(allocationsDirectory, { recursive: true, mode: 0o711 });
-  if (!(await isFromEarlierRelease(path.join(clientDirectory, "state")))) return;
-  for (const name of [".", "state", ...HOOK_STATE_DIRECTORIES]) await removeCopiesIn(path.join(clientDirectory, name));
+  if (await isFromEarlierRelease(path.join(clientDirectory, "state")))
+    for (const name of [".", "state", ...HOOK_STATE_DIRECTORIES])
+      await removeCopiesIn(path.join(clientDirectory, name));
+  return { clientDirectory, allocationsDirectory };
 }
 
 /** The introduction token comes from the configuration, the environment, or a file in `state`, in this order. */

@@ -138,10 +138,13 @@ function find(facts: Findings): Finding {
 }
 
 function crashed({ crashing, failure }: Findings): Finding | undefined {
-  const [first] = crashing;
+  // An older crash may have ended, and would hide the cause of a release's failure.
+  const all = [...crashing];
+  const latest = lastFailure(all);
+  const first = all.find(({ ID }) => ID === latest?.AllocID) ?? all[0];
   if (first === undefined) return undefined;
   const others = crashing.size === 1 ? "" : ` and ${crashing.size - 1} more`;
-  const cause = lastFailure([first]) ?? failure;
+  const cause = latest ?? failure;
   const because = cause === undefined ? "" : `: ${cause.Message}`;
   const restarts = retriesOf(first);
   const history = restarts === 0 ? "will be rescheduled" : `restarted ${times(restarts)}`;

@@ -97,11 +97,11 @@ describe("how a job is", () => {
     expect(state({ job: version(2), allocations: [run("complete", 1), run("failed", 2)] })[0]).toBe("failed");
   });
 
-  test("the cause of a crash is that of the allocation that it names", () => {
+  test("the cause of a crash is the latest, and that of the allocation that it names", () => {
     const crash = (ID: string, seconds: number, code: number) =>
       allocation("pending", 2, [ended(seconds, code), event("Restarting", seconds)], { ID, Name: ID });
     expect(state({ allocations: [crash("a", 3, 7), crash("b", 2, 9)] })[1]).toBe(
-      "a and 1 more restarted 2 times: t exited with code 7",
+      "b and 1 more restarted 2 times: t exited with code 9",
     );
   });
 
