@@ -69,7 +69,9 @@ test("servers that peers.json left out stop serving when they return, and join a
     expect([(await health(name)).status, (await cluster.request(name, "/v1/vars?stale")).status]).toEqual([500, 503]);
   }
   await until(async () =>
-    /s2.global .* peers.json left it out/.test((await steppeAt(cluster, "s1", "server", "members")).stderr),
+    /s2.global .* peers.json left it out.*cluster join -reset/.test(
+      (await steppeAt(cluster, "s1", "server", "members")).stderr,
+    ),
   );
   expect([(await health("s1")).status, await variablesOn("s1")]).toEqual([200, ["common", "ours"]]);
 

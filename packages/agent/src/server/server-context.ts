@@ -212,7 +212,7 @@ function makeLoops(
   return new LeaderLoops(context, {
     pacesRounds: true,
     failoverHeartbeatTTLMs: server.failover_heartbeat_ttl,
-    machines: machineProbe(membership),
+    machines: machineProbe(membership, context),
     history: new JobHistory(context),
     more: [
       new KeyringManager(context),

@@ -34,6 +34,8 @@ export interface MachineProbe {
   responds(node: Node, timeoutMs: number): Promise<boolean>;
   /** When gossip last heard from a server on that machine, on the monotonic clock. Undefined if it has none. */
   serverSeenMs(node: Node): number | undefined;
+  /** Whether the machine's server is no member any more. A recovery without it has declared the machine lost. */
+  hasLeftRaft?(node: Node): boolean;
 }
 
 export interface HeartbeatOptions {
@@ -221,7 +223,7 @@ export class Heartbeats implements LeaderLoop {
       const [node, timeline, nowMs] = [state.get("nodes", nodeID), this.#timelines.get(nodeID), clock.monotonicMs()];
       if (!node || !timeline || isUnreachableNode(node)) return this.#forget(nodeID);
       const [isSilent, isOverdue] = [nowMs >= timeline.silentAtMs || isShuttingDown(node), nowMs >= timeline.downAtMs];
-      if (isOverdue && !this.#awaitsEndOfPartition(timeline)) return await this.#markDown(node);
+      if (isOverdue && !this.#awaitsEndOfPartition(node, timeline)) return await this.#markDown(node);
       if (isSilent !== isSilentNode(node) && this.#canMarkSilent(node)) await this.#markSilent(node, isSilent);
       else if (isOverdue) return this.#deadlines.set(nodeID, RECHECK_MS);
       else {
@@ -231,9 +233,10 @@ export class Heartbeats implements LeaderLoop {
     }
   }
 
-  #awaitsEndOfPartition({ downAtMs, isKnownDown }: Timeline): boolean {
+  #awaitsEndOfPartition(node: Node, { downAtMs, isKnownDown }: Timeline): boolean {
+    if (isKnownDown || this.#options.machines?.hasLeftRaft?.(node)) return false;
     const limitMs = this.#options.failoverTTLMs ?? PARTITION_WAIT_MAX_MS;
-    return !isKnownDown && this.#context.clock.monotonicMs() < downAtMs + limitMs && this.suspectsPartition();
+    return this.#context.clock.monotonicMs() < downAtMs + limitMs && this.suspectsPartition();
   }
 
   async #probe(node: Node, timeline: Timeline): Promise<void> {

@@ -49,13 +49,16 @@ function exclusionBy(reason: ExclusionReason, { name, serfAddress, httpAddress }
 }
 
 const RESET = "stop the agent, move its data_dir away, and start it again";
+/** Unlike a copy, this machine's data_dir can have the only copy of a volume. */
+const REJOIN =
+  "run `steppe cluster join -reset TOKEN` with a new token for a server, which keeps its volumes (without `cluster init`, see docs/operating/cluster.md)";
 
 /** What the excluded server says. */
 export function describeExclusion({ reason, other }: Exclusion): string {
   const server = `${other.name} (${other.serfAddress})`;
   return reason === "clone"
     ? `This server has the same ID as ${server}, because one data_dir is a copy of the other, and so it has stopped serving. To add this machine as a new server, give it a name of its own, ${RESET}. See "Two servers have the same ID" in docs/operating/on-call.md`
-    : `This server was left out when the cluster was recovered with peers.json on ${server}, and so it has stopped serving. If that file lists this server, stop it and give it the same file. Otherwise, to add it again, ${RESET}. See "A server was left out" in docs/operating/on-call.md`;
+    : `This server was left out when the cluster was recovered with peers.json on ${server}, and so it has stopped serving. If that file lists this server, stop it and give it the same file. Otherwise, to add it again, ${REJOIN}. See "A server was left out" in docs/operating/on-call.md`;
 }
 
 /** An excluded server repeats its notice this often. */
@@ -80,7 +83,7 @@ export class ExclusionNotices {
     const text =
       reason === "clone"
         ? `${server} is refused, because it has the same ID as ${holder?.name ?? "another server"}. On that machine, set a name of its own, ${RESET}.`
-        : `${server} is refused, because peers.json left it out. On that machine, ${RESET}. If the file does list it, keep its data, and give it the same file instead.`;
+        : `${server} is refused, because peers.json left it out. On that machine, ${REJOIN}. If the file does list it, keep its data, and give it the same file instead.`;
     this.#keep(sender, text);
   }
 

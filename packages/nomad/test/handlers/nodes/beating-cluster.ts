@@ -30,6 +30,8 @@ export class BeatingCluster {
   readonly quiet = new Set<string>();
   /** The nodes whose machines do not respond to a probe. */
   readonly unreachable = new Set<string>();
+  /** The nodes whose servers a recovery has left out. */
+  readonly leftOut = new Set<string>();
   /** When each node's machine, which also has a server, last responded to gossip. */
   readonly #seenMs = new Map<string, number>();
   readonly #settings;
@@ -71,6 +73,7 @@ export class BeatingCluster {
       machines: {
         responds: ({ ID }) => Promise.resolve(!this.unreachable.has(ID)),
         serverSeenMs: ({ ID }) => this.#seenMs.get(ID),
+        hasLeftRaft: ({ ID }) => this.leftOut.has(ID),
       },
     });
     this.loops.start();

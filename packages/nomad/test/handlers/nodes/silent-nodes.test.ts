@@ -292,6 +292,14 @@ describe("when most nodes fall silent together", () => {
     expect(await cluster.secondsUntil(A, "down")).toBe(313);
   });
 
+  test("one whose server a recovery has left out is not waited for", async () => {
+    await start();
+    cluster.cutOff(A, B);
+    cluster.leftOut.add(A);
+    expect(await cluster.secondsUntil(A, "down")).toBe(13);
+    expect(cluster.status(B)).toBe("silent");
+  });
+
   test("the one that does not return is down soon after the others have", async () => {
     await start();
     cluster.cutOff(A, B, C);
