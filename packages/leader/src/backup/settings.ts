@@ -1,5 +1,5 @@
 import { repositoryOf } from "@steppe/backup";
-import { clusterOf } from "@steppe/peers";
+import { clusterOf, formerClustersOf } from "@steppe/peers";
 import type { Repository, ServerContext } from "@steppe/server-context";
 import { must } from "@steppe/shared";
 import type { ReadView } from "@steppe/state";
@@ -13,7 +13,8 @@ export const backupSettingsOf = (view: ReadView): BackupSettings | undefined =>
 /** A cluster that was restored from another one's state writes nothing, because that one may still be running. */
 export function areBackupsSuspended(view: ReadView): boolean {
   const settings = backupSettingsOf(view);
-  return settings !== undefined && settings.ClusterID !== clusterOf(view);
+  // A recovery with peers.json gives the same cluster a new ID.
+  return settings !== undefined && ![clusterOf(view), ...formerClustersOf(view)].includes(settings.ClusterID);
 }
 
 /** @throws `backupsNotSetUp`, `keyUnavailable` */
