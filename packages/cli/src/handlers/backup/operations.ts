@@ -1,12 +1,13 @@
 // The commands that start an operation and follow it. The leader carries it out, so Ctrl-C only ends the wait.
 import { namespaceFlag, NS_PER_MS, StatusError } from "@steppe/shared";
 import type { BackupRequest, BackupSetStatus, BackupStart } from "@steppe/structs";
+import { isServing } from "@steppe/structs/outcomes";
 
 import { errors } from "../../errors.js";
 import { sizeText, timeText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { withProgressLine } from "../../progress-line.js";
-import type { NamespacedId } from "../../request.js";
+import { byId, type NamespacedId } from "../../request.js";
 import { readHealth, wait, waitingFor } from "../../waiting/wait.js";
 import { HAS_PROBLEMS, methodText, printProblems, readStatus, savedAgeText, volumeText } from "./status.js";
 
@@ -187,6 +188,12 @@ async function awaitJobs(invocation: Invocation, jobs: readonly NamespacedId[]):
   for (const job of jobs) {
     const health = await wait(invocation, async (state) => {
       const now = await readHealth(invocation, job);
+      // The job counts as healthy before the first checks of a new copy, while a database still replays its log.
+      const starting = now?.State === "healthy" ? await findStarting(invocation, job) : undefined;
+      if (starting !== undefined)
+        return state.hasLasted(START_MS_MAX)
+          ? { ...now, Description: `${starting} has not passed its checks`, isSettled: false }
+          : waitingFor(`${starting} to become healthy`);
       // Tasks that have failed while their database was away leave the job `crashing` for ten minutes.
       if (now?.Recovered) return { ...now, State: "runs again", isSettled: true };
       const isSettled = !now || ["healthy", "stopped", "complete", "waits for promotion"].includes(now.State);
@@ -201,6 +208,12 @@ async function awaitJobs(invocation: Invocation, jobs: readonly NamespacedId[]):
     }
   }
   return code;
+}
+
+/** The name of a copy that runs, and does not serve yet. */
+async function findStarting({ api }: Invocation, job: NamespacedId): Promise<string | undefined> {
+  const all = await api.request("listJobAllocations", byId(job));
+  return all.find((one) => one.DesiredStatus === "run" && one.ClientStatus === "running" && !isServing(one))?.Name;
 }
 
 export async function cancelOperation({ api, args, out }: Invocation): Promise<number> {
