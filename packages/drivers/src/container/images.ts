@@ -107,7 +107,10 @@ export class Images {
     tenant,
   }: Pick<ImageRequest, "image" | "libpod" | "tenant">): Promise<ImageDetails | undefined> {
     const found = await inspectImage(this.#engine, image, libpod && "/libpod");
-    return tenant === undefined || isIngress(tenant) ? found : await this.access.resolve(image, found, tenant);
+    if (tenant === undefined) return found;
+    // This also writes a new node's list. Without one, a node that has run the ingress would count as upgraded.
+    const allowed = await this.access.resolve(image, found, tenant);
+    return isIngress(tenant) ? found : allowed;
   }
 
   /** Like `ensure`, for the one of `digests` that names a registry's image. */

@@ -272,3 +272,11 @@ test("the ingress finds its image although a team has pulled the same with a log
   expect(await images.find({ image: APP.RepoTags[0], tenant: "b" })).toBeUndefined();
   expect(await images.find({ image: APP.RepoTags[0], tenant: `${INGRESS_JOB.Namespace}@5` })).toEqual(APP);
 });
+
+test("what the operator has pulled on a new node stays for everybody if the ingress runs first", async () => {
+  const node = await startNode(APP, BY_HAND);
+  const images = new Images(new Engine(node.endpoint), node.clock, undefined, node.agent());
+  await images.find({ image: BY_HAND.RepoTags[0], tenant: INGRESS_JOB.Namespace });
+  node.hasRun(INGRESS_JOB.Namespace, { image: BY_HAND.RepoTags[0] });
+  expect(await node.usersOf(APP)).toBe("ab");
+});
