@@ -9,7 +9,7 @@ import { isIngressAllocation, type Node, nodeToken, USAGE_SLOT_MS } from "@stepp
 import { NodeBackups, type NodeBackupsOptions } from "./backup/node-backups.js";
 import type { Client, ClientOptions, ClientStats } from "./client-interface.js";
 import { type ClientConfig, inheritedVariables } from "./config/config.js";
-import { CLIENT } from "./config/settings.js";
+import { CLIENT, type ClientSettings } from "./config/settings.js";
 import { ExternalConsul } from "./consul/external-consul.js";
 import { LogRotator } from "./directory/log-files.js";
 import { LogTimeRecorder } from "./directory/log-time-recorder.js";
@@ -403,7 +403,7 @@ async function createHooks(factories: readonly HookFactory[], node: NodeContext)
 /** Call this before any state is read, and before the journal is written again. */
 async function prepareDirectories(
   dataDir: string,
-  settings: { state_dir: string; alloc_dir: string },
+  settings: ClientSettings,
 ): Promise<{ clientDirectory: string; allocationsDirectory: string }> {
   const clientDirectory = settings.state_dir || path.join(dataDir, "client");
   const allocationsDirectory = settings.alloc_dir || path.join(dataDir, "alloc");
