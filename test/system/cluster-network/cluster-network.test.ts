@@ -267,9 +267,22 @@ unlessMissing(missingForTwoNodes).describe("two nodes in the cluster network", (
     for (const name of ["s", "b"] as const) cluster.startAgent(name);
   });
 
+  /** Each table in one step, because the agent may add rules at any time. */
+  const flush = "printf '*%b\\nCOMMIT\\n' raw nat 'filter\\n:FORWARD DROP [0:0]' mangle | iptables-restore";
+
+  test("a node without its firewall rules lets nothing reach an allocation, and sends no forged packet", async () => {
+    await cluster.agents.kill("b", "SIGKILL");
+    cluster.shell("b", `${flush}; iptables -P FORWARD ACCEPT`);
+    for (const from of [db, web, "b"] as const) expect(await who(from, addressOf(otherDb), BRIEFLY)).toEqual(TIMEOUT);
+    const send = (port: number) => cluster.shell("b", `bash -c 'echo >/dev/udp/10.0.0.2/${port}' 2>&1 || echo refused`);
+    expect([send(4650), send(4649)]).toEqual(["", expect.stringContaining("refused")]);
+    cluster.shell("b", "iptables -P FORWARD DROP");
+    cluster.startAgent("b");
+    await reaches(web, "db", db);
+  });
+
   test("the agent repairs the firewall and the device", async () => {
-    const flush = "for table in raw mangle nat filter; do iptables -t $table -F; iptables -t $table -X; done";
-    for (const node of ["a", "b"] as const) cluster.shell(node, `${flush}; ip link delete steppe-vxlan`);
+    for (const node of ["a", "b"] as const) cluster.shell(node, `ip link delete steppe-vxlan; ${flush}`);
     await reaches(web, "db", db);
     await reaches("s", "10.0.0.3", db, { port: 17000 });
     await reaches("b", "127.0.0.1", db, { port: 15432 });

@@ -16,6 +16,7 @@ import type { Underlay } from "./underlay.js";
 
 /** How long `join` waits for the servers before it returns the reason. */
 const JOIN_WAIT_MS = 5_000;
+const RULES_CHECK_MS = 1000;
 const PROBLEM_LENGTH_MAX = 300;
 const NO_SUBNET = "no subnet is free: widen server.cluster_network_range";
 
@@ -71,6 +72,7 @@ export class ClusterNetwork {
   #nextSync: Promise<void> | undefined;
   #arrival = new AbortController();
   #timer: Timer | undefined;
+  #rulesTimer: Timer | undefined;
   #report: (attributes: Readonly<Record<string, string>>) => void = () => undefined;
 
   constructor(options: ClusterNetworkOptions) {
@@ -121,6 +123,17 @@ export class ClusterNetwork {
     if (this.#isClosed) return;
     if (typeof this.#underlay !== "string") this.#watch.refresh();
     this.#timer ??= this.#options.clock.every(FIREWALL_CHECK_INTERVAL_MS, () => this.#repair(), BACKGROUND);
+    if (this.#setup.hasLostRules)
+      this.#rulesTimer ??= this.#options.clock.every(
+        RULES_CHECK_MS,
+        () => inBackground(this.#checkRules()),
+        BACKGROUND,
+      );
+  }
+
+  /** The network is closed without its rules, so they must return before callers give up. */
+  async #checkRules(): Promise<void> {
+    if (await this.#setup.hasLostRules?.()) this.#repair();
   }
 
   /** An interface can get its address after the agent has started. One that loses it may get it back, and is kept. */
@@ -143,6 +156,7 @@ export class ClusterNetwork {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#timer?.clear();
+    this.#rulesTimer?.clear();
     await this.#watch.stop();
     await this.#mutex.idle();
   }

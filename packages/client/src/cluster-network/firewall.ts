@@ -25,7 +25,11 @@ import type { Peer } from "./peers.js";
 export const CHAIN_PREFIX = "STEPPE-NET-";
 /** The operator's chain, which bridge networks have too. */
 const ADMIN_CHAIN = "NOMAD-ADMIN";
-const MARK_MASK = "0x1fff";
+/** It lacks the prefix, so that an older agent leaves it in place for the filters of `fail-closed.ts`. */
+export const SEEN_CHAIN = "STEPPE-SEEN";
+/** VXLAN does not carry this bit, and a container's mark ends at its veth. */
+export const SEEN_MARK = 0x1000000;
+export const MARK_MASK = "0x1fff";
 /** The mark of processes in a node's own network. No namespace gets it. */
 const HOST_MARK = 0x1fff;
 
@@ -78,8 +82,9 @@ function isolation({ layout, peers, members }: FirewallInput): OwnedTable {
   });
   const receivers = members.map((member) => [member.address, admitted(layout, member)] as const);
   return {
-    jumps: { PREROUTING: `${CHAIN_PREFIX}IN`, POSTROUTING: `${CHAIN_PREFIX}OUT` },
+    jumps: { PREROUTING: `${CHAIN_PREFIX}IN`, POSTROUTING: [SEEN_CHAIN, `${CHAIN_PREFIX}OUT`] },
     chains: {
+      [SEEN_CHAIN]: ["veth+", VXLAN_DEVICE].map((device) => `-o ${device} -j MARK --or-mark ${SEEN_MARK}`),
       [`${CHAIN_PREFIX}IN`]: [
         // This also stops containers, whose packets to another node's port would get this node's address.
         `${vxlan} -m rpfilter --invert -j DROP`,

@@ -57,8 +57,18 @@ export async function findOverlap(range: string): Promise<string | undefined> {
   return found && `${found.dst} on ${found.dev}`;
 }
 
-/** Creates or corrects the device and its entries. Returns the MTU for allocations. @throws `networkFailed` */
-export async function syncLinks(layout: Layout, peers: readonly Peer[], underlay: Underlay): Promise<number> {
+/** The node's ends of the allocations' veth pairs. */
+export async function allocationDevices(subnet: string): Promise<string[]> {
+  const routes = await list<Route>("ip", `-4 route show root ${subnet}`);
+  return routes.flatMap(({ dev }) => (dev?.startsWith("veth") ? dev : []));
+}
+
+/** Creates or corrects the device and its entries. `mtu` is that for allocations. @throws `networkFailed` */
+export async function syncLinks(
+  layout: Layout,
+  peers: readonly Peer[],
+  underlay: Underlay,
+): Promise<Pick<DeviceChanges, "mtu" | "isNew">> {
   const { mtu, isNew, isReplaced, commands } = await deviceChanges(layout, underlay);
   const on = `dev ${VXLAN_DEVICE}`;
   const entries = async <Row>(program: "ip" | "bridge", command: string): Promise<Row[]> =>
@@ -95,7 +105,7 @@ export async function syncLinks(layout: Layout, peers: readonly Peer[], underlay
       (entry) => `fdb replace ${entry} self permanent`,
     ),
   );
-  return mtu;
+  return { mtu, isNew };
 }
 
 interface DeviceChanges {

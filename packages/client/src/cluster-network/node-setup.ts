@@ -6,7 +6,8 @@ import { type GroupEntry, rangeContains } from "@steppe/structs";
 
 import { type Chains, syncChains, updateChains } from "../network/owned-chains.js";
 import { findDeadTargets } from "./dead-targets.js";
-import { CHAIN_PREFIX, firewallRules, nameChains } from "./firewall.js";
+import { addFilters, hasFirewallRules, removeFilters } from "./fail-closed.js";
+import { CHAIN_PREFIX, firewallRules, nameChains, SEEN_CHAIN } from "./firewall.js";
 import type { Layout } from "./layout.js";
 import { findOverlap, removeLinks, syncLinks } from "./links.js";
 import type { Member } from "./members.js";
@@ -14,6 +15,8 @@ import { namesFor, namesVersion } from "./names.js";
 import { peersOf } from "./peers.js";
 import { deleteStaleFlows } from "./udp-flows.js";
 import type { Underlay } from "./underlay.js";
+
+const FILTER_FAILURES_LOGGED = 3;
 
 export interface WantedSetup {
   readonly layout: Layout;
@@ -31,6 +34,8 @@ export interface NetworkSetup {
   readonly overlap: string | undefined;
   /** Has the next `apply` read everything from the system again, and so repair it. */
   distrust(): void;
+  /** Whether the firewall has lost the rules since the last call. It is cheap. */
+  hasLostRules?(): Promise<boolean>;
   /** @throws `networkFailed` */
   apply(wanted: WantedSetup): Promise<void>;
   /** @throws `networkFailed` */
@@ -51,6 +56,10 @@ export class LinuxSetup implements NetworkSetup {
   #named = new WeakMap<Member, string>();
   #deadTargets: readonly string[] = [];
   #hasWarnedOfFlows = false;
+  /** The addresses whose interfaces have their filters. Undefined if the VXLAN device may lack its own. */
+  #filtered: readonly string[] | undefined;
+  #filterFailures = 0;
+  #hasRules = false;
 
   constructor(logger: Logger) {
     this.#logger = logger;
@@ -58,6 +67,12 @@ export class LinuxSetup implements NetworkSetup {
 
   distrust(): void {
     this.#linked = undefined;
+  }
+
+  async hasLostRules(): Promise<boolean> {
+    if (!this.#hasRules || (await hasFirewallRules())) return false;
+    this.#hasRules = false;
+    return true;
   }
 
   async apply(wanted: WantedSetup): Promise<void> {
@@ -83,6 +98,21 @@ export class LinuxSetup implements NetworkSetup {
     this.#written = { members, names };
     if (hasNewRules && members.length > 0) await this.#moveFlows(layout, targets);
     await this.#writeNames(layout, members);
+    if (this.overlap === undefined || members.length > 0) await this.#addFilters(wanted);
+  }
+
+  /** The network works without them. One failure is normal, because an interface can be deleted meanwhile. */
+  async #addFilters({ layout, connected }: WantedSetup): Promise<void> {
+    const addresses = connected.map(({ address }) => address);
+    try {
+      if (!this.#filtered || addresses.some((each) => !this.#filtered?.includes(each))) await addFilters(layout.subnet);
+      [this.#filtered, this.#filterFailures] = [addresses, 0];
+    } catch (error) {
+      if (++this.#filterFailures === FILTER_FAILURES_LOGGED)
+        this.#logger.warn("a reload of the firewall would open the cluster network: load the kernel module cls_bpf", {
+          reason: errorMessage(error),
+        });
+    }
   }
 
   /** Returns whether firewall rules have changed. */
@@ -102,9 +132,12 @@ export class LinuxSetup implements NetworkSetup {
     // The rules come first, so that the port is never open without them.
     const rules = firewallRules({ layout, peers, members, names, deadTargets: this.#deadTargets });
     const hasNewRules = await syncChains(CHAIN_PREFIX, rules);
+    this.#hasRules ||= await hasFirewallRules();
     if (!isLinked) {
-      this.mtu = await syncLinks(layout, peers, underlay);
-      this.#linked = layout.common;
+      const filtered = this.#filtered;
+      this.#filtered = undefined;
+      const { mtu, isNew } = await syncLinks(layout, peers, underlay);
+      [this.mtu, this.#linked, this.#filtered] = [mtu, layout.common, isNew ? undefined : filtered];
     }
     return hasNewRules;
   }
@@ -114,9 +147,10 @@ export class LinuxSetup implements NetworkSetup {
   }
 
   async remove(): Promise<void> {
-    this.#linked = undefined;
+    [this.#linked, this.#hasRules] = [undefined, false];
     await removeLinks();
-    await syncChains(CHAIN_PREFIX, {});
+    await removeFilters();
+    for (const prefix of [CHAIN_PREFIX, SEEN_CHAIN]) await syncChains(prefix, {});
   }
 
   async #moveFlows({ range }: Layout, targets: ReadonlyMap<string, readonly string[]>): Promise<void> {

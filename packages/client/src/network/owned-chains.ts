@@ -12,8 +12,8 @@ export type Chains = Readonly<Record<string, readonly string[]>>;
 
 export interface OwnedTable {
   readonly chains: Chains;
-  /** The own chain that each built-in chain jumps to. */
-  readonly jumps: Readonly<Record<string, string>>;
+  /** The own chains that each built-in chain jumps to. */
+  readonly jumps: Readonly<Record<string, string | readonly string[]>>;
   /** Chains of others that the rules jump to. They are created if they are missing, and never changed. */
   readonly shared?: readonly string[];
 }
@@ -76,7 +76,9 @@ function changesOf(prefix: string, saved: string, { chains, jumps, shared = [] }
       ? []
       : rules.filter((rule) => obsolete.some((name) => rule === `-j ${name}`)).map((rule) => `-D ${chain} ${rule}`),
   );
-  const missingJumps = Object.entries(jumps).filter(([from, to]) => !savedRules.get(from)?.includes(`-j ${to}`));
+  const missingJumps = Object.entries(jumps)
+    .flatMap(([from, targets]) => [targets].flat().map((to) => [from, to] as const))
+    .filter(([from, to]) => !savedRules.get(from)?.includes(`-j ${to}`));
   return [
     // Declaring a chain creates it, or empties it.
     ...[...written.map(([name]) => name), ...obsolete].map((name) => `:${name} - [0:0]`),

@@ -1,0 +1,45 @@
+// Keeps the cluster network closed while a reload of the firewall has removed its rules. The firewall marks each packet
+// that it has seen, and a `tc` filter on each interface, which no reload removes, drops the others.
+import { createSocket } from "node:dgram";
+
+import { VXLAN_DEVICE, VXLAN_PORT } from "@steppe/structs";
+
+import { runProgram } from "../network/run-program.js";
+import { MARK_MASK, SEEN_MARK } from "./firewall.js";
+import { allocationDevices } from "./links.js";
+
+/** Classic BPF, because `u32` and `fw` need more kernel options. Each row has the opcode, two jumps and an operand. */
+const DROP_UNSEEN = [
+  `32 0 0 ${0xfffff014}`, // Load the packet's mark.
+  `69 0 1 ${SEEN_MARK}`, // Skip one instruction unless it has this bit.
+  `6 0 0 ${0xffffffff}`, // Return TC_ACT_UNSPEC, which goes on to other filters.
+  "6 0 0 2", // Return TC_ACT_SHOT.
+];
+const FILTER = `egress pref ${VXLAN_PORT} handle 1 protocol ip bpf da bytecode "${DROP_UNSEEN.length},${DROP_UNSEEN.join()}"`;
+/** Without the firewall, a local process could forge a VXLAN packet with any namespace's mark inside. */
+const FORGED = `pref ${VXLAN_PORT} ipproto 17 dport ${VXLAN_PORT} fwmark 0/${MARK_MASK} blackhole`.split(" ");
+
+/** Call this after the firewall's rules are written. @throws `networkFailed` */
+export async function addFilters(subnet: string): Promise<void> {
+  const commands = [VXLAN_DEVICE, ...(await allocationDevices(subnet))].map(
+    (device) => `qdisc replace dev ${device} clsact\nfilter replace dev ${device} ${FILTER}\n`,
+  );
+  await runProgram("tc", ["-force", "-batch", "-"], commands.join(""));
+  await runProgram("ip", ["rule", "add", ...FORGED]).catch((error: Error) => {
+    if (!error.message.includes("File exists")) throw error;
+  });
+}
+
+/** The `tc` filters go with their devices. */
+export async function removeFilters(): Promise<void> {
+  await runProgram("ip", ["rule", "del", ...FORGED]).catch(() => undefined);
+}
+
+/** Runs no program: the rules drop a process's datagram to the VXLAN port, and the kernel tells the sender. */
+export function hasFirewallRules(): Promise<boolean> {
+  const socket = createSocket("udp4");
+  return new Promise<boolean>((resolve) => {
+    socket.on("error", () => resolve(true)).bind(0, "127.0.0.1");
+    socket.send("", VXLAN_PORT, "127.0.0.1", (error) => resolve(error !== null));
+  }).finally(() => socket.close());
+}
