@@ -17,9 +17,10 @@ export function expiredSnapshots(snapshots: readonly StoredSnapshot[], rule: Bac
   // It is unknown which snapshots such a manifest names.
   if (snapshots.some(({ saved }) => saved?.length === 0)) return [];
   const needed = new Set(
-    snapshots.flatMap(({ id, saved = [] }) =>
-      saved.some(({ BackupID }) => kept.has(BackupID)) ? [id, ...saved.flatMap(snapshotsOf)] : [],
-    ),
+    snapshots.flatMap(({ id, saved = [], unverified = [] }) => {
+      const volumes = saved.some(({ BackupID }) => kept.has(BackupID)) ? saved : unverified;
+      return volumes.length > 0 ? [id, ...volumes.flatMap(snapshotsOf)] : [];
+    }),
   );
   return snapshots.filter(({ id, timeMs }) => !needed.has(id) && timeMs < nowMs - DAY_MS).map(({ id }) => id);
 }

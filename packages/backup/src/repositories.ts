@@ -39,6 +39,8 @@ export interface StoredSnapshot {
   readonly timeMs: number;
   /** Undefined unless it is a manifest. */
   readonly saved: readonly SavedVolume[] | undefined;
+  /** What a manifest without any signature names. It is not offered for a restore, but a person may still want it. */
+  readonly unverified?: readonly SavedVolume[];
 }
 
 type Signer = Pick<BackupSecrets, "Seed">;
@@ -69,7 +71,8 @@ export async function listSnapshots(
   return (await repository.snapshots()).flatMap(({ id, time, tags = [] }) => {
     if (!tags.includes(OWN_TAG)) return [];
     const saved = tags.filter(isSigned).map(unsigned);
-    return { id, timeMs: Date.parse(time), saved: saved.length > 0 ? saved.flatMap(parseTag) : undefined };
+    const unverified = tags.filter((tag) => tag.startsWith(SAVED_PREFIX) && tag === unsigned(tag)).flatMap(parseTag);
+    return { id, timeMs: Date.parse(time), saved: saved.length > 0 ? saved.flatMap(parseTag) : undefined, unverified };
   });
 }
 

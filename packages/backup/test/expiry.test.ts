@@ -94,3 +94,16 @@ test("a manifest that a node has written is no backup, and makes none expire", a
 test("a node that reports another volume's snapshot as its own does not displace that backup", () => {
   expect(kept([...backup(9), ...backup(2, { Snapshot: "v 03-22" }, "w")])).toEqual(["w 03-29", "v 03-22"]);
 });
+
+test("a manifest without a signature is not offered, and neither it nor its data expires", async () => {
+  const [data, manifest] = backup(9);
+  const tag = `saved=${Buffer.from(JSON.stringify(manifest.saved![0])).toString("base64url")}`;
+  const stored = [[data.id], [manifest.id, tag], ["interrupted"]].map(([id, ...tags]) => ({
+    id,
+    time: "2001-02-03",
+    tags: ["steppe", ...tags],
+  }));
+  const snapshots = await listSnapshots({ snapshots: () => Promise.resolve(stored) }, SIGNER);
+  expect(snapshots.filter(({ saved }) => saved)).toEqual([]);
+  expect(expiredSnapshots(snapshots, RULE, NOW_MS)).toEqual(["interrupted"]);
+});
