@@ -93,14 +93,14 @@ unlessMissing(missingForMachines ?? missingForImages).describe("a Compose file o
     return calls.filter(({ address }) => living().some((machine) => addressOf(machine) === address));
   }
 
-  async function expectNoFailedCall(step: string): Promise<void> {
+  async function expectNoFailedCall(step: string, isExempt?: (call: Call) => boolean): Promise<void> {
     const calls = await takeCalls();
     const failed = calls.filter(({ error }) => error !== undefined);
     const slowestMs = Math.max(...calls.map(({ startedMs, endedMs }) => endedMs - startedMs));
     process.stderr.write(
       `${step}: ${failed.length} of ${calls.length} calls failed, the slowest took ${slowestMs} ms\n`,
     );
-    expect(failed).toEqual([]);
+    expect(failed.filter((call) => !isExempt?.(call))).toEqual([]);
   }
 
   const servedSerials = async (): Promise<(string | undefined)[]> => {
@@ -192,11 +192,18 @@ unlessMissing(missingForMachines ?? missingForImages).describe("a Compose file o
       );
       await until(async () => (await cluster.leader()) === machine, "the transfer of leadership");
     }
+    const cutMs = Date.now();
     await machine.powerOff();
+    const offMs = Date.now();
     await cluster.leader(living());
     // `HEARTBEAT_GRACE` delays the replacement by minutes, so only the soak tier waits for it.
     if (IS_SOAK) await waitForVersion(2);
-    await expectNoFailedCall("killed leader");
+    // A proxy cannot repeat a request whose response has begun, and then closes the connection without a status.
+    await expectNoFailedCall(
+      "killed leader",
+      ({ startedMs, endedMs, error = "" }) =>
+        startedMs < offMs && endedMs > cutMs && /socket hang up|aborted/.test(error),
+    );
   });
 
   test("after a reboot of all machines the application returns with its data", async () => {
