@@ -188,7 +188,7 @@ async function awaitJobs(invocation: Invocation, jobs: readonly NamespacedId[]):
   for (const job of jobs) {
     const health = await wait(invocation, async (state) => {
       const now = await readHealth(invocation, job);
-      // The job counts as healthy before the first checks of a new copy, while a database still replays its log.
+      // A job's health does not wait for `min_healthy_time`, which is the only proof for a database without checks.
       const starting = now?.State === "healthy" ? await findStarting(invocation, job) : undefined;
       if (starting !== undefined)
         return state.hasLasted(START_MS_MAX)

@@ -18,6 +18,7 @@ import {
   lastFailure,
   needsEvaluation,
   placementFailureReason,
+  PresentHealth,
   reportedHealth,
   runOutcome,
   stopReason,
@@ -131,10 +132,17 @@ function find(facts: Findings): Finding {
     rollingOut(facts) ??
     incomplete(facts) ?? [JobHealthState.healthy, ""];
   const [restarts] = describeRollingRestarts(job, facts.allocations, facts.approvedCountOf);
-  if (restarts === undefined) return [state, description];
+  if (restarts === undefined) return (state === JobHealthState.healthy && unchecked(facts)) || [state, description];
   return state === JobHealthState.healthy
     ? [JobHealthState.deploying, restarts]
     : [state, `${description}; ${restarts}`];
+}
+
+/** A copy that starts outside a deployment is no problem yet, but a database may still replay its log. */
+function unchecked({ current }: Findings): Finding | undefined {
+  const failing: unknown[] = [PresentHealth.unknown, PresentHealth.unhealthy];
+  const copy = current.find((alloc) => isFullyRunning(alloc) && failing.includes(reportedHealth(alloc)));
+  return copy && [JobHealthState.deploying, `${copy.Name} has not passed its checks yet`];
 }
 
 function crashed({ crashing, failure }: Findings): Finding | undefined {

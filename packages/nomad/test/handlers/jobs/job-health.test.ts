@@ -333,3 +333,11 @@ test("a task that runs again after its crashes says since when", () => {
   Events.pop();
   expect(message("pending")).toBe("t exited with code 1; it is being restarted");
 });
+
+test.each([
+  ["unknown", ["deploying", "web.g[0] has not passed its checks yet"]],
+  ["starting", ["healthy", ""]],
+])("outside a deployment, a copy whose health is %s makes the job %j", (Health, expected) => {
+  const TaskStates = { t: { State: "running", Restarts: 0, Events: [], Health } };
+  expect(state({ allocations: [allocation("running", 0, [], { TaskStates })] })).toEqual(expected);
+});
