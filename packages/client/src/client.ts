@@ -1,4 +1,5 @@
-import { mkdir } from "node:fs/promises";
+import { existsSync } from "node:fs";
+import { mkdir, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
 import { createDrivers, describeDrivers } from "@steppe/drivers";
@@ -243,26 +244,26 @@ class NodeAgent implements Client {
     return (await Promise.all(this.#running.hooks.flatMap((provider) => provider.metrics?.() ?? []))).flat();
   }
 
-  #imageSource(nodeId: string): ReturnType<typeof imagesOfServers> {
-    return imagesOfServers(
-      () => this.#running.pool,
-      nodeId,
-      () => startedTasksOf(this.allocations()),
-    );
+  #imageSource(nodeId: string, isUpgraded: boolean): ReturnType<typeof imagesOfServers> {
+    return imagesOfServers(() => this.#running.pool, nodeId, {
+      isUpgraded,
+      startedTasks: () => startedTasksOf(this.allocations()),
+      onlyTenant: () => this.#parts?.registration.onlyNamespace,
+    });
   }
 
   async #assemble(): Promise<Parts> {
     const { dataDir, region, tls, sockaddr, catalogDns, clock, random, logger, devMode = false } = this.#options;
     const config = { ...(devMode && { network_interface: "lo", disk_min_free_mb: 0 }), ...this.#options.config };
     const settings = CLIENT.settle(config);
-    const { clientDirectory, allocationsDirectory } = await prepareDirectories(dataDir, settings);
+    const { clientDirectory, allocationsDirectory, isUpgraded } = await prepareDirectories(dataDir, settings);
     // Unlike the node's ID, this survives the loss of the data directory, so containers and services are still found.
     const owner = `${this.#options.nodeName}:${allocationsDirectory}`;
     const consul = await ExternalConsul.open({ ...this.#options, directory: clientDirectory, owner });
     const identity = await loadIdentity(clientDirectory, random);
     const { proof, ...state } = await openState(config, clientDirectory, clock, logger);
     const ownership = { owner, stateDirectory: path.join(clientDirectory, "state"), cgroups: this.#cgroups };
-    const sources = { usesExternalConsul: !!consul, imageSource: this.#imageSource(identity.nodeId) };
+    const sources = { usesExternalConsul: !!consul, imageSource: this.#imageSource(identity.nodeId, isUpgraded) };
     const drivers = createDrivers({ ...ownership, ...sources, config, devMode, clock, logger });
     const providersDirectory = path.join(settings.common_plugin_dir || path.join(dataDir, "common_plugins"), "secrets");
     const needs = agentNeeds(this.#options, settings, state.store.entries());
@@ -404,15 +405,20 @@ async function createHooks(factories: readonly HookFactory[], node: NodeContext)
 async function prepareDirectories(
   dataDir: string,
   settings: ClientSettings,
-): Promise<{ clientDirectory: string; allocationsDirectory: string }> {
+): Promise<{ clientDirectory: string; allocationsDirectory: string; isUpgraded: boolean }> {
   const clientDirectory = settings.state_dir || path.join(dataDir, "client");
   const allocationsDirectory = settings.alloc_dir || path.join(dataDir, "alloc");
   // Tasks can run as any user, and must be able to traverse this directory but not to list it.
   await mkdir(allocationsDirectory, { recursive: true, mode: 0o711 });
-  if (await isFromEarlierRelease(path.join(clientDirectory, "state")))
+  const marker = path.join(clientDirectory, "state", "upgraded");
+  const isFirstStart = await isFromEarlierRelease(path.dirname(marker));
+  if (isFirstStart) {
+    // The engine may respond only to a later agent. A full disk must not stop this one.
+    await writeFile(marker, "").catch(() => undefined);
     for (const name of [".", "state", ...HOOK_STATE_DIRECTORIES])
       await removeCopiesIn(path.join(clientDirectory, name));
-  return { clientDirectory, allocationsDirectory };
+  }
+  return { clientDirectory, allocationsDirectory, isUpgraded: isFirstStart || existsSync(marker) };
 }
 
 /** The introduction token comes from the configuration, the environment, or a file in `state`, in this order. */

@@ -14,7 +14,7 @@ export {
   type TaskStorage,
   type TaskUsage,
 } from "./contract/driver.js";
-export type { ImageSource, StartedTask, TaskNamespace, WantedImage } from "./contract/image-source.js";
+export type { ImageHistory, ImageSource, StartedTask, TaskNamespace, WantedImage } from "./contract/image-source.js";
 export { nvidiaSettings } from "./config/nvidia-settings.js";
 export { boundPaths } from "./container/container-mounts.js";
 export { createDrivers } from "./create-drivers.js";

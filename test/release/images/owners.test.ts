@@ -35,7 +35,7 @@ unlessMissing(missingForDockerMachine || withoutReleased).describe("a private im
     machine.program = await buildReleased(VERSION_0_2_0, join(machine.directory, "released"));
     await machine.start();
     await machine.startRegistry();
-    for (const name of ["old", "new"]) machine.push(`${name}:1`, `COPY --from=busybox:1 /app /${name}`);
+    for (const name of ["collected", "old", "new"]) machine.push(`${name}:1`, `COPY --from=busybox:1 /app /${name}`);
     await machine.stopRegistry();
     await machine.startRegistry("team:hunter2");
     await ok("namespace apply team");
@@ -43,9 +43,14 @@ unlessMissing(missingForDockerMachine || withoutReleased).describe("a private im
   afterAll(() => machine.stop());
 
   test("that 0.2.0 has pulled belongs to its namespace after the upgrade", async () => {
+    expect(await run("default", "collected", LOGIN)).toBe("ran");
+    await ok("namespace apply other");
+    await ok("job stop -purge job1");
+    await ok("system gc");
     expect(await run("team", "old", LOGIN)).toBe("ran");
     machine.program = steppe;
     await machine.configureDocker({});
+    expect(await run("team", "collected")).toContain(REFUSAL);
     expect(await run("default", "old")).toContain(REFUSAL);
     expect(await run("team", "old")).toBe("ran");
   });

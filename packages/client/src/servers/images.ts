@@ -1,5 +1,5 @@
 import { sendLimitedRequest } from "@steppe/api";
-import type { ImageSource, WantedImage } from "@steppe/drivers";
+import type { ImageHistory, ImageSource, WantedImage } from "@steppe/drivers";
 import { addressesIn } from "@steppe/shared/destinations";
 import type { ImageBlob } from "@steppe/structs";
 
@@ -13,18 +13,14 @@ const destinationRule = (address: string): string | undefined =>
   isLinkLocal(address) ? "a registry cannot have a link-local address" : undefined;
 
 /** Reads stored images from the servers, with the node's secret. */
-export function imagesOfServers(
-  pool: () => ServerPool,
-  nodeId: string,
-  startedTasks: ImageSource["startedTasks"],
-): ImageSource {
+export function imagesOfServers(pool: () => ServerPool, nodeId: string, history: ImageHistory): ImageSource {
   const request = ({ namespace, digest, allocationId: allocation }: WantedImage, rest = ""): PoolRequest => ({
     method: "GET",
     path: `/v1/node/${nodeId}/image/${digest}${rest}?${new URLSearchParams({ namespace, allocation }).toString()}`,
     timeoutMs: IDLE_TIMEOUT_MS,
   });
   return {
-    startedTasks,
+    ...history,
     blobs: async (image) => (await pool().request<{ Blobs: ImageBlob[] }>(request(image))).data.Blobs,
     read: (image, { Digest }) => pool().stream(request(image, `/blob/${Digest}`)),
     sendToRegistry: (url, request) =>

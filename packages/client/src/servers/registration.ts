@@ -102,6 +102,7 @@ export class Registration {
   readonly #createdMs: number;
   #pastOutagesMs = 0;
   #ordersRestarts = false;
+  #onlyNamespace: string | undefined;
   #ttlMs = DEFAULT_TTL_MS;
   #intervalMs: number | undefined;
   #rebalancedMs: number | undefined;
@@ -158,6 +159,11 @@ export class Registration {
   /** Whether a leader responds that grants the restarts of `change_mode = "restart"`. */
   get ordersRestarts(): boolean {
     return this.#ordersRestarts && (this.lastContactMs ?? Infinity) <= this.#ttlMs;
+  }
+
+  /** Undefined until a leader of this release has responded. */
+  get onlyNamespace(): string | undefined {
+    return this.#onlyNamespace;
   }
 
   get heartbeatTtlMs(): number {
@@ -308,6 +314,7 @@ export class Registration {
     if (response.HeartbeatTTL > 0) this.#ttlMs = response.HeartbeatTTL / NS_PER_MS;
     this.#intervalMs = response.HeartbeatInterval ? response.HeartbeatInterval / NS_PER_MS : undefined;
     this.#ordersRestarts = response.OrdersRestarts === true;
+    this.#onlyNamespace = response.OnlyNamespace ?? undefined;
     this.#eligibility = response.SchedulingEligibility;
     this.#missedIndex = response.LastMissedHeartbeatIndex ?? this.#missedIndex;
     this.#pool.announce(response.Servers);

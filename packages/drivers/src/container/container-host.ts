@@ -118,6 +118,7 @@ export class ContainerHost {
   readonly #awaitingRemoval = new Set<string>();
   #sharesEngineMounts = false;
   #hasHadContainers = false;
+  #needsOwners = false;
   /** Cached, because the request is expensive. */
   #dataRoot: Promise<string | undefined> | undefined;
 
@@ -229,17 +230,22 @@ export class ContainerHost {
   async sweep(isLive: (allocationId: string) => boolean): Promise<void> {
     this.#isLive = isLive;
     if (this.cleaner) this.cleaner.isLive = isLive;
-    // The allocations tell whose the images of an earlier release are, so the list cannot wait for their collection.
-    if (this.#options.imageSource?.startedTasks().length)
-      inBackground(
-        this.connect()
-          .then(({ access }) => access.open())
-          .catch(() => undefined),
-      );
+    const { imageSource } = this.#options;
+    this.#needsOwners = Boolean(imageSource && (imageSource.isUpgraded || imageSource.startedTasks().length > 0));
+    inBackground(this.#findImageOwners());
     if (this.#options.sweep?.enabled === false) return;
     this.#sweptAtMs = this.#options.clock.monotonicMs();
     const found = await this.connect().catch(() => undefined);
     if (found !== undefined) await this.#removeDangling(found.engine, isLive, 0);
+  }
+
+  /** The allocations and namespaces of today tell whose the images of an earlier release are, so this cannot wait. */
+  async #findImageOwners(): Promise<void> {
+    if (!this.#needsOwners) return;
+    const isDone = await this.connect()
+      .then(({ access }) => access.open())
+      .catch(() => false);
+    if (isDone) this.#needsOwners = false;
   }
 
   /** See `Driver.imageStores`. Empty while the engine is unreachable. */
@@ -258,6 +264,7 @@ export class ContainerHost {
   /** Removes expired images. Also sweeps, because a start that the engine reported as failed can leave a container. */
   async sweepIfDue(engine: Engine): Promise<void> {
     const { sweep, clock } = this.#options;
+    inBackground(this.#findImageOwners());
     if (this.cleaner) inBackground(this.cleaner.removeExpired(engine));
     if (!sweep || !this.#isLive || clock.monotonicMs() - (this.#sweptAtMs ?? Infinity) < sweep.periodMs) return;
     this.#sweptAtMs = clock.monotonicMs();

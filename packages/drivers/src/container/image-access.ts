@@ -10,7 +10,7 @@ import { appendTo, type Clock, errorMessage, KeyedMutex, type Logger } from "@st
 import { parseChecked, withChecksum } from "@steppe/shared/checksum";
 import { readIfExists, writeDurably } from "@steppe/shared/small-file";
 
-import type { ImageSource } from "../contract/image-source.js";
+import type { ImageHistory } from "../contract/image-source.js";
 import type { Engine } from "../engine/engine.js";
 import {
   idOf,
@@ -26,11 +26,14 @@ import {
   addOrigin,
   ARCHIVE_SOURCE,
   BEGUN,
+  decideOrigins,
+  decideParts,
   inheritedOrigins,
   type Parts,
   readOrigins,
   rebuildParts,
   REFUSED,
+  UNDECIDED,
   usesOf,
 } from "./image-owners.js";
 import { EVERYBODY, isSameTenant, markOf, shortHash } from "./tenants.js";
@@ -84,11 +87,13 @@ interface Rights {
   /** The image that a tag has last meant for a tenant. `isMoved`: another tenant has got a newer one since. */
   tags: { readonly tenant: string; readonly name: string; readonly id: string; isMoved?: boolean }[];
   count: number;
+  /** Whether `UNDECIDED` stands in the parts or in the origins. */
+  isUndecided?: boolean;
 }
 
 interface AccessOptions {
   readonly stateDirectory?: string | undefined;
-  readonly imageSource?: Pick<ImageSource, "startedTasks"> | undefined;
+  readonly imageSource?: ImageHistory | undefined;
   readonly logger?: Logger;
 }
 
@@ -97,7 +102,9 @@ const hasTag = ({ RepoTags }: ImageDetails): boolean =>
   RepoTags?.some((tag) => !isStoredName(tag) && !tag.startsWith("<none>")) === true;
 
 const foreignOf = ({ parts }: Rights, digests: readonly string[], user: string): string[] =>
-  digests.filter((digest) => parts[digest]?.users.every((each) => !isSameTenant(each, user) && each !== EVERYBODY));
+  digests.filter((digest) =>
+    parts[digest]?.users.every((each) => !isSameTenant(each, user) && each !== EVERYBODY && each !== UNDECIDED),
+  );
 
 function grant({ parts }: Rights, digest: string, user: string): void {
   const part = parts[digest];
@@ -151,9 +158,9 @@ export class ImageAccess {
     private readonly options: AccessOptions = {},
   ) {}
 
-  /** Writes the list if the node has none. */
-  open(): Promise<void> {
-    return this.#update(() => undefined);
+  /** Writes the list if the node has none. Resolves with whether the images of an earlier release have their owners. */
+  open(): Promise<boolean> {
+    return this.#update(({ isUndecided }) => !isUndecided);
   }
 
   /**
@@ -329,7 +336,8 @@ export class ImageAccess {
     const { stateDirectory, imageSource, logger } = this.options;
     if (isDamaged) logger?.warn("both lists of private images are damaged, and are rebuilt", { file });
     const uses = await usesOf(this.engine, imageSource?.startedTasks() ?? []);
-    const inherited = isDamaged ? [] : await inheritedOrigins(this.engine, uses);
+    const inherits = !isDamaged && (uses.length > 0 || imageSource?.isUpgraded);
+    const inherited = inherits ? await inheritedOrigins(this.engine, uses) : [];
     const origins = [...inherited, ...(stateDirectory ? await readOrigins(`${file}.origins`) : [])];
     for (const { tenant, hash } of inherited) await this.#addOrigin(tenant, hash);
     const parts = await rebuildParts(this.engine, origins, uses);
@@ -337,10 +345,24 @@ export class ImageAccess {
     const unfinished = origins
       .filter(({ hash }) => hash === BEGUN)
       .map(({ tenant }) => ({ tenant, source: "", isPrivate: true, subject: "" }));
-    const rights: Rights = { parts, intentions: [], unfinished, tags: [], count: 0 };
+    const isUndecided = origins.some(({ tenant }) => tenant === UNDECIDED);
+    const rights: Rights = { parts, intentions: [], unfinished, tags: [], count: 0, isUndecided };
     for (const { tenant, name, image } of uses)
       if (image && namesOf(image).length > 0) recordTag(rights, tenant, name, idOf(image));
     return rights;
+  }
+
+  /** A tenant keeps the images that it has run in the meantime. */
+  async #decide(rights: Rights, file: string): Promise<void> {
+    const onlyTenant = rights.isUndecided ? this.options.imageSource?.onlyTenant() : undefined;
+    if (onlyTenant === undefined) return;
+    for (const { image, tenant } of await usesOf(this.engine, this.options.imageSource?.startedTasks() ?? []))
+      if (image && rights.parts[idOf(image)]?.users.includes(UNDECIDED)) grant(rights, idOf(image), tenant);
+    decideParts(rights.parts, onlyTenant);
+    rights.isUndecided = await decideOrigins(`${file}.origins`, onlyTenant).then(
+      () => false,
+      () => true,
+    );
   }
 
   async #update<T>(change: (rights: Rights) => T | Promise<T>, { mustSave = true } = {}): Promise<T> {
@@ -352,6 +374,7 @@ export class ImageAccess {
       const rights =
         texts.reduce<Rights | undefined>((whole, each) => whole ?? parseChecked(each), undefined) ??
         (await this.#rebuild(file, texts.length > 0));
+      await this.#decide(rights, file);
       await this.#settle(rights);
       const result = await change(rights);
       const text = (this.#text = withChecksum(rights));

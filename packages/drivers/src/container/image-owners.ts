@@ -1,5 +1,5 @@
 // Finds out whose an engine's images are when the node has no list of them: after an upgrade, or after damage.
-import { mkdir, readdir, writeFile } from "node:fs/promises";
+import { mkdir, readdir, rename, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
 import { appendTo, isRecord } from "@steppe/shared";
@@ -27,6 +27,8 @@ export const ARCHIVE_SOURCE = "archive";
 export const REFUSED = "!";
 /** In a tenant's place for a repository that any of several namespaces may have used. */
 const UNKNOWN = "?";
+/** In a tenant's place until the servers are upgraded. Such an image stays shared, as in the earlier release. */
+export const UNDECIDED = "~";
 /** In a hash's place: the tenant has begun a private pull or load. */
 export const BEGUN = "begun";
 
@@ -98,19 +100,30 @@ function originsOf({ tenant, name, reader, image }: Use): Origin[] {
 
 /**
  * The private sources of an earlier release. A repository that no task shows to be open can be that of a collected job.
- * The node's only namespace keeps it, so that an image which the operator has pulled with a login still runs.
+ * So can an image without a name, for which the last origin stands.
  */
 export async function inheritedOrigins(engine: Engine, uses: readonly Use[]): Promise<Origin[]> {
-  if (uses.length === 0) return [];
   const known = uses.flatMap(originsOf);
   const used = uses.flatMap(({ image }) => repositoriesOf(image)).map(shortHash);
   const shown = new Set([...used, ...known.map(({ hash }) => hash)]);
   const [first = "default", ...others] = uses.map(({ tenant }) => tenant).filter((each) => !isIngress(each));
-  const tenant = others.every((each) => isSameTenant(each, first)) ? first : UNKNOWN;
+  const tenant = others.every((each) => isSameTenant(each, first)) ? UNDECIDED : UNKNOWN;
   // Podman gives this host to an image that was built on the node.
   const pulled = (await listImages(engine)).flatMap(repositoriesOf).filter((each) => !each.startsWith("localhost/"));
   const unexplained = [...new Set(pulled.map(shortHash))].filter((hash) => !shown.has(hash));
-  return [...known, ...unexplained.map((hash) => ({ tenant, hash }))];
+  return [...known, ...[...unexplained, shortHash("")].map((hash) => ({ tenant, hash }))];
+}
+
+/** The cluster's only tenant gets them, so that an image which the operator has pulled with a login still runs. */
+export function decideParts(parts: Parts, onlyTenant: string): void {
+  for (const part of Object.values(parts))
+    part.users = part.users.map((user) => (user === UNDECIDED ? onlyTenant || UNKNOWN : user));
+}
+
+export async function decideOrigins(directory: string, onlyTenant: string): Promise<void> {
+  for (const { tenant, hash } of await readOrigins(directory))
+    if (tenant === UNDECIDED)
+      await rename(path.join(directory, `${hash}.${tenant}`), path.join(directory, `${hash}.${onlyTenant || UNKNOWN}`));
 }
 
 /** An image from a private source belongs to the tenants that have used that source, and to those that have run it. */
@@ -138,8 +151,10 @@ function ownersOf(image: ImageDetails, origins: readonly Origin[]): Parts[string
   if (origins.some(({ tenant, hash }) => tenant === REFUSED && hash === idHash)) return { users: [], source: "" };
   const [names, tenants] = [namesOf(image), origins.map(({ tenant }) => tenant)];
   // An image without a name is from an archive, or a newer one has taken its name.
-  if (names.length === 0)
+  if (names.length === 0) {
+    if (tenants.includes(UNDECIDED)) return { users: [UNDECIDED], source: "" };
     return { users: tenants.every((each) => isSameTenant(each, tenants[0] ?? "")) ? tenants : [], source: "" };
+  }
   const stored = tenants.filter((each) => names.some((name) => isStoredName(name) && name.includes(markOf(each))));
   const pulls = repositoriesOf(image)
     .map((source) => ({ source, hash: shortHash(source) }))

@@ -44,10 +44,18 @@ export interface StartedTask extends TaskNamespace {
   readonly config: Record<string, unknown>;
 }
 
-/** Where a driver gets the images that the cluster stores, and how it reaches a registry without the engine. */
-export interface ImageSource {
+/** What tells whose the images of an earlier release are. */
+export interface ImageHistory {
+  /** Whether an earlier release has run on the node. */
+  readonly isUpgraded: boolean;
   /** The container tasks that have run in the node's allocations, including the ended ones. */
   readonly startedTasks: () => readonly StartedTask[];
+  /** The cluster's only tenant, or "" if it has several. Undefined until upgraded servers have said so. */
+  readonly onlyTenant: () => string | undefined;
+}
+
+/** Where a driver gets the images that the cluster stores, and how it reaches a registry without the engine. */
+export interface ImageSource extends ImageHistory {
   /** The configuration, and then the layers. */
   blobs(image: WantedImage): Promise<readonly ImageBlob[]>;
   /** The stream fails before its end if the file does not match its digest. */

@@ -37,7 +37,8 @@ async function startNode(...images: (typeof APP)[]) {
   });
   const [clock, directory] = [new ManualClock(), await temporaryDirectory()];
   const tasks: object[] = [];
-  const options = { stateDirectory: directory, imageSource: { startedTasks: () => tasks } };
+  const history = { isUpgraded: false, startedTasks: () => tasks, onlyTenant: (): string | undefined => "a" };
+  const options = { stateDirectory: directory, imageSource: history };
   const agent = () => new ImageAccess(new Engine(endpoint), clock, options);
   const allows = async (image: typeof APP, tenant: string) =>
     (await agent().resolve(image.Id, image, tenant)) === image;
@@ -55,6 +56,7 @@ async function startNode(...images: (typeof APP)[]) {
     allows,
     lists,
     complete,
+    history,
     hasRun: (namespace: string, config: object) => tasks.push({ namespace, allocationId: "1", taskName: "t", config }),
     damage: () => lists().forEach((file) => writeFileSync(file, "")),
     /** An image without a tag is from an archive. */
@@ -202,7 +204,8 @@ test("the images of an earlier release are of the namespaces whose tasks have br
   node.hasRun("a", { image: "loaded", load: "a.tar" });
   node.hasRun("a", { image: open.RepoTags[0], auth: "invalid" });
   node.hasRun("b", { image: shared.RepoTags[0] });
-  expect(await Promise.all(node.images.map(node.usersOf))).toEqual(["a", "a", "a", "ab", "ab", "ab"]);
+  // The image without a name and a container can also be from a collected job of b.
+  expect(await Promise.all(node.images.map(node.usersOf))).toEqual(["a", "a", "", "ab", "ab", "ab"]);
   expect(await node.allows(shared, "c")).toBe(false);
   await node.pull("b", imageOf("own", "base"));
   await expect(node.pull("b", imageOf("other", "code"))).rejects.toThrow("which its source lacks");
@@ -254,16 +257,21 @@ test("a namespace's first pull stays unfinished through damage to both lists", a
 test.each([
   [["a"], "a"],
   [["a", INGRESS_JOB.Namespace], "a"],
+  [["a"], ""],
   [["a", "b"], ""],
-])("after an upgrade with tasks of %j, the image of a collected job is for %j", async (namespaces, users) => {
-  const [open, built] = [imageOf("open", "base"), { ...imageOf("built"), RepoDigests: ["localhost/built@1"] }];
-  const node = await startNode(APP, open, BY_HAND, built);
-  for (const namespace of namespaces) node.hasRun(namespace, { image: open.RepoTags[0] });
-  expect(await Promise.all(node.images.map(node.usersOf))).toEqual([users, "ab", "ab", "ab"]);
-  await expect(node.pull("b", imageOf("other", "code"))).rejects.toThrow("which its source lacks");
-  await node.pull("b", APP, () => undefined);
-  expect(await node.usersOf(APP)).toBe(`${users}b`);
-});
+])(
+  "after an upgrade with tasks of %j, a collected job's image is for the only namespace %j",
+  async (namespaces, users) => {
+    const [open, built] = [imageOf("open", "base"), { ...imageOf("built"), RepoDigests: ["localhost/built@1"] }];
+    const node = await startNode(APP, open, BY_HAND, built);
+    node.history.onlyTenant = () => users;
+    for (const namespace of namespaces) node.hasRun(namespace, { image: open.RepoTags[0] });
+    expect(await Promise.all(node.images.map(node.usersOf))).toEqual([users, "ab", "ab", "ab"]);
+    await expect(node.pull("b", imageOf("other", "code"))).rejects.toThrow("which its source lacks");
+    await node.pull("b", APP, () => undefined);
+    expect(await node.usersOf(APP)).toBe(`${users}b`);
+  },
+);
 
 test("the ingress finds its image although a team has pulled the same with a login", async () => {
   const node = await startNode();
@@ -280,3 +288,20 @@ test("what the operator has pulled on a new node stays for everybody if the ingr
   node.hasRun(INGRESS_JOB.Namespace, { image: BY_HAND.RepoTags[0] });
   expect(await node.usersOf(APP)).toBe("ab");
 });
+
+test.each(["a", ""])(
+  "an empty node shares its images until upgraded servers name the only namespace %j",
+  async (only) => {
+    const used = imageOf("used", "1");
+    const node = await startNode(APP, LOADED, used);
+    const users = () => Promise.all(node.images.map(node.usersOf));
+    Object.assign(node.history, { isUpgraded: true, onlyTenant: () => undefined });
+    expect([await node.agent().open(), await users()]).toEqual([false, ["ab", "ab", "ab"]]);
+    node.hasRun("a", { image: used.RepoTags[0] });
+    node.history.onlyTenant = () => only;
+    expect([await node.agent().open(), await users()]).toEqual([true, [only, only, "a"]]);
+    node.history.onlyTenant = () => "b";
+    node.damage();
+    expect(await users()).toEqual([only, only, "a"]);
+  },
+);

@@ -1,6 +1,12 @@
 import { rangeInForce } from "@steppe/leader";
-import type { ReadView } from "@steppe/state";
-import { type Allocation, type AssignedConfinement, type AssignedNamespace, namespaceAllows } from "@steppe/structs";
+import { jobKey, type ReadView } from "@steppe/state";
+import {
+  type Allocation,
+  type AssignedConfinement,
+  type AssignedNamespace,
+  INGRESS_JOB,
+  namespaceAllows,
+} from "@steppe/structs";
 
 /**
  * A node sends checks and downloads artifacts from its own network. A namespace that forbids that network to tasks
@@ -23,4 +29,16 @@ export function assignedNamespace(
 ): AssignedNamespace | undefined {
   const NamespaceIndex = Namespace === "default" ? undefined : view.get("namespaces", Namespace)?.CreateIndex;
   return NamespaceIndex !== undefined && NamespaceIndex <= CreateIndex ? { NamespaceIndex } : undefined;
+}
+
+/** `NAME@CREATE_INDEX` or `default`, which cannot be deleted, and so counts beside another only if it has jobs. */
+export function onlyNamespace(view: ReadView): string {
+  let only = "default";
+  for (const { Name, CreateIndex } of view.scan("namespaces")) {
+    if (Name === "default" || Name === INGRESS_JOB.Namespace) continue;
+    const [defaultJob] = view.scan("jobs", { prefix: jobKey("default", "") });
+    if (defaultJob || only !== "default") return "";
+    only = `${Name}@${CreateIndex}`;
+  }
+  return only;
 }

@@ -45,7 +45,7 @@ import { errors } from "../../errors.js";
 import { authenticatedNode, isSecretOf } from "../authorization.js";
 import { parseID } from "../ids.js";
 import { withMachine } from "../machines/machines.js";
-import { assignedConfinement, assignedNamespace } from "../namespaces/confinement.js";
+import { assignedConfinement, assignedNamespace, onlyNamespace } from "../namespaces/confinement.js";
 import { refusalOfReport } from "../report-order.js";
 import { writeResult } from "../response-meta.js";
 import { withoutVaultFallback } from "../vault.js";
@@ -301,6 +301,7 @@ async function heartbeatResponse(
     HeartbeatTTL: duties.heartbeat(node.ID) * NS_PER_MS,
     ...(intervalMs !== undefined && { HeartbeatInterval: Math.round(intervalMs) * NS_PER_MS }),
     OrdersRestarts: true,
+    OnlyNamespace: onlyNamespace(state),
     Servers: members
       .members()
       .filter((member) => member.region === config.region && member.status === "alive")

@@ -16,6 +16,19 @@ async function placed(): Promise<TestServer> {
 }
 
 describe("node agents", () => {
+  test("a heartbeat names the only namespace that is in use", async () => {
+    const server = new TestServer();
+    await server.addNode(N, "ready");
+    const after = async (method: string, url: string, body?: object) => {
+      expect((await server.ask(method, url, body)).status).toBe(200);
+      return (await server.ask("PUT", `/v1/node/${N}/heartbeat`, { Status: "ready" }, secretOf(N))).json.OnlyNamespace;
+    };
+    expect(await after("PUT", "/v1/namespace/a", { Name: "a" })).toMatch(/^a@\d+$/);
+    expect(await after("PUT", "/v1/jobs", { Job: jobInput("web") })).toBe("");
+    expect(await after("DELETE", "/v1/job/web?purge=true")).toMatch(/^a@/);
+    expect(await after("PUT", "/v1/namespace/b", { Name: "b" })).toBe("");
+  });
+
   test("registration and heartbeat tell when to be heard again and where servers are", async () => {
     const server = new TestServer();
     await server.addNode(N, "initializing");
@@ -24,6 +37,7 @@ describe("node agents", () => {
       ...{ HeartbeatTTL: 12e9, Servers: ["127.0.0.1:4646"], Index: server.state.index },
       SchedulingEligibility: "eligible",
       OrdersRestarts: true,
+      OnlyNamespace: "default",
       ClusterID: "",
       RestoredAt: 0,
     });

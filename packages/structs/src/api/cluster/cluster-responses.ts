@@ -64,6 +64,8 @@ export const NodeContactResponseSchema = struct("NodeContactResponse", {
   HeartbeatInterval: omit(duration()),
   /** The leader knows `RollingRestart.Required`. An older one may never grant such a restart. */
   OrdersRestarts: omit(bool()),
+  /** The only namespace in use, or "" for several. It gets the images of an earlier release that no task explains. */
+  OnlyNamespace: omit(str()),
   Servers: always(list(str()), []),
   Index: uint(),
   /** The servers own this field, so the node agent learns it from here. */
