@@ -1,4 +1,4 @@
-import { APPROVED_VERSIONS_LOG_VERSION, ENV_QUOTING_LOG_VERSION, SEALED_SECRETS_LOG_VERSION } from "@steppe/structs";
+import { APPROVED_VERSIONS_LOG_VERSION, SEALED_SECRETS_LOG_VERSION } from "@steppe/structs";
 import type { COMMAND_IDS } from "./commands/ids.js";
 
 interface CorrectionRow {
@@ -71,8 +71,6 @@ const CORRECTIONS = {
   replaceHashedSecret: { since: SEALED_SECRETS_LOG_VERSION, commands: ["nodeRegister"] },
   /** A job can name only those stored images that its namespace has. */
   requireImages: { since: 8, commands: ["jobRegister", "multiregionPrepare"] },
-  /** A new variable gets `IsQuotable`. */
-  markQuotable: { since: ENV_QUOTING_LOG_VERSION, commands: ["variableSet", "variableLockAcquire"] },
 } as const satisfies Record<string, CorrectionRow>;
 
 export type Correction = keyof typeof CORRECTIONS;

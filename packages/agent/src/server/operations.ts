@@ -1,7 +1,12 @@
 import { dirname, join } from "node:path";
 import { Readable } from "node:stream";
 
-import type { AgentOperations, ClusterOperations, ServerContext } from "@steppe/server-context";
+import {
+  type AgentOperations,
+  type ClusterOperations,
+  type ServerContext,
+  startEnvQuoting,
+} from "@steppe/server-context";
 import {
   AUTOPILOT_KEY,
   autopilotConfig,
@@ -121,6 +126,7 @@ export function makeReconciler(
     state: disk.state,
     differs: (id) => stateComparison.differs(id),
     initialize: async () => {
+      await startEnvQuoting(context());
       await recordClusterIdentity(context(), membership.self().cluster, disk.recovered);
       if (autopilotConfig(context().state).ModifyIndex > 0) return;
       const scheduler = initialScheduler(configuration);

@@ -20,6 +20,7 @@ import {
   ImportRequestSchema,
   type ImportResult,
 } from "@steppe/structs";
+import { limitEnvQuoting } from "../cluster/env-quoting.js";
 import type { ServerContext } from "../server-context.js";
 
 const KEY_CHARACTERS_MAX = 2048;
@@ -89,6 +90,7 @@ export async function importObjects(
     await yieldToEventLoop(context.clock);
   }
   if (writes.length === 0) return { data: { Results: results, Index: 0 } };
+  await limitEnvQuoting(context);
   const objects = writes.map(({ object }) => object);
   const { index, result } = await context.propose("objectsImport", {
     source,

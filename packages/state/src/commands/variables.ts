@@ -118,7 +118,6 @@ const get = (txn: Txn, { Namespace, Path }: { Namespace: string; Path: string })
 function put(txn: Txn, variable: EncryptedVariable, existing: EncryptedVariable | undefined): EncryptedVariable {
   return txn.put("variables", {
     ...variable,
-    ...((existing ? existing.IsQuotable : txn.uses("markQuotable")) && { IsQuotable: true }),
     CreateIndex: existing?.CreateIndex ?? txn.index,
     CreateTime: existing?.CreateTime ?? variable.CreateTime,
     ModifyIndex: txn.index,

@@ -58,6 +58,4 @@ export interface EncryptedVariable extends VariableMetadata {
    * The lock cannot be acquired before this time (ms), because its previous holder may not yet know that it lost it.
    */
   FreeAtMs: number;
-  /** Absent if an older release or Nomad has created the variable, whose templates may have shortened its values. */
-  IsQuotable?: true;
 }

@@ -347,7 +347,7 @@ class TemplatesHook implements TaskHook {
     if (names.length === 0 || this.#hasReportedUnquoted) return;
     this.#hasReportedUnquoted = true;
     const message =
-      `Quotes, # and the like in ${names.join(", ")} are read as syntax, because the job or its variable is from ` +
+      `Quotes, # and the like in ${names.join(", ")} are read as syntax, because the cluster has come from ` +
       "an older release or from Nomad. To get the whole value add toJSON, and change what uses the shortened one";
     this.#context.emit(events.templateMessage(message));
   }

@@ -1,15 +1,18 @@
 import { expect, test } from "@jest/globals";
-import { LOG_VERSIONS_KEY } from "@steppe/peers";
+import { AUTOPILOT_KEY, CLUSTER_KEY } from "@steppe/peers";
+import { startEnvQuoting } from "@steppe/server-context";
 import { NODE_FEATURES } from "@steppe/structs";
 
 import { jobInput, TestServer, uuid } from "../fixture.js";
 
-function cluster(logVersion: number) {
+async function cluster(metaOfOlderRelease?: string) {
   const server = new TestServer();
-  const upgrade = (self = 8) => server.apply("metaSet", { key: LOG_VERSIONS_KEY, value: { self } });
-  upgrade(logVersion);
-  const quotes = async (id: string, path = "db", more = {}) => {
-    const EmbeddedTmpl = `A={{ with nomadVar "${path}" }}{{ .a }}{{ end }}`;
+  if (metaOfOlderRelease) server.apply("metaSet", { key: metaOfOlderRelease, value: "1" });
+  await startEnvQuoting(server.context);
+  server.apply("metaSet", { key: CLUSTER_KEY, value: "1" });
+  const purge = (id: string) => server.ask("DELETE", `/v1/job/${id}?purge=true`);
+  const quotes = async (id: string, more = {}) => {
+    const EmbeddedTmpl = 'A={{ key "db" }}';
     const Tasks = [{ Name: "t", Driver: "mock_driver", Templates: [{ EmbeddedTmpl, DestPath: "e", Envvars: true }] }];
     const Job = jobInput(id, { TaskGroups: [{ Name: "g", Tasks }], ...more });
     expect(await server.ask("PUT", "/v1/jobs", { Job })).toMatchObject({
@@ -18,35 +21,31 @@ function cluster(logVersion: number) {
     });
     return (await server.ask("GET", `/v1/job/${id}`)).json.QuotesEnvValues === true;
   };
-  return { server, upgrade, quotes };
+  return { server, purge, quotes };
 }
 
-test("a job from before the upgrade keeps its values in all later versions, and a new job gets them whole", async () => {
-  const { server, upgrade, quotes } = cluster(7);
-  expect(await quotes("old")).toBe(false);
-  upgrade();
-  expect(await quotes("old", "other", { QuotesEnvValues: true })).toBe(false);
-  expect([await quotes("new"), await quotes("new")]).toEqual([true, true]);
-  expect((await server.ask("GET", "/v1/job/new")).json.Version).toBe(0);
+test.each([CLUSTER_KEY, AUTOPILOT_KEY])("a cluster in which an older release has set %s never quotes", async (key) => {
+  const { purge, quotes } = await cluster(key);
+  expect([await quotes("db"), await quotes("db", { QuotesEnvValues: true })]).toEqual([false, false]);
+  await purge("db");
+  expect(await quotes("db")).toBe(false);
 });
 
-test("a new job reads a variable from before the upgrade as older jobs do, also after a write to it", async () => {
-  const { server, quotes } = cluster(8);
-  const write = (Path: string, logVersion: number) => {
-    const variable = { Namespace: "default", Path, KeyID: "", Data: "", CreateTime: 0, ModifyTime: 0 };
-    server.apply("variableSet", { variable, checkIndex: null, lockID: "" }, logVersion);
-  };
-  write("old", 7);
-  write("old", 8);
-  write("new", 8);
-  expect([await quotes("a", "old"), await quotes("b", "new")]).toEqual([false, true]);
+test("a new cluster quotes, and after an import only for the jobs from before, also when they are purged", async () => {
+  const { server, purge, quotes } = await cluster();
+  expect([await quotes("own"), await quotes("own")]).toEqual([true, true]);
+  expect((await server.ask("GET", "/v1/job/own")).json.Version).toBe(0);
+  const Items = [{ Key: "default/db", Revision: "1", Value: { Versions: [jobInput("db")] } }];
+  await server.ask("PUT", "/v1/imports", { Source: "old", Kind: "job", Items });
+  for (const id of ["own", "db"]) await purge(id);
+  expect([await quotes("own"), await quotes("db")]).toEqual([true, false]);
 });
 
 test.each([
   [NODE_FEATURES.join(), true],
   ["csi", false],
 ])("a new job gets whole values only if every node can give them: case %#", async (features, expected) => {
-  const { server, quotes } = cluster(8);
+  const { server, quotes } = await cluster();
   await server.addNode(uuid("a"), "ready", { Attributes: { "steppe.version": "0.2.0", "steppe.features": features } });
   expect(await quotes("web")).toBe(expected);
 });

@@ -116,9 +116,8 @@ export const nodeFeaturesOf = (group: TaskGroup, job: Job): string[] =>
 /** The feature of a node agent that follows the `HeartbeatInterval` of the servers. */
 export const HEARTBEAT_INTERVAL_FEATURE = "heartbeat_interval";
 export const PORT_FORWARD_FEATURE = "port_forward";
-/** The feature of a node agent that follows a job's `QuotesEnvValues`, and the log version that has that field. */
+/** The feature of a node agent that follows a job's `QuotesEnvValues`. */
 export const ENV_QUOTING_FEATURE = "env_quoting";
-export const ENV_QUOTING_LOG_VERSION = 8;
 
 /** The features that this version's node agent has. */
 export const NODE_FEATURES = [
