@@ -303,12 +303,14 @@ export class AllocationSet {
   }
 
   #changed(runner: AllocationRunner): void {
-    this.#report(runner);
+    // The servers wait only for the end of a first start, and of a stop that they have ordered.
+    const isProgress = !runner.terminal && (!runner.started || serverTerminal(runner.allocation));
+    this.#report(runner, isProgress ? "addProgress" : "add");
     this.#saveSoon();
   }
 
-  #report(runner: AllocationRunner): void {
-    if (!runner.awaitsServers) this.#queue.add(runner.id, () => runner.clientUpdate());
+  #report(runner: AllocationRunner, method: "add" | "addProgress" = "add"): void {
+    if (!runner.awaitsServers) this.#queue[method](runner.id, () => runner.clientUpdate());
   }
 
   #onDone(runner: AllocationRunner): void {

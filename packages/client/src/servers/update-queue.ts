@@ -1,4 +1,4 @@
-import { Backoff, errorMessage, pause } from "@steppe/shared";
+import { BACKGROUND, Backoff, errorMessage, pause, type Timer } from "@steppe/shared";
 import type { AllocClientUpdate } from "@steppe/structs";
 
 import { OrderedReports } from "./ordered-reports.js";
@@ -8,9 +8,13 @@ import { hasStatus, type NodeCallOptions } from "./server-pool.js";
 const FIRST_DELAY_MS = 5;
 /** The minimum time between two batches. */
 const BATCH_INTERVAL_MS = 60;
+/** Most tasks start or stop within this time, and their next report then has the earlier events too. */
+const PROGRESS_DELAY_MS = 500;
 /** Limits the size of one request, and so of one Raft log entry. */
 const MAX_BATCH = 256;
 const REQUEST_TIMEOUT_MS = 30_000;
+
+type ReadUpdate = () => AllocClientUpdate | undefined;
 
 interface UpdateQueueOptions extends NodeCallOptions {
   /** The delay after a failure, in addition to the back-off. None by default. */
@@ -24,7 +28,8 @@ interface UpdateQueueOptions extends NodeCallOptions {
 export class UpdateQueue {
   readonly #options: UpdateQueueOptions;
   /** Functions that read the state when the request is sent, so that intermediate states are skipped. */
-  readonly #waiting = new Map<string, () => AllocClientUpdate | undefined>();
+  readonly #waiting = new Map<string, ReadUpdate>();
+  readonly #delayed = new Map<string, { readonly read: ReadUpdate; readonly timer: Timer }>();
   readonly #inFlight = new Set<string>();
   readonly #stop = new AbortController();
   readonly #retry: Backoff;
@@ -40,17 +45,27 @@ export class UpdateQueue {
 
   /** Whether the allocation's last change has not been accepted by the servers yet. */
   has(id: string): boolean {
-    return this.#waiting.has(id) || this.#inFlight.has(id);
+    return this.#waiting.has(id) || this.#inFlight.has(id) || this.#delayed.has(id);
   }
 
   /** Queues an update. `read` is called when it is sent, and returns undefined if it is no longer needed. */
-  add(id: string, read: () => AllocClientUpdate | undefined): void {
+  add(id: string, read: ReadUpdate): void {
+    this.#delayed.get(id)?.timer.clear();
+    this.#delayed.delete(id);
     this.#waiting.set(id, read);
     this.#sending ??= this.#send();
   }
 
+  /** Like `add`, for a change on which no decision of the servers waits. */
+  addProgress(id: string, read: ReadUpdate): void {
+    if (this.#waiting.has(id) || this.#delayed.has(id)) return;
+    const timer = this.#options.clock.after(PROGRESS_DELAY_MS, () => this.add(id, read), BACKGROUND);
+    this.#delayed.set(id, { read, timer });
+  }
+
   /** Resolves when everything has been accepted, or after `timeoutMs`. */
   async drain(timeoutMs: number): Promise<void> {
+    for (const [id, { read }] of this.#delayed) this.add(id, read);
     const timeout = new AbortController();
     await Promise.race([
       (async () => {
@@ -63,6 +78,7 @@ export class UpdateQueue {
 
   async stop(): Promise<void> {
     this.#stop.abort();
+    for (const { timer } of this.#delayed.values()) timer.clear();
     await this.#sending;
   }
 
