@@ -39,6 +39,7 @@ test("a replacement waits while the servers name a predecessor on another node",
   const { hook, context, log, started } = await startWaiting({ ...allocationOf("g"), AwaitedAllocation: "old" });
   expect(log).toEqual(["Waiting for allocation old to end: it still holds the name j.g[0]"]);
   context.allocation = allocationOf("g");
+  hook.update({ kind: "awaited" });
   await started;
   const { waitedMs } = hook;
   expect(waitedMs).toBeGreaterThan(0);

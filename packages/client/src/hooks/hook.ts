@@ -60,6 +60,8 @@ export class NotReady extends Error {
 export type HookChange =
   /** An in-place update has delivered a new version of the job. */
   | { readonly kind: "job" }
+  /** The servers name another `AwaitedAllocation`, or none. */
+  | { readonly kind: "awaited" }
   /** The node has another address. */
   | { readonly kind: "nodeAddress" }
   /** The state of a task has changed. */

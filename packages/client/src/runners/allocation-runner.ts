@@ -4,6 +4,7 @@ import {
   AllocClientStatus,
   type AllocClientUpdate,
   type AllocNetworkStatus,
+  type AssignedWait,
   clientTerminal,
   findGroup,
   keepsDisk,
@@ -219,6 +220,8 @@ export class AllocationRunner implements AllocationContext {
       this.#limitRun();
       this.#hooks.update({ kind: "job" });
     }
+    if ((allocation as AssignedWait).AwaitedAllocation !== (previous as AssignedWait).AwaitedAllocation)
+      this.#hooks.update({ kind: "awaited" });
     if ((allocation.DeploymentID ?? "") !== (previous.DeploymentID ?? "")) {
       // A new deployment tracks the health again, although the tasks keep running.
       this.#health.stop();

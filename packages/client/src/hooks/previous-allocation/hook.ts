@@ -1,4 +1,4 @@
-import { errorMessage, pause } from "@steppe/shared";
+import { errorMessage } from "@steppe/shared";
 import {
   type Allocation,
   type AssignedDisk,
@@ -20,8 +20,6 @@ import type { PortableContext } from "../node-context.js";
 import { migrateDisk } from "./disk-migration.js";
 import { findHolder } from "./held-resources.js";
 
-/** How often a waiting allocation looks at its assignment. That sends no request. */
-const ASSIGNMENT_POLL_MS = 100;
 const CANARY_REASON =
   "a canary only tries the new version, and no copy gets what it writes. " +
   `This node keeps its files for ${KEPT_DISK_DAYS} days after it has stopped`;
@@ -36,21 +34,28 @@ export function previousAllocationHook(node: PortableContext): HookProvider {
 
 function createHook(node: PortableContext, context: AllocationContext): AllocationHook {
   let wait: { readonly fromMs: number; untilMs?: number } | undefined;
+  let onChange = (): void => undefined;
+  const nextChange = (): Promise<void> => new Promise((resolve) => (onChange = resolve));
   return {
     name: "previous-allocation",
+    update: () => onChange(),
     get waitedMs() {
       return wait ? (wait.untilMs ?? node.clock.monotonicMs()) - wait.fromMs : 0;
     },
     async ensure() {
       if (context.started) return;
       const own = (wait ??= { fromMs: node.clock.monotonicMs() });
-      await waitForOthers(node, context).finally(() => (own.untilMs ??= node.clock.monotonicMs()));
+      await waitForOthers(node, context, nextChange).finally(() => (own.untilMs ??= node.clock.monotonicMs()));
       await ensureDisk(node, context);
     },
   };
 }
 
-async function waitForOthers(node: PortableContext, context: AllocationContext): Promise<void> {
+async function waitForOthers(
+  node: PortableContext,
+  context: AllocationContext,
+  nextChange: () => Promise<void>,
+): Promise<void> {
   const predecessors = predecessorsOf(context.allocation);
   // A proxy of the ingress serves until its successor listens.
   const handsOver = ({ allocation, stopping }: LocalAllocation): boolean =>
@@ -60,7 +65,7 @@ async function waitForOthers(node: PortableContext, context: AllocationContext):
     const other = context.localAllocation(id);
     await waitUnlessAborted(context.signal, async () => await (other && !handsOver(other) ? other.done : undefined));
   }
-  await waitForOtherNodes(node, context);
+  await waitForOtherNodes(context, nextChange);
   // The servers may name no predecessor: after a stop of the job, or if they collected it while this node was away.
   for (const other of local()) {
     if (!other.stopping || !mayReplace(context.allocation, other.allocation)) continue;
@@ -93,14 +98,11 @@ async function ensureDisk(node: PortableContext, context: AllocationContext): Pr
 const mayReplace = ({ Namespace, JobID, Job, Name }: Allocation, other: Allocation): boolean =>
   other.Namespace === Namespace && other.JobID === JobID && (other.Name === Name || !findGroup(Job, other.TaskGroup));
 
-async function waitForOtherNodes({ clock }: PortableContext, context: AllocationContext): Promise<void> {
+async function waitForOtherNodes(context: AllocationContext, nextChange: () => Promise<void>): Promise<void> {
   const awaited = (): string | undefined => (context.allocation as AssignedWait).AwaitedAllocation;
   const first = awaited();
   if (first !== undefined) context.emit(events.waitingForResource(`the name ${context.allocation.Name}`, first));
-  while (awaited() !== undefined) {
-    await pause(clock, ASSIGNMENT_POLL_MS, context.signal);
-    context.signal.throwIfAborted();
-  }
+  while (awaited() !== undefined) await waitUnlessAborted(context.signal, nextChange);
 }
 
 /** Takes the disk of the newest predecessor that has it. Resolves with the reason if the allocation gets none. */

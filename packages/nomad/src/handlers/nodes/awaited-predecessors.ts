@@ -27,7 +27,9 @@ export function predecessorWait(view: ReadView, alloc: Allocation): PredecessorW
     const node = clientTerminal(previous) ? undefined : view.get("nodes", previous.NodeID);
     if (isPending && node && !isUnreachableNode(node)) awaitedID ??= id;
     // These count during and after the wait too, or the index would fall when the allocation starts.
-    index = Math.max(index, previous.ModifyIndex, node?.ModifyIndex ?? 0);
+    // Of the predecessor's own reports, only that of its end concerns this node.
+    const isStopping = node !== undefined;
+    index = Math.max(index, isStopping ? previous.AllocModifyIndex : previous.ModifyIndex, node?.ModifyIndex ?? 0);
   }
   return awaitedID === undefined ? { index } : { awaitedID, index };
 }

@@ -20,6 +20,8 @@ test.each([
   await cluster.register(jobOf("j", pinnedTo(B)));
   await cluster.pass(2);
   const before = await assignmentOfB();
+  await cluster.report(old, "running");
+  expect(await assignmentOfB()).toEqual(before);
   await end(old);
   await cluster.pass(2);
   const after = await assignmentOfB();
