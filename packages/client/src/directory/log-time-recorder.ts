@@ -168,7 +168,8 @@ class TaskRecorder {
       const fromIndex = Math.min(lastIndex, files.at(-1)?.index ?? 0);
       for (const file of files.filter(({ index }) => index >= fromIndex).slice(-rotation.maxFiles)) {
         if (file.index === output.seen?.index && file.size === output.seen.size) continue;
-        if (await this.#mark(output.times, file)) hasChanged = true;
+        // An output that stays empty needs no file of times.
+        if ((file.size > 0 || lastIndex >= 0) && (await this.#mark(output.times, file))) hasChanged = true;
         output.seen = file;
       }
     }

@@ -98,10 +98,10 @@ export class LogTimes {
     this.#marksMax = Math.min(MARKS_MAX, Math.max(MARKS_MIN, share));
   }
 
-  /** The index of the newest log file that has times, or 0. */
+  /** The index of the newest log file that has times, or -1. */
   async lastIndex(): Promise<number> {
     const names = await readdir(this.#directory).catch(() => []);
-    return Math.max(0, ...names.map(Number).filter(Number.isInteger));
+    return Math.max(-1, ...names.map(Number).filter(Number.isInteger));
   }
 
   /** How many bytes of a log file have a time. */

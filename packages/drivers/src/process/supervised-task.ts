@@ -128,6 +128,7 @@ class ExitWatcher {
   async #check(): Promise<void> {
     if (this.#supervisor && isAliveSync(this.#supervisor)) return;
     const found = await readSupervisor(this.#directory);
+    if (found.exitCode !== undefined) return this.#finish(exitResult(found.exitCode));
     const running = await isSupervising(found);
     this.#supervisor = found.attempted ? found.supervisor : undefined;
     // Read again: the exit code may have been written between the first read and the supervisor's exit.

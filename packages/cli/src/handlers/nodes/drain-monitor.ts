@@ -16,13 +16,16 @@ export async function monitorDrain(invocation: Invocation, id: string): Promise<
   const progress = (text: string): void => out.line(`${nowText()}: ${text}`);
   const known = new Map<string, Allocation>();
   let isComplete = false;
+  /** The draining node, while allocations are leaving it. A look without a change reads it again. */
+  let draining: Node | undefined;
   const verdict = await wait(invocation, async (state) => {
     // The node is read first, so that the allocations are at least as new as the end of the drain.
-    const node = await api.request("getNode", { id });
-    applyChanges(await state.watchChanges("listNodeAllocations", { id }), known, (alloc, text) =>
-      progress(`Alloc "${idText(alloc, verbose)}" ${text}`),
-    );
+    const node = draining ?? (await api.request("getNode", { id }));
+    const changes = await state.watchChanges("listNodeAllocations", { id });
+    applyChanges(changes, known, (alloc, text) => progress(`Alloc "${idText(alloc, verbose)}" ${text}`));
     const live = [...known.values()].filter((one) => !clientTerminal(one));
+    const isMoving = "Written" in changes && changes.Written.length > 0 && live.some(serverTerminal);
+    draining = isMoving && node.DrainStrategy !== null ? node : undefined;
     if (node.DrainStrategy !== null) return waitingForJobs(live);
     if (node.LastDrain?.Status !== "complete" || node.SchedulingEligibility === "eligible")
       return notDrained(node, live.length);
