@@ -26,6 +26,7 @@ export const USAGE = `Usage: npm run bench -- [options]
                        steppe.js, and print the ratios to it
   --rounds N           repeat each measurement N times (default 3, and 9 beside Nomad and Consul, where a ratio
                        needs ${INTERVAL_ROUNDS_MIN} for its interval)
+  --seconds N          in beside, take each rate over N seconds instead of one
   --quick              small sizes and one repetition: a check that all works, not a measurement
   --addr URL[,URL]     measure running agents of the same API instead of starting some; what needs
                        processes of its own (placements, failover, start) is left out
@@ -120,6 +121,7 @@ export function readArguments(argv, measures) {
     node: text,
     baseline: text,
     rounds: text,
+    seconds: text,
     addr: text,
     region: text,
     "base-port": text,
@@ -151,6 +153,8 @@ export function readArguments(argv, measures) {
   if (values.write && rounds < INTERVAL_ROUNDS_MIN && only.some((name) => [...BESIDE, "waiting"].includes(name)))
     return fail(`--write wants at least ${INTERVAL_ROUNDS_MIN} rounds: a ratio is published only with its interval.`);
   if (values.addr !== undefined && values.write) return fail("--write is for the agents of this checkout.");
+  const seconds = Number(values.seconds ?? sizes.beside.seconds);
+  if (!Number.isInteger(seconds) || seconds < 1) return fail("--seconds wants a whole number above 0.");
   const addresses = values.addr?.split(",").map((address) => address.replace(/\/$/, ""));
   const wrong = addresses?.find((address) => !/^http:\/\/[^/]+$/.test(address));
   if (wrong !== undefined) return fail(`"${wrong}" is no address such as http://127.0.0.1:4646.`);
@@ -169,7 +173,7 @@ export function readArguments(argv, measures) {
     write: values.write,
     quick: values.quick,
     basePort,
-    sizes: { ...sizes, repetitions, beside: { ...sizes.beside, rounds } },
+    sizes: { ...sizes, repetitions, beside: { ...sizes.beside, rounds, seconds } },
   };
 }
 
