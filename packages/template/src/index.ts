@@ -1,6 +1,5 @@
 export type { Template } from "./ast.js";
 export { bytesOf, textOfBytes } from "./bytes.js";
-export { findCalls } from "./calls.js";
 export { templateErrors } from "./errors.js";
 export { evaluate, type TemplateFunction } from "./evaluator.js";
 export { PURE_FUNCTIONS } from "./functions.js";

@@ -254,7 +254,7 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     name: "a replacement does not wait for another node",
     needs: ["hasSlowStops"],
     file: `${CLIENT}/hooks/previous-allocation/hook.ts`,
-    before: "await waitForOtherNodes(node, context);",
+    before: "await waitForOtherNodes(context, nextChange);",
     after: "",
   },
   {

@@ -80,6 +80,8 @@ class ServicesHook implements AllocationHook {
       case "stopping":
         // Deregister before `shutdown_delay` begins: the delay gives clients time to move to other instances.
         return this.#services.withdraw(this.#states());
+      case "awaited":
+        return;
     }
   }
 
