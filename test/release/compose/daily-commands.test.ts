@@ -123,6 +123,7 @@ unlessMissing(missingForDockerMachine).describe("the daily commands, with a team
     expect(await steppe("compose ps -a migrate")).toContain("exited (0)");
     expect(await steppe("compose logs --no-log-prefix migrate web")).toBe("migrated 1\nserves 1\n");
     expect(await steppe("compose logs")).toMatch(/migrated 1\n.*serves 1\n/);
+    for (const line of ["migrated 1", "serves 1"]) expect(await steppe("compose logs --tail 1")).toContain(line);
     expect(await steppe("compose exec -T db md5sum", { input: BYTES })).toContain(SUM);
     expect(await steppe("compose exec -u 1000 -e A=ä web sh", { input: "echo $A $(id -u)" })).toBe("ä 1000\n");
     expect(await steppe("exec -job -task web shop cat /site.conf")).toBe("a setting\n");

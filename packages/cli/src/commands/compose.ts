@@ -58,7 +58,7 @@ export const composeCommands: readonly Command[] = [
       ...PROJECT_FLAGS,
       file: FILE,
       f: flag.switch("follow new output"),
-      tail: flag.short("n", flag.text("the number of last lines, or all")),
+      tail: flag.short("n", flag.text("the number of last lines of each service, or all")),
       since: flag.text("from this time, or this long ago"),
       until: flag.text("up to this time, or this long ago"),
       "no-log-prefix": flag.switch("only the text of each line"),

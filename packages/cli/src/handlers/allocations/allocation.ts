@@ -226,7 +226,7 @@ export async function restartAllocation(invocation: Invocation): Promise<number>
   const { api, flags } = invocation;
   const { id, task: TaskName } = await taskToInterrupt(invocation);
   await api.request("restartAllocation", { id, body: { TaskName, AllTasks: flags.switch("all-tasks") } });
-  invocation.out.line(`Allocation "${idText(id, invocation.verbose)}" restarted`);
+  invocation.out.line(`Allocation "${idText(id, invocation.verbose)}" is being restarted`);
   return 0;
 }
 

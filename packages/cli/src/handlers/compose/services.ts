@@ -43,7 +43,9 @@ export async function logs(invocation: Invocation): Promise<number> {
   if (!/^(all|\d+)$/.test(value)) throw errors.flagValue({ flag: "tail", expected: "a number, or all", value });
   const options = { n: value === "all" ? undefined : value, raw: flags.switch("no-log-prefix") };
   const project = await findReleased(invocation);
-  const named = [...new Set(args)].map((name) => requireService(project, name));
+  // Each service has its own last lines, so that a busy one does not hide the others.
+  const names = args.length === 0 && value !== "all" ? project.services.map(({ task }) => task.Name) : args;
+  const named = [...new Set(names)].map((name) => requireService(project, name));
   // The main job comes last, because it usually has the newest lines.
   const all = [...new Set(project.services.map(({ job }) => job.ID))].reverse();
   const calls =
