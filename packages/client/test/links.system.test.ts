@@ -29,3 +29,31 @@ unlessMissing(missing).describe("a node whose address changes", () => {
     expect(routes).not.toContain("eth0");
   });
 });
+
+unlessMissing(missing ?? missingPrograms("tc", "iptables")).describe("a node's setup", () => {
+  test("filters an interface that has replaced another, and notices the loss of each table", () => {
+    const program = `import { execSync } from "node:child_process";
+      import { LinuxSetup } from "./packages/client/dist/cluster-network/node-setup.js";
+      const layout = { range: "10.64.0.0/16", subnet: "10.64.1.0/24", gateway: "10.64.1.1" };
+      Object.assign(layout, { common: {}, own: {}, peers: [], namespaces: new Map(), groups: new Map() });
+      const [setup, underlay] = [new LinuxSetup(console), { device: "lo", address: "127.0.0.1" }];
+      const apply = () => setup.apply({ layout, underlay, members: [], connected: [] });
+      execSync("ip link set lo up");
+      for (const name of ["veth1", "veth2"]) {
+        const run = (script) => String(execSync(script.replaceAll("NAME", name)));
+        run("ip link add NAME up type veth peer name inner; ip route add 10.64.1.2 dev NAME");
+        await apply();
+        console.log(name, run("tc filter show dev NAME egress; ip link del NAME").includes("bpf"));
+      }
+      for (const table of ["mangle", "filter", "nat"]) {
+        const before = await setup.hasLostRules();
+        execSync("iptables -F -t " + table);
+        console.log(table, before, await setup.hasLostRules());
+        setup.distrust();
+        await apply();
+      }`;
+    const args = ["--net", process.execPath, "--input-type=module", "-e", program];
+    const output = execFileSync("unshare", args, { cwd: ROOT, env: { PATH: process.env.PATH }, encoding: "utf8" });
+    expect(output).toBe("veth1 true\nveth2 true\nmangle false true\nfilter false true\nnat false true\n");
+  });
+});

@@ -34,7 +34,7 @@ export {
   readMountTable,
   sharesMountNamespaceWith,
 } from "./mount-table.js";
-export { defaultRouteInterface, engineSubnets, isContainerBridge } from "./network-interfaces.js";
+export { defaultRouteInterface, engineSubnets, isContainerBridge, routedVeths } from "./network-interfaces.js";
 export { measureOpenFiles, type WrittenFile } from "./open-files.js";
 export { chownTree, joinBytes, type TaskOwner } from "./ownership.js";
 export { containerParent, containerProcessLimit, ContainerProcessLimits } from "./process-limits.js";

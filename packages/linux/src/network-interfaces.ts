@@ -32,9 +32,18 @@ export function engineSubnets(routes = readRoutes("/proc/net/route")): string[] 
     .filter(([name = "", , gateway]) => ENGINE_BRIDGE.test(name) && gateway === "00000000")
     .map(([, destination = "", , , , , , mask = ""]) => {
       const length = Number.parseInt(mask, 16).toString(2).replaceAll("0", "").length;
-      return `${Buffer.from(destination, "hex").reverse().join(".")}/${length}`;
+      return `${addressOf(destination)}/${length}`;
     });
 }
+
+/** The veth interfaces that have an IPv4 route, as those of the CNI plugin `ptp` do. */
+export function routedVeths(): { device: string; address: string }[] {
+  return readRoutes("/proc/net/route")
+    .filter(([name = ""]) => name.startsWith("veth"))
+    .map(([device = "", destination = ""]) => ({ device, address: addressOf(destination) }));
+}
+
+const addressOf = (hex: string): string => Buffer.from(hex, "hex").reverse().join(".");
 
 /** The fields of each line of a routing table. Empty on systems other than Linux. */
 function readRoutes(path: string): string[][] {

@@ -279,6 +279,8 @@ unlessMissing(missingForTwoNodes).describe("two nodes in the cluster network", (
     cluster.shell("b", "iptables -P FORWARD DROP");
     cluster.startAgent("b");
     await reaches(web, "db", db);
+    await reaches("b", "127.0.0.1", db, { port: 15432 });
+    await reaches("b", "127.0.0.1", bridged, { port: 25432 });
   });
 
   test("the agent repairs the firewall and the device", async () => {

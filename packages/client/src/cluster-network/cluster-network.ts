@@ -26,6 +26,8 @@ export interface ClusterNetworkOptions extends NodeCallOptions {
   readonly setup: NetworkSetup;
   /** Without them, the node does not report which other nodes it reaches. */
   readonly probes?: PeerProbes;
+  /** Called after the repair, because the rules of published ports are gone too. */
+  readonly onFirewallReload?: () => void;
   /** What an earlier agent has saved. */
   readonly stored: ClusterNetworkState | undefined;
   readonly save: (state: ClusterNetworkState) => Promise<void>;
@@ -133,7 +135,10 @@ export class ClusterNetwork {
 
   /** The network is closed without its rules, so they must return before callers give up. */
   async #checkRules(): Promise<void> {
-    if (await this.#setup.hasLostRules?.()) this.#repair();
+    if (!(await this.#setup.hasLostRules?.()) || this.#isClosed) return;
+    this.#repair();
+    await this.#sync();
+    this.#options.onFirewallReload?.();
   }
 
   /** An interface can get its address after the agent has started. One that loses it may get it back, and is kept. */
@@ -206,9 +211,8 @@ export class ClusterNetwork {
     if (address !== undefined && this.#put(id, { ...member, address })) inBackground(this.#sync());
   }
 
-  /** Whether the allocation has its interface and is not about to stop. */
+  /** Whether the allocation has its interface and is not about to stop. The interface may be a new one. */
   async setConnected(id: string, isConnected: boolean): Promise<void> {
-    if (this.#connected.has(id) === isConnected) return await this.#mutex.idle();
     if (isConnected) this.#connected.add(id);
     else this.#connected.delete(id);
     await this.#sync();

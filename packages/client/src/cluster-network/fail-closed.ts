@@ -2,11 +2,11 @@
 // that it has seen, and a `tc` filter on each interface, which no reload removes, drops the others.
 import { createSocket } from "node:dgram";
 
-import { VXLAN_DEVICE, VXLAN_PORT } from "@steppe/structs";
+import { routedVeths } from "@steppe/linux";
+import { rangeContains, VXLAN_DEVICE, VXLAN_PORT } from "@steppe/structs";
 
 import { runProgram } from "../network/run-program.js";
-import { MARK_MASK, SEEN_MARK } from "./firewall.js";
-import { allocationDevices } from "./links.js";
+import { MARK_MASK, PROBE, SEEN_MARK } from "./firewall.js";
 
 /** Classic BPF, because `u32` and `fw` need more kernel options. Each row has the opcode, two jumps and an operand. */
 const DROP_UNSEEN = [
@@ -19,9 +19,15 @@ const FILTER = `egress pref ${VXLAN_PORT} handle 1 protocol ip bpf da bytecode "
 /** Without the firewall, a local process could forge a VXLAN packet with any namespace's mark inside. */
 const FORGED = `pref ${VXLAN_PORT} ipproto 17 dport ${VXLAN_PORT} fwmark 0/${MARK_MASK} blackhole`.split(" ");
 
+/** An allocation's interface gets a new, random name whenever it is created. */
+export const devicesOf = (subnet: string): string[] => [
+  VXLAN_DEVICE,
+  ...routedVeths().flatMap(({ device, address }) => (rangeContains(subnet, address) ? device : [])),
+];
+
 /** Call this after the firewall's rules are written. @throws `networkFailed` */
-export async function addFilters(subnet: string): Promise<void> {
-  const commands = [VXLAN_DEVICE, ...(await allocationDevices(subnet))].map(
+export async function addFilters(devices: readonly string[]): Promise<void> {
+  const commands = devices.map(
     (device) => `qdisc replace dev ${device} clsact\nfilter replace dev ${device} ${FILTER}\n`,
   );
   await runProgram("tc", ["-force", "-batch", "-"], commands.join(""));
@@ -35,11 +41,16 @@ export async function removeFilters(): Promise<void> {
   await runProgram("ip", ["rule", "del", ...FORGED]).catch(() => undefined);
 }
 
-/** Runs no program: the rules drop a process's datagram to the VXLAN port, and the kernel tells the sender. */
-export function hasFirewallRules(): Promise<boolean> {
+/** Runs no program. `mangle` drops the first datagram, `nat` and `filter` together drop the second. */
+export async function hasFirewallRules(): Promise<boolean> {
+  return (await isDropped("127.0.0.1", VXLAN_PORT)) && (await isDropped(PROBE.sent, PROBE.port));
+}
+
+/** The kernel tells a local sender. A new socket is a new flow, which passes `nat` again. */
+function isDropped(address: string, port: number): Promise<boolean> {
   const socket = createSocket("udp4");
   return new Promise<boolean>((resolve) => {
     socket.on("error", () => resolve(true)).bind(0, "127.0.0.1");
-    socket.send("", VXLAN_PORT, "127.0.0.1", (error) => resolve(error !== null));
+    socket.send("", port, address, (error) => resolve(error !== null));
   }).finally(() => socket.close());
 }

@@ -29,6 +29,8 @@ const ADMIN_CHAIN = "NOMAD-ADMIN";
 export const SEEN_CHAIN = "STEPPE-SEEN";
 /** VXLAN does not carry this bit, and a container's mark ends at its veth. */
 export const SEEN_MARK = 0x1000000;
+/** The datagram of `hasFirewallRules` goes to the discard port of the loopback. */
+export const PROBE = { sent: "127.46.49.1", translated: "127.46.49.2", port: 9 };
 export const MARK_MASK = "0x1fff";
 /** The mark of processes in a node's own network. No namespace gets it. */
 const HOST_MARK = 0x1fff;
@@ -160,7 +162,7 @@ function forwarding({ layout, deadTargets }: FirewallInput): OwnedTable {
       [`${CHAIN_PREFIX}INPUT`]: [
         `-i ${VXLAN_DEVICE} -d ${gateway} -p tcp --dport ${VXLAN_PORT} -j REJECT --reject-with tcp-reset`,
       ],
-      [`${CHAIN_PREFIX}OUTPUT`]: rejections,
+      [`${CHAIN_PREFIX}OUTPUT`]: [...rejections, `-d ${PROBE.translated} -p udp --dport ${PROBE.port} -j DROP`],
       [`${CHAIN_PREFIX}FORWARD`]: [
         ...rejections,
         `-s ${subnet} -j ${ADMIN_CHAIN}`,
@@ -177,8 +179,11 @@ function forwarding({ layout, deadTargets }: FirewallInput): OwnedTable {
 function translation({ layout, peers, members, names }: FirewallInput): OwnedTable {
   const { range, subnet } = layout;
   return {
-    jumps: { PREROUTING: `${CHAIN_PREFIX}DNAT`, POSTROUTING: `${CHAIN_PREFIX}SNAT` },
+    jumps: { PREROUTING: `${CHAIN_PREFIX}DNAT`, OUTPUT: `${CHAIN_PREFIX}PROBE`, POSTROUTING: `${CHAIN_PREFIX}SNAT` },
     chains: {
+      [`${CHAIN_PREFIX}PROBE`]: [
+        `-d ${PROBE.sent} -p udp --dport ${PROBE.port} -j DNAT --to-destination ${PROBE.translated}`,
+      ],
       [`${CHAIN_PREFIX}DNAT`]: [`-s ${subnet} ${toVirtual(layout)} -j ${CHAIN_PREFIX}NAMES`],
       ...names,
       [`${CHAIN_PREFIX}SNAT`]: [

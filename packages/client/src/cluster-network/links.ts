@@ -57,12 +57,6 @@ export async function findOverlap(range: string): Promise<string | undefined> {
   return found && `${found.dst} on ${found.dev}`;
 }
 
-/** The node's ends of the allocations' veth pairs. */
-export async function allocationDevices(subnet: string): Promise<string[]> {
-  const routes = await list<Route>("ip", `-4 route show root ${subnet}`);
-  return routes.flatMap(({ dev }) => (dev?.startsWith("veth") ? dev : []));
-}
-
 /** Creates or corrects the device and its entries. `mtu` is that for allocations. @throws `networkFailed` */
 export async function syncLinks(
   layout: Layout,

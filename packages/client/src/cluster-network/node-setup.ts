@@ -6,7 +6,7 @@ import { type GroupEntry, rangeContains } from "@steppe/structs";
 
 import { type Chains, syncChains, updateChains } from "../network/owned-chains.js";
 import { findDeadTargets } from "./dead-targets.js";
-import { addFilters, hasFirewallRules, removeFilters } from "./fail-closed.js";
+import { addFilters, devicesOf, hasFirewallRules, removeFilters } from "./fail-closed.js";
 import { CHAIN_PREFIX, firewallRules, nameChains, SEEN_CHAIN } from "./firewall.js";
 import type { Layout } from "./layout.js";
 import { findOverlap, removeLinks, syncLinks } from "./links.js";
@@ -56,8 +56,8 @@ export class LinuxSetup implements NetworkSetup {
   #named = new WeakMap<Member, string>();
   #deadTargets: readonly string[] = [];
   #hasWarnedOfFlows = false;
-  /** The addresses whose interfaces have their filters. Undefined if the VXLAN device may lack its own. */
-  #filtered: readonly string[] | undefined;
+  /** The devices that are known to have their filters. */
+  #filtered: readonly string[] = [];
   #filterFailures = 0;
   #hasRules = false;
 
@@ -98,15 +98,16 @@ export class LinuxSetup implements NetworkSetup {
     this.#written = { members, names };
     if (hasNewRules && members.length > 0) await this.#moveFlows(layout, targets);
     await this.#writeNames(layout, members);
-    if (this.overlap === undefined || members.length > 0) await this.#addFilters(wanted);
+    if (this.overlap === undefined || members.length > 0) await this.#addFilters(layout.subnet);
   }
 
   /** The network works without them. One failure is normal, because an interface can be deleted meanwhile. */
-  async #addFilters({ layout, connected }: WantedSetup): Promise<void> {
-    const addresses = connected.map(({ address }) => address);
+  async #addFilters(subnet: string): Promise<void> {
+    const devices = devicesOf(subnet);
+    const lacking = devices.filter((device) => !this.#filtered.includes(device));
     try {
-      if (!this.#filtered || addresses.some((each) => !this.#filtered?.includes(each))) await addFilters(layout.subnet);
-      [this.#filtered, this.#filterFailures] = [addresses, 0];
+      if (lacking.length > 0) await addFilters(lacking);
+      [this.#filtered, this.#filterFailures] = [devices, 0];
     } catch (error) {
       if (++this.#filterFailures === FILTER_FAILURES_LOGGED)
         this.#logger.warn("a reload of the firewall would open the cluster network: load the kernel module cls_bpf", {
@@ -135,9 +136,9 @@ export class LinuxSetup implements NetworkSetup {
     this.#hasRules ||= await hasFirewallRules();
     if (!isLinked) {
       const filtered = this.#filtered;
-      this.#filtered = undefined;
+      this.#filtered = [];
       const { mtu, isNew } = await syncLinks(layout, peers, underlay);
-      [this.mtu, this.#linked, this.#filtered] = [mtu, layout.common, isNew ? undefined : filtered];
+      [this.mtu, this.#linked, this.#filtered] = [mtu, layout.common, isNew ? [] : filtered];
     }
     return hasNewRules;
   }

@@ -43,6 +43,8 @@ export interface NodeContext {
   ) => void;
   /** Sets the function to call whenever the servers say that some job uses the cluster network. */
   readonly onClusterNetwork: (listener: () => void) => void;
+  /** Restores the missing firewall rules of allocations now. */
+  readonly checkFirewall: () => void;
   /** Undefined if services and templates use the built-in catalog. */
   readonly consul: ExternalConsul | undefined;
   /** The agent's DNS listener. */

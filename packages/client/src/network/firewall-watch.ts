@@ -40,10 +40,12 @@ export class FirewallWatch {
   }
 
   start(): void {
-    const check = (): void =>
-      inBackground((this.#running ??= this.#check().finally(() => (this.#running = undefined))));
-    this.#timer = this.#options.clock.every(FIREWALL_CHECK_INTERVAL_MS, check, BACKGROUND);
-    check();
+    this.#timer = this.#options.clock.every(FIREWALL_CHECK_INTERVAL_MS, () => this.check(), BACKGROUND);
+    this.check();
+  }
+
+  check(): void {
+    inBackground((this.#running ??= this.#check().finally(() => (this.#running = undefined))));
   }
 
   async stop(): Promise<void> {

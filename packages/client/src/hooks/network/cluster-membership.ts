@@ -54,6 +54,7 @@ export async function openClusterNetwork(node: NodeContext, setup: NamedSetup): 
     findUnderlay,
     setup,
     probes: new PeerProbes(),
+    onFirewallReload: node.checkFirewall,
     stored,
     save: (state: object) => writeState(stateFile, state),
   };
