@@ -36,4 +36,4 @@ export {
 } from "./migration/imports.js";
 export { memberName, removePeer, transferLeadership } from "./cluster/peers.js";
 export { registryLoginOf } from "./registry-logins.js";
-export { quotesEnvValues, startEnvQuoting } from "./cluster/env-quoting.js";
+export { limitEnvQuoting, quotesEnvValues, startEnvQuoting } from "./cluster/env-quoting.js";

@@ -1,5 +1,5 @@
 // Older releases and Nomad read `PASSWORD=s3#cret` as `s3`, and a database may have been initialized with that. So
-// values are quoted only in a cluster that this release has created, until it imports objects from another.
+// values are quoted only in a cluster that this release has created, until `limitEnvQuoting`.
 import { AUTOPILOT_KEY, clusterOf } from "@steppe/peers";
 import { jobKey, type ReadView } from "@steppe/state";
 import type { Job } from "@steppe/structs";
@@ -11,7 +11,7 @@ const KEY = "envQuoting";
 /** The first release gave a cluster no ID. */
 const isNewCluster = (view: ReadView): boolean => clusterOf(view) === "" && !view.get("meta", AUTOPILOT_KEY);
 
-/** True for all jobs, or the keys of those that had quoted values before the first import. */
+/** True for all jobs, or the keys of those that had quoted values at `limitEnvQuoting`. */
 function quotedJobs(view: ReadView): true | readonly string[] {
   const stored = view.get("meta", KEY)?.Value as true | string[] | undefined;
   return stored ?? (isNewCluster(view) || []);
@@ -27,7 +27,7 @@ export async function startEnvQuoting({ state, propose }: ServerContext): Promis
   if (isNewCluster(state)) await propose("metaSet", { key: KEY, value: true, onlyIfMissing: true });
 }
 
-/** Call this before an import. */
+/** Call this before an import, and when an older node joins, which would shorten values until its upgrade. */
 export async function limitEnvQuoting({ state, propose }: ServerContext): Promise<void> {
   if (quotedJobs(state) !== true) return;
   const value: string[] = [];

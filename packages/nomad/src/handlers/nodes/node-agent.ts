@@ -8,9 +8,11 @@ import {
   AllocUpdateRequestSchema,
   clientTerminal,
   decode,
+  ENV_QUOTING_FEATURE,
   EvalTrigger,
   type Evaluation,
   findGroup,
+  hasNodeFeature,
   isShuttingDown,
   isSilentNode,
   isUnreachableNode,
@@ -37,7 +39,7 @@ import {
 } from "@steppe/peers";
 import { jobKey } from "@steppe/state";
 
-import type { ServerContext } from "@steppe/server-context";
+import { limitEnvQuoting, type ServerContext } from "@steppe/server-context";
 import { NODE_SECRET_HEADER, type ParsedRequest, sameSecret, type WriteResult } from "@steppe/pipeline";
 import type { Handlers } from "../nomad-context.js";
 import { heartbeatIntervalMs, jobEvaluation, nodeEvaluations } from "@steppe/leader";
@@ -83,6 +85,8 @@ export const nodeAgentHandlers = {
     const registration = { node: withShutdownSilence(context, node), nowMs: context.clock.nowMs(), evaluations };
     const kept = keptAllocations(context.state, before && context.state.get("nodes", node.ID), node);
     const { index } = await context.propose("nodeRegister", { ...registration, ...kept });
+    if (node.Attributes?.["steppe.version"] && !hasNodeFeature(node, ENV_QUOTING_FEATURE))
+      await limitEnvQuoting(context);
     await recordDiskState(context, before, node);
     if (before && wasDrainedByItself(before)) await restoreEligibility(context, node);
     return heartbeatResponse(context, node, index, body.WantsIdentity);
