@@ -45,15 +45,21 @@ unlessMissing(missing ?? missingPrograms("tc", "iptables")).describe("a node's s
         await apply();
         console.log(name, run("tc filter show dev NAME egress; ip link del NAME").includes("bpf"));
       }
+      const filters = () => String(execSync("tc filter show dev steppe-vxlan egress")).includes("bpf");
+      console.log("downgrade", filters(), execSync("sh scripts/package/prerm upgrade") && filters());
       for (const table of ["mangle", "filter", "nat"]) {
         const before = await setup.hasLostRules();
         execSync("iptables -F -t " + table);
         console.log(table, before, await setup.hasLostRules());
         setup.distrust();
         await apply();
-      }`;
+      }
+      await setup.remove();
+      process.stdout.write(execSync("(ip rule; iptables-save) | grep -E '^46|STEPPE' || true"));`;
     const args = ["--net", process.execPath, "--input-type=module", "-e", program];
     const output = execFileSync("unshare", args, { cwd: ROOT, env: { PATH: process.env.PATH }, encoding: "utf8" });
-    expect(output).toBe("veth1 true\nveth2 true\nmangle false true\nfilter false true\nnat false true\n");
+    expect(output).toBe(
+      "veth1 true\nveth2 true\ndowngrade true false\nmangle false true\nfilter false true\nnat false true\n",
+    );
   });
 });

@@ -274,7 +274,8 @@ unlessMissing(missingForTwoNodes).describe("two nodes in the cluster network", (
     await cluster.agents.kill("b", "SIGKILL");
     cluster.shell("b", `${flush}; iptables -P FORWARD ACCEPT`);
     for (const from of [db, web, "b"] as const) expect(await who(from, addressOf(otherDb), BRIEFLY)).toEqual(TIMEOUT);
-    const send = (port: number) => cluster.shell("b", `bash -c 'echo >/dev/udp/10.0.0.2/${port}' 2>&1 || echo refused`);
+    const send = (port: number) =>
+      cluster.shell("b", `setpriv --reuid 65534 bash -c 'echo >/dev/udp/10.0.0.2/${port}' 2>&1 || echo refused`);
     expect([send(4650), send(4649)]).toEqual(["", expect.stringContaining("refused")]);
     cluster.shell("b", "iptables -P FORWARD DROP");
     cluster.startAgent("b");

@@ -6,7 +6,7 @@ import { routedVeths } from "@steppe/linux";
 import { rangeContains, VXLAN_DEVICE, VXLAN_PORT } from "@steppe/structs";
 
 import { runProgram } from "../network/run-program.js";
-import { MARK_MASK, PROBE, SEEN_MARK } from "./firewall.js";
+import { PROBE, SEEN_MARK } from "./firewall.js";
 
 /** Classic BPF, because `u32` and `fw` need more kernel options. Each row has the opcode, two jumps and an operand. */
 const DROP_UNSEEN = [
@@ -16,8 +16,15 @@ const DROP_UNSEEN = [
   "6 0 0 2", // Return TC_ACT_SHOT.
 ];
 const FILTER = `egress pref ${VXLAN_PORT} handle 1 protocol ip bpf da bytecode "${DROP_UNSEEN.length},${DROP_UNSEEN.join()}"`;
-/** Without the firewall, a local process could forge a VXLAN packet with any namespace's mark inside. */
-const FORGED = `pref ${VXLAN_PORT} ipproto 17 dport ${VXLAN_PORT} fwmark 0/${MARK_MASK} blackhole`.split(" ");
+/**
+ * Without the firewall, a task could forge a VXLAN packet with any namespace's mark inside. The kernel's own lookups
+ * skip the rule, because before Linux 5.14 its reverse-path check would match for the packets of other nodes.
+ */
+const ROUTING_RULES = [
+  `pref ${VXLAN_PORT + 1} nop`,
+  `pref ${VXLAN_PORT - 1} iif lo uidrange 0-0 goto ${VXLAN_PORT + 1}`,
+  `pref ${VXLAN_PORT} ipproto 17 dport ${VXLAN_PORT} blackhole`,
+].map((rule) => rule.split(" "));
 
 /** An allocation's interface gets a new, random name whenever it is created. */
 export const devicesOf = (subnet: string): string[] => [
@@ -31,14 +38,17 @@ export async function addFilters(devices: readonly string[]): Promise<void> {
     (device) => `qdisc replace dev ${device} clsact\nfilter replace dev ${device} ${FILTER}\n`,
   );
   await runProgram("tc", ["-force", "-batch", "-"], commands.join(""));
-  await runProgram("ip", ["rule", "add", ...FORGED]).catch((error: Error) => {
-    if (!error.message.includes("File exists")) throw error;
-  });
+  if (!devices.includes(VXLAN_DEVICE)) return;
+  for (const rule of ROUTING_RULES)
+    await runProgram("ip", ["rule", "add", ...rule]).catch((error: Error) => {
+      if (!error.message.includes("File exists")) throw error;
+    });
 }
 
 /** The `tc` filters go with their devices. */
 export async function removeFilters(): Promise<void> {
-  await runProgram("ip", ["rule", "del", ...FORGED]).catch(() => undefined);
+  for (const rule of ROUTING_RULES.toReversed())
+    await runProgram("ip", ["rule", "del", ...rule]).catch(() => undefined);
 }
 
 /** Runs no program. `mangle` drops the first datagram, `nat` and `filter` together drop the second. */

@@ -31,7 +31,7 @@ export const SEEN_CHAIN = "STEPPE-SEEN";
 export const SEEN_MARK = 0x1000000;
 /** The datagram of `hasFirewallRules` goes to the discard port of the loopback. */
 export const PROBE = { sent: "127.46.49.1", translated: "127.46.49.2", port: 9 };
-export const MARK_MASK = "0x1fff";
+const MARK_MASK = "0x1fff";
 /** The mark of processes in a node's own network. No namespace gets it. */
 const HOST_MARK = 0x1fff;
 
