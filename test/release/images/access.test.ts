@@ -92,7 +92,7 @@ unlessMissing(missingForEngines || missingRegistry).describe("the images of a na
   let real: Awaited<ReturnType<typeof startRealRegistry>>;
   /** Those that the agent sends itself. */
   let proofRequests = 0;
-  const ofAgent = imagesOfServers(undefined, "", () => []);
+  const ofAgent = imagesOfServers(undefined, "", { isUpgraded: false, startedTasks: () => [], onlyTenant: () => "" });
   const imageSource = {
     ...ofAgent,
     sendToRegistry: (url, request) => (proofRequests++, ofAgent.sendToRegistry(url, request)),
