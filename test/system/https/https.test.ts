@@ -243,6 +243,8 @@ unlessMissing(missingForSite).describe("the ingress", () => {
       "REJECT",
       "--reject-with=tcp-reset",
     ];
+    // The agent reads the firewall before a reload, and the last test's diversion outlasts its listeners by a moment.
+    await until(async () => !(await site.must("ip6tables-save")).includes("--datestart"), "the end of the diversion");
     await site.must("ip6tables", "-A", ...rule);
     const work = async (): Promise<void> => {
       await setUp("-access-log", "-detach");
