@@ -121,6 +121,8 @@ export class PortSwitch {
 
   async #drain(from: OwnAddresses, to: OwnAddresses, onReady: () => void): Promise<void> {
     const hasEnded = async (): Promise<boolean> => !(await listensOn(from));
+    // The operator may have added a rule while this switch was waiting for the one before it.
+    this.canDivert &&= !(await filtersByDestination(this.#families).catch(() => true));
     const diverts = this.canDivert && to.length > 0;
     if (diverts) await this.#direct({ to, untilMs: this.clock.nowMs() + SWITCH_MAX_MS + DRAIN_MS });
     onReady();
