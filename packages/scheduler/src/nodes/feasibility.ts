@@ -3,7 +3,9 @@ import {
   CLUSTER_MODE,
   type Constraint,
   groupVolumeUses,
+  hasEnvTemplate,
   type Job,
+  lacksEnvQuoting,
   LOOPBACK_NETWORK,
   PRIVATE_NETWORK,
   missingForClusterNetwork,
@@ -38,6 +40,12 @@ export interface NodeFilter {
   /** `index` is the index in the allocation's name. */
   readonly holds: (node: Node, index: number) => boolean;
 }
+
+const ENV_QUOTING_FILTER: NodeFilter = {
+  reason: "an old agent, which would shorten the values of a template with env = true: upgrade it",
+  kind: "constraint",
+  holds: (node) => !lacksEnvQuoting(node),
+};
 
 /**
  * Decides which nodes a task group can run on, as far as that depends on the node alone, using an ordered list of
@@ -75,6 +83,7 @@ export class GroupFeasibility {
     this.#nodeFilters = [
       ...unique.map((each) => followingVolumes(view, group, constraintFilter(each, scope))),
       ...driverFilters(group),
+      ...(job.QuotesEnvValues && hasEnvTemplate(group) ? [ENV_QUOTING_FILTER] : []),
       ...networkFilters(group),
       ...volumeFilters(view, job, group),
       ...(volumes ? claimFilters(group, volumes) : []),

@@ -8,11 +8,10 @@ import {
   AllocUpdateRequestSchema,
   clientTerminal,
   decode,
-  ENV_QUOTING_FEATURE,
   EvalTrigger,
   type Evaluation,
   findGroup,
-  hasNodeFeature,
+  lacksEnvQuoting,
   isShuttingDown,
   isSilentNode,
   isUnreachableNode,
@@ -85,8 +84,7 @@ export const nodeAgentHandlers = {
     const registration = { node: withShutdownSilence(context, node), nowMs: context.clock.nowMs(), evaluations };
     const kept = keptAllocations(context.state, before && context.state.get("nodes", node.ID), node);
     const { index } = await context.propose("nodeRegister", { ...registration, ...kept });
-    if (node.Attributes?.["steppe.version"] && !hasNodeFeature(node, ENV_QUOTING_FEATURE))
-      await limitEnvQuoting(context);
+    if (lacksEnvQuoting(node)) await limitEnvQuoting(context);
     await recordDiskState(context, before, node);
     if (before && wasDrainedByItself(before)) await restoreEligibility(context, node);
     return heartbeatResponse(context, node, index, body.WantsIdentity);

@@ -4,6 +4,7 @@ import { startEnvQuoting } from "@steppe/server-context";
 import { NODE_FEATURES } from "@steppe/structs";
 
 import { jobInput, TestServer, uuid } from "../fixture.js";
+import { addWorker, settle } from "../scheduling.js";
 
 async function cluster(metaOfOlderRelease?: string) {
   const server = new TestServer();
@@ -48,4 +49,16 @@ test.each([
   const { server, quotes } = await cluster();
   await server.addNode(uuid("a"), "ready", { Attributes: { "steppe.version": "0.2.0", "steppe.features": features } });
   expect(await quotes("web")).toBe(expected);
+});
+
+test("a job with whole values waits until an older node is upgraded", async () => {
+  const { server, quotes } = await cluster();
+  await quotes("db");
+  const placedWith = async (features: string) => {
+    await addWorker(server, uuid("a"), { Attributes: { "steppe.version": "0.2.0", "steppe.features": features } });
+    await server.ask("PUT", "/v1/job/db/evaluate", {});
+    settle(server);
+    return (await server.ask("GET", "/v1/job/db/allocations")).json.length;
+  };
+  expect([await placedWith("csi"), await placedWith(NODE_FEATURES.join())]).toEqual([0, 1]);
 });

@@ -117,7 +117,9 @@ export const nodeFeaturesOf = (group: TaskGroup, job: Job): string[] =>
 export const HEARTBEAT_INTERVAL_FEATURE = "heartbeat_interval";
 export const PORT_FORWARD_FEATURE = "port_forward";
 /** The feature of a node agent that follows a job's `QuotesEnvValues`. */
-export const ENV_QUOTING_FEATURE = "env_quoting";
+const ENV_QUOTING_FEATURE = "env_quoting";
+/** The feature of a node agent that follows `FailsClosed` in the cluster network. */
+export const FAIL_CLOSED_FEATURE = "fail_closed";
 
 /** The features that this version's node agent has. */
 export const NODE_FEATURES = [
@@ -125,10 +127,18 @@ export const NODE_FEATURES = [
   HEARTBEAT_INTERVAL_FEATURE,
   PORT_FORWARD_FEATURE,
   ENV_QUOTING_FEATURE,
+  FAIL_CLOSED_FEATURE,
 ];
 
 export const hasNodeFeature = (node: Pick<Node, "Attributes"> | undefined, feature: string): boolean =>
   node?.Attributes?.["steppe.features"]?.split(",").includes(feature) === true;
+
+/** Nodes without a version have no agent of Steppe, and render no templates. */
+export const lacksEnvQuoting = (node: Pick<Node, "Attributes">): boolean =>
+  Boolean(node.Attributes?.["steppe.version"]) && !hasNodeFeature(node, ENV_QUOTING_FEATURE);
+
+export const hasEnvTemplate = ({ Tasks }: TaskGroup): boolean =>
+  Tasks.some(({ Templates }) => Templates?.some(({ Envvars }) => Envvars));
 
 export const MAX_RUNNING_MAX = 10_000;
 
