@@ -18,6 +18,9 @@ import { NotYet, statusError, until } from "../until.js";
 
 export const missingForTwoNodes = missingBridge ?? missingPrograms("bridge", "conntrack", "nsenter", "unshare");
 
+/** Empties each table in one step, because the agent may add rules at any time. */
+export const FLUSH = "printf '*%b\\nCOMMIT\\n' raw nat 'filter\\n:FORWARD DROP [0:0]' mangle | iptables-restore";
+
 const HOSTS = { s: 1, a: 2, b: 3 };
 export type MachineName = keyof typeof HOSTS;
 const NAMES = Object.keys(HOSTS) as MachineName[];

@@ -7,7 +7,7 @@ import type { Allocation, GroupNames, Node } from "@steppe/structs";
 import { steppe } from "../../support/processes/processes.js";
 import { unlessMissing } from "../../support/prerequisite.js";
 import { until } from "../../support/until.js";
-import { type MachineName, missingForTwoNodes, TwoNodes } from "../../support/cluster-network/two-nodes.js";
+import { FLUSH, type MachineName, missingForTwoNodes, TwoNodes } from "../../support/cluster-network/two-nodes.js";
 
 /** For connections that must not succeed. Each such test also makes one that does, on the same path. */
 const BRIEFLY = { timeoutMs: 400 };
@@ -267,12 +267,9 @@ unlessMissing(missingForTwoNodes).describe("two nodes in the cluster network", (
     for (const name of ["s", "b"] as const) cluster.startAgent(name);
   });
 
-  /** Each table in one step, because the agent may add rules at any time. */
-  const flush = "printf '*%b\\nCOMMIT\\n' raw nat 'filter\\n:FORWARD DROP [0:0]' mangle | iptables-restore";
-
   test("a node without its firewall rules lets nothing reach an allocation, and sends no forged packet", async () => {
     await cluster.agents.kill("b", "SIGKILL");
-    cluster.shell("b", `${flush}; iptables -P FORWARD ACCEPT`);
+    cluster.shell("b", `${FLUSH}; iptables -P FORWARD ACCEPT`);
     for (const from of [db, web, "b"] as const) expect(await who(from, addressOf(otherDb), BRIEFLY)).toEqual(TIMEOUT);
     const send = (port: number) =>
       cluster.shell("b", `setpriv --reuid 65534 bash -c 'echo >/dev/udp/10.0.0.2/${port}' 2>&1 || echo refused`);
@@ -285,7 +282,7 @@ unlessMissing(missingForTwoNodes).describe("two nodes in the cluster network", (
   });
 
   test("the agent repairs the firewall and the device", async () => {
-    for (const node of ["a", "b"] as const) cluster.shell(node, `ip link delete steppe-vxlan; ${flush}`);
+    for (const node of ["a", "b"] as const) cluster.shell(node, `ip link delete steppe-vxlan; ${FLUSH}`);
     await reaches(web, "db", db);
     await reaches("s", "10.0.0.3", db, { port: 17000 });
     await reaches("b", "127.0.0.1", db, { port: 15432 });

@@ -193,7 +193,7 @@ export class ClusterNetwork {
     const kept = this.#members.get(id)?.address ?? request.heldAddress;
     const isTaken = [...this.#members].some(([other, { address }]) => other !== id && address === kept);
     const isKept = rangeContains(layout.subnet, kept) && !isTaken;
-    if (!isKept && this.#setup.overlap !== undefined) throw refusal(this.#problem());
+    if (!isKept && (this.#setup.overlap ?? this.#setup.filterFailure) !== undefined) throw refusal(this.#problem());
     const address = isKept ? kept : freeAddress(layout, this.#members.values(), this.#lastAddress);
     if (address === undefined) throw refusal(`the node has ${MEMBERS_MAX} allocations in it already`);
     if (!isKept) this.#lastAddress = address;
@@ -308,8 +308,9 @@ export class ClusterNetwork {
 
   /** Why the node takes no new allocations, or "". */
   #problem(): string {
-    const { overlap } = this.#setup;
+    const { overlap, filterFailure } = this.#setup;
     if (!this.#layout) return this.#lacksSubnet() ? NO_SUBNET : "";
+    if (filterFailure !== undefined) return `it needs the program tc and the kernel module cls_bpf: ${filterFailure}`;
     if (overlap === undefined) return this.#failure;
     return `its range ${this.#layout.range} overlaps ${overlap}: choose another server.cluster_network_range`;
   }

@@ -45,8 +45,10 @@ export async function addFilters(devices: readonly string[]): Promise<void> {
     });
 }
 
-/** The `tc` filters go with their devices. */
-export async function removeFilters(): Promise<void> {
+/** What does not exist is no error. */
+export async function removeFilters(devices: readonly string[]): Promise<void> {
+  const commands = devices.map((device) => `filter del dev ${device} egress pref ${VXLAN_PORT}\n`);
+  if (commands.length > 0) await runProgram("tc", ["-force", "-batch", "-"], commands.join("")).catch(() => undefined);
   for (const rule of ROUTING_RULES.toReversed())
     await runProgram("ip", ["rule", "del", ...rule]).catch(() => undefined);
 }

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 
 import { editClusterNames } from "@steppe/drivers";
 import { errorMessage, type Logger } from "@steppe/shared";
-import { type GroupEntry, rangeContains } from "@steppe/structs";
+import { type GroupEntry, rangeContains, VXLAN_DEVICE } from "@steppe/structs";
 
 import { type Chains, syncChains, updateChains } from "../network/owned-chains.js";
 import { findDeadTargets } from "./dead-targets.js";
@@ -15,8 +15,6 @@ import { namesFor, namesVersion } from "./names.js";
 import { peersOf } from "./peers.js";
 import { deleteStaleFlows } from "./udp-flows.js";
 import type { Underlay } from "./underlay.js";
-
-const FILTER_FAILURES_LOGGED = 3;
 
 export interface WantedSetup {
   readonly layout: Layout;
@@ -32,6 +30,8 @@ export interface NetworkSetup {
   readonly mtu: number;
   /** What the range would hide from this node, if anything. */
   readonly overlap: string | undefined;
+  /** Why a reload of the firewall would open the network, if it would. */
+  readonly filterFailure?: string | undefined;
   /** Has the next `apply` read everything from the system again, and so repair it. */
   distrust(): void;
   /** Whether the firewall has lost the rules since the last call. It is cheap. */
@@ -47,6 +47,7 @@ export interface NetworkSetup {
 export class LinuxSetup implements NetworkSetup {
   mtu = 0;
   overlap: string | undefined;
+  filterFailure: string | undefined;
   readonly #logger: Logger;
   /** What the links were last set up for. */
   #linked: Layout["common"] | undefined;
@@ -58,7 +59,8 @@ export class LinuxSetup implements NetworkSetup {
   #hasWarnedOfFlows = false;
   /** The devices that are known to have their filters. */
   #filtered: readonly string[] = [];
-  #filterFailures = 0;
+  /** An earlier agent may have added some. */
+  #mayHaveFilters = true;
   #hasRules = false;
 
   constructor(logger: Logger) {
@@ -98,21 +100,25 @@ export class LinuxSetup implements NetworkSetup {
     this.#written = { members, names };
     if (hasNewRules && members.length > 0) await this.#moveFlows(layout, targets);
     await this.#writeNames(layout, members);
-    if (this.overlap === undefined || members.length > 0) await this.#addFilters(layout.subnet);
+    if (this.overlap === undefined || members.length > 0) await this.#syncFilters(layout);
   }
 
-  /** The network works without them. One failure is normal, because an interface can be deleted meanwhile. */
-  async #addFilters(subnet: string): Promise<void> {
+  /** Never rejects, because the allocations that the node has must keep their network. */
+  async #syncFilters({ own, subnet }: Layout): Promise<void> {
     const devices = devicesOf(subnet);
+    if (!own.FailsClosed) {
+      if (this.#mayHaveFilters) await removeFilters(devices);
+      [this.#filtered, this.#mayHaveFilters, this.filterFailure] = [[], false, undefined];
+      return;
+    }
+    this.#mayHaveFilters = true;
     const lacking = devices.filter((device) => !this.#filtered.includes(device));
     try {
       if (lacking.length > 0) await addFilters(lacking);
-      [this.#filtered, this.#filterFailures] = [devices, 0];
-    } catch (error) {
-      if (++this.#filterFailures === FILTER_FAILURES_LOGGED)
-        this.#logger.warn("a reload of the firewall would open the cluster network: load the kernel module cls_bpf", {
-          reason: errorMessage(error),
-        });
+      [this.#filtered, this.filterFailure] = [devices, undefined];
+    } catch {
+      // An allocation's interface can be deleted meanwhile, so only this device shows what the machine can do.
+      this.filterFailure = await addFilters([VXLAN_DEVICE]).then(() => undefined, errorMessage);
     }
   }
 
@@ -150,7 +156,7 @@ export class LinuxSetup implements NetworkSetup {
   async remove(): Promise<void> {
     [this.#linked, this.#hasRules] = [undefined, false];
     await removeLinks();
-    await removeFilters();
+    await removeFilters([]);
     for (const prefix of [CHAIN_PREFIX, SEEN_CHAIN]) await syncChains(prefix, {});
   }
 
