@@ -11,7 +11,7 @@ const RELEASED = "test/support/processes/released.ts";
 const END_OF_RELEASES = /(?<=const RELEASES = \[[^\]]*"),?\s*\]/;
 const OUTPUT = "dist-packages";
 const DEPENDENCIES = ["dependencies", "devDependencies", "optionalDependencies", "peerDependencies"];
-const CHECKS = [["check"], ["test:all"], ["test:soak", "--", "test/soak/packaging/arm64-package"]];
+const PACKAGE_TESTS = ["test/soak/packaging/arm64-package", "test/soak/packaging/package-upgrade"];
 
 const read = (file) => readFileSync(file, "utf8");
 const edit = (file, change) => writeFileSync(file, change(read(file)));
@@ -41,7 +41,10 @@ function release(version) {
     git("commit", "--all", "--message", subject);
   }
   const commit = git("rev-parse", "HEAD");
-  for (const args of CHECKS) run("npm", ["run", ...args]);
+  const passed = `--passed=${git("rev-parse", "--git-path", `steppe-passed-${commit}`)}`;
+  run("npm", ["run", "check"]);
+  run("npm", ["run", "test:all", "--", passed]);
+  run("npm", ["run", "test:soak", "--", passed, ...PACKAGE_TESTS]);
   requireCleanTree();
   if (git("rev-parse", "HEAD") !== commit) throw new Error("A commit was made during the tests: run this again.");
   buildPackages(version, commit);

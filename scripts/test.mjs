@@ -14,6 +14,7 @@ const USAGE = `Usage: npm test -- [PATH...] [options], or npm run test:TIER -- [
   --list         lists the files instead of running them
   --verbose      prints the name of every test, and what it has logged
   --record       writes the times of the files into test/costs.tsv
+  --passed=FILE  leaves out the files that FILE lists, and adds those in which all tests pass
   --parts        lists the parts of the release tier
   --part=NUMBER  runs one part of the release tier; "sample" is the small part that CI runs for this commit`;
 
@@ -24,6 +25,7 @@ function readArguments() {
       options: {
         testNamePattern: { type: "string", short: "t" },
         part: { type: "string" },
+        passed: { type: "string" },
         help: { type: "boolean" },
         list: { type: "boolean" },
         parts: { type: "boolean" },
@@ -47,13 +49,15 @@ function checkPattern(pattern) {
 async function main() {
   const { values, positionals } = readArguments();
   const [tierList = "quick", ...paths] = positionals;
-  const { testNamePattern: testName, part, record, verbose } = values;
+  const { testNamePattern: testName, part, passed: passedList, record, verbose } = values;
   if (values.help) return console.log(USAGE);
   if (values.parts) return console.log(describeParts(readCosts()));
   if (testName !== undefined) checkPattern(testName);
   if (record && testName !== undefined) throw new UsageError("--record needs whole files: leave out -t.");
-  const { files, description } = selectFiles({ tiers: tierList.split(","), paths, part }, readCosts());
+  if (passedList && testName !== undefined) throw new UsageError("--passed needs whole files: leave out -t.");
+  const { files, description } = selectFiles({ tiers: tierList.split(","), paths, part, passedList }, readCosts());
   if (values.list) return console.log(files.join("\n"));
+  if (passedList && files.length === 0) return console.log(`All of these files have passed: see ${passedList}.`);
   if (description !== undefined) console.log(`${description}\n`);
 
   await prepare();
@@ -63,6 +67,7 @@ async function main() {
   const passed = await runTests(files, {
     changedFiles,
     testName,
+    passedList,
     record,
     verbose,
   });

@@ -4,6 +4,7 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { root } from "../prepare.mjs";
+import { isComplete } from "./summary.mjs";
 import { tierOf } from "./tiers.mjs";
 
 export const COSTS_FILE = "test/costs.tsv";
@@ -37,8 +38,7 @@ export function readCosts() {
 export function recordCosts(results) {
   const costs = readCosts();
   for (const [file, result] of Object.entries(results)) {
-    const isComplete = Object.values(result.tests).every(({ status }) => status === "passed");
-    if (isComplete && !["quick", "soak"].includes(tierOf(file) ?? "")) costs.set(file, result);
+    if (isComplete(result) && !["quick", "soak"].includes(tierOf(file) ?? "")) costs.set(file, result);
   }
   const rows = [...costs]
     .filter(([file]) => existsSync(join(root, file)))

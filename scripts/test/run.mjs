@@ -1,6 +1,6 @@
 // Runs test files of any tiers, prints the result and the cost of each, and ends with the summary.
 import { randomInt } from "node:crypto";
-import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { appendFileSync, chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
 
@@ -11,7 +11,7 @@ import { hasFailed, runJest } from "./jest-process.mjs";
 import { addInstalledProgramsToPath, canIsolate, findPackagedNode, SYSTEM_NOTICE, SYSTEM_TIERS } from "./machine.mjs";
 import { groupQuickFiles, orderSlowFiles, runGroups } from "./schedule.mjs";
 import { mapStackFrames } from "./stack-frames.mjs";
-import { COST_HEADING, formatCost, mergeResults, summarize } from "./summary.mjs";
+import { COST_HEADING, formatCost, isComplete, mergeResults, summarize } from "./summary.mjs";
 import { commandOf, inTiers, mayRepeat, tierOf } from "./tiers.mjs";
 
 /** Tests often wait for timers and other processes, so one process more than processors pays. */
@@ -67,6 +67,7 @@ function createGroupRunner(files, options) {
     for (const [file, result] of Object.entries(results)) {
       const position = isRepeat ? "again" : `${++finished}/${files.length}`;
       console.log(`${position.padStart(7)} ${hasFailed(result) ? "FAIL" : "ok  "} ${formatCost(result)}  ${file}`);
+      if (options.passedList && isComplete(result)) appendFileSync(options.passedList, `${file}\n`);
     }
     return results;
   };
@@ -84,9 +85,10 @@ function addToEarlierRuns(results) {
 /**
  * Returns whether all tests have passed. It stops after a stage with a failure.
  * @param {string[]} files
- * @param {{ changedFiles?: string[], testName?: string, verbose?: boolean, record?: boolean }} options
+ * @param {{ changedFiles?: string[], testName?: string, passedList?: string, verbose?: boolean,
+ *   record?: boolean }} options
  */
-export async function runTests(files, { changedFiles = [], testName, verbose = false, record = false }) {
+export async function runTests(files, { changedFiles = [], testName, passedList, verbose = false, record = false }) {
   const runDirectory = mkdtempSync(join(tmpdir(), "steppe-test-"));
   chmodSync(runDirectory, 0o755);
   // A signal stops the tests. This process goes on, and removes what they have left.
@@ -95,7 +97,13 @@ export async function runTests(files, { changedFiles = [], testName, verbose = f
   for (const name of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(name, () => interruption.abort());
   const results = {};
   try {
-    const run = createGroupRunner(files, { runDirectory, testName, verbose: verbose || files.length === 1, signal });
+    const run = createGroupRunner(files, {
+      runDirectory,
+      testName,
+      passedList,
+      verbose: verbose || files.length === 1,
+      signal,
+    });
     console.log(`Bundling the sources for ${files.length} test ${files.length === 1 ? "file" : "files"} ...`);
     await bundleSources(runDirectory, { linksMap: files.some((file) => showsOutput(files, tierOf(file))) });
     for (const { groups, atOnce } of listStages(files, changedFiles)) {

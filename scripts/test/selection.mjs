@@ -1,4 +1,5 @@
 // Chooses the test files of a run from the command line of scripts/test.mjs.
+import { existsSync, readFileSync } from "node:fs";
 import { relative, resolve } from "node:path";
 
 import { root } from "../prepare.mjs";
@@ -60,11 +61,15 @@ function choosePart(wanted, costs) {
 }
 
 /** Returns the files to run, and a description of the release tier's part if only that runs. */
-export function selectFiles({ tiers, paths, part }, costs) {
+export function selectFiles({ tiers, paths, part, passedList }, costs) {
   if (part !== undefined && !tiers.includes("release"))
     throw new UsageError(`Only the release tier has parts: run ${commandOf("release")} -- --part=${part}`);
   const chosen = part === undefined ? undefined : choosePart(part, costs);
   const isWanted = (file) => chosen === undefined || tierOf(file) !== "release" || chosen.files.includes(file);
   const files = inTiers(listTestFiles(), ...tiers).filter(isWanted);
-  return { files: filterByPath(files, paths), description: chosen?.description };
+  const passed = passedList && existsSync(passedList) ? readFileSync(passedList, "utf8").split("\n") : [];
+  return {
+    files: filterByPath(files, paths).filter((file) => !passed.includes(file)),
+    description: chosen?.description,
+  };
 }

@@ -11,6 +11,9 @@ export const formatCost = ({ seconds, cpuSeconds }) =>
   [seconds, cpuSeconds].map((value) => `${value.toFixed(1).padStart(7)} s`).join(" ");
 export const COST_HEADING = "     wall processor";
 
+/** Whether none of a file's tests has failed or was skipped. */
+export const isComplete = ({ tests }) => Object.values(tests).every(({ status }) => status === "passed");
+
 /** Adds a run's results to those of earlier runs. A test counts once: a failure is final, a pass replaces a skip. */
 export function mergeResults(earlier, results) {
   const merged = { ...earlier };

@@ -104,3 +104,9 @@ unlessMissing(missingForMachines).test("npm run machines gives a cluster that ru
   const result = await npmRun("machines", ["--setup=commands", trial], ROOT);
   expect(result).toEqual({ output: expect.stringMatching(/server-3[^]*\| hello from a container/), code: 0 });
 });
+
+test("--passed leaves out the files that an earlier run has passed", async () => {
+  const words = ["test/quick/tooling/areas", "--passed=passed.log"];
+  expect((await npmRun("test", words)).output).toContain("2 passed");
+  expect(await npmRun("test", words)).toEqual({ output: expect.stringContaining("have passed"), code: 0 });
+});
