@@ -28,7 +28,7 @@ createHttpServer((_, response) => response.writeHead(isHealthy ? 200 : 500).end(
 const udpServer = createSocket("udp4").bind(9000);
 udpServer.on("message", (_, from) => udpServer.send(id, from.port, from.address));
 /** One socket for all requests, so that they are one flow. */
-const udpClient = createSocket("udp4");
+const udpClient = createSocket("udp4").bind(9001);
 
 async function open({ host, port = 9000, timeoutMs = 20_000 }) {
   const socket = connect({ host, port, family: 4, noDelay: true });

@@ -192,6 +192,14 @@ unlessMissing(missingForTwoNodes).describe("two nodes in the cluster network", (
     await until(async () => (await who(web, addressOf(otherDb), BRIEFLY)).error === "timeout");
   });
 
+  test("a datagram from another namespace is no reply to one that was dropped", async () => {
+    const send = (from: Allocation, to: Allocation) =>
+      cluster.probe(from, "udp", { host: addressOf(to), port: 9001, ...BRIEFLY });
+    const exchange = (other: Allocation) => Promise.all([send(web, other), send(other, web)]);
+    await until(async () => (await exchange(db)).some(({ id }) => id !== undefined), "a datagram within the namespace");
+    for (let round = 0; round < 3; round++) expect(await exchange(otherDb)).toEqual([TIMEOUT, TIMEOUT]);
+  });
+
   test("a namespace without the node's network reaches no other group through a check or an artifact", async () => {
     const Capabilities = { EnabledNetworkModes: ["cluster"] };
     await cluster.api("/v1/namespace/limited", "PUT", { Name: "limited", Capabilities });

@@ -34,6 +34,7 @@ export const PROBE = { sent: "127.46.49.1", translated: "127.46.49.2", port: 9 }
 const MARK_MASK = "0x1fff";
 /** The mark of processes in a node's own network. No namespace gets it. */
 const HOST_MARK = 0x1fff;
+const IS_REPLY = "-m conntrack --ctstate ESTABLISHED --ctdir REPLY";
 
 export interface FirewallInput {
   readonly layout: Layout;
@@ -105,7 +106,8 @@ function isolation({ layout, peers, members }: FirewallInput): OwnedTable {
         `! -d ${range} -j RETURN`,
         `${fromHost} ${setMark(HOST_MARK)}`,
         `-s ${subnet} -j ${CHAIN_PREFIX}MARK`,
-        "-m conntrack --ctstate ESTABLISHED --ctdir REPLY -j RETURN",
+        // Replies from allocations are left to `admitted`.
+        ...[`! -s ${range}`, hasMark(0), hasMark(HOST_MARK)].map((sender) => `${sender} ${IS_REPLY} -j RETURN`),
         "-m conntrack --ctstate RELATED -j RETURN",
         // Published ports are open to all, as in bridge mode.
         `-d ${subnet} -m conntrack --ctstate DNAT ! --ctorigdst ${range} -j RETURN`,
@@ -127,10 +129,15 @@ function admitted({ namespaces }: Layout, { namespace, declaredPorts }: Member):
         .filter(({ Namespace }) => own && allowsConnections(own, Namespace))
         .map(({ Assigned }) => hasMark(Number(Assigned)))
         .sort();
+  // This node also tracks a flow that the other node has dropped, so being a reply proves no permission.
+  const replies = [...namespaces.values()]
+    .filter((other) => other !== own && allowsConnections(other, namespace))
+    .map(({ Assigned }) => `${hasMark(Number(Assigned))} ${IS_REPLY}`)
+    .sort();
   const ports = portRanges(declaredPorts).flatMap((range) =>
     ["tcp", "udp"].map((protocol) => `-p ${protocol} --dport ${range} ${hasMark(HOST_MARK)}`),
   );
-  return [...callers, ...ports].map((match) => `${match} -j RETURN`);
+  return [...callers, ...replies, ...ports].map((match) => `${match} -j RETURN`);
 }
 
 function portRanges(ascending: readonly number[]): string[] {
