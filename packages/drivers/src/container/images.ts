@@ -106,7 +106,10 @@ export class Images {
     libpod,
     tenant,
   }: Pick<ImageRequest, "image" | "libpod" | "tenant">): Promise<ImageDetails | undefined> {
-    const found = await inspectImage(this.#engine, image, libpod && "/libpod");
+    const named = await inspectImage(this.#engine, image, libpod && "/libpod");
+    // The containerd store forgets `NAME@DIGEST` when the tag moves, but there the digest is the image's ID.
+    const digest = /@(sha256:[0-9a-f]{64})$/.exec(image)?.[1];
+    const found = named ?? (digest && !libpod ? await inspectImage(this.#engine, digest) : undefined);
     if (tenant === undefined) return found;
     // This also writes a new node's list. Without one, a node that has run the ingress would count as upgraded.
     const allowed = await this.access.resolve(image, found, tenant);

@@ -305,3 +305,12 @@ test.each(["a", ""])(
     expect(await users()).toEqual([only, only, "a"]);
   },
 );
+
+test("in the containerd store, a digest whose tag has moved still names its image, for its namespace alone", async () => {
+  const [node, image] = [await startNode(), imageOf("f".repeat(64), "base")];
+  await node.pull("a", image);
+  Object.assign(image, { RepoTags: [], RepoDigests: [] });
+  const images = new Images(new Engine(node.endpoint), node.clock, undefined, node.agent());
+  const find = async (tenant: string) => (await images.find({ image: `r.example/app@${image.Id}`, tenant }))?.Id;
+  expect([await find("a"), await find("b")]).toEqual([image.Id, undefined]);
+});
