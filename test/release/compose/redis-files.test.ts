@@ -93,13 +93,16 @@ unlessMissing(missingForDatabases).describe("the file that a Redis loads", () =>
 
   test.each([
     ["apart", "/data/b", "new.rdb", ""],
+    ["late", "/data/b", "new.rdb", ""],
     ["together", "/data", "new.rdb", ""],
     ["mixed", "/data", "dump.rdb", ""],
     ["cached", "/data", "new.rdb", "--save ''"],
   ])("two servers in one container return to their image and data: %s", async (name, directory, file, first) => {
     for (const [tag, more] of ["", `--dbfilename ${file}`, "--maxclients 99"].entries()) {
       const second = `redis-server --port 7000 --dir ${directory} --dbfilename two.rdb ${more}`;
-      addImage("redis", `${name}:${tag}`, `mkdir -p /data/b; ${second} & exec redis-server --dir /data ${first}`);
+      // This one is still reading its configuration when the other is stopped.
+      const main = `redis-server --dir /data ${name === "late" && tag === 1 ? "--include /pipe" : first}`;
+      addImage("redis", `${name}:${tag}`, `mkdir -p /data/b; mkfifo /pipe; ${second} & exec ${main}`);
     }
     const release = (tag, code) => run(name, `image: "${name}:${tag}", volumes: ["data:/data"]`, code);
     const both = (...words) => ["6379", "7000"].map((port) => inside(name, "redis-cli", "-p", port, ...words));

@@ -75,12 +75,14 @@ export async function inspectContainer(root: number): Promise<Container> {
       pids.push(...(await childrenOf(pid)).slice(0, PROCESSES_MAX - pids.length));
     }
   }
-  const hasApplication = others.some((name) => !WRAPPER.test(name));
+  const programs = others.filter((name) => !WRAPPER.test(name));
+  // A Redis is among these until it has opened its socket.
+  const hasApplication = programs.some((name) => !PRODUCTS["redis"]?.program.test(name));
   return {
     servers,
     isInitializing: others.some((name) => INITIALIZER.test(name) || PRODUCTS["mysql"]?.program.test(name)),
     hasScript: others.some((name) => SCRIPT.test(name)),
-    isDedicated: servers.length === 1 && !hasApplication,
+    isDedicated: servers.length === 1 && programs.length === 0,
     hasOnlyRedis: !hasApplication && servers.every(({ product }) => product === "redis"),
     isServing: servers.length > 0 && (others.length === 0 || (await isReachable(root))),
   };
