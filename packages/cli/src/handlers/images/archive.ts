@@ -72,7 +72,7 @@ export async function readArchive(file: FileHandle, name: string): Promise<Archi
     for (const [at, path] of paths.entries()) blobs.push(await blobOf(file, find(path), digests[at] ?? ""));
     return { digest, config, architecture, blobs };
   } catch (error) {
-    const reason = `the archive of ${name} is not as \`docker save\` writes it: ${errorMessage(error)}`;
+    const reason = `cannot read ${name} as an archive of \`docker save\`: ${errorMessage(error)}`;
     throw errors.invalid({ reason }, error);
   }
 }
