@@ -24,6 +24,7 @@ import {
   removeAddresses,
 } from "./port-rules.js";
 
+const ALL_ADDRESSES = ["::", "0.0.0.0"];
 const POLL_MS = 100;
 /** The time for a new connection's handshake and first request. */
 const HANDSHAKE_MS = 1000;
@@ -56,7 +57,7 @@ export class PortSwitch {
 
   /** In a reload, one proxy has two listeners on each port. */
   async mayHaveOneProxy(): Promise<boolean> {
-    return this.isBusy || (await countListeners(["::", "0.0.0.0"])) === 1 || this.isBusy;
+    return this.isBusy || (await countListeners(ALL_ADDRESSES)) === 1 || this.isBusy;
   }
 
   idle(): Promise<void> {
@@ -140,6 +141,8 @@ export class PortSwitch {
     await pause(this.clock, HANDSHAKE_MS, this.#closed.signal);
     onReady();
     await this.#until(() => listensOn(to));
+    // On a busy machine, the old listeners can close much later than the new ones open.
+    await this.#until(async () => (await countListeners(ALL_ADDRESSES)) <= 1, HOLD_MAX_MS);
     await pause(this.clock, POLL_MS, this.#closed.signal);
   }
 
