@@ -7,7 +7,7 @@ import { BackupSite, frozenCgroups, shell } from "../../support/backup/site.js";
 import { missingPrograms, missingRoot, unlessMissing } from "../../support/prerequisite.js";
 import { bundleAgent } from "../../support/restarts/restarted-node.js";
 import { SEED } from "../../support/search.js";
-import { until } from "../../support/until.js";
+import { notYet, until } from "../../support/until.js";
 
 const CHECK = { Name: "c", Type: "script", Command: "/bin/true", Interval: 1e9, Timeout: 1e9 };
 
@@ -83,7 +83,9 @@ unlessMissing(missingRoot ?? missingPrograms("restic", "rclone")).describe("back
   });
 
   test("a full disk fails a backup that needs a copy, and a move gets the data off it", async () => {
-    await shell("fallocate -l $(($(df --output=avail . | tail -1) - 1000))k filler", site.path("a/host_volumes"));
+    // The free space that ext4 reports includes blocks that it cannot use before its next commit.
+    const fill = "rm -f filler; sync -f .; fallocate -l $(($(df --output=avail . | tail -1) - 1000))k filler";
+    await until(() => shell(fill, site.path("a/host_volumes")).then(() => true, notYet), "the disk to fill");
     expect(await site.steppe("backup now ledger")).toEqual(failure(/a consistent copy needs 15\d MiB/));
     await until(async () => !(await site.steppe("cluster health")).text.includes(" b "), "b to have room");
     await site.ok("volume move ledger -node b");

@@ -1,4 +1,4 @@
-import { dirname, resolve } from "node:path";
+import { resolve } from "node:path";
 
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
@@ -20,7 +20,7 @@ const BUILDS_ON: Readonly<Record<string, string>> = {
 const UNEXPECTED_WARNING = /Job Warnings:(?!\s+1 warning:\s+\* waits for job)/;
 
 /** A real package is below /usr, which `exec` tasks see. The tests' one starts the checkout with the host's Node. */
-const VISIBLE = ["/bin", "/etc", "/lib", "/lib64", "/sbin", "/usr", resolve(ROOT), dirname(process.execPath)].filter(
+const VISIBLE = ["/bin", "/etc", "/lib", "/lib64", "/sbin", "/usr", resolve(ROOT), process.execPath].filter(
   (path, _, all) => !all.some((other) => path.startsWith(`${other}/`)),
 );
 const CHECKOUT_IN_TASKS = `client {\nchroot_env = { ${VISIBLE.map((path) => `"${path}" = "${path}"`).join(", ")} }\n}\n`;
