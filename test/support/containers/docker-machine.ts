@@ -22,7 +22,7 @@ import { steppe } from "../processes/processes.js";
 import { missingForEngines } from "./engines.js";
 import { Network } from "../machines/network.js";
 import { missingBridge } from "../peers/mesh/mesh-cluster.js";
-import { until } from "../until.js";
+import { notYet, until } from "../until.js";
 
 export const missingForDockerMachine = missingForEngines || missingBridge;
 
@@ -183,10 +183,8 @@ export class DockerMachine {
     await this.stopRegistry();
     await end(this.#nameServer, "SIGKILL");
     if (this.#nameServer) execFileSync("umount", ["/etc/resolv.conf"]);
-    if (this.#engine?.exitCode === null) {
-      const all = this.docker("ps", "--all", "--quiet").split("\n").filter(Boolean);
-      if (all.length > 0) this.docker("rm", "--force", ...all);
-    }
+    // Docker refuses to remove a container whose removal the agent has begun.
+    if (this.#engine?.exitCode === null) await until(() => this.#removeContainers(), "the containers to go");
     await end(this.#engine, "SIGTERM");
     const allocations = join(this.directory, "data/alloc");
     for (const id of existsSync(allocations) ? readdirSync(allocations) : [])
@@ -195,6 +193,16 @@ export class DockerMachine {
     await this.#network?.destroy();
     unmountAllIn(this.directory);
     rmSync(this.directory, { recursive: true, force: true });
+  }
+
+  #removeContainers(): boolean {
+    const all = this.docker("ps", "--all", "--quiet").split("\n").filter(Boolean);
+    try {
+      if (all.length > 0) this.docker("rm", "--force", ...all);
+      return true;
+    } catch (error) {
+      return notYet(error);
+    }
   }
 
   get #enter(): string[] {
