@@ -1,5 +1,5 @@
 // A job's instances in the catalogs, during a switch.
-import { declaredServiceNames, type Job, type Service, type ServiceRegistration } from "@steppe/structs";
+import { declaredServiceNames, type Job, restartsOf, type Service, type ServiceRegistration } from "@steppe/structs";
 
 import { type ClusterApi, ignoring, jobPath, mapConcurrently, type NamespacedId } from "./clusters.js";
 import { errors } from "./errors.js";
@@ -25,11 +25,14 @@ export async function delist(api: ClusterApi, name: NamespacedId): Promise<void>
 
 /** Undoes `delist`. Nomad registers an instance only when it starts, so the allocations that lack one are restarted. */
 export async function relist(api: ClusterApi, job: Job, timeoutMs: number): Promise<void> {
-  const before = new Set((await unlistedAllocations(api, job)).map(({ ID }) => ID));
-  await mapConcurrently([...before], (id) =>
+  const before = new Map((await unlistedAllocations(api, job)).map((one) => [one.ID, restartsOf(one)]));
+  await mapConcurrently([...before.keys()], (id) =>
     api.send("PUT", `/v1/client/allocation/${id}/restart?namespace=${encodeURIComponent(job.Namespace)}`, {}),
   );
   await waitFor(timeoutMs, async () => {
+    // A restart that the node reports after its services would count as a failure of the switch.
+    const late = (await listAllocations(api, job)).find((one) => isLive(one) && restartsOf(one) === before.get(one.ID));
+    if (late) return `${late.Name} has not restarted in ${api.name}`;
     const unlisted = (await unlistedAllocations(api, job)).find(({ ID }) => before.has(ID));
     return unlisted && `${unlisted.Name} is not listed again in ${api.name}`;
   });

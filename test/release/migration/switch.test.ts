@@ -69,7 +69,10 @@ unlessMissing(missingPrograms("nomad", "consul", "perl")).describe("a switch bet
       code: 130,
       text: expect.stringContaining("it runs in Nomad and runs in Steppe, and its switch is unfinished (draining)"),
     });
-    expect(await migrate({ here, nomad }, "switch", "-back", "-drain", "1ms", "web")).toMatchObject({ code: 0 });
+    expect(await migrate({ here, nomad }, "switch", "-back", "-drain", "1ms", "web")).toEqual({
+      code: 0,
+      text: expect.stringContaining("runs in Nomad"),
+    });
     expect((await listed(nomad)).filter((job) => job === "web")).toHaveLength(2);
   });
 
