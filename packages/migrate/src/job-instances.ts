@@ -25,22 +25,24 @@ export async function delist(api: ClusterApi, name: NamespacedId): Promise<void>
 
 /** Undoes `delist`. Nomad registers an instance only when it starts, so the allocations that lack one are restarted. */
 export async function relist(api: ClusterApi, job: Job, timeoutMs: number): Promise<void> {
-  const before = new Map((await unlistedAllocations(api, job)).map((one) => [one.ID, restartsOf(one)]));
+  const delisted = await unlistedOf(await listAllocations(api, job), api, job);
+  const before = new Map(delisted.map((one) => [one.ID, restartsOf(one)]));
   await mapConcurrently([...before.keys()], (id) =>
     api.send("PUT", `/v1/client/allocation/${id}/restart?namespace=${encodeURIComponent(job.Namespace)}`, {}),
   );
   await waitFor(timeoutMs, async () => {
+    const allocations = await listAllocations(api, job);
     // A restart that the node reports after its services would count as a failure of the switch.
-    const late = (await listAllocations(api, job)).find((one) => isLive(one) && restartsOf(one) === before.get(one.ID));
+    const late = allocations.find((one) => isLive(one) && restartsOf(one) === before.get(one.ID));
     if (late) return `${late.Name} has not restarted in ${api.name}`;
-    const unlisted = (await unlistedAllocations(api, job)).find(({ ID }) => before.has(ID));
+    const unlisted = (await unlistedOf(allocations, api, job)).find(({ ID }) => before.has(ID));
     return unlisted && `${unlisted.Name} is not listed again in ${api.name}`;
   });
 }
 
-async function unlistedAllocations(api: ClusterApi, job: Job): Promise<AllocationStub[]> {
+async function unlistedOf(allocations: AllocationStub[], api: ClusterApi, job: Job): Promise<AllocationStub[]> {
   const instances = await instancesOf(api, job);
-  return (await listAllocations(api, job)).filter((alloc) => {
+  return allocations.filter((alloc) => {
     const group = job.TaskGroups.find(({ Name }) => Name === alloc.TaskGroup);
     if (!group || !isLive(alloc) || alloc.ClientStatus !== "running") return false;
     const running = group.Tasks.filter(({ Name }) => alloc.TaskStates?.[Name]?.State === "running");
