@@ -30,12 +30,12 @@ unlessMissing(missing).describe("a node whose address changes", () => {
   });
 });
 
-unlessMissing(missing ?? missingPrograms("tc", "iptables", "dpkg")).describe("a node's setup", () => {
-  test("filters an interface that has replaced another, and notices the loss of each table", () => {
+unlessMissing(missing ?? missingPrograms("tc", "iptables")).describe("a node's setup", () => {
+  test("filters an interface that has replaced another, restores routing rules, and notices the loss of each table", () => {
     const program = `import { execSync } from "node:child_process";
       import { LinuxSetup } from "./packages/client/dist/cluster-network/node-setup.js";
       const layout = { range: "10.64.0.0/16", subnet: "10.64.1.0/24", gateway: "10.64.1.1" };
-      Object.assign(layout, { common: {}, own: { FailsClosed: true }, peers: [], namespaces: new Map(), groups: new Map() });
+      Object.assign(layout, { common: {}, own: { Assigned: "10.64.1.0" }, peers: [], namespaces: new Map(), groups: new Map() });
       const [setup, underlay] = [new LinuxSetup(console), { device: "lo", address: "127.0.0.1" }];
       const apply = () => setup.apply({ layout, underlay, members: [], connected: [] });
       execSync("ip link set lo up");
@@ -45,13 +45,10 @@ unlessMissing(missing ?? missingPrograms("tc", "iptables", "dpkg")).describe("a 
         await apply();
         console.log(name, run("tc filter show dev NAME egress; ip link del NAME").includes("bpf"));
       }
-      const filters = () => String(execSync("tc filter show dev steppe-vxlan egress")).includes("bpf");
-      for (const FailsClosed of [undefined, true]) {
-        layout.own = { FailsClosed };
-        await apply();
-        console.log("entry", filters());
-      }
-      for (const to of ["0.3.1", "0.2.0"]) console.log(to, execSync("sh scripts/package/prerm upgrade " + to) && filters());
+      const rules = String(execSync("ip rule | sort; ip rule del pref 4649; ip rule del pref 4647"));
+      setup.distrust();
+      await apply();
+      console.log("rules", String(execSync("ip rule | sort")) === rules);
       for (const table of ["mangle", "filter", "nat"]) {
         const before = await setup.hasLostRules();
         execSync("iptables -F -t " + table);
@@ -63,8 +60,6 @@ unlessMissing(missing ?? missingPrograms("tc", "iptables", "dpkg")).describe("a 
       process.stdout.write(execSync("(ip rule; iptables-save) | grep -E '^46|STEPPE' || true"));`;
     const args = ["--net", process.execPath, "--input-type=module", "-e", program];
     const output = execFileSync("unshare", args, { cwd: ROOT, env: { PATH: process.env.PATH }, encoding: "utf8" });
-    expect(output).toBe(
-      "veth1 true\nveth2 true\nentry false\nentry true\n0.3.1 true\n0.2.0 false\nmangle false true\nfilter false true\nnat false true\n",
-    );
+    expect(output).toBe("veth1 true\nveth2 true\nrules true\nmangle false true\nfilter false true\nnat false true\n");
   });
 });

@@ -3,52 +3,75 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import type { Allocation } from "@steppe/structs";
 
-import { FLUSH, missingForTwoNodes, TwoNodes } from "../../support/cluster-network/two-nodes.js";
+import { FLUSH, type MachineName, missingForTwoNodes, TwoNodes } from "../../support/cluster-network/two-nodes.js";
 import { unlessMissing } from "../../support/prerequisite.js";
 import { buildReleased, withoutReleased } from "../../support/processes/released.js";
 import { until } from "../../support/until.js";
 
-unlessMissing(missingForTwoNodes ?? withoutReleased).describe("the filters of the cluster network", () => {
-  let cluster: TwoNodes;
-  let db: Allocation, web: Allocation;
+const EACH_DEVICE = "for one in $(cut -f 1 /proc/net/route | grep -E 'veth|vxlan' | sort -u); do";
+/** With another kind of filter in its place, the kernel refuses the agent's, as it does without the module. */
+const REFUSE_FILTERS = `${EACH_DEVICE} tc filter del dev $one egress pref 4649; done
+  tc filter add dev steppe-vxlan egress pref 4649 protocol ip u32 match ip dst 192.0.2.1`;
+const publish = (port: number) => ({ network: `mode = "cluster"\nport "open" {\nstatic = ${port}\nto = 7000\n}` });
 
-  const reaches = (from: Allocation, to: Allocation) =>
-    until(async () => (await cluster.probe(from, "who", { host: to.TaskGroup, timeoutMs: 400 })).id === to.ID, to.Name);
-  const filters = () =>
-    cluster.shell("b", "for one in $(cut -f 1 /proc/net/route); do tc filter show dev $one egress 2>&1 || true; done");
+for (const hasFilters of [true, false])
+  unlessMissing(missingForTwoNodes ?? withoutReleased).describe(`a node ${hasFilters ? "with" : "without"} tc`, () => {
+    let cluster: TwoNodes, program: string;
+    let db: Allocation, web: Allocation, late: Allocation;
 
-  beforeAll(async () => {
-    cluster = await TwoNodes.start();
-    [db, web] = await cluster.run(`job "shop" {\n${cluster.group("db", "b")}\n${cluster.group("web", "a")}\n}`);
-    await reaches(web, db);
+    const who = (from: Allocation | MachineName, host: string, more = {}) =>
+      cluster.probe(from, "who", { host, timeoutMs: 400, ...more });
+    const reaches = (from: Allocation, to: Allocation) =>
+      until(async () => (await who(from, to.NetworkStatus!.Address)).id === to.ID, to.Name);
+    const isClosed = () =>
+      cluster
+        .shell("b", `${EACH_DEVICE} tc filter show dev $one egress; done; ip route show table all`)
+        .includes(hasFilters ? "bpf" : "table 4649");
+    const removers = () =>
+      cluster.shell("b", "pgrep --ns $$ --nslist net -cf 'steppe-filter-remove[r]' || true").trim();
+
+    beforeAll(async () => {
+      cluster = await TwoNodes.start();
+      program = await buildReleased("4a4472b5", join(cluster.agents.directory, "released"));
+      cluster.shell("b", "echo 1 >/proc/sys/net/ipv4/conf/all/rp_filter");
+      const groups = [cluster.group("db", "b", publish(17000)), cluster.group("web", "a")];
+      [db, web] = await cluster.run(`job "shop" {\n${groups.join("\n")}\n}`);
+      await reaches(web, db);
+      await cluster.agents.kill("b", "SIGTERM");
+      if (!hasFilters) cluster.shell("b", REFUSE_FILTERS);
+      cluster.startAgent("b");
+    });
+
+    afterAll(() => cluster?.dispose());
+
+    test("takes allocations, passes packets in all directions, and keeps one remover", async () => {
+      [late] = await cluster.run(`job "late" {\n${cluster.group("g", "b", publish(17001))}\n}`);
+      expect(isClosed()).toBe(true);
+      for (const from of [web, db, late]) for (const to of [web, db, late]) await reaches(from, to);
+      for (const from of ["s", "b", web, late] as const)
+        expect(await who(from, cluster.address("b"), { port: 17000, timeoutMs: 5000 })).toMatchObject({ id: db.ID });
+      expect(await who(db, cluster.address("s"), { timeoutMs: 5000 })).toMatchObject({ caller: cluster.address("b") });
+      expect(await who("b", "127.0.0.1", { port: 17001, timeoutMs: 5000 })).toMatchObject({ id: late.ID });
+      await until(() => removers() === "1", "the earlier agent's remover to exit");
+    });
+
+    test("is closed without its agent and its firewall", async () => {
+      await cluster.agents.kill("b", "SIGKILL");
+      cluster.shell("b", `${FLUSH}; iptables -P FORWARD ACCEPT`);
+      for (const from of [web, late, "b"] as const)
+        expect(await who(from, db.NetworkStatus!.Address)).toEqual({ error: "timeout" });
+      cluster.startAgent("b");
+      await reaches(web, db);
+    });
+
+    test("keeps its addresses when it goes back to 0.2.0, and recovers from a reload of the firewall", async () => {
+      await until(() => cluster.shell("b", "iptables-save").includes("17000"), "the agent to have recovered");
+      await cluster.agents.kill("b", "SIGKILL");
+      expect(isClosed()).toBe(true);
+      cluster.startAgent("b", { program });
+      await until(() => !isClosed() && removers() === "0", "the filters to go");
+      cluster.shell("b", FLUSH);
+      await reaches(db, web);
+      await reaches(web, db);
+    });
   });
-
-  afterAll(() => cluster?.dispose());
-
-  test("a node that cannot add them keeps its allocations, says why, and takes new ones once it can", async () => {
-    await cluster.agents.kill("a", "SIGTERM");
-    // With another kind of filter in its place, the kernel refuses the agent's, as it does without the module.
-    cluster.shell("a", "tc filter del dev steppe-vxlan egress pref 4649");
-    cluster.shell("a", "tc filter add dev steppe-vxlan egress pref 4649 protocol ip u32 match ip dst 192.0.2.1");
-    cluster.startAgent("a");
-    await until(async () => JSON.stringify(await cluster.api(`/v1/node/${web.NodeID}`)).includes("module cls_bpf"));
-    const late = await cluster.submit(`job "late" {\n${cluster.group("g", "a")}\n}`);
-    await until(async () => JSON.stringify(await cluster.api("/v1/job/late/evaluations")).includes("missing network"));
-    cluster.shell("a", FLUSH);
-    await reaches(web, db);
-    cluster.shell("a", "tc filter del dev steppe-vxlan egress pref 4649");
-    expect(await cluster.running(late)).toHaveLength(1);
-  });
-
-  test("a node that goes back to 0.2.0 alone loses them, and so recovers from a reload of the firewall", async () => {
-    const program = await buildReleased("4a4472b5", join(cluster.agents.directory, "released"));
-    expect(filters()).toContain("bpf");
-    await cluster.agents.kill("b", "SIGKILL");
-    cluster.startAgent("b", { program });
-    await until(() => !filters().includes("bpf"), "the filters to go");
-    await reaches(web, db);
-    cluster.shell("b", FLUSH);
-    await reaches(db, web);
-    await reaches(web, db);
-  });
-});

@@ -46,10 +46,12 @@ export interface FirewallInput {
   readonly names: Chains;
   /** From `findDeadTargets`. */
   readonly deadTargets: readonly string[];
+  /** For the fallback of `fail-closed.ts`. */
+  readonly marksBeforeRouting?: boolean;
 }
 
 export const firewallRules = (input: FirewallInput): OwnedTables => ({
-  mangle: isolation(input),
+  mangle: input.marksBeforeRouting ? withRoutingMarks(isolation(input), input.layout) : isolation(input),
   filter: forwarding(input),
   nat: translation(input),
 });
@@ -117,6 +119,22 @@ function isolation({ layout, peers, members }: FirewallInput): OwnedTable {
       ...chainByAddress(`${CHAIN_PREFIX}MARK`, "-s", marks),
       ...chainByAddress(`${CHAIN_PREFIX}TO`, "-d", [[gateway, ["-j RETURN"]], ...receivers], ["-j DROP"]),
     },
+  };
+}
+
+/** Marks each packet that is from the range, or can be for it after its translation. */
+function withRoutingMarks({ jumps, chains }: OwnedTable, { range }: Layout): OwnedTable {
+  const name = `${SEEN_CHAIN}-ROUTE`;
+  const matches = [
+    `-s ${range}`,
+    `-d ${range}`,
+    `-m conntrack --ctorigsrc ${range}`,
+    `-m conntrack --ctreplsrc ${range}`,
+    "-m conntrack --ctstate NEW -m addrtype --dst-type LOCAL",
+  ];
+  return {
+    jumps: { ...jumps, PREROUTING: [name, `${CHAIN_PREFIX}IN`], OUTPUT: name },
+    chains: { ...chains, [name]: matches.map((match) => `${match} -j MARK --or-mark ${SEEN_MARK}`) },
   };
 }
 

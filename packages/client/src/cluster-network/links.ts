@@ -57,12 +57,8 @@ export async function findOverlap(range: string): Promise<string | undefined> {
   return found && `${found.dst} on ${found.dev}`;
 }
 
-/** Creates or corrects the device and its entries. `mtu` is that for allocations. @throws `networkFailed` */
-export async function syncLinks(
-  layout: Layout,
-  peers: readonly Peer[],
-  underlay: Underlay,
-): Promise<Pick<DeviceChanges, "mtu" | "isNew">> {
+/** Creates or corrects the device and its entries. Returns the MTU for allocations. @throws `networkFailed` */
+export async function syncLinks(layout: Layout, peers: readonly Peer[], underlay: Underlay): Promise<number> {
   const { mtu, isNew, isReplaced, commands } = await deviceChanges(layout, underlay);
   const on = `dev ${VXLAN_DEVICE}`;
   const entries = async <Row>(program: "ip" | "bridge", command: string): Promise<Row[]> =>
@@ -76,7 +72,10 @@ export async function syncLinks(
     ...drop("replace"),
     ...commands,
     ...differences(
-      neighbors.map(({ dst, lladdr }) => `${dst} lladdr ${lladdr} ${on}`),
+      // The entry in the node's own subnet is that of `filter-remover.ts`.
+      neighbors
+        .filter(({ dst }) => !rangeContains(layout.subnet, dst))
+        .map(({ dst, lladdr }) => `${dst} lladdr ${lladdr} ${on}`),
       peers.map(({ Assigned }) => `${Assigned} lladdr ${macOf(Assigned)} ${on}`),
       (entry) => `neighbor del ${entry}`,
       (entry) => `neighbor replace ${entry} nud permanent`,
@@ -99,7 +98,7 @@ export async function syncLinks(
       (entry) => `fdb replace ${entry} self permanent`,
     ),
   );
-  return { mtu, isNew };
+  return mtu;
 }
 
 interface DeviceChanges {

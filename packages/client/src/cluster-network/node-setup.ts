@@ -2,11 +2,11 @@ import { isDeepStrictEqual } from "node:util";
 
 import { editClusterNames } from "@steppe/drivers";
 import { errorMessage, type Logger } from "@steppe/shared";
-import { type GroupEntry, rangeContains, VXLAN_DEVICE } from "@steppe/structs";
+import { type GroupEntry, rangeContains } from "@steppe/structs";
 
 import { type Chains, syncChains, updateChains } from "../network/owned-chains.js";
 import { findDeadTargets } from "./dead-targets.js";
-import { addFilters, devicesOf, hasFirewallRules, removeFilters } from "./fail-closed.js";
+import { FailClosed, hasFirewallRules } from "./fail-closed.js";
 import { CHAIN_PREFIX, firewallRules, nameChains, SEEN_CHAIN } from "./firewall.js";
 import type { Layout } from "./layout.js";
 import { findOverlap, removeLinks, syncLinks } from "./links.js";
@@ -47,7 +47,7 @@ export interface NetworkSetup {
 export class LinuxSetup implements NetworkSetup {
   mtu = 0;
   overlap: string | undefined;
-  filterFailure: string | undefined;
+  readonly #failClosed = new FailClosed();
   readonly #logger: Logger;
   /** What the links were last set up for. */
   #linked: Layout["common"] | undefined;
@@ -57,14 +57,14 @@ export class LinuxSetup implements NetworkSetup {
   #named = new WeakMap<Member, string>();
   #deadTargets: readonly string[] = [];
   #hasWarnedOfFlows = false;
-  /** The devices that are known to have their filters. */
-  #filtered: readonly string[] = [];
-  /** An earlier agent may have added some. */
-  #mayHaveFilters = true;
   #hasRules = false;
 
   constructor(logger: Logger) {
     this.#logger = logger;
+  }
+
+  get filterFailure(): string | undefined {
+    return this.#failClosed.failure;
   }
 
   distrust(): void {
@@ -88,38 +88,18 @@ export class LinuxSetup implements NetworkSetup {
       before !== undefined &&
       layout.common === this.#linked &&
       isDeepStrictEqual([members, Object.keys(names)], [before.members, Object.keys(before.names)]);
-    const hasNewRules = isOnlyTargets
-      ? await updateChains("nat", before.names, names)
-      : await this.#applyAll({ ...wanted, members }, names);
+    const applyAll = (): Promise<boolean> => this.#applyAll({ ...wanted, members }, names);
+    const hasNewRules = isOnlyTargets ? await updateChains("nat", before.names, names) : await applyAll();
     // The probes come after the names, which must not wait for them.
     const deadTargets = await findDeadTargets(layout, this.#deadTargets);
     if (!isDeepStrictEqual(deadTargets, this.#deadTargets)) {
       this.#deadTargets = deadTargets;
-      await this.#applyAll({ ...wanted, members }, names);
+      await applyAll();
     }
     this.#written = { members, names };
     if (hasNewRules && members.length > 0) await this.#moveFlows(layout, targets);
     await this.#writeNames(layout, members);
-    if (this.overlap === undefined || members.length > 0) await this.#syncFilters(layout);
-  }
-
-  /** Never rejects, because the allocations that the node has must keep their network. */
-  async #syncFilters({ own, subnet }: Layout): Promise<void> {
-    const devices = devicesOf(subnet);
-    if (!own.FailsClosed) {
-      if (this.#mayHaveFilters) await removeFilters(devices);
-      [this.#filtered, this.#mayHaveFilters, this.filterFailure] = [[], false, undefined];
-      return;
-    }
-    this.#mayHaveFilters = true;
-    const lacking = devices.filter((device) => !this.#filtered.includes(device));
-    try {
-      if (lacking.length > 0) await addFilters(lacking);
-      [this.#filtered, this.filterFailure] = [devices, undefined];
-    } catch {
-      // An allocation's interface can be deleted meanwhile, so only this device shows what the machine can do.
-      this.filterFailure = await addFilters([VXLAN_DEVICE]).then(() => undefined, errorMessage);
-    }
+    if (this.overlap === undefined || members.length > 0) await this.#failClosed.sync(layout, applyAll);
   }
 
   /** Returns whether firewall rules have changed. */
@@ -137,14 +117,14 @@ export class LinuxSetup implements NetworkSetup {
       return false;
     }
     // The rules come first, so that the port is never open without them.
-    const rules = firewallRules({ layout, peers, members, names, deadTargets: this.#deadTargets });
+    const marksBeforeRouting = this.#failClosed.usesRoute === true;
+    const rules = firewallRules({ layout, peers, members, names, marksBeforeRouting, deadTargets: this.#deadTargets });
     const hasNewRules = await syncChains(CHAIN_PREFIX, rules);
     this.#hasRules ||= await hasFirewallRules();
     if (!isLinked) {
-      const filtered = this.#filtered;
-      this.#filtered = [];
-      const { mtu, isNew } = await syncLinks(layout, peers, underlay);
-      [this.mtu, this.#linked, this.#filtered] = [mtu, layout.common, isNew ? [] : filtered];
+      this.#failClosed.distrust();
+      this.mtu = await syncLinks(layout, peers, underlay);
+      this.#linked = layout.common;
     }
     return hasNewRules;
   }
@@ -156,7 +136,7 @@ export class LinuxSetup implements NetworkSetup {
   async remove(): Promise<void> {
     [this.#linked, this.#hasRules] = [undefined, false];
     await removeLinks();
-    await removeFilters([]);
+    await this.#failClosed.remove();
     for (const prefix of [CHAIN_PREFIX, SEEN_CHAIN]) await syncChains(prefix, {});
   }
 

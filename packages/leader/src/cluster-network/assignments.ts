@@ -59,13 +59,9 @@ export class Assignments {
   /** The entry with the value that it has, or else with a free one, or else with "". */
   assign<Entry extends AssignedEntry>(entry: Entry): Entry {
     const key = networkKey(entry);
-    const stored = this.#view.get("clusterNetwork", key) as AssignedEntry | undefined;
-    const held = stored?.Assigned ?? "";
+    const held = (this.#view.get("clusterNetwork", key) as AssignedEntry | undefined)?.Assigned ?? "";
     const isValid = entry.Kind === "namespace" ? held !== "" : rangeContains(this.#range, held);
-    if (!isValid) return { ...entry, Assigned: this.#free(entry.Kind, key) };
-    // In another subnet an agent replaces all its devices, which is the only way for 0.2.0 to lose their filters.
-    const isDowngraded = failsClosed(stored) && !failsClosed(entry);
-    return { ...entry, Assigned: (isDowngraded && this.#free(entry.Kind, key)) || held };
+    return { ...entry, Assigned: isValid ? held : this.#free(entry.Kind, key) };
   }
 
   #free(Kind: AssignedEntry["Kind"], key: string): string {
@@ -83,8 +79,6 @@ export class Assignments {
     return "";
   }
 }
-
-const failsClosed = (entry: AssignedEntry | undefined): boolean => entry?.Kind === "node" && entry.FailsClosed === true;
 
 export const rangeInForce = (view: ReadView): string | undefined =>
   (view.get("clusterNetwork", NETWORK_KEYS.range) as RangeEntry | undefined)?.Range;

@@ -1,5 +1,4 @@
 // What the cluster network should hold, by the rest of the state. `Assigned` is left to `assignments.ts`.
-import { requiredLogVersion } from "@steppe/peers";
 import { isKnownToServe } from "@steppe/scheduler";
 import { groupBy } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
@@ -8,11 +7,8 @@ import {
   AllocClientStatus,
   clientTerminal,
   clusterNetworkOf,
-  FAIL_CLOSED_FEATURE,
-  FAIL_CLOSED_LOG_VERSION,
   findGroup,
   type GroupEntry,
-  hasNodeFeature,
   isParameterized,
   isPeriodic,
   isUnresponsiveNode,
@@ -38,12 +34,11 @@ export const isInClusterNetwork = ({ Job: job, TaskGroup: name }: Allocation): b
 
 /** A node that is down stays a member until it is collected, because its tasks may still run. */
 export function nodeEntries(view: ReadView, NodeID: string): NodeEntry[] {
-  const node = view.get("nodes", NodeID);
   const { [NETWORK_ATTRIBUTES.address]: HostIP = "", [NETWORK_ATTRIBUTES.formerAddress]: FormerIP = "" } =
-    node?.Attributes ?? {};
-  const FailsClosed = hasNodeFeature(node, FAIL_CLOSED_FEATURE) && requiredLogVersion(view) >= FAIL_CLOSED_LOG_VERSION;
-  const optional = { ...(isAddress(FormerIP) && { FormerIP }), ...(FailsClosed && { FailsClosed }) };
-  return isAddress(HostIP) ? [{ Kind: "node", NodeID, HostIP, ...optional, Assigned: "" }] : [];
+    view.get("nodes", NodeID)?.Attributes ?? {};
+  return isAddress(HostIP)
+    ? [{ Kind: "node", NodeID, HostIP, ...(isAddress(FormerIP) && { FormerIP }), Assigned: "" }]
+    : [];
 }
 
 /** A namespace keeps its entry from its first group on, until it is deleted. */

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 
-import { LOG_VERSIONS_KEY, requiredLogVersion } from "@steppe/peers";
+import { requiredLogVersion } from "@steppe/peers";
 import { assignmentKey, type Change, type PayloadOf, type ReadView } from "@steppe/state";
 import {
   changesNodeStatus,
@@ -67,8 +67,6 @@ export class ClusterNetworkLoop implements Reconciler {
       else if (change.table === "namespaces") queue.enqueue(NETWORK_KEYS.namespace(change.key));
       else if (change.table === "nodes") this.#observeNode(change, queue);
       else if (change.table === "clusterNetwork") this.#observeEntry(change, queue);
-      else if (change.table === "meta" && change.key === LOG_VERSIONS_KEY)
-        for (const { ID } of this.#context.state.scan("nodes")) queue.enqueue(NETWORK_KEYS.node(ID));
     }
   }
 

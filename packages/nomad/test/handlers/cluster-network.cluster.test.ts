@@ -292,21 +292,3 @@ describe("jobs", () => {
     expect((await register("example-1.2", [group("api")])).text).not.toContain("looks like a domain");
   });
 });
-
-test("a node fails closed once all servers are upgraded, and gets another subnet if it goes back alone", async () => {
-  const own = async () => (await read("")).Entries.find(({ Kind }) => Kind === "node");
-  server.apply("metaSet", { key: LOG_VERSIONS_KEY, value: { 1: LOG_VERSION, 2: 7 } });
-  await run("shop", [group("g")]);
-  const Assigned = subnetOf(1);
-  expect(await own()).not.toHaveProperty("FailsClosed");
-  server.apply("metaSet", { key: LOG_VERSIONS_KEY, value: { 1: LOG_VERSION, 2: LOG_VERSION } });
-  await caughtUp();
-  expect(await own()).toMatchObject({ Assigned, FailsClosed: true });
-  await addNode(1, { "steppe.features": "cluster_network" });
-  await caughtUp();
-  const moved = subnetOf(1);
-  expect([Assigned, ""]).not.toContain(moved);
-  await addNode(1);
-  await caughtUp();
-  expect(await own()).toMatchObject({ Assigned: moved, FailsClosed: true });
-});

@@ -2,7 +2,6 @@ import type { Static } from "@sinclair/typebox";
 import { list, str, struct } from "../schema/builders.js";
 
 export const CLUSTER_NETWORK_LOG_VERSION = 7;
-export const FAIL_CLOSED_LOG_VERSION = 8;
 
 /** The `mode` of a group's network in which groups reach each other by name, across nodes. */
 export const CLUSTER_MODE = "cluster";
@@ -54,11 +53,6 @@ export interface NodeEntry extends Assignee {
   readonly HostIP: string;
   /** See `NETWORK_ATTRIBUTES.formerAddress`. */
   readonly FormerIP?: string;
-  /**
-   * The node's devices drop what its firewall has not seen. An agent of 0.2.0 cannot open them again after a reload of
-   * the firewall, so this is set only once the cluster can no longer go back to that release.
-   */
-  readonly FailsClosed?: true;
 }
 
 /** `Assigned` is the number that marks the namespace's packets. */

@@ -118,8 +118,6 @@ export const HEARTBEAT_INTERVAL_FEATURE = "heartbeat_interval";
 export const PORT_FORWARD_FEATURE = "port_forward";
 /** The feature of a node agent that follows a job's `QuotesEnvValues`. */
 const ENV_QUOTING_FEATURE = "env_quoting";
-/** The feature of a node agent that follows `FailsClosed` in the cluster network. */
-export const FAIL_CLOSED_FEATURE = "fail_closed";
 
 /** The features that this version's node agent has. */
 export const NODE_FEATURES = [
@@ -127,7 +125,6 @@ export const NODE_FEATURES = [
   HEARTBEAT_INTERVAL_FEATURE,
   PORT_FORWARD_FEATURE,
   ENV_QUOTING_FEATURE,
-  FAIL_CLOSED_FEATURE,
 ];
 
 export const hasNodeFeature = (node: Pick<Node, "Attributes"> | undefined, feature: string): boolean =>

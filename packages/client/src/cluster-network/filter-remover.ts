@@ -1,0 +1,55 @@
+// An agent of 0.2.0 does not mark packets, so after a downgrade the filters of `fail-closed.ts` would drop them all.
+// An agent that ends cannot know which release comes next. So it leaves a shell, which removes the filters once the
+// firewall has the rules of 0.2.0, or the node has no allocation left.
+import { type ChildProcess, spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
+
+import { VXLAN_DEVICE, VXLAN_PORT } from "@steppe/structs";
+
+import { PROGRAM_PATH, runProgram } from "../network/run-program.js";
+import { CHAIN_PREFIX, PROBE } from "./firewall.js";
+import type { Layout } from "./layout.js";
+
+/** `read` returns when the agent has ended. Another MAC address in the neighbor entry is that of a later agent. */
+const SCRIPT = `subnet=$1 mac=$2
+read -r _
+while :; do
+  case $(ip neighbor show "\${subnet%/*}" dev ${VXLAN_DEVICE} nud permanent) in "" | *$mac*) ;; *) exit ;; esac
+  if routes=$(ip -4 route show root "$subnet"); then
+    case $routes in *veth*) ;; *) break ;; esac
+    case $(iptables -w -S ${CHAIN_PREFIX}OUTPUT) in *${PROBE.translated}*) ;; *REJECT*) break ;; esac
+  fi
+  sleep 1
+done
+ip route flush table ${VXLAN_PORT}
+for word in ${VXLAN_DEVICE} $routes; do
+  case $word in veth* | ${VXLAN_DEVICE}) tc filter del dev "$word" egress pref ${VXLAN_PORT} ;; esac
+done`;
+
+export class FilterRemover {
+  readonly #mac = `06${randomBytes(5).toString("hex").replace(/../g, ":$&")}`;
+  #shell: ChildProcess | undefined;
+  #subnet = "";
+
+  /** Starts the shell unless it runs, and makes that of an earlier agent exit. @throws `networkFailed` */
+  async watch({ subnet, own }: Layout): Promise<void> {
+    const neighbor = [own.Assigned, "lladdr", this.#mac, "dev", VXLAN_DEVICE, "nud", "permanent"];
+    await runProgram("ip", ["neighbor", "replace", ...neighbor]);
+    if (subnet === this.#subnet && this.#shell?.exitCode === null && this.#shell.signalCode === null) return;
+    this.stop();
+    this.#subnet = subnet;
+    this.#shell = spawn("/bin/sh", ["-c", SCRIPT, "steppe-filter-remover", subnet, this.#mac], {
+      env: { PATH: PROGRAM_PATH },
+      cwd: "/",
+      detached: true,
+      stdio: ["pipe", "ignore", "ignore"],
+    });
+    // A failed start sets `exitCode`, so the next call tries again.
+    this.#shell.on("error", () => undefined).unref();
+  }
+
+  stop(): void {
+    this.#shell?.kill("SIGKILL");
+    this.#shell = undefined;
+  }
+}
