@@ -126,6 +126,9 @@ test("the snapshot and the recovery key restore into a new machine, which the no
   await a.run(`operator snapshot restore -key=${key} ${desk.home}/state.snap`);
   expect(await a.run("var get -item=password app")).toBe("secret");
   await until(() => hasRootOf(node, a), "the node to renew at the new server");
+  // The node refuses the new cluster's calls until it has registered there.
+  const headers = { "x-nomad-token": a.file("token").trim() };
+  await until(async () => (await a.send(`/v1/client/fs/ls/${allocation.ID}`, { headers })).status === 200);
   await reachesNode(a);
   expect(await until(() => desk.run("var get -item=password app").catch(notYet))).toBe("secret");
   expect(livingPids(pids, "work")).toEqual(startedPids(pids, "work").slice(0, 1));
