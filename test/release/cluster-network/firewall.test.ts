@@ -205,6 +205,19 @@ unlessMissing(missingForMachines).describe("groups with their own network, where
     await stop(onSmall);
   });
 
+  test("a saved firewall does not give a port back to an allocation that has ended", async () => {
+    const ended = await run("bridge", 8006, "exec");
+    await node.type("iptables-save >saved.v4; ip6tables-save >saved.v6");
+    await stop(ended);
+    await until(
+      async () => (await cluster.request<Allocation>(`/v1/allocation/${ended.ID}`)).ClientStatus !== "running",
+    );
+    const web = await run("bridge", 8006, "exec");
+    await node.type("iptables-restore <saved.v4; ip6tables-restore <saved.v6");
+    await expectReachable(web);
+    await stop(web);
+  });
+
   test("an allocation that stops right after a reload leaves nothing behind", async () => {
     const web = await run("bridge", 8005, "exec");
     await node.type("iptables-restore <rules.v4");

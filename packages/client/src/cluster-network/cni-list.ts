@@ -1,4 +1,4 @@
-import type { NetworkList } from "../network/attachment.js";
+import { CLUSTER_LIST_NAME, type NetworkList } from "../network/attachment.js";
 
 /** What an allocation's interface is created with. */
 export interface Lease {
@@ -16,7 +16,7 @@ export function clusterList({ address, gateway, mtu }: Lease): NetworkList {
   const ipam = { type: "static", addresses: [{ address: `${address}/24`, gateway }], routes: [{ dst: "0.0.0.0/0" }] };
   return {
     cniVersion: "0.4.0",
-    name: "steppe-cluster",
+    name: CLUSTER_LIST_NAME,
     plugins: [
       { type: "ptp", mtu, ipam },
       { type: "portmap", capabilities: { portMappings: true }, snat: true, backend: "iptables" },

@@ -14,6 +14,8 @@ export interface NetworkList {
   readonly plugins: readonly PluginConfig[];
 }
 
+export const CLUSTER_LIST_NAME = "steppe-cluster";
+
 export interface PortMapping {
   readonly hostPort: number;
   readonly containerPort: number;

@@ -1,27 +1,26 @@
 import { BACKGROUND, type Clock, errorMessage, inBackground, type Logger, type Timer } from "@steppe/shared";
 
-import type { Attachment, AttachmentResult } from "./attachment.js";
+import { addressesOf, type Attachment, type AttachmentResult, type NetworkList } from "./attachment.js";
 import type { NetworkPlugins } from "./cni.js";
 import { addressesWithRules, neededRules, type RuleKind } from "./firewall-rules.js";
-import { type Family, familyOf, saveRules } from "./iptables.js";
+import { changeNatRules, FAMILIES, type Family, familyOf, saveRules } from "./iptables.js";
+import { deletionsOfStalePorts, type RecordedNetwork } from "./stale-port-rules.js";
 
 export const FIREWALL_CHECK_INTERVAL_MS = 10_000;
-
-/** The record of an allocation's network. It has a status once the setup is complete. */
-interface RecordedNetwork {
-  readonly attachment: Attachment | null;
-  readonly result: AttachmentResult | null;
-  readonly status: object | null;
-}
+/** One in so many checks reads a family in which no allocation has an address. */
+const CHECKS_PER_FULL_CHECK = 6;
 
 interface FirewallWatchOptions {
   readonly plugins: NetworkPlugins;
+  readonly lists: readonly NetworkList[];
   /** The networks of this node, by allocation. */
   readonly networks: () => Iterable<readonly [string, RecordedNetwork]>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
+/** The output of `iptables-save`, for the families that one check has read. */
+type SavedRules = Partial<Record<Family, Promise<string> | undefined>>;
 type AddressLookup = (family: Family, kind: RuleKind) => Promise<ReadonlySet<string>>;
 
 /**
@@ -34,6 +33,7 @@ export class FirewallWatch {
   #running: Promise<void> | undefined;
   #isStopped = false;
   #lastFailure = "";
+  #checkCount = 0;
 
   constructor(options: FirewallWatchOptions) {
     this.#options = options;
@@ -56,9 +56,11 @@ export class FirewallWatch {
 
   async #check(): Promise<void> {
     const { plugins, networks, logger } = this.#options;
-    const lookUp = readFirewallOnce();
-    let failure = "";
-    for (const [allocation, { attachment, result, status }] of [...networks()]) {
+    const records = new Map(networks());
+    const saved: SavedRules = {};
+    let failure = await this.#deleteStaleRules(records, saved).then(() => "", errorMessage);
+    const lookUp = readFirewallOnce(saved);
+    for (const [allocation, { attachment, result, status }] of records) {
       if (this.#isStopped) return;
       if (!attachment || !result || !status) continue;
       try {
@@ -74,11 +76,25 @@ export class FirewallWatch {
       logger.warn("cannot restore the firewall rules of allocations, and keeps trying", { reason: failure });
     this.#lastFailure = failure;
   }
+
+  async #deleteStaleRules(records: ReadonlyMap<string, RecordedNetwork>, saved: SavedRules): Promise<void> {
+    const { networks, lists, logger } = this.#options;
+    const isFull = this.#checkCount++ % CHECKS_PER_FULL_CHECK === 0 && lists.length > 0;
+    const used = [...records.values()].flatMap(({ result }) => addressesOf(result ?? {}).map(familyOf));
+    for (const family of FAMILIES.filter((one) => isFull || used.includes(one))) {
+      // `missingRules` reports this failure if an allocation needs the family.
+      const rules = await (saved[family] = saveRules(family)).catch(() => "");
+      const deletions = deletionsOfStalePorts(rules, { records: new Map(networks()), lists });
+      if (deletions.length === 0) continue;
+      await changeNatRules(family, deletions);
+      saved[family] = undefined;
+      logger.info("deleted outdated firewall rules of published ports", { family });
+    }
+  }
 }
 
-/** Reads the rules of a family when they are first needed, so a node without such networks runs no program. */
-function readFirewallOnce(): AddressLookup {
-  const saved: Partial<Record<Family, Promise<string>>> = {};
+/** Reads the rules of a family when they are first needed. */
+function readFirewallOnce(saved: SavedRules): AddressLookup {
   const addresses: Record<string, Promise<Set<string>>> = {};
   return (family, kind) => {
     const rules = (saved[family] ??= saveRules(family));

@@ -52,7 +52,12 @@ export async function replaceNatRules(
 ): Promise<void> {
   const saved = (await runProgram(`${family}-save`, ["--table", "nat"])).split("\n");
   const deleted = saved.filter((line) => line.startsWith("-A ") && isOld(line)).map((rule) => rule.replace("-A", "-D"));
-  await runProgram(`${family}-restore`, ["--wait", "--noflush"], ["*nat", ...deleted, ...added, "COMMIT\n"].join("\n"));
+  await changeNatRules(family, [...deleted, ...added]);
+}
+
+/** Runs commands of `iptables-restore` in one transaction. @throws `networkFailed` */
+export async function changeNatRules(family: Family, commands: readonly string[]): Promise<void> {
+  await runProgram(`${family}-restore`, ["--wait", "--noflush"], ["*nat", ...commands, "COMMIT\n"].join("\n"));
 }
 
 function run(command: string, { family, table, chain, words }: Rule): Promise<string> {

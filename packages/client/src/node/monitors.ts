@@ -60,7 +60,13 @@ export function createMonitors(options: {
     logger,
   });
   const { networks, store } = options;
-  const firewall = new FirewallWatch({ plugins: networks.plugins, networks: () => store.networks(), clock, logger });
+  const firewall = new FirewallWatch({
+    plugins: networks.plugins,
+    lists: [...networks.lists.values()],
+    networks: () => store.networks(),
+    clock,
+    logger,
+  });
   return {
     disk,
     contact,
