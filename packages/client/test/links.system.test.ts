@@ -56,10 +56,17 @@ unlessMissing(missing ?? missingPrograms("tc", "iptables")).describe("a node's s
         setup.distrust();
         await apply();
       }
+      const saved = execSync("iptables-save");
+      layout.peers = [{ Assigned: "10.64.2.0", HostIP: "10.0.0.2" }];
+      setup.distrust();
+      await apply();
+      console.log("saved", await setup.hasLostRules(), execSync("iptables-restore", { input: saved }) && (await setup.hasLostRules()));
       await setup.remove();
       process.stdout.write(execSync("(ip rule; iptables-save) | grep -E '^46|STEPPE' || true"));`;
     const args = ["--net", process.execPath, "--input-type=module", "-e", program];
     const output = execFileSync("unshare", args, { cwd: ROOT, env: { PATH: process.env.PATH }, encoding: "utf8" });
-    expect(output).toBe("veth1 true\nveth2 true\nrules true\nmangle false true\nfilter false true\nnat false true\n");
+    expect(output).toBe(
+      "veth1 true\nveth2 true\nrules true\nmangle false true\nfilter false true\nnat false true\nsaved false true\n",
+    );
   });
 });

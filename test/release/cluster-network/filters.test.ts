@@ -1,3 +1,4 @@
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
@@ -10,8 +11,8 @@ import { until } from "../../support/until.js";
 
 const EACH_DEVICE = "for one in $(cut -f 1 /proc/net/route | grep -E 'veth|vxlan' | sort -u); do";
 /** With another kind of filter in its place, the kernel refuses the agent's, as it does without the module. */
-const REFUSE_FILTERS = `${EACH_DEVICE} tc filter del dev $one egress pref 4649; done
-  tc filter add dev steppe-vxlan egress pref 4649 protocol ip u32 match ip dst 192.0.2.1`;
+const OTHER_FILTER = "tc filter add dev steppe-vxlan egress pref 4649 protocol ip u32 match ip dst 192.0.2.1";
+const FIND_REMOVERS = "pgrep --ns $$ --nslist net -f 'steppe-filter-remove[r]'";
 const publish = (port: number) => ({ network: `mode = "cluster"\nport "open" {\nstatic = ${port}\nto = 7000\n}` });
 
 for (const hasFilters of [true, false])
@@ -27,8 +28,7 @@ for (const hasFilters of [true, false])
       cluster
         .shell("b", `${EACH_DEVICE} tc filter show dev $one egress; done; ip route show table all`)
         .includes(hasFilters ? "bpf" : "table 4649");
-    const removers = () =>
-      cluster.shell("b", "pgrep --ns $$ --nslist net -cf 'steppe-filter-remove[r]' || true").trim();
+    const removers = () => cluster.shell("b", `${FIND_REMOVERS} | wc -l`).trim();
 
     beforeAll(async () => {
       cluster = await TwoNodes.start();
@@ -38,7 +38,8 @@ for (const hasFilters of [true, false])
       [db, web] = await cluster.run(`job "shop" {\n${groups.join("\n")}\n}`);
       await reaches(web, db);
       await cluster.agents.kill("b", "SIGTERM");
-      if (!hasFilters) cluster.shell("b", REFUSE_FILTERS);
+      if (!hasFilters)
+        cluster.shell("b", `${EACH_DEVICE} tc filter del dev $one egress pref 4649; done; ${OTHER_FILTER}`);
       cluster.startAgent("b");
     });
 
@@ -53,6 +54,27 @@ for (const hasFilters of [true, false])
       expect(await who(db, cluster.address("s"), { timeoutMs: 5000 })).toMatchObject({ caller: cluster.address("b") });
       expect(await who("b", "127.0.0.1", { port: 17001, timeoutMs: 5000 })).toMatchObject({ id: late.ID });
       await until(() => removers() === "1", "the earlier agent's remover to exit");
+    });
+
+    test("gives a port to its present allocation after a saved firewall is loaded", async () => {
+      const [ended, file] = [late, join(cluster.agents.directory, "rules")];
+      cluster.shell("b", `iptables-save >${file}`);
+      await cluster.api("/v1/job/late", "DELETE");
+      await until(() => !existsSync(`/run/netns/${ended.ID}`), "its network to end");
+      [late] = await cluster.run(`job "later" {\n${cluster.group("g", "b", publish(17001))}\n}`);
+      cluster.shell("b", `iptables-restore <${file}`);
+      await until(async () => (await who("s", cluster.address("b"), { port: 17001 })).id === late.ID, "the port");
+      expect(cluster.shell("b", "iptables-save")).not.toContain(ended.ID);
+    });
+
+    test("has no filters once its agent and their remover have both been told to exit", async () => {
+      cluster.shell("b", `kill $(${FIND_REMOVERS})`);
+      await cluster.agents.kill("b", "SIGTERM");
+      await until(() => !isClosed() && removers() === "0", "the filters to go");
+      if (!hasFilters) cluster.shell("b", OTHER_FILTER);
+      cluster.startAgent("b");
+      await cluster.run(`job "last" {\n${cluster.group("g", "b")}\n}`);
+      expect(isClosed()).toBe(true);
     });
 
     test("is closed without its agent and its firewall", async () => {

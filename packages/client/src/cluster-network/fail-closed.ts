@@ -38,6 +38,9 @@ const ROUTING_RULES = [
 
 const ip = (command: string): Promise<string> => runProgram("ip", command.split(" "));
 
+const vethsOf = ({ subnet }: Layout): string[] =>
+  routedVeths().flatMap(({ device, address }) => (rangeContains(subnet, address) ? device : []));
+
 export class FailClosed {
   /** Why a reload of the firewall would open the network, if it would. */
   failure: string | undefined;
@@ -59,11 +62,12 @@ export class FailClosed {
   async sync(layout: Layout, rewriteRules: () => Promise<unknown>): Promise<void> {
     try {
       if (!this.#closed.has(VXLAN_DEVICE)) await this.#closeShared(layout, rewriteRules);
-      const veths = routedVeths().flatMap((one) => (rangeContains(layout.subnet, one.address) ? one.device : []));
+      const veths = vethsOf(layout);
       const open = veths.filter((device) => !this.#closed.has(device));
       this.failure = undefined;
-      // An allocation's interface can be deleted meanwhile. The next call tries the others again.
-      if (open.length > 0 && !(await (this.usesRoute ? validateSourcesByMark : addFilters)(open))) return;
+      // An interface was deleted meanwhile, or `tc` has begun to fail. The next call tries the others again.
+      if (open.length > 0 && !(await (this.usesRoute ? validateSourcesByMark : addFilters)(open)))
+        return await this.#closeShared(layout, rewriteRules);
       this.#closed.clear();
       for (const device of [VXLAN_DEVICE, ...veths]) this.#closed.add(device);
     } catch (error) {
@@ -79,7 +83,7 @@ export class FailClosed {
     if (isChange) this.#closed.clear();
     this.usesRoute = usesRoute;
     if (usesRoute) {
-      if (isChange) await rewriteRules();
+      if (isChange) await rewriteRules().then(() => validateSourcesByMark(vethsOf(layout)));
       // No node has this next hop's MAC address. A blackhole would refuse a socket before its packets get the mark.
       await ip(
         `route replace ${range} via ${own.Assigned} dev ${VXLAN_DEVICE} onlink src ${gateway} table ${VXLAN_PORT}`,
@@ -124,8 +128,8 @@ async function addRoutingRules(): Promise<void> {
 }
 
 /** Runs no program. `mangle` drops the first datagram, `nat` and `filter` together drop the second. */
-export async function hasFirewallRules(): Promise<boolean> {
-  return (await isDropped("127.0.0.1", VXLAN_PORT)) && (await isDropped(PROBE.sent, PROBE.port));
+export async function hasFirewallRules(probeAddress: string): Promise<boolean> {
+  return (await isDropped("127.0.0.1", VXLAN_PORT)) && (await isDropped(probeAddress, PROBE.port));
 }
 
 /** The kernel tells a local sender. A new socket is a new flow, which passes `nat` again. */

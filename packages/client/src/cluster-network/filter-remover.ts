@@ -1,6 +1,6 @@
 // An agent of 0.2.0 does not mark packets, so after a downgrade the filters of `fail-closed.ts` would drop them all.
 // An agent that ends cannot know which release comes next. So it leaves a shell, which removes the filters once the
-// firewall has the rules of 0.2.0, or the node has no allocation left.
+// firewall has the rules of 0.2.0, the node has no allocation left, or a signal ends the shell.
 import { type ChildProcess, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 
@@ -12,13 +12,15 @@ import type { Layout } from "./layout.js";
 
 /** `read` returns when the agent has ended. Another MAC address in the neighbor entry is that of a later agent. */
 const SCRIPT = `subnet=$1 mac=$2
-read -r _
+trap 'must_exit=1 interrupted=1' HUP INT TERM
+while interrupted=; read -r _; [ "$interrupted" ]; do :; done
 while :; do
   case $(ip neighbor show "\${subnet%/*}" dev ${VXLAN_DEVICE} nud permanent) in "" | *$mac*) ;; *) exit ;; esac
   if routes=$(ip -4 route show root "$subnet"); then
     case $routes in *veth*) ;; *) break ;; esac
     case $(iptables -w -S ${CHAIN_PREFIX}OUTPUT) in *${PROBE.translated}*) ;; *REJECT*) break ;; esac
   fi
+  [ "$must_exit" ] && break
   sleep 1
 done
 ip route flush table ${VXLAN_PORT}

@@ -6,6 +6,8 @@
 //
 // The rejected design is a list of each namespace's addresses on every node. A node with an old list would drop the
 // first connection of a new allocation, and would trust an address that another namespace has got since.
+import { createHash } from "node:crypto";
+
 import {
   addressText,
   allowsConnections,
@@ -30,7 +32,7 @@ export const SEEN_CHAIN = "STEPPE-SEEN";
 /** VXLAN does not carry this bit, and a container's mark ends at its veth. */
 export const SEEN_MARK = 0x1000000;
 /** The datagram of `hasFirewallRules` goes to the discard port of the loopback. */
-export const PROBE = { sent: "127.46.49.1", translated: "127.46.49.2", port: 9 };
+export const PROBE = { translated: "127.46.49.2", port: 9 };
 const MARK_MASK = "0x1fff";
 /** The mark of processes in a node's own network. No namespace gets it. */
 const HOST_MARK = 0x1fff;
@@ -42,15 +44,14 @@ export interface FirewallInput {
   readonly peers: readonly Peer[];
   /** The allocations whose addresses are in the node's subnet. */
   readonly members: readonly Member[];
-  /** From `nameChains`. */
-  readonly names: Chains;
   /** From `findDeadTargets`. */
   readonly deadTargets: readonly string[];
   /** For the fallback of `fail-closed.ts`. */
   readonly marksBeforeRouting?: boolean;
 }
 
-export const firewallRules = (input: FirewallInput): OwnedTables => ({
+/** All rules but those of `nameChains` and `probeChain`, which change more often. */
+export const firewallRules = (input: FirewallInput): Required<OwnedTables> => ({
   mangle: input.marksBeforeRouting ? withRoutingMarks(isolation(input), input.layout) : isolation(input),
   filter: forwarding(input),
   nat: translation(input),
@@ -201,16 +202,12 @@ function forwarding({ layout, deadTargets }: FirewallInput): OwnedTable {
   };
 }
 
-function translation({ layout, peers, members, names }: FirewallInput): OwnedTable {
+function translation({ layout, peers, members }: FirewallInput): OwnedTable {
   const { range, subnet } = layout;
   return {
     jumps: { PREROUTING: `${CHAIN_PREFIX}DNAT`, OUTPUT: `${CHAIN_PREFIX}PROBE`, POSTROUTING: `${CHAIN_PREFIX}SNAT` },
     chains: {
-      [`${CHAIN_PREFIX}PROBE`]: [
-        `-d ${PROBE.sent} -p udp --dport ${PROBE.port} -j DNAT --to-destination ${PROBE.translated}`,
-      ],
       [`${CHAIN_PREFIX}DNAT`]: [`-s ${subnet} ${toVirtual(layout)} -j ${CHAIN_PREFIX}NAMES`],
-      ...names,
       [`${CHAIN_PREFIX}SNAT`]: [
         ...peers
           .filter(({ source }) => source)
@@ -238,3 +235,13 @@ function pickTarget(target: string, at: number, { length }: readonly string[]): 
   const share = at === length - 1 ? "" : `-m statistic --mode random --probability ${(1 / (length - at)).toFixed(6)} `;
   return `${share}-j DNAT --to-destination ${target}`;
 }
+
+/** An address of the loopback that follows from the rules, so that rules from a saved file fail the probe. */
+export function probeAddress(rules: unknown): string {
+  const [first = 0, ...rest] = createHash("sha256").update(JSON.stringify(rules)).digest().subarray(0, 3);
+  return [127, 64 + (first % 128), ...rest].join(".");
+}
+
+export const probeChain = (address: string): Chains => ({
+  [`${CHAIN_PREFIX}PROBE`]: [`-d ${address} -p udp --dport ${PROBE.port} -j DNAT --to-destination ${PROBE.translated}`],
+});

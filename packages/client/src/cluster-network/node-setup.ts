@@ -7,7 +7,7 @@ import { type GroupEntry, rangeContains } from "@steppe/structs";
 import { type Chains, syncChains, updateChains } from "../network/owned-chains.js";
 import { findDeadTargets } from "./dead-targets.js";
 import { FailClosed, hasFirewallRules } from "./fail-closed.js";
-import { CHAIN_PREFIX, firewallRules, nameChains, SEEN_CHAIN } from "./firewall.js";
+import { CHAIN_PREFIX, firewallRules, nameChains, probeAddress, probeChain, SEEN_CHAIN } from "./firewall.js";
 import type { Layout } from "./layout.js";
 import { findOverlap, removeLinks, syncLinks } from "./links.js";
 import type { Member } from "./members.js";
@@ -34,7 +34,7 @@ export interface NetworkSetup {
   readonly filterFailure?: string | undefined;
   /** Has the next `apply` read everything from the system again, and so repair it. */
   distrust(): void;
-  /** Whether the firewall has lost the rules since the last call. It is cheap. */
+  /** Whether the firewall has lost the rules, or got older ones, since the last call. It is cheap. */
   hasLostRules?(): Promise<boolean>;
   /** @throws `networkFailed` */
   apply(wanted: WantedSetup): Promise<void>;
@@ -57,7 +57,10 @@ export class LinuxSetup implements NetworkSetup {
   #named = new WeakMap<Member, string>();
   #deadTargets: readonly string[] = [];
   #hasWarnedOfFlows = false;
-  #hasRules = false;
+  /** Stands for the rules other than the names. */
+  #rulesDigest = "";
+  /** The address for `hasFirewallRules`. Undefined while it changes, and until a probe has found the rules. */
+  #probe: string | undefined;
 
   constructor(logger: Logger) {
     this.#logger = logger;
@@ -72,8 +75,9 @@ export class LinuxSetup implements NetworkSetup {
   }
 
   async hasLostRules(): Promise<boolean> {
-    if (!this.#hasRules || (await hasFirewallRules())) return false;
-    this.#hasRules = false;
+    const probe = this.#probe;
+    if (probe === undefined || (await hasFirewallRules(probe)) || probe !== this.#probe) return false;
+    this.#probe = undefined;
     return true;
   }
 
@@ -87,9 +91,10 @@ export class LinuxSetup implements NetworkSetup {
     const isOnlyTargets =
       before !== undefined &&
       layout.common === this.#linked &&
-      isDeepStrictEqual([members, Object.keys(names)], [before.members, Object.keys(before.names)]);
+      isDeepStrictEqual([members, Object.keys(names)], [before.members, Object.keys(before.names)]) &&
+      (await hasFirewallRules(this.#probeFor(before.names)));
     const applyAll = (): Promise<boolean> => this.#applyAll({ ...wanted, members }, names);
-    const hasNewRules = isOnlyTargets ? await updateChains("nat", before.names, names) : await applyAll();
+    const hasNewRules = isOnlyTargets ? await this.#applyNames(before.names, names) : await applyAll();
     // The probes come after the names, which must not wait for them.
     const deadTargets = await findDeadTargets(layout, this.#deadTargets);
     if (!isDeepStrictEqual(deadTargets, this.#deadTargets)) {
@@ -100,6 +105,26 @@ export class LinuxSetup implements NetworkSetup {
     if (hasNewRules && members.length > 0) await this.#moveFlows(layout, targets);
     await this.#writeNames(layout, members);
     if (this.overlap === undefined || members.length > 0) await this.#failClosed.sync(layout, applyAll);
+  }
+
+  #probeFor(names: Chains): string {
+    return probeAddress([this.#rulesDigest, names]);
+  }
+
+  /** Returns whether firewall rules have changed. */
+  async #applyNames(before: Chains, names: Chains): Promise<boolean> {
+    if (isDeepStrictEqual(before, names)) return false;
+    return await this.#writeWithProbe(names, (chains) => updateChains("nat", before, chains));
+  }
+
+  async #writeWithProbe(names: Chains, write: (chains: Chains) => Promise<boolean>): Promise<boolean> {
+    const [probe, hasWorked] = [this.#probeFor(names), this.#probe !== undefined];
+    if (probe !== this.#probe) this.#probe = undefined;
+    try {
+      return await write({ ...names, ...probeChain(probe) });
+    } finally {
+      if (hasWorked || (await hasFirewallRules(probe))) this.#probe = probe;
+    }
   }
 
   /** Returns whether firewall rules have changed. */
@@ -118,9 +143,11 @@ export class LinuxSetup implements NetworkSetup {
     }
     // The rules come first, so that the port is never open without them.
     const marksBeforeRouting = this.#failClosed.usesRoute === true;
-    const rules = firewallRules({ layout, peers, members, names, marksBeforeRouting, deadTargets: this.#deadTargets });
-    const hasNewRules = await syncChains(CHAIN_PREFIX, rules);
-    this.#hasRules ||= await hasFirewallRules();
+    const rules = firewallRules({ layout, peers, members, marksBeforeRouting, deadTargets: this.#deadTargets });
+    this.#rulesDigest = probeAddress(rules);
+    const hasNewRules = await this.#writeWithProbe(names, (chains) =>
+      syncChains(CHAIN_PREFIX, { ...rules, nat: { ...rules.nat, chains: { ...rules.nat.chains, ...chains } } }),
+    );
     if (!isLinked) {
       this.#failClosed.distrust();
       this.mtu = await syncLinks(layout, peers, underlay);
@@ -134,7 +161,7 @@ export class LinuxSetup implements NetworkSetup {
   }
 
   async remove(): Promise<void> {
-    [this.#linked, this.#hasRules] = [undefined, false];
+    [this.#linked, this.#probe] = [undefined, undefined];
     await removeLinks();
     await this.#failClosed.remove();
     for (const prefix of [CHAIN_PREFIX, SEEN_CHAIN]) await syncChains(prefix, {});
