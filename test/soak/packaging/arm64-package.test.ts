@@ -23,7 +23,9 @@ const TIMEOUT_MS = 600_000;
 
 const directory = mkdtempSync(join(tmpdir(), "steppe-arm64-"));
 const tree = join(directory, "usr/lib/steppe");
-const steppe = ["-L", LIBRARIES, join(tree, "bin/node"), join(tree, "lib/node_modules/steppe/dist/steppe.js")];
+/** Without a heap size Node would execute itself again, which needs QEMU to be registered with the kernel. */
+const node = [join(tree, "bin/node"), "--max-old-space-size=1024"];
+const steppe = ["-L", LIBRARIES, ...node, join(tree, "lib/node_modules/steppe/dist/steppe.js")];
 const missing =
   missingPrograms("qemu-aarch64") ??
   missingTools(["arm64"]) ??
@@ -56,8 +58,7 @@ unlessMissing(missing).describe("the Debian package for arm64", () => {
         file,
         JSON.stringify({ data_dir: join(directory, "data"), ports: { http, rpc: http + 1, serf: http + 2 }, ...apis }),
       );
-      // Without a heap size Node would execute itself again, which needs QEMU to be registered with the kernel.
-      const env = { ...process.env, NODE_OPTIONS: "--max-old-space-size=1024", NOMAD_ADDR: `http://127.0.0.1:${http}` };
+      const env = { ...process.env, NOMAD_ADDR: `http://127.0.0.1:${http}` };
       const call = async (...args: string[]): Promise<string> =>
         (await run("qemu-aarch64", [...steppe, ...args], { env })).stdout;
       const agent = spawn("qemu-aarch64", [...steppe, "agent", "-dev", "-config", file], { env, stdio: "inherit" });
