@@ -164,6 +164,7 @@ export class ClusterNetwork {
     this.#rulesTimer?.clear();
     await this.#watch.stop();
     await this.#mutex.idle();
+    this.#setup.close?.();
   }
 
   /**

@@ -92,6 +92,11 @@ export class FailClosed {
     await addRoutingRules();
   }
 
+  /** Leaves the filters in place for the allocations that keep running. */
+  release(): void {
+    this.#remover.release();
+  }
+
   /** Call this after the devices are deleted, with which the filters and the route go. */
   async remove(): Promise<void> {
     this.#remover.stop();

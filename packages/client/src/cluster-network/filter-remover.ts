@@ -50,6 +50,11 @@ export class FilterRemover {
     this.#shell.on("error", () => undefined).unref();
   }
 
+  /** Tells the shell that the agent has ended, whose process may go on. */
+  release(): void {
+    this.#shell?.stdin?.destroy();
+  }
+
   stop(): void {
     this.#shell?.kill("SIGKILL");
     this.#shell = undefined;

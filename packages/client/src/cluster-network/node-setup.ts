@@ -40,6 +40,8 @@ export interface NetworkSetup {
   apply(wanted: WantedSetup): Promise<void>;
   /** @throws `networkFailed` */
   remove(): Promise<void>;
+  /** Call this when the agent stops. The network stays. */
+  close?(): void;
   /** Creates a task's hosts file. `apply` changes only those that exist. */
   writeNames(file: string, names: ReadonlyMap<string, string>): Promise<void>;
 }
@@ -165,6 +167,10 @@ export class LinuxSetup implements NetworkSetup {
     await removeLinks();
     await this.#failClosed.remove();
     for (const prefix of [CHAIN_PREFIX, SEEN_CHAIN]) await syncChains(prefix, {});
+  }
+
+  close(): void {
+    this.#failClosed.release();
   }
 
   async #moveFlows({ range }: Layout, targets: ReadonlyMap<string, readonly string[]>): Promise<void> {
