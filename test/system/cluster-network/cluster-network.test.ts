@@ -280,7 +280,7 @@ unlessMissing(missingForTwoNodes).describe("two nodes in the cluster network", (
     cluster.shell("b", `${FLUSH}; iptables -P FORWARD ACCEPT`);
     for (const from of [db, web, "b"] as const) expect(await who(from, addressOf(otherDb), BRIEFLY)).toEqual(TIMEOUT);
     const send = (port: number) =>
-      cluster.shell("b", `setpriv --reuid 65534 bash -c 'echo >/dev/udp/10.0.0.2/${port}' 2>&1 || echo refused`);
+      cluster.shell("b", `setpriv --reuid 65534 bash --norc -c 'echo >/dev/udp/10.0.0.2/${port}' 2>&1 || echo refused`);
     expect([send(4650), send(4649)]).toEqual(["", expect.stringContaining("refused")]);
     cluster.shell("b", "iptables -P FORWARD DROP");
     cluster.startAgent("b");
