@@ -135,8 +135,11 @@ unlessMissing(missingForGuests ?? missingForMachines ?? missingForImages).descri
       const times = (await machine.type(`${print}; sleep 8; ${print}`)).split("\n").map(Number);
       const used = groups.map((_, at) => times[at + groups.length] - times[at]);
       const share = used[0] / used.reduce((sum, one) => sum + one);
-      if (share < min || share > max) throw new NotYet(`${used.join(" : ")} ns`);
-      return share;
+      if (share >= min && share <= max) return share;
+      const weights = await machine.type(`cd /sys/fs/cgroup
+        grep . steppe/cpu.weight steppe/*/cpu.weight system.slice/*.scope/cpu.weight
+        grep usage_usec */cpu.stat system.slice/*.s*e/cpu.stat || true`);
+      throw new NotYet(`${used.join(" : ")} ns\n${weights}`);
     };
     return await until(measure, `the share of ${groups[0]}`, 120_000).finally(() => machine.type(`kill ${pids}`));
   }
