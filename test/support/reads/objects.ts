@@ -225,6 +225,11 @@ export const CHANGES: readonly Step[] = [
   ["controller", "PUT /engine/<engine>/update", { engineName: "y" }],
   ["controller", "PUT /host/<host>/pause", {}],
   ["http", "PUT /v1/namespace/default", { Name: "default", Quota: "x" }],
+  // Only the node's report changes the allocation here.
+  async (site) => {
+    await take(site, ["http", "PUT /v1/client/allocation/<allocation>/signal", { Signal: "SIGCONT" }]);
+    await take(site, seen("http", "/v1/allocation/<allocation>", /Signaling/));
+  },
   ["http", "PUT /v1/jobs", web(2)],
   seen("http", "/v1/job/web/deployment", /"JobVersion":1.*"successful"/),
   ["http", "PUT /v1/job/web/scale", { Target: { Group: "g" }, Message: "an event" }],
@@ -256,6 +261,8 @@ export const CHANGES: readonly Step[] = [
     await site.cluster.kill("eu-1", "SIGKILL");
     await until(() => site.write("http", "DELETE /v1/cluster/region/eu").catch(notYet), "the removal of eu", 60_000);
   },
+  // The leader collects the work of a deleted engine in the background.
+  (site) => until(async () => (await site.send(site.leader, "controller", withIds("/work/<work>"))).status === 404),
   // The objects that have a name, and no ID, come back.
   ...upserts(1).filter(([, line]) => !line.includes("<")),
   (site) => site.cluster.kill("node", "SIGKILL"),
