@@ -3,7 +3,7 @@ import { BACKGROUND, type Clock, errorMessage, inBackground, type Logger, type T
 import { addressesOf, type Attachment, type AttachmentResult, type NetworkList } from "./attachment.js";
 import type { NetworkPlugins } from "./cni.js";
 import { addressesWithRules, neededRules, type RuleKind } from "./firewall-rules.js";
-import { changeNatRules, FAMILIES, type Family, familyOf, saveRules } from "./iptables.js";
+import { changeRules, FAMILIES, type Family, familyOf, saveRules } from "./iptables.js";
 import { deletionsOfStalePorts, type RecordedNetwork } from "./stale-port-rules.js";
 
 export const FIREWALL_CHECK_INTERVAL_MS = 10_000;
@@ -84,9 +84,9 @@ export class FirewallWatch {
     for (const family of FAMILIES.filter((one) => isFull || used.includes(one))) {
       // `missingRules` reports this failure if an allocation needs the family.
       const rules = await (saved[family] = saveRules(family)).catch(() => "");
-      const deletions = deletionsOfStalePorts(rules, { records: new Map(networks()), lists });
+      const deletions = await deletionsOfStalePorts(rules, { records: new Map(networks()), lists });
       if (deletions.length === 0) continue;
-      await changeNatRules(family, deletions);
+      await changeRules(family, { nat: deletions });
       saved[family] = undefined;
       logger.info("deleted outdated firewall rules of published ports", { family });
     }

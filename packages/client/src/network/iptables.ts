@@ -52,12 +52,16 @@ export async function replaceNatRules(
 ): Promise<void> {
   const saved = (await runProgram(`${family}-save`, ["--table", "nat"])).split("\n");
   const deleted = saved.filter((line) => line.startsWith("-A ") && isOld(line)).map((rule) => rule.replace("-A", "-D"));
-  await changeNatRules(family, [...deleted, ...added]);
+  await changeRules(family, { nat: [...deleted, ...added] });
 }
 
-/** Runs commands of `iptables-restore` in one transaction. @throws `networkFailed` */
-export async function changeNatRules(family: Family, commands: readonly string[]): Promise<void> {
-  await runProgram(`${family}-restore`, ["--wait", "--noflush"], ["*nat", ...commands, "COMMIT\n"].join("\n"));
+/** Runs commands of `iptables-restore`, by table. Each table changes in one transaction. @throws `networkFailed` */
+export async function changeRules(
+  family: Family,
+  commands: Readonly<Record<string, readonly string[]>>,
+): Promise<void> {
+  const lines = Object.entries(commands).flatMap(([table, own]) => [`*${table}`, ...own, "COMMIT\n"]);
+  await runProgram(`${family}-restore`, ["--wait", "--noflush"], lines.join("\n"));
 }
 
 function run(command: string, { family, table, chain, words }: Rule): Promise<string> {

@@ -4,8 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 
 import { appendTo, groupBy } from "@steppe/shared";
 
-import { type Family, saveRules } from "./iptables.js";
-import { runProgram } from "./run-program.js";
+import { changeRules, type Family, saveRules } from "./iptables.js";
 
 /** Rules by chain. A rule is a line of `iptables-save` without `-A CHAIN`. */
 export type Chains = Readonly<Record<string, readonly string[]>>;
@@ -34,9 +33,9 @@ export async function syncChains(prefix: string, wanted: OwnedTables, family: Fa
   const input = TABLES.flatMap((name) => {
     const saved = sections.find((section) => section.startsWith(`${name}\n`)) ?? "";
     const lines = changesOf(prefix, saved, wanted[name] ?? { chains: {}, jumps: {} });
-    return lines.length === 0 ? [] : [`*${name}`, ...lines, "COMMIT\n"];
+    return lines.length === 0 ? [] : [[name, lines] as const];
   });
-  if (input.length > 0) await restore(input, family);
+  if (input.length > 0) await changeRules(family, Object.fromEntries(input));
   return input.length > 0;
 }
 
@@ -48,12 +47,9 @@ export async function updateChains(table: keyof OwnedTables, before: Chains, wan
   const changed = Object.entries(wanted).filter(([name, rules]) => !isDeepStrictEqual(rules, before[name]));
   if (changed.length === 0) return false;
   const declarations = changed.map(([name]) => `:${name} - [0:0]`);
-  await restore([`*${table}`, ...declarations, ...changed.flatMap((chain) => ruleLines(...chain)), "COMMIT\n"]);
+  await changeRules("iptables", { [table]: [...declarations, ...changed.flatMap((chain) => ruleLines(...chain))] });
   return true;
 }
-
-const restore = (lines: readonly string[], family: Family = "iptables"): Promise<string> =>
-  runProgram(`${family}-restore`, ["--wait", "--noflush"], lines.join("\n"));
 
 const ruleLines = (name: string, rules: readonly string[]): string[] =>
   rules.map((rule, at) => `-A ${name} ${at === 0 ? `-m comment --comment ${digestOf(rules)} ` : ""}${rule}`);

@@ -1,8 +1,12 @@
 // A firewall that is loaded from a saved file has the port rules of allocations that have ended since. They take the
 // connections of whoever has the port now, or publish whoever has the address now.
 import { existsSync, readFileSync } from "node:fs";
+import { BlockList, isIPv6 } from "node:net";
+import { networkInterfaces } from "node:os";
 import * as path from "node:path";
 
+import { routedVeths } from "@steppe/linux";
+import { probeMachine } from "@steppe/probes";
 import { groupBy } from "@steppe/shared";
 
 import {
@@ -38,22 +42,25 @@ const OWNER = /"dnat name: \\"([^\\]+)\\" id: \\"([\da-f-]{36})\\""/;
 const TARGET = / --dport (\d+) .*--to-destination \[?([^\]\s]+)\]?:\d+$/gm;
 /** Where the plugin `host-local` has its leases by default, and for mode `bridge`. */
 const LEASE_DIRECTORIES = ["/var/lib/cni/networks", "/var/run/cni"];
+const DISCARD_PORT = 9;
+const PROBE_TIMEOUT_MS = 600;
 
 /** The commands of `iptables-restore` that delete them, by the output of `iptables-save`. */
-export function deletionsOfStalePorts(saved: string, known: KnownNetworks): string[] {
+export async function deletionsOfStalePorts(saved: string, known: KnownNetworks): Promise<string[]> {
   const lines = [...saved.matchAll(/^-A (?:CNI-HOSTPORT-DNAT .*-j )?(CNI-DN-\S+).*/gm)];
-  return [...groupBy(lines, ([, chain = ""]) => chain)].flatMap(([chain, matches]) => {
+  const deletions = [...groupBy(lines, ([, chain = ""]) => chain)].map(async ([chain, matches]) => {
     const text = matches.map(([rule]) => rule).join("\n");
     const [, network, id] = OWNER.exec(text) ?? [];
     const targets = [...text.matchAll(TARGET)].map(([, port, address = ""]) => ({ hostPort: Number(port), address }));
-    if (!network || !id || targets.length === 0 || !isStale({ network, id, targets }, known)) return [];
+    if (!network || !id || targets.length === 0 || !(await isStale({ network, id, targets }, known))) return [];
     // Naming each rule makes the transaction fail if the chain has changed since it was read.
     return [...matches.map(([rule]) => rule.replace("-A", "-D")), `-X ${chain}`];
   });
+  return (await Promise.all(deletions)).flat();
 }
 
 /** Nomad or another agent can have allocations in the same network, so an unknown ID alone proves nothing. */
-function isStale({ network, id, targets }: PortChain, { records, lists }: KnownNetworks): boolean {
+async function isStale({ network, id, targets }: PortChain, { records, lists }: KnownNetworks): Promise<boolean> {
   const own = records.get(id);
   // After a reboot, an allocation can have another address.
   if (own)
@@ -66,9 +73,11 @@ function isStale({ network, id, targets }: PortChain, { records, lists }: KnownN
   const hostLocal = ipams.find((ipam) => ipam?.type === "host-local");
   if (hostLocal) {
     const directories = LEASE_DIRECTORIES.concat(hostLocal.dataDir ?? []);
-    return !targets.some(({ address }) =>
-      directories.some((one) => mayBeLeasedTo(id, path.join(one, network, address))),
-    );
+    // The rules of one family have one address.
+    const { address = "" } = targets[0] ?? {};
+    const leases = directories.map((one) => path.join(one, network, address)).filter((file) => existsSync(file));
+    // An agent in a container has its leases there.
+    return leases.length > 0 ? !leases.some((file) => mayBeLeasedTo(id, file)) : !(await isInUse(address));
   }
   return [...records.values()].some(
     ({ attachment, result }) =>
@@ -87,4 +96,14 @@ function mayBeLeasedTo(id: string, file: string): boolean {
   } catch (error) {
     return (error as NodeJS.ErrnoException).code !== "ENOENT";
   }
+}
+
+/** Sends nothing to an address that only a router would lead to. */
+async function isInUse(address: string): Promise<boolean> {
+  const typeOf = (one: string): "ipv4" | "ipv6" => (isIPv6(one) ? "ipv6" : "ipv4");
+  const connected = new BlockList();
+  for (const { address: own, cidr } of Object.values(networkInterfaces()).flatMap((all) => all ?? []))
+    if (cidr) connected.addSubnet(own, Number(cidr.split("/")[1]), typeOf(own));
+  for (const veth of routedVeths()) connected.addAddress(veth.address);
+  return connected.check(address, typeOf(address)) && (await probeMachine(address, DISCARD_PORT, PROBE_TIMEOUT_MS));
 }
