@@ -45,9 +45,10 @@ unlessMissing(missing ?? missingPrograms("tc", "iptables", "dpkg")).describe("a 
         await apply();
         console.log(name, run("tc filter show dev NAME egress; ip link del NAME").includes("bpf"));
       }
+      const rules = String(execSync("ip rule | sort"));
       const filters = () => String(execSync("tc filter show dev steppe-vxlan egress")).includes("bpf");
       for (const to of ["0.3.1", "0.2.0"]) console.log(to, execSync("sh scripts/package/prerm upgrade " + to) && filters());
-      const rules = String(execSync("ip rule | sort; ip rule del pref 4649; ip rule del pref 4647"));
+      execSync("ip rule del pref 4649; ip rule del pref 4647");
       setup.distrust();
       await apply();
       console.log("rules", String(execSync("ip rule | sort")) === rules);

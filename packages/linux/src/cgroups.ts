@@ -12,6 +12,7 @@ import { limitProcesses } from "./process-limits.js";
 
 export const ROOT = "/sys/fs/cgroup";
 export const PARENT = "steppe";
+const SUPERVISORS = `${PARENT}-supervisors`;
 /** The cgroup into which the processes of a container's root cgroup are moved. Docker in Docker uses the same name. */
 const LEAF = "init";
 const REMOVAL_RETRIES = 50;
@@ -221,9 +222,20 @@ export async function findTrackingCgroup(
  */
 export async function supervisorJoinFiles(task: Cgroup | undefined): Promise<string[]> {
   if (!task || path.dirname(task.directory) !== path.join(ROOT, PARENT)) return [];
-  const group = path.join(ROOT, `${PARENT}-supervisors`);
+  const group = path.join(ROOT, SUPERVISORS);
   await mkdir(group).catch(() => undefined);
   return [path.join(group, "cgroup.procs")];
+}
+
+/** Moves a process out of its service of systemd, if any, so that no `KillMode` ends it. Never rejects. */
+export async function leaveService(pid: number): Promise<void> {
+  if (!/\.service$/m.test(readKernelFile(`/proc/${pid}/cgroup`) ?? "")) return;
+  // With version 1, systemd tracks its services in the latter two.
+  for (const hierarchy of [ROOT, path.join(ROOT, "unified"), path.join(ROOT, "systemd")].filter(isWritable)) {
+    const group = path.join(hierarchy, SUPERVISORS);
+    await mkdir(group).catch(() => undefined);
+    await writeFile(path.join(group, "cgroup.procs"), `${pid}`).catch(() => undefined);
+  }
 }
 
 /** The file lists a process of another PID namespace as 0. */

@@ -4,6 +4,7 @@ export {
   unhashedCgroupName,
   findCgroupTree,
   findTrackingCgroup,
+  leaveService,
   supervisorJoinFiles,
   type CgroupTree,
   type Cgroup,

@@ -49,6 +49,8 @@ for (const hasFilters of [true, false])
       [late] = await cluster.run(`job "late" {\n${cluster.group("g", "b", publish(17001))}\n}`);
       expect(isClosed()).toBe(true);
       for (const from of [web, db, late]) for (const to of [web, db, late]) await reaches(from, to);
+      for (const from of [web, db, late])
+        await until(async () => (await who(from, "db.shop")).id === db.ID, "the name");
       for (const from of ["s", "b", web, late] as const)
         expect(await who(from, cluster.address("b"), { port: 17000, timeoutMs: 5000 })).toMatchObject({ id: db.ID });
       expect(await who(db, cluster.address("s"), { timeoutMs: 5000 })).toMatchObject({ caller: cluster.address("b") });
@@ -95,5 +97,6 @@ for (const hasFilters of [true, false])
       cluster.shell("b", FLUSH);
       await reaches(db, web);
       await reaches(web, db);
+      expect(cluster.shell("b", "ip rule")).not.toContain("blackhole");
     });
   });

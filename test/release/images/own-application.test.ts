@@ -56,6 +56,11 @@ unlessMissing(missingForMachines ?? missingForImages).describe("a repository", (
     for (const server of cluster.servers) expect(await pageOf(server)).toBe("shop 1\n");
   });
 
+  test("leaves the filter remover where no stop of the agent's service kills it", async () => {
+    const read = "cat /proc/$(pgrep -of 'steppe-filter-remove[r]')/cgroup | grep -E '^0:|name=systemd'";
+    await until(async () => (await cluster.servers[0].type(read).catch(notYet)).includes("/steppe-supervisors"));
+  });
+
   test("is released when it has changed", async () => {
     await follow("Release a change");
     await until(async () => (await pageOf(cluster.servers[0])) === "shop 2\n", "the new page");

@@ -1,9 +1,13 @@
 // An agent of 0.2.0 does not mark packets, so after a downgrade the filters of `fail-closed.ts` would drop them all.
 // An agent that ends cannot know which release comes next. So it leaves a shell, which removes the filters once the
 // firewall has the rules of 0.2.0, the node has no allocation left, or a signal ends the shell.
+//
+// The shell must last until then. So it leaves the agent's service, is exempt from the OOM killer, and keeps `tc` open
+// in case that is uninstalled.
 import { type ChildProcess, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 
+import { leaveService } from "@steppe/linux";
 import { VXLAN_DEVICE, VXLAN_PORT } from "@steppe/structs";
 
 import { PROGRAM_PATH, runProgram } from "../network/run-program.js";
@@ -12,6 +16,8 @@ import type { Layout } from "./layout.js";
 
 /** `read` returns when the agent has ended. Another MAC address in the neighbor entry is that of a later agent. */
 const SCRIPT = `subnet=$1 mac=$2
+echo -1000 >/proc/self/oom_score_adj
+command exec 3<"$(command -v tc)"
 trap 'must_exit=1 interrupted=1' HUP INT TERM
 while interrupted=; read -r _; [ "$interrupted" ]; do :; done
 while :; do
@@ -24,8 +30,11 @@ while :; do
   sleep 1
 done
 ip route flush table ${VXLAN_PORT}
+ip rule del pref ${VXLAN_PORT} blackhole
+hash -r
+tc=$(command -v tc) || tc=/proc/self/fd/3
 for word in ${VXLAN_DEVICE} $routes; do
-  case $word in veth* | ${VXLAN_DEVICE}) tc filter del dev "$word" egress pref ${VXLAN_PORT} ;; esac
+  case $word in veth* | ${VXLAN_DEVICE}) "$tc" filter del dev "$word" egress pref ${VXLAN_PORT} ;; esac
 done`;
 
 export class FilterRemover {
@@ -48,6 +57,7 @@ export class FilterRemover {
     });
     // A failed start sets `exitCode`, so the next call tries again.
     this.#shell.on("error", () => undefined).unref();
+    if (this.#shell.pid) await leaveService(this.#shell.pid);
   }
 
   /** Tells the shell that the agent has ended, whose process may go on. */
