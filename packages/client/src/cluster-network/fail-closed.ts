@@ -12,17 +12,36 @@ import { rangeContains, VXLAN_DEVICE, VXLAN_PORT } from "@steppe/structs";
 
 import { runProgram } from "../network/run-program.js";
 import { FilterRemover } from "./filter-remover.js";
-import { PROBE, SEEN_MARK } from "./firewall.js";
+import { MARK_MASK, PROBE, SEEN_MARK } from "./firewall.js";
 import type { Layout } from "./layout.js";
+import type { Underlay } from "./underlay.js";
 
-/** Classic BPF, because `u32` and `fw` need more kernel options. Each row has the opcode, two jumps and an operand. */
-const DROP_UNSEEN = [
-  `32 0 0 ${0xfffff014}`, // Load the packet's mark.
-  `69 0 1 ${SEEN_MARK}`, // Skip one instruction unless it has this bit.
-  `6 0 0 ${0xffffffff}`, // Return TC_ACT_UNSPEC, which goes on to other filters.
-  "6 0 0 2", // Return TC_ACT_SHOT.
+interface NodeLinks {
+  readonly layout: Layout;
+  readonly underlay: Underlay;
+}
+
+// Classic BPF, because `u32` and `fw` need more kernel options. Each row has the opcode, the numbers of rows to skip if
+// its test is true or false, and an operand.
+const LOAD_MARK = `32 0 0 ${0xfffff014}`;
+/** TC_ACT_UNSPEC, which goes on to other filters, and TC_ACT_SHOT. */
+const [PASS, DROP] = [`6 0 0 ${0xffffffff}`, "6 0 0 2"];
+const IP_HEADER = 0xfff00000;
+const DROP_UNSEEN = [LOAD_MARK, `69 0 1 ${SEEN_MARK}`, PASS, DROP];
+/** On the underlay's device, this replaces the blackhole of `ROUTING_RULES` in a kernel without policy routing. */
+const DROP_FORGED = [
+  LOAD_MARK,
+  `69 7 0 ${SEEN_MARK + Number(MARK_MASK)}`, // Pass with any of these bits.
+  `48 0 0 ${IP_HEADER + 9}`,
+  "21 0 5 17", // Pass unless it is UDP.
+  `40 0 0 ${IP_HEADER + 6}`,
+  `69 3 0 ${0x1fff}`, // Pass a later fragment.
+  `177 0 0 ${IP_HEADER}`, // Load the header's length.
+  `72 0 0 ${IP_HEADER + 2}`, // Load the destination port after it.
+  `21 1 0 ${VXLAN_PORT}`,
+  PASS,
+  DROP,
 ];
-const FILTER = `egress pref ${VXLAN_PORT} handle 1 protocol ip bpf da bytecode "${DROP_UNSEEN.length},${DROP_UNSEEN.join()}"`;
 const ROUTE_UNSEEN = `fwmark 0/${SEEN_MARK} lookup ${VXLAN_PORT}`;
 /** The table of `ROUTE_UNSEEN` is empty where the filters work. */
 const ROUTING_RULES = [
@@ -30,7 +49,7 @@ const ROUTING_RULES = [
   // The kernel's own lookups skip the later rules, which its reverse-path checks would match. So do those of root.
   `pref ${VXLAN_PORT - 1} iif lo uidrange 0-0 goto ${VXLAN_PORT + 1}`,
   // Without the firewall, a task could forge a VXLAN packet with any namespace's mark inside.
-  `pref ${VXLAN_PORT} ipproto 17 dport ${VXLAN_PORT} blackhole`,
+  `pref ${VXLAN_PORT} fwmark 0/${SEEN_MARK} ipproto 17 dport ${VXLAN_PORT} blackhole`,
   `pref ${VXLAN_PORT} ${ROUTE_UNSEEN}`,
   // Root's sockets have a port. The lookup by which the plugin `portmap` finds an allocation's interface has none.
   `pref ${VXLAN_PORT - 2} dport 1-65534 ${ROUTE_UNSEEN}`,
@@ -59,15 +78,15 @@ export class FailClosed {
    * Call this after the firewall's rules are written. `rewriteRules` must write them again, for `usesRoute`.
    * Never rejects, because the allocations that the node has must keep their network.
    */
-  async sync(layout: Layout, rewriteRules: () => Promise<unknown>): Promise<void> {
+  async sync(links: NodeLinks, rewriteRules: () => Promise<unknown>): Promise<void> {
     try {
-      if (!this.#closed.has(VXLAN_DEVICE)) await this.#closeShared(layout, rewriteRules);
-      const veths = vethsOf(layout);
+      if (!this.#closed.has(VXLAN_DEVICE)) await this.#closeShared(links, rewriteRules);
+      const veths = vethsOf(links.layout);
       const open = veths.filter((device) => !this.#closed.has(device));
       this.failure = undefined;
       // An interface was deleted meanwhile, or `tc` has begun to fail. The next call tries the others again.
       if (open.length > 0 && !(await (this.usesRoute ? validateSourcesByMark : addFilters)(open)))
-        return await this.#closeShared(layout, rewriteRules);
+        return await this.#closeShared(links, rewriteRules);
       this.#closed.clear();
       for (const device of [VXLAN_DEVICE, ...veths]) this.#closed.add(device);
     } catch (error) {
@@ -75,12 +94,16 @@ export class FailClosed {
     }
   }
 
-  async #closeShared(layout: Layout, rewriteRules: () => Promise<unknown>): Promise<void> {
+  async #closeShared({ layout, underlay }: NodeLinks, rewriteRules: () => Promise<unknown>): Promise<void> {
     const { range, gateway, own } = layout;
     await this.#remover.watch(layout);
     const usesRoute = !(await addFilters([VXLAN_DEVICE]));
     const isChange = usesRoute !== this.usesRoute;
     if (isChange) this.#closed.clear();
+    // Without policy routing, the fallback's route would replace that of the main table.
+    await addRoutingRules().catch(async (error: unknown) => {
+      if (usesRoute || !(await addFilters([underlay.device], DROP_FORGED))) throw error;
+    });
     this.usesRoute = usesRoute;
     if (usesRoute) {
       if (isChange) await rewriteRules().then(() => validateSourcesByMark(vethsOf(layout)));
@@ -89,7 +112,6 @@ export class FailClosed {
         `route replace ${range} via ${own.Assigned} dev ${VXLAN_DEVICE} onlink src ${gateway} table ${VXLAN_PORT}`,
       );
     } else if (isChange) await ip(`route flush table ${VXLAN_PORT}`).catch(() => undefined);
-    await addRoutingRules();
   }
 
   /** Leaves the filters in place for the allocations that keep running. */
@@ -107,9 +129,10 @@ export class FailClosed {
 }
 
 /** Returns whether all devices have got theirs. */
-function addFilters(devices: readonly string[]): Promise<boolean> {
+function addFilters(devices: readonly string[], program = DROP_UNSEEN): Promise<boolean> {
+  const filter = `egress pref ${VXLAN_PORT} handle 1 protocol ip bpf da bytecode "${program.length},${program.join()}"`;
   const commands = devices.map(
-    (device) => `qdisc replace dev ${device} clsact\nfilter replace dev ${device} ${FILTER}\n`,
+    (device) => `qdisc replace dev ${device} clsact\nfilter replace dev ${device} ${filter}\n`,
   );
   return runProgram("tc", ["-force", "-batch", "-"], commands.join("")).then(
     () => true,

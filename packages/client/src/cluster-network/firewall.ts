@@ -33,7 +33,7 @@ export const SEEN_CHAIN = "STEPPE-SEEN";
 export const SEEN_MARK = 0x1000000;
 /** The datagram of `hasFirewallRules` goes to the discard port of the loopback. */
 export const PROBE = { translated: "127.46.49.2", port: 9 };
-const MARK_MASK = "0x1fff";
+export const MARK_MASK = "0x1fff";
 /** The mark of processes in a node's own network. No namespace gets it. */
 const HOST_MARK = 0x1fff;
 const IS_REPLY = "-m conntrack --ctstate ESTABLISHED --ctdir REPLY";
@@ -48,6 +48,29 @@ export interface FirewallInput {
   readonly deadTargets: readonly string[];
   /** For the fallback of `fail-closed.ts`. */
   readonly marksBeforeRouting?: boolean;
+  readonly digests?: RuleDigests;
+}
+
+/** The device groups of `device-groups.ts`. */
+export interface RuleDigests {
+  readonly peers: number;
+  /** By address. */
+  readonly members: ReadonlyMap<string, number>;
+}
+
+const hashOf = (value: unknown): Buffer => createHash("sha256").update(JSON.stringify(value)).digest();
+
+export function ruleDigests({ layout, peers, members }: FirewallInput): RuleDigests {
+  // `ip` takes 31 bits, and operators use the low numbers.
+  const digestOf = (value: unknown): number => 2 ** 30 + (hashOf(value).readUInt32BE() % 2 ** 30);
+  const rulesOf = (member: Member): unknown[] => [
+    [member.jobId, member.group, layout.namespaces.get(member.namespace)?.Assigned],
+    admitted(layout, member),
+  ];
+  return {
+    peers: digestOf(peers.flatMap(({ senders }) => senders).sort()),
+    members: new Map(members.map((member) => [member.address, digestOf(rulesOf(member))])),
+  };
 }
 
 /** All rules but those of `nameChains` and `probeChain`, which change more often. */
@@ -77,7 +100,7 @@ const setMark = (mark: string | number): string => `-j MARK --set-xmark ${mark}/
  * POSTROUTING sees forwarded and local packets alike, after their translation. Every packet towards a receiver is
  * checked, so a withdrawn permission or a reused address also ends the connections that exist.
  */
-function isolation({ layout, peers, members }: FirewallInput): OwnedTable {
+function isolation({ layout, peers, members, digests }: FirewallInput): OwnedTable {
   const { range, subnet, gateway, namespaces } = layout;
   const vxlan = `-p udp --dport ${VXLAN_PORT}`;
   const fromHost = "-m addrtype --src-type LOCAL";
@@ -95,8 +118,14 @@ function isolation({ layout, peers, members }: FirewallInput): OwnedTable {
         // This also stops containers, whose packets to another node's port would get this node's address.
         `${vxlan} -m rpfilter --invert -j DROP`,
         `${vxlan} -j ${CHAIN_PREFIX}NODES`,
+        // This node may be the router between two others, which `fail-closed.ts` allows only with the mark.
+        `${vxlan} -m addrtype ! --dst-type LOCAL -j MARK --or-mark ${SEEN_MARK}`,
         `-s ${range} -m rpfilter --invert -j DROP`,
+        ...(digests ? [`-i ${VXLAN_DEVICE} ${dropIfOutdated("src", digests.peers)}`] : []),
+        `-s ${subnet} -d ${range} -i veth+ -j ${CHAIN_PREFIX}SRC-GROUP`,
       ],
+      ...chainByAddress(`${CHAIN_PREFIX}SRC-GROUP`, "-s", groupChecks("src", digests)),
+      ...chainByAddress(`${CHAIN_PREFIX}DST-GROUP`, "-d", groupChecks("dst", digests)),
       ...chainByAddress(
         `${CHAIN_PREFIX}NODES`,
         "-s",
@@ -107,6 +136,7 @@ function isolation({ layout, peers, members }: FirewallInput): OwnedTable {
         // The kernel's VXLAN packets keep the inner packet's mark. One without a mark is forged by a local process.
         `${vxlan} ${hasMark(0)} ${fromHost} -j DROP`,
         `! -d ${range} -j RETURN`,
+        `-o veth+ -j ${CHAIN_PREFIX}DST-GROUP`,
         `${fromHost} ${setMark(HOST_MARK)}`,
         `-s ${subnet} -j ${CHAIN_PREFIX}MARK`,
         // Replies from allocations are left to `admitted`.
@@ -122,6 +152,12 @@ function isolation({ layout, peers, members }: FirewallInput): OwnedTable {
     },
   };
 }
+
+const dropIfOutdated = (side: "src" | "dst", digest: number): string =>
+  `-m devgroup ! --${side}-group ${digest} -m devgroup ! --${side}-group 0 -j DROP`;
+
+const groupChecks = (side: "src" | "dst", digests?: RuleDigests): [string, string[]][] =>
+  [...(digests?.members ?? [])].map(([address, digest]) => [address, [dropIfOutdated(side, digest)]]);
 
 /** Marks each packet that is from the range, or can be for it after its translation. */
 function withRoutingMarks({ jumps, chains }: OwnedTable, { range }: Layout): OwnedTable {
@@ -238,7 +274,7 @@ function pickTarget(target: string, at: number, { length }: readonly string[]): 
 
 /** An address of the loopback that follows from the rules, so that rules from a saved file fail the probe. */
 export function probeAddress(rules: unknown): string {
-  const [first = 0, ...rest] = createHash("sha256").update(JSON.stringify(rules)).digest().subarray(0, 3);
+  const [first = 0, ...rest] = hashOf(rules).subarray(0, 3);
   return [127, 64 + (first % 128), ...rest].join(".");
 }
 

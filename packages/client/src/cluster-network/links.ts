@@ -21,6 +21,7 @@ interface Link {
   readonly address?: string;
   readonly flags: readonly string[];
   readonly ifalias?: string;
+  readonly group?: string;
   readonly addr_info?: readonly { readonly local?: string }[];
 }
 interface Route {
@@ -135,6 +136,11 @@ async function localAddressOf({ ifalias }: Link): Promise<string | undefined> {
   if (ifalias) return ifalias;
   const text = await runProgram("ip", ["-details", "link", "show", "dev", VXLAN_DEVICE]).catch(() => "");
   return /\blocal (\S+)/.exec(text)?.[1];
+}
+
+/** The group of each device. `ip` prints group 0 as "default". @throws `networkFailed` */
+export async function listDeviceGroups(): Promise<Map<string, number>> {
+  return new Map((await list<Link>("ip", "link show")).map(({ ifname, group }) => [ifname, Number(group) || 0]));
 }
 
 /** The routes and entries go with the device. @throws `networkFailed` */

@@ -4,10 +4,21 @@ import { editClusterNames } from "@steppe/drivers";
 import { errorMessage, type Logger } from "@steppe/shared";
 import { type GroupEntry, rangeContains } from "@steppe/structs";
 
-import { type Chains, syncChains, updateChains } from "../network/owned-chains.js";
+import { type Chains, type OwnedTables, syncChains, updateChains } from "../network/owned-chains.js";
 import { findDeadTargets } from "./dead-targets.js";
+import { DeviceGroups } from "./device-groups.js";
 import { FailClosed, hasFirewallRules } from "./fail-closed.js";
-import { CHAIN_PREFIX, firewallRules, nameChains, probeAddress, probeChain, SEEN_CHAIN } from "./firewall.js";
+import {
+  CHAIN_PREFIX,
+  type FirewallInput,
+  firewallRules,
+  nameChains,
+  probeAddress,
+  probeChain,
+  type RuleDigests,
+  ruleDigests,
+  SEEN_CHAIN,
+} from "./firewall.js";
 import type { Layout } from "./layout.js";
 import { findOverlap, removeLinks, syncLinks } from "./links.js";
 import type { Member } from "./members.js";
@@ -50,7 +61,10 @@ export class LinuxSetup implements NetworkSetup {
   mtu = 0;
   overlap: string | undefined;
   readonly #failClosed = new FailClosed();
+  readonly #groups = new DeviceGroups();
   readonly #logger: Logger;
+  /** Those of the rules that were last written. */
+  #digests: RuleDigests | undefined;
   /** What the links were last set up for. */
   #linked: Layout["common"] | undefined;
   /** What the firewall was last written for. Undefined after a failure. */
@@ -97,6 +111,7 @@ export class LinuxSetup implements NetworkSetup {
       (await hasFirewallRules(this.#probeFor(before.names)));
     const applyAll = (): Promise<boolean> => this.#applyAll({ ...wanted, members }, names);
     const hasNewRules = isOnlyTargets ? await this.#applyNames(before.names, names) : await applyAll();
+    if (this.#digests) await this.#groups.sync(this.#digests);
     // The probes come after the names, which must not wait for them.
     const deadTargets = await findDeadTargets(layout, this.#deadTargets);
     if (!isDeepStrictEqual(deadTargets, this.#deadTargets)) {
@@ -106,7 +121,7 @@ export class LinuxSetup implements NetworkSetup {
     this.#written = { members, names };
     if (hasNewRules && members.length > 0) await this.#moveFlows(layout, targets);
     await this.#writeNames(layout, members);
-    if (this.overlap === undefined || members.length > 0) await this.#failClosed.sync(layout, applyAll);
+    if (this.overlap === undefined || members.length > 0) await this.#failClosed.sync(wanted, applyAll);
   }
 
   #probeFor(names: Chains): string {
@@ -145,17 +160,29 @@ export class LinuxSetup implements NetworkSetup {
     }
     // The rules come first, so that the port is never open without them.
     const marksBeforeRouting = this.#failClosed.usesRoute === true;
-    const rules = firewallRules({ layout, peers, members, marksBeforeRouting, deadTargets: this.#deadTargets });
-    this.#rulesDigest = probeAddress(rules);
-    const hasNewRules = await this.#writeWithProbe(names, (chains) =>
-      syncChains(CHAIN_PREFIX, { ...rules, nat: { ...rules.nat, chains: { ...rules.nat.chains, ...chains } } }),
-    );
+    const input = { layout, peers, members, marksBeforeRouting, deadTargets: this.#deadTargets };
+    const hasNewRules = await this.#writeRules(input, names);
     if (!isLinked) {
       this.#failClosed.distrust();
+      this.#groups.distrust();
       this.mtu = await syncLinks(layout, peers, underlay);
       this.#linked = layout.common;
     }
     return hasNewRules;
+  }
+
+  /** Returns whether they have changed. */
+  async #writeRules(input: FirewallInput, names: Chains): Promise<boolean> {
+    const digests = (this.#digests = ruleDigests(input));
+    await this.#groups.prepare(digests, async () => this.#probe !== undefined && (await hasFirewallRules(this.#probe)));
+    const rules = firewallRules({ ...input, digests });
+    this.#rulesDigest = probeAddress(rules);
+    return await this.#writeWithProbe(names, (chains) => {
+      const write = ({ nat, ...others }: Required<OwnedTables>): Promise<boolean> =>
+        syncChains(CHAIN_PREFIX, { ...others, nat: { ...nat, chains: { ...nat.chains, ...chains } } });
+      // A kernel can be built without the match `devgroup`.
+      return write(rules).catch(() => write(firewallRules(input)));
+    });
   }
 
   writeNames(file: string, names: ReadonlyMap<string, string>): Promise<void> {
@@ -163,7 +190,7 @@ export class LinuxSetup implements NetworkSetup {
   }
 
   async remove(): Promise<void> {
-    [this.#linked, this.#probe] = [undefined, undefined];
+    this.#linked = this.#probe = this.#digests = undefined;
     await removeLinks();
     await this.#failClosed.remove();
     for (const prefix of [CHAIN_PREFIX, SEEN_CHAIN]) await syncChains(prefix, {});

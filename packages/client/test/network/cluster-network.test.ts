@@ -184,6 +184,7 @@ describe("a node's part", () => {
     const { signal } = new AbortController();
     return {
       seen,
+      setup,
       join: (id: string) =>
         network.join(id, { member, jobIndex: 5, heldAddress: "", signal, onMoved: () => seen.moved++ }),
       async send(Entries: NetworkEntry[]) {
@@ -217,6 +218,15 @@ describe("a node's part", () => {
       [3, 254, 2].map((last) => ({ address: `10.232.1.${last}` })),
     );
     await expect(join("more")).rejects.toThrow("253 allocations");
+  });
+
+  test("a node that a reload of its firewall would open keeps its allocations, and takes no new ones", async () => {
+    const { join, setup, seen } = start({ entries: entriesWith("10.232.1.0"), members: {}, lastAddress: "" });
+    const lease = await join("first");
+    Object.assign(setup, { filterFailure: "unsupported" });
+    expect(await join("first")).toEqual(lease);
+    await expect(join("second")).rejects.toThrow("or policy routing: unsupported");
+    expect(Object.values(seen.attributes).join()).toContain("it needs tc");
   });
 
   test("tasks keep their network while the servers lack the node, and move if it gets another subnet", async () => {

@@ -1,0 +1,91 @@
+import { execFileSync } from "node:child_process";
+
+import { expect, test } from "@jest/globals";
+
+import { ROOT } from "../../../test/support/manual/blocks.js";
+import { missingPrograms, unlessMissing } from "../../../test/support/prerequisite.js";
+
+const missing = process.getuid() === 0 ? missingPrograms("unshare", "ip", "tc", "iptables") : "it needs root";
+
+/** A node with the allocations `web` and `db`, which is also the router between the nodes `left` and `right`. */
+const NODE = String.raw`import { execSync } from "node:child_process";
+  import { writeFileSync } from "node:fs";
+  import { LinuxSetup } from "./packages/client/dist/cluster-network/node-setup.js";
+  const run = (script, input) => String(execSync("set -e; " + script, { input }));
+  const addresses = { web: "10.64.1.2", db: "10.64.1.3", left: "10.0.0.2", right: "10.0.0.3" };
+  run("mount -t tmpfs tmp /run; mount -t tmpfs tmp /usr/local/sbin; ip link set lo up; ip address add 10.0.0.1 dev lo");
+  writeFileSync("/proc/sys/net/ipv4/ip_forward", "1");
+  for (const [name, address] of Object.entries(addresses))
+    for (const command of ["netns add @", "link add veth@ up type veth peer eth0 netns @", "route add % dev veth@",
+      "address add 10.0.0.1 dev veth@", "-n @ link set eth0 up", "-n @ address add % dev eth0",
+      "-n @ route add default via 10.0.0.1 dev eth0 onlink"])
+      run("ip " + command.replaceAll("@", name).replace("%", address));
+  const setup = new LinuxSetup(console);
+  const apply = (AllowedFrom, webNamespace = "web") => setup.apply({
+    layout: {
+      range: "10.64.0.0/16", subnet: "10.64.1.0/24", gateway: "10.64.1.1", common: {}, own: { Assigned: "10.64.1.0" },
+      peers: [2, 3].map((n) => ({ Assigned: "10.64." + n + ".0", HostIP: "10.0.0." + n })), groups: new Map(),
+      namespaces: new Map(["db", "web", "other"].map((Namespace, at) =>
+        [Namespace, { Namespace, Assigned: String(at + 1), AllowedFrom: at === 0 ? AllowedFrom : [] }])),
+    },
+    underlay: { device: "vethleft", address: "10.0.0.1" }, connected: [],
+    members: [[addresses.web, webNamespace], [addresses.db, "db"]]
+      .map(([address, namespace]) => ({ address, namespace, declaredPorts: [], hostsFiles: [] })),
+  });
+  // A veth delivers a datagram before the sender's call returns.
+  const arrives = (from, to, port = 7000) => {
+    const counters = () => run("ip netns exec " + to + " grep Udp: /proc/net/snmp");
+    const before = counters();
+    run("ip netns exec " + from + " bash --norc -c 'echo >/dev/udp/" + addresses[to] + "/" + port + "'");
+    return counters() !== before;
+  };
+  const refuse = (program, word) => writeFileSync("/usr/local/sbin/" + program,
+    '#!/bin/sh\ninput=$(cat); case "$* $input" in *' + word + '*) echo unsupported >&2; exit 1; esac\n' +
+    'printf "%s\\n" "$input" | ' + run("command -v " + program).trim() + ' "$@"', { mode: 0o755 });
+  const show = console.log;`;
+
+function onNode(steps: string): string[] {
+  const program = `${NODE}\n try { ${steps} } finally { await setup.remove(); }`;
+  const args = ["--net", "--mount", process.execPath, "--input-type=module", "-e", program];
+  const options = { cwd: ROOT, env: { PATH: process.env.PATH }, encoding: "utf8" } as const;
+  return execFileSync("unshare", args, options).trim().split("\n");
+}
+
+unlessMissing(missing).describe("a node's firewall", () => {
+  test.each([
+    ["a withdrawn permission", "[]"],
+    ["the permission of an address's earlier owner", '["web"], "other"'],
+  ])("does not get back %s from a saved file", (_, change) => {
+    const seen = onNode(`await apply(["web"]);
+      const saved = run("iptables-save");
+      run("iptables-restore", saved); show(arrives("web", "db"));
+      await apply(${change});
+      run("iptables-restore", saved); show(arrives("web", "db"));
+      await apply(["web"]); show(arrives("web", "db"));`);
+    expect(seen).toEqual(["true", "false", "true"]);
+  });
+
+  test("works in a kernel without the match devgroup", () => {
+    const seen = onNode(`refuse("iptables-restore", "devgroup");
+      for (const allowed of [["web"], []]) { await apply(allowed); show(arrives("web", "db")); }`);
+    expect(seen).toEqual(["true", "false"]);
+  });
+
+  test.each([
+    ["everything", ""],
+    ["no policy routing", 'refuse("ip", "rule");'],
+    ["no tc", 'refuse("tc", "bpf");'],
+  ])("forwards other nodes' packets, and is closed without its rules, with %s", (_, kernel) => {
+    const seen = onNode(`${kernel} await apply(["web"]);
+      show(setup.filterFailure, arrives("web", "db"), arrives("right", "left", 4649));
+      run("iptables -t mangle -F");
+      show(arrives("web", "db"), arrives("web", "left", 4649), arrives("right", "left"));`);
+    expect(seen).toEqual(["undefined true true", "false false true"]);
+  });
+
+  test("reports that it has neither, and keeps its allocations connected", () => {
+    const seen = onNode(`refuse("ip", "rule"); refuse("tc", "bpf"); await apply(["web"]);
+      show(setup.filterFailure); show(arrives("web", "db"));`);
+    expect(seen).toEqual([expect.stringContaining("unsupported"), "true"]);
+  });
+});
