@@ -128,8 +128,9 @@ unlessMissing(missingForGuests ?? missingForMachines ?? missingForImages).descri
 
   /** Runs a busy loop in each cgroup, all on one core, until the first one's part of their time is in the range. */
   async function awaitShare(min: number, max: number, ...groups: string[]): Promise<number> {
+    // A move into a cgroup can reset the affinity, so that is set afterwards.
     const pids = await machine.type(`for group in ${groups.join(" ")}; do
-      taskset -c 1 sh -c 'while :; do :; done' & printf '%s ' $!; echo $! >$group/cgroup.procs; done`);
+      sh -c 'while :; do :; done' & printf '%s ' $!; echo $! >$group/cgroup.procs; taskset -pc 1 $! >/dev/null; done`);
     const print = `for pid in ${pids}; do read ns rest </proc/$pid/schedstat; echo $ns; done`;
     const measure = async (): Promise<number> => {
       const times = (await machine.type(`${print}; sleep 8; ${print}`)).split("\n").map(Number);
