@@ -20,7 +20,7 @@ const NODE = String.raw`import { execSync } from "node:child_process";
       "address add 10.0.0.1 dev veth@", "-n @ link set eth0 up", "-n @ address add % dev eth0",
       "-n @ route add default via 10.0.0.1 dev eth0 onlink"])
       run("ip " + command.replaceAll("@", name).replace("%", address));
-  const setup = new LinuxSetup(console);
+  let setup = new LinuxSetup(console);
   const apply = (AllowedFrom, webNamespace = "web") => setup.apply({
     layout: {
       range: "10.64.0.0/16", subnet: "10.64.1.0/24", gateway: "10.64.1.1", common: {}, own: { Assigned: "10.64.1.0" },
@@ -63,6 +63,25 @@ unlessMissing(missing).describe("a node's firewall", () => {
       run("iptables-restore", saved); show(arrives("web", "db"));
       await apply(["web"]); show(arrives("web", "db"));`);
     expect(seen).toEqual(["true", "false", "true"]);
+  });
+
+  test("drops no permitted packet while a restarted agent changes the permissions", () => {
+    const seen = onNode(`await apply(["*"]);
+      setup.close(); setup = new LinuxSetup(console);
+      refuse("iptables-restore", "RETURN");
+      await apply(["web"]).catch(() => show(arrives("web", "db")));`);
+    expect(seen).toEqual(["true"]);
+  });
+
+  test("has a route instead of its filters after tc is uninstalled and the agent restarts", () => {
+    const seen = onNode(`const tc = run("command -v tc").trim();
+      await apply(["web"]);
+      refuse("tc", "");
+      setup.close(); setup = new LinuxSetup(console);
+      await apply(["web"]);
+      run("timeout 60 sh -c 'while " + tc + " filter show dev vethdb egress | grep bpf; do sleep 0.1; done'");
+      show(arrives("web", "db")); run("iptables -t mangle -F"); show(arrives("web", "db"));`);
+    expect(seen).toEqual(["true", "false"]);
   });
 
   test("works in a kernel without the match devgroup", () => {

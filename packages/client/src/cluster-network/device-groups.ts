@@ -4,6 +4,7 @@
 import { routedVeths } from "@steppe/linux";
 import { VXLAN_DEVICE } from "@steppe/structs";
 
+import { saveRules } from "../network/iptables.js";
 import { runProgram } from "../network/run-program.js";
 import type { RuleDigests } from "./firewall.js";
 import { listDeviceGroups } from "./links.js";
@@ -18,13 +19,15 @@ export class DeviceGroups {
     this.#known = undefined;
   }
 
-  /**
-   * Call this before new rules are written, so that the change drops no packet. `hasOwnRules` tells that the present
-   * rules are not from a saved file. @throws `networkFailed`
-   */
-  async prepare(digests: RuleDigests, hasOwnRules: () => Promise<boolean>): Promise<void> {
+  /** Call this before new rules are written, so that the change drops no packet. @throws `networkFailed` */
+  async prepare(digests: RuleDigests): Promise<void> {
     const changes = (await this.#changes(digests)).filter(([device]) => this.#known?.get(device));
-    if (changes.length > 0) await this.#set((await hasOwnRules()) ? changes.map(([device]) => [device, 0]) : changes);
+    if (changes.length === 0) return;
+    // An interface that the present rules keep closed must stay so until they are replaced.
+    const accepted = new Set((await saveRules("iptables")).match(/(?<=-group )0x\w+/g)?.map(Number));
+    await this.#set(
+      changes.map(([device, group]) => [device, accepted.has(this.#known?.get(device) ?? 0) ? 0 : group]),
+    );
   }
 
   /** Call this after the rules are written, and for a new interface. @throws `networkFailed` */

@@ -3,7 +3,7 @@
 // firewall has the rules of 0.2.0, the node has no allocation left, or a signal ends the shell.
 //
 // The shell must last until then. So it leaves the agent's service, is exempt from the OOM killer, and keeps `tc` open
-// in case that is uninstalled.
+// in case that is uninstalled. A later agent then uses a route, and could not remove the filters.
 import { type ChildProcess, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 
@@ -20,8 +20,17 @@ echo -1000 >/proc/self/oom_score_adj
 command exec 3<"$(command -v tc)"
 trap 'must_exit=1 interrupted=1' HUP INT TERM
 while interrupted=; read -r _; [ "$interrupted" ]; do :; done
+remove_filters() {
+  if tc -V; then tc=tc; else tc=/proc/self/fd/3; fi
+  for word in ${VXLAN_DEVICE} $(ip -4 route show root "$subnet"); do
+    case $word in veth* | ${VXLAN_DEVICE}) $tc filter del dev "$word" egress pref ${VXLAN_PORT} ;; esac
+  done
+}
 while :; do
-  case $(ip neighbor show "\${subnet%/*}" dev ${VXLAN_DEVICE} nud permanent) in "" | *$mac*) ;; *) exit ;; esac
+  case $(ip neighbor show "\${subnet%/*}" dev ${VXLAN_DEVICE} nud permanent) in "" | *$mac*) ;; *)
+    tc -V && exit
+    [ "$(ip route show table ${VXLAN_PORT})" ] && { remove_filters; exit; } ;;
+  esac
   if routes=$(ip -4 route show root "$subnet"); then
     case $routes in *veth*) ;; *) break ;; esac
     case $(iptables -w -S ${CHAIN_PREFIX}OUTPUT) in *${PROBE.translated}*) ;; *REJECT*) break ;; esac
@@ -31,11 +40,7 @@ while :; do
 done
 ip route flush table ${VXLAN_PORT}
 ip rule del pref ${VXLAN_PORT} blackhole
-hash -r
-tc=$(command -v tc) || tc=/proc/self/fd/3
-for word in ${VXLAN_DEVICE} $routes; do
-  case $word in veth* | ${VXLAN_DEVICE}) "$tc" filter del dev "$word" egress pref ${VXLAN_PORT} ;; esac
-done`;
+remove_filters`;
 
 export class FilterRemover {
   readonly #mac = `06${randomBytes(5).toString("hex").replace(/../g, ":$&")}`;

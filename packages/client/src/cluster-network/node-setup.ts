@@ -174,7 +174,7 @@ export class LinuxSetup implements NetworkSetup {
   /** Returns whether they have changed. */
   async #writeRules(input: FirewallInput, names: Chains): Promise<boolean> {
     const digests = (this.#digests = ruleDigests(input));
-    await this.#groups.prepare(digests, async () => this.#probe !== undefined && (await hasFirewallRules(this.#probe)));
+    await this.#groups.prepare(digests);
     const rules = firewallRules({ ...input, digests });
     this.#rulesDigest = probeAddress(rules);
     return await this.#writeWithProbe(names, (chains) => {
