@@ -23,6 +23,7 @@ import {
 import { announceAddresses, interfaceExists } from "./interface.js";
 import { deletePortJumps, pluginMappings, runsForStaleFlows, writePortRanges } from "./port-rules.js";
 import { PROGRAM_PATH } from "./run-program.js";
+import { assertLeasesAreShared } from "./shared-bridge.js";
 
 /** The versions of the CNI specification, oldest first. */
 export const VERSIONS = ["0.1.0", "0.2.0", "0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0"];
@@ -53,6 +54,11 @@ export class NetworkPlugins {
   /** Checks that all plugins exist, so that a setup does not fail halfway. @throws `networkPluginMissing` */
   async assertInstalled(list: NetworkList): Promise<void> {
     for (const { type } of list.plugins) await this.#find(type);
+  }
+
+  /** Waits for other operations, because an interface exists before its lease. @throws `networkAbsent` */
+  assertBridgeIsUsable(list: NetworkList): Promise<void> {
+    return this.#mutex.run(() => assertLeasesAreShared(list));
   }
 
   /**

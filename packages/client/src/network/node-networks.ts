@@ -20,6 +20,7 @@ import { missingForIPv6 } from "./bridge-ipv6.js";
 import { NetworkPlugins, VERSIONS } from "./cni.js";
 import { HostPorts } from "./host-ports.js";
 import { PROGRAM_PATH } from "./run-program.js";
+import { BRIDGE_LEASES } from "./shared-bridge.js";
 
 /** CNI versions differ in their result format. Every plugin in use still supports this version. */
 const VERSION = "0.4.0";
@@ -118,8 +119,7 @@ export function bridgeList(config: ClientConfig, hasIPv6 = false): NetworkList {
           type: "host-local",
           ranges: families.map(({ subnet }) => [{ subnet }]),
           routes: families.map(({ dst }) => ({ dst })),
-          // Address leases are lost on a reboot, as the namespaces are.
-          dataDir: "/var/run/cni",
+          dataDir: BRIDGE_LEASES,
         },
       },
       { type: "firewall", backend: "iptables", iptablesAdminChainName: "NOMAD-ADMIN" },

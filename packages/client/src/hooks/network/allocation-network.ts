@@ -152,6 +152,7 @@ export class AllocationNetwork {
     const earlier = store.network(allocation.ID);
     if (earlier?.status && this.fulfills(lease) && (await this.#isIntact(earlier))) return await this.holdPorts(notify);
     if (list) await networks.plugins.assertInstalled(list);
+    if (list && mode === "bridge") await networks.plugins.assertBridgeIsUsable(list);
     const hostname = await this.#chooseHostname(network);
     this.#options.onLost?.();
     // An interrupted setup or a reboot may have left address leases and firewall rules behind.
