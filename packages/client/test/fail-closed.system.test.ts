@@ -84,6 +84,16 @@ unlessMissing(missing).describe("a node's firewall", () => {
     expect(seen).toEqual(["true", "false"]);
   });
 
+  test("stays closed without its agent under saved rules of 0.2.0", () => {
+    const seen = onNode(`await apply([]);
+      run("iptables -t mangle -F; iptables -F; iptables -A STEPPE-NET-OUTPUT -j REJECT");
+      writeFileSync("/usr/local/sbin/sleep", "#!/bin/sh\\ntouch /run/checked; exec /bin/sleep 1", { mode: 0o755 });
+      setup.close();
+      run("timeout 60 sh -c 'until [ -e /run/checked ]; do /bin/sleep 0.1; done'");
+      show(arrives("web", "db"));`);
+    expect(seen).toEqual(["false"]);
+  });
+
   test("works in a kernel without the match devgroup", () => {
     const seen = onNode(`refuse("iptables-restore", "devgroup");
       for (const allowed of [["web"], []]) { await apply(allowed); show(arrives("web", "db")); }`);

@@ -14,7 +14,10 @@ import { PROGRAM_PATH, runProgram } from "../network/run-program.js";
 import { CHAIN_PREFIX, PROBE } from "./firewall.js";
 import type { Layout } from "./layout.js";
 
-/** `read` returns when the agent has ended. Another MAC address in the neighbor entry is that of a later agent. */
+/**
+ * `read` returns when the agent has ended. Another MAC address in the neighbor entry is that of a later agent. An agent
+ * of 0.2.0 deletes the entry, which tells it apart from a firewall that was saved under 0.2.0.
+ */
 const SCRIPT = `subnet=$1 mac=$2
 echo -1000 >/proc/self/oom_score_adj
 command exec 3<"$(command -v tc)"
@@ -27,13 +30,14 @@ remove_filters() {
   done
 }
 while :; do
-  case $(ip neighbor show "\${subnet%/*}" dev ${VXLAN_DEVICE} nud permanent) in "" | *$mac*) ;; *)
+  entry=$(ip neighbor show "\${subnet%/*}" dev ${VXLAN_DEVICE} nud permanent)
+  case $entry in "" | *$mac*) ;; *)
     tc -V && exit
     [ "$(ip route show table ${VXLAN_PORT})" ] && { remove_filters; exit; } ;;
   esac
   if routes=$(ip -4 route show root "$subnet"); then
     case $routes in *veth*) ;; *) break ;; esac
-    case $(iptables -w -S ${CHAIN_PREFIX}OUTPUT) in *${PROBE.translated}*) ;; *REJECT*) break ;; esac
+    [ "$entry" ] || case $(iptables -w -S ${CHAIN_PREFIX}OUTPUT) in *${PROBE.translated}*) ;; *REJECT*) break ;; esac
   fi
   [ "$must_exit" ] && break
   sleep 1
