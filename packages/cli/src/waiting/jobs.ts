@@ -1,5 +1,6 @@
 // The states of a job that commands wait for: its copies serve, its work is complete, its tasks have stopped.
 import type { RowOf } from "@steppe/api";
+import { NS_PER_MS } from "@steppe/shared";
 import type { Job } from "@steppe/structs";
 import { failureReason, isServing, reportedHealth, runOutcome, stopReason } from "@steppe/structs/outcomes";
 import { clientTerminal, serverTerminal, terminalStatus } from "@steppe/structs/status";
@@ -66,7 +67,9 @@ export function awaitCopies(invocation: Invocation, release: Release): Promise<V
           "Compare its constraints, datacenters and node pool with `steppe node status`",
         );
       const trial = `the tasks of job "${name.ID}" to keep running`;
-      return !release.needsTrial || state.hasWaitedFor(trial, TRIAL_MS) ? DONE : waitingFor(trial);
+      const ms = job.Type === "system" ? systemTrialMs(job, isOwn && deployment.Status) : 0;
+      const trialMs = Math.max(ms, release.needsTrial ? TRIAL_MS : 0);
+      return trialMs === 0 || state.hasWaitedFor(trial, trialMs) ? DONE : waitingFor(trial);
     }
     const refusal = release.checksPorts ? startFailuresOf(unready).find(isPortRefusal) : undefined;
     if (refusal !== undefined) return refusedPort(name, refusal);
@@ -89,6 +92,16 @@ export function awaitCopies(invocation: Invocation, release: Release): Promise<V
     if (isOverdue) return unfinished(`${what} do not run yet`, `See why with ${commandFor("why", name)}`);
     return waitingFor(`${what} to be healthy`, name);
   });
+}
+
+/**
+ * Outside a deployment, a copy of a system job is healthy from its first moment. The servers place such copies by
+ * themselves after a failure, so a command that has placed nothing can find them too.
+ */
+function systemTrialMs({ TaskGroups }: Job, deploymentStatus: string | false): number {
+  if (deploymentStatus === "successful") return 0;
+  const unproven = deploymentStatus === "failed" ? TaskGroups : [];
+  return Math.max(TRIAL_MS, ...unproven.map(({ Update }) => (Update?.MinHealthyTime ?? 0) / NS_PER_MS));
 }
 
 /** The scheduler reports no failure for a system job that suits no node, as with a mistyped constraint. */

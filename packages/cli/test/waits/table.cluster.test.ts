@@ -42,6 +42,25 @@ test("job restart leaves the other copies alone until the first is healthy, and 
   expect([code, err, site.processes().length]).toEqual([1, expect.stringContaining("3 of 3 allocation(s)"), 2]);
 });
 
+test("job run of a failed system job does not take copies that have only just started for a success", async () => {
+  const site = newSite();
+  const line = `job run ${site.file({ type: "system" })}`;
+  site.set("crash");
+  expect((await run(site, line)).code).toBe(1);
+  site.clear("crash");
+  await until(async () => {
+    await site.register({ type: "system" });
+    return site.runs("1", "1");
+  }, "new copies");
+  const isHealthy = (one) => one.ClientStatus === "running" && one.TaskStates.t.Health === "healthy";
+  await site.advanceUntil(async () => (await site.allocations()).filter(isHealthy).length === 2);
+  const running = new Running(line);
+  await until(() => running.hasEnded || running.written.err.includes("to keep running"));
+  site.set("crash");
+  for (const { pid } of site.processes()) process.kill(pid, "SIGTERM");
+  expect((await running.finish(site)).code).toBe(1);
+});
+
 test("job restart of a job without a running copy says how to start it", async () => {
   const site = newSite();
   site.set("crash");
