@@ -1,16 +1,11 @@
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { afterAll, beforeAll, expect } from "@jest/globals";
 
 import { type AgentPlan, Processes } from "../../support/processes/processes.js";
-import {
-  buildReleased,
-  FORMAT_2_RELEASES,
-  RELEASES_OF_THIS_TIER,
-  withoutReleased,
-} from "../../support/processes/released.js";
+import { buildReleased, RELEASES_OF_THIS_TIER, withoutReleased } from "../../support/processes/released.js";
 import { statusError, until } from "../../support/until.js";
 import { unlessMissing } from "../../support/prerequisite.js";
 
@@ -135,7 +130,7 @@ upgradeTest("servers are upgraded one by one, whichever version leads, and tasks
   // The releases before 71f135ec have no mesh.
   const hasMesh = !["b0c3332", "06cd51e"].some((commit) => released === programs.get(commit));
   const rootsWhileMixed = hasMesh ? "BEGIN CERTIFICATE" : "upgrade all servers of the region first";
-  const version = FORMAT_2_RELEASES.some((commit) => released === programs.get(commit)) ? "0\\.1\\.0" : "0\\.2\\.0";
+  const version = JSON.parse(readFileSync(join(released, "../../package.json"), "utf8")).version.replaceAll(".", "\\.");
   try {
     for (const { name } of cluster.agents) cluster.start(name, { program: released });
     await cluster.waitForLeader("global");
