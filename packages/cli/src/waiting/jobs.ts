@@ -67,7 +67,7 @@ export function awaitCopies(invocation: Invocation, release: Release): Promise<V
           "Compare its constraints, datacenters and node pool with `steppe node status`",
         );
       const trial = `the tasks of job "${name.ID}" to keep running`;
-      const ms = job.Type === "system" ? systemTrialMs(job, isOwn && deployment.Status) : 0;
+      const ms = job.Type === "system" ? systemTrialMs(job, all, hasFailed) : 0;
       const trialMs = Math.max(ms, release.needsTrial ? TRIAL_MS : 0);
       return trialMs === 0 || state.hasWaitedFor(trial, trialMs) ? DONE : waitingFor(trial);
     }
@@ -98,9 +98,9 @@ export function awaitCopies(invocation: Invocation, release: Release): Promise<V
  * Outside a deployment, a copy of a system job is healthy from its first moment. The servers place such copies by
  * themselves after a failure, so a command that has placed nothing can find them too.
  */
-function systemTrialMs({ TaskGroups }: Job, deploymentStatus: string | false): number {
-  if (deploymentStatus === "successful") return 0;
-  const unproven = deploymentStatus === "failed" ? TaskGroups : [];
+function systemTrialMs({ TaskGroups }: Job, all: readonly AllocationRow[], hasFailed: boolean): number {
+  if (all.every((one) => terminalStatus(one) || one.DeploymentStatus?.Healthy)) return 0;
+  const unproven = hasFailed ? TaskGroups : [];
   return Math.max(TRIAL_MS, ...unproven.map(({ Update }) => (Update?.MinHealthyTime ?? 0) / NS_PER_MS));
 }
 
