@@ -75,16 +75,19 @@ unlessMissing(missing ?? missingPrograms("tc", "iptables", "dpkg")).describe("a 
 });
 
 unlessMissing(missing).describe("the default bridge", () => {
-  test("is refused while it has another agent's tasks, unless that shares its leases", () => {
+  test("is refused while it has another agent's tasks, unless that shares its leases, and so is its subnet", () => {
     const program = `import { execSync } from "node:child_process";
       import { NetworkPlugins } from "./packages/client/dist/network/cni.js";
-      for (const step of ["mount -t tmpfs tmp /run", "ip link add nomad type bridge",
+      const plugins = [{ ipam: { ranges: [[{ subnet: "172.26.64.0/20" }]] } }];
+      const check = (name) => new NetworkPlugins([]).assertBridgeIsUsable({ name, plugins }).then(() => "ok", String);
+      for (const step of ["mount -t tmpfs tmp /run", "ip link add nomad up type bridge; ip address add 172.26.64.1/20 dev nomad",
         "ip link add veth1 master nomad type veth peer name inner", "mkdir -p /run/cni/nomad"]) {
         execSync(step);
-        console.log(await new NetworkPlugins([]).assertBridgeIsUsable({ name: "nomad" }).then(() => "ok", String));
-      }`;
+        console.log(await check("nomad"));
+      }
+      console.log(await check("renamed"));`;
     const args = ["--net", "--mount", process.execPath, "--input-type=module", "-e", program];
     const output = execFileSync("unshare", args, { cwd: ROOT, encoding: "utf8" });
-    expect(output).toMatch(/^ok\nok\n.*set another client.bridge_network_name.*\nok\n$/);
+    expect(output).toMatch(/^ok\nok\n.*set another client.bridge_network_name.*\nok\n.*nomad has the subnet.*\n$/);
   });
 });
