@@ -24,6 +24,7 @@ import { ImagePulls } from "./http/image-pulls.js";
 import { PortForwards } from "./http/port-forward.js";
 import { NodeApi, type NodeApiOptions } from "./http/node-api.js";
 import { findNodeNetworks, type NodeNetworks } from "./network/node-networks.js";
+import { chooseBridge } from "./network/shared-bridge.js";
 import { agentNeeds } from "./node/agent-needs.js";
 import { AllocationSet } from "./node/allocation-set.js";
 import { DeletedLogs } from "./node/deleted-logs.js";
@@ -260,6 +261,7 @@ class NodeAgent implements Client {
     // Unlike the node's ID, this survives the loss of the data directory, so containers and services are still found.
     const owner = `${this.#options.nodeName}:${allocationsDirectory}`;
     const consul = await ExternalConsul.open({ ...this.#options, directory: clientDirectory, owner });
+    const networkConfig = await chooseBridge(config, clientDirectory, logger);
     const identity = await loadIdentity(clientDirectory, random);
     const { proof, ...state } = await openState(config, clientDirectory, clock, logger);
     const ownership = { owner, stateDirectory: path.join(clientDirectory, "state"), cgroups: this.#cgroups };
@@ -267,7 +269,7 @@ class NodeAgent implements Client {
     const drivers = createDrivers({ ...ownership, ...sources, config, devMode, clock, logger });
     const providersDirectory = path.join(settings.common_plugin_dir || path.join(dataDir, "common_plugins"), "secrets");
     const needs = agentNeeds(this.#options, settings, state.store.entries());
-    const networks = findNodeNetworks(config, logger, needs.listeners);
+    const networks = findNodeNetworks(networkConfig, logger, needs.listeners);
     const machine = { allocationsDirectory, drivers, providersDirectory, networks, needs };
     const stored = { directory: path.join(clientDirectory, "state"), clientDirectory, dataDir, config, clock, logger };
     const changeMeta = (meta: Node["Meta"]): void => changeNode({ ...node.row, Meta: meta });

@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
  * machine has the same addresses on them. Being a bridge is no criterion: a server's uplink is often one too.
  */
 const GUEST_INTERFACE =
-  /^(docker\d+|docker_gwbridge|br-[0-9a-f]{12}|nomad|podman\d+|cni\d+|cni-podman\d+|cbr\d+|virbr\d+|(lxc|lxd|incus)br\d+|flannel\.\d+|steppe-vxlan|veth[0-9a-f]{8})$/;
+  /^(docker\d+|docker_gwbridge|br-[0-9a-f]{12}|nomad|steppe0|podman\d+|cni\d+|cni-podman\d+|cbr\d+|virbr\d+|(lxc|lxd|incus)br\d+|flannel\.\d+|steppe-vxlan|veth[0-9a-f]{8})$/;
 
 /** Whether an interface connects this machine only to its own containers or virtual machines. */
 export const isContainerBridge = (name: string): boolean => GUEST_INTERFACE.test(name);

@@ -1,12 +1,58 @@
 import { existsSync } from "node:fs";
+import { mkdir, readlink, stat } from "node:fs/promises";
 import * as path from "node:path";
 
+import { listPids } from "@steppe/linux";
+import type { Logger } from "@steppe/shared";
+import { writeDurably } from "@steppe/shared/small-file";
+
+import type { ClientConfig } from "../config/config.js";
+import { CLIENT } from "../config/settings.js";
 import { errors } from "../errors/index.js";
+import { hasIdentity } from "../servers/node-identity.js";
 import type { NetworkList } from "./attachment.js";
 import { runProgram } from "./run-program.js";
 
 /** Address leases of mode `bridge` are lost on a reboot, as the namespaces are. */
 export const BRIDGE_LEASES = "/var/run/cni";
+
+const SEPARATE_BRIDGE = [
+  ["bridge_network_name", "steppe0"],
+  ["bridge_network_subnet", "172.26.80.0/20"],
+] as const;
+
+/**
+ * A Nomad in a container does not see this node's leases, and would give its tasks the same addresses. So a new node
+ * beside one has other defaults, for good. An older node keeps its bridge, which firewall rules may name.
+ * Call this before the node has an identity.
+ */
+export async function chooseBridge(config: ClientConfig, directory: string, logger: Logger): Promise<ClientConfig> {
+  const marker = path.join(directory, "separate-bridge");
+  if (!hasIdentity(directory) && (await Promise.all((await listPids()).map(isNomadWithOwnLeases))).includes(true)) {
+    await mkdir(directory, { recursive: true, mode: 0o711 });
+    await writeDurably(marker, "");
+  }
+  if (!existsSync(marker)) return config;
+  const [settings, defaults] = [CLIENT.settle(config), CLIENT.settle({})];
+  const changes = Object.fromEntries(SEPARATE_BRIDGE.filter(([name]) => settings[name] === defaults[name]));
+  logger.info("this node leaves the default bridge to a Nomad in a container", changes);
+  return { ...config, ...changes };
+}
+
+async function isNomadWithOwnLeases(pid: number): Promise<boolean> {
+  const shares = async (file: string): Promise<boolean> => {
+    const [own, other] = await Promise.all([stat(`/proc/self/${file}`), stat(`/proc/${pid}/${file}`)]);
+    return own.dev === other.dev && own.ino === other.ino;
+  };
+  try {
+    const isNomad = /\/nomad( \(deleted\))?$/.test(await readlink(`/proc/${pid}/exe`));
+    // Not every image has /run.
+    return isNomad && (await shares("ns/net")) && !(await shares("root/run").catch(() => false));
+  } catch {
+    // The process has exited, or belongs to the kernel or another user.
+    return false;
+  }
+}
 
 /**
  * Nomad's bridge has the same name and subnet by default. If it keeps its leases elsewhere, as it does in a container,
