@@ -94,6 +94,35 @@ unlessMissing(missing).describe("a node's firewall", () => {
     expect(seen).toEqual(["false"]);
   });
 
+  test.each([
+    ["the remover is killed after the agent", 'setup.close(); kill("stepp[e]-filter");'],
+    ["the supervisor is killed after the agent", 'setup.close(); kill("filter-superviso[r]");'],
+    ["the supervisor is killed before the agent", 'await killSupervisor(); setup.close(); kill("stepp[e]-filter");'],
+  ])("has no filters for 0.2.0 although %s", (_, steps) => {
+    const seen = onNode(`const until = (command) => run("timeout 60 sh -c 'until " + command + "; do sleep 0.1; done'");
+      const find = (name) => "pgrep --ns $$ --nslist net -f " + name;
+      const kill = (name) => { until(find("stepp[e]-filter")); run("kill -9 $(" + find(name) + " -o)"); };
+      async function killSupervisor() {
+        const removers = () => run(find("stepp[e]-filter") + " -o || true");
+        until(find("stepp[e]-filter"));
+        const first = removers();
+        kill("filter-superviso[r]");
+        for (let tries = 0; tries < 600 && removers() === first; tries++) await new Promise((go) => setTimeout(go, 100));
+      }
+      await apply(["web"]); ${steps}
+      run("iptables -t mangle -F; iptables -F; iptables -A STEPPE-NET-OUTPUT -j REJECT"); show(arrives("web", "db"));
+      run("ip neighbor del 10.64.1.0 dev steppe-vxlan");
+      until("! tc filter show dev vethdb egress | grep bpf"); show(arrives("web", "db"));`);
+    expect(seen).toEqual(["false", "true"]);
+  });
+
+  test("keeps its device groups after a single failed write", () => {
+    const seen =
+      onNode(`writeFileSync("/usr/local/sbin/iptables-restore", '#!/bin/sh\\nrm "$0"; exit 1', { mode: 0o755 });
+      await apply(["web"]); show(run("iptables-save").includes("devgroup"));`);
+    expect(seen).toEqual(["true"]);
+  });
+
   test("works in a kernel without the match devgroup", () => {
     const seen = onNode(`refuse("iptables-restore", "devgroup");
       for (const allowed of [["web"], []]) { await apply(allowed); show(arrives("web", "db")); }`);

@@ -2,8 +2,8 @@
 // An agent that ends cannot know which release comes next. So it leaves a shell, which removes the filters once the
 // firewall has the rules of 0.2.0, the node has no allocation left, or a signal ends the shell.
 //
-// The shell must last until then. So it leaves the agent's service, is exempt from the OOM killer, and keeps `tc` open
-// in case that is uninstalled. A later agent then uses a route, and could not remove the filters.
+// The shell must last until then. So it has a supervisor, leaves the agent's service, is exempt from the OOM killer,
+// and keeps `tc` open in case that is uninstalled. A later agent then uses a route, and could not remove the filters.
 import { type ChildProcess, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 
@@ -19,8 +19,6 @@ import type { Layout } from "./layout.js";
  * of 0.2.0 deletes the entry, which tells it apart from a firewall that was saved under 0.2.0.
  */
 const SCRIPT = `subnet=$1 mac=$2
-echo -1000 >/proc/self/oom_score_adj
-command exec 3<"$(command -v tc)"
 trap 'must_exit=1 interrupted=1' HUP INT TERM
 while interrupted=; read -r _; [ "$interrupted" ]; do :; done
 remove_filters() {
@@ -46,36 +44,63 @@ ip route flush table ${VXLAN_PORT}
 ip rule del pref ${VXLAN_PORT} blackhole
 remove_filters`;
 
+/**
+ * Starts the shell again after SIGKILL, also after `pkill -9 -f steppe`, which its own command line must not match.
+ * `read` returns when it has left the agent's service.
+ */
+const SUPERVISOR = `trap : HUP INT TERM
+echo -1000 >/proc/self/oom_score_adj
+command exec 3<"$(command -v tc)"
+read -r _
+while /bin/sh -c "$SCRIPT" "$NAME" "$@"; [ $? = 137 ]; do sleep 1; done`;
+
 export class FilterRemover {
   readonly #mac = `06${randomBytes(5).toString("hex").replace(/../g, ":$&")}`;
-  #shell: ChildProcess | undefined;
-  #subnet = "";
+  #supervisor: ChildProcess | undefined;
+  /** Undefined after `release`. */
+  #subnet: string | undefined;
 
   /** Starts the shell unless it runs, and makes that of an earlier agent exit. @throws `networkFailed` */
   async watch({ subnet, own }: Layout): Promise<void> {
     const neighbor = [own.Assigned, "lladdr", this.#mac, "dev", VXLAN_DEVICE, "nud", "permanent"];
     await runProgram("ip", ["neighbor", "replace", ...neighbor]);
-    if (subnet === this.#subnet && this.#shell?.exitCode === null && this.#shell.signalCode === null) return;
-    this.stop();
-    this.#subnet = subnet;
-    this.#shell = spawn("/bin/sh", ["-c", SCRIPT, "steppe-filter-remover", subnet, this.#mac], {
-      env: { PATH: PROGRAM_PATH },
+    if (subnet !== this.#subnet || !this.#supervisor?.pid) await this.#start(subnet);
+  }
+
+  async #start(subnet: string): Promise<void> {
+    const supervisor = spawn("/bin/sh", ["-c", SUPERVISOR, "tc-filter-supervisor", subnet, this.#mac], {
+      env: { PATH: PROGRAM_PATH, SCRIPT, NAME: "steppe-filter-remover" },
       cwd: "/",
       detached: true,
       stdio: ["pipe", "ignore", "ignore"],
     });
-    // A failed start sets `exitCode`, so the next call tries again.
-    this.#shell.on("error", () => undefined).unref();
-    if (this.#shell.pid) await leaveService(this.#shell.pid);
+    this.stop();
+    [this.#supervisor, this.#subnet] = [supervisor, subnet];
+    // After a failed start there is no `pid`, so the next `watch` tries again.
+    supervisor.on("error", () => undefined).unref();
+    if (!supervisor.pid) return;
+    supervisor.on("exit", (_, signal) => {
+      if (supervisor !== this.#supervisor) return;
+      // Node has closed the pipe, which the shell takes for the agent's end.
+      if (signal && this.#subnet) this.#start(subnet).catch(() => this.stop());
+      else this.#supervisor = undefined;
+    });
+    await leaveService(supervisor.pid);
+    supervisor.stdin.on("error", () => undefined).write("\n");
   }
 
   /** Tells the shell that the agent has ended, whose process may go on. */
   release(): void {
-    this.#shell?.stdin?.destroy();
+    this.#subnet = undefined;
+    this.#supervisor?.stdin?.destroy();
   }
 
   stop(): void {
-    this.#shell?.kill("SIGKILL");
-    this.#shell = undefined;
+    try {
+      if (this.#supervisor?.pid) process.kill(-this.#supervisor.pid, "SIGKILL");
+    } catch {
+      // Both have exited.
+    }
+    this.#supervisor = undefined;
   }
 }

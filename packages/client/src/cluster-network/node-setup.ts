@@ -180,8 +180,10 @@ export class LinuxSetup implements NetworkSetup {
     return await this.#writeWithProbe(names, (chains) => {
       const write = ({ nat, ...others }: Required<OwnedTables>): Promise<boolean> =>
         syncChains(CHAIN_PREFIX, { ...others, nat: { ...nat, chains: { ...nat.chains, ...chains } } });
-      // A kernel can be built without the match `devgroup`.
-      return write(rules).catch(() => write(firewallRules(input)));
+      // A kernel can be built without the match `devgroup`. A single failure can also come from a reload.
+      return write(rules)
+        .catch(() => write(rules))
+        .catch(() => write(firewallRules(input)));
     });
   }
 
