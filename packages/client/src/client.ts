@@ -24,7 +24,7 @@ import { ImagePulls } from "./http/image-pulls.js";
 import { PortForwards } from "./http/port-forward.js";
 import { NodeApi, type NodeApiOptions } from "./http/node-api.js";
 import { findNodeNetworks, type NodeNetworks } from "./network/node-networks.js";
-import { chooseBridge } from "./network/shared-bridge.js";
+import { chooseBridge, withChosenBridge } from "./network/shared-bridge.js";
 import { agentNeeds } from "./node/agent-needs.js";
 import { AllocationSet } from "./node/allocation-set.js";
 import { DeletedLogs } from "./node/deleted-logs.js";
@@ -37,7 +37,7 @@ import type { AssignmentWatch } from "./servers/assignment-watch.js";
 import { connect, type Connection } from "./servers/connection.js";
 import { IdentitySigner } from "./servers/identity-signer.js";
 import { imagesOfServers } from "./servers/images.js";
-import { loadIdentity, type NodeIdentity } from "./servers/node-identity.js";
+import { hasIdentity, loadIdentity, type NodeIdentity } from "./servers/node-identity.js";
 import { NodeProof } from "./servers/node-proof.js";
 import { removeCopiesIn } from "./state/state-file.js";
 import { isFromEarlierRelease, StateStore } from "./state/state-store.js";
@@ -261,7 +261,6 @@ class NodeAgent implements Client {
     // Unlike the node's ID, this survives the loss of the data directory, so containers and services are still found.
     const owner = `${this.#options.nodeName}:${allocationsDirectory}`;
     const consul = await ExternalConsul.open({ ...this.#options, directory: clientDirectory, owner });
-    const networkConfig = await chooseBridge(config, clientDirectory, logger);
     const identity = await loadIdentity(clientDirectory, random);
     const { proof, ...state } = await openState(config, clientDirectory, clock, logger);
     const ownership = { owner, stateDirectory: path.join(clientDirectory, "state"), cgroups: this.#cgroups };
@@ -269,7 +268,7 @@ class NodeAgent implements Client {
     const drivers = createDrivers({ ...ownership, ...sources, config, devMode, clock, logger });
     const providersDirectory = path.join(settings.common_plugin_dir || path.join(dataDir, "common_plugins"), "secrets");
     const needs = agentNeeds(this.#options, settings, state.store.entries());
-    const networks = findNodeNetworks(networkConfig, logger, needs.listeners);
+    const networks = findNodeNetworks(withChosenBridge(config, clientDirectory, logger), logger, needs.listeners);
     const machine = { allocationsDirectory, drivers, providersDirectory, networks, needs };
     const stored = { directory: path.join(clientDirectory, "state"), clientDirectory, dataDir, config, clock, logger };
     const changeMeta = (meta: Node["Meta"]): void => changeNode({ ...node.row, Meta: meta });
@@ -413,6 +412,7 @@ async function prepareDirectories(
   const allocationsDirectory = settings.alloc_dir || path.join(dataDir, "alloc");
   // Tasks can run as any user, and must be able to traverse this directory but not to list it.
   await mkdir(allocationsDirectory, { recursive: true, mode: 0o711 });
+  if (!hasIdentity(clientDirectory)) await chooseBridge(clientDirectory);
   const marker = path.join(clientDirectory, "state", "upgraded");
   const isFirstStart = await isFromEarlierRelease(path.dirname(marker));
   if (isFirstStart) {

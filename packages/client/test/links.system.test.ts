@@ -79,11 +79,12 @@ unlessMissing(missing).describe("the default bridge", () => {
     const program = `import { execSync, spawn } from "node:child_process";
       import { once } from "node:events";
       import { bridgeList } from "./packages/client/dist/network/node-networks.js";
-      import { chooseBridge } from "./packages/client/dist/network/shared-bridge.js";
+      import { chooseBridge, withChosenBridge } from "./packages/client/dist/network/shared-bridge.js";
       execSync("mount -t tmpfs tmp /run; mount -t tmpfs tmp /usr/local/sbin; cp /bin/sh /usr/local/sbin/nomad");
       async function start(node, config = {}) {
-        const { name, plugins } = bridgeList(await chooseBridge(config, "/usr/local/sbin/" + node, { info() {} }));
-        execSync("install -D /dev/null /usr/local/sbin/" + node + "/client-id");
+        const directory = "/run/" + node;
+        await chooseBridge(directory);
+        const { name, plugins } = bridgeList(withChosenBridge(config, directory, { info() {} }));
         console.log(node, name, plugins[0].ipam.ranges[0][0].subnet);
       }
       async function runNomad(namespaces, setup) {
@@ -94,14 +95,12 @@ unlessMissing(missing).describe("the default bridge", () => {
       const all = [await runNomad("-m", "true"), await runNomad("-mn", "mount -t tmpfs tmp /run")];
       await start("old");
       all.push(await runNomad("-m", "mount -t tmpfs tmp /run"));
-      await start("old");
       await start("new");
       await start("configured", { bridge_network_subnet: "10.1.0.0/24" });
       await Promise.all(all.map((nomad) => nomad.kill() && once(nomad, "exit")));
       await start("new");`;
     const args = ["--net", "--mount", process.execPath, "--input-type=module", "-e", program];
     expect(execFileSync("unshare", args, { cwd: ROOT, encoding: "utf8" }).trim().split("\n")).toEqual([
-      "old nomad 172.26.64.0/20",
       "old nomad 172.26.64.0/20",
       "new steppe0 172.26.80.0/20",
       "configured steppe0 10.1.0.0/24",

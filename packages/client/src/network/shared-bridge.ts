@@ -9,13 +9,13 @@ import { writeDurably } from "@steppe/shared/small-file";
 import type { ClientConfig } from "../config/config.js";
 import { CLIENT } from "../config/settings.js";
 import { errors } from "../errors/index.js";
-import { hasIdentity } from "../servers/node-identity.js";
 import type { NetworkList } from "./attachment.js";
 import { runProgram } from "./run-program.js";
 
 /** Address leases of mode `bridge` are lost on a reboot, as the namespaces are. */
 export const BRIDGE_LEASES = "/var/run/cni";
 
+const MARKER = "separate-bridge";
 const SEPARATE_BRIDGE = [
   ["bridge_network_name", "steppe0"],
   ["bridge_network_subnet", "172.26.80.0/20"],
@@ -26,13 +26,14 @@ const SEPARATE_BRIDGE = [
  * beside one has other defaults, for good. An older node keeps its bridge, which firewall rules may name.
  * Call this before the node has an identity.
  */
-export async function chooseBridge(config: ClientConfig, directory: string, logger: Logger): Promise<ClientConfig> {
-  const marker = path.join(directory, "separate-bridge");
-  if (!hasIdentity(directory) && (await Promise.all((await listPids()).map(isNomadWithOwnLeases))).includes(true)) {
-    await mkdir(directory, { recursive: true, mode: 0o711 });
-    await writeDurably(marker, "");
-  }
-  if (!existsSync(marker)) return config;
+export async function chooseBridge(directory: string): Promise<void> {
+  if (!(await Promise.all((await listPids()).map(isNomadWithOwnLeases))).includes(true)) return;
+  await mkdir(directory, { recursive: true, mode: 0o711 });
+  await writeDurably(path.join(directory, MARKER), "");
+}
+
+export function withChosenBridge(config: ClientConfig, directory: string, logger: Logger): ClientConfig {
+  if (!existsSync(path.join(directory, MARKER))) return config;
   const [settings, defaults] = [CLIENT.settle(config), CLIENT.settle({})];
   const changes = Object.fromEntries(SEPARATE_BRIDGE.filter(([name]) => settings[name] === defaults[name]));
   logger.info("this node leaves the default bridge to a Nomad in a container", changes);
