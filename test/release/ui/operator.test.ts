@@ -286,6 +286,10 @@ describeWithBrowser("the web interface at work", () => {
     await until(async () => (await distance()) < 5, "the end of the log");
     await someMore();
     expect(await distance()).toBeLessThan(50);
+    // This event scrolls nothing, like a key whose scrolling a new line has undone.
+    await log.dispatchEvent("keydown", { key: "PageUp" });
+    await someMore();
+    expect(await page.getByRole("checkbox", { name: "Stay at the end" }).isChecked()).toBe(false);
     await page.getByRole("link", { name: "Files" }).click();
     for (const name of [/^alloc\//, /^logs\//]) await page.getByRole("row", { name }).press("Enter");
     await page.getByRole("row", { name: /stdout/ }).waitFor({ timeout: PATIENCE_MS });

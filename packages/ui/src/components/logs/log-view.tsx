@@ -16,6 +16,8 @@ import { LogPage } from "./log-page.js";
 const RETRY_MS = 1500;
 /** Scrolling down to within this distance counts as reaching the end, because the log grows meanwhile. */
 const END_PX = 60;
+/** These act before their scroll event, because a new line in between would scroll back to the end. */
+const UP_KEYS = ["PageUp", "ArrowUp", "Home"];
 
 interface LogViewProps {
   /** The label for screen readers. */
@@ -79,7 +81,10 @@ export function LogView({ label, name, read, showsSource, children, withoutLog }
         tabIndex={0}
         role="log"
         aria-label={label}
-        onKeyDown={(event) => event.key === "End" && setFollowing(true)}
+        onKeyDown={({ key, currentTarget }) => {
+          if (key === "End") setFollowing(true);
+          else if (UP_KEYS.includes(key) && currentTarget.scrollTop > 0) setFollowing(false);
+        }}
       />
     </>
   );
@@ -109,6 +114,7 @@ function useAutoScroll(
     if (following) toEnd();
     let top = element.scrollTop;
     const scrolled = (): void => {
+      if (element.scrollTop === top) return;
       const isUp = element.scrollTop < top;
       top = element.scrollTop;
       const belowPx = element.scrollHeight - top - element.clientHeight;
