@@ -16,6 +16,7 @@ import {
   type Node,
   NodeEligibility,
   serverTerminal,
+  terminalStatus,
 } from "@steppe/structs";
 
 import { areInterchangeable } from "./availability.js";
@@ -60,12 +61,15 @@ export function keptByReturningNode(view: ReadView, node: Node, described: Node)
   return [...byJob].flatMap(([key, lost]) => {
     const job = view.get("jobs", key);
     if (!job || job.Stop) return [];
-    const others = view.byIndex("allocations", "byJob", key).filter(hasTakenOver);
-    const successors = groupBy(others, ({ Name }) => Name);
-    const complete = completeGroups(job, others);
+    const allocs = view.byIndex("allocations", "byJob", key);
+    const byName = groupBy(allocs, ({ Name }) => Name);
+    const successors = (alloc: Allocation): Allocation[] =>
+      (byName.get(alloc.Name) ?? []).filter((other) => replaces(other, alloc));
+    const hasReplacement = (alloc: Allocation): boolean => !successors(alloc).every(terminalStatus);
+    const complete = completeGroups(job, allocs);
     return lost
-      .filter((alloc) => canContinue(alloc) && isWanted(view, job, alloc, described))
-      .filter((alloc) => !successors.get(alloc.Name)?.some((other) => replaces(other, alloc)))
+      .filter((alloc) => canContinue(alloc) && isWanted(view, job, alloc, described, hasReplacement(alloc)))
+      .filter((alloc) => !successors(alloc).some(hasTakenOver))
       .filter((alloc) => isCanary(alloc) || !complete.has(alloc.TaskGroup))
       .filter(fitsQuota);
   });
@@ -99,14 +103,16 @@ const wasDrained = ({
 const canContinue = (alloc: Allocation): boolean =>
   !survivesDisconnect(alloc) && disconnectPolicy(alloc).stopAfterMs === undefined && csiUses(alloc).length === 0;
 
-function isWanted(view: ReadView, job: Job, alloc: Allocation, node: Node): boolean {
+function isWanted(view: ReadView, job: Job, alloc: Allocation, node: Node, hasReplacement: boolean): boolean {
   const [group, index] = [findGroup(job, alloc.TaskGroup), Math.max(nameIndex(alloc), 0)];
   if (!group || !hasSlot(alloc, group) || alloc.DesiredTransition?.Migrate === true) return false;
   if (alloc.Job.CreateIndex !== job.CreateIndex || needsReplacement(alloc.Job, job, group.Name)) return false;
   // A new version of batch work runs again, even with the same tasks.
   const isBatch = job.Type === JobType.batch || job.Type === JobType.sysbatch;
   if (isBatch && alloc.Job.Version !== job.Version) return false;
-  return new GroupFeasibility(view, job, group).infeasible(node, index) === null;
+  const feasibility = new GroupFeasibility(view, job, group);
+  // A driver that is missing may never return, so its node must not stop a replacement that is starting.
+  return hasReplacement ? feasibility.infeasible(node, index) === null : feasibility.canStay(alloc, node);
 }
 
 /** Whether an allocation runs, or has ended as it was meant to. One that has failed or is lost replaces nothing. */

@@ -9,7 +9,6 @@ import {
   EvalTrigger,
   findGroup,
   type Job,
-  nameIndex,
   type TaskGroup,
 } from "@steppe/structs";
 import type { SchedulerResult } from "./context.js";
@@ -176,9 +175,7 @@ function updateClassifier(run: EvaluationRun, job: Job, group: TaskGroup): Updat
     }
     if (replace) return "destructive";
     const node = run.view.get("nodes", alloc.NodeID);
-    const index = Math.max(nameIndex(alloc), 0);
-    const stays =
-      node && inPoolAndDatacenters(node, job, closed) && run.feasibility(job, group).infeasible(node, index) === null;
+    const stays = node && inPoolAndDatacenters(node, job, closed) && run.feasibility(job, group).canStay(alloc, node);
     return stays ? "inPlace" : "destructive";
   };
 }

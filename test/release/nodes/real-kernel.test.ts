@@ -44,11 +44,10 @@ unlessMissing(missingForGuests ?? missingForMachines ?? missingForImages).descri
   const allocationOf = async (job: string): Promise<Allocation> =>
     (await request<Allocation[]>(`job/${job}/allocations`))[0];
 
-  /** Waits until the task has printed this many lines. Those of a replaced allocation come first. */
+  /** Waits until the task has printed this many lines. */
   const notes = (task: string, count: number): Promise<string[]> =>
     until(async () => {
-      const files = `ls -tr /var/lib/steppe/alloc/*/${task}/local/notes 2>/dev/null`;
-      const text = await machine.type(`sleep 3; ${files} | xargs -r cat || true`);
+      const text = await machine.type(`sleep 3; cat /var/lib/steppe/alloc/*/${task}/local/notes 2>/dev/null || true`);
       const lines = text.split("\n").slice(0, -1);
       return lines.length >= count && lines;
     }, `${count} lines of ${task}`).catch(async (error: unknown) => {

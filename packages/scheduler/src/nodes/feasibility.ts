@@ -1,7 +1,9 @@
 import { type ReadView, successorOf } from "@steppe/state";
 import {
+  type Allocation,
   CLUSTER_MODE,
   type Constraint,
+  findGroup,
   groupVolumeUses,
   hasEnvTemplate,
   type Job,
@@ -9,6 +11,7 @@ import {
   LOOPBACK_NETWORK,
   PRIVATE_NETWORK,
   missingForClusterNetwork,
+  nameIndex,
   NETWORK_ATTRIBUTES,
   type Node,
   nodeVolume,
@@ -41,6 +44,8 @@ export interface NodeFilter {
   readonly holds: (node: Node, index: number) => boolean;
 }
 
+const RESTARTING_KINDS: readonly NodeFilter["kind"][] = ["driver", "network", "device"];
+
 const ENV_QUOTING_FILTER: NodeFilter = {
   reason: "an old agent, which would shorten the values of a template with env = true: upgrade it",
   kind: "constraint",
@@ -65,7 +70,7 @@ export class GroupFeasibility {
 
   /** Without `volumes`, claims on sticky volumes are not considered. */
   constructor(view: ReadView, job: Job, group: TaskGroup, volumes?: VolumeUsage) {
-    const own = [...(group.Constraints ?? []), ...group.Tasks.flatMap((task) => task.Constraints ?? [])];
+    const own = constraintsOf(group);
     const shared = job.Constraints ?? [];
     this.distinctHosts = shared.some(demandsDistinctHosts)
       ? "job"
@@ -105,6 +110,20 @@ export class GroupFeasibility {
     return null;
   }
 
+  /**
+   * Whether an allocation whose tasks are unchanged can stay on its node. It does not end because a driver, network or
+   * device is restarting, nor because an attribute that it has always required is missing meanwhile.
+   */
+  canStay(alloc: Allocation, node: Node): boolean {
+    const index = Math.max(nameIndex(alloc), 0);
+    const mayBeTemporary = ({ kind, constraint }: NodeFilter): boolean =>
+      constraint ? hasLostAttribute(node, alloc, constraint) : RESTARTING_KINDS.includes(kind);
+    return (
+      this.infeasible(node, index) === null ||
+      this.filters.every((filter) => filter.holds(node, index) || mayBeTemporary(filter))
+    );
+  }
+
   /** Which computed classes were found to satisfy the constraints (`ClassEligibility`). */
   classEligibility(): Record<string, boolean> {
     return Object.fromEntries([...this.#reasonByClass].map(([name, reason]) => [name, reason === null]));
@@ -118,6 +137,17 @@ export class GroupFeasibility {
     if (name) this.#reasonByClass.set(name, reason);
     return reason;
   }
+}
+
+const constraintsOf = (group: TaskGroup): Constraint[] =>
+  [group, ...group.Tasks].flatMap(({ Constraints }) => Constraints ?? []);
+
+function hasLostAttribute(node: Node, alloc: Allocation, constraint: Constraint): boolean {
+  const [, name] = /^\$\{attr\.(.+)\}$/.exec(constraint.LTarget) ?? [];
+  const group = findGroup(alloc.Job, alloc.TaskGroup);
+  if (!group || name === undefined || node.Attributes?.[name] !== undefined) return false;
+  const earlier = [...(alloc.Job.Constraints ?? []), ...constraintsOf(group)];
+  return earlier.some((one) => describeConstraint(one) === describeConstraint(constraint));
 }
 
 function demandsDistinctHosts(constraint: Constraint): boolean {

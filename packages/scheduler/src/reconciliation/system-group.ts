@@ -64,8 +64,9 @@ export function sortSystemAllocations(run: EvaluationRun, input: SystemGroup): S
     taken.add(node.ID);
     run.placements.add(group.Name, node.ID);
     if (isOfVersion(alloc, job)) sorted.current.push(alloc);
+    else if (inScope && updatesInPlace(alloc, job, group) && run.feasibility(job, group).canStay(alloc, node))
+      sorted.inPlace.push(alloc);
     else if (!inScope || run.feasibility(job, group).infeasible(node) !== null) sorted.unmatched.push(alloc);
-    else if (updatesInPlace(alloc, job, group)) sorted.inPlace.push(alloc);
     else if (nodeReady(node)) sorted.outdated.push({ node, previous: alloc });
     else if (node.Status === NodeStatus.ready && !node.DrainStrategy && !isSilentNode(node))
       sorted.stranded.push(alloc);

@@ -1,6 +1,7 @@
 import { afterEach, expect, test } from "@jest/globals";
 import { SILENT_NODES_LOG_VERSION } from "@steppe/structs";
 
+import { addWorker } from "../scheduling.js";
 import { A, B, BeatingCluster, jobOf, pinnedTo } from "./beating-cluster.js";
 
 let cluster: BeatingCluster;
@@ -34,6 +35,41 @@ test.each(["service", "batch", "system", "sysbatch"])("a returning node keeps it
   await cluster.report(alloc, "running");
   await cluster.pass(60);
   expect(cluster.allocations("j")).toMatchObject([{ ID: alloc.ID, DesiredStatus: "run", ClientStatus: "running" }]);
+});
+
+/** The agent starts before its container engine does. */
+async function bringBackWithoutDrivers(): Promise<void> {
+  const { "nomad.service_discovery": _, ...Attributes } = cluster.server.state.get("nodes", A).Attributes;
+  await addWorker(cluster.server, A, { Attributes, Drivers: {} });
+  await bringBack();
+}
+
+const ON_ATTRIBUTE = { Constraints: [{ LTarget: "${attr.nomad.service_discovery}", Operand: "=", RTarget: "true" }] };
+
+test.each([
+  ["service", {}, undefined],
+  ["batch", {}, undefined],
+  ["system", {}, undefined],
+  ["service", ON_ATTRIBUTE, undefined],
+  ["service", ON_ATTRIBUTE, 60],
+  ["system", ON_ATTRIBUTE, 60],
+])("a node whose driver is late keeps its %s allocation (%#)", async (Type, group, newPriority) => {
+  const alloc = await lose(jobOf("j", group, { Type }));
+  if (newPriority) await cluster.register(jobOf("j", group, { Type, Priority: newPriority }));
+  await bringBackWithoutDrivers();
+  await cluster.report(alloc, "running");
+  await cluster.pass(30);
+  await cluster.addNode(A);
+  await cluster.pass(30);
+  expect(cluster.allocations("j")).toMatchObject([{ ID: alloc.ID, DesiredStatus: "run", ClientStatus: "running" }]);
+});
+
+test("a node without its driver does not stop a replacement that is starting", async () => {
+  await lose(jobOf("j"));
+  await cluster.addNode(B);
+  await cluster.pass(2);
+  await bringBackWithoutDrivers();
+  expect(cluster.live("j")).toMatchObject([{ NodeID: B }]);
 });
 
 test("an ineligible node keeps it too, although it was drained once", async () => {
