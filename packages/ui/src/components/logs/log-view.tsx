@@ -16,7 +16,7 @@ import { LogPage } from "./log-page.js";
 const RETRY_MS = 1500;
 /** Scrolling down to within this distance counts as reaching the end, because the log grows meanwhile. */
 const END_PX = 60;
-/** These act before their scroll event, because a new line in between would scroll back to the end. */
+/** These and the wheel act before their scroll event, because a new line in between would scroll back to the end. */
 const UP_KEYS = ["PageUp", "ArrowUp", "Home"];
 
 interface LogViewProps {
@@ -84,6 +84,9 @@ export function LogView({ label, name, read, showsSource, children, withoutLog }
         onKeyDown={({ key, currentTarget }) => {
           if (key === "End") setFollowing(true);
           else if (UP_KEYS.includes(key) && currentTarget.scrollTop > 0) setFollowing(false);
+        }}
+        onWheel={({ deltaY, currentTarget }) => {
+          if (deltaY < 0 && currentTarget.scrollTop > 0) setFollowing(false);
         }}
       />
     </>
