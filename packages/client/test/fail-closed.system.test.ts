@@ -20,7 +20,7 @@ const NODE = String.raw`import { execSync } from "node:child_process";
       "address add 10.0.0.1 dev veth@", "-n @ link set eth0 up", "-n @ address add % dev eth0",
       "-n @ route add default via 10.0.0.1 dev eth0 onlink"])
       run("ip " + command.replaceAll("@", name).replace("%", address));
-  let setup = new LinuxSetup(console);
+  let setup = new LinuxSetup(console, "/run/providers/remover");
   const apply = (AllowedFrom, webNamespace = "web") => setup.apply({
     layout: {
       range: "10.64.0.0/16", subnet: "10.64.1.0/24", gateway: "10.64.1.1", common: {}, own: { Assigned: "10.64.1.0" },
@@ -67,7 +67,7 @@ unlessMissing(missing).describe("a node's firewall", () => {
 
   test("drops no permitted packet while a restarted agent changes the permissions", () => {
     const seen = onNode(`await apply(["*"]);
-      setup.close(); setup = new LinuxSetup(console);
+      setup.close(); setup = new LinuxSetup(console, "/run/providers/remover");
       refuse("iptables-restore", "RETURN");
       await apply(["web"]).catch(() => show(arrives("web", "db")));`);
     expect(seen).toEqual(["true"]);
@@ -77,7 +77,7 @@ unlessMissing(missing).describe("a node's firewall", () => {
     const seen = onNode(`const tc = run("command -v tc").trim();
       await apply(["web"]);
       refuse("tc", "");
-      setup.close(); setup = new LinuxSetup(console);
+      setup.close(); setup = new LinuxSetup(console, "/run/providers/remover");
       await apply(["web"]);
       run("timeout 60 sh -c 'while " + tc + " filter show dev vethdb egress | grep bpf; do sleep 0.1; done'");
       show(arrives("web", "db")); run("iptables -t mangle -F"); show(arrives("web", "db"));`);
@@ -98,6 +98,10 @@ unlessMissing(missing).describe("a node's firewall", () => {
     ["the remover is killed after the agent", 'setup.close(); kill("stepp[e]-filter");'],
     ["the supervisor is killed after the agent", 'setup.close(); kill("filter-superviso[r]");'],
     ["the supervisor is killed before the agent", 'await killSupervisor(); setup.close(); kill("stepp[e]-filter");'],
+    [
+      "both are killed",
+      'setup.close(); kill("filter-superviso[r]"); kill("stepp[e]-filter"); run("/run/providers/remover fingerprint");',
+    ],
   ])("has no filters for 0.2.0 although %s", (_, steps) => {
     const seen = onNode(`const until = (command) => run("timeout 60 sh -c 'until " + command + "; do sleep 0.1; done'");
       const find = (name) => "pgrep --ns $$ --nslist net -f " + name;
@@ -123,10 +127,12 @@ unlessMissing(missing).describe("a node's firewall", () => {
     expect(seen).toEqual(["true"]);
   });
 
-  test("works in a kernel without the match devgroup", () => {
+  test("reports a kernel without the match devgroup, and keeps its allocations connected", () => {
     const seen = onNode(`refuse("iptables-restore", "devgroup");
-      for (const allowed of [["web"], []]) { await apply(allowed); show(arrives("web", "db")); }`);
-    expect(seen).toEqual(["true", "false"]);
+      for (const allowed of [["web"], []]) { await apply(allowed); show(arrives("web", "db")); }
+      show(setup.filterFailure);
+      run("rm /usr/local/sbin/iptables-restore"); await apply([]); show(setup.filterFailure);`);
+    expect(seen).toEqual(["true", "false", expect.stringContaining("needs the iptables match devgroup"), "undefined"]);
   });
 
   test.each([
@@ -144,6 +150,6 @@ unlessMissing(missing).describe("a node's firewall", () => {
   test("reports that it has neither, and keeps its allocations connected", () => {
     const seen = onNode(`refuse("ip", "rule"); refuse("tc", "bpf"); await apply(["web"]);
       show(setup.filterFailure); show(arrives("web", "db"));`);
-    expect(seen).toEqual([expect.stringContaining("unsupported"), "true"]);
+    expect(seen).toEqual([expect.stringMatching(/or policy routing: .*unsupported/), "true"]);
   });
 });

@@ -36,7 +36,7 @@ unlessMissing(missing ?? missingPrograms("tc", "iptables", "dpkg")).describe("a 
       import { LinuxSetup } from "./packages/client/dist/cluster-network/node-setup.js";
       const layout = { range: "10.64.0.0/16", subnet: "10.64.1.0/24", gateway: "10.64.1.1" };
       Object.assign(layout, { common: {}, own: { Assigned: "10.64.1.0" }, peers: [], namespaces: new Map(), groups: new Map() });
-      const [setup, underlay] = [new LinuxSetup(console), { device: "lo", address: "127.0.0.1" }];
+      const [setup, underlay] = [new LinuxSetup(console, "/dev/null/unwritable"), { device: "lo", address: "127.0.0.1" }];
       const apply = () => setup.apply({ layout, underlay, members: [], connected: [] });
       execSync("ip link set lo up");
       for (const name of ["veth1", "veth2"]) {
@@ -97,6 +97,7 @@ unlessMissing(missing).describe("the default bridge", () => {
       all.push(await runNomad("-m", "mount -t tmpfs tmp /run"));
       await start("new");
       await start("configured", { bridge_network_subnet: "10.1.0.0/24" });
+      await start("named", { bridge_network_name: "nomad", bridge_network_subnet: "172.26.64.0/20" });
       await Promise.all(all.map((nomad) => nomad.kill() && once(nomad, "exit")));
       await start("new");`;
     const args = ["--net", "--mount", process.execPath, "--input-type=module", "-e", program];
@@ -104,6 +105,7 @@ unlessMissing(missing).describe("the default bridge", () => {
       "old nomad 172.26.64.0/20",
       "new steppe0 172.26.80.0/20",
       "configured steppe0 10.1.0.0/24",
+      "named nomad 172.26.64.0/20",
       "new steppe0 172.26.80.0/20",
     ]);
   });

@@ -99,4 +99,20 @@ for (const hasFilters of [true, false])
       await reaches(web, db);
       expect(cluster.shell("b", "ip rule")).not.toContain("blackhole");
     });
+
+    test("also if the remover and its supervisor were killed before", async () => {
+      await cluster.agents.kill("b", "SIGKILL");
+      if (!hasFilters) cluster.shell("b", OTHER_FILTER);
+      cluster.startAgent("b");
+      await cluster.run(`job "upgraded" {\n${cluster.group("g", "b")}\n}`);
+      await cluster.agents.kill("b", "SIGKILL");
+      cluster.shell("b", "kill -9 -$(pgrep --ns $$ --nslist net -of 'tc-filter-superviso[r]')");
+      await until(() => removers() === "0", "the remover to end");
+      cluster.shell("b", FLUSH);
+      expect(isClosed()).toBe(true);
+      cluster.startAgent("b", { program });
+      await reaches(db, web);
+      await reaches(web, db);
+      await until(() => !isClosed() && removers() === "0", "the filters to go");
+    });
   });

@@ -207,4 +207,15 @@ withBridge("a group with a bridge network", () => {
     cluster.start("a");
     await until(() => left.flatMap(traces).length === 0, "the end of the network");
   });
+
+  test("gets its addresses again when it returns", async () => {
+    await cluster.request("s", "/v1/job/web?purge=true", { method: "DELETE" });
+    await register("web", 2);
+    const addresses = (all: Full[]) => all.map(({ NetworkStatus: own }) => [own.Address, own.AddressIPv6]).sort();
+    const again = await until(async () => {
+      const found = await cluster.json<Row[]>("s", "/v1/job/web/allocations");
+      return found.filter((row) => row.ClientStatus === "running").length === 2 && healthy("web", 2);
+    }, "the new allocations");
+    expect(addresses(again)).toEqual(addresses(rows));
+  });
 });

@@ -311,7 +311,7 @@ export class ClusterNetwork {
   #problem(): string {
     const { overlap, filterFailure } = this.#setup;
     if (!this.#layout) return this.#lacksSubnet() ? NO_SUBNET : "";
-    if (filterFailure !== undefined) return `it needs tc with the module cls_bpf, or policy routing: ${filterFailure}`;
+    if (filterFailure !== undefined) return filterFailure;
     if (overlap === undefined) return this.#failure;
     return `its range ${this.#layout.range} overlaps ${overlap}: choose another server.cluster_network_range`;
   }

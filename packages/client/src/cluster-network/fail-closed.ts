@@ -65,9 +65,13 @@ export class FailClosed {
   failure: string | undefined;
   /** Whether the fallback is in use. Undefined at first, when the route of an earlier agent may exist. */
   usesRoute: boolean | undefined;
-  readonly #remover = new FilterRemover();
+  readonly #remover: FilterRemover;
   /** The devices that are known to be closed. An allocation's gets a new, random name whenever it is created. */
   readonly #closed = new Set<string>();
+
+  constructor(removerFile: string) {
+    this.#remover = new FilterRemover(removerFile);
+  }
 
   /** Has the next `sync` repair what the devices share. systemd-networkd deletes routing rules when it restarts. */
   distrust(): void {
@@ -90,7 +94,7 @@ export class FailClosed {
       this.#closed.clear();
       for (const device of [VXLAN_DEVICE, ...veths]) this.#closed.add(device);
     } catch (error) {
-      this.failure = errorMessage(error);
+      this.failure = `it needs tc with the module cls_bpf, or policy routing: ${errorMessage(error)}`;
     }
   }
 

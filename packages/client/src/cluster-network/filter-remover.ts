@@ -4,10 +4,13 @@
 //
 // The shell must last until then. So it has a supervisor, leaves the agent's service, is exempt from the OOM killer,
 // and keeps `tc` open in case that is uninstalled. A later agent then uses a route, and could not remove the filters.
+// If both are killed, 0.2.0 starts the shell itself, because it runs each file among its secret providers at its start.
 import { type ChildProcess, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
+import { mkdir, writeFile } from "node:fs/promises";
+import { dirname } from "node:path";
 
-import { leaveService } from "@steppe/linux";
+import { leaveService, quoted } from "@steppe/linux";
 import { VXLAN_DEVICE, VXLAN_PORT } from "@steppe/structs";
 
 import { PROGRAM_PATH, runProgram } from "../network/run-program.js";
@@ -54,22 +57,48 @@ command exec 3<"$(command -v tc)"
 read -r _
 while /bin/sh -c "$SCRIPT" "$NAME" "$@"; [ $? = 137 ]; do sleep 1; done`;
 
+const NAME = "steppe-filter-remover";
+
+/** It deletes itself, so that no job can name it as a provider. After a reboot there is no device, and no filter. */
+const launcher = (subnet: string, mac: string): string => `#!/bin/sh
+# Steppe's agent writes this file, with which an earlier release removes the filters of the cluster network.
+[ "$1" = fingerprint ] || exit 1
+PATH=${quoted(PROGRAM_PATH)}
+exec </dev/null >/dev/null 2>&1
+rm "$0"
+ip link show ${VXLAN_DEVICE} && /bin/sh -c ${[SCRIPT, NAME, subnet, mac].map(quoted).join(" ")} &
+`;
+
 export class FilterRemover {
+  readonly #launcherFile: string;
   readonly #mac = `06${randomBytes(5).toString("hex").replace(/../g, ":$&")}`;
   #supervisor: ChildProcess | undefined;
   /** Undefined after `release`. */
   #subnet: string | undefined;
+  #launcherSubnet: string | undefined;
+
+  constructor(launcherFile: string) {
+    this.#launcherFile = launcherFile;
+  }
 
   /** Starts the shell unless it runs, and makes that of an earlier agent exit. @throws `networkFailed` */
   async watch({ subnet, own }: Layout): Promise<void> {
     const neighbor = [own.Assigned, "lladdr", this.#mac, "dev", VXLAN_DEVICE, "nud", "permanent"];
     await runProgram("ip", ["neighbor", "replace", ...neighbor]);
     if (subnet !== this.#subnet || !this.#supervisor?.pid) await this.#start(subnet);
+    // A full disk must not keep the network open. The next call tries again.
+    if (subnet !== this.#launcherSubnet) await this.#writeLauncher(subnet).catch(() => undefined);
+  }
+
+  async #writeLauncher(subnet: string): Promise<void> {
+    await mkdir(dirname(this.#launcherFile), { recursive: true });
+    await writeFile(this.#launcherFile, launcher(subnet, this.#mac), { mode: 0o700 });
+    this.#launcherSubnet = subnet;
   }
 
   async #start(subnet: string): Promise<void> {
     const supervisor = spawn("/bin/sh", ["-c", SUPERVISOR, "tc-filter-supervisor", subnet, this.#mac], {
-      env: { PATH: PROGRAM_PATH, SCRIPT, NAME: "steppe-filter-remover" },
+      env: { PATH: PROGRAM_PATH, SCRIPT, NAME },
       cwd: "/",
       detached: true,
       stdio: ["pipe", "ignore", "ignore"],

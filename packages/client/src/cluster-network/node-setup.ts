@@ -60,7 +60,7 @@ export interface NetworkSetup {
 export class LinuxSetup implements NetworkSetup {
   mtu = 0;
   overlap: string | undefined;
-  readonly #failClosed = new FailClosed();
+  readonly #failClosed: FailClosed;
   readonly #groups = new DeviceGroups();
   readonly #logger: Logger;
   /** Those of the rules that were last written. */
@@ -73,17 +73,21 @@ export class LinuxSetup implements NetworkSetup {
   #named = new WeakMap<Member, string>();
   #deadTargets: readonly string[] = [];
   #hasWarnedOfFlows = false;
+  /** Why the rules were last written without device groups, if they were. */
+  #groupFailure: string | undefined;
   /** Stands for the rules other than the names. */
   #rulesDigest = "";
   /** The address for `hasFirewallRules`. Undefined while it changes, and until a probe has found the rules. */
   #probe: string | undefined;
 
-  constructor(logger: Logger) {
+  /** `removerFile` is a path among the secret providers: see `filter-remover.ts`. */
+  constructor(logger: Logger, removerFile: string) {
+    this.#failClosed = new FailClosed(removerFile);
     this.#logger = logger;
   }
 
   get filterFailure(): string | undefined {
-    return this.#failClosed.failure;
+    return this.#failClosed.failure ?? this.#groupFailure;
   }
 
   distrust(): void {
@@ -177,13 +181,20 @@ export class LinuxSetup implements NetworkSetup {
     await this.#groups.prepare(digests);
     const rules = firewallRules({ ...input, digests });
     this.#rulesDigest = probeAddress(rules);
-    return await this.#writeWithProbe(names, (chains) => {
+    return await this.#writeWithProbe(names, async (chains) => {
       const write = ({ nat, ...others }: Required<OwnedTables>): Promise<boolean> =>
         syncChains(CHAIN_PREFIX, { ...others, nat: { ...nat, chains: { ...nat.chains, ...chains } } });
-      // A kernel can be built without the match `devgroup`. A single failure can also come from a reload.
-      return write(rules)
-        .catch(() => write(rules))
-        .catch(() => write(firewallRules(input)));
+      try {
+        // A single failure can come from a reload.
+        const hasChanged = await (this.#groupFailure ? write(rules) : write(rules).catch(() => write(rules)));
+        this.#groupFailure = undefined;
+        return hasChanged;
+      } catch (error) {
+        // The allocations that the node has must keep their network.
+        const hasChanged = await write(firewallRules(input));
+        this.#groupFailure ??= `it needs the iptables match devgroup (xt_devgroup): ${errorMessage(error)}`;
+        return hasChanged;
+      }
     });
   }
 

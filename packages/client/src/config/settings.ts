@@ -165,8 +165,14 @@ export const CLIENT = block({
   cgroup_parent: unused("text", WITHOUT_SUCH),
   cni_path: text("/opt/cni/bin:/usr/lib/cni:/usr/libexec/cni", "Directories of CNI plugins"),
   cni_config_dir: text("/opt/cni/config", 'The directory for networks of `mode = "cni/NAME"`'),
-  bridge_network_name: text("nomad", 'The bridge for groups with `mode = "bridge"`'),
-  bridge_network_subnet: text(DEFAULT_BRIDGE_SUBNETS.ipv4, "The bridge's IPv4 addresses"),
+  bridge_network_name: text(
+    "nomad",
+    'The bridge for groups with `mode = "bridge"`; `steppe0` beside a Nomad container',
+  ),
+  bridge_network_subnet: text(
+    DEFAULT_BRIDGE_SUBNETS.ipv4,
+    "The bridge's IPv4 addresses; `172.26.80.0/20` beside a Nomad container",
+  ),
   bridge_network_subnet_ipv6: optionalText(
     DEFAULT_BRIDGE_SUBNETS.ipv6,
     "The bridge's IPv6 addresses, if the node has IPv6; empty for none",

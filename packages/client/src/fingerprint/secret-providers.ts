@@ -4,8 +4,11 @@ import * as path from "node:path";
 
 const TIMEOUT_MS = 5_000;
 
+/** This file in the plugin directory is for earlier releases only: see `filter-remover.ts`. */
+export const FILTER_REMOVER = "steppe-filter-remover";
+
 /** A provider's name is a plain file name in the plugin directory. */
-export const PROVIDER_NAME = /^[\w-][\w.-]*$/;
+export const PROVIDER_NAME = new RegExp(`^(?!${FILTER_REMOVER})[\\w-][\\w.-]*$`);
 
 /**
  * The attributes `plugins.secrets.NAME.version` of this node's secret providers, for job constraints: the built-in

@@ -7,6 +7,7 @@ import { changeRules, FAMILIES, type Family, familyOf, saveRules } from "./iptab
 import { deletionsOfStalePorts, type RecordedNetwork } from "./stale-port-rules.js";
 
 export const FIREWALL_CHECK_INTERVAL_MS = 10_000;
+const CHECK_GAP_MS = 1000;
 /** One in so many checks reads a family in which no allocation has an address. */
 const CHECKS_PER_FULL_CHECK = 6;
 
@@ -34,6 +35,7 @@ export class FirewallWatch {
   #isStopped = false;
   #lastFailure = "";
   #checkCount = 0;
+  #checkedAtMs = 0;
 
   constructor(options: FirewallWatchOptions) {
     this.#options = options;
@@ -46,6 +48,12 @@ export class FirewallWatch {
 
   check(): void {
     inBackground((this.#running ??= this.#check().finally(() => (this.#running = undefined))));
+  }
+
+  /** For hints from callers, who must not be able to keep the agent busy. */
+  checkUnlessRecent(): void {
+    if (this.#timer && !this.#isStopped && this.#options.clock.monotonicMs() >= this.#checkedAtMs + CHECK_GAP_MS)
+      this.check();
   }
 
   async stop(): Promise<void> {
@@ -75,6 +83,7 @@ export class FirewallWatch {
     if (failure !== "" && failure !== this.#lastFailure)
       logger.warn("cannot restore the firewall rules of allocations, and keeps trying", { reason: failure });
     this.#lastFailure = failure;
+    this.#checkedAtMs = this.#options.clock.monotonicMs();
   }
 
   async #deleteStaleRules(records: ReadonlyMap<string, RecordedNetwork>, saved: SavedRules): Promise<void> {

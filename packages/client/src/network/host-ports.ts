@@ -24,6 +24,8 @@ interface HeldSocket {
  * Giving the port to that program was rejected, because any user or task could then take another's traffic.
  */
 export class HostPorts {
+  /** Called when a connection arrives at a held socket, which shows that the firewall lacks the port's rules. */
+  onMissingRules: (() => void) | undefined;
   readonly #agentListeners: readonly Listener[];
   readonly #held = new Map<string, HeldSocket[]>();
   readonly #mutex = new Mutex();
@@ -65,7 +67,9 @@ export class HostPorts {
       this.#held.set(allocationId, held);
       const open = new Set(held.map(({ listener }) => listenerText(listener)));
       for (const listener of wanted.sort((a, b) => a.port - b.port).slice(0, HELD_SOCKETS_MAX)) {
-        const socket = open.has(listenerText(listener)) ? undefined : await openSocket(listener);
+        const socket = open.has(listenerText(listener))
+          ? undefined
+          : await openSocket(listener, () => this.onMissingRules?.());
         if (socket) held.push(socket);
       }
     });
@@ -110,12 +114,14 @@ function machineAddresses(): string[] {
 }
 
 /** The socket gets packets only while the port's rules are missing, and discards them. */
-async function openSocket(listener: Listener): Promise<HeldSocket | undefined> {
+async function openSocket(listener: Listener, onConnection: () => void): Promise<HeldSocket | undefined> {
   const { protocol, address, port } = listener;
   const ipv6Only = isIPv6(address);
   const socket =
     protocol === "tcp"
-      ? createServer((connection) => connection.resetAndDestroy()).listen({ host: address, port, ipv6Only })
+      ? createServer((connection) => connection.resetAndDestroy())
+          .on("connection", onConnection)
+          .listen({ host: address, port, ipv6Only })
       : createSocket({ type: ipv6Only ? "udp6" : "udp4", ipv6Only }).bind({ address, port });
   socket.unref().on("error", () => undefined);
   const close = (): Promise<void> => new Promise((resolve) => socket.close(() => resolve()));

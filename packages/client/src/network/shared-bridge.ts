@@ -7,13 +7,14 @@ import type { Logger } from "@steppe/shared";
 import { writeDurably } from "@steppe/shared/small-file";
 
 import type { ClientConfig } from "../config/config.js";
-import { CLIENT } from "../config/settings.js";
 import { errors } from "../errors/index.js";
 import type { NetworkList } from "./attachment.js";
 import { runProgram } from "./run-program.js";
 
 /** Address leases of mode `bridge` are lost on a reboot, as the namespaces are. */
 export const BRIDGE_LEASES = "/var/run/cni";
+/** Where the plugin `host-local` has its leases by default, and for mode `bridge`. */
+export const LEASE_DIRECTORIES = ["/var/lib/cni/networks", BRIDGE_LEASES];
 
 const MARKER = "separate-bridge";
 const SEPARATE_BRIDGE = [
@@ -34,26 +35,36 @@ export async function chooseBridge(directory: string): Promise<void> {
 
 export function withChosenBridge(config: ClientConfig, directory: string, logger: Logger): ClientConfig {
   if (!existsSync(path.join(directory, MARKER))) return config;
-  const [settings, defaults] = [CLIENT.settle(config), CLIENT.settle({})];
-  const changes = Object.fromEntries(SEPARATE_BRIDGE.filter(([name]) => settings[name] === defaults[name]));
+  const changes = Object.fromEntries(SEPARATE_BRIDGE.filter(([name]) => !config[name]));
   logger.info("this node leaves the default bridge to a Nomad in a container", changes);
   return { ...config, ...changes };
 }
 
-async function isNomadWithOwnLeases(pid: number): Promise<boolean> {
-  const shares = async (file: string): Promise<boolean> => {
-    const [own, other] = await Promise.all([stat(`/proc/self/${file}`), stat(`/proc/${pid}/${file}`)]);
-    return own.dev === other.dev && own.ino === other.ino;
-  };
+/** Not every image has /run. */
+const isNomadWithOwnLeases = async (pid: number): Promise<boolean> =>
+  (await isNomadOfMachine(pid)) && !(await shares(pid, "root/run").catch(() => false));
+
+/** Whether the process is a Nomad that can use this machine's bridges, which one in a user namespace cannot. */
+export async function isNomadOfMachine(pid: number): Promise<boolean> {
   try {
     const isNomad = /\/nomad( \(deleted\))?$/.test(await readlink(`/proc/${pid}/exe`));
-    // Not every image has /run.
-    return isNomad && (await shares("ns/net")) && !(await shares("root/run").catch(() => false));
+    // A kernel can be built without user namespaces.
+    const sharesUsers = async (): Promise<boolean> => !existsSync("/proc/self/ns/user") || shares(pid, "ns/user");
+    return isNomad && (await shares(pid, "ns/net")) && (await sharesUsers());
   } catch {
     // The process has exited, or belongs to the kernel or another user.
     return false;
   }
 }
+
+async function shares(pid: number, file: string): Promise<boolean> {
+  const [own, other] = await Promise.all([stat(`/proc/self/${file}`), stat(`/proc/${pid}/${file}`)]);
+  return own.dev === other.dev && own.ino === other.ino;
+}
+
+/** The subnets of the list of mode `bridge`, IPv4 first. */
+export const subnetsOf = ({ plugins }: NetworkList): string[] =>
+  (plugins[0]?.["ipam"] as { ranges: [{ subnet: string }][] }).ranges.map(([{ subnet }]) => subnet);
 
 /**
  * Nomad's bridge has the same name and subnet by default. If it keeps its leases elsewhere, as it does in a container,
@@ -64,15 +75,15 @@ export async function assertLeasesAreShared(list: NetworkList): Promise<void> {
   if (conflict) throw Object.assign(errors.networkAbsent({ mode: "bridge", reason: conflict }), { recoverable: true });
 }
 
-async function findConflict({ name, plugins }: NetworkList): Promise<string | undefined> {
+async function findConflict(list: NetworkList): Promise<string | undefined> {
+  const { name } = list;
   const ip = (...args: string[]): Promise<string> => runProgram("ip", args).catch(() => "");
   if (name === "nomad" && (await ip("link", "show", "master", name, "type", "veth")) !== "")
     return (
       `another agent uses the bridge ${name}, and has no leases in ${BRIDGE_LEASES}: ` +
       "set another client.bridge_network_name and client.bridge_network_subnet"
     );
-  const { ranges } = plugins[0]?.["ipam"] as { ranges: [[{ subnet: string }]] };
-  const [[{ subnet }]] = ranges;
+  const [subnet = ""] = subnetsOf(list);
   // The kernel uses the first route of a subnet.
   const [, device = name] = / dev (\S+)/.exec(await ip("route", "show", subnet, "proto", "kernel")) ?? [];
   if (device === name) return undefined;

@@ -17,7 +17,7 @@ import {
   type NetworkList,
 } from "./attachment.js";
 import { namespaceFile } from "./namespace.js";
-import { BRIDGE_LEASES } from "./shared-bridge.js";
+import { LEASE_DIRECTORIES } from "./shared-bridge.js";
 
 /** The record of an allocation's network. It has a status once the setup is complete. */
 export interface RecordedNetwork {
@@ -41,8 +41,6 @@ interface PortChain {
 
 const OWNER = /"dnat name: \\"([^\\]+)\\" id: \\"([\da-f-]{36})\\""/;
 const TARGET = / --dport (\d+) .*--to-destination \[?([^\]\s]+)\]?:\d+$/gm;
-/** Where the plugin `host-local` has its leases by default, and for mode `bridge`. */
-const LEASE_DIRECTORIES = ["/var/lib/cni/networks", BRIDGE_LEASES];
 const DISCARD_PORT = 9;
 const PROBE_TIMEOUT_MS = 600;
 

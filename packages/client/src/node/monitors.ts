@@ -67,6 +67,7 @@ export function createMonitors(options: {
     clock,
     logger,
   });
+  networks.ports.onMissingRules = () => firewall.checkUnlessRecent();
   return {
     disk,
     contact,

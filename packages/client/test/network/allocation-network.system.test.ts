@@ -23,6 +23,7 @@ import {
 import { NetworkPlugins } from "../../src/network/cni.js";
 import { bridgeList, findNodeNetworks, type NodeNetworks } from "../../src/network/node-networks.js";
 import { resolverText } from "../../src/hooks/network/resolver.js";
+import { BridgeAddresses } from "../../src/network/bridge-addresses.js";
 import { TaskEnvironment } from "../../src/tasks/task-environment.js";
 import { until } from "../../../../test/support/until.js";
 import {
@@ -126,7 +127,8 @@ withNamespaces("a group with no network but its own", () => {
     const row = allocation(tasks, { ID: randomUUID(), group: { Networks: [network] } });
     const directory = await temporaryDirectory();
     const store = await openStore(directory);
-    const context = { networks, drivers, store, region: "global", logger: quietLogger };
+    const bridgeAddresses = new BridgeAddresses({ save: async () => {}, networks: () => store.networks() });
+    const context = { bridgeAddresses, networks, drivers, store, region: "global", logger: quietLogger };
     const group = row.Job.TaskGroups[0] as NonNullable<(typeof row.Job.TaskGroups)[0]>;
     const resolverFile = path.join(directory, "resolv.conf");
     const made = new AllocationNetwork({ ...context, allocation: row, group, network, resolverFile });

@@ -223,7 +223,7 @@ describe("a node's part", () => {
   test("a node that a reload of its firewall would open keeps its allocations, and takes no new ones", async () => {
     const { join, setup, seen } = start({ entries: entriesWith("10.232.1.0"), members: {}, lastAddress: "" });
     const lease = await join("first");
-    Object.assign(setup, { filterFailure: "unsupported" });
+    Object.assign(setup, { filterFailure: "it needs tc or policy routing: unsupported" });
     expect(await join("first")).toEqual(lease);
     await expect(join("second")).rejects.toThrow("or policy routing: unsupported");
     expect(Object.values(seen.attributes).join()).toContain("it needs tc");

@@ -13,6 +13,7 @@ import type { TaskConfig } from "../../../drivers/src/contract/driver.js";
 import { RawExecDriver } from "../../../drivers/src/process/raw-exec.js";
 import { AllocationNetwork, reviewNetworks } from "../../src/hooks/network/allocation-network.js";
 import { findNodeNetworks } from "../../src/network/node-networks.js";
+import { BridgeAddresses } from "../../src/network/bridge-addresses.js";
 import { TaskEnvironment } from "../../src/tasks/task-environment.js";
 import {
   allocation,
@@ -85,7 +86,8 @@ withBoth("a group with containers and a bridge network", () => {
       warn: (message: string, fields?: object) => void warnings.push(`${message} ${JSON.stringify(fields)}`),
     };
     const resolverFile = path.join(await temporaryDirectory(), "resolv.conf");
-    const context = { networks, drivers, store, region: "global", logger, resolverFile };
+    const bridgeAddresses = new BridgeAddresses({ save: async () => {}, networks: () => store.networks() });
+    const context = { bridgeAddresses, networks, drivers, store, region: "global", logger, resolverFile };
     const shared = new AllocationNetwork({ ...context, allocation: row, group, network });
     const environment = new TaskEnvironment(() => ({ SERVER: "192.0.2.53" }), new Map());
     await shared.setUp(environment, () => undefined);

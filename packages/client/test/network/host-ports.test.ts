@@ -87,3 +87,10 @@ test.each<[string | undefined, Listener["address"], boolean]>([
   const listeners: Listener[] = [port, port + 1].map((number) => ({ protocol: "tcp", address, port: number }));
   expect(findConflicts(published(hostIP), listeners)).toHaveLength(expected ? 1 : 0);
 });
+
+test("a connection that reaches the held socket is reported", async () => {
+  await ports.claim("a", published());
+  const reported = new Promise((resolve) => (ports.onMissingRules = () => resolve("reported")));
+  await expect(fetch(`http://127.0.0.1:${port}`)).rejects.toThrow();
+  expect(await reported).toBe("reported");
+});

@@ -17,9 +17,11 @@ import { clusterList, type Lease } from "../../cluster-network/cni-list.js";
 import { errors } from "../../errors/index.js";
 import { NAME_SERVER_ADDRESS } from "../../name-server/messages.js";
 import { addressesOf, type AttachmentResult, type NetworkList, type PortMapping } from "../../network/attachment.js";
+import type { BridgeAddresses } from "../../network/bridge-addresses.js";
 import { removeNamespace, isNamespace, bindNamespace, makeNamespace, namespaceFile } from "../../network/namespace.js";
 import { NO_ADDRESS } from "../../network/no-address.js";
 import { LOOPBACK, type NamespacePrograms, type NodeNetworks } from "../../network/node-networks.js";
+import type { NomadLeases } from "../../network/nomad-leases.js";
 import { listenerText } from "../../network/port-conflicts.js";
 import type { StateStore, StoredNetwork } from "../../state/state-store.js";
 import type { TaskEnvironment } from "../../tasks/task-environment.js";
@@ -42,6 +44,8 @@ interface AllocationNetworkOptions extends NetworkContext {
   /** Where the network's resolv.conf is written. */
   readonly resolverFile: string;
   readonly hostNames: HostNames;
+  readonly bridgeAddresses: BridgeAddresses;
+  readonly nomadLeases?: NomadLeases;
   /** Called before the network is created. Running tasks are in an earlier one, which is lost or unrecorded. */
   readonly onLost?: () => void;
 }
@@ -143,7 +147,7 @@ export class AllocationNetwork {
   }
 
   async #establish(network: NetworkResource, notify: (message: string) => void, lease?: Lease): Promise<void> {
-    const { allocation, networks, store, resolverFile } = this.#options;
+    const { allocation, networks, store, resolverFile, bridgeAddresses } = this.#options;
     const { programs, lists } = networks;
     const { Mode: mode = "" } = network;
     if (typeof programs === "string") throw errors.networkAbsent({ mode, reason: programs });
@@ -152,7 +156,10 @@ export class AllocationNetwork {
     const earlier = store.network(allocation.ID);
     if (earlier?.status && this.fulfills(lease) && (await this.#isIntact(earlier))) return await this.holdPorts(notify);
     if (list) await networks.plugins.assertInstalled(list);
-    if (list && mode === "bridge") await networks.plugins.assertBridgeIsUsable(list);
+    if (list && mode === "bridge") {
+      await this.#options.nomadLeases?.prepare();
+      await networks.plugins.assertBridgeIsUsable(list);
+    }
     const hostname = await this.#chooseHostname(network);
     this.#options.onLost?.();
     // An interrupted setup or a reboot may have left address leases and firewall rules behind.
@@ -161,10 +168,15 @@ export class AllocationNetwork {
     const target = { containerId: allocation.ID, namespace };
     const args = list ? networkArguments(allocation, this.#options.region, lease ? {} : network) : "";
     const mappings = mapsPorts(list) ? await this.#claimPorts() : portMappings(allocation, networks);
-    const attachment = list ? { ...target, list, interfaceName: INTERFACE, args, portMappings: mappings } : null;
+    const choosesAddress = list && mode === "bridge" && network.CNI?.Args?.["IP"] === undefined;
+    const ownList = choosesAddress ? bridgeAddresses.assign(list, this.#addressOwner(mappings)) : list;
+    const attachment = ownList
+      ? { ...target, list: ownList, interfaceName: INTERFACE, args, portMappings: mappings }
+      : null;
     try {
       const initial = { namespace, sandbox: null, attachment, result: null, status: null };
       await this.#save(initial);
+      if (choosesAddress) await bridgeAddresses.save();
       const sandbox = await this.#makeNamespace(namespace, programs, hostname, notify);
       await this.#save({ ...initial, sandbox });
       await networks.plugins.add({ ...target, list: LOOPBACK, interfaceName: "lo", args: "", portMappings: [] });
@@ -181,6 +193,14 @@ export class AllocationNetwork {
       // A retry can succeed: an engine may be restarting, or an address may be released.
       throw Object.assign(error as Error, { recoverable: true });
     }
+  }
+
+  /** Allocations have the same owner if the port rules of one would publish nothing more of the other. */
+  #addressOwner(mappings: readonly PortMapping[]): unknown {
+    const { allocation, network } = this.#options;
+    const { NodeID, Namespace, Job, TaskGroup } = allocation;
+    const ports = [network.ReservedPorts, network.DynamicPorts, mappings.map(({ hostIP }) => hostIP)];
+    return [NodeID, Namespace, Job.ParentID || Job.ID, TaskGroup, ports];
   }
 
   /** Empty for the engine's default. */

@@ -1,8 +1,14 @@
+import * as path from "node:path";
+
 import { errorMessage, inBackground } from "@steppe/shared";
 import { clusterNetworkOf } from "@steppe/structs";
 
 import type { ClusterNetwork } from "../../cluster-network/cluster-network.js";
+import { FILTER_REMOVER } from "../../fingerprint/secret-providers.js";
 import { NAME_SERVER_ADDRESS } from "../../name-server/messages.js";
+import { type AddressOwners, BridgeAddresses } from "../../network/bridge-addresses.js";
+import { NomadLeases } from "../../network/nomad-leases.js";
+import { readState, writeState } from "../../state/state-file.js";
 import { waitUnlessAborted } from "../../tasks/abortable-wait.js";
 import type { TaskChange } from "../../tasks/task-change.js";
 import * as events from "../../tasks/task-events.js";
@@ -28,27 +34,61 @@ const NETWORK_LOST: TaskChange = {
  */
 export async function networkHook(node: NodeContext): Promise<HookProvider[]> {
   await reclaimAgentPorts(node);
-  const setup = new NamedSetup(node.logger);
+  const setup = new NamedSetup(node.logger, path.join(node.providersDirectory, FILTER_REMOVER));
   const names = new NameServer(node, setup);
   const cluster = await openClusterNetwork(node, setup);
   const hostNames = new HostNames(node.clientDirectory);
+  const nomadLeases = new NomadLeases({
+    ...node,
+    list: node.networks.lists.get("bridge"),
+    networks: () => node.store.networks(),
+  });
+  const bridgeAddresses = await openBridgeAddresses(node, nomadLeases);
+  inBackground(nomadLeases.run());
   node.onClusterNetwork(() => cluster?.follow());
   const provider: HookProvider = {
-    forAllocation: (context) => allocationHook(node, { cluster, names, hostNames }, context),
+    forAllocation: (context) =>
+      allocationHook(node, { cluster, names, hostNames, bridgeAddresses, nomadLeases }, context),
     sweep: async (isLive) => {
       await reviewNetworks(node, isLive);
       await cluster?.leave((id) => !isLive(id) && !node.store.network(id));
     },
     nodeAttributes: cluster?.attributes ?? {},
     watchNodeAttributes: (update) => cluster?.start(update),
-    close: async () => await cluster?.close(),
+    close: async () => {
+      nomadLeases.stop();
+      await cluster?.close();
+    },
   };
   return [provider];
 }
 
+async function openBridgeAddresses(
+  { clientDirectory, store, logger }: NodeContext,
+  otherLeases: NomadLeases,
+): Promise<BridgeAddresses> {
+  const file = path.join(clientDirectory, "state", "bridge-addresses.json");
+  // A damaged file is no reason to stop: the journal has the addresses that are in use.
+  const stored = await readState<AddressOwners>(file, "groups get other addresses", logger).catch(() => undefined);
+  return new BridgeAddresses({
+    stored,
+    otherLeases,
+    save: (owners) => writeState(file, owners),
+    networks: () => store.networks(),
+  });
+}
+
+interface SharedParts {
+  readonly cluster: ClusterNetwork | undefined;
+  readonly names: NameServer;
+  readonly hostNames: HostNames;
+  readonly bridgeAddresses: BridgeAddresses;
+  readonly nomadLeases: NomadLeases;
+}
+
 function allocationHook(
   node: NodeContext,
-  { cluster, names, hostNames }: { cluster: ClusterNetwork | undefined; names: NameServer; hostNames: HostNames },
+  { cluster, names, ...shared }: SharedParts,
   allocationContext: AllocationContext,
 ): AllocationHook | undefined {
   const { allocation, group, directory } = allocationContext;
@@ -63,8 +103,8 @@ function allocationHook(
     for (const { context, hook } of tasks.values()) if (context.running) context.ensureAgain(hook);
   };
   const membership = cluster && clusterNetworkOf(group) && new ClusterMembership(cluster, allocationContext, onMoved);
-  const own = { allocation, group, network: resource, resolverFile, hostNames, onLost };
-  const network = new AllocationNetwork({ ...node, ...own });
+  const own = { allocation, group, network: resource, resolverFile, onLost };
+  const network = new AllocationNetwork({ ...node, ...shared, ...own });
   let isStopped = false;
   const serveNames = async (): Promise<void> => {
     if (membership && !isStopped) await names.ensure(allocationContext, network.namespace);

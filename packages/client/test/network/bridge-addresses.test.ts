@@ -1,0 +1,66 @@
+import { beforeEach, expect, test } from "@jest/globals";
+
+import { addressPool, BridgeAddresses } from "../../src/network/bridge-addresses.js";
+import { bridgeList } from "../../src/network/node-networks.js";
+
+const listOf = (more) => bridgeList({ bridge_network_name: "unused", ...more }, true);
+/** Its pool has three addresses. */
+const SMALL = listOf({ bridge_network_subnet: "198.51.100.0/29" });
+const records = new Map();
+let stored, addresses: BridgeAddresses;
+
+function restart(): void {
+  const save = (owners) => Promise.resolve(void (stored = owners));
+  addresses = new BridgeAddresses({ stored, save, networks: () => records });
+}
+
+function start(id: string, owner: string, base = SMALL) {
+  const list = addresses.assign(base, owner);
+  records.set(id, { attachment: { list }, result: null });
+  return list.plugins[0]["args"]?.cni.ips;
+}
+
+function runOnce(owner: string) {
+  const [address] = start("once", owner);
+  records.delete("once");
+  return address;
+}
+
+beforeEach(() => {
+  records.clear();
+  stored = undefined;
+  restart();
+});
+
+test("the pool is at the end of the subnet", () => {
+  const pool = addressPool(listOf({}));
+  expect([pool[0], pool.at(-1)]).toEqual(["172.26.76.0", "172.26.79.254"]);
+  expect(addressPool(SMALL)).toEqual(["198.51.100.4", "198.51.100.5", "198.51.100.6"]);
+});
+
+test("an address stays with its owner, also after a restart", async () => {
+  const first = ["a", "b", "c"].map(runOnce);
+  expect(new Set(first).size).toBe(3);
+  await addresses.save();
+  restart();
+  expect(["c", "b", "a"].map(runOnce)).toEqual(first.toReversed());
+});
+
+test("when all have owners, the least recently used one changes its owner", () => {
+  const [, ofB] = ["a", "b", "c", "a"].map(runOnce);
+  expect(runOnce("d")).toBe(ofB);
+});
+
+test("copies that start together get different addresses, and the plugin chooses beyond the pool", () => {
+  expect(["1", "2", "3"].map((id) => start(id, "a")[0]).sort()).toEqual(addressPool(SMALL));
+  expect(start("4", "a")).toBeUndefined();
+});
+
+test.each([
+  ["fd00:1::/64", ["fd00:1::6402"]],
+  ["FD00:1:0:0:0:0:0:0/64", ["fd00:1::6402"]],
+  ["fd00:1::/120", []],
+])("the IPv6 address in %s is %j", (subnet, expected) => {
+  const list = listOf({ bridge_network_subnet: "198.51.100.0/30", bridge_network_subnet_ipv6: subnet });
+  expect(start("1", "a", list)).toEqual(["198.51.100.2", ...expected]);
+});
