@@ -217,5 +217,7 @@ withBridge("a group with a bridge network", () => {
       return found.filter((row) => row.ClientStatus === "running").length === 2 && healthy("web", 2);
     }, "the new allocations");
     expect(addresses(again)).toEqual(addresses(rows));
+    // A Nomad with the same leases still begins at the start of the subnet.
+    expect(run("cat", `/var/run/cni/${BRIDGE}/last_reserved_ip.0`)).toBe("");
   });
 });

@@ -51,6 +51,13 @@ export interface AttachmentResult {
   };
 }
 
+/** The record of an allocation's network. It has a status once the setup is complete. */
+export interface RecordedNetwork {
+  readonly attachment: Attachment | null;
+  readonly result: AttachmentResult | null;
+  readonly status: object | null;
+}
+
 /** The addresses inside the namespace, without prefix lengths. */
 export function addressesOf({ ips = [], ip4, ip6 }: AttachmentResult): string[] {
   const networks = [...ips.map(({ address }) => address), ip4?.ip, ip6?.ip];

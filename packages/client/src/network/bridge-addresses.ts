@@ -5,18 +5,24 @@
 // - Addresses come from the end of the subnet, because a Nomad that does not see their leases begins at its start.
 import { createHash } from "node:crypto";
 import { existsSync } from "node:fs";
+import { readFile, writeFile } from "node:fs/promises";
 import { isIPv6, SocketAddress } from "node:net";
 import * as path from "node:path";
 
 import { Mutex } from "@steppe/shared";
 import { addressNumber, addressText, parseRange } from "@steppe/structs";
 
-import { addressesOf, type NetworkList } from "./attachment.js";
+import { addressesOf, type NetworkList, type RecordedNetwork } from "./attachment.js";
 import { BRIDGE_LEASES, subnetsOf } from "./shared-bridge.js";
-import type { RecordedNetwork } from "./stale-port-rules.js";
 
 /** A Linux bridge has at most 1,023 ports, and the last address is that for broadcasts. */
 const POOL_SIZE_MAX = 1024;
+/** The files that the distributions' services load at a boot and a reload. */
+const SAVED_FIREWALLS: readonly string[] = [
+  ...["rules.v4", "rules.v6", "iptables.rules", "ip6tables.rules"].map((name) => `/etc/iptables/${name}`),
+  ...["iptables", "ip6tables", "nftables.conf"].map((name) => `/etc/sysconfig/${name}`),
+  "/etc/nftables.conf",
+];
 
 /** IPv4 addresses with a digest of their owners, the least recently used first. */
 export type AddressOwners = readonly (readonly [address: string, owner: string])[];
@@ -36,6 +42,22 @@ export function addressPool(list: NetworkList): string[] {
   return Array.from({ length: poolSize - 1 }, (_, at) => addressText(first + size - poolSize + at));
 }
 
+/** The addresses to which the machine's saved firewall forwards ports, in the syntax of iptables or nftables. */
+export async function savedPortTargets(files = SAVED_FIREWALLS): Promise<Set<string>> {
+  const texts = await Promise.all(files.map((file) => readFile(file, "utf8").catch(() => "")));
+  const rules = texts.join("\n").matchAll(/(?:--to-destination|dnat to) \[?(\d+\.[\d.]+|[\da-f:]+)/g);
+  return new Set([...rules].map(([, address = ""]) => address));
+}
+
+export interface AddressRequest {
+  /** Allocations have the same owner if the port rules of one would publish nothing more of the other. */
+  readonly owner: unknown;
+  /** If so, the port of the owner's earlier rule can belong to another group by now. */
+  readonly hasDynamicPorts: boolean;
+  /** From `savedPortTargets`. */
+  readonly savedTargets: ReadonlySet<string>;
+}
+
 export class BridgeAddresses {
   readonly #options: BridgeAddressesOptions;
   readonly #owners: Map<string, string>;
@@ -51,7 +73,7 @@ export class BridgeAddresses {
    * Returns the list with a request for free addresses. Record it before the next call, and `save` before it is used.
    * If the whole pool is in use, the plugin chooses.
    */
-  assign(list: NetworkList, owner: unknown): NetworkList {
+  assign(list: NetworkList, { owner, hasDynamicPorts, savedTargets }: AddressRequest): NetworkList {
     const digest = createHash("sha256").update(JSON.stringify(owner)).digest("hex").slice(0, 12);
     // A recorded address has no lease during its setup, nor after a reboot.
     const recorded = new Set([...this.#options.networks()].flatMap(([, record]) => recordedAddresses(record)));
@@ -59,7 +81,10 @@ export class BridgeAddresses {
       !recorded.has(one) &&
       !this.#options.otherLeases?.has(one) &&
       !existsSync(path.join(BRIDGE_LEASES, list.name, one));
-    const address = this.#candidates(addressPool(list), digest).find((one) => withIPv6(list, one).every(isFree));
+    const isSafe = (one: string): boolean =>
+      (this.#owners.get(one) === digest && !hasDynamicPorts) || !withIPv6(list, one).some((ip) => savedTargets.has(ip));
+    const candidates = this.#candidates(addressPool(list), digest);
+    const address = candidates.find((one) => isSafe(one) && withIPv6(list, one).every(isFree));
     if (address === undefined) return list;
     if (this.#owners.get(address) !== digest) this.#isSaved = false;
     this.#owners.delete(address);
@@ -90,10 +115,11 @@ export class BridgeAddresses {
   }
 }
 
-function recordedAddresses({ attachment, result }: RecordedNetwork): string[] {
-  const args = attachment?.list.plugins[0]?.["args"] as { cni?: { ips?: string[] } } | undefined;
-  return addressesOf(result ?? {}).concat(args?.cni?.ips ?? []);
-}
+const requestedAddresses = (list: NetworkList | undefined): string[] =>
+  (list?.plugins[0]?.["args"] as { cni?: { ips?: string[] } } | undefined)?.cni?.ips ?? [];
+
+const recordedAddresses = ({ attachment, result }: RecordedNetwork): string[] =>
+  addressesOf(result ?? {}).concat(requestedAddresses(attachment?.list));
 
 /** The IPv6 address ends in the last 16 bits of the IPv4 address. In a subnet without those, the plugin chooses. */
 function withIPv6(list: NetworkList, ipv4: string): string[] {
@@ -101,4 +127,18 @@ function withIPv6(list: NetworkList, ipv4: string): string[] {
   const address = prefix.replace(/:0*$/, `:${(addressNumber(ipv4) % 2 ** 16).toString(16)}`);
   if (!isIPv6(address) || Number(length) > 112) return [ipv4];
   return [ipv4, new SocketAddress({ address, family: "ipv6" }).address];
+}
+
+/**
+ * `host-local` goes on after the last address that it has leased, even a requested one, which would lead a Nomad with
+ * the same leases into the pool. So this restores its position after `add`.
+ */
+export async function keepingLeasePosition<T>(list: NetworkList, add: () => Promise<T>): Promise<T> {
+  const files = requestedAddresses(list).map((_, at) => path.join(BRIDGE_LEASES, list.name, `last_reserved_ip.${at}`));
+  const positions = await Promise.all(files.map((file) => readFile(file, "utf8").catch(() => "")));
+  try {
+    return await add();
+  } finally {
+    await Promise.allSettled(files.map((file, at) => writeFile(file, positions[at] ?? "")));
+  }
 }

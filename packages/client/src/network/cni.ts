@@ -12,6 +12,7 @@ import {
   type NetworkList,
   type PluginConfig,
 } from "./attachment.js";
+import { keepingLeasePosition } from "./bridge-addresses.js";
 import {
   closePublishedPorts,
   guardLoopbackPorts,
@@ -87,7 +88,8 @@ export class NetworkPlugins {
   ): Promise<AttachmentResult> {
     for (const plugin of attachment.list.plugins) {
       if (plugin.type === "portmap") await guardLoopbackPorts(attachment, results.at(-1) ?? {});
-      const output = await this.#run("ADD", attachment, plugin, results.at(-1));
+      const add = (): Promise<string> => this.#run("ADD", attachment, plugin, results.at(-1));
+      const output = await (plugin.type === "bridge" ? keepingLeasePosition(attachment.list, add) : add());
       const result = parseResult(output, plugin.type);
       results.push(result);
       await onResult(result);
@@ -150,7 +152,8 @@ export class NetworkPlugins {
   async check(attachment: Attachment, result: AttachmentResult): Promise<void> {
     if (attachment.list.disableCheck || !supportsCheck(attachment.list)) return;
     // Up to version 1.2, portmap checks for IPv6 rules that it never created (containernetworking/plugins, issue 819).
-    const checkable = attachment.list.plugins.filter(({ type }) => type !== "portmap");
+    // `FirewallWatch` repairs the rules of both plugins.
+    const checkable = attachment.list.plugins.filter(({ type }) => type !== "portmap" && type !== "firewall");
     for (const plugin of checkable) await this.#run("CHECK", attachment, plugin, result);
   }
 

@@ -1,10 +1,16 @@
 import { BACKGROUND, type Clock, errorMessage, inBackground, type Logger, type Timer } from "@steppe/shared";
 
-import { addressesOf, type Attachment, type AttachmentResult, type NetworkList } from "./attachment.js";
+import {
+  addressesOf,
+  type Attachment,
+  type AttachmentResult,
+  type NetworkList,
+  type RecordedNetwork,
+} from "./attachment.js";
 import type { NetworkPlugins } from "./cni.js";
 import { addressesWithRules, neededRules, type RuleKind } from "./firewall-rules.js";
 import { changeRules, FAMILIES, type Family, familyOf, saveRules } from "./iptables.js";
-import { deletionsOfStalePorts, type RecordedNetwork } from "./stale-port-rules.js";
+import { deletionsOfStalePorts } from "./stale-port-rules.js";
 
 export const FIREWALL_CHECK_INTERVAL_MS = 10_000;
 const CHECK_GAP_MS = 1000;

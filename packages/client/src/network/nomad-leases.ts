@@ -2,17 +2,16 @@
 // tasks the addresses of this node's allocations. So the agent reserves them there: the plugin `host-local` skips an
 // address that has a file, and releases only a file that has a container's ID in it.
 import { existsSync } from "node:fs";
-import { type FileHandle, lstat, mkdir, open, readlink, stat, writeFile } from "node:fs/promises";
+import { type FileHandle, lstat, mkdir, open, readFile, readlink, stat, writeFile } from "node:fs/promises";
 import { isIPv4 } from "node:net";
 import * as path from "node:path";
 
 import { descriptorPath, listPids, openDirectory } from "@steppe/linux";
 import { BACKGROUND, type Clock, errorMessage, inBackground, type Logger, Mutex, type Timer } from "@steppe/shared";
 
-import { addressesOf, type NetworkList } from "./attachment.js";
+import { addressesOf, type NetworkList, type RecordedNetwork } from "./attachment.js";
 import { addressPool } from "./bridge-addresses.js";
 import { BRIDGE_LEASES, isNomadOfMachine, LEASE_DIRECTORIES } from "./shared-bridge.js";
-import type { RecordedNetwork } from "./stale-port-rules.js";
 
 const NETWORK = "nomad";
 /** It exists from the first allocation after a boot. */
@@ -20,7 +19,7 @@ const OWN_LEASES = path.join(BRIDGE_LEASES, NETWORK);
 /** Nomad starts 3,000 allocations before it reaches the pool of the default subnet. */
 const POOL_INTERVAL_MS = 60_000;
 /** An allocation of an earlier release can have the address that a new Nomad gives out first. */
-const NEW_PROCESS_INTERVAL_MS = 1000;
+const NEW_PROCESS_INTERVAL_MS = 500;
 
 interface NomadLeasesOptions {
   /** That of mode `bridge`. */
@@ -37,6 +36,9 @@ interface Reservation {
 }
 
 export class NomadLeases {
+  /** By allocation. Called when Nomad has given one of its tasks the allocation's address. */
+  readonly onDuplicate = new Map<string, () => void>();
+  readonly #duplicated = new Set<string>();
   readonly #options: NomadLeasesOptions;
   readonly #pool: ReadonlySet<string>;
   readonly #mutex = new Mutex();
@@ -56,6 +58,11 @@ export class NomadLeases {
 
   has(address: string): boolean {
     return this.#leased.has(address);
+  }
+
+  /** Whether the allocation must give up this address. */
+  isDuplicated(id: string, address: string): boolean {
+    return this.#duplicated.has(`${id} ${address}`);
   }
 
   /** Checks now, and from then on until `stop`. Never rejects. */
@@ -82,10 +89,14 @@ export class NomadLeases {
     this.#timer?.clear();
   }
 
-  #outsidePool(): string[] {
+  #held(): (readonly [id: string, address: string])[] {
     return [...this.#options.networks()]
-      .flatMap(([, { attachment, result }]) => (attachment?.list.name === NETWORK ? addressesOf(result ?? {}) : []))
-      .filter((address) => isIPv4(address) && !this.#pool.has(address));
+      .filter(([, { attachment }]) => attachment?.list.name === NETWORK)
+      .flatMap(([id, { result }]) => addressesOf(result ?? {}).map((address) => [id, address] as const));
+  }
+
+  #outsidePool(): string[] {
+    return this.#held().flatMap(([, address]) => (isIPv4(address) && !this.#pool.has(address) ? address : []));
   }
 
   /** Between full checks, only new processes are examined. */
@@ -112,9 +123,23 @@ export class NomadLeases {
     for (const pid of nomads)
       for (const directory of LEASE_DIRECTORIES) {
         const found = await reserve(pid, directory, reservation).catch(this.#warn);
-        if (found) leased.push(found);
+        if (found) leased.push([...found.keys()]);
+        if (found?.size) await this.#reportDuplicates(found);
       }
     return leased;
+  }
+
+  /** A lease that is older than the allocation's can be one that Nomad has left behind. */
+  async #reportDuplicates(leasedAtMs: ReadonlyMap<string, number>): Promise<void> {
+    for (const [id, address] of this.#held().filter(([, one]) => leasedAtMs.has(one))) {
+      const own = await stat(path.join(OWN_LEASES, address)).catch(() => undefined);
+      if (!own || own.mtimeMs > (leasedAtMs.get(address) ?? 0)) continue;
+      if (!this.isDuplicated(id, address))
+        this.#options.logger.warn("Nomad has taken an allocation's address, so it gets another", { allocation: id });
+      this.#leased.add(address);
+      this.#duplicated.add(`${id} ${address}`);
+      this.onDuplicate.get(id)?.();
+    }
   }
 
   readonly #warn = (error: unknown): void => {
@@ -125,6 +150,20 @@ export class NomadLeases {
   };
 }
 
+/** Whether a Nomad of this machine has leased the address to its allocation. */
+export async function isLeasedByNomad(id: string, address: string): Promise<boolean> {
+  const read = (leases: FileHandle): Promise<string> =>
+    readFile(path.join(descriptorPath(leases), address), "utf8").finally(() => leases.close());
+  for (const pid of await findNomads(await listPids()))
+    for (const directory of LEASE_DIRECTORIES) {
+      const lease = await openLeases(pid, directory, false)
+        .then(read)
+        .catch(() => "");
+      if (lease.startsWith(id)) return true;
+    }
+  return false;
+}
+
 /** One process for each file system. */
 async function findNomads(pids: readonly number[]): Promise<number[]> {
   const byMounts = new Map<string, number>();
@@ -133,23 +172,21 @@ async function findNomads(pids: readonly number[]): Promise<number[]> {
   return [...byMounts.values()];
 }
 
-/** Returns those of the addresses that Nomad has leased, or undefined if the directory is this node's own. */
+/** Returns those of the addresses that Nomad has leased, with the time. Undefined for this node's own directory. */
 async function reserve(
   pid: number,
   directory: string,
   { addresses, creates }: Reservation,
-): Promise<string[] | undefined> {
-  const isLinked = await readlink(`/proc/${pid}/root/var/run`).then(Boolean, () => false);
-  const real = isLinked ? directory.replace("/var/run", "/run") : directory;
-  const leases = await openInRootOf(pid, path.join(real, NETWORK), creates);
+): Promise<Map<string, number> | undefined> {
+  const leases = await openLeases(pid, directory, creates);
   try {
     const [own, other] = await Promise.all([stat(OWN_LEASES).catch(() => undefined), leases.stat()]);
     if (own?.dev === other.dev && own.ino === other.ino) return undefined;
-    const leased: string[] = [];
+    const leased = new Map<string, number>();
     for (const address of addresses) {
       const file = path.join(descriptorPath(leases), address);
       const found = await lstat(file).catch(() => writeFile(file, "", { flag: "wx" }));
-      if (found && found.size > 0) leased.push(address);
+      if (found && found.size > 0) leased.set(address, found.mtimeMs);
     }
     return leased;
   } finally {
@@ -158,9 +195,11 @@ async function reserve(
 }
 
 /** Follows no symlink, which would lead out of a container. */
-async function openInRootOf(pid: number, directory: string, creates: boolean): Promise<FileHandle> {
+async function openLeases(pid: number, directory: string, creates: boolean): Promise<FileHandle> {
+  const isLinked = await readlink(`/proc/${pid}/root/var/run`).then(Boolean, () => false);
+  const real = path.join(isLinked ? directory.replace("/var/run", "/run") : directory, NETWORK);
   let current = await open(`/proc/${pid}/root`);
-  for (const name of directory.split("/").filter(Boolean)) {
+  for (const name of real.split("/").filter(Boolean)) {
     const parent = current;
     const next = path.join(descriptorPath(parent), name);
     if (creates) await mkdir(next).catch(() => undefined);

@@ -1,5 +1,5 @@
 import { existsSync } from "node:fs";
-import { mkdir, readlink, stat } from "node:fs/promises";
+import { mkdir, readFile, readlink, stat } from "node:fs/promises";
 import * as path from "node:path";
 
 import { listPids } from "@steppe/linux";
@@ -16,6 +16,7 @@ export const BRIDGE_LEASES = "/var/run/cni";
 /** Where the plugin `host-local` has its leases by default, and for mode `bridge`. */
 export const LEASE_DIRECTORIES = ["/var/lib/cni/networks", BRIDGE_LEASES];
 
+const CAP_NET_ADMIN = 1n << 12n;
 const MARKER = "separate-bridge";
 const SEPARATE_BRIDGE = [
   ["bridge_network_name", "steppe0"],
@@ -44,17 +45,22 @@ export function withChosenBridge(config: ClientConfig, directory: string, logger
 const isNomadWithOwnLeases = async (pid: number): Promise<boolean> =>
   (await isNomadOfMachine(pid)) && !(await shares(pid, "root/run").catch(() => false));
 
-/** Whether the process is a Nomad that can use this machine's bridges, which one in a user namespace cannot. */
+/** Whether the process is a Nomad that can change this machine's bridges. Any task can have that name. */
 export async function isNomadOfMachine(pid: number): Promise<boolean> {
   try {
     const isNomad = /\/nomad( \(deleted\))?$/.test(await readlink(`/proc/${pid}/exe`));
     // A kernel can be built without user namespaces.
     const sharesUsers = async (): Promise<boolean> => !existsSync("/proc/self/ns/user") || shares(pid, "ns/user");
-    return isNomad && (await shares(pid, "ns/net")) && (await sharesUsers());
+    return isNomad && (await shares(pid, "ns/net")) && (await sharesUsers()) && (await administersNetwork(pid));
   } catch {
     // The process has exited, or belongs to the kernel or another user.
     return false;
   }
+}
+
+async function administersNetwork(pid: number): Promise<boolean> {
+  const [, capabilities = "0"] = /^CapEff:\s+(\w+)/m.exec(await readFile(`/proc/${pid}/status`, "utf8")) ?? [];
+  return (BigInt(`0x${capabilities}`) & CAP_NET_ADMIN) !== 0n;
 }
 
 async function shares(pid: number, file: string): Promise<boolean> {

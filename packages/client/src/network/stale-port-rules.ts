@@ -9,22 +9,10 @@ import { routedVeths } from "@steppe/linux";
 import { probeMachine } from "@steppe/probes";
 import { groupBy } from "@steppe/shared";
 
-import {
-  addressesOf,
-  type Attachment,
-  type AttachmentResult,
-  CLUSTER_LIST_NAME,
-  type NetworkList,
-} from "./attachment.js";
+import { addressesOf, CLUSTER_LIST_NAME, type NetworkList, type RecordedNetwork } from "./attachment.js";
 import { namespaceFile } from "./namespace.js";
+import { isLeasedByNomad } from "./nomad-leases.js";
 import { LEASE_DIRECTORIES } from "./shared-bridge.js";
-
-/** The record of an allocation's network. It has a status once the setup is complete. */
-export interface RecordedNetwork {
-  readonly attachment: Attachment | null;
-  readonly result: AttachmentResult | null;
-  readonly status: object | null;
-}
 
 export interface KnownNetworks {
   /** By allocation. */
@@ -75,8 +63,9 @@ async function isStale({ network, id, targets }: PortChain, { records, lists }: 
     // The rules of one family have one address.
     const { address = "" } = targets[0] ?? {};
     const leases = directories.map((one) => path.join(one, network, address)).filter((file) => existsSync(file));
+    if (leases.some((file) => mayBeLeasedTo(id, file))) return false;
     // An agent in a container has its leases there.
-    return leases.length > 0 ? !leases.some((file) => mayBeLeasedTo(id, file)) : !(await isInUse(address));
+    return !(await (leases.length > 0 ? isLeasedByNomad(id, address) : isInUse(address)));
   }
   return [...records.values()].some(
     ({ attachment, result }) =>

@@ -1,7 +1,12 @@
-import { beforeEach, expect, test } from "@jest/globals";
+import { writeFileSync } from "node:fs";
 
-import { addressPool, BridgeAddresses } from "../../src/network/bridge-addresses.js";
+import { afterAll, beforeEach, expect, test } from "@jest/globals";
+
+import { addressPool, BridgeAddresses, savedPortTargets } from "../../src/network/bridge-addresses.js";
 import { bridgeList } from "../../src/network/node-networks.js";
+import { removeTemporaryDirectories, temporaryDirectory } from "../fixtures.js";
+
+afterAll(removeTemporaryDirectories);
 
 const listOf = (more) => bridgeList({ bridge_network_name: "unused", ...more }, true);
 /** Its pool has three addresses. */
@@ -14,14 +19,14 @@ function restart(): void {
   addresses = new BridgeAddresses({ stored, save, networks: () => records });
 }
 
-function start(id: string, owner: string, base = SMALL) {
-  const list = addresses.assign(base, owner);
+function start(id: string, owner: string, base = SMALL, more = {}) {
+  const list = addresses.assign(base, { owner, savedTargets: new Set(), ...more });
   records.set(id, { attachment: { list }, result: null });
   return list.plugins[0]["args"]?.cni.ips;
 }
 
-function runOnce(owner: string) {
-  const [address] = start("once", owner);
+function runOnce(owner: string, more = {}) {
+  const [address] = start("once", owner, SMALL, more);
   records.delete("once");
   return address;
 }
@@ -39,16 +44,27 @@ test("the pool is at the end of the subnet", () => {
 });
 
 test("an address stays with its owner, also after a restart", async () => {
-  const first = ["a", "b", "c"].map(runOnce);
+  const first = ["a", "b", "c"].map((owner) => runOnce(owner));
   expect(new Set(first).size).toBe(3);
   await addresses.save();
   restart();
-  expect(["c", "b", "a"].map(runOnce)).toEqual(first.toReversed());
+  expect(["c", "b", "a"].map((owner) => runOnce(owner))).toEqual(first.toReversed());
 });
 
 test("when all have owners, the least recently used one changes its owner", () => {
-  const [, ofB] = ["a", "b", "c", "a"].map(runOnce);
+  const [, ofB] = ["a", "b", "c", "a"].map((owner) => runOnce(owner));
   expect(runOnce("d")).toBe(ofB);
+});
+
+test.each(["-j DNAT --to-destination", "dnat to"])("a saved `%s` leads only where it led before", async (words) => {
+  const [ofA, ofB, ofC] = ["a", "b", "c"].map((owner) => runOnce(owner));
+  const file = `${await temporaryDirectory()}/rules`;
+  writeFileSync(file, `${words} ${ofA}:80\n${words} [fd00::2]:80\n`);
+  const savedTargets = await savedPortTargets([file, `${file}.absent`]);
+  expect([...savedTargets]).toEqual([ofA, "fd00::2"]);
+  expect(runOnce("d", { savedTargets })).toBe(ofB);
+  expect(runOnce("a", { savedTargets })).toBe(ofA);
+  expect(runOnce("a", { savedTargets, hasDynamicPorts: true })).toBe(ofC);
 });
 
 test("copies that start together get different addresses, and the plugin chooses beyond the pool", () => {

@@ -15,7 +15,7 @@ function besideNomad(setup: string, steps: string): string {
     import { once } from "node:events";
     import { systemClock as clock } from "@steppe/shared";
     import { bridgeList } from "./packages/client/dist/network/node-networks.js";
-    import { NomadLeases } from "./packages/client/dist/network/nomad-leases.js";
+    import { isLeasedByNomad, NomadLeases } from "./packages/client/dist/network/nomad-leases.js";
     const run = (script, input) => String(execSync(script, { input })).trim();
     run("for one in /run /var/lib /usr/local/sbin; do mount -t tmpfs tmp $one; done");
     run("cp /bin/sh /usr/local/sbin/nomad; mkdir -p /run/cni/nomad /var/lib/other");
@@ -46,6 +46,13 @@ unlessMissing(attributes["steppe.bridge.missing"]).describe("a Nomad that starts
       lease("b"); const leases = create(); await leases.prepare();
       show(leases.has("172.26.76.7"), leases.has("172.26.76.8"), lease("c"), run("ls /run/cni"));`;
     expect(besideNomad("mount -t tmpfs tmp /run", steps)).toBe("true false 172.26.64.3/20 nomad\n");
+  });
+
+  test("keeps an address that it was faster to take, and the allocation is told", () => {
+    const steps = `run("touch /run/cni/nomad/172.26.64.2"); lease("nomads"); const leases = create();
+      leases.onDuplicate.set("a", () => show(leases.isDuplicated("a", "172.26.64.2"))); await leases.run(); leases.stop();
+      for (const id of ["nomads", "ended"]) show(await isLeasedByNomad(id, "172.26.64.2"));`;
+    expect(besideNomad("mount -t tmpfs tmp /run", steps)).toBe("warning\ntrue\ntrue\nfalse\n");
   });
 
   test("gets no reservations in leases that it shares with the node", () => {

@@ -17,7 +17,7 @@ import { clusterList, type Lease } from "../../cluster-network/cni-list.js";
 import { errors } from "../../errors/index.js";
 import { NAME_SERVER_ADDRESS } from "../../name-server/messages.js";
 import { addressesOf, type AttachmentResult, type NetworkList, type PortMapping } from "../../network/attachment.js";
-import type { BridgeAddresses } from "../../network/bridge-addresses.js";
+import { type AddressRequest, type BridgeAddresses, savedPortTargets } from "../../network/bridge-addresses.js";
 import { removeNamespace, isNamespace, bindNamespace, makeNamespace, namespaceFile } from "../../network/namespace.js";
 import { NO_ADDRESS } from "../../network/no-address.js";
 import { LOOPBACK, type NamespacePrograms, type NodeNetworks } from "../../network/node-networks.js";
@@ -100,8 +100,9 @@ export class AllocationNetwork {
     return this.#stored?.status ?? NO_ADDRESS;
   }
 
-  /** False if the cluster network has given the allocation another address than its interface has. */
+  /** False if the cluster network has given the allocation another address than its interface has, or Nomad has it. */
   fulfills(lease: Lease | undefined): boolean {
+    if (this.#options.nomadLeases?.isDuplicated(this.#options.allocation.ID, this.status.Address)) return false;
     return lease === undefined || lease.address === this.status.Address;
   }
 
@@ -169,7 +170,7 @@ export class AllocationNetwork {
     const args = list ? networkArguments(allocation, this.#options.region, lease ? {} : network) : "";
     const mappings = mapsPorts(list) ? await this.#claimPorts() : portMappings(allocation, networks);
     const choosesAddress = list && mode === "bridge" && network.CNI?.Args?.["IP"] === undefined;
-    const ownList = choosesAddress ? bridgeAddresses.assign(list, this.#addressOwner(mappings)) : list;
+    const ownList = choosesAddress ? bridgeAddresses.assign(list, await this.#addressRequest(mappings)) : list;
     const attachment = ownList
       ? { ...target, list: ownList, interfaceName: INTERFACE, args, portMappings: mappings }
       : null;
@@ -195,12 +196,12 @@ export class AllocationNetwork {
     }
   }
 
-  /** Allocations have the same owner if the port rules of one would publish nothing more of the other. */
-  #addressOwner(mappings: readonly PortMapping[]): unknown {
+  async #addressRequest(mappings: readonly PortMapping[]): Promise<AddressRequest> {
     const { allocation, network } = this.#options;
     const { NodeID, Namespace, Job, TaskGroup } = allocation;
     const ports = [network.ReservedPorts, network.DynamicPorts, mappings.map(({ hostIP }) => hostIP)];
-    return [NodeID, Namespace, Job.ParentID || Job.ID, TaskGroup, ports];
+    const owner = [NodeID, Namespace, Job.ParentID || Job.ID, TaskGroup, ports];
+    return { owner, hasDynamicPorts: Boolean(network.DynamicPorts?.length), savedTargets: await savedPortTargets() };
   }
 
   /** Empty for the engine's default. */

@@ -102,6 +102,7 @@ function allocationHook(
   const onMoved = (): void => {
     for (const { context, hook } of tasks.values()) if (context.running) context.ensureAgain(hook);
   };
+  shared.nomadLeases.onDuplicate.set(allocation.ID, onMoved);
   const membership = cluster && clusterNetworkOf(group) && new ClusterMembership(cluster, allocationContext, onMoved);
   const own = { allocation, group, network: resource, resolverFile, onLost };
   const network = new AllocationNetwork({ ...node, ...shared, ...own });
@@ -137,6 +138,7 @@ function allocationHook(
     },
     stop: async (reason) => {
       isStopped = true;
+      shared.nomadLeases.onDuplicate.delete(allocation.ID);
       await names.forget(allocation.ID);
       if (reason !== "finished") return await network.releasePorts();
       await network.tearDown();
