@@ -27,6 +27,7 @@ import type { LeaderLoop, LoopStatus } from "./loops/leader-loop.js";
 import { LoopRunner } from "./loops/loop-runner.js";
 import { DisconnectedNodes } from "./nodes/disconnected-nodes.js";
 import { Drainer } from "./nodes/drainer.js";
+import { FailedEngines } from "./nodes/failed-engines.js";
 import { Heartbeats, type MachineProbe } from "./nodes/heartbeats.js";
 import { LostAddresses } from "./nodes/lost-addresses.js";
 import { LostServices } from "./services/lost-services.js";
@@ -102,6 +103,7 @@ export class LeaderLoops {
       this.#stranded,
       new MissedEvaluations(context, this.#dryRuns, missedSystemJobs),
       new DisconnectedNodes(context),
+      new FailedEngines(context),
       new LostServices(context),
       new LostAddresses(context),
       new ClusterNetworkLoop(context),

@@ -40,8 +40,15 @@ interface Planning {
 /**
  * Plans the moves after which the jobs' allocations lie as the scheduler would place them today. An allocation moves
  * only to a node that is strictly better, and the most crowded nodes go first, so that as few as possible move.
+ *
+ * @param stuck if given, only these allocations move. They cannot run on their nodes, so they wait for nothing.
  */
-export function* planRebalance(view: ReadView, jobs: Iterable<Job>, random: Random): Generator<void, RebalancePlan> {
+export function* planRebalance(
+  view: ReadView,
+  jobs: Iterable<Job>,
+  random: Random,
+  stuck?: ReadonlySet<string>,
+): Generator<void, RebalancePlan> {
   const cache = new SchedulerCache();
   const plan: RebalancePlan = { Moves: [], Skipped: [], Incomplete: false };
   const planning = { plan, usage: new UsageMap(view, undefined, cache.usages), checks: 0 };
@@ -56,9 +63,11 @@ export function* planRebalance(view: ReadView, jobs: Iterable<Job>, random: Rand
     const nodeSet = yield* cache.nodeSets.load(view, job, random);
     const scope = { view, job, nodeSet, usage, volumes, placements, random, ...settings, preempts: false };
     for (const group of job.TaskGroups) {
-      const own = allocs.filter(({ TaskGroup }) => TaskGroup === group.Name);
-      const Reason = reasonToSkip(view, job, group, own);
-      if (Reason === undefined) yield* planGroup(planning, scope, group, own);
+      const own = allocs.filter(({ ID, TaskGroup }) => TaskGroup === group.Name && (stuck?.has(ID) ?? true));
+      const Reason = stuck ? storageOnNode(group) : reasonToSkip(view, job, group, own);
+      // An ineligible node is the business of a drain.
+      const movable = stuck ? own : own.filter(({ NodeID }) => nodeSet.positions.has(NodeID));
+      if (Reason === undefined) yield* planGroup(planning, scope, group, movable);
       else plan.Skipped.push({ Namespace: job.Namespace, JobID: job.ID, TaskGroup: group.Name, Reason });
       if (plan.Incomplete) return plan;
     }
@@ -69,7 +78,10 @@ export function* planRebalance(view: ReadView, jobs: Iterable<Job>, random: Rand
 
 /** Why a group's allocations must stay where they are, if they must. */
 export function reasonToStay(job: Job, group: TaskGroup): string | undefined {
-  if (job.Type !== JobType.service) return "only services are moved";
+  return job.Type === JobType.service ? storageOnNode(group) : "only services are moved";
+}
+
+function storageOnNode(group: TaskGroup): string | undefined {
   if (Object.values(group.Volumes ?? {}).some(({ ReadOnly }) => !ReadOnly)) return "it writes to a volume of its node";
   return group.EphemeralDisk.Sticky && !group.EphemeralDisk.Migrate ? "its ephemeral disk is sticky" : undefined;
 }
@@ -93,8 +105,7 @@ function* planGroup(
   /** Once one allocation stays on a node, the others there have no reason to leave. */
   const staying = new Set<string>();
   for (const alloc of mostCrowdedFirst(allocs)) {
-    // An ineligible node is the business of a drain.
-    const from = nodeSet.positions.has(alloc.NodeID) ? view.get("nodes", alloc.NodeID) : undefined;
+    const from = view.get("nodes", alloc.NodeID);
     if (from === undefined || staying.has(from.ID)) continue;
     usage.stop(alloc);
     placements.remove(group.Name, from.ID);

@@ -57,6 +57,7 @@ export * from "./rules/devices.js";
 export * from "./rules/mesh-routing.js";
 export * from "./rules/mesh.js";
 export * from "./rules/cluster-network.js";
+export { ENGINE_WAIT_EVENT, failedEngines, waitsForEngine } from "./rules/container-engines.js";
 export * from "./rules/jobs/dropped-fields.js";
 export * from "./rules/jobs/job-features.js";
 export * from "./rules/placement-problems.js";

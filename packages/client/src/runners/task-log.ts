@@ -13,6 +13,7 @@ const LOG_LEVELS: Readonly<Record<string, "info" | "warn">> = {
   Restarting: "info",
   Killed: "info",
   "Node Rebooted": "info",
+  "Engine Stopped": "warn",
   "Failed Restoring Task": "warn",
   "Starting Without Servers": "warn",
   "Driver Failure": "warn",

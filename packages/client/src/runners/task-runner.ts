@@ -1,8 +1,15 @@
 import { isDeepStrictEqual } from "node:util";
 
 import { type Driver, type ExitResult, isRecoverable, type TaskHandle } from "@steppe/drivers";
-import { Backoff, errorMessage, inBackground, NS_PER_MS, pause } from "@steppe/shared";
-import { type RollingRestart, type Task, type TaskState, TaskStateName, USER_RESTART_REASON } from "@steppe/structs";
+import { errorMessage, inBackground, NS_PER_MS, pause } from "@steppe/shared";
+import {
+  ENGINE_WAIT_EVENT,
+  type RollingRestart,
+  type Task,
+  type TaskState,
+  TaskStateName,
+  USER_RESTART_REASON,
+} from "@steppe/structs";
 
 import { errors } from "../errors/index.js";
 import type { StoredTask } from "../state/state-store.js";
@@ -13,6 +20,7 @@ import type { TaskEnvironment } from "../tasks/task-environment.js";
 import * as events from "../tasks/task-events.js";
 import { newGate } from "../tasks/task-order.js";
 import { applyChangeMode } from "./change-mode.js";
+import { awaitEngine, findHandle } from "./engine-wait.js";
 import { type RestartDecision, RestartTracker } from "./restart-tracker.js";
 import { logTaskEvent } from "./task-log.js";
 import type { TaskRunnerOptions } from "./task-runner-options.js";
@@ -265,22 +273,22 @@ export class TaskRunner {
     this.#options.onChange();
   }
 
-  /** A driver that cannot tell, such as one whose engine is down, is no proof that the task has exited. */
-  async #findHandle(driver: Driver): Promise<TaskHandle | undefined> {
-    const { clock, random } = this.#options;
-    const retry = new Backoff({ minMs: 250, maxMs: 10_000, random });
-    for (;;) {
-      try {
-        const config = await this.#setup.driverConfig();
-        return await driver.recover(this.#stored.handle ?? undefined, config);
-      } catch (error) {
-        // The driver's sweep removes what is left of a killed task.
-        if (this.#stored.lost || this.#killed || this.#detached) return undefined;
-        if (retry.failures === 0)
-          this.emit(events.driverMessage(`Cannot recover the task yet: ${errorMessage(error)}`));
-        await pause(clock, retry.nextMs(), this.#nextWait());
-      }
-    }
+  #findHandle(driver: Driver): Promise<TaskHandle | undefined> {
+    return findHandle(driver, {
+      ...this.#options,
+      known: this.#stored.handle ?? undefined,
+      config: () => this.#setup.driverConfig(),
+      // The driver's sweep removes what is left of a killed task.
+      givesUp: () => this.#stored.lost === true || this.#killed !== undefined || this.#detached,
+      onWaiting: () => this.#recordEngineWait(),
+      emit: (event) => this.emit(event),
+      nextWait: () => this.#nextWait(),
+    });
+  }
+
+  #recordEngineWait(): void {
+    if (this.#detached || this.dead || this.state.Events?.at(-1)?.Type === ENGINE_WAIT_EVENT) return;
+    this.#change({ state: { State: TaskStateName.pending } }, events.waitingForEngine());
   }
 
   async #start(mayStart: Promise<void> | undefined): Promise<void> {
@@ -303,8 +311,9 @@ export class TaskRunner {
       this.#adopt(handle);
       this.#recordStart(handle);
     } catch (error) {
+      const wait = { clock, signal, givesUp: this.#options.isStopped, onWaiting: () => this.#recordEngineWait() };
       // A cancelled start is not a failure.
-      if (signal.aborted) return;
+      if (signal.aborted || (await awaitEngine(driver, error, wait)) || signal.aborted) return;
       const decision = this.#restarts.next({ startFailed: true, recoverable: isRecoverable(error) });
       this.#follow(decision, this.#setup.failureEvent(errorMessage(error)));
     } finally {
@@ -315,6 +324,7 @@ export class TaskRunner {
   /** Waits for the task's exit, and brings that about if the task is to stop. */
   async #supervise(handle: TaskHandle): Promise<void> {
     let exit: ExitResult | undefined;
+    if (handle.endedWithoutEngine) inBackground(handle.endedWithoutEngine.then(() => this.#recordEngineWait()));
     const exited = handle.wait().then((result) => {
       exit = result;
       this.#interrupt.abort();
@@ -330,6 +340,7 @@ export class TaskRunner {
         handle,
         setup: this.#setup,
         isFinal: this.#stored.stopping === "kill",
+        isHalted: () => this.#isHalted,
         shutdownDelayNs,
         delaySkipped: this.#delaySkipped.opened,
         killAt: this.#stored.killAt,
@@ -380,6 +391,7 @@ export class TaskRunner {
     const { stopping } = this.#stored;
     if (stopping === "shutdown" || (this.#isHalted && stopping !== "kill"))
       return await this.#recordLoss(handle, events.terminated(exit));
+    if (exit.isInterrupted) return await this.#recordLoss(handle, events.engineStopped());
     // Finished work does not run again after a power cut.
     if (isSuccess(exit) && !stopping && (exit.isFinal || !this.#restarts.restartsOnSuccess))
       await this.#setup.syncOutput().catch((error: unknown) => {

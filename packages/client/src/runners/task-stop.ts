@@ -1,5 +1,5 @@
 import type { TaskHandle } from "@steppe/drivers";
-import { BACKGROUND, type Clock, formatDuration, type Logger, NS_PER_MS, pause } from "@steppe/shared";
+import { BACKGROUND, type Clock, formatDuration, type Logger, NS_PER_MS, pause, SteppeError } from "@steppe/shared";
 import type { PreStop, Task } from "@steppe/structs";
 
 import { appendToLog } from "../directory/log-files.js";
@@ -19,6 +19,8 @@ export interface TaskStopOptions {
   readonly setup: TaskSetup;
   /** The task will not start again. */
   readonly isFinal: boolean;
+  /** Whether the machine shuts down, which does not wait for a container engine. */
+  readonly isHalted: () => boolean;
   readonly shutdownDelayNs: number;
   /** Resolves if the operator skips the shutdown delay. */
   readonly delaySkipped: Promise<void>;
@@ -42,7 +44,7 @@ export async function stopTask(options: TaskStopOptions): Promise<void> {
   // Many programs take a second signal as the order to exit at once.
   if (killAt) {
     await pause(clock, remainingMs(clock, killAt), signal);
-    if (!signal.aborted) await options.handle.kill("SIGKILL", DELIVERY_MS);
+    if (!signal.aborted) await send("SIGKILL", DELIVERY_MS, options);
     return;
   }
   const step = (work: () => Promise<unknown>): Promise<unknown> =>
@@ -94,12 +96,29 @@ async function kill({ Name, KillTimeout, KillSignal }: Task, options: TaskStopOp
   const killAt = deadlineIn(clock, timeoutMs);
   const delivered = clock.after(DELIVERY_MS, () => options.signal.aborted || options.onSignalled(killAt), BACKGROUND);
   try {
-    await handle.kill(signal, timeoutMs);
+    await send(signal, timeoutMs, options);
   } catch (error) {
     // A signal that this system does not know must not keep a task alive.
     logger.warn("cannot send a task its kill signal", { allocation: setup.allocation.ID, task: Name, signal, error });
-    await handle.kill("SIGKILL", timeoutMs);
+    await send("SIGKILL", timeoutMs, options);
   } finally {
     delivered.clear();
+  }
+}
+
+/** A container can outlive its engine, so it has not stopped until the engine has taken the signal. */
+async function send(
+  name: string,
+  timeoutMs: number,
+  { handle, isHalted, signal, clock }: TaskStopOptions,
+): Promise<void> {
+  for (;;) {
+    try {
+      return await handle.kill(name, timeoutMs);
+    } catch (error) {
+      if (!(error instanceof SteppeError && error.code === "engineUnreachable") || isHalted()) throw error;
+      await pause(clock, DELIVERY_MS, signal);
+      if (signal.aborted) return;
+    }
   }
 }

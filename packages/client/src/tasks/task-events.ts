@@ -1,6 +1,12 @@
 import type { ExitResult } from "@steppe/drivers";
 import { type Clock, formatDuration, nowNs } from "@steppe/shared";
-import { DATABASE_WAIT_EVENT, EVICTION_EVENT, SHUTDOWN_DELAY_EVENT, type TaskEvent } from "@steppe/structs";
+import {
+  ENGINE_WAIT_EVENT,
+  DATABASE_WAIT_EVENT,
+  EVICTION_EVENT,
+  SHUTDOWN_DELAY_EVENT,
+  type TaskEvent,
+} from "@steppe/structs";
 
 import type { StopCause } from "./task-order.js";
 
@@ -110,6 +116,16 @@ export const rebooted = (): EventDraft => ({
 export const shuttingDown = (): EventDraft => ({
   Type: "Node Shutting Down",
   DisplayMessage: "The task is interrupted because its machine shuts down, which uses no restart attempt",
+});
+
+export const engineStopped = (): EventDraft => ({
+  Type: "Engine Stopped",
+  DisplayMessage: "The task ended when its container engine stopped, which uses no restart attempt",
+});
+
+export const waitingForEngine = (): EventDraft => ({
+  Type: ENGINE_WAIT_EVENT,
+  DisplayMessage: "The node's container engine does not respond",
 });
 
 export const lost = (): EventDraft => ({

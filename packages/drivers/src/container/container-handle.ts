@@ -12,6 +12,7 @@ import type {
 import { errors } from "../contract/errors.js";
 import { type Engine, engineStatus } from "../engine/engine.js";
 import { startContainerExec } from "./container-exec.js";
+import { type ContainerRecord, hasProcessEnded, wasStoppedByEngine } from "./container-record.js";
 import { type ContainerState, inspectContainer } from "./containers.js";
 import { healthcheckCommand, type ImageDetails, inspectImage } from "./image-details.js";
 import type { LogCopy } from "./log-copy.js";
@@ -25,6 +26,7 @@ interface HandleOptions {
   readonly id: string;
   readonly address: string;
   readonly user: string;
+  readonly record: Promise<ContainerRecord | undefined> | undefined;
   readonly hadExited: boolean;
   /** Asked after an exit with 0, whether that ends the task for good. */
   readonly isFinished?: (() => Promise<boolean>) | undefined;
@@ -44,6 +46,9 @@ export class ContainerHandle implements TaskHandle {
   readonly #options: HandleOptions;
   readonly #stop = new AbortController();
   readonly #exited: Promise<ExitResult>;
+  #onEndedWithoutEngine = (): void => undefined;
+  readonly endedWithoutEngine = new Promise<void>((resolve) => (this.#onEndedWithoutEngine = resolve));
+  #isKilled = false;
   #image: ImageDetails | undefined;
 
   constructor(options: HandleOptions) {
@@ -65,7 +70,10 @@ export class ContainerHandle implements TaskHandle {
 
   async kill(signal: string, timeoutMs: number): Promise<void> {
     const { clock } = this.#options;
-    await this.#send(signal);
+    this.#isKilled = true;
+    await this.#send(signal).catch(async (error: unknown) => {
+      if (!(await hasProcessEnded(await this.#options.record))) throw error;
+    });
     let timer: Timer | undefined;
     const force = (): void => {
       // Retry, because the engine may be unreachable at this moment.
@@ -149,7 +157,7 @@ export class ContainerHandle implements TaskHandle {
   async #watch(): Promise<ExitResult> {
     const { engine, id, isFinished, copy, clock, logger } = this.#options;
     const { signal } = this.#stop;
-    // An engine that shuts down stops its containers, and many programs then exit with 0.
+    const record = await this.#options.record;
     let hasLostEngine = false;
     while (!signal.aborted) {
       try {
@@ -157,6 +165,7 @@ export class ContainerHandle implements TaskHandle {
         const { State: state } = await engine.json<ContainerState>({ path: `/containers/${id}/json`, signal });
         if (state.Running) continue;
         await copy?.finish(OUTPUT_DRAIN_MS);
+        if (await wasStoppedByEngine(engine, record, hasLostEngine)) return { ...exitOf(state), isInterrupted: true };
         const isFinal = state.ExitCode === 0 && !hasLostEngine && (await isFinished?.());
         return { ...exitOf(state), ...(isFinal && { isFinal }) };
       } catch (error) {
@@ -164,12 +173,18 @@ export class ContainerHandle implements TaskHandle {
         if (engineStatus(error) === 404) return REMOVED;
         hasLostEngine = true;
         logger.debug("the engine does not answer", { container: id, error: errorMessage(error) });
+        if (await hasProcessEnded(record)) {
+          if (this.#isKilled) return UNKNOWN_EXIT;
+          this.#onEndedWithoutEngine();
+        }
         await sleep(clock, RETRY_MS);
       }
     }
     return await new Promise<never>(() => undefined);
   }
 }
+
+const UNKNOWN_EXIT: ExitResult = { exitCode: 137, signal: 9, oomKilled: false, isInterrupted: true };
 
 const REMOVED: ExitResult = {
   exitCode: 137,

@@ -15,6 +15,7 @@ import { errors } from "../contract/errors.js";
 import { handOverNewVolumes } from "../contract/new-volumes.js";
 import { Engine, type EngineTls, type EngineVersion } from "../engine/engine.js";
 import { ContainerHandle } from "./container-handle.js";
+import { ensureRecord } from "./container-record.js";
 import { containerStorage, dataRootOf } from "./container-storage.js";
 import { containerUser } from "./container-user.js";
 import {
@@ -118,6 +119,7 @@ export class ContainerHost {
   readonly #awaitingRemoval = new Set<string>();
   #sharesEngineMounts = false;
   #hasHadContainers = false;
+  #hasEarlierTasks = false;
   #needsOwners = false;
   /** Cached, because the request is expensive. */
   #dataRoot: Promise<string | undefined> | undefined;
@@ -127,9 +129,9 @@ export class ContainerHost {
     this.cleaner = options.imageRules && new ImageCleaner(options.imageRules, options.clock, options.logger);
   }
 
-  /** An engine that has stopped responding is unhealthy. One that never responded is not detected, which is normal. */
-  get hasResponded(): boolean {
-    return this.#connection !== undefined;
+  /** An engine that has responded or has tasks is unhealthy while it is away. Another is not detected. */
+  get isExpected(): boolean {
+    return this.#connection !== undefined || this.#hasEarlierTasks;
   }
 
   /** Returns the first endpoint that responds. Once one has, only that one is used. @throws `engineAbsent` */
@@ -160,6 +162,7 @@ export class ContainerHost {
   /** Containers keep running while their engine restarts, so recovery has to wait until the engine responds. */
   async connectWithRetries(): Promise<EngineConnection> {
     const { clock } = this.#options;
+    this.#hasEarlierTasks = true;
     const deadlineMs = clock.monotonicMs() + RECOVER_TIMEOUT_MS;
     for (;;) {
       try {
@@ -337,7 +340,8 @@ export class ContainerHost {
     this.#hasHadContainers = true;
     const hadExited = found?.State.Running === false;
     const isFinished = endsOnSuccess ? () => hasNetwork(engine, task) : undefined;
-    const options = { engine, id, address, user, hadExited, isFinished, copy, storage, dispose };
+    const record = found && ensureRecord(engine, found, stateDirectory);
+    const options = { engine, id, record, address, user, hadExited, isFinished, copy, storage, dispose };
     return new ContainerHandle({ ...options, clock, logger });
   }
 

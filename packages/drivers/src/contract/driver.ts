@@ -15,6 +15,8 @@ export interface ExitResult {
   message?: string;
   /** The task has finished its work, and is not to be restarted. */
   isFinal?: boolean;
+  /** The task's engine has stopped it, so its exit code says nothing about its work. */
+  isInterrupted?: boolean;
 }
 
 /** The directories of one task. */
@@ -198,6 +200,8 @@ export interface TaskHandle {
   readonly hadExited?: boolean;
   /** Resolves when the task has exited. Never rejects. Stays pending forever after `detach`. */
   wait(): Promise<ExitResult>;
+  /** Resolves if the process has ended while its engine does not respond. `wait` then waits for the engine. */
+  readonly endedWithoutEngine?: Promise<void>;
   /** Sends the signal, then SIGKILL after `timeoutMs`. Resolves when the task has exited. */
   kill(signal: string, timeoutMs: number): Promise<void>;
   /** Sends a signal; throws `unknownSignal`, `taskNotRunning`. */
@@ -240,6 +244,8 @@ export interface Driver {
   readonly isolated?: boolean;
   /** The driver depends on a service that can start and stop, so the agent fingerprints it periodically. */
   readonly refreshes?: boolean;
+  /** For when `recover` fails: whether the task's process is known to have ended. Never rejects. */
+  hasEnded?(state: HandleState, task: TaskConfig): Promise<boolean>;
   /** Whether a task would see a file system that the agent mounts in its directory. True if this is absent. */
   seesMounts?(task: Pick<TaskConfig, "config" | "taskDirectory">): Promise<boolean>;
   /** The signal that stops a task that has no `kill_signal`, unless its image names one. */

@@ -13,6 +13,7 @@ import {
   listContainers,
   PING_TIMEOUT_MS,
 } from "../container/container-host.js";
+import { hasContainerEnded } from "../container/container-record.js";
 import { temporaryMounts } from "../container/container-mounts.js";
 import type { ContainerRules } from "../container/container-rules.js";
 import { type ContainerSpec, containerSpec } from "../container/container-spec.js";
@@ -80,6 +81,7 @@ export class DockerDriver implements Driver {
   readonly recordsLogTimes = true;
   readonly isolated = true;
   readonly refreshes = true;
+  readonly hasEnded = hasContainerEnded;
   readonly #options: DockerOptions;
   readonly #host: ContainerHost;
   readonly #attachments: Attachments;
@@ -125,7 +127,7 @@ export class DockerDriver implements Driver {
         },
       };
     } catch (error) {
-      return { ...absent, detected: this.#host.hasResponded, description: errorMessage(error) };
+      return { ...absent, detected: this.#host.isExpected, description: errorMessage(error) };
     }
   }
 

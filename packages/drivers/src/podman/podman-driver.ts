@@ -5,6 +5,7 @@ import { ConfigReader } from "../config/config-reader.js";
 import { assertFields } from "../config/fields.js";
 import { withGpus } from "../container/container-gpus.js";
 import { ContainerHost, type ContainerHostOptions } from "../container/container-host.js";
+import { hasContainerEnded } from "../container/container-record.js";
 import type { ContainerRules } from "../container/container-rules.js";
 import type { ContainerSpec } from "../container/container-spec.js";
 import { writeHostsFile } from "../container/hosts-file.js";
@@ -50,6 +51,7 @@ export class PodmanDriver implements Driver {
   readonly recordsLogTimes = true;
   readonly isolated = true;
   readonly refreshes = true;
+  readonly hasEnded = hasContainerEnded;
   readonly #options: PodmanOptions;
   readonly #hosts: ReadonlyMap<string, ContainerHost>;
   readonly #defaultSocket: string;
@@ -83,7 +85,7 @@ export class PodmanDriver implements Driver {
     const found = results.flatMap((result) => (result.status === "fulfilled" ? result.value : []));
     const failures = results.flatMap((result) => (result.status === "rejected" ? errorMessage(result.reason) : []));
     if (found.length === 0) {
-      const detected = [...this.#hosts.values()].some((host) => host.hasResponded);
+      const detected = [...this.#hosts.values()].some((host) => host.isExpected);
       return { detected, healthy: false, attributes: {}, description: failures.join("; ") };
     }
     const attributes = {

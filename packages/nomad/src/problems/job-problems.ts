@@ -20,6 +20,7 @@ import {
   lastFailure,
   needsEvaluation,
   PROJECT_META,
+  waitsForEngine,
 } from "@steppe/structs";
 
 import { allocationProblems, currentAllocations } from "../handlers/allocations/allocation-problems.js";
@@ -230,6 +231,7 @@ function isOrdinaryStart(
   alloc: Allocation | undefined,
   ageMs: (timeNs: number) => number,
 ): boolean {
+  if (alloc && waitsForEngine(alloc)) return false;
   const isNew = alloc !== undefined && ageMs(alloc.CreateTime) < START_MS_MAX;
   // A template that lacks a variable waits for a person.
   if (Kind === "waiting") return !Message.includes("is waiting: Missing:") && (isNew || isBatch(job));

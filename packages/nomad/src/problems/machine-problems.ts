@@ -7,6 +7,7 @@ import {
   type AgentReport,
   clientTerminal,
   DISK_ATTRIBUTES,
+  failedEngines,
   isShuttingDown,
   isSilentNode,
   isUnresponsiveNode,
@@ -107,6 +108,22 @@ export function nodeProblems(view: ReadView, nodes: readonly Node[]): Finding[] 
     found.push(finding("node", Name, { Severity: "warning", Summary, Command: "steppe cluster machines" }));
   }
   return found;
+}
+
+/** `nodes` are those that respond. */
+export function engineProblems(view: ReadView, nodes: readonly Node[]): Finding[] {
+  return nodes.flatMap((node) =>
+    failedEngines(node).flatMap((driver): Finding[] => {
+      if (wasDrained(view, node)) return [];
+      const found = finding("node", node.Name, {
+        Severity: "critical",
+        Summary: `The container engine of ${node.Name} does not respond`,
+        Detail: node.Drivers?.[driver]?.HealthDescription ?? "",
+        Command: onMachine(node.Name, `systemctl status ${driver}`),
+      });
+      return [{ ...found, ID: `${found.ID}/${driver}` }];
+    }),
+  );
 }
 
 const wasDrained = (view: ReadView, { ID, SchedulingEligibility, LastDrain }: Node): boolean =>

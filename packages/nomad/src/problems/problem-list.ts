@@ -23,6 +23,7 @@ import {
   certificateProblems,
   clockProblems,
   diskProblems,
+  engineProblems,
   networkProblems,
   nodeProblems,
   openFileProblems,
@@ -67,6 +68,7 @@ export function* findProblems(context: ServerContext, view: ReadView, seen: Obse
     () => (seen.quorum ? [seen.quorum, ...servers] : servers),
     // One machine that has died is one problem.
     () => nodeProblems(view, nodes).filter(({ Subject }) => !deadServers.has(Subject)),
+    () => engineProblems(view, responding),
     () => diskProblems(responding, seen.reports),
     () => openFileProblems(seen.reports),
     () => stateSizeProblems(seen.reports),

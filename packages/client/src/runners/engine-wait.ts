@@ -1,0 +1,61 @@
+// A container engine that is away is no fault of a task, and no proof that the task has exited. The task waits for it,
+// and the leader moves the allocation if another node can take it.
+import type { Driver, TaskConfig, TaskHandle } from "@steppe/drivers";
+import { Backoff, type Clock, errorMessage, pause, type Random, SteppeError } from "@steppe/shared";
+
+import * as events from "../tasks/task-events.js";
+
+const POLL_MS = 1000;
+
+interface EngineWait {
+  readonly clock: Clock;
+  /** Whether the task must not wait any longer. */
+  readonly givesUp: () => boolean;
+  /** Called when it is known that the task does not run. */
+  readonly onWaiting: () => void;
+}
+
+interface HandleSearch extends EngineWait {
+  readonly random: Random;
+  readonly known: TaskHandle["state"] | undefined;
+  readonly config: () => Promise<TaskConfig>;
+  readonly emit: (event: events.EventDraft) => void;
+  readonly nextWait: () => AbortSignal;
+}
+
+/** Finds the process of an earlier agent. */
+export async function findHandle(driver: Driver, search: HandleSearch): Promise<TaskHandle | undefined> {
+  const retry = new Backoff({ minMs: 250, maxMs: 10_000, random: search.random });
+  for (;;) {
+    let config: TaskConfig | undefined;
+    try {
+      config = await search.config();
+      return await driver.recover(search.known, config);
+    } catch (error) {
+      const hasEnded =
+        config && isEngineAbsent(error) && search.known && (await driver.hasEnded?.(search.known, config));
+      if (search.givesUp()) return undefined;
+      if (hasEnded) search.onWaiting();
+      else if (retry.failures === 0)
+        search.emit(events.driverMessage(`Cannot recover the task yet: ${errorMessage(error)}`));
+      await pause(search.clock, retry.nextMs(), search.nextWait());
+    }
+  }
+}
+
+/** Call this after a failed start. If the engine is away, it waits for that, and returns true. */
+export async function awaitEngine(
+  driver: Driver | undefined,
+  error: unknown,
+  { clock, givesUp, onWaiting, signal }: EngineWait & { readonly signal: AbortSignal },
+): Promise<boolean> {
+  if (!driver?.refreshes) return false;
+  const isAway = (): Promise<boolean> => driver.fingerprint().then(({ detected, healthy }) => detected && !healthy);
+  if (givesUp() || !(isEngineAbsent(error) || (await isAway()))) return false;
+  onWaiting();
+  do await pause(clock, POLL_MS, signal);
+  while (!signal.aborted && !givesUp() && (await isAway()));
+  return true;
+}
+
+const isEngineAbsent = (error: unknown): boolean => error instanceof SteppeError && error.code === "engineAbsent";

@@ -1,0 +1,80 @@
+// What the agent can tell about a container when its engine stops or restarts. An engine that shuts down stops its
+// containers, and many programs then exit with 0.
+import { mkdir, readFile, writeFile } from "node:fs/promises";
+import * as path from "node:path";
+
+import { readProcessStat } from "@steppe/linux";
+
+import type { HandleState, TaskConfig } from "../contract/driver.js";
+import { type Engine, isPodman } from "../engine/engine.js";
+import type { ContainerState } from "./containers.js";
+
+export interface ContainerRecord {
+  readonly id: string;
+  /** Zero if the agent does not see the container's processes. */
+  readonly pid: number;
+  /** From `engineRun`. Undefined if the engine has not told. */
+  readonly engineRun: string | undefined;
+}
+
+const fileIn = (stateDirectory: string): string => path.join(stateDirectory, "container.json");
+
+const readRecord = (stateDirectory: string): Promise<ContainerRecord | undefined> =>
+  readFile(fileIn(stateDirectory), "utf8")
+    .then((text) => JSON.parse(text) as ContainerRecord)
+    .catch(() => undefined);
+
+/** Returns the container's record, and creates it for one that runs. Never rejects. */
+export async function ensureRecord(
+  engine: Engine,
+  { Id: id, State: { Running: isRunning, Pid: pid = 0 } }: ContainerState,
+  stateDirectory: string,
+): Promise<ContainerRecord | undefined> {
+  const known = await readRecord(stateDirectory);
+  if (known?.id === id) return known;
+  if (!isRunning) return undefined;
+  const isVisible = await isInContainer(pid, id).catch(() => false);
+  const record = { id, pid: isVisible ? pid : 0, engineRun: await engineRun(engine).catch(() => undefined) };
+  // It is for the next agent of this boot, so it is not synced. A full disk must not fail the task.
+  await mkdir(stateDirectory, { recursive: true, mode: 0o711 })
+    .then(() => writeFile(fileIn(stateDirectory), JSON.stringify(record)))
+    .catch(() => undefined);
+  return record;
+}
+
+/** Whether the container's process is known to have ended. It does not ask the engine, and never rejects. */
+export async function hasProcessEnded(record: ContainerRecord | undefined): Promise<boolean> {
+  return record !== undefined && record.pid > 0 && !(await isInContainer(record.pid, record.id).catch(() => true));
+}
+
+/** See `Driver.hasEnded`. */
+export async function hasContainerEnded(state: HandleState, { stateDirectory }: TaskConfig): Promise<boolean> {
+  const record = await readRecord(stateDirectory);
+  return record?.id === state["containerId"] && (await hasProcessEnded(record));
+}
+
+/** Whether an exited container was started before a restart of the engine that no container survives. */
+export async function wasStoppedByEngine(
+  engine: Engine,
+  record: ContainerRecord | undefined,
+  hasLostEngine: boolean,
+): Promise<boolean> {
+  if (record?.engineRun === undefined) return false;
+  const hasRestarted = record.engineRun === "" ? hasLostEngine : record.engineRun !== (await engineRun(engine));
+  return hasRestarted && !(await engine.json<{ LiveRestoreEnabled?: boolean }>({ path: "/info" })).LiveRestoreEnabled;
+}
+
+/**
+ * The ID of the default bridge, which Docker creates anew at each start, or "" if that is disabled. A failed request
+ * does not show every restart, because systemd holds the socket meanwhile. Podman's containers outlive its service.
+ */
+async function engineRun(engine: Engine): Promise<string | undefined> {
+  if (isPodman(await engine.version())) return undefined;
+  const networks = await engine.json<{ Name: string; Id: string }[]>({ path: "/networks" });
+  return networks.find(({ Name }) => Name === "bridge")?.Id ?? "";
+}
+
+async function isInContainer(pid: number, id: string): Promise<boolean> {
+  const stat = await readProcessStat(pid);
+  return stat !== undefined && stat.state !== "Z" && (await readFile(`/proc/${pid}/cgroup`, "utf8")).includes(id);
+}

@@ -1,0 +1,70 @@
+import { afterEach, expect, test } from "@jest/globals";
+import { ENGINE_WAIT_EVENT } from "@steppe/structs";
+
+import { engineProblems } from "../../../src/problems/machine-problems.js";
+import { addWorker } from "../scheduling.js";
+import { A, B, BeatingCluster, jobOf, pinnedTo } from "./beating-cluster.js";
+
+let cluster: BeatingCluster;
+afterEach(() => cluster.loops.stop());
+
+const Tasks = [{ Name: "t", Driver: "docker", Config: { image: "app" }, Resources: { CPU: 10, MemoryMB: 10 } }];
+const WAITING = { TaskStates: { t: { State: "pending", Events: [{ Type: ENGINE_WAIT_EVENT }] } } };
+
+function setEngine(id: string, Healthy: boolean): Promise<void> {
+  const { Attributes } = cluster.server.state.get("nodes", id);
+  return addWorker(cluster.server, id, { Attributes, Drivers: { docker: { Detected: true, Healthy } } });
+}
+
+/** Runs a job on node A, whose engine then fails. Node B has no engine yet. */
+async function failUnder(Type: string, group = {}) {
+  cluster = await BeatingCluster.start({ nodes: [A, B] });
+  await setEngine(A, true);
+  const [alloc] = await cluster.run(jobOf("j", { Tasks, ...group }, { Type }));
+  await setEngine(A, false);
+  await cluster.report(alloc, "pending", WAITING);
+  return alloc;
+}
+
+test.each(["service", "batch"])("a %s allocation that waits for its engine moves after a while", async (Type) => {
+  const { ID } = await failUnder(Type);
+  await setEngine(B, true);
+  await cluster.pass(20);
+  expect(cluster.live("j")).toMatchObject([{ ID }]);
+  await cluster.pass(15);
+  expect(cluster.live("j")).toMatchObject([{ NodeID: B, PreviousAllocation: ID }]);
+});
+
+test("it stays until another node can take it, also under a new leader and in a deployment", async () => {
+  const { ID } = await failUnder("service");
+  await cluster.register(jobOf("j", { Tasks }, { Priority: 60 }));
+  cluster.elect();
+  await cluster.pass(70);
+  expect(cluster.live("j")).toMatchObject([{ ID }]);
+  await setEngine(B, true);
+  await cluster.pass(35);
+  expect(cluster.live("j")).toMatchObject([{ NodeID: B }]);
+});
+
+test.each([
+  ["is pinned", "service", pinnedTo(A)],
+  ["has a sticky disk", "service", { EphemeralDisk: { Sticky: true } }],
+  ["forbids rescheduling", "batch", { ReschedulePolicy: { Attempts: 0 } }],
+])("it stays if it %s", async (_, Type, group) => {
+  const { ID } = await failUnder(Type, group);
+  await setEngine(B, true);
+  await cluster.pass(70);
+  expect(cluster.live("j")).toMatchObject([{ ID }]);
+});
+
+test("a container that has outlived its engine stays, and the node is a problem until the engine returns", async () => {
+  const alloc = await failUnder("service");
+  await cluster.report(alloc, "running", { TaskStates: { t: { State: "running" } } });
+  await setEngine(B, true);
+  await cluster.pass(70);
+  expect(cluster.live("j")).toMatchObject([{ ID: alloc.ID }]);
+  const problems = () => engineProblems(cluster.server.state, [...cluster.server.state.scan("nodes")]);
+  expect(problems()).toMatchObject([{ Summary: "The container engine of node-a does not respond" }]);
+  await setEngine(A, true);
+  expect(problems()).toEqual([]);
+});

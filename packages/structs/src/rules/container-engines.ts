@@ -1,0 +1,18 @@
+import type { Allocation } from "../objects/allocations/allocation.js";
+import type { Node } from "../objects/nodes/node.js";
+
+/** The event of a task that does not run, and starts when its container engine responds. */
+export const ENGINE_WAIT_EVENT = "Waiting For Engine";
+
+/** The drivers whose engines the node has used, and which do not respond. */
+export const failedEngines = ({ Drivers }: Pick<Node, "Drivers">): string[] =>
+  ["docker", "podman"].filter((name) => Drivers?.[name]?.Detected && !Drivers[name].Healthy);
+
+const DECISIVE_EVENTS = [ENGINE_WAIT_EVENT, "Started", "Terminated"];
+
+export const waitsForEngine = ({ TaskStates }: Pick<Allocation, "TaskStates">): boolean =>
+  Object.values(TaskStates ?? {}).some(
+    (state) =>
+      state?.State === "pending" &&
+      state.Events?.findLast(({ Type }) => DECISIVE_EVENTS.includes(Type))?.Type === ENGINE_WAIT_EVENT,
+  );

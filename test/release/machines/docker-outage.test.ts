@@ -1,0 +1,116 @@
+// What "When Docker stops or restarts" promises, with the settings of `cluster init`.
+import { afterAll, beforeAll, expect } from "@jest/globals";
+import type { Allocation } from "@steppe/structs";
+
+import { missingForMachines } from "../../support/machines/prerequisite.js";
+import { IMAGE, ProductionCluster } from "../../support/machines/production-cluster.js";
+import { unlessMissing } from "../../support/prerequisite.js";
+import { until } from "../../support/until.js";
+
+const { test } = unlessMissing(missingForMachines);
+const PINNED = ["service", "batch", "system"];
+const STOP_DOCKER = "systemctl stop docker.socket docker";
+let cluster: ProductionCluster, machine, nodeName: string;
+
+/** Its task has no restart attempt, and exits with 0 when it is told to stop. */
+const job = (name: string, type: string, more = ""): string => `
+job "${name}" {
+  type = "${type}"
+  group "g" {
+    ${more}
+    restart {
+      attempts = 0
+    }
+    task "${name}" {
+      driver = "docker"
+      config {
+        image = "${IMAGE}"
+        args  = ["sh", "-c", "trap 'exit 0' TERM; echo >>/local/starts; until [ -e /local/done ]; do sleep 0.3; done"]
+      }
+    }
+  }
+}`;
+
+const allocationsOf = (name: string): Promise<Allocation[]> => cluster.request(`/v1/job/${name}/allocations`);
+const health = (): Promise<string> => cluster.desk.type("steppe cluster health || true");
+const localOf = (name: string): string => `/var/lib/steppe/alloc/*/${name}/local`;
+
+/** Waits until each job has one allocation, with this status. */
+async function become(status: string, names = PINNED): Promise<void> {
+  for (const name of names)
+    await until(async () => (await allocationsOf(name)).map((one) => one.ClientStatus).join() === status, name);
+}
+
+async function haveStarted(times: number, names = PINNED): Promise<void> {
+  for (const name of names)
+    await until(async () => Number(await machine.type(`cat ${localOf(name)}/starts | wc -l`)) === times, name);
+  await become("running", names);
+}
+
+const lastEvent = async (name: string) => (await allocationsOf(name))[0].TaskStates?.[name].Events.at(-1)?.Type;
+
+beforeAll(async () => {
+  if (missingForMachines) return;
+  cluster = await ProductionCluster.start({ setup: "commands" });
+  await cluster.runJob(job("free", "service"));
+  await become("running", ["free"]);
+  nodeName = (await allocationsOf("free"))[0].NodeName;
+  machine = cluster.machine(nodeName);
+  const pin = `constraint {\nattribute = "\${node.unique.name}"\nvalue = "${nodeName}"\n}`;
+  const network = '\nnetwork {\nmode = "cluster"\n}';
+  for (const type of PINNED) await cluster.runJob(job(type, type, type === "service" ? pin + network : pin));
+  await haveStarted(1);
+});
+
+afterAll(() => cluster?.destroy());
+
+test("a restart of Docker uses no attempt, and finishes no work", async () => {
+  await machine.type("systemctl restart docker");
+  await haveStarted(2, [...PINNED, "free"]);
+  expect(await health()).not.toContain("crash");
+});
+
+test("while Docker is stopped, the team is told, and what can move does", async () => {
+  await machine.type(STOP_DOCKER);
+  await become("pending");
+  await until(async () => (await health()).includes(`container engine of ${nodeName}`), "the problem");
+  expect(await health()).toContain("Job service has a task that cannot start");
+  const statuses = async () => (await allocationsOf("free")).map((one) => one.ClientStatus).sort();
+  await until(async () => (await statuses()).join() === "complete,running", "the move");
+  await machine.type("systemctl start docker");
+  await haveStarted(3);
+});
+
+test("an agent that starts without Docker sees that the containers have ended", async () => {
+  await machine.type(
+    `systemctl stop steppe; ${STOP_DOCKER}; systemctl mask docker.socket docker; systemctl start steppe`,
+  );
+  await become("pending");
+  expect(await lastEvent("batch")).toBe("Waiting For Engine");
+  await machine.type("systemctl unmask docker.socket docker; systemctl start docker");
+  await haveStarted(4);
+});
+
+test("tasks wait for a Docker that is late after a boot", async () => {
+  const setLiveRestore = `sed -i '0,/{/s//{"live-restore": true,/' /etc/docker/daemon.json`;
+  await machine.type(`${setLiveRestore} || echo '{"live-restore": true}' >/etc/docker/daemon.json`);
+  await machine.type("systemctl mask docker.socket docker");
+  await machine.reboot();
+  for (const name of PINNED) await until(async () => (await lastEvent(name)) === "Waiting For Engine", name);
+  await machine.type("systemctl unmask docker.socket docker; systemctl start docker");
+  await haveStarted(5);
+  expect(await machine.type("docker info --format '{{.LiveRestoreEnabled}}'")).toContain("true");
+});
+
+test("with live-restore, work that ends without Docker is finished, and a stop waits for Docker", async () => {
+  await machine.type(STOP_DOCKER);
+  await cluster.desk.type("steppe job stop -detach system");
+  await until(async () => (await lastEvent("system")) === "Killing", "the stop");
+  await machine.type(`cd ${localOf("batch")}; touch done`);
+  await become("pending", ["batch"]);
+  await become("running", ["service", "system"]);
+  await machine.type("systemctl start docker");
+  await become("complete", ["batch", "system"]);
+  await haveStarted(5, ["service"]);
+  expect(Number(await machine.type(`cat ${localOf("batch")}/starts | wc -l`))).toBe(5);
+});
