@@ -65,9 +65,28 @@ beforeAll(async () => {
 afterAll(() => cluster?.destroy());
 
 test("a restart of Docker uses no attempt, and finishes no work", async () => {
+  const app = { image: IMAGE, command: "sleep 3600", stop_signal: "SIGKILL", volumes: ["data:/data"] };
+  const project = JSON.stringify({ name: "shop", services: { app }, volumes: { data: {} } });
+  await cluster.desk.type(`echo '${project}' >compose.yaml; steppe job run -node ${nodeName} compose.yaml`);
+  const script = 'trap "exit 0" TERM; sleep 987 & wait';
+  const oneOff = cluster.desk.type(`steppe compose run -no-tty app sh -c '${script}' 2>&1 || echo failed`);
+  const started = until(() => machine.type("pgrep -fx 'sleep 987' || true"), "the command");
+  expect(await Promise.race([started, oneOff])).toMatch(/^\d+\s*$/);
   await machine.type("systemctl restart docker");
+  expect(await oneOff).toMatch(/because Docker has stopped.*failed/s);
   await haveStarted(2, [...PINNED, "free"]);
   expect(await health()).not.toContain("crash");
+});
+
+test("nor does a restart while the tasks start", async () => {
+  const started = "timeout 60 sh -c 'until docker ps --all | grep -E \"(Created|Up).* batch-\"; do sleep 0.05; done'";
+  const restart = "systemctl reset-failed docker; systemctl restart docker";
+  for (let round = 0; round < 3; round++) await machine.type(`${restart}; ${started}`);
+  await until(async () => Number(await machine.type("docker ps --no-trunc | grep -c local/starts || true")) === 4);
+  await become("running", [...PINNED, "free"]);
+  await machine.type(
+    `for file in ${localOf("*")}/starts; do printf '\\n\\n' >$file; done; systemctl reset-failed docker`,
+  );
 });
 
 test("while Docker is stopped, the team is told, and what can move does", async () => {

@@ -43,15 +43,25 @@ export async function findHandle(driver: Driver, search: HandleSearch): Promise<
   }
 }
 
-/** Call this after a failed start. If the engine is away, it waits for that, and returns true. */
+/** Call this after a failed start. If the engine is or was away, it waits for that, and returns true. */
 export async function awaitEngine(
   driver: Driver | undefined,
   error: unknown,
-  { clock, givesUp, onWaiting, signal }: EngineWait & { readonly signal: AbortSignal },
+  {
+    clock,
+    givesUp,
+    onWaiting,
+    signal,
+    beganAtMs,
+  }: EngineWait & { readonly signal: AbortSignal; readonly beganAtMs: number },
 ): Promise<boolean> {
   if (!driver?.refreshes) return false;
   const isAway = (): Promise<boolean> => driver.fingerprint().then(({ detected, healthy }) => detected && !healthy);
-  if (givesUp() || !(isEngineAbsent(error) || (await isAway()))) return false;
+  const hasRestarted = async (): Promise<boolean> => {
+    const startedAtMs = (await driver.engineStartedAtMs?.().catch(() => NaN)) ?? NaN;
+    return beganAtMs <= startedAtMs && startedAtMs <= clock.nowMs();
+  };
+  if (givesUp() || !(isEngineAbsent(error) || (await isAway()) || (await hasRestarted()))) return false;
   onWaiting();
   do await pause(clock, POLL_MS, signal);
   while (!signal.aborted && !givesUp() && (await isAway()));

@@ -274,6 +274,8 @@ export class TaskRunner {
   }
 
   #findHandle(driver: Driver): Promise<TaskHandle | undefined> {
+    const isAway = driver.refreshes && this.#options.node().Drivers?.[driver.name]?.Healthy === false;
+    if (isAway && this.#stored.lost) this.#recordEngineWait();
     return findHandle(driver, {
       ...this.#options,
       known: this.#stored.handle ?? undefined,
@@ -301,6 +303,7 @@ export class TaskRunner {
     if (mayStart) await Promise.race([mayStart, aborted(signal)]);
     if (signal.aborted) return;
     this.#isStarting = true;
+    const attempt = { clock, signal, beganAtMs: clock.nowMs() };
     try {
       if (!driver) throw errors.unknownDriver({ driver: this.#setup.task.Driver });
       if (!this.hasRun && this.state.Restarts === 0 && !this.state.Events?.some(({ Type }) => Type === "Task Setup"))
@@ -311,7 +314,7 @@ export class TaskRunner {
       this.#adopt(handle);
       this.#recordStart(handle);
     } catch (error) {
-      const wait = { clock, signal, givesUp: this.#options.isStopped, onWaiting: () => this.#recordEngineWait() };
+      const wait = { ...attempt, givesUp: this.#options.isStopped, onWaiting: () => this.#recordEngineWait() };
       // A cancelled start is not a failure.
       if (signal.aborted || (await awaitEngine(driver, error, wait)) || signal.aborted) return;
       const decision = this.#restarts.next({ startFailed: true, recoverable: isRecoverable(error) });

@@ -48,7 +48,7 @@ export class ContainerHandle implements TaskHandle {
   readonly #exited: Promise<ExitResult>;
   #onEndedWithoutEngine = (): void => undefined;
   readonly endedWithoutEngine = new Promise<void>((resolve) => (this.#onEndedWithoutEngine = resolve));
-  #isKilled = false;
+  wasKilled = false;
   #image: ImageDetails | undefined;
 
   constructor(options: HandleOptions) {
@@ -70,9 +70,9 @@ export class ContainerHandle implements TaskHandle {
 
   async kill(signal: string, timeoutMs: number): Promise<void> {
     const { clock } = this.#options;
-    this.#isKilled = true;
+    this.wasKilled = true;
     await this.#send(signal).catch(async (error: unknown) => {
-      if (!(await hasProcessEnded(await this.#options.record))) throw error;
+      if (!(await this.#hasEnded())) throw error;
     });
     let timer: Timer | undefined;
     const force = (): void => {
@@ -126,6 +126,10 @@ export class ContainerHandle implements TaskHandle {
     await this.#options.dispose();
   }
 
+  async #hasEnded(): Promise<boolean> {
+    return this.hadExited || (await hasProcessEnded(await this.#options.record));
+  }
+
   async #inspectImage(): Promise<ImageDetails | undefined> {
     const { engine, id } = this.#options;
     if (this.#image) return this.#image;
@@ -173,8 +177,8 @@ export class ContainerHandle implements TaskHandle {
         if (engineStatus(error) === 404) return REMOVED;
         hasLostEngine = true;
         logger.debug("the engine does not answer", { container: id, error: errorMessage(error) });
-        if (await hasProcessEnded(record)) {
-          if (this.#isKilled) return UNKNOWN_EXIT;
+        if (await this.#hasEnded()) {
+          if (this.wasKilled) return UNKNOWN_EXIT;
           this.#onEndedWithoutEngine();
         }
         await sleep(clock, RETRY_MS);

@@ -15,7 +15,7 @@ import { errors } from "../contract/errors.js";
 import { handOverNewVolumes } from "../contract/new-volumes.js";
 import { Engine, type EngineTls, type EngineVersion } from "../engine/engine.js";
 import { ContainerHandle } from "./container-handle.js";
-import { ensureRecord } from "./container-record.js";
+import { engineRun, ensureRecord } from "./container-record.js";
 import { containerStorage, dataRootOf } from "./container-storage.js";
 import { containerUser } from "./container-user.js";
 import {
@@ -91,6 +91,14 @@ interface ListedContainer {
   readonly Id: string;
   readonly Labels?: Readonly<Record<string, string>>;
   readonly Created?: number;
+}
+
+interface StartedContainer {
+  readonly id: string;
+  readonly terminal: boolean;
+  readonly found: ContainerState | undefined;
+  /** From `engineRun`. */
+  readonly run: string | undefined;
 }
 
 interface ListedVolume {
@@ -176,7 +184,10 @@ export class ContainerHost {
 
   /** Creates and starts a task's container. @throws `containerFailed`, which is recoverable */
   async run(engine: Engine, spec: { Tty: boolean }, task: TaskConfig, options: ContainerOptions): Promise<TaskHandle> {
-    const id = await this.#create(engine, spec, task, options.createAttempts || CREATE_ATTEMPTS);
+    const [id, run] = await Promise.all([
+      this.#create(engine, spec, task, options.createAttempts || CREATE_ATTEMPTS),
+      engineRun(engine).catch(() => undefined),
+    ]);
     try {
       if (options.imageId && (await inspectContainer(engine, id))?.Image !== options.imageId)
         throw new Error("a pull has just given the image's name to another image");
@@ -187,9 +198,13 @@ export class ContainerHost {
       await this.#remove(engine, id);
       throw startFailure(error);
     }
-    const started = await inspectContainer(engine, id).catch(() => undefined);
+    const started = await inspectContainer(engine, id).catch(async () => {
+      // An engine that stops now ends the container, of which the agent does not know the process yet.
+      await this.connect();
+      return await inspectContainer(engine, id).catch(() => undefined);
+    });
     if (started) await this.#limit(started, task);
-    return this.#handle(engine, { id, terminal: spec.Tty, found: started }, task, options);
+    return this.#handle(engine, { id, terminal: spec.Tty, found: started, run }, task, options);
   }
 
   /** See `Driver.recover`. */
@@ -200,6 +215,7 @@ export class ContainerHost {
     options: ContainerOptions,
   ): Promise<TaskHandle | undefined> {
     const known = state?.["containerId"];
+    const run = await engineRun(engine).catch(() => undefined);
     // The earlier agent may have replaced the known container, and died before recording that.
     const found =
       (await inspectContainer(engine, containerName(task))) ??
@@ -211,7 +227,7 @@ export class ContainerHost {
       return undefined;
     }
     await this.#limit(found, task);
-    return this.#handle(engine, { id: found.Id, terminal: found.Config.Tty ?? false, found }, task, options);
+    return this.#handle(engine, { id: found.Id, terminal: found.Config.Tty ?? false, found, run }, task, options);
   }
 
   /** See `Driver.seesMounts`. An engine in another mount namespace sees only the mounts that propagate to it. */
@@ -322,7 +338,7 @@ export class ContainerHost {
 
   #handle(
     engine: Engine,
-    { id, terminal, found }: { id: string; terminal: boolean; found: ContainerState | undefined },
+    { id, terminal, found, run }: StartedContainer,
     task: TaskConfig,
     { advertiseIPv6, endsOnSuccess }: ContainerOptions,
   ): TaskHandle {
@@ -340,7 +356,7 @@ export class ContainerHost {
     this.#hasHadContainers = true;
     const hadExited = found?.State.Running === false;
     const isFinished = endsOnSuccess ? () => hasNetwork(engine, task) : undefined;
-    const record = found && ensureRecord(engine, found, stateDirectory);
+    const record = found && ensureRecord(engine, found, stateDirectory, run);
     const options = { engine, id, record, address, user, hadExited, isFinished, copy, storage, dispose };
     return new ContainerHandle({ ...options, clock, logger });
   }

@@ -7,7 +7,7 @@ import { readProcessStat } from "@steppe/linux";
 
 import type { HandleState, TaskConfig } from "../contract/driver.js";
 import { type Engine, isPodman } from "../engine/engine.js";
-import type { ContainerState } from "./containers.js";
+import { type ContainerState, inspectContainer } from "./containers.js";
 
 export interface ContainerRecord {
   readonly id: string;
@@ -24,17 +24,26 @@ const readRecord = (stateDirectory: string): Promise<ContainerRecord | undefined
     .then((text) => JSON.parse(text) as ContainerRecord)
     .catch(() => undefined);
 
-/** Returns the container's record, and creates it for one that runs. Never rejects. */
+/** The engines whose containers the agent has found in its `/proc`. */
+const localEngines = new WeakSet<Engine>();
+
+/**
+ * Returns the container's record, and creates it if there is none. Never rejects.
+ * @param runBefore the `engineRun` from before the container was started or inspected
+ */
 export async function ensureRecord(
   engine: Engine,
-  { Id: id, State: { Running: isRunning, Pid: pid = 0 } }: ContainerState,
+  { Id: id, State: { Pid: pid = 0 } }: ContainerState,
   stateDirectory: string,
-): Promise<ContainerRecord | undefined> {
+  runBefore: string | undefined,
+): Promise<ContainerRecord> {
+  if (await isInContainer(pid, id).catch(() => false)) localEngines.add(engine);
   const known = await readRecord(stateDirectory);
   if (known?.id === id) return known;
-  if (!isRunning) return undefined;
-  const isVisible = await isInContainer(pid, id).catch(() => false);
-  const record = { id, pid: isVisible ? pid : 0, engineRun: await engineRun(engine).catch(() => undefined) };
+  // If the engine has restarted meanwhile, only a container that still runs belongs to its new run.
+  const runNow = await engineRun(engine).catch(() => runBefore);
+  const found = runNow === runBefore ? undefined : await inspectContainer(engine, id).catch(() => undefined);
+  const record = { id, pid: localEngines.has(engine) ? pid : 0, engineRun: found?.State.Running ? runNow : runBefore };
   // It is for the next agent of this boot, so it is not synced. A full disk must not fail the task.
   await mkdir(stateDirectory, { recursive: true, mode: 0o711 })
     .then(() => writeFile(fileIn(stateDirectory), JSON.stringify(record)))
@@ -68,10 +77,19 @@ export async function wasStoppedByEngine(
  * The ID of the default bridge, which Docker creates anew at each start, or "" if that is disabled. A failed request
  * does not show every restart, because systemd holds the socket meanwhile. Podman's containers outlive its service.
  */
-async function engineRun(engine: Engine): Promise<string | undefined> {
+export async function engineRun(engine: Engine): Promise<string | undefined> {
   if (isPodman(await engine.version())) return undefined;
-  const networks = await engine.json<{ Name: string; Id: string }[]>({ path: "/networks" });
-  return networks.find(({ Name }) => Name === "bridge")?.Id ?? "";
+  return (await defaultBridge(engine))?.Id ?? "";
+}
+
+/** When Docker has last started, by its own clock. NaN if that is unknown. */
+export async function engineStartedAtMs(engine: Engine): Promise<number> {
+  return isPodman(await engine.version()) ? NaN : Date.parse((await defaultBridge(engine))?.Created ?? "");
+}
+
+async function defaultBridge(engine: Engine): Promise<{ Id: string; Created: string } | undefined> {
+  const networks = await engine.json<{ Name: string; Id: string; Created: string }[]>({ path: "/networks" });
+  return networks.find(({ Name }) => Name === "bridge");
 }
 
 async function isInContainer(pid: number, id: string): Promise<boolean> {

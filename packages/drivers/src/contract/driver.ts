@@ -202,6 +202,8 @@ export interface TaskHandle {
   wait(): Promise<ExitResult>;
   /** Resolves if the process has ended while its engine does not respond. `wait` then waits for the engine. */
   readonly endedWithoutEngine?: Promise<void>;
+  /** For a task that a client can attach to: `kill` has been called. */
+  readonly wasKilled?: boolean;
   /** Sends the signal, then SIGKILL after `timeoutMs`. Resolves when the task has exited. */
   kill(signal: string, timeoutMs: number): Promise<void>;
   /** Sends a signal; throws `unknownSignal`, `taskNotRunning`. */
@@ -244,6 +246,8 @@ export interface Driver {
   readonly isolated?: boolean;
   /** The driver depends on a service that can start and stop, so the agent fingerprints it periodically. */
   readonly refreshes?: boolean;
+  /** When an engine that stops its tasks with it has last started. NaN if that is unknown. */
+  engineStartedAtMs?(): Promise<number>;
   /** For when `recover` fails: whether the task's process is known to have ended. Never rejects. */
   hasEnded?(state: HandleState, task: TaskConfig): Promise<boolean>;
   /** Whether a task would see a file system that the agent mounts in its directory. True if this is absent. */

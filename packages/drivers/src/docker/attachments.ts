@@ -84,11 +84,14 @@ function attachedProcess(engine: Engine, task: TaskConfig, handle: TaskHandle, s
   stdin.pipe(socket, { end: stderr !== undefined });
   let hasExited = false;
   const exited = handle.wait().finally(() => (hasExited = true));
+  const exitCode = closed.then(() => exitCodeOf(handle)).finally(() => socket.destroy());
+  // The caller awaits it only after the output, and not at all if the client has left.
+  exitCode.catch(() => undefined);
   return {
     stdin,
     stdout,
     stderr,
-    exited: closed.then(async () => (await exited).exitCode).finally(() => socket.destroy()),
+    exited: exitCode,
     resize: async ({ height, width }) => {
       const path = `/containers/${String(handle.state["containerId"])}/resize?h=${height}&w=${width}`;
       await engine.json({ method: "POST", path });
@@ -99,6 +102,14 @@ function attachedProcess(engine: Engine, task: TaskConfig, handle: TaskHandle, s
       inBackground(killed.finally(() => socket.destroy()));
     },
   };
+}
+
+/** Many programs exit with 0 when they are told to stop. @throws `attachedInterrupted` */
+async function exitCodeOf(handle: TaskHandle): Promise<number> {
+  const exit = await Promise.race([handle.wait(), handle.endedWithoutEngine ?? handle.wait()]);
+  if (!exit || exit.isInterrupted) throw errors.attachedInterrupted({ cause: "Docker has stopped" });
+  if (handle.wasKilled && exit.exitCode === 0) throw errors.attachedInterrupted({ cause: "its task was stopped" });
+  return exit.exitCode;
 }
 
 /** Its exit tells the client that the task has started. */

@@ -13,7 +13,7 @@ import {
   listContainers,
   PING_TIMEOUT_MS,
 } from "../container/container-host.js";
-import { hasContainerEnded } from "../container/container-record.js";
+import { engineStartedAtMs, hasContainerEnded } from "../container/container-record.js";
 import { temporaryMounts } from "../container/container-mounts.js";
 import type { ContainerRules } from "../container/container-rules.js";
 import { type ContainerSpec, containerSpec } from "../container/container-spec.js";
@@ -175,6 +175,10 @@ export class DockerDriver implements Driver {
     return await this.#attachments.start(engine, task, spec.Tty, (beforeStart) =>
       this.#host.run(engine, attached, task, { ...options, beforeStart }),
     );
+  }
+
+  async engineStartedAtMs(): Promise<number> {
+    return await engineStartedAtMs((await this.#host.connect()).engine);
   }
 
   findAttachment(allocationId: string, taskName: string): Attach | undefined {
