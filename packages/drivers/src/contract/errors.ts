@@ -30,7 +30,7 @@ export const errors = defineErrors({
   guestSignal: { message: "The qemu driver cannot send signals or commands to a guest", status: 400 },
   mockStartError: { message: "{text}" },
   unknownSignal: { message: 'unknown signal "{signal}"', status: 400 },
-  attachedInterrupted: { message: "the command was interrupted because {cause}, and may have done a part of its work" },
+  attachedInterrupted: { message: "the command was interrupted because Docker has stopped" },
   attachedBefore: {
     message: "the command was interrupted, and may have done a part of its work. It does not run again",
   },

@@ -107,8 +107,7 @@ function attachedProcess(engine: Engine, task: TaskConfig, handle: TaskHandle, s
 /** Many programs exit with 0 when they are told to stop. @throws `attachedInterrupted` */
 async function exitCodeOf(handle: TaskHandle): Promise<number> {
   const exit = await Promise.race([handle.wait(), handle.endedWithoutEngine ?? handle.wait()]);
-  if (!exit || exit.isInterrupted) throw errors.attachedInterrupted({ cause: "Docker has stopped" });
-  if (handle.wasKilled && exit.exitCode === 0) throw errors.attachedInterrupted({ cause: "its task was stopped" });
+  if (!exit || exit.isInterrupted) throw errors.attachedInterrupted();
   return exit.exitCode;
 }
 
