@@ -103,7 +103,10 @@ export function usesPortRanges({ list: { plugins }, portMappings }: Attachment):
 }
 
 /** The name that a plugin gives its chain for an allocation. */
-export function chainName(prefix: string, { list, containerId }: Pick<Attachment, "list" | "containerId">): string {
+export function chainName(
+  prefix: string,
+  { list, containerId }: { list: { name: string }; containerId: string },
+): string {
   const hash = createHash("sha512").update(`${list.name}${containerId}`).digest("hex");
   return `${prefix}${hash}`.slice(0, CHAIN_NAME_LENGTH);
 }

@@ -10,6 +10,7 @@ import { probeMachine } from "@steppe/probes";
 import { groupBy } from "@steppe/shared";
 
 import { addressesOf, CLUSTER_LIST_NAME, type NetworkList, type RecordedNetwork } from "./attachment.js";
+import { chainName } from "./firewall-rules.js";
 import { namespaceFile } from "./namespace.js";
 import { isLeasedByNomad } from "./nomad-leases.js";
 import { LEASE_DIRECTORIES } from "./shared-bridge.js";
@@ -41,9 +42,17 @@ export async function deletionsOfStalePorts(saved: string, known: KnownNetworks)
     const targets = [...text.matchAll(TARGET)].map(([, port, address = ""]) => ({ hostPort: Number(port), address }));
     if (!network || !id || targets.length === 0 || !(await isStale({ network, id, targets }, known))) return [];
     // Naming each rule makes the transaction fail if the chain has changed since it was read.
-    return [...matches.map(([rule]) => rule.replace("-A", "-D")), `-X ${chain}`];
+    const masquerade = known.records.has(id) ? [] : masqueradeDeletions(saved, network, id);
+    return [...matches.map(([rule]) => rule.replace("-A", "-D")), `-X ${chain}`, ...masquerade];
   });
   return (await Promise.all(deletions)).flat();
+}
+
+/** These rules of an ended allocation would pass for those of the next one with its address, and outlast it. */
+function masqueradeDeletions(saved: string, name: string, containerId: string): string[] {
+  const chain = chainName("CNI-", { list: { name }, containerId });
+  const rules = saved.match(new RegExp(`^-A (${chain} .*|POSTROUTING .* -j ${chain})$`, "gm"));
+  return rules ? [...rules.map((rule) => rule.replace("-A", "-D")), `-X ${chain}`] : [];
 }
 
 /** Nomad or another agent can have allocations in the same network, so an unknown ID alone proves nothing. */
