@@ -48,7 +48,7 @@ export class ContainerHandle implements TaskHandle {
   readonly #exited: Promise<ExitResult>;
   #onEndedWithoutEngine = (): void => undefined;
   readonly endedWithoutEngine = new Promise<void>((resolve) => (this.#onEndedWithoutEngine = resolve));
-  #isKilled = false;
+  wasKilled = false;
   #image: ImageDetails | undefined;
 
   constructor(options: HandleOptions) {
@@ -70,7 +70,7 @@ export class ContainerHandle implements TaskHandle {
 
   async kill(signal: string, timeoutMs: number): Promise<void> {
     const { clock } = this.#options;
-    this.#isKilled = true;
+    this.wasKilled = true;
     await this.#send(signal).catch(async (error: unknown) => {
       if (!(await this.#hasEnded())) throw error;
     });
@@ -178,7 +178,7 @@ export class ContainerHandle implements TaskHandle {
         hasLostEngine = true;
         logger.debug("the engine does not answer", { container: id, error: errorMessage(error) });
         if (await this.#hasEnded()) {
-          if (this.#isKilled) return UNKNOWN_EXIT;
+          if (this.wasKilled) return UNKNOWN_EXIT;
           this.#onEndedWithoutEngine();
         }
         await sleep(clock, RETRY_MS);

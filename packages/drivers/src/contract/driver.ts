@@ -202,6 +202,8 @@ export interface TaskHandle {
   wait(): Promise<ExitResult>;
   /** Resolves if the process has ended while its engine does not respond. `wait` then waits for the engine. */
   readonly endedWithoutEngine?: Promise<void>;
+  /** For a task that a client can attach to: `kill` has been called. */
+  readonly wasKilled?: boolean;
   /** Sends the signal, then SIGKILL after `timeoutMs`. Resolves when the task has exited. */
   kill(signal: string, timeoutMs: number): Promise<void>;
   /** Sends a signal; throws `unknownSignal`, `taskNotRunning`. */

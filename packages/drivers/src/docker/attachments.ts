@@ -108,7 +108,7 @@ function attachedProcess(engine: Engine, task: TaskConfig, handle: TaskHandle, s
 async function exitCodeOf(handle: TaskHandle): Promise<number> {
   const exit = await Promise.race([handle.wait(), handle.endedWithoutEngine ?? handle.wait()]);
   if (!exit || exit.isInterrupted) throw errors.attachedInterrupted();
-  return exit.exitCode;
+  return exit.exitCode || (handle.wasKilled ? 1 : 0);
 }
 
 /** Its exit tells the client that the task has started. */

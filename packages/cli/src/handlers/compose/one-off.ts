@@ -73,7 +73,8 @@ export async function runOneOff(invocation: Invocation): Promise<number> {
   try {
     await registered;
     const code = await attach(invocation, job, task, request);
-    if (!request.detaches) return code || ((await wasStopped(invocation, job)) ? EXIT.failed : EXIT.done);
+    // A node reports 1 in place of the 0 of a command that it has stopped, unless it is of an earlier release.
+    if (!request.detaches) return code <= 1 && (await wasStopped(invocation, job)) ? EXIT.failed : code;
     goesOn = true;
     invocation.out.line(job.ID);
     invocation.note(`${commandFor("logs", job)} shows its output`);
