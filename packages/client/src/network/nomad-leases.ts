@@ -6,12 +6,12 @@ import { type FileHandle, lstat, mkdir, open, readFile, readlink, stat, writeFil
 import { isIPv4 } from "node:net";
 import * as path from "node:path";
 
-import { descriptorPath, listPids, openDirectory } from "@steppe/linux";
+import { descriptorPath, openDirectory } from "@steppe/linux";
 import { BACKGROUND, type Clock, errorMessage, inBackground, type Logger, Mutex, type Timer } from "@steppe/shared";
 
 import { addressesOf, type NetworkList, type RecordedNetwork } from "./attachment.js";
 import { addressPool } from "./bridge-addresses.js";
-import { BRIDGE_LEASES, isNomadOfMachine, LEASE_DIRECTORIES } from "./shared-bridge.js";
+import { BRIDGE_LEASES, findNomads, LEASE_DIRECTORIES } from "./shared-bridge.js";
 
 const NETWORK = "nomad";
 /** It exists from the first allocation after a boot. */
@@ -44,9 +44,7 @@ export class NomadLeases {
   readonly #mutex = new Mutex();
   /** The addresses of the pool that Nomad had leased before they could be reserved. */
   #leased = new Set<string>();
-  /** The processes at the last full check. */
-  #knownPids = new Set<number>();
-  #nextFullCheckMs = 0;
+  #nextPoolCheckMs = 0;
   #timer: Timer | undefined;
   #isStopped = false;
   #hasWarned = false;
@@ -79,7 +77,7 @@ export class NomadLeases {
     const checkOnce = async (): Promise<void> => {
       if (this.#pool.size === 0 || existsSync(OWN_LEASES)) return;
       // The directory tells `assertLeasesAreShared` that the bridge is safe to use.
-      if (await this.#reservePool(await findNomads(await listPids()))) await mkdir(OWN_LEASES, { recursive: true });
+      if (await this.#reservePool(await findNomads())) await mkdir(OWN_LEASES, { recursive: true });
     };
     await this.#mutex.run(checkOnce).catch(this.#warn);
   }
@@ -99,14 +97,12 @@ export class NomadLeases {
     return this.#held().flatMap(([, address]) => (isIPv4(address) && !this.#pool.has(address) ? address : []));
   }
 
-  /** Between full checks, only new processes are examined. */
+  /** Examines all processes each time, because an entry point becomes Nomad by `exec`, and keeps its PID. */
   async #check(): Promise<void> {
-    const [pids, nowMs, outsidePool] = [await listPids(), this.#options.clock.monotonicMs(), this.#outsidePool()];
-    const isFull = nowMs >= this.#nextFullCheckMs;
-    const nomads = await findNomads(pids.filter((pid) => isFull || !this.#knownPids.has(pid)));
+    const [nomads, nowMs, outsidePool] = [await findNomads(), this.#options.clock.monotonicMs(), this.#outsidePool()];
     if (outsidePool.length > 0) await this.#reserveAll(nomads, { addresses: outsidePool, creates: true });
-    if (!isFull) return;
-    [this.#knownPids, this.#nextFullCheckMs] = [new Set(pids), nowMs + POOL_INTERVAL_MS / 2];
+    if (nowMs < this.#nextPoolCheckMs) return;
+    this.#nextPoolCheckMs = nowMs + POOL_INTERVAL_MS / 2;
     await this.#reservePool(nomads);
   }
 
@@ -154,7 +150,7 @@ export class NomadLeases {
 export async function isLeasedByNomad(id: string, address: string): Promise<boolean> {
   const read = (leases: FileHandle): Promise<string> =>
     readFile(path.join(descriptorPath(leases), address), "utf8").finally(() => leases.close());
-  for (const pid of await findNomads(await listPids()))
+  for (const pid of await findNomads())
     for (const directory of LEASE_DIRECTORIES) {
       const lease = await openLeases(pid, directory, false)
         .then(read)
@@ -162,14 +158,6 @@ export async function isLeasedByNomad(id: string, address: string): Promise<bool
       if (lease.startsWith(id)) return true;
     }
   return false;
-}
-
-/** One process for each file system. */
-async function findNomads(pids: readonly number[]): Promise<number[]> {
-  const byMounts = new Map<string, number>();
-  for (const pid of pids)
-    if (await isNomadOfMachine(pid)) byMounts.set(await readlink(`/proc/${pid}/ns/mnt`).catch(() => ""), pid);
-  return [...byMounts.values()];
 }
 
 /** Returns those of the addresses that Nomad has leased, with the time. Undefined for this node's own directory. */

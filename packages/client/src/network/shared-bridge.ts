@@ -1,6 +1,7 @@
-import { existsSync } from "node:fs";
+import { existsSync, readlinkSync } from "node:fs";
 import { mkdir, readFile, readlink, stat } from "node:fs/promises";
 import * as path from "node:path";
+import { setImmediate } from "node:timers/promises";
 
 import { listPids } from "@steppe/linux";
 import type { Logger } from "@steppe/shared";
@@ -17,6 +18,7 @@ export const BRIDGE_LEASES = "/var/run/cni";
 export const LEASE_DIRECTORIES = ["/var/lib/cni/networks", BRIDGE_LEASES];
 
 const CAP_NET_ADMIN = 1n << 12n;
+const PIDS_PER_SLICE = 256;
 const MARKER = "separate-bridge";
 const SEPARATE_BRIDGE = [
   ["bridge_network_name", "steppe0"],
@@ -29,7 +31,7 @@ const SEPARATE_BRIDGE = [
  * Call this before the node has an identity.
  */
 export async function chooseBridge(directory: string): Promise<void> {
-  if (!(await Promise.all((await listPids()).map(isNomadWithOwnLeases))).includes(true)) return;
+  if (!(await Promise.all((await findNomads()).map(sharesLeases))).includes(false)) return;
   await mkdir(directory, { recursive: true, mode: 0o711 });
   await writeDurably(path.join(directory, MARKER), "");
 }
@@ -42,13 +44,23 @@ export function withChosenBridge(config: ClientConfig, directory: string, logger
 }
 
 /** Not every image has /run. */
-const isNomadWithOwnLeases = async (pid: number): Promise<boolean> =>
-  (await isNomadOfMachine(pid)) && !(await shares(pid, "root/run").catch(() => false));
+const sharesLeases = (pid: number): Promise<boolean> => shares(pid, "root/run").catch(() => false);
+
+/** One process for each file system. */
+export async function findNomads(): Promise<number[]> {
+  const byMounts = new Map<string, number>();
+  for (const [at, pid] of (await listPids()).entries()) {
+    if (at % PIDS_PER_SLICE === 0) await setImmediate();
+    if (await isNomadOfMachine(pid)) byMounts.set(await readlink(`/proc/${pid}/ns/mnt`).catch(() => ""), pid);
+  }
+  return [...byMounts.values()];
+}
 
 /** Whether the process is a Nomad that can change this machine's bridges. Any task can have that name. */
-export async function isNomadOfMachine(pid: number): Promise<boolean> {
+async function isNomadOfMachine(pid: number): Promise<boolean> {
   try {
-    const isNomad = /\/nomad( \(deleted\))?$/.test(await readlink(`/proc/${pid}/exe`));
+    // This reads no disk, and the thread pool would cost several times as much.
+    const isNomad = /\/nomad( \(deleted\))?$/.test(readlinkSync(`/proc/${pid}/exe`));
     // A kernel can be built without user namespaces.
     const sharesUsers = async (): Promise<boolean> => !existsSync("/proc/self/ns/user") || shares(pid, "ns/user");
     return isNomad && (await shares(pid, "ns/net")) && (await sharesUsers()) && (await administersNetwork(pid));

@@ -41,6 +41,13 @@ unlessMissing(attributes["steppe.bridge.missing"]).describe("a Nomad that starts
     expect(besideNomad("mount -t tmpfs tmp /run", steps)).toBe("172.26.64.3/20\n172.26.75.255/20 172.26.64.4/20\n");
   });
 
+  test("is found when a process that the agent has seen becomes it", () => {
+    const entryPoint = "exec /bin/sh -c 'echo; read _; exec /usr/local/sbin/nomad -s'";
+    const steps = `const leases = create(); leases.stop(); await leases.run();
+      nomad.stdin.write("\\necho\\n"); await once(nomad.stdout, "data"); await leases.run(); show(lease("a"));`;
+    expect(besideNomad(`mount -t tmpfs tmp /run; ${entryPoint}`, steps)).toBe("172.26.64.3/20\n");
+  });
+
   test("keeps what it has leased in the pool before the node's first allocation", () => {
     const steps = `run("rm -r /run/cni"); lease("a"); inside("printf 172.26.76.6 >/run/cni/nomad/last_reserved_ip.0");
       lease("b"); const leases = create(); await leases.prepare();
