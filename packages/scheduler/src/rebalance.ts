@@ -34,6 +34,8 @@ const EPSILON = 1e-9;
 interface Planning {
   readonly plan: RebalancePlan;
   readonly usage: UsageMap;
+  /** Whether the allocations cannot run where they are, even if their nodes meet their constraints. */
+  readonly mustLeave: boolean;
   checks: number;
 }
 
@@ -51,7 +53,7 @@ export function* planRebalance(
 ): Generator<void, RebalancePlan> {
   const cache = new SchedulerCache();
   const plan: RebalancePlan = { Moves: [], Skipped: [], Incomplete: false };
-  const planning = { plan, usage: new UsageMap(view, undefined, cache.usages), checks: 0 };
+  const planning = { plan, usage: new UsageMap(view, undefined, cache.usages), mustLeave: Boolean(stuck), checks: 0 };
   for (const job of jobs) {
     const key = jobKey(job.Namespace, job.ID);
     const allocs = view.byIndex("allocations", "byJob", key).filter((alloc) => !terminalStatus(alloc));
@@ -109,7 +111,7 @@ function* planGroup(
     if (from === undefined || staying.has(from.ID)) continue;
     usage.stop(alloc);
     placements.remove(group.Name, from.ID);
-    const here = placer.assess(from, nameIndex(alloc));
+    const here = planning.mustLeave ? undefined : placer.assess(from, nameIndex(alloc));
     const best = here && placer.isIdeal(here) ? undefined : yield* bestNode(planning, placer, nodeSet.nodes, alloc);
     const reason = best && reasonToMove(here, best);
     placements.add(group.Name, reason && best ? best.node.ID : from.ID);

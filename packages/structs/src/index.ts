@@ -57,7 +57,12 @@ export * from "./rules/devices.js";
 export * from "./rules/mesh-routing.js";
 export * from "./rules/mesh.js";
 export * from "./rules/cluster-network.js";
-export { ENGINE_WAIT_EVENT, failedEngines, waitsForEngine } from "./rules/container-engines.js";
+export {
+  ENGINE_WAIT_EVENT,
+  FAILED_SOCKETS_ATTRIBUTE,
+  failedEngines,
+  waitsForEngine,
+} from "./rules/container-engines.js";
 export * from "./rules/jobs/dropped-fields.js";
 export * from "./rules/jobs/job-features.js";
 export * from "./rules/placement-problems.js";

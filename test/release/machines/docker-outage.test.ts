@@ -110,6 +110,12 @@ test("an agent that starts without Docker sees that the containers have ended", 
   await haveStarted(4);
 });
 
+test("a restart of Docker finishes no work that has no record, as after an upgrade", async () => {
+  const deleteRecords = "find /var/lib/steppe -name container.json -print -delete | grep batch";
+  await machine.type(`systemctl stop steppe && ${deleteRecords} && systemctl restart docker && systemctl start steppe`);
+  await haveStarted(5);
+});
+
 test("tasks wait for a Docker that is late after a boot", async () => {
   const setLiveRestore = `sed -i '0,/{/s//{"live-restore": true,/' /etc/docker/daemon.json`;
   await machine.type(`${setLiveRestore} || echo '{"live-restore": true}' >/etc/docker/daemon.json`);
@@ -117,7 +123,7 @@ test("tasks wait for a Docker that is late after a boot", async () => {
   await machine.reboot();
   for (const name of PINNED) await until(async () => (await lastEvent(name)) === "Waiting For Engine", name);
   await machine.type("systemctl unmask docker.socket docker; systemctl start docker");
-  await haveStarted(5);
+  await haveStarted(6);
   expect(await machine.type("docker info --format '{{.LiveRestoreEnabled}}'")).toContain("true");
 });
 
@@ -130,6 +136,17 @@ test("with live-restore, work that ends without Docker is finished, and a stop w
   await become("running", ["service", "system"]);
   await machine.type("systemctl start docker");
   await become("complete", ["batch", "system"]);
-  await haveStarted(5, ["service"]);
-  expect(Number(await machine.type(`cat ${localOf("batch")}/starts | wc -l`))).toBe(5);
+  await haveStarted(6, ["service"]);
+  expect(Number(await machine.type(`cat ${localOf("batch")}/starts | wc -l`))).toBe(6);
+});
+
+test("a stop also waits if the agent has started without Docker", async () => {
+  await machine.type(`${STOP_DOCKER}; systemctl mask docker.socket docker; systemctl restart steppe`);
+  await cluster.desk.type("steppe job stop -detach service");
+  const events = async () => JSON.stringify((await allocationsOf("service"))[0].TaskStates?.service.Events.slice(-2));
+  await until(async () => (await events()).includes("Cannot recover the task yet"), "the end of the first attempt");
+  await become("running", ["service"]);
+  await machine.type("systemctl unmask docker.socket docker; systemctl start docker");
+  await become("complete", ["service"]);
+  expect(await machine.type("docker ps --no-trunc")).not.toContain("local/starts");
 });

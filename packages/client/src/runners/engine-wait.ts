@@ -18,6 +18,9 @@ interface EngineWait {
 interface HandleSearch extends EngineWait {
   readonly random: Random;
   readonly known: TaskHandle["state"] | undefined;
+  readonly isKilled: () => boolean;
+  /** Whether the machine shuts down, which does not wait for a container engine. */
+  readonly isHalted: () => boolean;
   readonly config: () => Promise<TaskConfig>;
   readonly emit: (event: events.EventDraft) => void;
   readonly nextWait: () => AbortSignal;
@@ -32,9 +35,10 @@ export async function findHandle(driver: Driver, search: HandleSearch): Promise<
       config = await search.config();
       return await driver.recover(search.known, config);
     } catch (error) {
-      const hasEnded =
-        config && isEngineAbsent(error) && search.known && (await driver.hasEnded?.(search.known, config));
-      if (search.givesUp()) return undefined;
+      const hasEnded = config && isEngineAway(error) && search.known && (await driver.hasEnded?.(search.known, config));
+      // A container can outlive its engine. The driver's sweep removes whatever else is left of a killed task.
+      const mayRun = search.known !== undefined && isEngineAway(error) && !hasEnded && !search.isHalted();
+      if (search.givesUp() || (search.isKilled() && !mayRun)) return undefined;
       if (hasEnded) search.onWaiting();
       else if (retry.failures === 0)
         search.emit(events.driverMessage(`Cannot recover the task yet: ${errorMessage(error)}`));
@@ -69,3 +73,5 @@ export async function awaitEngine(
 }
 
 const isEngineAbsent = (error: unknown): boolean => error instanceof SteppeError && error.code === "engineAbsent";
+const isEngineAway = (error: unknown): boolean =>
+  isEngineAbsent(error) || (error instanceof SteppeError && error.code === "engineUnreachable");

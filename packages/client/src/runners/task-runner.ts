@@ -280,8 +280,9 @@ export class TaskRunner {
       ...this.#options,
       known: this.#stored.handle ?? undefined,
       config: () => this.#setup.driverConfig(),
-      // The driver's sweep removes what is left of a killed task.
-      givesUp: () => this.#stored.lost === true || this.#killed !== undefined || this.#detached,
+      givesUp: () => this.#stored.lost === true || this.#detached,
+      isKilled: () => this.#killed !== undefined,
+      isHalted: () => this.#isHalted,
       onWaiting: () => this.#recordEngineWait(),
       emit: (event) => this.emit(event),
       nextWait: () => this.#nextWait(),

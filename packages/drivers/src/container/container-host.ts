@@ -15,7 +15,7 @@ import { errors } from "../contract/errors.js";
 import { handOverNewVolumes } from "../contract/new-volumes.js";
 import { Engine, type EngineTls, type EngineVersion } from "../engine/engine.js";
 import { ContainerHandle } from "./container-handle.js";
-import { engineRun, ensureRecord } from "./container-record.js";
+import { engineRun, ensureRecord, runOfRecovered } from "./container-record.js";
 import { containerStorage, dataRootOf } from "./container-storage.js";
 import { containerUser } from "./container-user.js";
 import {
@@ -215,7 +215,7 @@ export class ContainerHost {
     options: ContainerOptions,
   ): Promise<TaskHandle | undefined> {
     const known = state?.["containerId"];
-    const run = await engineRun(engine).catch(() => undefined);
+    const runBefore = await engineRun(engine).catch(() => undefined);
     // The earlier agent may have replaced the known container, and died before recording that.
     const found =
       (await inspectContainer(engine, containerName(task))) ??
@@ -227,6 +227,7 @@ export class ContainerHost {
       return undefined;
     }
     await this.#limit(found, task);
+    const run = await runOfRecovered(engine, found, runBefore);
     return this.#handle(engine, { id: found.Id, terminal: found.Config.Tty ?? false, found, run }, task, options);
   }
 
@@ -412,5 +413,5 @@ async function hasNetwork(engine: Engine, { network }: TaskConfig): Promise<bool
   return !network?.container || (await inspectContainer(engine, network.container))?.State.Running === true;
 }
 
-const startFailure = (error: unknown): Error =>
+export const startFailure = (error: unknown): Error =>
   Object.assign(errors.containerFailed({ reason: errorMessage(error) }, error), { recoverable: true });

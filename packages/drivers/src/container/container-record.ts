@@ -82,6 +82,16 @@ export async function engineRun(engine: Engine): Promise<string | undefined> {
   return (await defaultBridge(engine))?.Id ?? "";
 }
 
+/** The `engineRun` of a container that has no record, as after an upgrade or on a full disk. */
+export async function runOfRecovered(
+  engine: Engine,
+  { State: state }: ContainerState,
+  current: string | undefined,
+): Promise<string | undefined> {
+  const isEarlier = !state.Running && Date.parse(state.StartedAt ?? "") < (await engineStartedAtMs(engine));
+  return isEarlier ? "earlier" : current;
+}
+
 /** When Docker has last started, by its own clock. NaN if that is unknown. */
 export async function engineStartedAtMs(engine: Engine): Promise<number> {
   return isPodman(await engine.version()) ? NaN : Date.parse((await defaultBridge(engine))?.Created ?? "");

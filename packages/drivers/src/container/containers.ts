@@ -26,6 +26,7 @@ export interface ContainerState {
     readonly Running: boolean;
     readonly OOMKilled?: boolean;
     readonly ExitCode: number;
+    readonly StartedAt?: string;
     readonly Error?: string;
     /** The PID of the container's first process, on the engine's host. */
     readonly Pid?: number;

@@ -1,10 +1,10 @@
 import { errorMessage } from "@steppe/shared";
-import { isStoredImage } from "@steppe/structs";
+import { FAILED_SOCKETS_ATTRIBUTE, isStoredImage } from "@steppe/structs";
 
 import { ConfigReader } from "../config/config-reader.js";
 import { assertFields } from "../config/fields.js";
 import { withGpus } from "../container/container-gpus.js";
-import { ContainerHost, type ContainerHostOptions } from "../container/container-host.js";
+import { ContainerHost, type ContainerHostOptions, startFailure } from "../container/container-host.js";
 import { hasContainerEnded } from "../container/container-record.js";
 import type { ContainerRules } from "../container/container-rules.js";
 import type { ContainerSpec } from "../container/container-spec.js";
@@ -73,11 +73,11 @@ export class PodmanDriver implements Driver {
     return true;
   }
 
-  /** The driver is healthy while one of its services responds. */
   seesMounts({ config, taskDirectory }: Pick<TaskConfig, "config" | "taskDirectory">): Promise<boolean> {
     return this.#hostOf(new ConfigReader(config)).seesMounts(taskDirectory);
   }
 
+  /** The driver is healthy while one of its services responds. */
   async fingerprint(): Promise<DriverFingerprint> {
     const { enabled, reason = "disabled", rules } = this.#options;
     if (!enabled) return { detected: false, healthy: false, attributes: {}, description: reason };
@@ -88,8 +88,10 @@ export class PodmanDriver implements Driver {
       const detected = [...this.#hosts.values()].some((host) => host.isExpected);
       return { detected, healthy: false, attributes: {}, description: failures.join("; ") };
     }
+    const failed = [...this.#hosts].filter(([, host], at) => host.isExpected && results[at]?.status === "rejected");
     const attributes = {
       "driver.podman": "true",
+      ...(failed.length > 0 && { [FAILED_SOCKETS_ATTRIBUTE]: failed.map(([name]) => name).join() }),
       ...Object.fromEntries(found),
       ...(rules.privileged && { "driver.podman.privileged.enabled": "true" }),
       ...(rules.volumes && { "driver.podman.volumes.enabled": "true" }),
@@ -108,9 +110,10 @@ export class PodmanDriver implements Driver {
     await writeHostsFile(reader, task, spec.Hostname);
     const archive = archiveFile(image, task, rules);
     const host = this.#hostOf(reader);
-    const { engine, version, images, stored, access } = await host.connect().catch((error: Error) => {
-      // The scheduler does not know which of several services is down, and this one may be restarting.
-      throw Object.assign(error, { recoverable: true });
+    const { engine, version, images, stored, access } = await host.connect().catch(async (error: Error) => {
+      // The scheduler does not know which of several services is down, so a task must fail in order to leave the node.
+      const hasOthers = this.#hosts.size > 1 && (await this.fingerprint()).healthy;
+      throw hasOthers ? startFailure(error) : Object.assign(error, { recoverable: true });
     });
     const name = archive
       ? await loadArchive({ engine, access }, "libpod", archive, task)

@@ -1,5 +1,8 @@
 import { execFileSync, spawnSync } from "node:child_process";
+import { once } from "node:events";
 import { chmod, chown, readFile, writeFile } from "node:fs/promises";
+import { connect, createServer } from "node:net";
+import { pipeline } from "node:stream";
 import { buffer } from "node:stream/consumers";
 
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
@@ -65,6 +68,32 @@ unlessMissing(missingForEngines).describe("the podman driver", () => {
     expect(attributes["driver.podman.version"]).toMatch(/^\d+\./);
     const other = await driver({ socket_path: engines.endpoint("docker") }).fingerprint();
     expect(other).toMatchObject({ healthy: false, description: expect.stringContaining("is not Podman") });
+  });
+
+  test("names a failed socket beside one that responds, and fails the tasks that start on it", async () => {
+    const task = await taskOf({ socket: "apps" });
+    const endpoint = engines.endpoint("podman");
+    const target = endpoint.slice("unix://".length);
+    const connections = [];
+    const proxy = createServer((from) => {
+      connections.push(from);
+      pipeline(from, connect(target), from, () => undefined);
+    });
+    await once(proxy.listen(`${target}2`), "listening");
+    const socket = [
+      { name: "default", socket_path: endpoint },
+      { name: "apps", socket_path: `${endpoint}2` },
+    ];
+    const podman = driver({ socket_path: undefined, socket });
+    const before = await podman.fingerprint();
+    proxy.close();
+    for (const connection of connections) connection.destroy();
+    expect(before.attributes["driver.podman.failed_sockets"]).toBeUndefined();
+    expect(await podman.fingerprint()).toMatchObject({
+      healthy: true,
+      attributes: { "driver.podman.failed_sockets": "apps" },
+    });
+    await expect(podman.start(task)).rejects.toMatchObject({ code: "containerFailed", recoverable: true });
   });
 
   test("reports a registry's refusal, without the password", async () => {

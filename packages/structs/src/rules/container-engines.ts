@@ -4,9 +4,15 @@ import type { Node } from "../objects/nodes/node.js";
 /** The event of a task that does not run, and starts when its container engine responds. */
 export const ENGINE_WAIT_EVENT = "Waiting For Engine";
 
+/** The driver `podman` is healthy while one of its sockets responds. This attribute names those that have failed. */
+export const FAILED_SOCKETS_ATTRIBUTE = "driver.podman.failed_sockets";
+
 /** The drivers whose engines the node has used, and which do not respond. */
 export const failedEngines = ({ Drivers }: Pick<Node, "Drivers">): string[] =>
-  ["docker", "podman"].filter((name) => Drivers?.[name]?.Detected && !Drivers[name].Healthy);
+  ["docker", "podman"].filter((name) => {
+    const driver = Drivers?.[name];
+    return driver?.Detected && (!driver.Healthy || driver.Attributes?.[FAILED_SOCKETS_ATTRIBUTE] !== undefined);
+  });
 
 const DECISIVE_EVENTS = [ENGINE_WAIT_EVENT, "Started", "Terminated"];
 

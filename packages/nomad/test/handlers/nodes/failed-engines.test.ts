@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from "@jest/globals";
-import { ENGINE_WAIT_EVENT } from "@steppe/structs";
+import { ENGINE_WAIT_EVENT, FAILED_SOCKETS_ATTRIBUTE } from "@steppe/structs";
 
 import { engineProblems } from "../../../src/problems/machine-problems.js";
 import { addWorker } from "../scheduling.js";
@@ -33,6 +33,22 @@ test.each(["service", "batch"])("a %s allocation that waits for its engine moves
   expect(cluster.live("j")).toMatchObject([{ ID }]);
   await cluster.pass(15);
   expect(cluster.live("j")).toMatchObject([{ NodeID: B, PreviousAllocation: ID }]);
+});
+
+test("it also moves if only its socket of a healthy Podman driver has failed", async () => {
+  const setPodman = (id: string, Attributes = {}) =>
+    addWorker(cluster.server, id, {
+      Attributes: cluster.server.state.get("nodes", id).Attributes,
+      Drivers: { podman: { Detected: true, Healthy: true, Attributes } },
+    });
+  cluster = await BeatingCluster.start({ nodes: [A, B] });
+  await setPodman(A);
+  const [alloc] = await cluster.run(jobOf("j", { Tasks: [{ ...Tasks[0], Driver: "podman" }] }));
+  await setPodman(A, { [FAILED_SOCKETS_ATTRIBUTE]: "apps" });
+  await cluster.report(alloc, "pending", WAITING);
+  await setPodman(B);
+  await cluster.pass(35);
+  expect(cluster.live("j")).toMatchObject([{ NodeID: B, PreviousAllocation: alloc.ID }]);
 });
 
 test("it stays until another node can take it, also under a new leader and in a deployment", async () => {
