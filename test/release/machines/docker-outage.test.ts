@@ -10,6 +10,7 @@ import { until } from "../../support/until.js";
 const { test } = unlessMissing(missingForMachines);
 const PINNED = ["service", "batch", "system"];
 const STOP_DOCKER = "systemctl stop docker.socket docker";
+const DELETE_BATCH_RECORD = "find /var/lib/steppe -path '*batch*' -name container.json -print -delete | grep .";
 let cluster: ProductionCluster, machine, nodeName: string;
 
 /** Its task has no restart attempt, and exits with 0 when it is told to stop. */
@@ -101,6 +102,7 @@ test("while Docker is stopped, the team is told, and what can move does", async 
 });
 
 test("an agent that starts without Docker sees that the containers have ended", async () => {
+  await machine.type(DELETE_BATCH_RECORD);
   await machine.type(
     `systemctl stop steppe; ${STOP_DOCKER}; systemctl mask docker.socket docker; systemctl start steppe`,
   );
@@ -111,8 +113,9 @@ test("an agent that starts without Docker sees that the containers have ended", 
 });
 
 test("a restart of Docker finishes no work that has no record, as after an upgrade", async () => {
-  const deleteRecords = "find /var/lib/steppe -name container.json -print -delete | grep batch";
-  await machine.type(`systemctl stop steppe && ${deleteRecords} && systemctl restart docker && systemctl start steppe`);
+  await machine.type(
+    `systemctl stop steppe && ${DELETE_BATCH_RECORD} && systemctl restart docker && systemctl start steppe`,
+  );
   await haveStarted(5);
 });
 
@@ -125,6 +128,16 @@ test("tasks wait for a Docker that is late after a boot", async () => {
   await machine.type("systemctl unmask docker.socket docker; systemctl start docker");
   await haveStarted(6);
   expect(await machine.type("docker info --format '{{.LiveRestoreEnabled}}'")).toContain("true");
+});
+
+test("with live-restore, a one-off command fails if a restart of Docker cuts its output off", async () => {
+  expect(await cluster.desk.type("steppe compose run -no-tty app echo whole")).toContain("whole");
+  const oneOff = cluster.desk.type("steppe compose run -no-tty app sleep 986 2>&1 || echo failed");
+  const findCommand = () => machine.type("pgrep -fx 'sleep 986' || true");
+  await until(findCommand, "the command");
+  await machine.type("systemctl restart docker; systemctl reset-failed docker");
+  expect(await oneOff).toMatch(/because Docker has stopped.*failed/s);
+  await until(async () => !(await findCommand()), "the command's end");
 });
 
 test("with live-restore, work that ends without Docker is finished, and a stop waits for Docker", async () => {
@@ -141,6 +154,7 @@ test("with live-restore, work that ends without Docker is finished, and a stop w
 });
 
 test("a stop also waits if the agent has started without Docker", async () => {
+  await machine.type("find /var/lib/steppe -name container.json -delete");
   await machine.type(`${STOP_DOCKER}; systemctl mask docker.socket docker; systemctl restart steppe`);
   await cluster.desk.type("steppe job stop -detach service");
   const events = async () => JSON.stringify((await allocationsOf("service"))[0].TaskStates?.service.Events.slice(-2));

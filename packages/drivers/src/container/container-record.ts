@@ -1,9 +1,10 @@
 // What the agent can tell about a container when its engine stops or restarts. An engine that shuts down stops its
 // containers, and many programs then exit with 0.
+import { existsSync } from "node:fs";
 import { mkdir, readFile, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
-import { readProcessStat } from "@steppe/linux";
+import { listPids, readProcessStat } from "@steppe/linux";
 
 import type { HandleState, TaskConfig } from "../contract/driver.js";
 import { type Engine, isPodman } from "../engine/engine.js";
@@ -16,6 +17,8 @@ export interface ContainerRecord {
   /** From `engineRun`. Undefined if the engine has not told. */
   readonly engineRun: string | undefined;
 }
+
+const DOCKER_CONTAINERS = "/var/lib/docker/containers";
 
 const fileIn = (stateDirectory: string): string => path.join(stateDirectory, "container.json");
 
@@ -58,8 +61,12 @@ export async function hasProcessEnded(record: ContainerRecord | undefined): Prom
 
 /** See `Driver.hasEnded`. */
 export async function hasContainerEnded(state: HandleState, { stateDirectory }: TaskConfig): Promise<boolean> {
-  const record = await readRecord(stateDirectory);
-  return record?.id === state["containerId"] && (await hasProcessEnded(record));
+  const [record, id] = [await readRecord(stateDirectory), String(state["containerId"])];
+  if (record?.id === id) return await hasProcessEnded(record);
+  // An upgrade or a full disk leaves no record. A missing process proves something only on the container's machine.
+  if (!existsSync(path.join(DOCKER_CONTAINERS, id))) return false;
+  for (const pid of await listPids()) if (await isInContainer(pid, id).catch(() => true)) return false;
+  return true;
 }
 
 /** Whether an exited container was started before a restart of the engine that no container survives. */

@@ -11,7 +11,7 @@ import { AWAITING_ATTACH, FAILED_ATTACHED_START } from "@steppe/structs";
 import { type ContainerStreams, openStreams } from "../container/container-exec.js";
 import type { Attach, ExecProcess, TaskConfig, TaskHandle } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
-import type { Engine } from "../engine/engine.js";
+import { type Engine, engineStatus, isPodman } from "../engine/engine.js";
 
 const PATIENCE_MS = 60_000;
 
@@ -19,6 +19,12 @@ interface Client {
   readonly detaches: boolean;
   readonly resolve: (process: ExecProcess) => void;
   readonly reject: (error: unknown) => void;
+}
+
+interface AttachedStreams extends ContainerStreams {
+  /** Resolves if the engine exits. */
+  readonly engineLost: Promise<void>;
+  readonly close: () => void;
 }
 
 /** Creates the container, calls `beforeStart` with its ID, and starts it. */
@@ -44,18 +50,17 @@ export class Attachments {
     const marker = `${task.stateDirectory}.attached`;
     if ((await readIfExists(marker)) !== undefined) throw errors.attachedBefore();
     const client = await this.#awaitClient(task);
-    let streams: ContainerStreams | undefined;
+    let streams: AttachedStreams | undefined;
     try {
       const handle = await run(async (id) => {
         await mkdir(dirname(marker), { recursive: true, mode: 0o711 });
         await writeDurably(marker, id);
-        const path = `/containers/${id}/attach?stream=1&stdin=1&stdout=1&stderr=1`;
-        if (!client.detaches) streams = await openStreams(engine, { path }, tty);
+        if (!client.detaches) streams = await attach(engine, id, tty);
       });
       client.resolve(streams ? attachedProcess(engine, task, handle, streams) : detachedProcess());
       return handle;
     } catch (error) {
-      streams?.socket.destroy();
+      streams?.close();
       // The task's event has the reason, without the values of its secrets.
       client.reject(new Error(FAILED_ATTACHED_START));
       throw error;
@@ -77,14 +82,38 @@ export class Attachments {
   }
 }
 
-function attachedProcess(engine: Engine, task: TaskConfig, handle: TaskHandle, streams: ContainerStreams): ExecProcess {
-  const { socket, stdout, stderr, closed } = streams;
+/**
+ * An engine that exits ends the streams as the container's exit does, and with `live-restore` the container runs on.
+ * A second request tells the two apart: it waits for an event that never comes, so it ends only with the engine.
+ */
+async function attach(engine: Engine, id: string, tty: boolean): Promise<AttachedStreams> {
+  // Podman ends that request at once if it logs no events.
+  const mayEndEarly = isPodman(await engine.version());
+  const path = `/containers/${id}/attach?stream=1&stdin=1&stdout=1&stderr=1`;
+  const streams = await openStreams(engine, { path }, tty);
+  const stop = new AbortController();
+  const filters = encodeURIComponent(JSON.stringify({ container: [id], event: ["import"] }));
+  const engineLost = new Promise<void>((resolve) => {
+    engine.json({ path: `/events?filters=${filters}`, endless: true, signal: stop.signal }).then(
+      () => mayEndEarly || resolve(),
+      (error: unknown) => engineStatus(error) !== undefined || resolve(),
+    );
+  });
+  const close = (): void => {
+    stop.abort();
+    streams.socket.destroy();
+  };
+  return { ...streams, engineLost, close };
+}
+
+function attachedProcess(engine: Engine, task: TaskConfig, handle: TaskHandle, streams: AttachedStreams): ExecProcess {
+  const { socket, stdout, stderr, closed, engineLost, close } = streams;
   const stdin = new PassThrough();
   // With a terminal, the engine takes the end of the input for a client that has left, and ends the output too.
   stdin.pipe(socket, { end: stderr !== undefined });
   let hasExited = false;
   const exited = handle.wait().finally(() => (hasExited = true));
-  const exitCode = closed.then(() => exitCodeOf(handle)).finally(() => socket.destroy());
+  const exitCode = closed.then(() => exitCodeOf(engine, handle, engineLost)).finally(close);
   // The caller awaits it only after the output, and not at all if the client has left.
   exitCode.catch(() => undefined);
   return {
@@ -105,8 +134,13 @@ function attachedProcess(engine: Engine, task: TaskConfig, handle: TaskHandle, s
 }
 
 /** Many programs exit with 0 when they are told to stop. @throws `attachedInterrupted` */
-async function exitCodeOf(handle: TaskHandle): Promise<number> {
-  const exit = await Promise.race([handle.wait(), handle.endedWithoutEngine ?? handle.wait()]);
+async function exitCodeOf(engine: Engine, handle: TaskHandle, engineLost: Promise<void>): Promise<number> {
+  // A slow client reads the end of the output after the exit, so the engine must still respond now.
+  const confirmed = engine.version().then(
+    () => handle.wait(),
+    () => undefined,
+  );
+  const exit = await Promise.race([engineLost, confirmed, handle.endedWithoutEngine ?? confirmed]);
   if (!exit || exit.isInterrupted) throw errors.attachedInterrupted();
   return exit.exitCode || (handle.wasKilled ? 1 : 0);
 }
