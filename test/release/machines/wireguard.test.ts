@@ -177,8 +177,10 @@ unlessMissing(missing).describe("three machines that serve over their public add
       await server.type(`${inCaller("-d")} sh -c '${repeat("timeout 10 wget -qO- http://web:8000/")}'`);
     }
     await startTunnel(cluster);
-    const expectNoFailure = async (step) =>
-      expect([step, ...(await nextCalls()).filter((line) => !line.startsWith(`${PAGE_BYTES} `))]).toEqual([step]);
+    const expectNoFailure = async (step) => {
+      const failed = (await nextCalls()).filter((line) => !line.startsWith(`${PAGE_BYTES} `));
+      expect(failed.length === 0 ? [] : [step, ...failed, cluster.logs()]).toEqual([]);
+    };
     const [move, close] = sectionOf(GUIDE, "Move a machine that runs Steppe already");
     for (const block of [move, close])
       for (const server of servers) {
