@@ -13,6 +13,7 @@ import { dirname } from "node:path";
 import { leaveService, quoted } from "@steppe/linux";
 import { VXLAN_DEVICE, VXLAN_PORT } from "@steppe/structs";
 
+import { FILTER_REMOVER } from "../fingerprint/secret-providers.js";
 import { PROGRAM_PATH, runProgram } from "../network/run-program.js";
 import { CHAIN_PREFIX, PROBE } from "./firewall.js";
 import type { Layout } from "./layout.js";
@@ -57,8 +58,6 @@ command exec 3<"$(command -v tc)"
 read -r _
 while /bin/sh -c "$SCRIPT" "$NAME" "$@"; [ $? = 137 ]; do sleep 1; done`;
 
-const NAME = "steppe-filter-remover";
-
 /** It deletes itself, so that no job can name it as a provider. After a reboot there is no device, and no filter. */
 const launcher = (subnet: string, mac: string): string => `#!/bin/sh
 # Steppe's agent writes this file, with which an earlier release removes the filters of the cluster network.
@@ -66,7 +65,7 @@ const launcher = (subnet: string, mac: string): string => `#!/bin/sh
 PATH=${quoted(PROGRAM_PATH)}
 exec </dev/null >/dev/null 2>&1
 rm "$0"
-ip link show ${VXLAN_DEVICE} && /bin/sh -c ${[SCRIPT, NAME, subnet, mac].map(quoted).join(" ")} &
+ip link show ${VXLAN_DEVICE} && /bin/sh -c ${[SCRIPT, FILTER_REMOVER, subnet, mac].map(quoted).join(" ")} &
 `;
 
 export class FilterRemover {
@@ -98,7 +97,7 @@ export class FilterRemover {
 
   async #start(subnet: string): Promise<void> {
     const supervisor = spawn("/bin/sh", ["-c", SUPERVISOR, "tc-filter-supervisor", subnet, this.#mac], {
-      env: { PATH: PROGRAM_PATH, SCRIPT, NAME },
+      env: { PATH: PROGRAM_PATH, SCRIPT, NAME: FILTER_REMOVER },
       cwd: "/",
       detached: true,
       stdio: ["pipe", "ignore", "ignore"],

@@ -23,6 +23,7 @@ import {
 } from "./firewall-rules.js";
 import { announceAddresses, interfaceExists } from "./interface.js";
 import { deletePortJumps, pluginMappings, runsForStaleFlows, writePortRanges } from "./port-rules.js";
+import { type RuleCopy, writeRuleCopies } from "./rule-copies.js";
 import { PROGRAM_PATH } from "./run-program.js";
 import { assertLeasesAreShared } from "./shared-bridge.js";
 
@@ -71,7 +72,7 @@ export class NetworkPlugins {
       const results: AttachmentResult[] = [];
       try {
         const result = await this.#mutex.run(() => this.#addOnce(attachment, results, onResult));
-        await this.#deleteStaleFlows(attachment, result);
+        await this.deleteStaleFlows(attachment, result);
         return result;
       } catch (error) {
         // Retry, because another process on this machine may have been creating the same iptables chain.
@@ -121,8 +122,17 @@ export class NetworkPlugins {
       await openPublishedPorts(attachment, result);
       return true;
     });
-    if (exists && lacksPorts) await this.#deleteStaleFlows(attachment, result);
+    if (exists && lacksPorts) await this.deleteStaleFlows(attachment, result);
     return exists;
+  }
+
+  /** Call this when the chains that these interfaces share are complete. @throws `networkFailed` */
+  async restoreCopies(copies: readonly RuleCopy[]): Promise<void> {
+    await this.#mutex.run(async () => {
+      const existing: RuleCopy[] = [];
+      for (const copy of copies) if (await interfaceExists(copy.attachment)) existing.push(copy);
+      await writeRuleCopies(existing);
+    });
   }
 
   /** Removes the rules of all the interface's ports, and leaves it in use. @throws the same as `add` */
@@ -138,10 +148,14 @@ export class NetworkPlugins {
   }
 
   /** A failure is ignored, as portmap itself does: the ports work for all new flows. */
-  async #deleteStaleFlows(attachment: Attachment, result: AttachmentResult): Promise<void> {
+  async deleteStaleFlows(
+    attachment: Attachment,
+    result: AttachmentResult,
+    written: RuleKind = "portRanges",
+  ): Promise<void> {
     const portmap = attachment.list.plugins.find(({ type }) => type === "portmap");
     if (!portmap) return;
-    for (const run of await runsForStaleFlows(attachment, result))
+    for (const run of await runsForStaleFlows(attachment, result, written))
       await this.#mutex.run(async () => {
         if (await interfaceExists(attachment))
           await this.#run("ADD", attachment, portmap, run.result, run.portMappings).catch(() => undefined);

@@ -32,7 +32,7 @@ import {
 export type RuleKind = "firewall" | "portmap" | "portRanges" | "masquerade" | "publishedPorts" | "loopbackPorts";
 
 const PUBLISHED_PORTS = "steppe-published-ports";
-const LOOPBACK_PORTS = "steppe-loopback-ports-of-";
+export const LOOPBACK_PORTS = "steppe-loopback-ports-of-";
 export const PORT_RANGES = "steppe-port-ranges";
 /** Three ports, each for TCP and UDP. Up to here portmap is about as fast as rules for ranges. */
 const PLUGIN_MAPPINGS_MAX = 6;

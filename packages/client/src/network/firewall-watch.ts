@@ -1,4 +1,4 @@
-import { BACKGROUND, type Clock, errorMessage, inBackground, type Logger, type Timer } from "@steppe/shared";
+import { BACKGROUND, type Clock, errorMessage, groupBy, inBackground, type Logger, type Timer } from "@steppe/shared";
 
 import {
   addressesOf,
@@ -8,8 +8,10 @@ import {
   type RecordedNetwork,
 } from "./attachment.js";
 import type { NetworkPlugins } from "./cni.js";
+import { FirewallReloads } from "./firewall-reloads.js";
 import { addressesWithRules, neededRules, type RuleKind } from "./firewall-rules.js";
 import { changeRules, FAMILIES, type Family, familyOf, saveRules } from "./iptables.js";
+import type { RuleCopy } from "./rule-copies.js";
 import { deletionsOfStalePorts } from "./stale-port-rules.js";
 
 export const FIREWALL_CHECK_INTERVAL_MS = 10_000;
@@ -26,6 +28,14 @@ interface FirewallWatchOptions {
   readonly logger: Logger;
 }
 
+interface Damage {
+  readonly allocation: string;
+  readonly record: RecordedNetwork;
+  readonly attachment: Attachment;
+  readonly result: AttachmentResult;
+  readonly missing: readonly RuleKind[];
+}
+
 /** The output of `iptables-save`, for the families that one check has read. */
 type SavedRules = Partial<Record<Family, Promise<string> | undefined>>;
 type AddressLookup = (family: Family, kind: RuleKind) => Promise<ReadonlySet<string>>;
@@ -36,6 +46,9 @@ type AddressLookup = (family: Family, kind: RuleKind) => Promise<ReadonlySet<str
  */
 export class FirewallWatch {
   readonly #options: FirewallWatchOptions;
+  readonly #reloads: FirewallReloads;
+  /** A record that changes is replaced, and so loses its copy. */
+  readonly #copies = new WeakMap<RecordedNetwork, RuleCopy>();
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
   #isStopped = false;
@@ -45,6 +58,10 @@ export class FirewallWatch {
 
   constructor(options: FirewallWatchOptions) {
     this.#options = options;
+    // A check that is running may have read the firewall before the reload.
+    this.#reloads = new FirewallReloads(options.clock, () =>
+      inBackground(Promise.resolve(this.#running).then(() => this.check())),
+    );
   }
 
   start(): void {
@@ -53,43 +70,96 @@ export class FirewallWatch {
   }
 
   check(): void {
+    if (this.#isStopped || this.#reloads.isReloading) return;
     inBackground((this.#running ??= this.#check().finally(() => (this.#running = undefined))));
   }
 
   /** For hints from callers, who must not be able to keep the agent busy. */
   checkUnlessRecent(): void {
-    if (this.#timer && !this.#isStopped && this.#options.clock.monotonicMs() >= this.#checkedAtMs + CHECK_GAP_MS)
-      this.check();
+    if (this.#timer && this.#options.clock.monotonicMs() >= this.#checkedAtMs + CHECK_GAP_MS) this.check();
   }
 
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#timer?.clear();
     await this.#running;
+    await this.#reloads.stop();
   }
 
   async #check(): Promise<void> {
-    const { plugins, networks, logger } = this.#options;
+    const { networks, logger } = this.#options;
     const records = new Map(networks());
+    if (records.size > 0) this.#reloads.start();
+    else await this.#reloads.stop();
     const saved: SavedRules = {};
-    let failure = await this.#deleteStaleRules(records, saved).then(() => "", errorMessage);
-    const lookUp = readFirewallOnce(saved);
-    for (const [allocation, { attachment, result, status }] of records) {
-      if (this.#isStopped) return;
-      if (!attachment || !result || !status) continue;
-      try {
-        const missing = await missingRules(attachment, result, lookUp);
-        if (missing.length > 0 && (await plugins.restoreRules(attachment, result, missing)))
-          logger.info("added an allocation's missing firewall rules", { allocation, rules: missing.join(",") });
-      } catch (error) {
-        failure ||= errorMessage(error);
-      }
-    }
+    const failures: unknown[] = [];
+    await this.#deleteStaleRules(records, saved).catch((error: unknown) => failures.push(error));
+    const damaged = await this.#findDamaged(records, saved, failures);
+    await this.#repair(damaged, failures);
+    const [failure = ""] = failures.map(errorMessage);
     // A lasting failure is logged once.
     if (failure !== "" && failure !== this.#lastFailure)
       logger.warn("cannot restore the firewall rules of allocations, and keeps trying", { reason: failure });
     this.#lastFailure = failure;
     this.#checkedAtMs = this.#options.clock.monotonicMs();
+  }
+
+  /** Also keeps a copy of the rules of the others. */
+  async #findDamaged(
+    records: Iterable<readonly [string, RecordedNetwork]>,
+    saved: SavedRules,
+    failures: unknown[],
+  ): Promise<Damage[]> {
+    const lookUp = readFirewallOnce(saved);
+    const damaged: Damage[] = [];
+    for (const [allocation, record] of records) {
+      const { attachment, result, status } = record;
+      if (!attachment || !result || !status) continue;
+      try {
+        const missing = await missingRules(attachment, result, lookUp);
+        if (missing.length > 0) damaged.push({ allocation, record, attachment, result, missing });
+        else if (failures.length === 0) this.#copies.set(record, await copyOf(attachment, result, saved));
+      } catch (error) {
+        failures.push(error);
+      }
+    }
+    return damaged;
+  }
+
+  async #repair(damaged: readonly Damage[], failures: unknown[]): Promise<void> {
+    const { plugins, networks, logger } = this.#options;
+    const copied: RuleCopy[] = [];
+    const remaining: Damage[] = [];
+    for (const [first, ...others] of groupBy(damaged, sharedChainsKey).values()) {
+      remaining.push(...others);
+      if (!first || !(await this.#runPlugins(first, failures))) continue;
+      const current = new Map(networks());
+      const copies = others.flatMap(
+        ({ allocation, record }) => (current.get(allocation) === record && this.#copies.get(record)) || [],
+      );
+      if (copies.length === 0) continue;
+      copied.push(...copies);
+      await plugins.restoreCopies(copies).then(
+        () => logger.info("added missing firewall rules from a copy", { allocations: copies.length }),
+        (error: unknown) => failures.push(error),
+      );
+    }
+    const records = remaining.map(({ allocation, record }) => [allocation, record] as const);
+    for (const damage of await this.#findDamaged(records, {}, failures)) await this.#runPlugins(damage, failures);
+    for (const { attachment, result } of copied) await plugins.deleteStaleFlows(attachment, result, "portmap");
+  }
+
+  /** Returns whether they have restored the rules. */
+  async #runPlugins({ allocation, attachment, result, missing }: Damage, failures: unknown[]): Promise<boolean> {
+    const { plugins, logger } = this.#options;
+    try {
+      if (this.#isStopped || !(await plugins.restoreRules(attachment, result, missing))) return false;
+      logger.info("added an allocation's missing firewall rules", { allocation, rules: missing.join(",") });
+      return true;
+    } catch (error) {
+      failures.push(error);
+      return false;
+    }
   }
 
   async #deleteStaleRules(records: ReadonlyMap<string, RecordedNetwork>, saved: SavedRules): Promise<void> {
@@ -106,6 +176,19 @@ export class FirewallWatch {
       logger.info("deleted outdated firewall rules of published ports", { family });
     }
   }
+}
+
+/** It is equal for allocations that need the same shared chains. */
+function sharedChainsKey({ attachment, result }: Damage): string {
+  const { firewall, portmap } = neededRules(attachment, result);
+  return JSON.stringify([attachment.list.name, firewall.map(familyOf), portmap.map(familyOf)]);
+}
+
+async function copyOf(attachment: Attachment, result: AttachmentResult, rules: SavedRules): Promise<RuleCopy> {
+  const saved: RuleCopy["saved"] = {};
+  for (const family of new Set(Object.values(neededRules(attachment, result)).flat().map(familyOf)))
+    saved[family] = (await rules[family]) ?? "";
+  return { attachment, result, saved };
 }
 
 /** Reads the rules of a family when they are first needed. */

@@ -5,7 +5,7 @@ import { readFile } from "node:fs/promises";
 import { SocketAddress } from "node:net";
 
 import type { Attachment, AttachmentResult, PortMapping } from "./attachment.js";
-import { chainName, isInFamily, neededRules, PORT_RANGES, usesPortRanges } from "./firewall-rules.js";
+import { chainName, isInFamily, neededRules, PORT_RANGES, type RuleKind, usesPortRanges } from "./firewall-rules.js";
 import { FAMILIES, familyOf, replaceNatRules } from "./iptables.js";
 import { runProgram } from "./run-program.js";
 
@@ -62,10 +62,16 @@ export async function deletePortJumps(attachment: Attachment, result: Attachment
  * A UDP flow that began before the rules keeps its old destination for as long as packets arrive. Deleting it needs
  * netlink, which Node lacks, but portmap does it for every port that it is given. With a `hostIP` of the other family
  * it writes no rules for those ports. Returns such runs for the ports with stale flows, or for all if that is unknown.
+ *
+ * @param written the rules that the agent has written without portmap
  */
-export async function runsForStaleFlows(attachment: Attachment, result: AttachmentResult): Promise<PluginRun[]> {
+export async function runsForStaleFlows(
+  attachment: Attachment,
+  result: AttachmentResult,
+  written: RuleKind,
+): Promise<PluginRun[]> {
   const runs: PluginRun[] = [];
-  for (const address of neededRules(attachment, result).portRanges) {
+  for (const address of neededRules(attachment, result)[written]) {
     const family = familyOf(address);
     const stale = await portsWithOtherFlows(address);
     const ports = attachment.portMappings
