@@ -11,6 +11,7 @@ import type { NetworkPlugins } from "./cni.js";
 import { FirewallReloads } from "./firewall-reloads.js";
 import { addressesWithRules, neededRules, type RuleKind } from "./firewall-rules.js";
 import { changeRules, FAMILIES, type Family, familyOf, saveRules } from "./iptables.js";
+import { deleteMisdirectedFlows } from "./misdirected-flows.js";
 import type { RuleCopy } from "./rule-copies.js";
 import { deletionsOfStalePorts } from "./stale-port-rules.js";
 
@@ -93,9 +94,14 @@ export class FirewallWatch {
     else await this.#reloads.stop();
     const saved: SavedRules = {};
     const failures: unknown[] = [];
-    await this.#deleteStaleRules(records, saved).catch((error: unknown) => failures.push(error));
+    const deleted = await this.#deleteStaleRules(records, saved, failures);
     const damaged = await this.#findDamaged(records, saved, failures);
     await this.#repair(damaged, failures);
+    await deleteMisdirectedFlows(deleted, [...new Map(networks()).values()]).catch((error: unknown) =>
+      logger.warn("cannot end the connections of outdated port rules: install conntrack", {
+        reason: errorMessage(error),
+      }),
+    );
     const [failure = ""] = failures.map(errorMessage);
     // A lasting failure is logged once.
     if (failure !== "" && failure !== this.#lastFailure)
@@ -162,19 +168,31 @@ export class FirewallWatch {
     }
   }
 
-  async #deleteStaleRules(records: ReadonlyMap<string, RecordedNetwork>, saved: SavedRules): Promise<void> {
+  /** Returns the commands that have deleted them. */
+  async #deleteStaleRules(
+    records: ReadonlyMap<string, RecordedNetwork>,
+    saved: SavedRules,
+    failures: unknown[],
+  ): Promise<string[]> {
+    const deleted: string[][] = [];
     const { networks, lists, logger } = this.#options;
     const isFull = this.#checkCount++ % CHECKS_PER_FULL_CHECK === 0 && lists.length > 0;
     const used = [...records.values()].flatMap(({ result }) => addressesOf(result ?? {}).map(familyOf));
     for (const family of FAMILIES.filter((one) => isFull || used.includes(one))) {
       // `missingRules` reports this failure if an allocation needs the family.
       const rules = await (saved[family] = saveRules(family)).catch(() => "");
-      const deletions = await deletionsOfStalePorts(rules, { records: new Map(networks()), lists });
-      if (deletions.length === 0) continue;
-      await changeRules(family, { nat: deletions });
-      saved[family] = undefined;
-      logger.info("deleted outdated firewall rules of published ports", { family });
+      try {
+        const deletions = await deletionsOfStalePorts(rules, { records: new Map(networks()), lists });
+        if (deletions.length === 0) continue;
+        await changeRules(family, { nat: deletions });
+        saved[family] = undefined;
+        logger.info("deleted outdated firewall rules of published ports", { family });
+        deleted.push(deletions);
+      } catch (error) {
+        failures.push(error);
+      }
     }
+    return deleted.flat();
   }
 }
 

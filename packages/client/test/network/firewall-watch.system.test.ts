@@ -52,7 +52,7 @@ function onNode(steps: string): string {
   return execFileSync("unshare", args, { cwd: ROOT, encoding: "utf8", timeout: 150_000 });
 }
 
-const missing = attributes["steppe.bridge.missing"] ?? missingPrograms("xtables-monitor");
+const missing = attributes["steppe.bridge.missing"] ?? missingPrograms("xtables-monitor", "conntrack");
 
 unlessMissing(missing).describe("a reload of the firewall", () => {
   test("costs one run of the plugins for each kind of allocation, and leaves the same rules", () => {
@@ -72,6 +72,18 @@ unlessMissing(missing).describe("a reload of the firewall", () => {
       await until(() => run("iptables-save").includes("--to-destination 172.26.64.3:80"));
       show(rules().includes(idOf("a")));`;
     expect(onNode(steps)).toBe("false\n");
+  });
+
+  test("ends the connections that an old rule has led to the next holder of its address", () => {
+    const steps = `await add("a", [8001, 8002]); run("iptables-save >/run/saved"); await remove("a");
+      run("rm /run/cni/nomad/last_reserved_ip.*"); await add("b", [8002]); run("iptables-restore </run/saved");
+      const socket = createSocket("udp4");
+      await new Promise((sent) => socket.send("?", 8001, "172.26.64.1", sent)); socket.close();
+      for (const port of [8001, 8002])
+        run("conntrack -I -p tcp -s 192.0.2.2 -d 172.26.64.1 --sport " + port + " --dport " + port + " -g 172.26.64.2:80 --state ESTABLISHED -t 600 2>&1");
+      const ports = () => run("conntrack -L -r 172.26.64.2 2>&1").match(/(?<=dport=)\\d+(?=.*src)/g).sort().join();
+      show(ports()); await startWatch(); await watch.stop(); show(ports());`;
+    expect(onNode(steps)).toBe("8001,8001,8002\n8002\n");
   });
 
   test("does not cut off a UDP flow that begins while the rules are missing", () => {
