@@ -92,6 +92,12 @@ export class UsedPorts {
     return this.#byAddress.get(address)?.has(port) === true || this.#byAddress.get("")?.has(port) === true;
   }
 
+  /** Whether the port is in use on another address than these. */
+  hasOutside(addresses: readonly string[], port: number): boolean {
+    for (const [address, ports] of this.#byAddress) if (ports.has(port) && !addresses.includes(address)) return true;
+    return false;
+  }
+
   add(address: string, port: number): void {
     let ports = this.#byAddress.get(address);
     if (!ports) this.#byAddress.set(address, (ports = new Map<number, number>()));
@@ -173,12 +179,17 @@ export function assignPorts(
 ): PortGrant[] | string {
   const grants: PortGrant[] = [];
   const taken = new UsedPorts();
+  const current = used ? [...node.addressByNetwork.values()] : [];
   for (const request of requests) {
     const address = node.addressByNetwork.get(request.hostNetwork);
     if (address === undefined)
       return `network: missing host network "${request.hostNetwork}" for port "${request.label}"`;
     const busy = (port: number): boolean =>
-      node.reserved.has(port) || isPortUsed(node, taken, address, port) || isPortUsed(node, used, address, port);
+      node.reserved.has(port) ||
+      isPortUsed(node, taken, address, port) ||
+      isPortUsed(node, used, address, port) ||
+      // An allocation keeps the node's former address in its row, and can have its port open on all addresses.
+      used?.hasOutside(current, port) === true;
     const value = request.value === 0 ? freePorts(node, request.count, busy, random) : request.value;
     if (value === undefined) return "network: dynamic port selection failed";
     for (let port = value; port < value + request.count; port++) {
