@@ -45,7 +45,9 @@ async function installWireGuard(server) {
   for (const file of FILES) await server.write(file, readFileSync(file, "latin1"));
   // These machines have no udev.
   const device = "ExecStartPre=-/bin/sh -c 'mkdir /dev/net; mknod /dev/net/tun c 10 200'";
-  await server.write("/etc/systemd/system/wg-quick@.service.d/tun.conf", `[Service]\n${device}\n`);
+  // The kernel's WireGuard does not wait for an agent that starts, whose service has ten times the usual weight.
+  const priority = "Slice=-.slice\nCPUWeight=10000";
+  await server.write("/etc/systemd/system/wg-quick@.service.d/tun.conf", `[Service]\n${device}\n${priority}\n`);
   await server.type("chmod +x /usr/bin/wg /usr/bin/wg-quick /usr/bin/wireguard-go");
 }
 
