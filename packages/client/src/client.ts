@@ -301,6 +301,7 @@ class NodeAgent implements Client {
       signer: new IdentitySigner(pool, identity.nodeId, clock),
       registerServices: (id, rows, stale) => services.set(id, rows, stale),
       checkFirewall: () => this.#parts?.firewall.check(),
+      isFirewallReloading: () => this.#parts?.firewall.isReloading === true,
       onClusterNetwork: (onClusterNetwork) => registration.listen({ onClusterNetwork }),
     };
     const hooks = await createHooks(this.#options.hooks ?? HOOKS, nodeContext);

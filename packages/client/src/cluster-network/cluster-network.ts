@@ -1,4 +1,4 @@
-import { BACKGROUND, errorMessage, inBackground, Mutex, pause, type Timer } from "@steppe/shared";
+import { BACKGROUND, errorMessage, inBackground, Mutex, pause, sleep, type Timer } from "@steppe/shared";
 import { CLUSTER_MODE, NETWORK_ATTRIBUTES, type NetworkEntry, rangeContains } from "@steppe/structs";
 
 import { errors } from "../errors/index.js";
@@ -17,6 +17,7 @@ import type { Underlay } from "./underlay.js";
 /** How long `join` waits for the servers before it returns the reason. */
 const JOIN_WAIT_MS = 5_000;
 const RULES_CHECK_MS = 1000;
+const RELOAD_POLL_MS = 50;
 const PROBLEM_LENGTH_MAX = 300;
 const NO_SUBNET = "no subnet is free: widen server.cluster_network_range";
 
@@ -28,6 +29,7 @@ export interface ClusterNetworkOptions extends NodeCallOptions {
   readonly probes?: PeerProbes;
   /** Called after the repair, because the rules of published ports are gone too. */
   readonly onFirewallReload?: () => void;
+  readonly isFirewallReloading?: () => boolean;
   /** What an earlier agent has saved. */
   readonly stored: ClusterNetworkState | undefined;
   readonly save: (state: ClusterNetworkState) => Promise<void>;
@@ -282,6 +284,7 @@ export class ClusterNetwork {
     return (this.#nextSync ??= this.#mutex.run(async () => {
       // Lets the caller set `#nextSync` first.
       await Promise.resolve();
+      while (this.#options.isFirewallReloading?.() && !this.#isClosed) await sleep(this.#options.clock, RELOAD_POLL_MS);
       this.#nextSync = undefined;
       if (this.#isClosed) return;
       const failure = await this.#apply().then(() => "", errorMessage);

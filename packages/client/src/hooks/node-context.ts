@@ -45,6 +45,7 @@ export interface NodeContext {
   readonly onClusterNetwork: (listener: () => void) => void;
   /** Restores the missing firewall rules of allocations now. */
   readonly checkFirewall: () => void;
+  readonly isFirewallReloading: () => boolean;
   /** Undefined if services and templates use the built-in catalog. */
   readonly consul: ExternalConsul | undefined;
   /** The agent's DNS listener. */

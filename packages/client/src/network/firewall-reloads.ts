@@ -5,28 +5,43 @@ import { PROGRAM_PATH } from "./run-program.js";
 
 /** The program buffers its output in a pipe, and version 1.8.9 cannot print the port rules of IPv6. */
 const MONITOR = ["stdbuf", "-oL", "xtables-monitor", "--event", "-4"];
-/** Neither the agent nor a plugin deletes a table, or a jump that all allocations share. */
-const RELOAD_EVENT = /DEL table| -D (PREROUTING|OUTPUT|FORWARD|POSTROUTING) .*-j CNI-(HOSTPORT|FORWARD)/;
-/** A repair between a script's `iptables -F` and its `iptables -X` would make that script fail. */
-const QUIET_MS = 250;
-const DELAY_MAX_MS = 2000;
+/** The end of an allocation deletes neither a table nor these jumps. */
+const RELOAD_EVENT = /DEL table| -D [A-Z]+ .*-j (CNI-HOSTPORT|CNI-FORWARD|STEPPE-NET)/;
+/** The last event of a transaction. The group is the name of its program, cut to 15 characters. */
+const COMMIT_EVENT = /^NEWGEN.* NAME=(.*)/;
+/** A rule with which the operator closes published ports. The group is `D` for its deletion. */
+const OPERATOR_EVENT = / -([ADI]) (?:NOMAD-ADMIN|DOCKER-USER) (?!-j RETURN)/;
+const SINGLE_COMMAND = /^ip6?tables(-nft)?$/;
+/**
+ * A reload has ended when the firewall has not changed for this time. A repair in the middle of a script would make its
+ * `iptables -X` or `-N` fail, and would open ports that it has yet to close.
+ */
+const QUIET_MS = { file: 250, script: 1500, withoutOperatorRules: 10_000 };
+const DELAY_MAX_MS = 30_000;
+
+interface Reload {
+  readonly sinceMs: number;
+  isScript: boolean;
+  lacksOperatorRules: boolean;
+  timer?: Timer;
+}
 
 /** Reports reloads of the firewall from the kernel's events. The legacy backend of iptables has none. */
 export class FirewallReloads {
   readonly #clock: Clock;
-  readonly #onReload: () => void;
+  readonly #onChange: () => void;
   #abort = new AbortController();
   #monitor: Promise<void> | undefined;
-  #pending: { readonly sinceMs: number; readonly timer: Timer } | undefined;
+  #reload: Reload | undefined;
 
-  constructor(clock: Clock, onReload: () => void) {
+  /** `onChange` is called when a file has been loaded, and at the end of a reload. */
+  constructor(clock: Clock, onChange: () => void) {
     this.#clock = clock;
-    this.#onReload = onReload;
+    this.#onChange = onChange;
   }
 
-  /** Whether a reload has begun, and will be reported. */
   get isReloading(): boolean {
-    return this.#pending !== undefined;
+    return this.#reload !== undefined;
   }
 
   /** Starts the monitor unless it runs. */
@@ -37,30 +52,42 @@ export class FirewallReloads {
   async stop(): Promise<void> {
     this.#abort.abort();
     await this.#monitor;
-    this.#pending?.timer.clear();
-    this.#pending = undefined;
+    this.#reload?.timer?.clear();
+    this.#reload = undefined;
   }
 
   async #run(): Promise<void> {
     const { signal } = (this.#abort = new AbortController());
-    let hasEvents = false;
+    let [hasEvents, isReload] = [false, false];
+    let operatorChange: string | undefined;
     const onLine = (line: string): void => {
       hasEvents = true;
-      if (this.#pending ? line.startsWith("NEWGEN") : RELOAD_EVENT.test(line)) this.#reportWhenQuiet();
+      isReload ||= RELOAD_EVENT.test(line);
+      operatorChange = OPERATOR_EVENT.exec(line)?.[1] ?? operatorChange;
+      const [, program] = COMMIT_EVENT.exec(line) ?? [];
+      if (program === undefined) return;
+      const isScript = isReload && SINGLE_COMMAND.test(program);
+      if (isReload || this.#reload) this.#endWhenQuiet(isScript, operatorChange);
+      if (isReload && !isScript) this.#onChange();
+      [isReload, operatorChange] = [false, undefined];
     };
     await runChild(MONITOR, { signal, onLine, environment: { PATH: PROGRAM_PATH } }).catch(() => undefined);
     // The program exits at a rule that it cannot print, and when a large reload overflows its socket.
-    if (hasEvents && !signal.aborted) this.#reportWhenQuiet();
+    if (hasEvents && !signal.aborted) this.#endWhenQuiet(false);
   }
 
-  #reportWhenQuiet(): void {
-    const sinceMs = this.#pending?.sinceMs ?? this.#clock.monotonicMs();
-    if (this.#clock.monotonicMs() > sinceMs + DELAY_MAX_MS) return;
-    this.#pending?.timer.clear();
-    const report = (): void => {
-      this.#pending = undefined;
-      this.#onReload();
+  #endWhenQuiet(isScript: boolean, operatorChange?: string): void {
+    const nowMs = this.#clock.monotonicMs();
+    const reload: Reload = (this.#reload ??= { sinceMs: nowMs, isScript, lacksOperatorRules: false });
+    const end = (): void => {
+      this.#reload = undefined;
+      this.#onChange();
     };
-    this.#pending = { sinceMs, timer: this.#clock.after(QUIET_MS, report, BACKGROUND) };
+    reload.isScript ||= isScript;
+    if (operatorChange) reload.lacksOperatorRules = operatorChange === "D";
+    const scriptMs = reload.lacksOperatorRules ? QUIET_MS.withoutOperatorRules : QUIET_MS.script;
+    const leftMs = Math.max(0, reload.sinceMs + DELAY_MAX_MS - nowMs);
+    reload.timer?.clear();
+    reload.timer = this.#clock.after(Math.min(reload.isScript ? scriptMs : QUIET_MS.file, leftMs), end, BACKGROUND);
   }
 }

@@ -53,16 +53,23 @@ export class FirewallWatch {
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
   #isStopped = false;
+  /** The firewall was reloaded after the running check had read it. Another check follows. */
+  #isOutdated = false;
   #lastFailure = "";
   #checkCount = 0;
   #checkedAtMs = 0;
 
   constructor(options: FirewallWatchOptions) {
     this.#options = options;
-    // A check that is running may have read the firewall before the reload.
-    this.#reloads = new FirewallReloads(options.clock, () =>
-      inBackground(Promise.resolve(this.#running).then(() => this.check())),
-    );
+    this.#reloads = new FirewallReloads(options.clock, () => {
+      this.#isOutdated = true;
+      inBackground(Promise.resolve(this.#running).then(() => this.check()));
+    });
+  }
+
+  /** If so, repairs must wait. */
+  get isReloading(): boolean {
+    return this.#reloads.isReloading;
   }
 
   start(): void {
@@ -71,7 +78,7 @@ export class FirewallWatch {
   }
 
   check(): void {
-    if (this.#isStopped || this.#reloads.isReloading) return;
+    if (this.#isStopped) return;
     inBackground((this.#running ??= this.#check().finally(() => (this.#running = undefined))));
   }
 
@@ -92,6 +99,7 @@ export class FirewallWatch {
     const records = new Map(networks());
     if (records.size > 0) this.#reloads.start();
     else await this.#reloads.stop();
+    this.#isOutdated = false;
     const saved: SavedRules = {};
     const failures: unknown[] = [];
     const deleted = await this.#deleteStaleRules(records, saved, failures);
@@ -143,23 +151,37 @@ export class FirewallWatch {
       const copies = others.flatMap(
         ({ allocation, record }) => (current.get(allocation) === record && this.#copies.get(record)) || [],
       );
-      if (copies.length === 0) continue;
+      if (copies.length === 0 || !this.#mayRepair) continue;
       copied.push(...copies);
       await plugins.restoreCopies(copies).then(
         () => logger.info("added missing firewall rules from a copy", { allocations: copies.length }),
         (error: unknown) => failures.push(error),
       );
     }
-    const records = remaining.map(({ allocation, record }) => [allocation, record] as const);
-    for (const damage of await this.#findDamaged(records, {}, failures)) await this.#runPlugins(damage, failures);
+    const uncopied = remaining.filter(({ record }) => !this.#copies.has(record));
+    const toVerify = remaining.flatMap(({ allocation, record }) =>
+      this.#copies.has(record) ? [[allocation, record] as const] : [],
+    );
+    for (const damage of [...uncopied, ...(await this.#findDamaged(toVerify, {}, failures))])
+      await this.#runPlugins(damage, failures);
     for (const { attachment, result } of copied) await plugins.deleteStaleFlows(attachment, result, "portmap");
   }
 
+  get #mayRepair(): boolean {
+    return !this.#isStopped && !this.#isOutdated && !this.isReloading;
+  }
+
   /** Returns whether they have restored the rules. */
-  async #runPlugins({ allocation, attachment, result, missing }: Damage, failures: unknown[]): Promise<boolean> {
+  async #runPlugins(
+    { allocation, record, attachment, result, missing }: Damage,
+    failures: unknown[],
+  ): Promise<boolean> {
     const { plugins, logger } = this.#options;
+    if (!this.#mayRepair) return false;
+    // If a reload interrupts the plugins, only they can complete their rules.
+    this.#copies.delete(record);
     try {
-      if (this.#isStopped || !(await plugins.restoreRules(attachment, result, missing))) return false;
+      if (!(await plugins.restoreRules(attachment, result, missing))) return false;
       logger.info("added an allocation's missing firewall rules", { allocation, rules: missing.join(",") });
       return true;
     } catch (error) {

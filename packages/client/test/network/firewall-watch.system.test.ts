@@ -66,6 +66,16 @@ unlessMissing(missing).describe("a reload of the firewall", () => {
     expect(onNode(steps)).toBe("true 2\nfalse\n");
   });
 
+  test("by a slow script is not disturbed by the checks that callers and the timer start", () => {
+    const steps = `await add("a", [8001]); run("iptables -A NOMAD-ADMIN -j DROP");
+      await startWatch(); run("iptables -F"); await until(() => watch.isReloading);
+      const rest = "sleep 3; iptables -X; iptables -N NOMAD-ADMIN; iptables -A NOMAD-ADMIN -j DROP";
+      const script = spawn("sh", ["-ec", rest]);
+      await until(() => watch.check() ?? script.exitCode !== null);
+      await until(() => run("iptables-save").includes("steppe-published-ports")); show(script.exitCode);`;
+    expect(onNode(steps)).toBe("0\n");
+  });
+
   test("from an old file does not leave a port with an ended allocation", () => {
     const steps = `await add("a", [8001]); run("iptables-save >/run/saved"); await remove("a"); await add("b", [8001]);
       await startWatch(); run("iptables-restore </run/saved");

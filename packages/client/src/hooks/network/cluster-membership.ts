@@ -55,6 +55,7 @@ export async function openClusterNetwork(node: NodeContext, setup: NamedSetup): 
     setup,
     probes: new PeerProbes(),
     onFirewallReload: node.checkFirewall,
+    isFirewallReloading: node.isFirewallReloading,
     stored,
     save: (state: object) => writeState(stateFile, state),
   };
