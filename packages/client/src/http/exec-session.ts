@@ -34,6 +34,7 @@ export async function serveExec(
     new ExecSession(socket, options).run().catch((error: unknown) => {
       options.logger.debug("an exec session ended early", { error: errorMessage(error) });
       socket.close(INTERNAL_ERROR, errorMessage(error).slice(0, 120));
+      socket.resume();
     });
   });
 }
@@ -104,7 +105,8 @@ class ExecSession {
 
   #handle({ stdin, tty_size: size }: InputFrame): void {
     const process = this.#process;
-    if (!process) return;
+    // Input that the command has left unread must not pause a socket that waits for the client's close frame.
+    if (!process || this.#socket.readyState !== this.#socket.OPEN) return;
     if (typeof stdin?.data === "string" && stdin.data !== "" && process.stdin.writable)
       process.stdin.write(Buffer.from(stdin.data, "base64"));
     // Back-pressure: a dump that is piped into a slow command stays with the client.
