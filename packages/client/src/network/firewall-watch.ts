@@ -110,6 +110,8 @@ export class FirewallWatch {
         reason: errorMessage(error),
       }),
     );
+    // The next reload needs copies of the repaired rules.
+    if (damaged.length > 0 && this.#mayRepair) await this.#findDamaged(records, {}, failures);
     const [failure = ""] = failures.map(errorMessage);
     // A lasting failure is logged once.
     if (failure !== "" && failure !== this.#lastFailure)
