@@ -108,6 +108,9 @@ for (const hasFilters of [true, false])
       await cluster.agents.kill("b", "SIGKILL");
       cluster.shell("b", "kill -9 -$(pgrep --ns $$ --nslist net -of 'tc-filter-superviso[r]')");
       await until(() => removers() === "0", "the remover to end");
+      // A further agent is killed between writing its neighbor entry and starting its remover.
+      const entry = `${db.NetworkStatus!.Address.replace(/\d+$/, "0")} lladdr 06:00:00:00:00:01 dev steppe-vxlan`;
+      cluster.shell("b", `ip neighbor change ${entry} nud permanent`);
       cluster.shell("b", FLUSH);
       expect(isClosed()).toBe(true);
       cluster.startAgent("b", { program });

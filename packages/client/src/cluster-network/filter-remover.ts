@@ -65,6 +65,8 @@ const launcher = (subnet: string, mac: string): string => `#!/bin/sh
 PATH=${quoted(PROGRAM_PATH)}
 exec </dev/null >/dev/null 2>&1
 rm "$0"
+# An agent that was killed during its start can have left its entry without a shell.
+ip neighbor del ${subnet.split("/")[0]} dev ${VXLAN_DEVICE}
 ip link show ${VXLAN_DEVICE} && /bin/sh -c ${[SCRIPT, FILTER_REMOVER, subnet, mac].map(quoted).join(" ")} &
 `;
 
