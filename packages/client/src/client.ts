@@ -300,8 +300,7 @@ class NodeAgent implements Client {
       consulToken: nodeToken(identity.nodeId, identity.secretId),
       signer: new IdentitySigner(pool, identity.nodeId, clock),
       registerServices: (id, rows, stale) => services.set(id, rows, stale),
-      checkFirewall: () => this.#parts?.firewall.check(),
-      isFirewallReloading: () => this.#parts?.firewall.isReloading === true,
+      firewall: () => this.#parts?.firewall,
       onClusterNetwork: (onClusterNetwork) => registration.listen({ onClusterNetwork }),
     };
     const hooks = await createHooks(this.#options.hooks ?? HOOKS, nodeContext);

@@ -6,6 +6,7 @@ import type { Node, ServiceKey, ServiceRegistration } from "@steppe/structs";
 
 import type { ClientConfig } from "../config/config.js";
 import type { ExternalConsul } from "../consul/external-consul.js";
+import type { FirewallWatch } from "../network/firewall-watch.js";
 import type { NodeNetworks } from "../network/node-networks.js";
 import type { IdentitySigner } from "../servers/identity-signer.js";
 import type { ServerPool } from "../servers/server-pool.js";
@@ -43,9 +44,8 @@ export interface NodeContext {
   ) => void;
   /** Sets the function to call whenever the servers say that some job uses the cluster network. */
   readonly onClusterNetwork: (listener: () => void) => void;
-  /** Restores the missing firewall rules of allocations now. */
-  readonly checkFirewall: () => void;
-  readonly isFirewallReloading: () => boolean;
+  /** Undefined while the agent starts. */
+  readonly firewall: () => FirewallWatch | undefined;
   /** Undefined if services and templates use the built-in catalog. */
   readonly consul: ExternalConsul | undefined;
   /** The agent's DNS listener. */

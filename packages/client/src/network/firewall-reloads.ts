@@ -1,12 +1,17 @@
 import { runChild } from "@steppe/linux";
 import { BACKGROUND, type Clock, type Timer } from "@steppe/shared";
 
+import { saveRules } from "./iptables.js";
 import { PROGRAM_PATH } from "./run-program.js";
 
 /** The program buffers its output in a pipe, and version 1.8.9 cannot print the port rules of IPv6. */
 const MONITOR = ["stdbuf", "-oL", "xtables-monitor", "--event", "-4"];
 /** The end of an allocation deletes neither a table nor these jumps. */
 const RELOAD_EVENT = /DEL table| -D [A-Z]+ .*-j (CNI-HOSTPORT|CNI-FORWARD|STEPPE-NET)/;
+const SAVED_JUMPS = [
+  /^-A FORWARD .*-j (CNI|STEPPE-NET)-FORWARD$/m,
+  /^-A PREROUTING .*-j (CNI-HOSTPORT|STEPPE-NET)-DNAT$/m,
+];
 /** The last event of a transaction. The group is the name of its program, cut to 15 characters. */
 const COMMIT_EVENT = /^NEWGEN.* NAME=(.*)/;
 /** A rule with which the operator closes published ports. The group is `D` for its deletion. */
@@ -56,8 +61,21 @@ export class FirewallReloads {
     this.#reload = undefined;
   }
 
+  /** The program exits at a rule that it cannot print, and when a large change overflows its socket. */
   async #run(): Promise<void> {
     const { signal } = (this.#abort = new AbortController());
+    while ((await this.#readEvents(signal)) && !signal.aborted) {
+      const wasReloading = this.isReloading;
+      this.#endWhenQuiet(false);
+      const saved = await saveRules("iptables").catch(() => "");
+      if (!SAVED_JUMPS.every((jump) => jump.test(saved))) this.#endWhenQuiet(true);
+      // Other changes must not prolong a reload that there may not have been. The next check starts the program.
+      else if (!wasReloading) return;
+    }
+  }
+
+  /** Runs the program, and returns whether it has got any event. */
+  async #readEvents(signal: AbortSignal): Promise<boolean> {
     let [hasEvents, isReload] = [false, false];
     let operatorChange: string | undefined;
     const onLine = (line: string): void => {
@@ -71,9 +89,11 @@ export class FirewallReloads {
       if (isReload && !isScript) this.#onChange();
       [isReload, operatorChange] = [false, undefined];
     };
-    await runChild(MONITOR, { signal, onLine, environment: { PATH: PROGRAM_PATH } }).catch(() => undefined);
-    // The program exits at a rule that it cannot print, and when a large reload overflows its socket.
-    if (hasEvents && !signal.aborted) this.#endWhenQuiet(false);
+    const onErrorLine = (line: string): void => void (hasEvents ||= line.includes("No buffer space"));
+    await runChild(MONITOR, { signal, onLine, onErrorLine, environment: { PATH: PROGRAM_PATH } }).catch(
+      () => undefined,
+    );
+    return hasEvents;
   }
 
   #endWhenQuiet(isScript: boolean, operatorChange?: string): void {

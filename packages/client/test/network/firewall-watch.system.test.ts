@@ -76,6 +76,17 @@ unlessMissing(missing).describe("a reload of the firewall", () => {
     expect(onNode(steps)).toBe("0\n");
   });
 
+  test("by a script is not disturbed either if its flush has too many events for the monitor", () => {
+    const steps = `await add("a", [8001]);
+      run("(echo '*filter'; seq -f '-A INPUT -p tcp --dport %g' 5000; echo COMMIT) | iptables-restore --noflush");
+      await startWatch();
+      const rest = "for at in $(seq 30); do iptables -A INPUT; sleep 0.1; done; iptables -X; iptables -N NOMAD-ADMIN";
+      const script = spawn("sh", ["-ec", "iptables -F; " + rest]);
+      await until(() => script.exitCode !== null);
+      await until(() => run("iptables-save").includes("steppe-published-ports")); show(script.exitCode);`;
+    expect(onNode(steps)).toBe("0\n");
+  });
+
   test("from an old file does not leave a port with an ended allocation", () => {
     const steps = `await add("a", [8001]); run("iptables-save >/run/saved"); await remove("a"); await add("b", [8001]);
       await startWatch(); run("iptables-restore </run/saved");

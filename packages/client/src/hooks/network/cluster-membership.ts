@@ -54,8 +54,8 @@ export async function openClusterNetwork(node: NodeContext, setup: NamedSetup): 
     findUnderlay,
     setup,
     probes: new PeerProbes(),
-    onFirewallReload: node.checkFirewall,
-    isFirewallReloading: node.isFirewallReloading,
+    onFirewallReload: () => node.firewall()?.check(),
+    isFirewallReloading: () => node.firewall()?.isReloading === true,
     stored,
     save: (state: object) => writeState(stateFile, state),
   };
