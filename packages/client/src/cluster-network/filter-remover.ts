@@ -66,7 +66,7 @@ PATH=${quoted(PROGRAM_PATH)}
 exec </dev/null >/dev/null 2>&1
 rm "$0"
 # An agent that was killed during its start can have left its entry without a shell.
-ip neighbor del ${subnet.split("/")[0]} dev ${VXLAN_DEVICE}
+ip neighbor change ${subnet.split("/")[0]} lladdr ${mac} dev ${VXLAN_DEVICE} nud permanent
 ip link show ${VXLAN_DEVICE} && /bin/sh -c ${[SCRIPT, FILTER_REMOVER, subnet, mac].map(quoted).join(" ")} &
 `;
 
