@@ -284,7 +284,9 @@ export class ClusterNetwork {
     return (this.#nextSync ??= this.#mutex.run(async () => {
       // Lets the caller set `#nextSync` first.
       await Promise.resolve();
-      while (this.#options.isFirewallReloading?.() && !this.#isClosed) await sleep(this.#options.clock, RELOAD_POLL_MS);
+      // A repair waits for the end of a reload. One that has left the rules alone must not delay a failover.
+      while (this.#options.isFirewallReloading?.() && !this.#isClosed && !(await this.#setup.hasRules?.()))
+        await sleep(this.#options.clock, RELOAD_POLL_MS);
       this.#nextSync = undefined;
       if (this.#isClosed) return;
       const failure = await this.#apply().then(() => "", errorMessage);

@@ -45,6 +45,8 @@ export interface NetworkSetup {
   readonly filterFailure?: string | undefined;
   /** Has the next `apply` read everything from the system again, and so repair it. */
   distrust(): void;
+  /** Whether the rules that were last written are in effect. It is cheap. */
+  hasRules?(): Promise<boolean>;
   /** Whether the firewall has lost the rules, or got older ones, since the last call. It is cheap. */
   hasLostRules?(): Promise<boolean>;
   /** @throws `networkFailed` */
@@ -92,6 +94,10 @@ export class LinuxSetup implements NetworkSetup {
 
   distrust(): void {
     this.#linked = undefined;
+  }
+
+  async hasRules(): Promise<boolean> {
+    return this.#probe !== undefined && (await hasFirewallRules(this.#probe));
   }
 
   async hasLostRules(): Promise<boolean> {

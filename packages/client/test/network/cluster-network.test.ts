@@ -154,7 +154,11 @@ describe("a node's part", () => {
   let network: ClusterNetwork;
 
   /** Starts an agent's part, with servers that respond when the test tells them to. */
-  function start(stored?: ClusterNetworkState, findUnderlay = (): object | string => UNDERLAY) {
+  function start(
+    stored?: ClusterNetworkState,
+    findUnderlay = (): object | string => UNDERLAY,
+    isFirewallReloading = () => false,
+  ) {
     const waiting: ((response: object) => void)[] = [];
     const request = ({ signal }: { signal: AbortSignal }) =>
       new Promise((resolve, reject) => {
@@ -176,6 +180,7 @@ describe("a node's part", () => {
       random: seededRandom(1),
       logger: quietLogger,
       findUnderlay,
+      isFirewallReloading,
       setup,
       stored,
       save: (state: ClusterNetworkState) => Promise.resolve(void (seen.saved = state)),
@@ -255,6 +260,15 @@ describe("a node's part", () => {
     underlay = UNDERLAY;
     expect(await join("first")).toMatchObject({ address: "10.232.1.9" });
     expect(Object.values(seen.attributes).sort()).toEqual(["", "10.0.0.1", "10.232.1.0/24"]);
+  });
+
+  test("a reload of the firewall delays changes only while the rules are missing", async () => {
+    const { send, seen, setup } = start(undefined, undefined, () => true);
+    const subnets: string[] = [];
+    Object.assign(setup, { hasRules: () => Promise.resolve(subnets.push(seen.subnet) >= 3) });
+    network.follow();
+    await send(entriesWith("10.232.1.0"));
+    expect([...subnets, seen.subnet]).toEqual(["", "", "", "10.232.1.0/24"]);
   });
 
   test("a node for which no subnet is free says so, until it has one", async () => {
