@@ -22,7 +22,13 @@ import {
   type RuleKind,
 } from "./firewall-rules.js";
 import { announceAddresses, interfaceExists } from "./interface.js";
-import { deletePortJumps, pluginMappings, runsForStaleFlows, writePortRanges } from "./port-rules.js";
+import {
+  deletePortJumps,
+  pluginMappings,
+  runsForStaleFlows,
+  type UdpFlowLookup,
+  writePortRanges,
+} from "./port-rules.js";
 import { type RuleCopy, writeRuleCopies } from "./rule-copies.js";
 import { PROGRAM_PATH } from "./run-program.js";
 import { assertLeasesAreShared } from "./shared-bridge.js";
@@ -152,10 +158,11 @@ export class NetworkPlugins {
     attachment: Attachment,
     result: AttachmentResult,
     written: RuleKind = "portRanges",
+    lookUp?: UdpFlowLookup,
   ): Promise<void> {
     const portmap = attachment.list.plugins.find(({ type }) => type === "portmap");
     if (!portmap) return;
-    for (const run of await runsForStaleFlows(attachment, result, written))
+    for (const run of await runsForStaleFlows(attachment, result, written, lookUp))
       await this.#mutex.run(async () => {
         if (await interfaceExists(attachment))
           await this.#run("ADD", attachment, portmap, run.result, run.portMappings).catch(() => undefined);

@@ -12,6 +12,7 @@ import { FirewallReloads } from "./firewall-reloads.js";
 import { addressesWithRules, neededRules, type RuleKind } from "./firewall-rules.js";
 import { changeRules, FAMILIES, type Family, familyOf, saveRules } from "./iptables.js";
 import { deleteMisdirectedFlows } from "./misdirected-flows.js";
+import { readUdpFlowsOnce } from "./port-rules.js";
 import type { RuleCopy } from "./rule-copies.js";
 import { deletionsOfStalePorts } from "./stale-port-rules.js";
 
@@ -50,6 +51,8 @@ export class FirewallWatch {
   readonly #reloads: FirewallReloads;
   /** A record that changes is replaced, and so loses its copy. */
   readonly #copies = new WeakMap<RecordedNetwork, RuleCopy>();
+  /** The allocations that may have UDP flows from a time without rules. An earlier agent can have left any. */
+  #withStaleFlows: Set<string> | undefined;
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
   #isStopped = false;
@@ -97,6 +100,7 @@ export class FirewallWatch {
   async #check(): Promise<void> {
     const { networks, logger } = this.#options;
     const records = new Map(networks());
+    this.#withStaleFlows ??= new Set(records.keys());
     if (records.size > 0) this.#reloads.start();
     else await this.#reloads.stop();
     this.#isOutdated = false;
@@ -112,6 +116,7 @@ export class FirewallWatch {
     );
     // The next reload needs copies of the repaired rules.
     if (damaged.length > 0 && this.#mayRepair) await this.#findDamaged(records, {}, failures);
+    await this.#deleteStaleFlows(this.#withStaleFlows).catch((error: unknown) => failures.push(error));
     const [failure = ""] = failures.map(errorMessage);
     // A lasting failure is logged once.
     if (failure !== "" && failure !== this.#lastFailure)
@@ -144,7 +149,6 @@ export class FirewallWatch {
 
   async #repair(damaged: readonly Damage[], failures: unknown[]): Promise<void> {
     const { plugins, networks, logger } = this.#options;
-    const copied: RuleCopy[] = [];
     const remaining: Damage[] = [];
     for (const [first, ...others] of groupBy(damaged, sharedChainsKey).values()) {
       remaining.push(...others);
@@ -154,7 +158,7 @@ export class FirewallWatch {
         ({ allocation, record }) => (current.get(allocation) === record && this.#copies.get(record)) || [],
       );
       if (copies.length === 0 || !this.#mayRepair) continue;
-      copied.push(...copies);
+      for (const { allocation } of others) this.#withStaleFlows?.add(allocation);
       await plugins.restoreCopies(copies).then(
         () => logger.info("added missing firewall rules from a copy", { allocations: copies.length }),
         (error: unknown) => failures.push(error),
@@ -166,7 +170,17 @@ export class FirewallWatch {
     );
     for (const damage of [...uncopied, ...(await this.#findDamaged(toVerify, {}, failures))])
       await this.#runPlugins(damage, failures);
-    for (const { attachment, result } of copied) await plugins.deleteStaleFlows(attachment, result, "portmap");
+  }
+
+  async #deleteStaleFlows(allocations: Set<string>): Promise<void> {
+    const { plugins, networks } = this.#options;
+    const [records, lookUp] = [new Map(networks()), readUdpFlowsOnce()];
+    for (const allocation of allocations) {
+      if (!this.#mayRepair) return;
+      const { attachment, result, status } = records.get(allocation) ?? {};
+      if (attachment && result && status) await plugins.deleteStaleFlows(attachment, result, "portmap", lookUp);
+      allocations.delete(allocation);
+    }
   }
 
   get #mayRepair(): boolean {

@@ -2,11 +2,11 @@
 // ports it maps only the first, which makes it create its chains and settings. The agent then adds rules for whole
 // ranges in one transaction. They are in the plugin's chain for the allocation, so the plugin's DEL removes them.
 import { readFile } from "node:fs/promises";
-import { SocketAddress } from "node:net";
+import { isIPv6, SocketAddress } from "node:net";
 
 import type { Attachment, AttachmentResult, PortMapping } from "./attachment.js";
 import { chainName, isInFamily, neededRules, PORT_RANGES, type RuleKind, usesPortRanges } from "./firewall-rules.js";
-import { FAMILIES, familyOf, replaceNatRules } from "./iptables.js";
+import { FAMILIES, type Family, familyOf, replaceNatRules } from "./iptables.js";
 import { runProgram } from "./run-program.js";
 
 type PortRange = PortMapping & { count: number };
@@ -17,6 +17,10 @@ interface PluginRun {
   readonly result: AttachmentResult;
 }
 
+/** The address that the UDP flows to each port lead to. Undefined if the node has no way to list flows. */
+export type UdpFlowLookup = (family: Family) => Promise<ReadonlyMap<number, string> | undefined>;
+
+const SEVERAL_TARGETS = "several";
 const SHARED_CHAIN = "CNI-HOSTPORT-DNAT";
 const COMMENT = `-m comment --comment ${PORT_RANGES}`;
 /** Other allocations can use the plugins between two runs. */
@@ -69,13 +73,15 @@ export async function runsForStaleFlows(
   attachment: Attachment,
   result: AttachmentResult,
   written: RuleKind,
+  lookUp: UdpFlowLookup = readUdpFlows,
 ): Promise<PluginRun[]> {
   const runs: PluginRun[] = [];
   for (const address of neededRules(attachment, result)[written]) {
     const family = familyOf(address);
-    const stale = await portsWithOtherFlows(address);
+    const targets = await lookUp(family);
     const ports = attachment.portMappings
-      .filter((port) => port.protocol === "udp" && isInFamily(port, family) && (stale?.has(port.hostPort) ?? true))
+      .filter((port) => port.protocol === "udp" && isInFamily(port, family))
+      .filter(({ hostPort }) => !targets || leadsElsewhere(targets.get(hostPort), address))
       .map((port) => ({ ...port, hostIP: family === "iptables" ? "::" : "0.0.0.0" }));
     const ips = (result.ips ?? []).filter((ip) => ip.address.startsWith(`${address}/`));
     while (ports.length > 0)
@@ -84,20 +90,28 @@ export async function runsForStaleFlows(
   return runs;
 }
 
-/** The ports of UDP flows that do not lead to the address. Undefined if the node has no way to list flows. */
-async function portsWithOtherFlows(address: string): Promise<Set<number> | undefined> {
-  const family = familyOf(address) === "iptables" ? "ipv4" : "ipv6";
+/** Reads the flows of a family when they are first needed. */
+export function readUdpFlowsOnce(): UdpFlowLookup {
+  const flows: Partial<Record<Family, ReturnType<UdpFlowLookup>>> = {};
+  return (family) => (flows[family] ??= readUdpFlows(family));
+}
+
+async function readUdpFlows(family: Family): ReturnType<UdpFlowLookup> {
   const table = await readFile("/proc/net/nf_conntrack", "latin1")
-    .catch(() => runProgram("conntrack", ["-L", "-p", "udp", "-f", family]))
+    .catch(() => runProgram("conntrack", ["-L", "-p", "udp", "-f", family === "iptables" ? "ipv4" : "ipv6"]))
     .catch(() => undefined);
   if (table === undefined) return undefined;
-  const ports = new Set<number>();
-  for (const [, port, target = ""] of table.matchAll(UDP_FLOW)) {
-    if (ports.has(Number(port)) || familyOf(target) !== familyOf(address)) continue;
-    // The kernel prints IPv6 addresses with all their zeros.
-    if (new SocketAddress({ address: target, family }).address !== address) ports.add(Number(port));
-  }
-  return ports;
+  const targets = new Map<number, string>();
+  for (const [, port, target = ""] of table.matchAll(UDP_FLOW))
+    if (familyOf(target) === family)
+      targets.set(Number(port), (targets.get(Number(port)) ?? target) === target ? target : SEVERAL_TARGETS);
+  return targets;
+}
+
+function leadsElsewhere(target: string | undefined, address: string): boolean {
+  if (target === undefined) return false;
+  // The kernel prints IPv6 addresses with all their zeros.
+  return (isIPv6(target) ? new SocketAddress({ address: target, family: "ipv6" }).address : target) !== address;
 }
 
 const subnetsOf = ({ ips = [] }: AttachmentResult, address: string): string[] =>

@@ -107,9 +107,21 @@ unlessMissing(missing).describe("a reload of the firewall", () => {
     expect(onNode(steps)).toBe("8001,8001,8002\n8002\n");
   });
 
+  const server =
+    "require('dgram').createSocket('udp4', () => process.exit(7)).bind(80); process.stdin.resume().on('end', process.exit)";
+
+  test("does not cut off a UDP flow if the agent was killed after it had restored the rules", () => {
+    const steps = `await add("a", [8001]); const before = rules();
+      const server = spawn("ip", ["netns", "exec", idOf("a"), process.execPath, "-e", "${server}"]);
+      const socket = createSocket("udp4"); run("iptables -t nat -I OUTPUT -j ACCEPT");
+      await new Promise((sent) => socket.send("?", 8001, "172.26.64.1", sent)); run("iptables -t nat -D OUTPUT 1");
+      show(run("conntrack -L -p udp -r 172.26.64.1 2>&1").includes("dport=8001")); await startWatch();
+      await until(() => socket.send("?", 8001, "172.26.64.1") ?? server.exitCode);
+      socket.close(); await watch.stop(); show(server.exitCode, rules() === before);`;
+    expect(onNode(steps)).toBe("true\n7 true\n");
+  });
+
   test("does not cut off a UDP flow that begins while the rules are missing", () => {
-    const server =
-      "require('dgram').createSocket('udp4', () => process.exit(7)).bind(80); process.stdin.resume().on('end', process.exit)";
     const steps = `await add("a", [8001]); await add("b", [8002]); await startWatch();
       const server = spawn("ip", ["netns", "exec", idOf("b"), process.execPath, "-e", "${server}"]);
       const socket = createSocket("udp4"); run("iptables -t nat -F; iptables -t nat -A OUTPUT -d 192.0.2.9 -j REDIRECT");
