@@ -1,6 +1,5 @@
 // What the agent can tell about a container when its engine stops or restarts. An engine that shuts down stops its
 // containers, and many programs then exit with 0.
-import { existsSync } from "node:fs";
 import { mkdir, readFile, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
@@ -9,6 +8,7 @@ import { listPids, readProcessStat } from "@steppe/linux";
 import type { HandleState, TaskConfig } from "../contract/driver.js";
 import { type Engine, isPodman } from "../engine/engine.js";
 import { type ContainerState, inspectContainer } from "./containers.js";
+import { isStoredLocally } from "./docker-data-root.js";
 
 export interface ContainerRecord {
   readonly id: string;
@@ -17,8 +17,6 @@ export interface ContainerRecord {
   /** From `engineRun`. Undefined if the engine has not told. */
   readonly engineRun: string | undefined;
 }
-
-const DOCKER_CONTAINERS = "/var/lib/docker/containers";
 
 const fileIn = (stateDirectory: string): string => path.join(stateDirectory, "container.json");
 
@@ -64,7 +62,7 @@ export async function hasContainerEnded(state: HandleState, { stateDirectory }: 
   const [record, id] = [await readRecord(stateDirectory), String(state["containerId"])];
   if (record?.id === id) return await hasProcessEnded(record);
   // An upgrade or a full disk leaves no record. A missing process proves something only on the container's machine.
-  if (!existsSync(path.join(DOCKER_CONTAINERS, id))) return false;
+  if (!(await isStoredLocally(id))) return false;
   for (const pid of await listPids()) if (await isInContainer(pid, id).catch(() => true)) return false;
   return true;
 }
