@@ -227,6 +227,8 @@ function forwarding({ layout, deadTargets }: FirewallInput): OwnedTable {
       [`${CHAIN_PREFIX}OUTPUT`]: [...rejections, `-d ${PROBE.translated} -p udp --dport ${PROBE.port} -j DROP`],
       [`${CHAIN_PREFIX}FORWARD`]: [
         ...rejections,
+        // conntrack does not translate a segment outside its window, so the receiver would reset the connection.
+        `-s ${range} -d ${subnet} -p tcp --tcp-flags SYN,FIN,RST NONE -m conntrack --ctstate INVALID -j DROP`,
         `-s ${subnet} -j ${ADMIN_CHAIN}`,
         `! -s ${subnet} -d ${subnet} -j ${ADMIN_CHAIN}`,
         `! -s ${range} -d ${subnet} -m conntrack --ctstate DNAT --ctdir ORIGINAL -j ${DOCKER_USER_CHAIN}`,

@@ -1,0 +1,54 @@
+import { execFileSync } from "node:child_process";
+
+import { expect, test } from "@jest/globals";
+
+import { ROOT } from "../../../../test/support/manual/blocks.js";
+import { missingPrograms, unlessMissing } from "../../../../test/support/prerequisite.js";
+import { findNodeNetworks } from "../../src/network/node-networks.js";
+import { quietLogger } from "../fixtures.js";
+
+const { attributes } = await findNodeNetworks({}, quietLogger);
+
+const WRITE_RULES = `
+  import { CHAIN_PREFIX, firewallRules, nameChains, probeChain } from "./packages/client/dist/cluster-network/firewall.js";
+  import { syncChains } from "./packages/client/dist/network/owned-chains.js";
+  const layout = { range: "10.232.0.0/14", subnet: "10.232.1.0/24", gateway: "10.232.1.1", namespaces: new Map() };
+  const { filter, nat } = firewallRules({ layout, peers: [], members: [], deadTargets: [] });
+  Object.assign(nat.chains, nameChains(new Map([["10.232.15.1", ["10.232.1.3"]]])), probeChain("127.64.0.1"));
+  await syncChains(CHAIN_PREFIX, { filter, nat });`;
+
+/** Node has no raw sockets. The server sends a segment far ahead of the window, and then its response. */
+const CALL = `
+import ctypes, os, struct
+from socket import *
+def enter(name): assert ctypes.CDLL(None).setns(os.open("/run/netns/" + name, 0), 0) == 0
+enter("3"); listener, raw = create_server(("", 80)), socket(AF_INET, SOCK_RAW, IPPROTO_TCP)
+enter("2"); caller = create_connection(("10.232.15.1", 80), 20)
+server, _ = listener.accept()
+while (packet := raw.recv(99))[33] != 16: pass
+port, _, seq, ack = struct.unpack("!HHII", packet[20:32])
+header = struct.pack("!HHIIBBH", 80, port, (ack + 2**30) % 2**32, seq, 80, 16, 999)
+checksum = -(int.from_bytes(packet[12:20] + header, "big") + 26) % 65535
+raw.sendto(header + struct.pack("!HH", checksum, 0), ("10.232.1.2", 0))
+try: server.send(b"response"); print(caller.recv(99).decode())
+except ConnectionError: print("reset")`;
+
+const SCRIPT = `mount -t tmpfs tmp /run; ip link set lo up; echo 1 >/proc/sys/net/ipv4/ip_forward
+  for at in 2 3; do
+    ip netns add $at; ip link add veth$at up type veth peer name eth0 netns $at
+    ip address add 10.232.1.1 peer 10.232.1.$at dev veth$at
+    ip -n $at address add 10.232.1.$at peer 10.232.1.1 dev eth0
+    ip -n $at link set eth0 up; ip -n $at route add default via 10.232.1.1
+  done
+  "$0" --input-type=module -e "$1"; python3 -c "$2"
+  iptables -F FORWARD; python3 -c "$2"`;
+
+unlessMissing(attributes["steppe.bridge.missing"] ?? missingPrograms("python3")).describe(
+  "a connection to a name",
+  () => {
+    test("survives a segment outside the window, which resets it without the rules in FORWARD", () => {
+      const args = ["--net", "--mount", "sh", "-ec", SCRIPT, process.execPath, WRITE_RULES, CALL];
+      expect(execFileSync("unshare", args, { cwd: ROOT, encoding: "utf8", timeout: 60_000 })).toBe("response\nreset\n");
+    });
+  },
+);
