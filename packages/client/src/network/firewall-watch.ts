@@ -12,7 +12,7 @@ import { FirewallReloads } from "./firewall-reloads.js";
 import { addressesWithRules, neededRules, type RuleKind } from "./firewall-rules.js";
 import { changeRules, FAMILIES, type Family, familyOf, saveRules } from "./iptables.js";
 import { deleteMisdirectedFlows } from "./misdirected-flows.js";
-import { readUdpFlowsOnce } from "./port-rules.js";
+import { readUdpFlowsOnce, type UdpFlowLookup } from "./port-rules.js";
 import type { RuleCopy } from "./rule-copies.js";
 import { deletionsOfStalePorts } from "./stale-port-rules.js";
 
@@ -40,6 +40,7 @@ interface Damage {
 
 /** The output of `iptables-save`, for the families that one check has read. */
 type SavedRules = Partial<Record<Family, Promise<string> | undefined>>;
+type StaleFlowCause = "start" | "repair";
 type AddressLookup = (family: Family, kind: RuleKind) => Promise<ReadonlySet<string>>;
 
 /**
@@ -52,7 +53,7 @@ export class FirewallWatch {
   /** A record that changes is replaced, and so loses its copy. */
   readonly #copies = new WeakMap<RecordedNetwork, RuleCopy>();
   /** The allocations that may have UDP flows from a time without rules. An earlier agent can have left any. */
-  #withStaleFlows: Set<string> | undefined;
+  #withStaleFlows: Map<string, StaleFlowCause> | undefined;
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
   #isStopped = false;
@@ -100,7 +101,7 @@ export class FirewallWatch {
   async #check(): Promise<void> {
     const { networks, logger } = this.#options;
     const records = new Map(networks());
-    this.#withStaleFlows ??= new Set(records.keys());
+    this.#withStaleFlows ??= new Map([...records.keys()].map((allocation) => [allocation, "start"]));
     if (records.size > 0) this.#reloads.start();
     else await this.#reloads.stop();
     this.#isOutdated = false;
@@ -158,7 +159,7 @@ export class FirewallWatch {
         ({ allocation, record }) => (current.get(allocation) === record && this.#copies.get(record)) || [],
       );
       if (copies.length === 0 || !this.#mayRepair) continue;
-      for (const { allocation } of others) this.#withStaleFlows?.add(allocation);
+      for (const { allocation } of others) this.#withStaleFlows?.set(allocation, "repair");
       await plugins.restoreCopies(copies).then(
         () => logger.info("added missing firewall rules from a copy", { allocations: copies.length }),
         (error: unknown) => failures.push(error),
@@ -172,13 +173,16 @@ export class FirewallWatch {
       await this.#runPlugins(damage, failures);
   }
 
-  async #deleteStaleFlows(allocations: Set<string>): Promise<void> {
+  async #deleteStaleFlows(allocations: Map<string, StaleFlowCause>): Promise<void> {
     const { plugins, networks } = this.#options;
     const [records, lookUp] = [new Map(networks()), readUdpFlowsOnce()];
-    for (const allocation of allocations) {
+    // Deleting all flows of a port disturbs the healthy ones, so after a start it needs evidence.
+    const lookUpKnown: UdpFlowLookup = async (family) => (await lookUp(family)) ?? new Map();
+    for (const [allocation, cause] of allocations) {
       if (!this.#mayRepair) return;
       const { attachment, result, status } = records.get(allocation) ?? {};
-      if (attachment && result && status) await plugins.deleteStaleFlows(attachment, result, "portmap", lookUp);
+      if (attachment && result && status)
+        await plugins.deleteStaleFlows(attachment, result, "portmap", cause === "start" ? lookUpKnown : lookUp);
       allocations.delete(allocation);
     }
   }

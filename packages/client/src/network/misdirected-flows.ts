@@ -1,10 +1,11 @@
 // A connection keeps the target that its first packet got, also after the rule for that has been deleted.
 import { isIPv6 } from "node:net";
-import { networkInterfaces } from "node:os";
 
 import { groupBy } from "@steppe/shared";
 
 import { addressesOf, type RecordedNetwork } from "./attachment.js";
+import { familyOf } from "./iptables.js";
+import { readLocalAddresses } from "./local-addresses.js";
 import { runProgram } from "./run-program.js";
 
 /** The groups are the first and last port of the node, and the target's address. */
@@ -20,12 +21,12 @@ export async function deleteMisdirectedFlows(
   const rules = [...deletedRules.join("\n").matchAll(PORT_RULE)];
   for (const [target, ranges] of groupBy(rules, ([, , , address = ""]) => address)) {
     // The cluster network translates its virtual addresses to the same targets.
-    const local = new Set(Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address)));
+    const isLocal = await readLocalAddresses(familyOf(target));
     const holder = records.find(({ result }) => addressesOf(result ?? {}).includes(target))?.attachment;
     const isMisdirected = (address: string, port: number): boolean =>
-      local.has(address) &&
       ranges.some(([, first, last = first]) => Number(first) <= port && port <= Number(last)) &&
-      !holder?.portMappings.some(({ hostPort }) => hostPort === port);
+      !holder?.portMappings.some(({ hostPort }) => hostPort === port) &&
+      isLocal(address);
     const toTarget = ["--family", isIPv6(target) ? "ipv6" : "ipv4", "--reply-src", target];
     const filters = [...(await runProgram("conntrack", ["--dump", ...toTarget])).matchAll(FLOW)]
       .filter(([, , address = "", port]) => isMisdirected(address, Number(port)))

@@ -4,9 +4,12 @@
 import { readFile } from "node:fs/promises";
 import { isIPv6, SocketAddress } from "node:net";
 
+import { appendTo } from "@steppe/shared";
+
 import type { Attachment, AttachmentResult, PortMapping } from "./attachment.js";
 import { chainName, isInFamily, neededRules, PORT_RANGES, type RuleKind, usesPortRanges } from "./firewall-rules.js";
 import { FAMILIES, type Family, familyOf, replaceNatRules } from "./iptables.js";
+import { readLocalAddresses } from "./local-addresses.js";
 import { runProgram } from "./run-program.js";
 
 type PortRange = PortMapping & { count: number };
@@ -17,16 +20,20 @@ interface PluginRun {
   readonly result: AttachmentResult;
 }
 
-/** The address that the UDP flows to each port lead to. Undefined if the node has no way to list flows. */
-export type UdpFlowLookup = (family: Family) => Promise<ReadonlyMap<number, string> | undefined>;
+interface UdpFlow {
+  readonly nodeAddress: string;
+  readonly target: string;
+}
 
-const SEVERAL_TARGETS = "several";
+/** The UDP flows to this node's addresses, by port. Undefined if the node has no way to list flows. */
+export type UdpFlowLookup = (family: Family) => Promise<ReadonlyMap<number, readonly UdpFlow[]> | undefined>;
+
 const SHARED_CHAIN = "CNI-HOSTPORT-DNAT";
 const COMMENT = `-m comment --comment ${PORT_RANGES}`;
 /** Other allocations can use the plugins between two runs. */
 const FLOW_PORTS_PER_RUN = 45;
-/** A tracked UDP flow. The groups are its destination port, and the address that its packets are delivered to. */
-const UDP_FLOW = /\budp .*? dport=(\d+) .*?src=(\S+)/g;
+/** A tracked UDP flow. The groups are its destination address and port, and the address that gets its packets. */
+const UDP_FLOW = /\budp .*? dst=(\S+) sport=\d+ dport=(\d+) .*?src=(\S+)/g;
 
 /** The mappings that are left to portmap. */
 export function pluginMappings(attachment: Attachment): readonly PortMapping[] {
@@ -78,10 +85,12 @@ export async function runsForStaleFlows(
   const runs: PluginRun[] = [];
   for (const address of neededRules(attachment, result)[written]) {
     const family = familyOf(address);
-    const targets = await lookUp(family);
+    const flows = await lookUp(family);
     const ports = attachment.portMappings
       .filter((port) => port.protocol === "udp" && isInFamily(port, family))
-      .filter(({ hostPort }) => !targets || leadsElsewhere(targets.get(hostPort), address))
+      .filter(
+        (port) => !flows || flows.get(port.hostPort)?.some((flow) => flow.target !== address && isForPort(flow, port)),
+      )
       .map((port) => ({ ...port, hostIP: family === "iptables" ? "::" : "0.0.0.0" }));
     const ips = (result.ips ?? []).filter((ip) => ip.address.startsWith(`${address}/`));
     while (ports.length > 0)
@@ -100,19 +109,25 @@ async function readUdpFlows(family: Family): ReturnType<UdpFlowLookup> {
   const table = await readFile("/proc/net/nf_conntrack", "latin1")
     .catch(() => runProgram("conntrack", ["-L", "-p", "udp", "-f", family === "iptables" ? "ipv4" : "ipv6"]))
     .catch(() => undefined);
-  if (table === undefined) return undefined;
-  const targets = new Map<number, string>();
-  for (const [, port, target = ""] of table.matchAll(UDP_FLOW))
-    if (familyOf(target) === family)
-      targets.set(Number(port), (targets.get(Number(port)) ?? target) === target ? target : SEVERAL_TARGETS);
-  return targets;
+  const isLocal = await readLocalAddresses(family).catch(() => undefined);
+  if (table === undefined || !isLocal) return undefined;
+  const flows = new Map<number, UdpFlow[]>();
+  const seen = new Set<string>();
+  for (const [, to = "", port, target = ""] of table.matchAll(UDP_FLOW)) {
+    const key = `${to} ${port} ${target}`;
+    if (seen.has(key) || familyOf(to) !== family) continue;
+    seen.add(key);
+    if (isLocal(to)) appendTo(flows, Number(port), { nodeAddress: canonical(to), target: canonical(target) });
+  }
+  return flows;
 }
 
-function leadsElsewhere(target: string | undefined, address: string): boolean {
-  if (target === undefined) return false;
-  // The kernel prints IPv6 addresses with all their zeros.
-  return (isIPv6(target) ? new SocketAddress({ address: target, family: "ipv6" }).address : target) !== address;
-}
+/** The kernel prints IPv6 addresses with all their zeros. */
+const canonical = (address: string): string =>
+  isIPv6(address) ? new SocketAddress({ address, family: "ipv6" }).address : address;
+
+const isForPort = ({ nodeAddress }: UdpFlow, { hostIP }: PortMapping): boolean =>
+  !hostIP || ["0.0.0.0", "::", nodeAddress].includes(canonical(hostIP));
 
 const subnetsOf = ({ ips = [] }: AttachmentResult, address: string): string[] =>
   ips.map((ip) => ip.address).filter((subnet) => subnet.startsWith(`${address}/`));

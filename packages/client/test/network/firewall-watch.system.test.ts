@@ -107,16 +107,26 @@ unlessMissing(missing).describe("a reload of the firewall", () => {
     expect(onNode(steps)).toBe("8001,8001,8002\n8002\n");
   });
 
+  test("is not assumed at a start because another address has UDP flows with a published port", () => {
+    const steps = `await add("a", [8001]); await add("b", [8002], "172.26.64.1");
+      for (const to of ["172.26.64.1 --dport 8001 -g 172.26.64.2:80", "192.0.2.3 --dport 8001", "127.0.0.53 --dport 8002"])
+        run("conntrack -I -p udp -s 192.0.2.2 --sport 9 -t 600 -d " + to + " 2>&1");
+      const deleteFlows = plugins.deleteStaleFlows.bind(plugins); let checked = 0;
+      plugins.deleteStaleFlows = (...args) => deleteFlows(...args).then(() => checked++);
+      await startWatch(); await until(() => checked === 2); show(run("conntrack -L -p udp 2>&1 | grep -c ^udp"));`;
+    expect(onNode(steps)).toBe("3\n");
+  });
+
   const server =
     "require('dgram').createSocket('udp4', () => process.exit(7)).bind(80); process.stdin.resume().on('end', process.exit)";
 
-  test("does not cut off a UDP flow if the agent was killed after it had restored the rules", () => {
-    const steps = `await add("a", [8001]); const before = rules();
+  test.each(["172.26.64.1", "192.0.2.7"])("does not cut off UDP to %s if the agent dies in the repair", (address) => {
+    const steps = `await add("a", [8001]); const before = rules(); run("ip route add local 192.0.2.0/24 dev nomad src 172.26.64.1");
       const server = spawn("ip", ["netns", "exec", idOf("a"), process.execPath, "-e", "${server}"]);
       const socket = createSocket("udp4"); run("iptables -t nat -I OUTPUT -j ACCEPT");
-      await new Promise((sent) => socket.send("?", 8001, "172.26.64.1", sent)); run("iptables -t nat -D OUTPUT 1");
-      show(run("conntrack -L -p udp -r 172.26.64.1 2>&1").includes("dport=8001")); await startWatch();
-      await until(() => socket.send("?", 8001, "172.26.64.1") ?? server.exitCode);
+      await new Promise((sent) => socket.send("?", 8001, "${address}", sent)); run("iptables -t nat -D OUTPUT 1");
+      show(run("conntrack -L -p udp -r ${address} 2>&1").includes("dport=8001")); await startWatch();
+      await until(() => socket.send("?", 8001, "${address}") ?? server.exitCode);
       socket.close(); await watch.stop(); show(server.exitCode, rules() === before);`;
     expect(onNode(steps)).toBe("true\n7 true\n");
   });
