@@ -65,6 +65,20 @@ unlessMissing(missing).describe("a node's firewall", () => {
     expect(seen).toEqual(["true", "false", "true"]);
   });
 
+  test("counts as incomplete after the flush of any one built-in chain", () => {
+    const seen = onNode(`for (const chain of ["FORWARD", "PREROUTING -t nat"]) {
+        await apply([]); const before = await setup.hasRules();
+        run("iptables -F " + chain); show(before, await setup.hasRules());
+      }`);
+    expect(seen).toEqual(["true false", "true false"]);
+  });
+
+  test("drops invalid segments only if conntrack picks up connections that it does not know", () => {
+    const seen = onNode(`const drops = () => apply([]).then(() => show(run("iptables-save").includes("INVALID")));
+      await drops(); run("echo 0 >/proc/sys/net/netfilter/nf_conntrack_tcp_loose"); await drops();`);
+    expect(seen).toEqual(["true", "false"]);
+  });
+
   test("drops no permitted packet while a restarted agent changes the permissions", () => {
     const seen = onNode(`await apply(["*"]);
       setup.close(); setup = new LinuxSetup(console, "/run/providers/remover");

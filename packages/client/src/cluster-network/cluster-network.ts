@@ -17,7 +17,7 @@ import type { Underlay } from "./underlay.js";
 /** How long `join` waits for the servers before it returns the reason. */
 const JOIN_WAIT_MS = 5_000;
 const RULES_CHECK_MS = 1000;
-const RELOAD_POLL_MS = 50;
+const RELOAD_POLL_MS = 100;
 const PROBLEM_LENGTH_MAX = 300;
 const NO_SUBNET = "no subnet is free: widen server.cluster_network_range";
 

@@ -44,6 +44,7 @@ export interface FirewallInput {
   readonly peers: readonly Peer[];
   /** The allocations whose addresses are in the node's subnet. */
   readonly members: readonly Member[];
+  readonly isTrackingStrict?: boolean;
   /** From `findDeadTargets`. */
   readonly deadTargets: readonly string[];
   /** For the fallback of `fail-closed.ts`. */
@@ -202,9 +203,11 @@ function portRanges(ascending: readonly number[]): string[] {
 }
 
 /** Lets the network's packets pass where the policy of FORWARD is DROP, as Docker sets it. */
-function forwarding({ layout, deadTargets }: FirewallInput): OwnedTable {
+function forwarding({ layout, deadTargets, isTrackingStrict }: FirewallInput): OwnedTable {
   const { range, subnet, gateway } = layout;
   const reset = "-p tcp -j REJECT --reject-with tcp-reset";
+  // conntrack does not translate a segment outside its window, so the receiver would reset the connection.
+  const invalid = "-p tcp --tcp-flags SYN,FIN,RST NONE -m conntrack --ctstate INVALID";
   const rejections = [
     // A virtual address that is still there after the translation has no target.
     `${toVirtual(layout)} ${reset}`,
@@ -227,8 +230,7 @@ function forwarding({ layout, deadTargets }: FirewallInput): OwnedTable {
       [`${CHAIN_PREFIX}OUTPUT`]: [...rejections, `-d ${PROBE.translated} -p udp --dport ${PROBE.port} -j DROP`],
       [`${CHAIN_PREFIX}FORWARD`]: [
         ...rejections,
-        // conntrack does not translate a segment outside its window, so the receiver would reset the connection.
-        `-s ${range} -d ${subnet} -p tcp --tcp-flags SYN,FIN,RST NONE -m conntrack --ctstate INVALID -j DROP`,
+        ...(isTrackingStrict ? [] : [`-s ${range} -d ${subnet} ${invalid} -j DROP`]),
         `-s ${subnet} -j ${ADMIN_CHAIN}`,
         `! -s ${subnet} -d ${subnet} -j ${ADMIN_CHAIN}`,
         `! -s ${range} -d ${subnet} -m conntrack --ctstate DNAT --ctdir ORIGINAL -j ${DOCKER_USER_CHAIN}`,

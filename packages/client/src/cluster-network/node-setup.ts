@@ -1,10 +1,11 @@
+import { readFile } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
 
 import { editClusterNames } from "@steppe/drivers";
 import { errorMessage, type Logger } from "@steppe/shared";
 import { type GroupEntry, rangeContains } from "@steppe/structs";
 
-import { type Chains, type OwnedTables, syncChains, updateChains } from "../network/owned-chains.js";
+import { type Chains, hasJumps, type OwnedTables, syncChains, updateChains } from "../network/owned-chains.js";
 import { findDeadTargets } from "./dead-targets.js";
 import { DeviceGroups } from "./device-groups.js";
 import { FailClosed, hasFirewallRules } from "./fail-closed.js";
@@ -45,7 +46,7 @@ export interface NetworkSetup {
   readonly filterFailure?: string | undefined;
   /** Has the next `apply` read everything from the system again, and so repair it. */
   distrust(): void;
-  /** Whether the rules that were last written are in effect. It is cheap. */
+  /** Whether the rules that were last written are in effect. */
   hasRules?(): Promise<boolean>;
   /** Whether the firewall has lost the rules, or got older ones, since the last call. It is cheap. */
   hasLostRules?(): Promise<boolean>;
@@ -77,7 +78,8 @@ export class LinuxSetup implements NetworkSetup {
   #hasWarnedOfFlows = false;
   /** Why the rules were last written without device groups, if they were. */
   #groupFailure: string | undefined;
-  /** Stands for the rules other than the names. */
+  /** The rules other than the names. */
+  #rules: OwnedTables = {};
   #rulesDigest = "";
   /** The address for `hasFirewallRules`. Undefined while it changes, and until a probe has found the rules. */
   #probe: string | undefined;
@@ -97,7 +99,9 @@ export class LinuxSetup implements NetworkSetup {
   }
 
   async hasRules(): Promise<boolean> {
-    return this.#probe !== undefined && (await hasFirewallRules(this.#probe));
+    if (this.#probe === undefined || !(await hasFirewallRules(this.#probe))) return false;
+    // The probe does not pass FORWARD, which a script can flush alone.
+    return await hasJumps(this.#rules).catch(() => false);
   }
 
   async hasLostRules(): Promise<boolean> {
@@ -171,7 +175,7 @@ export class LinuxSetup implements NetworkSetup {
     // The rules come first, so that the port is never open without them.
     const marksBeforeRouting = this.#failClosed.usesRoute === true;
     const input = { layout, peers, members, marksBeforeRouting, deadTargets: this.#deadTargets };
-    const hasNewRules = await this.#writeRules(input, names);
+    const hasNewRules = await this.#writeRules({ ...input, isTrackingStrict: await isTrackingStrict() }, names);
     if (!isLinked) {
       this.#failClosed.distrust();
       this.#groups.distrust();
@@ -185,7 +189,7 @@ export class LinuxSetup implements NetworkSetup {
   async #writeRules(input: FirewallInput, names: Chains): Promise<boolean> {
     const digests = (this.#digests = ruleDigests(input));
     await this.#groups.prepare(digests);
-    const rules = firewallRules({ ...input, digests });
+    const rules = (this.#rules = firewallRules({ ...input, digests }));
     this.#rulesDigest = probeAddress(rules);
     return await this.#writeWithProbe(names, async (chains) => {
       const write = ({ nat, ...others }: Required<OwnedTables>): Promise<boolean> =>
@@ -246,6 +250,12 @@ export class LinuxSetup implements NetworkSetup {
       }
     }
   }
+}
+
+/** Whether conntrack takes all packets of a connection for invalid once its entry is gone. */
+async function isTrackingStrict(): Promise<boolean> {
+  // The file exists only after a rule has loaded the module.
+  return (await readFile("/proc/sys/net/netfilter/nf_conntrack_tcp_loose", "utf8").catch(() => "")).trim() === "0";
 }
 
 /** The servers hear of a new instance only after it has started. Until then it can call its own name on its node. */

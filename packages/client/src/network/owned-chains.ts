@@ -29,10 +29,9 @@ const PARTS = 64;
  * changes in one transaction. Returns whether it has written anything. @throws `networkFailed`
  */
 export async function syncChains(prefix: string, wanted: OwnedTables, family: Family = "iptables"): Promise<boolean> {
-  const sections = (await saveRules(family)).split(/^\*/m);
+  const saved = await saveRules(family);
   const input = TABLES.flatMap((name) => {
-    const saved = sections.find((section) => section.startsWith(`${name}\n`)) ?? "";
-    const lines = changesOf(prefix, saved, wanted[name] ?? { chains: {}, jumps: {} });
+    const lines = changesOf(prefix, tableOf(saved, name), wanted[name] ?? { chains: {}, jumps: {} });
     return lines.length === 0 ? [] : [[name, lines] as const];
   });
   if (input.length > 0) await changeRules(family, Object.fromEntries(input));
@@ -50,6 +49,20 @@ export async function updateChains(table: keyof OwnedTables, before: Chains, wan
   await changeRules("iptables", { [table]: [...declarations, ...changed.flatMap((chain) => ruleLines(...chain))] });
   return true;
 }
+
+/** Whether the firewall has all jumps to these chains. @throws `networkFailed` */
+export async function hasJumps(wanted: OwnedTables): Promise<boolean> {
+  const saved = await saveRules("iptables");
+  return TABLES.every((name) => {
+    const table = tableOf(saved, name);
+    return Object.entries(wanted[name]?.jumps ?? {}).every(([from, targets]) =>
+      [targets].flat().every((to) => table.includes(`\n-A ${from} -j ${to}\n`)),
+    );
+  });
+}
+
+const tableOf = (saved: string, name: string): string =>
+  saved.split(/^\*/m).find((section) => section.startsWith(`${name}\n`)) ?? "";
 
 const ruleLines = (name: string, rules: readonly string[]): string[] =>
   rules.map((rule, at) => `-A ${name} ${at === 0 ? `-m comment --comment ${digestOf(rules)} ` : ""}${rule}`);
