@@ -6,9 +6,9 @@ import {
   type Deployment,
   DeploymentStatus,
   describeFailure,
-  isFailureAt,
   isOutOfMemory,
   type JobEvent,
+  markFailures,
   type TaskEvent,
 } from "@steppe/structs";
 
@@ -33,20 +33,25 @@ export function deploymentEvents(deployment: Deployment): JobEvent[] {
 export function allocationEvents(alloc: Allocation): JobEvent[] {
   const ofTasks = Object.entries(alloc.TaskStates ?? {}).flatMap(([task, state]) => {
     const events = state?.Events ?? [];
-    return events.flatMap((_, at) => taskEvent(alloc, task, events, at) ?? []);
+    return markFailures(events).flatMap((isFailure, at) => taskEvent(alloc, task, events, { at, isFailure }) ?? []);
   });
   return [...ofTasks, ...nodeEvents(alloc)].map((event) => ({ ...event, AllocID: alloc.ID }));
 }
 
 /** A failure and the restart that follows it are one event. */
-function taskEvent(alloc: Allocation, task: string, events: readonly TaskEvent[], at: number): JobEvent | undefined {
+function taskEvent(
+  alloc: Allocation,
+  task: string,
+  events: readonly TaskEvent[],
+  { at, isFailure }: { at: number; isFailure: boolean },
+): JobEvent | undefined {
   const event = events[at];
   if (!event) return undefined;
   const place = `${alloc.Name} on ${alloc.NodeName}`;
   if (event.Type === "Restart Signaled")
     return jobEvent(event.Time, "restart", `${place}: ${task} was restarted: ${event.RestartReason || "on request"}`);
   const restarts = events[at + 1]?.Type === "Restarting";
-  if (isFailureAt(events, at)) {
+  if (isFailure) {
     const kind = isOutOfMemory(event) ? "out-of-memory" : restarts ? "restart" : "failure";
     const text = `${place}: ${describeFailure(task, event)}${restarts ? "; restarting" : ""}`;
     return jobEvent(event.Time, kind, text, { IsProblem: true });

@@ -40,21 +40,29 @@ const REQUESTED_STOP_EVENTS: ReadonlySet<string> = new Set([
 
 /** The task's last failure among its retained events. */
 export function failureIn({ Events }: TaskState): TaskEvent | undefined {
-  return (Events ?? []).findLast((_, at, events) => isFailureAt(events, at));
+  return Events?.[markFailures(Events).lastIndexOf(true)];
 }
 
-/** Whether the event at this position of a task's events is a failure. */
-export function isFailureAt(events: readonly TaskEvent[], at: number): boolean {
+/** For each of a task's events, whether it is a failure. A node decides their number, so the time must stay linear. */
+export function markFailures(events: readonly TaskEvent[]): boolean[] {
+  const eviction = events.findIndex(({ Type }) => Type === EVICTION_EVENT);
+  let before: TaskEvent | undefined;
+  return events.map((event, at) => {
+    const isFailure = isFailureAt(events, at, eviction, before);
+    // A template can ask for a rolling restart while the task is already being stopped.
+    if (event.Type !== "Restart Waiting") before = event;
+    return isFailure;
+  });
+}
+
+function isFailureAt(events: readonly TaskEvent[], at: number, eviction: number, before?: TaskEvent): boolean {
   const event = events[at];
   if (event === undefined) return false;
   if (event.DriverError || event.SetupError || event.DownloadError || event.ValidationError) return true;
   // The signal that ends an evicted task is not the cause.
-  const eviction = events.findIndex(({ Type }) => Type === EVICTION_EVENT);
   if (eviction >= 0 && at >= eviction) return at === eviction;
   if (event.Type === "Restart Signaled") return event.RestartReason?.startsWith("healthcheck:") === true;
   if (event.Type !== "Terminated") return false;
-  // A template can ask for a rolling restart while the task is already being stopped.
-  const before = events.slice(0, at).findLast(({ Type }) => Type !== "Restart Waiting");
   if (REQUESTED_STOP_EVENTS.has(before?.Type ?? "")) return false;
   // Only the newest events are kept, so the request may be gone. Only a restart by the restart policy has a reason.
   const next = events[at + 1];

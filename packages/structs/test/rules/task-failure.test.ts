@@ -1,6 +1,6 @@
 import { expect, test } from "@jest/globals";
 
-import { decode, describeFailure, isFailureAt, TaskEventSchema } from "../../src/index.js";
+import { decode, describeFailure, failureIn, markFailures, TaskEventSchema } from "../../src/index.js";
 
 const STARTED = { Type: "Started" };
 const SIGNALED = { Type: "Terminated", ExitCode: 130, Signal: 2 };
@@ -11,7 +11,7 @@ const WITHIN_POLICY = restarting("Restart within policy");
 
 function failuresIn(...drafts: object[]): string[] {
   const events = drafts.map((draft) => decode(TaskEventSchema, draft));
-  return events.filter((_, at) => isFailureAt(events, at)).map((event) => describeFailure("t", event));
+  return events.filter((_, at) => markFailures(events)[at]).map((event) => describeFailure("t", event));
 }
 
 test.each(["Killing", "Restart Signaled", "Signaling", "Waiting for shutdown delay"])(
@@ -50,3 +50,18 @@ test("a restart by check_restart is one failure, which names the check", () => {
   const signaled = { Type: "Restart Signaled", RestartReason: reason, DisplayMessage: reason };
   expect(failuresIn(STARTED, signaled, SIGNALED, WITHIN_POLICY)).toEqual([`t: ${reason}`]);
 });
+
+test.each(["Started", "Terminated", "Restart Waiting"])(
+  "finding a failure among many events %s takes linear work",
+  (Type) => {
+    const failure = { Type: "Terminated", ExitCode: 1, Signal: 0 };
+    const countReads = (length: number) => {
+      let reads = 0;
+      const events = [failure, ...Array.from({ length }, () => ({ Type, ExitCode: 0, Signal: 0 }))];
+      const Events = new Proxy(events, { get: (target, key) => (reads++, target[key]) });
+      expect(failureIn({ Events })).toBe(failure);
+      return reads;
+    };
+    expect(countReads(1000)).toBeLessThan(11 * countReads(100));
+  },
+);
