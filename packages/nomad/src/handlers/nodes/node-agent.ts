@@ -154,7 +154,9 @@ export const nodeAgentHandlers = {
     const { Allocs, Order } = decode(AllocUpdateRequestSchema, request.body ?? {});
     const refusal = refusalOfReport(context, request, "allocations", Order);
     if (refusal) return writeResult(context.state.index, refusal);
-    const pairs = (Allocs ?? []).flatMap((update) => {
+    // Each update rewrites its whole allocation on every server, so only the last of one allocation counts.
+    const latest = new Map((Allocs ?? []).map((update) => [update.ID, update]));
+    const pairs = [...latest.values()].flatMap((update) => {
       const alloc = context.state.get("allocations", update.ID);
       // A node agent may update only the allocations of its own node.
       if (alloc?.NodeID !== node.ID) return [];

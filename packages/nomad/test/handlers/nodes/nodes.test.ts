@@ -81,6 +81,13 @@ describe("node agents", () => {
     expect(server.state.get("allocations", A)?.ClientStatus).toBe(ClientStatus);
   });
 
+  test("of several updates of one allocation in a report, only the last is applied", async () => {
+    const server = await placed();
+    const Allocs = ["first", "last"].map((task) => ({ ID: A, TaskStates: { [task]: { State: "running" } } }));
+    await server.ask("PUT", `/v1/node/${N}/allocations`, { Allocs }, secretOf(N));
+    expect(Object.keys(server.state.get("allocations", A)?.TaskStates)).toEqual(["last"]);
+  });
+
   test("a service that has only lifecycle tasks is not placed again when it completes", async () => {
     const server = new TestServer();
     await addWorker(server, N);
