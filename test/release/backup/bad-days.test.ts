@@ -124,7 +124,10 @@ unlessMissing(missingRoot ?? missingPrograms("restic", "rclone")).describe("back
           await until(() => (supervise(), command.child.exitCode !== null), line);
           const { code, text } = await command;
           // On a slow machine the agent ends so often in a row that the leader gives up. The next run must work.
-          return !/does not (answer|respond)|connection .* lost|agent is stopping/.test(text) && (code === 0 || text);
+          return (
+            !/does not (answer|respond)|connection .* lost|agent is (stopping|starting)/.test(text) &&
+            (code === 0 || text)
+          );
         },
         line,
         900_000,
