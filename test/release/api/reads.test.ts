@@ -126,6 +126,8 @@ async function checkWithoutLeader(working: readonly Read[]): Promise<void> {
       }),
   );
   cluster.signal(leader, "SIGCONT");
+  // The resumed server still calls itself the leader, and may be about to step down.
+  await until(() => site.write("http", "GET /v1/namespaces?consistent"), "a leader that has a quorum");
   site.leader = await cluster.waitForLeader("us");
 }
 
