@@ -143,6 +143,8 @@ async function attempt(ordinary: Request, change = (request: Request) => request
   const { status, text } = await objects.send(request).catch((error: unknown) => ({ status: 0, text: String(error) }));
   const isWritten = status >= 200 && status < 300 && request.method !== "GET";
   const misread = isWritten && readsBack ? await readBack(reader, request, text) : [];
+  // The leader also computes this list by itself, but seldom before the purge below.
+  if (isWritten) await ask("/v1/problems");
   const placedMs = await placeSmallJob().catch((cause: unknown) => Promise.reject(new Error(title, { cause })));
   const stopped = cluster.agents.filter(({ name }) => !cluster.isRunning(name));
   expect(stopped.map(({ name }) => `${name} stopped after ${title}: ${cluster.log(name).slice(-2000)}`)).toEqual([]);
