@@ -32,6 +32,7 @@ import {
 import { type RuleCopy, writeRuleCopies } from "./rule-copies.js";
 import { PROGRAM_PATH } from "./run-program.js";
 import { assertLeasesAreShared } from "./shared-bridge.js";
+import { translateSegmentsOutsideWindow } from "./tcp-tracking.js";
 
 /** The versions of the CNI specification, oldest first. */
 export const VERSIONS = ["0.1.0", "0.2.0", "0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0"];
@@ -104,6 +105,7 @@ export class NetworkPlugins {
     const result = results.at(-1) ?? {};
     await writePortRanges(attachment, result);
     await openPublishedPorts(attachment, result);
+    await translateSegmentsOutsideWindow([{ attachment, result }]);
     // Not every kind of interface can do this, and iproute2 may be missing. Neighbors then find the address later.
     if (attachment.interfaceName !== "lo" && addressesOf(result).length > 0)
       await announceAddresses(attachment).catch(() => undefined);

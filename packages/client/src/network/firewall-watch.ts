@@ -15,6 +15,7 @@ import { deleteMisdirectedFlows } from "./misdirected-flows.js";
 import { readUdpFlowsOnce, type UdpFlowLookup } from "./port-rules.js";
 import type { RuleCopy } from "./rule-copies.js";
 import { deletionsOfStalePorts } from "./stale-port-rules.js";
+import { translateSegmentsOutsideWindow } from "./tcp-tracking.js";
 
 export const FIREWALL_CHECK_INTERVAL_MS = 10_000;
 const CHECK_GAP_MS = 1000;
@@ -101,6 +102,7 @@ export class FirewallWatch {
   async #check(): Promise<void> {
     const { networks, logger } = this.#options;
     const records = new Map(networks());
+    const isFirst = !this.#withStaleFlows;
     this.#withStaleFlows ??= new Map([...records.keys()].map((allocation) => [allocation, "start"]));
     if (records.size > 0) this.#reloads.start();
     else await this.#reloads.stop();
@@ -118,6 +120,7 @@ export class FirewallWatch {
     // The next reload needs copies of the repaired rules.
     if (damaged.length > 0 && this.#mayRepair) await this.#findDamaged(records, {}, failures);
     await this.#deleteStaleFlows(this.#withStaleFlows).catch((error: unknown) => failures.push(error));
+    if (isFirst) await translateSegmentsOutsideWindow([...records.values()]);
     const [failure = ""] = failures.map(errorMessage);
     // A lasting failure is logged once.
     if (failure !== "" && failure !== this.#lastFailure)

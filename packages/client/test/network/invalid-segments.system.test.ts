@@ -17,6 +17,17 @@ const WRITE_RULES = `
   Object.assign(nat.chains, nameChains(new Map([["10.232.15.1", ["10.232.1.3"]]])), probeChain("127.64.0.1"));
   await syncChains(CHAIN_PREFIX, { filter, nat });`;
 
+/** The first check of an agent that finds an allocation with a published port. */
+const START_AGENT = `
+  import { FirewallWatch } from "./packages/client/dist/network/firewall-watch.js";
+  import { systemClock } from "@steppe/shared";
+  const list = { name: "nomad", plugins: [{ type: "portmap", capabilities: { portMappings: true } }] };
+  const attachment = { list, portMappings: [{ hostPort: 80, containerPort: 80, protocol: "tcp" }] };
+  const networks = () => [["a", { attachment, result: { ips: [{ address: "10.232.1.3/24" }] }, status: null }]];
+  const watch = new FirewallWatch({ lists: [], networks, clock: systemClock, logger: console });
+  watch.check();
+  await watch.stop();`;
+
 /** Node has no raw sockets. The server sends a segment far ahead of the window, and then its response. */
 const CALL = `
 import ctypes, os, struct
@@ -33,22 +44,31 @@ raw.sendto(header + struct.pack("!HH", checksum, 0), ("10.232.1.2", 0))
 try: server.send(b"response"); print(caller.recv(99).decode())
 except ConnectionError: print("reset")`;
 
-const SCRIPT = `mount -t tmpfs tmp /run; ip link set lo up; echo 1 >/proc/sys/net/ipv4/ip_forward
+const NETWORK = `mount -t tmpfs tmp /run; ip link set lo up; echo 1 >/proc/sys/net/ipv4/ip_forward
   for at in 2 3; do
     ip netns add $at; ip link add veth$at up type veth peer name eth0 netns $at
     ip address add 10.232.1.1 peer 10.232.1.$at dev veth$at
     ip -n $at address add 10.232.1.$at peer 10.232.1.1 dev eth0
     ip -n $at link set eth0 up; ip -n $at route add default via 10.232.1.1
-  done
-  "$0" --input-type=module -e "$1"; python3 -c "$2"
-  iptables -F FORWARD; python3 -c "$2"`;
+  done`;
+
+/** In `steps`, `agent` runs the given module and `call` makes one connection. */
+function run(module: string, steps: string): string {
+  const script = `${NETWORK}; agent() { "$0" --input-type=module -e "$MODULE"; }; call() { python3 -c "$CALL"; }; ${steps}`;
+  const options = { cwd: ROOT, env: { ...process.env, MODULE: module, CALL }, timeout: 60_000 };
+  return execFileSync("unshare", ["--net", "--mount", "sh", "-ec", script, process.execPath], options).toString();
+}
 
 unlessMissing(attributes["steppe.bridge.missing"] ?? missingPrograms("python3")).describe(
-  "a connection to a name",
+  "a segment outside the window",
   () => {
-    test("survives a segment outside the window, which resets it without the rules in FORWARD", () => {
-      const args = ["--net", "--mount", "sh", "-ec", SCRIPT, process.execPath, WRITE_RULES, CALL];
-      expect(execFileSync("unshare", args, { cwd: ROOT, encoding: "utf8", timeout: 60_000 })).toBe("response\nreset\n");
+    test("resets a connection to a name only without the rules in FORWARD", () => {
+      expect(run(WRITE_RULES, "agent; call; iptables -F FORWARD; call")).toBe("response\nreset\n");
+    });
+
+    test("resets a connection to a published port only until the agent starts", () => {
+      const publish = "iptables -t nat -A PREROUTING -d 10.232.15.1 -j DNAT --to-destination 10.232.1.3";
+      expect(run(START_AGENT, `${publish}; call; agent; call`)).toBe("reset\nresponse\n");
     });
   },
 );
