@@ -4,6 +4,7 @@ import { type Driver, type ExitResult, isRecoverable, type TaskHandle } from "@s
 import { errorMessage, inBackground, NS_PER_MS, pause } from "@steppe/shared";
 import {
   ENGINE_WAIT_EVENT,
+  MAX_TASK_EVENTS,
   type RollingRestart,
   type Task,
   type TaskState,
@@ -474,7 +475,7 @@ export class TaskRunner {
     for (const draft of drafts) logTaskEvent(logger, allocation, this.name, draft, this.#killed !== undefined);
     const state = { ...this.state, ...patch.state };
     const all = [...(state.Events ?? []), ...drafts.map((draft) => events.taskEvent(draft, clock))];
-    this.#stored = { ...this.#stored, ...patch, state: { ...state, Events: all.slice(-events.MAX_TASK_EVENTS) } };
+    this.#stored = { ...this.#stored, ...patch, state: { ...state, Events: all.slice(-MAX_TASK_EVENTS) } };
     this.#options.onChange();
   }
 

@@ -10,9 +10,6 @@ import {
 
 import type { StopCause } from "./task-order.js";
 
-/** How many events a task keeps; older ones are dropped first. */
-export const MAX_TASK_EVENTS = 10;
-
 const EMPTY_EVENT: TaskEvent = {
   Type: "",
   Time: 0,

@@ -5,6 +5,7 @@ import {
   type AllocClientUpdate,
   type Allocation,
   decode,
+  MAX_TASK_EVENTS,
   type TaskEvent,
   TaskEventSchema,
   TaskStateName,
@@ -12,8 +13,6 @@ import {
 
 import { tracksHealth, minHealthyMs } from "./health.js";
 
-/** How many events a task keeps; older ones are dropped first. */
-const EVENTS_MAX = 10;
 const OUTPUT_MAX_CHARS = 4096;
 
 /** Converts a host's report to the allocation update that a node agent would send. `output` is the tail of the log. */
@@ -38,7 +37,7 @@ export function allocUpdate(
       LastRestart: null,
       StartedAt: running ? now : (known?.StartedAt ?? null),
       FinishedAt: running ? null : now,
-      Events: [...(known?.Events ?? []), event].slice(-EVENTS_MAX),
+      Events: [...(known?.Events ?? []), event].slice(-MAX_TASK_EVENTS),
       Paused: "",
     };
     return [Name, state] as const;

@@ -56,6 +56,7 @@ import { checkHolder, noteHolder, refuseDuplicate } from "./node-holders.js";
 import { checkIntroduction, newIdentity } from "./node-introductions.js";
 import { keptAllocations, requireReturned } from "./node-return.js";
 import { drainStrategyOf } from "./nodes.js";
+import { withBoundedTaskStates } from "./task-state-limits.js";
 
 /** The statuses that a node agent may report. Only the servers set others, such as `disconnected`. */
 const REPORTABLE_STATUSES: readonly string[] = [NodeStatus.initializing, NodeStatus.ready, NodeStatus.down];
@@ -161,7 +162,8 @@ export const nodeAgentHandlers = {
       // A node agent may update only the allocations of its own node.
       if (alloc?.NodeID !== node.ID) return [];
       // Its resources may be another's by now. An agent that orders its reports stops it by itself.
-      return Order && revives(alloc, update.ClientStatus) ? [] : [{ update, alloc }];
+      if (Order && revives(alloc, update.ClientStatus)) return [];
+      return [{ update: withBoundedTaskStates(update, alloc), alloc }];
     });
     if (pairs.length === 0) return writeResult(context.state.index, {});
     const failed = pairs.filter(({ update, alloc }) => needsReplacing(alloc, update));

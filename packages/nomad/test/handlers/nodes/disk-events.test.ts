@@ -90,7 +90,7 @@ test("a successor learns where the disk is, and releases it by starting with a c
   server.place(job(), next, NODE, { PreviousAllocation: old });
   expect(await assignment(next)).toMatchObject({ DiskNodeName: server.state.get("allocations", old)?.NodeName });
   const started = (Message: string) => ({
-    web: { State: "running", StartedAt: "2026-01-01T00:00:00Z", Events: [{ Type: "Disk Migration", Message }] },
+    t: { State: "running", StartedAt: "2026-01-01T00:00:00Z", Events: [{ Type: "Disk Migration", Message }] },
   });
   await report(next, "running", started("Starting with an empty disk"));
   expect(await assignment(old)).not.toHaveProperty("DiskReleased");

@@ -83,9 +83,28 @@ describe("node agents", () => {
 
   test("of several updates of one allocation in a report, only the last is applied", async () => {
     const server = await placed();
-    const Allocs = ["first", "last"].map((task) => ({ ID: A, TaskStates: { [task]: { State: "running" } } }));
+    const Allocs = [
+      { ID: A, TaskStates: { t: { State: "running" } } },
+      { ID: A, ClientDescription: "last" },
+    ];
     await server.ask("PUT", `/v1/node/${N}/allocations`, { Allocs }, secretOf(N));
-    expect(Object.keys(server.state.get("allocations", A)?.TaskStates)).toEqual(["last"]);
+    expect(server.state.get("allocations", A)?.ClientDescription).toBe("last");
+    expect(server.state.get("allocations", A)?.TaskStates?.t).toBeUndefined();
+  });
+
+  const numbered = Array.from({ length: 100 }, (_, Time) => ({ Time }));
+  const Details = Object.fromEntries(numbered.map(({ Time }) => [Time, "x".repeat(2000)]));
+  test.each([
+    ["its last ten events", numbered, numbered.slice(90)],
+    ["a long message", [{ Message: "x".repeat(100_000) }], [{ Message: "x".repeat(100_000) }]],
+    ["the start of a longer one", [{ Message: "x".repeat(200_000) }], [{ Message: `${"x".repeat(2000)}...` }]],
+    ["no events that are too large even so", [{ Details }], []],
+  ])("only a task of the group gets a state, with %s", async (_, Events, kept) => {
+    const server = await placed();
+    const TaskStates = { t: { State: "dead", Failed: true, Events }, unknown: { State: "running" } };
+    await server.ask("PUT", `/v1/node/${N}/allocations`, { Allocs: [{ ID: A, TaskStates }] }, secretOf(N));
+    const stored = Object.entries(server.state.get("allocations", A)?.TaskStates);
+    expect(stored).toMatchObject([["t", { State: "dead", Failed: true, Events: kept }]]);
   });
 
   test("a service that has only lifecycle tasks is not placed again when it completes", async () => {

@@ -92,6 +92,9 @@ export const TaskStateSchema = struct("TaskState", {
 });
 export interface TaskState extends Static<typeof TaskStateSchema> {}
 
+/** How many events a task keeps; older ones are dropped first. */
+export const MAX_TASK_EVENTS = 10;
+
 /** The type of the event with which a task's `shutdown_delay` begins. */
 export const SHUTDOWN_DELAY_EVENT = "Waiting for shutdown delay";
 
