@@ -10,7 +10,7 @@ import { IS_RELEASE } from "../search.js";
 /** The releases that store format 2. They all have the version 0.1.0. */
 export const FORMAT_2_RELEASES = ["b0c3332", "06cd51e", "71f135ec"];
 /** The versions that clusters are upgraded from. What they have stored must open, and their servers must work with today's. */
-const RELEASES = [...FORMAT_2_RELEASES, "4a4472b5"];
+const RELEASES = [...FORMAT_2_RELEASES, "4a4472b5", "7ab7389b"];
 export const NEWEST_RELEASE = RELEASES.at(-1)!;
 /** Every run of CI upgrades from the newest release, and the release tier from the others. */
 export const RELEASES_OF_THIS_TIER = IS_RELEASE ? RELEASES.slice(0, -1) : [NEWEST_RELEASE];
