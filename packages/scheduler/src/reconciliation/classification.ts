@@ -181,7 +181,10 @@ function classifyLost(lists: ClassifiedAllocations, alloc: Allocation, nowMs: nu
   const { stopAfterMs } = disconnectPolicy(alloc);
   if (stopAfterMs === undefined || alloc.NextAllocation) return;
   const lostMs = statusSinceMs(alloc, AllocClientStatus.lost);
-  if (lostMs !== undefined && lostMs + stopAfterMs > nowMs) lists.stopping.push(alloc);
+  if (lostMs === undefined || lostMs + stopAfterMs <= nowMs) return;
+  lists.stopping.push(alloc);
+  // Its follow-up runs early if it also serves a group with a shorter time.
+  lists.later.push({ alloc, atMs: Math.ceil(lostMs + stopAfterMs) });
 }
 
 function classifyLive(lists: ClassifiedAllocations, alloc: Allocation, view: ReadView, nowMs: number): void {
