@@ -28,12 +28,24 @@ import { hasSlot } from "./reconciliation/displaced-copies.js";
 import { StopReason } from "./reconciliation/stop-reasons.js";
 import { needsReplacement } from "./reconciliation/task-changes.js";
 
+/** The events with which the leader gives up a node. The second one makes a disconnected node `down`. */
+export const OutageEvent = { missed: "Node heartbeat missed", expired: "Node has not reconnected" } as const;
+
+/** The index at which the present outage began. `LastMissedHeartbeatIndex` rises again with its second event. */
+function outageIndex({ Events, LastMissedHeartbeatIndex: index }: Node): number {
+  const hasExpired = Events.some(
+    ({ Message, CreateIndex }) => Message === OutageEvent.expired && CreateIndex === index,
+  );
+  if (!hasExpired) return index;
+  return Events.filter(({ Message }) => Message === OutageEvent.missed).at(-1)?.CreateIndex ?? index;
+}
+
 /** The allocations that were given up only because the node went down this time. Empty for a node that is up. */
 export function lostWithNode(view: ReadView, node: Node): Allocation[] {
   if (!isUnreachableNode(node)) return [];
+  const sinceIndex = outageIndex(node);
   return view.byIndex("allocations", "byNode", node.ID).filter((alloc) => {
-    if (alloc.ClientStatus !== AllocClientStatus.lost || alloc.AllocModifyIndex < node.LastMissedHeartbeatIndex)
-      return false;
+    if (alloc.ClientStatus !== AllocClientStatus.lost || alloc.AllocModifyIndex < sinceIndex) return false;
     // One that was lost twice in a row has stayed lost at an earlier return, so the node has begun to stop it.
     if (alloc.AllocStates?.at(-2)?.Value === AllocClientStatus.lost) return false;
     return !serverTerminal(alloc) || alloc.DesiredDescription === StopReason.lost;
@@ -47,7 +59,8 @@ export function lostWithNode(view: ReadView, node: Node): Allocation[] {
  * @param described the node as its agent describes it now
  */
 export function keptByReturningNode(view: ReadView, node: Node, described: Node): Allocation[] {
-  if (wasDrained(node)) return [];
+  const sinceIndex = outageIndex(node);
+  if (wasDrained(node, sinceIndex)) return [];
   const budgets = new Map<string, QuotaBudget | undefined>();
   const fitsQuota = (alloc: Allocation): boolean => {
     const quota = quotaOf(view, alloc.Namespace);
@@ -62,7 +75,9 @@ export function keptByReturningNode(view: ReadView, node: Node, described: Node)
     const job = view.get("jobs", key);
     if (!job || job.Stop) return [];
     const allocs = view.byIndex("allocations", "byJob", key);
-    const byName = groupBy(allocs, ({ Name }) => Name);
+    // A replacement that was cancelled before this outage has replaced nothing.
+    const current = allocs.filter((alloc) => !serverTerminal(alloc) || alloc.AllocModifyIndex >= sinceIndex);
+    const byName = groupBy(current, ({ Name }) => Name);
     const successors = (alloc: Allocation): Allocation[] =>
       (byName.get(alloc.Name) ?? []).filter((other) => replaces(other, alloc));
     const hasReplacement = (alloc: Allocation): boolean => !successors(alloc).every(terminalStatus);
@@ -87,17 +102,11 @@ function completeGroups(job: Job, allocs: readonly Allocation[]): Set<string> {
 }
 
 /** A drain of a node that is down ends at once, because the node looks empty. An earlier drain does not count. */
-const wasDrained = ({
-  DrainStrategy,
-  SchedulingEligibility,
-  LastDrain,
-  Events,
-  LastMissedHeartbeatIndex,
-}: Node): boolean =>
+const wasDrained = ({ DrainStrategy, SchedulingEligibility, LastDrain, Events }: Node, sinceIndex: number): boolean =>
   DrainStrategy !== null ||
   (SchedulingEligibility === NodeEligibility.ineligible &&
     LastDrain?.Status === DrainStatus.complete &&
-    Events.some(({ Subsystem, CreateIndex }) => Subsystem === "Drain" && CreateIndex >= LastMissedHeartbeatIndex));
+    Events.some(({ Subsystem, CreateIndex }) => Subsystem === "Drain" && CreateIndex >= sinceIndex));
 
 /** A `disconnect` block says by itself what is to happen, and another node may have taken a CSI volume. */
 const canContinue = (alloc: Allocation): boolean =>

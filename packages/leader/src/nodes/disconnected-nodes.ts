@@ -1,4 +1,4 @@
-import { disconnectPolicy, survivesDisconnect } from "@steppe/scheduler";
+import { disconnectPolicy, OutageEvent, survivesDisconnect } from "@steppe/scheduler";
 import type { Change, ReadView } from "@steppe/state";
 import { clientTerminal, type Node, NodeStatus, serverTerminal } from "@steppe/structs";
 
@@ -37,7 +37,7 @@ export class DisconnectedNodes implements Reconciler {
       nodeID,
       status: NodeStatus.down,
       nowMs: clock.nowMs(),
-      message: "Node has not reconnected",
+      message: OutageEvent.expired,
       evaluations: nodeEvaluations(this.#context, node),
     });
   }

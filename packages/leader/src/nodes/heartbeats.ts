@@ -1,5 +1,5 @@
 import { requiredLogVersion } from "@steppe/peers";
-import { survivesDisconnect } from "@steppe/scheduler";
+import { OutageEvent, survivesDisconnect } from "@steppe/scheduler";
 import { inBackground, MonotonicDeadline } from "@steppe/shared";
 import type { Change, ReadView } from "@steppe/state";
 import {
@@ -279,7 +279,7 @@ export class Heartbeats implements LeaderLoop {
       nodeID: node.ID,
       status: statusWithoutHeartbeat(state, node.ID),
       nowMs: clock.nowMs(),
-      message: "Node heartbeat missed",
+      message: OutageEvent.missed,
       evaluations: nodeEvaluations(this.#context, node),
     });
     logger.warn("node missed its heartbeat", { nodeID: node.ID, name: node.Name });
