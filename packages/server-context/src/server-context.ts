@@ -54,6 +54,8 @@ export interface ServerConfig {
 export interface LeaderLoopControls {
   /** Resets a node's heartbeat deadline. Returns the heartbeat TTL in milliseconds. */
   heartbeat(nodeID: string): number;
+  /** Runs a write that may bring a node back, while no plan gives up the node's allocations. */
+  returnNode<T>(nodeID: string, write: () => Promise<T>): Promise<T>;
   /** Resets the TTL of a variable's lock. */
   renewLock(namespace: string, path: string): boolean;
   /** The time of day to compare the variable's lock delay with, corrected for jumps of the clock. */

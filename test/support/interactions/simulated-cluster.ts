@@ -34,6 +34,7 @@ export class SimulatedCluster implements Cluster {
     const { duties, random } = this.#server.context;
     Object.assign(duties, {
       heartbeat: (nodeID: string) => this.#leader.heartbeats.beat(nodeID),
+      returnNode: (nodeID, write) => this.#leader.applier.nodeReturns.run(nodeID, write),
       collectGarbage: () => this.#leader.garbageCollector.collect(true),
     });
     await this.#server.makeRootKey();

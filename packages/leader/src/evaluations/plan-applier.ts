@@ -25,6 +25,7 @@ import {
 import { csiConflicts } from "../csi/plan-conflicts.js";
 import type { LeaderContext } from "../loops/leader-context.js";
 import { InFlightPlans, type QuotaShare } from "./in-flight-plans.js";
+import { NodeReturns } from "./node-returns.js";
 
 /**
  * How many allocations one command carries. Encoding and applying one blocks the event loop of every server, for a few
@@ -65,6 +66,7 @@ interface Part {
  *   are dropped with it, and a check in progress starts again.
  */
 export class PlanApplier {
+  readonly nodeReturns = new NodeReturns();
   readonly #context: LeaderContext;
   readonly #usages: UsageCache;
   readonly #inFlight = new InFlightPlans();
@@ -153,6 +155,7 @@ export class PlanApplier {
     if (generation !== this.#generation) return { complete: false, committed: Promise.resolve(false) };
     // Nothing below may wait: limits that span nodes are checked and reserved in one step.
     if (state.tableIndex("nodes") > checkedFrom) this.#rejectChangedNodes(plan, checkedFrom, rejected);
+    for (const nodeID of this.nodeReturns.conflicts(state, plan)) rejected.add(nodeID);
     // Rejecting a node drops the plan's stops on it, which the other check may have counted on.
     for (let before = -1; before < rejected.size;) {
       this.#rejectOverQuota(plan, rejected);
@@ -167,10 +170,15 @@ export class PlanApplier {
     }
     // An empty part waits for the plans that took the room. Before that, the scheduler would choose the same nodes.
     const parts = plan.allAtOnce && !complete ? [emptyPart(plan)] : splitPlan(plan, rejected);
-    const last = parts[parts.length - 1];
-    if (complete && last) last.payload.evaluations = evaluations;
+    // The changes rely on their delayed follow-ups, also if only some of them are committed.
+    const isFollowUp = ({ ID, WaitUntil }: Evaluation): boolean => ID !== plan.evalID && Boolean(WaitUntil);
+    const [first, last] = [parts[0], parts.at(-1)];
+    if (complete && last) last.payload.evaluations = evaluations.filter((one) => !isFollowUp(one));
+    if (first) first.payload.evaluations = first.payload.evaluations.concat(evaluations.filter(isFollowUp));
     for (const part of parts) this.#reserve(part);
-    return { complete, committed: this.#propose(parts) };
+    const committed = this.#propose(parts);
+    this.nodeReturns.notePlan(plan, rejected, committed);
+    return { complete, committed };
   }
 
   /** Returns the nodes on which the plan no longer fits. */

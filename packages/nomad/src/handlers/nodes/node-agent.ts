@@ -54,7 +54,7 @@ import { predecessorWait } from "./awaited-predecessors.js";
 import { assignedDisk, hasStickyDisk, recordDiskState, releaseIndex } from "./node-disks.js";
 import { checkHolder, noteHolder, refuseDuplicate } from "./node-holders.js";
 import { checkIntroduction, newIdentity } from "./node-introductions.js";
-import { keptAllocations, requireReturned } from "./node-return.js";
+import { keptAllocations, requireReachable, requireReturned } from "./node-return.js";
 import { drainStrategyOf } from "./nodes.js";
 import { withBoundedTaskStates } from "./task-state-limits.js";
 
@@ -79,12 +79,14 @@ export const nodeAgentHandlers = {
       return writeResult(context.state.index, { HeartbeatTTL: 0, Servers: [], SchedulingEligibility: "", ...refusal });
     const before = await replacedNode(context, node, body);
     await checkIntroduction(context, { node, before }, body, certifiedNames);
-    // A registration that changes nothing, as after a restart, needs no evaluations but still resets the heartbeat
-    // timer.
-    const evaluations = changesPlacement(before, node) ? nodeEvaluations(context, node) : [];
-    const registration = { node: withShutdownSilence(context, node), nowMs: context.clock.nowMs(), evaluations };
-    const kept = keptAllocations(context.state, before && context.state.get("nodes", node.ID), node);
-    const { index } = await context.propose("nodeRegister", { ...registration, ...kept });
+    const { index } = await context.duties.returnNode(node.ID, () => {
+      // A registration that changes nothing, as after a restart, needs no evaluations but still resets the heartbeat
+      // timer.
+      const evaluations = changesPlacement(before, node) ? nodeEvaluations(context, node) : [];
+      const registration = { node: withShutdownSilence(context, node), nowMs: context.clock.nowMs(), evaluations };
+      const kept = keptAllocations(context.state, before && context.state.get("nodes", node.ID), node);
+      return context.propose("nodeRegister", { ...registration, ...kept });
+    });
     if (lacksEnvQuoting(node)) await limitEnvQuoting(context);
     await recordDiskState(context, before, node);
     if (before && wasDrainedByItself(before)) await restoreEligibility(context, node);
@@ -109,14 +111,16 @@ export const nodeAgentHandlers = {
     }
     // An ordinary heartbeat writes nothing, and only resets a timer.
     if (status === node.Status) return heartbeatResponse(context, node, node.ModifyIndex, wants);
-    const { index } = await context.propose("nodeStatusUpdate", {
-      nodeID: node.ID,
-      status,
-      nowMs: context.clock.nowMs(),
-      ...(isUnreachableNode(node) ? { message: "Node reregistered by heartbeat" } : {}),
-      ...keptAllocations(context.state, node, { ...node, Status: status }),
-      evaluations: status === NodeStatus.initializing ? [] : nodeEvaluations(context, { ...node, Status: status }),
-    });
+    const { index } = await context.duties.returnNode(node.ID, () =>
+      context.propose("nodeStatusUpdate", {
+        nodeID: node.ID,
+        status,
+        nowMs: context.clock.nowMs(),
+        ...(isUnreachableNode(node) ? { message: "Node reregistered by heartbeat" } : {}),
+        ...keptAllocations(context.state, context.state.get("nodes", node.ID), { ...node, Status: status }),
+        evaluations: status === NodeStatus.initializing ? [] : nodeEvaluations(context, { ...node, Status: status }),
+      }),
+    );
     return heartbeatResponse(context, node, index, wants);
   },
 
@@ -151,7 +155,7 @@ export const nodeAgentHandlers = {
 
   updateNodeAllocations: async (context, request) => {
     const node = authenticatedNode(context.state, request);
-    requireReturned(context.state, node);
+    requireReachable(context.state, node);
     const { Allocs, Order } = decode(AllocUpdateRequestSchema, request.body ?? {});
     const refusal = refusalOfReport(context, request, "allocations", Order);
     if (refusal) return writeResult(context.state.index, refusal);

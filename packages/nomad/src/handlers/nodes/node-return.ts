@@ -2,7 +2,7 @@
 import { requiredLogVersion } from "@steppe/peers";
 import { keptByReturningNode, lostWithNode } from "@steppe/scheduler";
 import type { ReadView } from "@steppe/state";
-import { type Node, NodeStatus, SILENT_NODES_LOG_VERSION } from "@steppe/structs";
+import { isUnreachableNode, type Node, NodeStatus, SILENT_NODES_LOG_VERSION } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
 
@@ -17,10 +17,15 @@ export function keptAllocations(view: ReadView, before: Node | undefined, after:
 }
 
 /**
- * A node neither reads nor reports its lost allocations until the servers have decided which of them it keeps. It would
+ * A node does not read its lost allocations until the servers have decided which of them it keeps. It would
  * stop them, and a task that is stopped reports the same status as one that has done its work.
  * @throws 404
  */
 export function requireReturned(view: ReadView, node: Node): void {
   if (lostWithNode(view, node).length > 0 && canKeepAllocations(view)) throw errors.nodeMustRegister();
+}
+
+/** A report would overwrite the status `lost`, also that of a plan which is not applied yet. @throws 404 */
+export function requireReachable(view: ReadView, node: Node): void {
+  if (isUnreachableNode(node) && canKeepAllocations(view)) throw errors.nodeMustRegister();
 }

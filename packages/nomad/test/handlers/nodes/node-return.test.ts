@@ -1,6 +1,7 @@
-import { afterEach, expect, test } from "@jest/globals";
+import { afterEach, describe, expect, test } from "@jest/globals";
 import { SILENT_NODES_LOG_VERSION } from "@steppe/structs";
 
+import { uuid } from "../fixture.js";
 import { addWorker } from "../scheduling.js";
 import { A, B, BeatingCluster, jobOf, pinnedTo } from "./beating-cluster.js";
 
@@ -35,6 +36,137 @@ test.each(["service", "batch", "system", "sysbatch"])("a returning node keeps it
   await cluster.report(alloc, "running");
   await cluster.pass(60);
   expect(cluster.allocations("j")).toMatchObject([{ ID: alloc.ID, DesiredStatus: "run", ClientStatus: "running" }]);
+});
+
+/** From the first command of this name on, the log commits nothing until the returned function is called. */
+function stallLogAt(first: string): () => void {
+  const { server } = cluster;
+  const held: (() => void)[] = [];
+  let isReleased = false;
+  server.context.propose = async (name, payload) => {
+    const isHeld = !isReleased && (name === first || held.length > 0);
+    await new Promise<void>((commit) => (isHeld ? held.push(commit) : commit()));
+    return server.apply(name, payload);
+  };
+  return () => {
+    expect(held).not.toEqual([]);
+    isReleased = true;
+    for (const commit of held) commit();
+  };
+}
+
+/** Lets the nodes go down. The applier gets the plans for that only when the returned function is called. */
+async function holdPlansOfOutage(...nodes: string[]): Promise<() => void> {
+  const { applier } = cluster.loops;
+  const apply = applier.apply.bind(applier);
+  let submitPlans: () => void;
+  const submitted = new Promise<void>((resolve) => (submitPlans = resolve));
+  applier.apply = (result) => submitted.then(() => apply(result));
+  cluster.cutOff(...nodes);
+  for (const id of nodes) while (!["down", "disconnected"].includes(cluster.status(id))) await cluster.pass(1);
+  await cluster.pass(1);
+  return submitPlans;
+}
+
+async function interleave(steps: (() => unknown)[]): Promise<void> {
+  for (const step of steps) {
+    step();
+    await cluster.pass(1);
+  }
+}
+
+const heartbeat = () => cluster.asNode(A, "PUT", "heartbeat", { Status: "ready" });
+
+describe.each(["service", "batch", "system", "sysbatch"])("a %s allocation is kept", (Type) => {
+  test.each([
+    ["plan heartbeat commit", "planApply"],
+    ["plan register commit", "planApply"],
+    ["plan report commit", "planApply"],
+    ["heartbeat plan commit", "nodeStatusUpdate"],
+    ["register plan commit", "nodeRegister"],
+    ["heartbeat commit plan", "nodeStatusUpdate"],
+    ["register commit plan", "nodeRegister"],
+  ])("if its node returns while a plan gives it up: %s", async (order, firstCommand) => {
+    cluster = await BeatingCluster.start({ nodes: [A] });
+    const [{ ID }] = await cluster.run(jobOf("j", {}, { Type }));
+    const steps = {
+      plan: await holdPlansOfOutage(A),
+      commit: stallLogAt(firstCommand),
+      heartbeat,
+      register: () => cluster.addNode(A),
+      report: () => cluster.asNode(A, "PUT", "allocations", { Allocs: [{ ID, ClientStatus: "running" }] }),
+    };
+    await interleave(order.split(" ").map((name) => steps[name]));
+    await bringBack();
+    expect(cluster.allocations("j")).toMatchObject([{ ID, DesiredStatus: "run" }]);
+  });
+});
+
+test("a plan that leaves out a returning node places no second copy, and a dead node's copy is replaced", async () => {
+  cluster = await BeatingCluster.start({ nodes: [A, B] });
+  const copies = await cluster.run(jobOf("j", { Count: 2, Constraints: [{ Operand: "distinct_hosts" }] }));
+  const [kept, dead] = [A, B].map((id) => copies.find(({ NodeID }) => NodeID === id));
+  for (const letter of "cde") await cluster.addNode(uuid(letter));
+  const submitPlans = await holdPlansOfOutage(A, B);
+  await interleave([heartbeat, submitPlans, stallLogAt("nodeStatusUpdate")]);
+  await bringBack();
+  expect(cluster.allocations("j")).toHaveLength(3);
+  expect(
+    cluster
+      .live("j")
+      .map(({ ID, PreviousAllocation }) => PreviousAllocation || ID)
+      .sort(),
+  ).toEqual([kept.ID, dead.ID].sort());
+});
+
+test.each(["service", "batch"])(
+  "a replacement that was cancelled in an earlier outage does not count: %s",
+  async (Type) => {
+    const alloc = await lose(jobOf("j", {}, { Type }));
+    await cluster.addNode(B);
+    await cluster.pass(2);
+    const [replacement] = cluster.live("j");
+    await bringBack();
+    await cluster.report(alloc, "running");
+    await cluster.pass(2);
+    await cluster.report(replacement, "complete");
+    await cluster.server.ask("PUT", `/v1/node/${B}/eligibility`, { NodeID: B, Eligibility: "ineligible" });
+    cluster.cutOff(A);
+    await cluster.secondsUntil(A, "down");
+    await cluster.pass(2);
+    await bringBack();
+    expect(liveIDs()).toEqual([alloc.ID]);
+  },
+);
+
+test.each([
+  [null, { StopOnClientAfter: 8e9 }],
+  [null, { LostAfter: 8e9, Replace: false }],
+  [{ StopOnClientAfter: 8e9 }, { StopOnClientAfter: 10e9 }],
+])("a dead node's delayed replacements are placed while another node returns: %j and %j", async (...policies) => {
+  cluster = await BeatingCluster.start({ nodes: [A, B] });
+  const [group] = jobOf("j", { Count: 2, Constraints: [{ Operand: "distinct_hosts" }] }).TaskGroups;
+  await cluster.run({
+    ID: "j",
+    TaskGroups: policies.map((Disconnect, at) => ({ ...group, Name: `g${at}`, Disconnect })),
+  });
+  for (const letter of "cde") await cluster.addNode(uuid(letter));
+  await cluster.pass(1);
+  const submitPlans = await holdPlansOfOutage(A, B);
+  await bringBack();
+  submitPlans();
+  await cluster.pass(20);
+  expect(cluster.live("j").filter(({ NodeID }) => NodeID !== B)).toHaveLength(4);
+});
+
+test("a node that was disconnected before it was down keeps the allocations without a disconnect block", async () => {
+  cluster = await BeatingCluster.start({ nodes: [A] });
+  const [alloc] = await cluster.run(jobOf("j"));
+  await cluster.run(jobOf("patient", { Disconnect: { LostAfter: 20e9 } }));
+  cluster.cutOff(A);
+  for (const status of ["disconnected", "down"]) expect(await cluster.secondsUntil(A, status)).toBeLessThan(60);
+  await bringBack();
+  expect(liveIDs()).toEqual([alloc.ID]);
 });
 
 /** The agent starts before its container engine does. */
