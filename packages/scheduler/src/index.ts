@@ -38,7 +38,7 @@ export { CSIUsage } from "./nodes/csi.js";
 export { type IdAndTime, newEvaluation, nextEvaluation } from "./new-evaluation.js";
 export { isFullyRunning, pendingTasks } from "./pending-tasks.js";
 export { keptByReturningNode, lostWithNode, OutageEvent } from "./returning-node.js";
-export { displacedCopies } from "./reconciliation/displaced-copies.js";
+export { displacedCopies, hasSlot } from "./reconciliation/displaced-copies.js";
 export { inPoolAndDatacenters, poolsClosedTo } from "./nodes/node-set.js";
 export { diskHolders } from "./reconciliation/disk-holders.js";
 export { findRegrouping } from "./reconciliation/regrouping.js";

@@ -1,3 +1,4 @@
+import { hasSlot, lostWithNode } from "@steppe/scheduler";
 import { NS_PER_MS, NS_PER_SECOND } from "@steppe/shared";
 import { hasTaggedVersion, isUnchangedCopy, jobFinished, jobKey, type ReadView } from "@steppe/state";
 import {
@@ -11,8 +12,10 @@ import {
   findGroup,
   type Job,
   JobType,
+  KEPT_DISK_DAYS,
   type Node,
   NodeStatus,
+  runsOnEveryNode,
   serverTerminal,
 } from "@steppe/structs";
 
@@ -124,8 +127,19 @@ export function isGarbageNode(view: ReadView, node: Node, run: CollectionRun): b
     view.get("controllerHosts", node.ID) === undefined &&
     view.byIndex("csiClaims", "byNode", node.ID).length === 0 &&
     view.byIndex("hostVolumes", "byNode", node.ID).length === 0 &&
-    view.byIndex("allocations", "byNode", node.ID).every(clientTerminal)
+    view.byIndex("allocations", "byNode", node.ID).every(clientTerminal) &&
+    !lostWithNode(view, node).some((alloc) => awaitsItsNode(view, alloc, run))
   );
+}
+
+/** A collected node returns as a new one, which stops its lost allocations even if nothing has replaced them. */
+function awaitsItsNode(view: ReadView, alloc: Allocation, run: CollectionRun): boolean {
+  const job = view.get("jobs", jobKey(alloc.Namespace, alloc.JobID));
+  const group = findGroup(job, alloc.TaskGroup);
+  if (!job || job.Stop || !group || !hasSlot(alloc, group)) return false;
+  // Such a copy is never replaced, so a fleet would keep every node that it has ever had.
+  if (runsOnEveryNode(job) && olderThan(run, alloc.ModifyTime, KEPT_DISK_DAYS * 24 * HOUR_MS)) return false;
+  return run.copyRecords.has(view, job, alloc);
 }
 
 const isBatch = (type: string): boolean => type === JobType.batch || type === JobType.sysbatch;

@@ -24,6 +24,7 @@ async function bringBack(): Promise<void> {
   await cluster.pass(2);
 }
 
+const collect = () => Promise.all([cluster.loops.garbageCollector.collect(true), cluster.pass(2)]);
 const rowOf = ({ ID }) => cluster.server.state.get("allocations", ID);
 const liveIDs = () => cluster.live("j").map(({ ID }) => ID);
 
@@ -238,12 +239,58 @@ test("a returning node's blocking query ends at once if its lost allocation was 
   const alloc = await lose(jobOf("j"));
   await cluster.server.ask("DELETE", "/v1/job/j");
   await cluster.pass(2);
-  await Promise.all([cluster.loops.garbageCollector.collect(true), cluster.pass(2)]);
+  await collect();
   expect(rowOf(alloc)).toBeUndefined();
   await cluster.addNode(A);
   const { json, headers } = await cluster.asNode(A, "GET", "assignments");
   expect(json).toEqual([]);
   expect(Number(headers["X-Nomad-Index"])).toBeGreaterThan(alloc.AllocModifyIndex);
+});
+
+describe("a node that is down", () => {
+  const STICKY = { EphemeralDisk: { Sticky: true } };
+  const isListed = () => cluster.server.state.get("nodes", A) !== undefined;
+  const passDays = (days: number) => {
+    const nowMs = cluster.clock.nowMs.bind(cluster.clock);
+    cluster.clock.nowMs = () => nowMs() + days * 86_400_000;
+  };
+
+  test.each([
+    ["service", {}, 30],
+    ["service", STICKY, 30],
+    ["batch", {}, 30],
+    ["system", STICKY, 6],
+  ])("keeps its %s allocation (%j) through a collection after %d days", async (Type, group, days) => {
+    const { ID } = await lose(jobOf("j", group, { Type }));
+    passDays(days);
+    await collect();
+    await cluster.addNode(A);
+    await bringBack();
+    expect(cluster.allocations("j")).toMatchObject([{ ID, DesiredStatus: "run" }]);
+  });
+
+  test.each([
+    ["its job is stopped", () => cluster.server.ask("DELETE", "/v1/job/j")],
+    ["its group has no copies", () => cluster.register(jobOf("j", { ...STICKY, Count: 0 }))],
+    ["its copy runs elsewhere", () => cluster.addNode(B)],
+  ])("is collected once %s", async (_, change) => {
+    await lose(jobOf("j", STICKY));
+    await change();
+    await cluster.pass(40);
+    for (const alloc of cluster.live("j")) await cluster.report(alloc, "running");
+    await collect();
+    expect(isListed()).toBe(false);
+  });
+
+  test.each([
+    [{}, 0],
+    [STICKY, 7],
+  ])("is not kept for ever by a system job (%j)", async (group, days) => {
+    await lose(jobOf("j", group, { Type: "system" }));
+    passDays(days);
+    await collect();
+    expect(isListed()).toBe(false);
+  });
 });
 
 test("work that has finished meanwhile does not run again", async () => {
