@@ -1,3 +1,6 @@
+import { existsSync } from "node:fs";
+import { rm, writeFile } from "node:fs/promises";
+
 import { BACKGROUND, type Clock, errorMessage, groupBy, inBackground, type Logger, type Timer } from "@steppe/shared";
 
 import {
@@ -27,6 +30,8 @@ interface FirewallWatchOptions {
   readonly lists: readonly NetworkList[];
   /** The networks of this node, by allocation. */
   readonly networks: () => Iterable<readonly [string, RecordedNetwork]>;
+  /** An empty file that exists from the start of a repair until the stale UDP flows are deleted. */
+  readonly repairMarker: string;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -100,10 +105,11 @@ export class FirewallWatch {
   }
 
   async #check(): Promise<void> {
-    const { networks, logger } = this.#options;
+    const { networks, repairMarker, logger } = this.#options;
     const records = new Map(networks());
     const isFirst = !this.#withStaleFlows;
-    this.#withStaleFlows ??= new Map([...records.keys()].map((allocation) => [allocation, "start"]));
+    const cause = existsSync(repairMarker) ? "repair" : "start";
+    this.#withStaleFlows ??= new Map([...records.keys()].map((allocation) => [allocation, cause]));
     if (records.size > 0) this.#reloads.start();
     else await this.#reloads.stop();
     this.#isOutdated = false;
@@ -111,6 +117,8 @@ export class FirewallWatch {
     const failures: unknown[] = [];
     const deleted = await this.#deleteStaleRules(records, saved, failures);
     const damaged = await this.#findDamaged(records, saved, failures);
+    // A full disk must not prevent the repair.
+    if (damaged.length > 0) await writeFile(repairMarker, "").catch(() => undefined);
     await this.#repair(damaged, failures);
     await deleteMisdirectedFlows(deleted, [...new Map(networks()).values()]).catch((error: unknown) =>
       logger.warn("cannot end the connections of outdated port rules: install conntrack", {
@@ -177,7 +185,7 @@ export class FirewallWatch {
   }
 
   async #deleteStaleFlows(allocations: Map<string, StaleFlowCause>): Promise<void> {
-    const { plugins, networks } = this.#options;
+    const { plugins, networks, repairMarker } = this.#options;
     const [records, lookUp] = [new Map(networks()), readUdpFlowsOnce()];
     // Deleting all flows of a port disturbs the healthy ones, so after a start it needs evidence.
     const lookUpKnown: UdpFlowLookup = async (family) => (await lookUp(family)) ?? new Map();
@@ -188,6 +196,7 @@ export class FirewallWatch {
         await plugins.deleteStaleFlows(attachment, result, "portmap", cause === "start" ? lookUpKnown : lookUp);
       allocations.delete(allocation);
     }
+    if (existsSync(repairMarker)) await rm(repairMarker, { force: true });
   }
 
   get #mayRepair(): boolean {

@@ -1,3 +1,5 @@
+import * as path from "node:path";
+
 import type { Clock, Logger } from "@steppe/shared";
 import type { Node } from "@steppe/structs";
 
@@ -64,6 +66,7 @@ export function createMonitors(options: {
     plugins: networks.plugins,
     lists: [...networks.lists.values()],
     networks: () => store.networks(),
+    repairMarker: path.join(options.clientDirectory, "firewall-repair"),
     clock,
     logger,
   });

@@ -37,7 +37,8 @@ function onNode(steps: string): string {
       run("ip netns delete " + idOf(name));
     }
     const rules = () => run("(iptables-save; ip6tables-save) | grep '^-A' | sort");
-    const watch = new FirewallWatch({ plugins, lists: [list], networks: () => records, clock, logger });
+    const newWatch = () => new FirewallWatch({ plugins, lists: [list], networks: () => records, repairMarker: "/run/repair", clock, logger });
+    let watch = newWatch();
     async function startWatch() {
       let isCopied = false;
       records.set("last", { get attachment() { isCopied = true; } });
@@ -129,6 +130,23 @@ unlessMissing(missing).describe("a reload of the firewall", () => {
       await until(() => socket.send("?", 8001, "${address}") ?? server.exitCode);
       socket.close(); await watch.stop(); show(server.exitCode, rules() === before);`;
     expect(onNode(steps)).toBe("true\n7 true\n");
+  });
+
+  test("does not cut off UDP either if the agent ends in the repair on a node that cannot list flows", () => {
+    const steps = `await add("a", [8001]); await add("b", [8002]); await startWatch();
+      const restore = plugins.restoreCopies.bind(plugins);
+      run("mount --bind /bin/false $(command -v conntrack)");
+      const files = (await import("node:fs")).promises, { readFile } = files;
+      files.readFile = (file, ...rest) => readFile(file === "/proc/net/nf_conntrack" ? "/run/absent" : file, ...rest);
+      (await import("node:module")).syncBuiltinESMExports();
+      let stopped; plugins.restoreCopies = (copies) => restore(copies).then(() => void (stopped = watch.stop()));
+      const server = spawn("ip", ["netns", "exec", idOf("b"), process.execPath, "-e", "${server}"]);
+      const socket = createSocket("udp4"); run("iptables -t nat -F; iptables -t nat -A OUTPUT -d 192.0.2.9 -j REDIRECT");
+      await until(() => socket.send("?", 8002, "172.26.64.1") ?? stopped); await stopped; show(server.exitCode);
+      watch = newWatch(); await startWatch();
+      await until(() => socket.send("?", 8002, "172.26.64.1") ?? server.exitCode);
+      await until(() => !run("ls /run").includes("repair")); socket.close(); show(server.exitCode);`;
+    expect(onNode(steps)).toBe("null\n7\n");
   });
 
   test("does not cut off a UDP flow that begins while the rules are missing", () => {
