@@ -1,5 +1,5 @@
 // Reads a project's releases from the kept versions of its main job. `versions` begin with the current one.
-import { type ComposeRelease, findGroup, type Job } from "@steppe/structs";
+import { type ComposeRelease, deepEqual, findGroup, type Job } from "@steppe/structs";
 
 import { areSameGroups, isSameGroup } from "./groups.js";
 
@@ -9,6 +9,8 @@ export interface PastRelease {
   readonly outcome: "healthy" | "reverted" | "unfinished";
   /** The failed version whose place it has taken. */
   readonly revertOf: number | undefined;
+  /** It differs from the version before only in numbers of copies. */
+  readonly isScaling: boolean;
 }
 
 const numbered = (versions: readonly Job[], number: number): Job | undefined =>
@@ -31,12 +33,20 @@ function isPartial({ ComposeRelease: release, TaskGroups: groups }: Job, next: J
   return groups.every((group) => isSameGroup(group, findGroup(next, group.Name)));
 }
 
+function isScaling(version: Job, before: Job | undefined): boolean {
+  if (!before || areSameGroups(version.TaskGroups, before.TaskGroups)) return false;
+  const uncounted = ({ TaskGroups }: Job): Job["TaskGroups"] => TaskGroups.map((group) => ({ ...group, Count: 0 }));
+  const schedules = ({ ComposeRelease: release }: Job): object => release?.Schedules ?? {};
+  return areSameGroups(uncounted(version), uncounted(before)) && deepEqual(schedules(version), schedules(before));
+}
+
 export function releasesOf(versions: readonly Job[]): PastRelease[] {
   return versions.flatMap((version): PastRelease[] => {
     const [before, next] = [numbered(versions, version.Version - 1), numbered(versions, version.Version + 1)];
     if (version.Stop || isPartial(version, next)) return [];
     const outcome = version.Stable ? "healthy" : isRevert(next, version) ? "reverted" : "unfinished";
-    return [{ version, outcome, revertOf: isRevert(version, before) ? before?.Version : undefined }];
+    const revertOf = isRevert(version, before) ? before?.Version : undefined;
+    return [{ version, outcome, revertOf, isScaling: isScaling(version, before) }];
   });
 }
 

@@ -116,6 +116,7 @@ describe("a rollback", () => {
 
   test("passes over a scaling, keeps the copies, and goes further only on request", async () => {
     const cluster = await Cluster.after([web(1)], [web(2)], [web(3)], [web(3, "scale: 3")]);
+    expect(releasesOf(cluster.versions).map(({ isScaling }) => isScaling)).toEqual([true, false, false, false]);
     expect([await cluster.rollBack(), await cluster.rollBack()]).toEqual(["web=app:2", "web=app:2"]);
     expect(await cluster.rollBack({ version: 0 })).toBe("web=app:1");
     expect(cluster.versions[0]).toMatchObject({ TaskGroups: [{ Count: 3 }], ComposeRelease: { Released: ["web"] } });

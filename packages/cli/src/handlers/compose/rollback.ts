@@ -35,12 +35,13 @@ export async function listReleases(invocation: Invocation): Promise<number> {
   const id = mainJobOf(await findReleased(invocation));
   const versions = (await api.request("listJobVersions", { id })).Versions ?? [];
   const events = (await api.find("getJobTimeline", { id })) ?? [];
-  const releases = releasesOf(versions).map(({ version, outcome, revertOf }) => ({
+  const releases = releasesOf(versions).map(({ version, outcome, revertOf, isScaling }) => ({
     Release: version.Version,
     SubmitTime: version.SubmitTime,
     Author: events.find(({ Time, Submitter }) => Time === version.SubmitTime && Submitter)?.Submitter ?? "",
     Status: outcome,
     IsCurrent: version === versions[0],
+    IsScaling: isScaling,
     RevertOf: revertOf ?? null,
     RollbackTo: rollbackTargetOf(version.ComposeRelease) ?? null,
     Services: servicesOf(version).map(({ task }) => ({
@@ -51,9 +52,11 @@ export async function listReleases(invocation: Invocation): Promise<number> {
   }));
   if (await invocation.printed(releases)) return 0;
   const all = releases.flatMap(({ Services }) => Services);
-  const rows = releases.map(({ Release, SubmitTime, Author, Status, IsCurrent, RevertOf, RollbackTo, Services }) => {
+  const rows = releases.map((release) => {
+    const { Release, SubmitTime, Author, Status, IsCurrent, IsScaling, RevertOf, RollbackTo, Services } = release;
     const notes = [
       IsCurrent && "current",
+      IsScaling && "scaling",
       RevertOf !== null && `revert of ${RevertOf}`,
       RollbackTo !== null && `rollback to ${RollbackTo}`,
     ];
