@@ -1,6 +1,6 @@
 // What "When Docker stops or restarts" promises, with the settings of `cluster init`.
 import { afterAll, beforeAll, expect } from "@jest/globals";
-import type { Allocation } from "@steppe/structs";
+import { type Allocation, stopDelayReason } from "@steppe/structs";
 
 import { missingForMachines } from "../../support/machines/prerequisite.js";
 import { IMAGE, ProductionCluster } from "../../support/machines/production-cluster.js";
@@ -144,6 +144,7 @@ test("with live-restore, work that ends without Docker is finished, and a stop w
   await machine.type(STOP_DOCKER);
   await cluster.desk.type("steppe job stop -detach system");
   await until(async () => (await lastEvent("system")) === "Killing", "the stop");
+  await until(async () => stopDelayReason(await allocationsOf("system"))?.includes("start the engine"), "its reason");
   await machine.type(`cd ${localOf("batch")}; touch done`);
   await become("pending", ["batch"]);
   await become("running", ["service", "system"]);
@@ -159,6 +160,7 @@ test("a stop also waits if the agent has started without Docker", async () => {
   await cluster.desk.type("steppe job stop -detach service");
   const events = async () => JSON.stringify((await allocationsOf("service"))[0].TaskStates?.service.Events.slice(-2));
   await until(async () => (await events()).includes("Cannot recover the task yet"), "the end of the first attempt");
+  expect(stopDelayReason(await allocationsOf("service"))).toContain("Cannot recover the task yet");
   await become("running", ["service"]);
   await machine.type("systemctl unmask docker.socket docker; systemctl start docker");
   await become("complete", ["service"]);

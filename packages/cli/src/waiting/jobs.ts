@@ -2,7 +2,14 @@
 import type { RowOf } from "@steppe/api";
 import { NS_PER_MS } from "@steppe/shared";
 import type { Job } from "@steppe/structs";
-import { failureReason, isServing, reportedHealth, runOutcome, stopReason } from "@steppe/structs/outcomes";
+import {
+  failureReason,
+  isServing,
+  reportedHealth,
+  runOutcome,
+  stopDelayReason,
+  stopReason,
+} from "@steppe/structs/outcomes";
 import { clientTerminal, serverTerminal, terminalStatus } from "@steppe/structs/status";
 
 import type { Invocation } from "../invocation.js";
@@ -190,6 +197,6 @@ export function awaitStop(
         `${unknown.Name} may still run, because its node is disconnected`,
         `It stops when the node returns: see \`steppe node status ${unknown.NodeName}\``,
       );
-    return waitingFor(`${left.length} allocation(s) of job "${name.ID}" to stop`);
+    return waitingFor(`${left.length} allocation(s) of job "${name.ID}" to stop`, stopDelayReason(left));
   });
 }

@@ -1,4 +1,4 @@
-import { failureReason, isServing } from "@steppe/structs/outcomes";
+import { failureReason, isServing, stopDelayReason } from "@steppe/structs/outcomes";
 import { clientTerminal, hasSucceeded, serverTerminal } from "@steppe/structs/status";
 
 import type { Invocation } from "../invocation.js";
@@ -32,7 +32,7 @@ export function awaitReplacement(
     const health = `the replacement of ${old.Name} to be healthy`;
     if (hasEnded || next.DeploymentStatus?.Healthy === false || state.hasWaitedFor(health, healthyWithinMs))
       return failed(`The replacement of ${old.Name} has failed: ${failureReason(next)}`, why, next);
-    if (!clientTerminal(old)) return waitingFor(`${old.Name} to stop`);
+    if (!clientTerminal(old)) return waitingFor(`${old.Name} to stop`, stopDelayReason([old]));
     return isServing(next) ? DONE : waitingFor(health, job);
   });
 }

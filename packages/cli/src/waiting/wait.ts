@@ -15,15 +15,15 @@ const ANNOUNCE_MS = 5000;
 class Pending {
   constructor(
     readonly what: string | undefined,
-    readonly job: NamespacedId | undefined,
+    readonly cause: NamespacedId | string | undefined,
   ) {}
 }
 
 /**
  * The result of a look that has to be repeated. `what` completes "Waiting for"; a command that prints its own progress
- * leaves it out. The health of `job` is added as the reason.
+ * leaves it out. `cause` is the reason, or a job whose health is the reason.
  */
-export const waitingFor = (what?: string, job?: NamespacedId): Pending => new Pending(what, job);
+export const waitingFor = (what?: string, cause?: NamespacedId | string): Pending => new Pending(what, cause);
 
 /** Calls `look` until it returns something other than `waitingFor`. A look is repeated after an outage too. */
 export function wait<T>(invocation: Invocation, look: (state: Wait) => Promise<T | Pending>): Promise<T> {
@@ -94,10 +94,13 @@ export class Wait {
     return data;
   }
 
-  async #announce({ what, job }: Pending): Promise<void> {
+  async #announce({ what, cause }: Pending): Promise<void> {
     if (what === undefined || !this.hasLasted(this.#announced.atMs + ANNOUNCE_MS)) return;
     // The outcome does not depend on the reason, so a failed request is ignored.
-    const reason = job && (await readHealth(this.#invocation, job).catch(() => undefined))?.Description;
+    const reason =
+      typeof cause === "object"
+        ? (await readHealth(this.#invocation, cause).catch(() => undefined))?.Description
+        : cause;
     const text = `Waiting for ${what}${reason ? ` (${reason})` : ""}`;
     if (text !== this.#announced.text) {
       this.#invocation.note(text);

@@ -8,7 +8,40 @@ import type { Site } from "./site.js";
 const newSite = withCluster();
 const run = (site: Site, line: string) => new Running(line).finish(site);
 
+/** A command announces its wait after five seconds, and gives advice later still. */
+function shortenWaits(factor: number): void {
+  const { hasLasted } = Wait.prototype;
+  jest.spyOn(Wait.prototype, "hasLasted").mockImplementation(function (this: Wait, ms) {
+    return hasLasted.call(this, ms / factor);
+  });
+}
+
 testCells(newSite, "cluster");
+
+test("job stop says which task is slow to stop, and when it will be killed", async () => {
+  const site = newSite();
+  await site.deploy();
+  site.set("hold");
+  shortenWaits(30);
+  const running = new Running(`job stop ${site.id}`);
+  await until(() => /to stop \(t on node-\d: Sent interrupt. Waiting 30s/.test(running.written.err), "the reason");
+  jest.restoreAllMocks();
+  site.clear("hold");
+  expect((await running.finish(site)).code).toBe(0);
+});
+
+test("a drain that makes no progress names the command that ends it", async () => {
+  const site = newSite();
+  site.set("hold");
+  await site.register({ type: "batch" });
+  await until(() => site.runs("1"), "the work");
+  shortenWaits(30);
+  const running = new Running(`node drain -enable -yes ${site.processes()[0].node}`);
+  const [, advised] = await until(() => /`steppe (.*)` stops the rest/.exec(running.written.err), "the advice");
+  jest.restoreAllMocks();
+  expect((await run(site, advised.replace("drain", "drain -yes"))).code).toBe(0);
+  expect([(await running.finish(site)).code, site.processes()]).toEqual([0, []]);
+});
 
 test.each(["", "-reschedule"])("job restart %s stops no copy while another is missing", async (flag) => {
   const site = newSite();
@@ -17,11 +50,7 @@ test.each(["", "-reschedule"])("job restart %s stops no copy while another is mi
   await site.cluster.api.put(`/v1/allocation/${(await site.allocations())[0].ID}/stop`, {});
   await until(async () => (await site.allocations()).some(({ ClientStatus }) => ClientStatus === "complete"));
   const [last] = site.processes();
-  // The command announces its wait after five seconds.
-  const { hasLasted } = Wait.prototype;
-  jest.spyOn(Wait.prototype, "hasLasted").mockImplementation(function (this: Wait, ms) {
-    return hasLasted.call(this, ms / 10);
-  });
+  shortenWaits(10);
   const running = new Running(`job restart ${flag} ${site.id}`);
   await until(() => running.hasEnded || running.written.err.includes("enough healthy copies to spare"));
   expect([running.hasEnded, site.processes()]).toEqual([false, [last]]);

@@ -110,13 +110,14 @@ async function kill({ Name, KillTimeout, KillSignal }: Task, options: TaskStopOp
 async function send(
   name: string,
   timeoutMs: number,
-  { handle, isHalted, signal, clock }: TaskStopOptions,
+  { handle, setup, isFinal, isHalted, signal, clock }: TaskStopOptions,
 ): Promise<void> {
-  for (;;) {
+  for (let attempt = 1; ; attempt++) {
     try {
       return await handle.kill(name, timeoutMs);
     } catch (error) {
       if (!(error instanceof SteppeError && error.code === "engineUnreachable") || isHalted()) throw error;
+      if (attempt === 1 && isFinal && !signal.aborted) setup.emit(events.killWaitsForEngine());
       await pause(clock, DELIVERY_MS, signal);
       if (signal.aborted) return;
     }

@@ -234,6 +234,12 @@ export const notRestarting = (reason: string): EventDraft => ({
   Details: { restart_reason: reason, fails_task: "true" },
 });
 
+/** It has the type of `killing`, by which the servers know that the task's exit was requested. */
+export const killWaitsForEngine = (): EventDraft => ({
+  ...killing(0),
+  DisplayMessage: "Cannot stop the task until the container engine responds: start the engine on that machine",
+});
+
 export function killing(killTimeoutNs: number): EventDraft {
   const waiting = killTimeoutNs > 0 ? `. Waiting ${formatDuration(killTimeoutNs)} before force killing` : "";
   return {

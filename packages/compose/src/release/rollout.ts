@@ -8,6 +8,7 @@ import {
   isCanary,
   type Job,
   restartsOf,
+  stopDelayReason,
   type TaskGroup,
 } from "@steppe/structs";
 
@@ -20,6 +21,7 @@ import type { Step } from "./model.js";
 import { obstacleOf, PLACEMENT_PATIENCE_MS, type Watch, WAIT } from "./watch.js";
 
 const CRASHES_MAX = 3;
+const SLOW_STOP_MS = 5000;
 /** How long after the others have started a service may still crash. At its first start, they may need time. */
 const CRASH_PATIENCE_MS = { release: 10_000, firstStart: 45_000 };
 /** Files often allow a check less time than a busy node needs. */
@@ -145,6 +147,9 @@ class Rollout {
       const text = isUnchanged ? "unchanged" : `${copies.filter(isHealthy).length} of ${Count} healthy`;
       if (copies.length > 0) watch.showProgress(Name, `${Name}: ${text}`);
     }
+    const delay = stopDelayReason(watch.main.allocations);
+    if (watch.lastedMs("slow stop", delay !== undefined) >= SLOW_STOP_MS)
+      watch.showProgress("slow stop", `Waiting for an old copy to stop (${delay})`);
   }
 
   /** The deployment is awaited, because its success makes the version stable. One that cannot succeed is not. */

@@ -5,7 +5,9 @@ import { describe, expect, test } from "@jest/globals";
 import { canonicalizeJob, decodeJob } from "@steppe/structs";
 
 import { loadProject, nextStep, type Observed, rehearse, translateProject, type Wanted } from "../../src/index.js";
+import { judgeVersion } from "../../src/release/rollout.js";
 import { revertedRelease } from "../../src/release/servers.js";
+import { Watch } from "../../src/release/watch.js";
 
 const DATA = "/var/lib/postgresql/data";
 const PACKAGE = fileURLToPath(new URL("../..", import.meta.url));
@@ -128,6 +130,21 @@ describe("what a node has found of a database", () => {
       Unkept: ["db"],
     });
   });
+});
+
+test("a release says why an old copy is slow to stop", () => {
+  const main = clusterWith([[web("web", 2)], [web()]], { isStable: false }).jobs.get("shop")!;
+  const TaskStates = { web: { State: "running", Events: [{ Type: "Killing", DisplayMessage: "Waiting 1m" }] } };
+  Object.assign(main.allocations[0], { JobVersion: 0, DesiredStatus: "stop", NodeName: "m1", TaskStates });
+  const own = {};
+  const saidAt = (watchedMs: number): string[] => {
+    const watch = Object.assign(new Watch("shop", "default", main, { watchedMs, own }), {
+      release: { Released: ["web"] },
+    });
+    judgeVersion(watch, main.versions[0]);
+    return watch.notes.map(({ text }) => text);
+  };
+  expect([0, 4999, 5000].map(saidAt)).toEqual([[], [], ["Waiting for an old copy to stop (web on m1: Waiting 1m)"]]);
 });
 
 test.each(["inner", "outer"])("a refusal names the copied file that sets the %s directory", async (config) => {

@@ -1,5 +1,6 @@
 import type { ListResponse } from "@steppe/api";
 import type { Allocation, Node } from "@steppe/structs";
+import { stopDelayReason } from "@steppe/structs/outcomes";
 import { clientTerminal, serverTerminal, wasInterrupted } from "@steppe/structs/status";
 
 import { idText, nowText } from "../../formatting.js";
@@ -9,6 +10,8 @@ import { commandFor, DONE, failed, report, unfinished, type Verdict } from "../.
 import { wait, waitingFor } from "../../waiting/wait.js";
 
 const JOBS_NAMED = 3;
+/** After this time without progress, the command says how to end the wait. */
+const ADVICE_MS = 30_000;
 
 /** Prints the allocations' status changes until the drain has ended and all drained allocations have stopped. */
 export async function monitorDrain(invocation: Invocation, id: string): Promise<number> {
@@ -16,6 +19,7 @@ export async function monitorDrain(invocation: Invocation, id: string): Promise<
   const progress = (text: string): void => out.line(`${nowText()}: ${text}`);
   const known = new Map<string, Allocation>();
   let isComplete = false;
+  let hasAdvised = false;
   /** The draining node, while allocations are leaving it. A look without a change reads it again. */
   let draining: Node | undefined;
   const verdict = await wait(invocation, async (state) => {
@@ -26,7 +30,13 @@ export async function monitorDrain(invocation: Invocation, id: string): Promise<
     const live = [...known.values()].filter((one) => !clientTerminal(one));
     const isMoving = "Written" in changes && changes.Written.length > 0 && live.some(serverTerminal);
     draining = isMoving && node.DrainStrategy !== null ? node : undefined;
-    if (node.DrainStrategy !== null) return waitingForJobs(live);
+    if (node.DrainStrategy !== null) {
+      const pending = waitingForJobs(live);
+      const isStuck = state.hasWaitedFor(pending.what ?? "", ADVICE_MS) && !live.some(serverTerminal);
+      if (isStuck && !hasAdvised) invocation.note(adviceFor(node));
+      hasAdvised ||= isStuck;
+      return pending;
+    }
     if (node.LastDrain?.Status !== "complete" || node.SchedulingEligibility === "eligible")
       return notDrained(node, live.length);
     if (!isComplete) progress(`Drain complete for node ${id}, which is ${node.SchedulingEligibility}`);
@@ -50,7 +60,19 @@ function waitingForJobs(allocations: readonly Allocation[]): ReturnType<typeof w
   const names = [...new Set([first, ...rest].map(({ JobID }) => `"${JobID}"`))];
   const more = names.length > JOBS_NAMED ? ` and ${names.length - JOBS_NAMED} more` : "";
   const jobs = `${names.slice(0, JOBS_NAMED).join(", ")}${more}`;
-  return waitingFor(`${rest.length + 1} allocation(s) of ${jobs} to leave the node`, jobOf(first));
+  return waitingFor(
+    `${rest.length + 1} allocation(s) of ${jobs} to leave the node`,
+    stopDelayReason(allocations) ?? jobOf(first),
+  );
+}
+
+function adviceFor({ ID }: Node): string {
+  const drain = (flags: string): string => `\`steppe node drain ${flags} ${idText(ID, false)}\``;
+  return [
+    "`steppe job why JOB` shows what a job waits for. To end the wait:",
+    `  ${drain("-enable -force")} stops the rest now, even without replacements`,
+    `  ${drain("-disable")} cancels the drain`,
+  ].join("\n");
 }
 
 function notDrained({ ID, Name, LastDrain }: Node, running: number): Verdict {

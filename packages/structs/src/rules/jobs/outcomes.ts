@@ -71,6 +71,19 @@ export function failureReason(alloc: AllocationFacts): string {
   return clientTerminal(alloc) ? alloc.ClientDescription || "it failed" : "it is not healthy";
 }
 
+/** An agent that has started without its container engine says so in an event of the type `Driver`. */
+const STOP_EVENTS = ["Waiting for shutdown delay", "Pre-Stop", "Killing", "Driver"];
+
+/** Why one of the allocations has not ended yet, although it was told to stop. */
+export function stopDelayReason(allocs: readonly AllocationFacts[]): string | undefined {
+  for (const alloc of allocs.filter((one) => serverTerminal(one) && !clientTerminal(one)))
+    for (const [task, state] of Object.entries(alloc.TaskStates ?? {})) {
+      const event = state?.State === TaskStateName.dead ? undefined : state?.Events?.at(-1);
+      if (event && STOP_EVENTS.includes(event.Type)) return `${task} on ${alloc.NodeName}: ${event.DisplayMessage}`;
+    }
+  return undefined;
+}
+
 export type RunOutcome<Alloc> =
   | { readonly status: "complete" }
   | { readonly status: "failed"; readonly allocation: Alloc }
