@@ -1,6 +1,7 @@
 // Finds the object that an argument names: by its whole ID, else by its name, else by a prefix of its ID.
 // A command that deletes, stops or overwrites the object calls target.ts instead, which has a prefix confirmed.
 import { isUUID, StatusError } from "@steppe/shared";
+import { isUnreachableNode } from "@steppe/structs/status";
 
 import type { Connection } from "../connection.js";
 import { errors } from "../errors.js";
@@ -147,7 +148,7 @@ const nodeCandidate = (node: { ID: string; Name: string; Status: string }): Cand
 /** A machine that was installed again leaves a node of the same name that is down. The live one is preferred. */
 async function findNodesByName(api: Connection, name: string): Promise<Candidate[]> {
   const nodes = await api.request("listNodes", { query: { filter: nameFilter(name) } });
-  const live = nodes.filter(({ Status }) => Status !== "down");
+  const live = nodes.filter((node) => !isUnreachableNode(node));
   return (live.length > 0 ? live : nodes).map(nodeCandidate);
 }
 

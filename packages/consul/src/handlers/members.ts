@@ -1,6 +1,6 @@
 import { type Member, regionsOf } from "@steppe/peers";
 import type { ServerContext } from "@steppe/server-context";
-import { isUnreachableNode, type Node, NodeStatus } from "@steppe/structs";
+import { isUnreachableNode, type Node } from "@steppe/structs";
 
 import { CONSUL_API_VERSION } from "../catalog-names.js";
 
@@ -20,7 +20,7 @@ export function listMembers({ config, members, state }: ServerContext, wan: bool
   const listed = new Map<string, ListedMember>();
   for (const node of wan ? [] : state.scan("nodes"))
     // A reinstalled machine has the name of its old node, which is down.
-    if (node.Status !== NodeStatus.down || !listed.has(node.Name))
+    if (!isUnreachableNode(node) || !listed.has(node.Name))
       listed.set(node.Name, { node: node.Name, view: nodeAgentView(node, config.region) });
   for (const server of servers) {
     const node = nodeNameOf(server);

@@ -1,11 +1,11 @@
 import {
   type Allocation,
   isSilentNode,
+  isUnreachableNode,
   keepsDisk,
   keepsFiles,
   type Node,
   NodeEligibility,
-  NodeStatus,
   type TaskGroup,
 } from "@steppe/structs";
 
@@ -26,7 +26,7 @@ export function awaitedDiskNode(run: EvaluationRun, group: TaskGroup, previous: 
   const node = keepsDisk(group) ? run.view.get("nodes", lastStarted(run.view, previous).NodeID) : undefined;
   if (!node || isSilentNode(node)) return node;
   if (!keepsFiles(previous.Job, group)) return undefined;
-  if (node.Status !== NodeStatus.down || node.SchedulingEligibility !== NodeEligibility.eligible) return undefined;
+  if (!isUnreachableNode(node) || node.SchedulingEligibility !== NodeEligibility.eligible) return undefined;
   // A `disconnect` block says by itself when the copy is replaced.
   if (survivesDisconnect(previous) || disconnectPolicy(previous).stopAfterMs !== undefined) return undefined;
   const [downMs, { nowMs }] = [node.StatusUpdatedAt * 1000, run.context];
