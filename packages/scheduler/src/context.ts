@@ -25,6 +25,6 @@ export interface SchedulerResult {
   readonly plan: Plan | null;
   /** The evaluation row to store once the whole plan has been applied. */
   readonly evaluation: Evaluation;
-  /** Blocked and delayed evaluations that follow from this one. */
+  /** Blocked and delayed evaluations that follow from this one, and delayed ones that it cancels. */
   readonly createdEvaluations: Evaluation[];
 }

@@ -5,14 +5,11 @@ import {
   allocationAmounts,
   type AllocMetric,
   type AwaitedJob,
-  clientTerminal,
   type Evaluation,
   EvalStatus,
   findGroup,
   type Job,
   type Node,
-  NodeStatus,
-  serverTerminal,
   type TaskGroup,
   makeRecord,
 } from "@steppe/structs";
@@ -26,7 +23,6 @@ import { awaitedQueue } from "./reconciliation/launch-queue.js";
 import { blockedEvaluation, blockedFields, type BlockedInfo, preemptionEvaluation } from "./evaluation-rows.js";
 import { GroupFeasibility } from "./nodes/feasibility.js";
 import { JobPlacements } from "./placement/job-placements.js";
-import { disconnectPolicy } from "./reconciliation/disconnection.js";
 import { type NewAllocation, PlanBuilder } from "./plans/plan-builder.js";
 import { type PlacementSettings, placementSettings } from "./placement/placement-settings.js";
 import { type Choice, GroupPlacer } from "./placement/placer.js";
@@ -198,17 +194,6 @@ export class EvaluationRun {
   quotaFailure(group: TaskGroup): { Name: string; Exhausted: readonly string[] } | null {
     const Exhausted = this.#failed[group.Name]?.QuotaExhausted;
     return Exhausted ? { Name: this.#quotaReached, Exhausted } : null;
-  }
-
-  /** Marks stopping allocations as lost if their node is down or removed: the client will never report their exit. */
-  markLostAllocations(): void {
-    for (const alloc of this.allocs) {
-      if (!serverTerminal(alloc) || clientTerminal(alloc)) continue;
-      const status = this.view.get("nodes", alloc.NodeID)?.Status;
-      // With `stop_on_client_after`, the allocation keeps its slot until the client must have stopped it.
-      const nodeLost = status === undefined || status === NodeStatus.down;
-      if (nodeLost && disconnectPolicy(alloc).stopAfterMs === undefined) this.builder.markLost(alloc);
-    }
   }
 
   /** Undoes `release` when the replacement could not be placed. */

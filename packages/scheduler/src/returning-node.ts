@@ -23,7 +23,7 @@ import { areInterchangeable } from "./availability.js";
 import { GroupFeasibility } from "./nodes/feasibility.js";
 import { QuotaBudget, quotaOf } from "./nodes/quotas.js";
 import { isOfVersion } from "./reconciliation/classification.js";
-import { disconnectPolicy, survivesDisconnect } from "./reconciliation/disconnection.js";
+import { stopsOnClient, survivesDisconnect } from "./reconciliation/disconnection.js";
 import { hasSlot } from "./reconciliation/displaced-copies.js";
 import { StopReason } from "./reconciliation/stop-reasons.js";
 import { needsReplacement } from "./reconciliation/task-changes.js";
@@ -108,9 +108,12 @@ const wasDrained = ({ DrainStrategy, SchedulingEligibility, LastDrain, Events }:
     LastDrain?.Status === DrainStatus.complete &&
     Events.some(({ Subsystem, CreateIndex }) => Subsystem === "Drain" && CreateIndex >= sinceIndex));
 
-/** A `disconnect` block says by itself what is to happen, and another node may have taken a CSI volume. */
+/**
+ * `lost_after` has passed if the allocation is lost, and `stop_on_client_after` if it has a replacement. Another node
+ * may have taken a CSI volume.
+ */
 const canContinue = (alloc: Allocation): boolean =>
-  !survivesDisconnect(alloc) && disconnectPolicy(alloc).stopAfterMs === undefined && csiUses(alloc).length === 0;
+  !survivesDisconnect(alloc) && !(stopsOnClient(alloc) && alloc.NextAllocation) && csiUses(alloc).length === 0;
 
 function isWanted(view: ReadView, job: Job, alloc: Allocation, node: Node, hasReplacement: boolean): boolean {
   const [group, index] = [findGroup(job, alloc.TaskGroup), Math.max(nameIndex(alloc), 0)];

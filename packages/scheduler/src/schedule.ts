@@ -2,6 +2,8 @@ import type { ReadView } from "@steppe/state";
 import { type Evaluation, JobType } from "@steppe/structs";
 import type { SchedulerContext, SchedulerResult } from "./context.js";
 import { EvaluationRun } from "./evaluation-run.js";
+import { cancelOutageTimers } from "./reconciliation/follow-ups.js";
+import { markUnreportedStops } from "./reconciliation/unreported-stops.js";
 import { scheduleService } from "./service.js";
 import { scheduleSystem } from "./system.js";
 
@@ -20,7 +22,8 @@ export function* schedule(
 
 /** Like `schedule`, for callers that inspect the run afterwards. */
 export function* scheduleRun(run: EvaluationRun): Generator<void, SchedulerResult> {
-  run.markLostAllocations();
+  cancelOutageTimers(run);
+  markUnreportedStops(run);
   const type = run.job?.Type ?? run.evaluation.Type;
   if (type === JobType.system || type === JobType.sysbatch) return yield* scheduleSystem(run);
   return yield* scheduleService(run);

@@ -130,6 +130,13 @@ export class EvaluationBroker {
     else this.#admit(entry);
   }
 
+  /** Forgets an evaluation whose wait time has not come. One that waits for a retry still holds its job's queue. */
+  dropDelayed(evalID: string): void {
+    if (this.#delayed.get(evalID)?.entry.deliveries !== 0) return;
+    this.#delayed.delete(evalID);
+    this.#known.delete(evalID);
+  }
+
   /** Delivers up to `limit` evaluations. The caller must `ack`, `nack` or `requeue` each. */
   take(limit: number): Evaluation[] {
     const taken: Evaluation[] = [];

@@ -88,6 +88,7 @@ export class PendingEvaluations implements Reconciler {
 
   #submit(evaluation: Evaluation): void {
     if (evaluation.Status === EvalStatus.pending) this.#broker.enqueue(evaluation);
+    else if (evaluation.Status === EvalStatus.canceled) this.#broker.dropDelayed(evaluation.ID);
   }
 }
 

@@ -93,6 +93,11 @@ export class PlanBuilder {
     this.change(alloc, this.#clientStatusChange(alloc, AllocClientStatus.lost));
   }
 
+  markUnknown(alloc: Allocation): void {
+    const ClientDescription = "alloc is unknown since its node is disconnected";
+    this.change(alloc, { ...this.#clientStatusChange(alloc, AllocClientStatus.unknown), ClientDescription });
+  }
+
   /** A client status that the server sets is recorded in `AllocStates` with its time. */
   #clientStatusChange(alloc: Allocation, status: string): Omit<AllocationChange, "ID"> {
     const state = clientStatusState(status, this.#nowNs / NS_PER_MS);

@@ -1,4 +1,4 @@
-import { AllocClientStatus, type Allocation, EvalTrigger } from "@steppe/structs";
+import { type Allocation, EvalTrigger } from "@steppe/structs";
 import { clientStatusState, lostAtMs } from "./disconnection.js";
 import type { EvaluationRun } from "../evaluation-run.js";
 import type { FollowUps } from "./follow-ups.js";
@@ -14,12 +14,7 @@ export function applyDisconnects(
 ): void {
   const { nowMs } = run.context;
   for (const alloc of disconnects) {
-    const { unknown } = AllocClientStatus;
-    run.builder.change(alloc, {
-      ClientStatus: unknown,
-      ClientDescription: "alloc is unknown since its node is disconnected",
-      AllocStates: [...(alloc.AllocStates ?? []), clientStatusState(unknown, nowMs)],
-    });
+    run.builder.markUnknown(alloc);
     const atMs = lostAtMs(alloc, nowMs);
     if (atMs < Infinity) followUps.request(alloc, atMs, EvalTrigger.maxDisconnectTimeout);
     const replaceAtMs = replaceDisconnectedAtMs(alloc, nowMs);
@@ -28,8 +23,7 @@ export function applyDisconnects(
   // A timeout's evaluation can run early: it may serve several allocations, or another leader's clock may have set it.
   for (const alloc of stillUnknown) {
     const atMs = lostAtMs(alloc, nowMs);
-    const isOwnTimeout = alloc.FollowupEvalID === run.evaluation.ID;
-    if (isOwnTimeout && atMs < Infinity) followUps.request(alloc, Math.ceil(atMs), EvalTrigger.maxDisconnectTimeout);
+    if (atMs < Infinity) followUps.request(alloc, Math.ceil(atMs), EvalTrigger.maxDisconnectTimeout);
   }
   for (const alloc of reconnects) {
     const states = [...(alloc.AllocStates ?? []), clientStatusState(alloc.ClientStatus, nowMs)];

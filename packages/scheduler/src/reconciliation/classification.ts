@@ -14,7 +14,7 @@ import {
   wasInterrupted,
 } from "@steppe/structs";
 import { losesVolume } from "../nodes/volumes.js";
-import { disconnectPolicy, lostAtMs, statusSinceMs, survivesDisconnect } from "./disconnection.js";
+import { disconnectPolicy, lostAtMs, statusSinceMs, survivesDisconnect, wasStoppedOnClient } from "./disconnection.js";
 import { displacedCopies } from "./displaced-copies.js";
 import {
   hasAttemptsLeft,
@@ -24,6 +24,7 @@ import {
   replaceDisconnectedAtMs,
   rescheduleDecision,
 } from "./reschedule.js";
+import { StopReason } from "./stop-reasons.js";
 
 /** A group's classified allocations. Only `displaced`, `later`, `awaited` and `silent` overlap other lists. */
 export interface ClassifiedAllocations {
@@ -126,7 +127,7 @@ export function* classifyAllocations(
     }
     switch (alloc.ClientStatus) {
       case AllocClientStatus.complete:
-        if (batch && !serverTerminal(alloc)) lists.done.push(alloc);
+        if (batch && !serverTerminal(alloc) && !wasStoppedOnClient(alloc)) lists.done.push(alloc);
         break;
       case AllocClientStatus.failed:
         if (!serverTerminal(alloc) && !alloc.NextAllocation) classifyFailed(lists, alloc, group, scope);
@@ -179,7 +180,7 @@ function classifyFailed(
 /** With `stop_on_client_after`, a lost allocation is not replaced until its client must have stopped it. */
 function classifyLost(lists: ClassifiedAllocations, alloc: Allocation, nowMs: number): void {
   const { stopAfterMs } = disconnectPolicy(alloc);
-  if (stopAfterMs === undefined || alloc.NextAllocation) return;
+  if (stopAfterMs === undefined || alloc.NextAllocation || alloc.DesiredDescription !== StopReason.lost) return;
   const lostMs = statusSinceMs(alloc, AllocClientStatus.lost);
   if (lostMs === undefined || lostMs + stopAfterMs <= nowMs) return;
   lists.stopping.push(alloc);
@@ -193,7 +194,7 @@ function classifyLive(lists: ClassifiedAllocations, alloc: Allocation, view: Rea
   const unknown = alloc.ClientStatus === AllocClientStatus.unknown;
   if (node && isUnresponsiveNode(node)) lists.silent.add(alloc);
   if (!node || (unknown && Math.floor(lostAtMs(alloc, nowMs)) <= nowMs)) lists.lost.push(alloc);
-  else if (disconnected && awaitsReport(alloc)) lists.lost.push(alloc);
+  else if (disconnected && awaitsReport(alloc)) classifyDisconnected(lists, alloc, node.Status, nowMs);
   else if ((disconnected || unknown) && losesVolume(view, node, alloc)) lists.lost.push(alloc);
   else if (unknown) lists.unknown.push(alloc);
   else if (disconnected) classifyDisconnected(lists, alloc, node.Status, nowMs);

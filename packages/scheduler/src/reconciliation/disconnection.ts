@@ -1,6 +1,16 @@
 import { NS_PER_MS } from "@steppe/shared";
 import { formatTimestamp } from "@steppe/state";
-import { type Allocation, type AllocState, findGroup } from "@steppe/structs";
+import {
+  type Allocation,
+  AllocClientStatus,
+  type AllocState,
+  findGroup,
+  hasSucceeded,
+  type Node,
+  NodeStatus,
+  RUN_LIMIT_DESCRIPTION,
+  serverTerminal,
+} from "@steppe/structs";
 import { parseTimestampMs } from "../timestamps.js";
 
 /** A group's behaviour while its client is disconnected, from the `disconnect` block or the deprecated fields. */
@@ -38,6 +48,23 @@ export function survivesDisconnect(alloc: Pick<Allocation, "Job" | "TaskGroup">)
   const policy = disconnectPolicy(alloc);
   return policy.lostAfterMs > 0 || !policy.replace;
 }
+
+/** One allocation that survives, such as the ingress, makes a node `disconnected`. For the others it is down. */
+export const isDownFor = (node: Node | undefined, alloc: Allocation): boolean =>
+  !node || node.Status === NodeStatus.down || (node.Status === NodeStatus.disconnected && !survivesDisconnect(alloc));
+
+/** Whether nothing may take the place of the allocation until its `stop_on_client_after` has passed. */
+export const stopsOnClient = (alloc: Allocation): boolean =>
+  disconnectPolicy(alloc).stopAfterMs !== undefined && !survivesDisconnect(alloc);
+
+/** Whether a returning node has kept the allocation, but had already stopped it for `stop_on_client_after`. */
+export const wasStoppedOnClient = (alloc: Allocation): boolean =>
+  alloc.ClientStatus === AllocClientStatus.complete &&
+  !serverTerminal(alloc) &&
+  alloc.AllocStates?.some(({ Value }) => Value === AllocClientStatus.lost) === true &&
+  stopsOnClient(alloc) &&
+  alloc.ClientDescription !== RUN_LIMIT_DESCRIPTION &&
+  !hasSucceeded(alloc);
 
 /** The `AllocStates` entry for a client status that the server sets. */
 export function clientStatusState(status: string, nowMs: number): AllocState {

@@ -13,6 +13,7 @@ import {
   type TaskGroup,
 } from "@steppe/structs";
 
+import { wasStoppedOnClient } from "./disconnection.js";
 import { wasStoppedSince } from "./job-versions.js";
 import { StopReason } from "./stop-reasons.js";
 
@@ -63,8 +64,10 @@ const wasReplacementRejected = ({ DesiredDescription: reason, NextAllocation }: 
   !NextAllocation && (reason === StopReason.updating || reason === StopReason.rescheduled);
 
 /** After a restore, the servers can want an allocation of a service that its node has stopped since the snapshot. */
-const hasEndedUnasked = ({ Job, ClientStatus, NextAllocation }: Allocation): boolean =>
-  Job.Type === JobType.service && ClientStatus === AllocClientStatus.complete && !NextAllocation;
+const hasEndedUnasked = (alloc: Allocation): boolean =>
+  alloc.ClientStatus === AllocClientStatus.complete &&
+  !alloc.NextAllocation &&
+  (alloc.Job.Type === JobType.service || wasStoppedOnClient(alloc));
 
 /** A new version of batch work begins afresh. */
 function belongsTo({ Job: own }: Allocation, job: Job): boolean {

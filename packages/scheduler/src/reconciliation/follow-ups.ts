@@ -1,6 +1,14 @@
-import { NS_PER_MS } from "@steppe/shared";
+import { groupBy, NS_PER_MS, timestampNs } from "@steppe/shared";
 import { jobKey } from "@steppe/state";
-import { type Allocation, EvalStatus, EvalTrigger, evalTerminal, type Evaluation } from "@steppe/structs";
+import {
+  type Allocation,
+  AllocClientStatus,
+  clientTerminal,
+  EvalStatus,
+  EvalTrigger,
+  type Evaluation,
+  isUnreachableNode,
+} from "@steppe/structs";
 import { delayedEvaluation } from "../evaluation-rows.js";
 import type { EvaluationRun } from "../evaluation-run.js";
 import { parseTimestampMs } from "../timestamps.js";
@@ -31,6 +39,24 @@ export function evaluateAgain(run: EvaluationRun, placesNow: boolean): void {
   evaluateAt(run, (Math.round(nowMs / periodMs) + 1) * periodMs);
 }
 
+/** A timer whose nodes have returned would keep a finished job `pending` until it is due. */
+export function cancelOutageTimers({ allocs, view, evaluation, context, created }: EvaluationRun): void {
+  const isAway = (alloc: Allocation): boolean => {
+    const node = view.get("nodes", alloc.NodeID);
+    return !clientTerminal(alloc) && node !== undefined && isUnreachableNode(node);
+  };
+  const withTimer = allocs.filter(({ FollowupEvalID }) => FollowupEvalID);
+  for (const [id, users] of groupBy(withTimer, ({ FollowupEvalID = "" }) => FollowupEvalID)) {
+    const timer = view.get("evaluations", id);
+    if (timer?.Status !== EvalStatus.pending || id === evaluation.ID) continue;
+    const { unknown, failed, lost } = AllocClientStatus;
+    const waiting: string[] = timer.TriggeredBy === EvalTrigger.maxDisconnectTimeout ? [unknown] : [failed, lost];
+    if (users.some((alloc) => waiting.includes(alloc.ClientStatus) || isAway(alloc))) continue;
+    const [StatusDescription, ModifyTime] = ["canceled because no allocation waits for it", timestampNs(context.nowMs)];
+    created.push({ ...timer, Status: EvalStatus.canceled, StatusDescription, ModifyTime });
+  }
+}
+
 /** Creates delayed follow-up evaluations, and records each in its allocations' `FollowupEvalID`. */
 export class FollowUps {
   readonly #run: EvaluationRun;
@@ -41,12 +67,16 @@ export class FollowUps {
     this.#run = run;
   }
 
-  /** Requests a follow-up evaluation for an allocation, unless one is already pending. */
+  /** Requests a follow-up evaluation for an allocation, unless a pending one comes in time. */
   request(alloc: Allocation, atMs: number, trigger: string): void {
-    const known = alloc.FollowupEvalID ? this.#run.view.get("evaluations", alloc.FollowupEvalID) : undefined;
-    const waits = known !== undefined && !evalTerminal(known) && known.ID !== this.#run.evaluation.ID;
-    if (!waits || (trigger === EvalTrigger.maxDisconnectTimeout && known.TriggeredBy !== trigger))
-      this.#waiting.push({ alloc, atMs, trigger });
+    const { view, evaluation, context } = this.#run;
+    const known = view.get("evaluations", alloc.FollowupEvalID ?? "");
+    const isPending =
+      known?.Status === EvalStatus.pending && known.ID !== evaluation.ID && known.TriggeredBy === trigger;
+    const knownMs = parseTimestampMs(known?.WaitUntil ?? "") ?? 0;
+    // One that is due may never run: the broker drops it in favour of this evaluation.
+    const comesInTime = knownMs > context.nowMs && knownMs <= atMs + DELAY_WINDOW_MS;
+    if (!isPending || !comesInTime) this.#waiting.push({ alloc, atMs, trigger });
   }
 
   /** Requests an evaluation for a delayed replacement, and leaves `FollowupEvalID` to the disconnect's timeout. */

@@ -1,12 +1,6 @@
-import {
-  AllocClientStatus,
-  type Allocation,
-  EvalTrigger,
-  NodeStatus,
-  serverTerminal,
-  type TaskGroup,
-} from "@steppe/structs";
+import { AllocClientStatus, type Allocation, EvalTrigger, serverTerminal, type TaskGroup } from "@steppe/structs";
 import type { EvaluationRun } from "../evaluation-run.js";
+import { isDownFor } from "./disconnection.js";
 import { StopReason } from "./stop-reasons.js";
 import { hasAttemptsLeft } from "./reschedule.js";
 
@@ -23,7 +17,7 @@ export function applyInterruptions(
   return interrupted.filter((alloc) => {
     const stopped = serverTerminal(alloc);
     const resumes = stopped && byOperator && hasAttemptsLeft(alloc, group.ReschedulePolicy, run.context.nowMs);
-    const isLost = (run.view.get("nodes", alloc.NodeID)?.Status ?? NodeStatus.down) === NodeStatus.down;
+    const isLost = isDownFor(run.view.get("nodes", alloc.NodeID), alloc);
     if (!stopped)
       run.stopAbsent({
         alloc,

@@ -6,6 +6,7 @@ import {
   decodeInput,
   DesiredUpdatesSchema,
   diffJobs,
+  evalTerminal,
   EvalTrigger,
   type Evaluation,
   findGroup,
@@ -56,7 +57,7 @@ export const planHandlers = {
     const annotations = result
       ? (result.plan?.annotations ?? evaluation?.PlanAnnotations ?? null)
       : nothingToDo(planned);
-    const createdEvaluations = result?.createdEvaluations ?? [];
+    const createdEvaluations = result?.createdEvaluations.filter((one) => !evalTerminal(one)) ?? [];
     const index = existing?.JobModifyIndex ?? 0;
     const data = {
       Annotations: annotations,

@@ -36,6 +36,7 @@ import {
   requiredLogVersion,
   restoredAt,
 } from "@steppe/peers";
+import { stopsOnClient } from "@steppe/scheduler";
 import { jobKey } from "@steppe/state";
 
 import { limitEnvQuoting, type ServerContext } from "@steppe/server-context";
@@ -340,7 +341,7 @@ function needsReplacing(alloc: Allocation, { ClientStatus: status, TaskStates }:
     // Any other service has been stopped by its node agent, for example while shutting down.
     return alloc.Job.Type === JobType.service || alloc.Job.Type === JobType.system;
   }
-  if (status !== AllocClientStatus.failed || alloc.FollowupEvalID) return false;
+  if (status !== AllocClientStatus.failed) return false;
   return group?.ReschedulePolicy !== null || wasEvicted(Object.values(TaskStates ?? {}));
 }
 
@@ -358,6 +359,9 @@ function hasReconnected(alloc: Allocation, status: string): boolean {
   // The result of lost batch work counts if its replacement has ended without one.
   const isLateResult = alloc.ClientStatus === AllocClientStatus.lost && status === AllocClientStatus.complete;
   if (isLateResult && alloc.Job.Type === JobType.batch && alloc.NextAllocation) return true;
+  // The scheduler has waited for this end, and need not wait for the rest of `stop_on_client_after`.
+  const hasEnded = status !== alloc.ClientStatus && clientTerminal({ ClientStatus: status });
+  if (hasEnded && alloc.FollowupEvalID && !alloc.NextAllocation && stopsOnClient(alloc)) return true;
   if (alloc.DesiredStatus !== AllocDesiredStatus.run) return false;
   if (hasEndedButIsLive(alloc, status)) return true;
   return alloc.ClientStatus === AllocClientStatus.unknown && status !== AllocClientStatus.unknown;

@@ -363,8 +363,10 @@ test("an allocation that the node has been told to stop is not kept at its next 
   expect(rowOf(alloc).DesiredStatus).toBe("stop");
 });
 
-test("an allocation that its node stops by itself is not kept", async () => {
+test("an allocation that its node has stopped by itself does not displace its replacement", async () => {
   const alloc = await lose(jobOf("j", { Disconnect: { StopOnClientAfter: 5e9 } }));
+  await cluster.addNode(B);
+  await cluster.pass(5);
   await bringBack();
   expect(rowOf(alloc).DesiredStatus).toBe("stop");
 });
