@@ -27,6 +27,7 @@ import { stopsOnClient, survivesDisconnect } from "./reconciliation/disconnectio
 import { hasSlot } from "./reconciliation/displaced-copies.js";
 import { StopReason } from "./reconciliation/stop-reasons.js";
 import { needsReplacement } from "./reconciliation/task-changes.js";
+import { parseTimestampMs } from "./timestamps.js";
 
 /** The events with which the leader gives up a node. The second one makes a disconnected node `down`. */
 export const OutageEvent = { missed: "Node heartbeat missed", expired: "Node has not reconnected" } as const;
@@ -38,6 +39,13 @@ function outageIndex({ Events, LastMissedHeartbeatIndex: index }: Node): number 
   );
   if (!hasExpired) return index;
   return Events.filter(({ Message }) => Message === OutageEvent.missed).at(-1)?.CreateIndex ?? index;
+}
+
+/** When the servers gave the node up. `StatusUpdatedAt` changes again when a disconnected node becomes `down`. */
+export function outageStartMs(node: Node): number {
+  const index = outageIndex(node);
+  const event = node.Events.find(({ CreateIndex }) => CreateIndex === index);
+  return parseTimestampMs(event?.Timestamp ?? "") ?? node.StatusUpdatedAt * 1000;
 }
 
 /** The allocations that were given up only because the node went down this time. Empty for a node that is up. */

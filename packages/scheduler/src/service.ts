@@ -30,6 +30,7 @@ import { diskHolders } from "./reconciliation/disk-holders.js";
 import { evaluateAgain, FollowUps } from "./reconciliation/follow-ups.js";
 import { applyInterruptions } from "./reconciliation/interruptions.js";
 import { acceptLateResults } from "./reconciliation/late-results.js";
+import { stoppingCopies } from "./reconciliation/unreported-stops.js";
 import {
   type GroupChanges,
   reconcileGroup,
@@ -140,7 +141,7 @@ function* reconcile(
         approvedCount: approvedCount(run.view, job, group.Name),
         countBehindCanaries: countBehindCanaries(run.view, job, group),
         isRegrouped: run.regrouping?.added.includes(group) === true,
-        diskHolders: diskHolders(job, group, allocs),
+        stopped: new Map([...stoppingCopies(group, allocs), ...diskHolders(job, group, allocs)]),
       });
   run.builder.countUpdates(group.Name, changes.updates);
   yield;

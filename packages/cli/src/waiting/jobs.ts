@@ -3,6 +3,7 @@ import type { RowOf } from "@steppe/api";
 import { NS_PER_MS } from "@steppe/shared";
 import type { Job } from "@steppe/structs";
 import {
+  type AllocationFacts,
   failureReason,
   isServing,
   reportedHealth,
@@ -191,12 +192,19 @@ export function awaitStop(
     if (left.length === 0) return DONE;
     if (!isMeant && left.some((one) => !terminalStatus(one)) && (await api.find("getJob", byId(name)))?.Stop === false)
       return failed(`Job "${name.ID}" was started again`, `${commandFor("timeline", name)} shows how`);
-    const [unknown] = left;
-    if (unknown && left.every(({ ClientStatus }) => ClientStatus === "unknown"))
-      return unfinished(
-        `${unknown.Name} may still run, because its node is disconnected`,
-        `It stops when the node returns: see \`steppe node status ${unknown.NodeName}\``,
-      );
-    return waitingFor(`${left.length} allocation(s) of job "${name.ID}" to stop`, stopDelayReason(left));
+    return (
+      judgeUnknown(left) ??
+      waitingFor(`${left.length} allocation(s) of job "${name.ID}" to stop`, stopDelayReason(left))
+    );
   });
+}
+
+/** The verdict if all allocations that have yet to stop are on disconnected nodes, which may never return. */
+export function judgeUnknown(left: readonly AllocationFacts[]): Verdict | undefined {
+  const [first] = left;
+  if (!first || left.some(({ ClientStatus }) => ClientStatus !== "unknown")) return undefined;
+  return unfinished(
+    `${first.Name} may still run, because its node is disconnected`,
+    `It stops when the node returns: see \`steppe node status ${first.NodeName}\``,
+  );
 }

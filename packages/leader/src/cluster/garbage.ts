@@ -81,6 +81,8 @@ export function isGarbageAllocation(view: ReadView, alloc: Allocation, run: Coll
   if (!clientTerminal(alloc)) return false;
   const key = jobKey(alloc.Namespace, alloc.JobID);
   if (!olderThan(run, alloc.ModifyTime, historyMs(run, key, alloc.Job.Type))) return false;
+  const isLost = alloc.ClientStatus === AllocClientStatus.lost && !alloc.NextAllocation;
+  if (isLost && !olderThan(run, alloc.ModifyTime, stopOnClientMs(alloc))) return false;
   const job = view.get("jobs", key);
   if (!job) return true;
   // Finished batch work must not run again, and is what `condition = "complete"` counts.
@@ -92,7 +94,6 @@ export function isGarbageAllocation(view: ReadView, alloc: Allocation, run: Coll
   // A replacement that has not started may still fetch the ephemeral disk.
   if (alloc.NextAllocation)
     return view.get("allocations", alloc.NextAllocation)?.ClientStatus !== AllocClientStatus.pending;
-  if (alloc.ClientStatus === AllocClientStatus.lost) return olderThan(run, alloc.ModifyTime, stopOnClientMs(alloc));
   // A failed allocation carries the reschedule attempts and their delay.
   return alloc.ClientStatus !== AllocClientStatus.failed || serverTerminal(alloc);
 }

@@ -184,14 +184,14 @@ export class Drainer implements Reconciler {
   }
 
   #drain(node: Node, round: Round): "empty" | "busy" {
+    const isOverdue = this.#draining.get(node.ID)?.hasPassed === true;
     // The ingress stays, because DNS still sends callers to this node.
     const left = this.#context.state
       .byIndex("allocations", "byNode", node.ID)
-      .filter((one) => !terminalStatus(one) && !isIngressAllocation(one));
+      .filter((one) => !terminalStatus(one) && !isIngressAllocation(one) && !(isOverdue && leavesAtReturn(one)));
     const leaving = node.DrainStrategy?.IgnoreSystemJobs ? left.filter((alloc) => !isSystem(alloc)) : left;
     // A plan that was accepted before the drain began could still place an allocation on this node.
     if (leaving.length === 0) return this.#applier.isPlacingOn(node.ID) ? "busy" : "empty";
-    const isOverdue = this.#draining.get(node.ID)?.hasPassed === true;
     const order = this.#pluginOrders.get(node.ID) ?? new PluginDrainOrder(this.#context, node.ID);
     this.#pluginOrders.set(node.ID, order);
     const remaining = order.withoutNeededPlugins(leaving, isOverdue);
@@ -249,6 +249,10 @@ const keyOf = ({ Namespace, JobID }: Allocation): string => jobKey(Namespace, Jo
 
 const isMarked = (alloc: Allocation): boolean =>
   Boolean(alloc.DesiredTransition?.StartFirst || alloc.DesiredTransition?.MoveTo) && !terminalStatus(alloc);
+
+/** A disconnected node cannot stop an allocation, but the mark outlasts the drain. */
+const leavesAtReturn = ({ ClientStatus, DesiredTransition }: Allocation): boolean =>
+  ClientStatus === "unknown" && DesiredTransition?.Migrate === true;
 
 /** Batch work moves only if it has not started yet, and its job allows rescheduling. */
 function staysStopped(alloc: Allocation): boolean {

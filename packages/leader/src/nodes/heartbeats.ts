@@ -1,5 +1,5 @@
 import { requiredLogVersion } from "@steppe/peers";
-import { OutageEvent, survivesDisconnect } from "@steppe/scheduler";
+import { disconnectPolicy, OutageEvent, survivesDisconnect } from "@steppe/scheduler";
 import { inBackground, MonotonicDeadline } from "@steppe/shared";
 import type { Change, ReadView } from "@steppe/state";
 import {
@@ -9,7 +9,8 @@ import {
   type Node,
   NodeStatus,
   SILENT_NODES_LOG_VERSION,
-  terminalStatus,
+  serverTerminal,
+  clientTerminal,
 } from "@steppe/structs";
 import { Deadlines } from "../loops/deadlines.js";
 import type { LeaderContext } from "../loops/leader-context.js";
@@ -292,6 +293,7 @@ export class Heartbeats implements LeaderLoop {
 function statusWithoutHeartbeat(view: ReadView, nodeID: string): string {
   const survives = view
     .byIndex("allocations", "byNode", nodeID)
-    .some((alloc) => !terminalStatus(alloc) && survivesDisconnect(alloc));
+    .filter((alloc) => !clientTerminal(alloc))
+    .some((alloc) => (serverTerminal(alloc) ? !disconnectPolicy(alloc).replace : survivesDisconnect(alloc)));
   return survives ? NodeStatus.disconnected : NodeStatus.down;
 }

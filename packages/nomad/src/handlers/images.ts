@@ -21,7 +21,7 @@ import {
   IMAGES_LOG_VERSION,
   isImageDigest,
   isImageName,
-  NodeStatus,
+  isUnreachableNode,
   STORED_IMAGES_FEATURE,
   type StoredImage,
 } from "@steppe/structs";
@@ -168,9 +168,9 @@ function architecturesFor(view: ReadView, namespace: string): string[] {
   const closed = poolsClosedTo(view, namespace);
   const found = new Set<string>();
   for (const node of view.scan("nodes")) {
-    const { Attributes, Drivers, NodePool, Status } = node;
+    const { Attributes, Drivers, NodePool } = node;
     const architecture = Attributes["cpu.arch"];
-    if (!architecture || found.has(architecture) || Status === NodeStatus.down || closed.has(NodePool)) continue;
+    if (!architecture || found.has(architecture) || isUnreachableNode(node) || closed.has(NodePool)) continue;
     const hasEngine = ["docker", "podman"].some((name) => Drivers?.[name]?.Detected);
     if (hasEngine && hasNodeFeature(node, STORED_IMAGES_FEATURE)) found.add(architecture);
   }

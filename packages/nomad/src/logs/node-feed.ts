@@ -9,7 +9,7 @@ import {
   usesRanges,
 } from "@steppe/job-logs";
 import { errorMessage, formatDuration, NS_PER_MS, pause, SteppeError, type Timer } from "@steppe/shared";
-import { clientTerminal, NodeStatus } from "@steppe/structs";
+import { clientTerminal, isUnreachableNode } from "@steppe/structs";
 
 import { connectToNode, type JobLogsRequest } from "./node-connection.js";
 
@@ -117,7 +117,7 @@ export class NodeFeed {
     const request = this.#request;
     const node = request.context.state.get("nodes", this.#nodeId);
     if (node === undefined) return this.#giveUp("it is no longer part of the cluster");
-    if (node.Status === NodeStatus.down) return this.#giveUp("it is down");
+    if (isUnreachableNode(node)) return this.#giveUp(`it is ${node.Status}`);
     const resumeMs = this.#resume.reconnect();
     const sinceMs = Math.max(resumeMs ?? 0, request.query.sinceMs ?? 0);
     const query =

@@ -120,7 +120,8 @@ export function* classifyAllocations(
   let seen = 0;
   for (const alloc of allocs) {
     if (++seen % ALLOCATIONS_PER_SLICE === 0) yield;
-    if (batch && isOfOlderJob(alloc, job) && terminalStatus(alloc)) continue;
+    const isLost = alloc.ClientStatus === AllocClientStatus.lost;
+    if (batch && isOfOlderJob(alloc, job) && terminalStatus(alloc) && !isLost) continue;
     if (job.Type === JobType.batch && isOfVersion(alloc, job) && staysStopped(alloc, group, scope)) {
       lists.interrupted.push(alloc);
       continue;

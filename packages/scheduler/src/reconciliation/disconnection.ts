@@ -57,11 +57,10 @@ export const isDownFor = (node: Node | undefined, alloc: Allocation): boolean =>
 export const stopsOnClient = (alloc: Allocation): boolean =>
   disconnectPolicy(alloc).stopAfterMs !== undefined && !survivesDisconnect(alloc);
 
-/** Whether a returning node has kept the allocation, but had already stopped it for `stop_on_client_after`. */
+/** Whether the servers still want an allocation that its node has stopped for `stop_on_client_after`. */
 export const wasStoppedOnClient = (alloc: Allocation): boolean =>
   alloc.ClientStatus === AllocClientStatus.complete &&
   !serverTerminal(alloc) &&
-  alloc.AllocStates?.some(({ Value }) => Value === AllocClientStatus.lost) === true &&
   stopsOnClient(alloc) &&
   alloc.ClientDescription !== RUN_LIMIT_DESCRIPTION &&
   !hasSucceeded(alloc);

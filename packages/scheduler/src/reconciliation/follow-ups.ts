@@ -8,6 +8,7 @@ import {
   EvalTrigger,
   type Evaluation,
   isUnreachableNode,
+  serverTerminal,
 } from "@steppe/structs";
 import { delayedEvaluation } from "../evaluation-rows.js";
 import type { EvaluationRun } from "../evaluation-run.js";
@@ -49,12 +50,17 @@ export function cancelOutageTimers({ allocs, view, evaluation, context, created 
   for (const [id, users] of groupBy(withTimer, ({ FollowupEvalID = "" }) => FollowupEvalID)) {
     const timer = view.get("evaluations", id);
     if (timer?.Status !== EvalStatus.pending || id === evaluation.ID) continue;
-    const { unknown, failed, lost } = AllocClientStatus;
-    const waiting: string[] = timer.TriggeredBy === EvalTrigger.maxDisconnectTimeout ? [unknown] : [failed, lost];
-    if (users.some((alloc) => waiting.includes(alloc.ClientStatus) || isAway(alloc))) continue;
+    if (users.some((alloc) => isAway(alloc) || waitsFor(timer, alloc))) continue;
     const [StatusDescription, ModifyTime] = ["canceled because no allocation waits for it", timestampNs(context.nowMs)];
     created.push({ ...timer, Status: EvalStatus.canceled, StatusDescription, ModifyTime });
   }
+}
+
+function waitsFor({ TriggeredBy }: Evaluation, alloc: Allocation): boolean {
+  const { unknown, failed, lost } = AllocClientStatus;
+  return TriggeredBy === EvalTrigger.maxDisconnectTimeout
+    ? alloc.ClientStatus === unknown && !serverTerminal(alloc)
+    : alloc.ClientStatus === failed || alloc.ClientStatus === lost;
 }
 
 /** Creates delayed follow-up evaluations, and records each in its allocations' `FollowupEvalID`. */

@@ -82,8 +82,8 @@ export interface EarlierVersions {
   readonly countBehindCanaries?: number;
   /** The group takes the place of one that the job no longer has. */
   readonly isRegrouped?: boolean;
-  /** By name: the stopped allocation that has the sticky disk of a missing copy. */
-  readonly diskHolders?: ReadonlyMap<string, Allocation>;
+  /** By name: the stopped allocation that has the sticky disk of a missing copy, or must end before it starts. */
+  readonly stopped?: ReadonlyMap<string, Allocation>;
 }
 
 export function noUpdates(): DesiredUpdates {
@@ -215,8 +215,8 @@ export function* reconcileGroup(
   return changes;
 }
 
-function missingCopy(name: string, { diskHolders, keptVersion }: EarlierVersions): Placement {
-  return { name, previous: diskHolders?.get(name) ?? null, cause: "missing", ...(keptVersion && { job: keptVersion }) };
+function missingCopy(name: string, { stopped, keptVersion }: EarlierVersions): Placement {
+  return { name, previous: stopped?.get(name) ?? null, cause: "missing", ...(keptVersion && { job: keptVersion }) };
 }
 
 /** The group with the number of copies that may stay. A lower count waits for the promotion of its release. */

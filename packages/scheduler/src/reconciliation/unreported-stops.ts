@@ -1,21 +1,46 @@
-import { AllocClientStatus, clientTerminal, EvalTrigger, isUnreachableNode, serverTerminal } from "@steppe/structs";
+// Allocations that were told to stop, and whose nodes have not reported their exit.
+import {
+  type Allocation,
+  AllocClientStatus,
+  clientTerminal,
+  EvalTrigger,
+  isUnreachableNode,
+  keepsDisk,
+  serverTerminal,
+  type TaskGroup,
+} from "@steppe/structs";
 
 import type { EvaluationRun } from "../evaluation-run.js";
-import { disconnectPolicy, isDownFor, stopsOnClient } from "./disconnection.js";
+import { outageStartMs } from "../returning-node.js";
+import { disconnectPolicy, isDownFor, lostAtMs, stopsOnClient } from "./disconnection.js";
 import { FollowUps } from "./follow-ups.js";
 
-/** Marks the allocations that were told to stop as lost or unknown, if their node cannot report their exit. */
+const isStopping = (alloc: Allocation): boolean => serverTerminal(alloc) && !clientTerminal(alloc);
+
+/** Marks those on unreachable nodes as lost, after the time in their `disconnect` block. */
 export function markUnreportedStops(run: EvaluationRun): void {
-  const followUps = new FollowUps(run);
-  for (const alloc of run.allocs) {
-    if (!serverTerminal(alloc) || clientTerminal(alloc)) continue;
+  const [followUps, { nowMs }] = [new FollowUps(run), run.context];
+  for (const alloc of run.allocs.filter(isStopping)) {
     const node = run.view.get("nodes", alloc.NodeID);
     if (node && !isUnreachableNode(node)) continue;
     const { stopAfterMs = 0 } = disconnectPolicy(alloc);
-    const stoppedMs = node && stopsOnClient(alloc) ? Math.ceil(node.StatusUpdatedAt * 1000 + stopAfterMs) : 0;
-    if (stoppedMs > run.context.nowMs) followUps.request(alloc, stoppedMs, EvalTrigger.allocReschedule);
-    else if (isDownFor(node, alloc)) run.builder.markLost(alloc);
-    else if (alloc.ClientStatus !== AllocClientStatus.unknown) run.builder.markUnknown(alloc);
+    const stoppedMs = node && stopsOnClient(alloc) ? Math.ceil(outageStartMs(node) + stopAfterMs) : 0;
+    const lostMs = isDownFor(node, alloc) ? 0 : Math.floor(lostAtMs(alloc, nowMs));
+    if (stoppedMs > nowMs) followUps.request(alloc, stoppedMs, EvalTrigger.allocReschedule);
+    else if (lostMs <= nowMs) run.builder.markLost(alloc);
+    else {
+      if (alloc.ClientStatus !== AllocClientStatus.unknown) run.builder.markUnknown(alloc);
+      if (lostMs < Infinity) followUps.request(alloc, lostMs, EvalTrigger.maxDisconnectTimeout);
+    }
   }
   followUps.create();
+}
+
+/**
+ * By name: the oldest of them with `stop_on_client_after`. A copy that is wanted again follows it, and so waits for it.
+ * A successor would also take a sticky disk, so `diskHolders` decides for those groups.
+ */
+export function stoppingCopies(group: TaskGroup, allocs: readonly Allocation[]): Map<string, Allocation> {
+  const stopping = keepsDisk(group) ? [] : allocs.filter((alloc) => isStopping(alloc) && stopsOnClient(alloc));
+  return new Map(stopping.sort((a, b) => b.CreateIndex - a.CreateIndex).map((alloc) => [alloc.Name, alloc]));
 }

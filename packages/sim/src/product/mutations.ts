@@ -296,7 +296,7 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     name: "a stopped copy forgets its sticky disk",
     needs: ["isNarrow", "store", "stopAndStart"],
     file: `${RECONCILIATION}/reconciler.ts`,
-    before: "diskHolders?.get(name) ?? null",
+    before: "stopped?.get(name) ?? null",
     after: "null",
   },
   {

@@ -1,7 +1,7 @@
 import type { ServerContext } from "@steppe/server-context";
 import { groupBy } from "@steppe/shared";
 import { nodeBuild } from "@steppe/shared/build-name";
-import { NodeStatus } from "@steppe/structs";
+import { isUnreachableNode } from "@steppe/structs";
 
 /** Nodes report their own builds, so the number of different ones has no other limit. */
 const LISTED_BUILDS_MAX = 5;
@@ -10,7 +10,7 @@ const LISTED_BUILDS_MAX = 5;
 export function describeMixedBuilds({ config, members, state }: ServerContext): string | undefined {
   const present = members.members().filter(({ region, status }) => region === config.region && status !== "left");
   const servers = groupBy(present, ({ build }) => build);
-  const running = [...state.scan("nodes")].filter(({ Status }) => Status !== NodeStatus.down);
+  const running = [...state.scan("nodes")].filter((node) => !isUnreachableNode(node));
   const nodes = groupBy(running, nodeBuild);
   const builds = [...new Set([...servers.keys(), ...nodes.keys()])].filter((build) => build !== "").sort();
   if (builds.length < 2) return undefined;

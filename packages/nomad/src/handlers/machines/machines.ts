@@ -4,6 +4,7 @@ import { requireOtherCopies, type ServerContext } from "@steppe/server-context";
 import {
   clientTerminal,
   isIngressAllocation,
+  isUnreachableNode,
   type Machine,
   MACHINE_ATTRIBUTE,
   MachineRole,
@@ -73,7 +74,7 @@ function checkDrained({ state }: ServerContext, { ID, Name }: Machine): void {
   for (const node of nodesByMachine(state).get(ID) ?? []) {
     // A drain leaves the ingress running.
     const allocs = state.byIndex("allocations", "byNode", node.ID).filter((alloc) => !isIngressAllocation(alloc));
-    if (node.Status === NodeStatus.down || allocs.every(clientTerminal)) continue;
+    if (isUnreachableNode(node) || allocs.every(clientTerminal)) continue;
     throw errors.notDrained({ name: Name, nodeID: node.ID.slice(0, 8) });
   }
 }

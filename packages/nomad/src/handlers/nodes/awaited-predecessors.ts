@@ -1,5 +1,5 @@
 // A replacement starts when its predecessors have exited. Its node sees only those that it runs itself.
-import { stopsOnClient } from "@steppe/scheduler";
+import { disconnectPolicy, stopsOnClient } from "@steppe/scheduler";
 import type { ReadView } from "@steppe/state";
 import {
   type Allocation,
@@ -17,6 +17,8 @@ interface PredecessorWait {
   readonly index: number;
 }
 
+const mustRunAlone = (alloc: Allocation): boolean => stopsOnClient(alloc) || !disconnectPolicy(alloc).replace;
+
 export function predecessorWait(view: ReadView, alloc: Allocation): PredecessorWait {
   const isPending = alloc.ClientStatus === AllocClientStatus.pending && !serverTerminal(alloc);
   let index = 0;
@@ -26,7 +28,7 @@ export function predecessorWait(view: ReadView, alloc: Allocation): PredecessorW
     // With `start_first` or a `disconnect` block, the predecessor is meant to run beside its replacement.
     if (!previous || previous.NodeID === alloc.NodeID || !serverTerminal(previous)) continue;
     const node = clientTerminal(previous) ? undefined : view.get("nodes", previous.NodeID);
-    if (isPending && node && (!isUnreachableNode(node) || stopsOnClient(previous))) awaitedID ??= id;
+    if (isPending && node && (!isUnreachableNode(node) || mustRunAlone(previous))) awaitedID ??= id;
     // These count during and after the wait too, or the index would fall when the allocation starts.
     // Of the predecessor's own reports, only that of its end concerns this node.
     const isStopping = node !== undefined;

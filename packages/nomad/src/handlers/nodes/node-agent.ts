@@ -12,6 +12,7 @@ import {
   type Evaluation,
   findGroup,
   lacksEnvQuoting,
+  lacksReplacement,
   isShuttingDown,
   isSilentNode,
   isUnreachableNode,
@@ -36,7 +37,7 @@ import {
   requiredLogVersion,
   restoredAt,
 } from "@steppe/peers";
-import { stopsOnClient } from "@steppe/scheduler";
+import { stopsOnClient, wasStoppedOnClient } from "@steppe/scheduler";
 import { jobKey } from "@steppe/state";
 
 import { limitEnvQuoting, type ServerContext } from "@steppe/server-context";
@@ -333,11 +334,15 @@ async function heartbeatResponse(
 
 /** Whether an allocation that should be running has just finished, so that the scheduler may have to replace it. */
 function needsReplacing(alloc: Allocation, { ClientStatus: status, TaskStates }: AllocClientUpdate): boolean {
-  if (status === alloc.ClientStatus || alloc.DesiredStatus !== AllocDesiredStatus.run) return false;
+  if (status === alloc.ClientStatus) return false;
+  // The replacement of a lost allocation need not wait for the rest of `stop_on_client_after`.
+  if (alloc.DesiredStatus !== AllocDesiredStatus.run)
+    return clientTerminal({ ClientStatus: status }) && lacksReplacement(alloc) && stopsOnClient(alloc);
   const group = findGroup(alloc.Job, alloc.TaskGroup);
   if (status === AllocClientStatus.complete) {
     // A group without main tasks completes by itself, and so would each replacement, without end.
     if (group?.Tasks.every((task) => task.Lifecycle)) return false;
+    if (wasStoppedOnClient({ ...alloc, ClientStatus: status, TaskStates })) return true;
     // Any other service has been stopped by its node agent, for example while shutting down.
     return alloc.Job.Type === JobType.service || alloc.Job.Type === JobType.system;
   }
@@ -359,9 +364,6 @@ function hasReconnected(alloc: Allocation, status: string): boolean {
   // The result of lost batch work counts if its replacement has ended without one.
   const isLateResult = alloc.ClientStatus === AllocClientStatus.lost && status === AllocClientStatus.complete;
   if (isLateResult && alloc.Job.Type === JobType.batch && alloc.NextAllocation) return true;
-  // The scheduler has waited for this end, and need not wait for the rest of `stop_on_client_after`.
-  const hasEnded = status !== alloc.ClientStatus && clientTerminal({ ClientStatus: status });
-  if (hasEnded && alloc.FollowupEvalID && !alloc.NextAllocation && stopsOnClient(alloc)) return true;
   if (alloc.DesiredStatus !== AllocDesiredStatus.run) return false;
   if (hasEndedButIsLive(alloc, status)) return true;
   return alloc.ClientStatus === AllocClientStatus.unknown && status !== AllocClientStatus.unknown;

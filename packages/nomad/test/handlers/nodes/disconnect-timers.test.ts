@@ -150,3 +150,58 @@ test.each([
   await bringBack();
   expect(cluster.live("j")).toMatchObject([{ NodeID: id }]);
 });
+
+describe("no second copy starts before its time", () => {
+  const startable = async () =>
+    (await cluster.asNode(B, "GET", "assignments")).json.filter((one) => !one.AwaitedAllocation);
+
+  test.each([
+    [STOP_AFTER, "batch", "cutOff move"],
+    [STOP_AFTER, "service", "stopJob cutOff move"],
+    [STOP_AFTER, "service", "stopJob move cutOff"],
+    [STOP_AFTER, "service", "cutOff stopJob collect move"],
+    [STOP_AFTER, "service", "addSurvivor move cutOff"],
+    [LOST_AFTER, "service", "move cutOff"],
+  ])("with %j in a %s job: %s", async (Disconnect, Type, order) => {
+    await start(Disconnect, Type);
+    const steps = {
+      cutOff,
+      stopJob,
+      move: () => cluster.register(jobOf("j", { Disconnect }, { Type, ...pinnedTo(B) })),
+      collect: () => Promise.all([cluster.loops.garbageCollector.collect(true), cluster.pass(2)]),
+      addSurvivor: () => cluster.run(jobOf("other", { Disconnect: { LostAfter: 60e9 } }, pinnedTo(A))),
+    };
+    for (const name of order.split(" ")) await steps[name]();
+    await cluster.pass(105);
+    expect(await startable()).toEqual([]);
+    await cluster.pass(20);
+    expect(await startable()).toHaveLength(1);
+  });
+});
+
+test("work that its node has stopped runs again, although the servers never gave the node up", async () => {
+  const alloc = await start(STOP_AFTER, "batch");
+  await report(alloc, "complete", KILLED);
+  expect(cluster.live("j")).toMatchObject([{ PreviousAllocation: alloc.ID }]);
+});
+
+test.each([true, false])("a job that is stopped during an outage ends (the node returns: %s)", async (returns) => {
+  const alloc = await start(LOST_AFTER);
+  await cluster.run(jobOf("ingress", { Disconnect: { LostAfter: 86_400e9 } }, { Type: "system" }));
+  await cutOff();
+  await stopJob();
+  await (returns ? bringBack().then(() => report(alloc, "complete", KILLED)) : cluster.pass(120));
+  expect([jobStatus(), rowOf(alloc).ClientStatus]).toEqual(["dead", returns ? "complete" : "lost"]);
+});
+
+test.each(["service", "batch", "system"])("a drain keeps its deadline with an unknown %s copy", async (Type) => {
+  cluster = await BeatingCluster.start({ nodes: [A] });
+  const [alloc] = await cluster.run(jobOf("j", { Disconnect: LOST_AFTER }, { Type }));
+  await cutOff();
+  await cluster.server.ask("PUT", `/v1/node/${A}/drain`, { DrainSpec: { Deadline: 10e9 } });
+  await cluster.pass(13);
+  expect(cluster.server.state.get("nodes", A).LastDrain.Status).toBe("complete");
+  await bringBack();
+  await report(alloc, "running");
+  expect(rowOf(alloc).DesiredStatus).toBe("stop");
+});
