@@ -57,5 +57,8 @@ export abstract class Watch {
 /** The job's newest evaluation, if something still waits for a node or for another group. */
 export function obstacleOf({ evaluations }: ObservedJob): Evaluation | undefined {
   if (evaluations.every(({ Status }) => Status !== "blocked" && Status !== "pending")) return undefined;
-  return evaluations.filter(({ Status }) => Status === "complete").sort((a, b) => b.ModifyIndex - a.ModifyIndex)[0];
+  // A blocked one has the reasons too, and outlasts a garbage collection.
+  return evaluations
+    .filter(({ Status }) => Status === "complete" || Status === "blocked")
+    .sort((a, b) => b.ModifyIndex - a.ModifyIndex)[0];
 }

@@ -7,7 +7,7 @@ import { canonicalizeJob, decodeJob } from "@steppe/structs";
 import { loadProject, nextStep, type Observed, rehearse, translateProject, type Wanted } from "../../src/index.js";
 import { judgeVersion } from "../../src/release/rollout.js";
 import { revertedRelease } from "../../src/release/servers.js";
-import { Watch } from "../../src/release/watch.js";
+import { obstacleOf, Watch } from "../../src/release/watch.js";
 
 const DATA = "/var/lib/postgresql/data";
 const PACKAGE = fileURLToPath(new URL("../..", import.meta.url));
@@ -130,6 +130,11 @@ describe("what a node has found of a database", () => {
       Unkept: ["db"],
     });
   });
+});
+
+test("a release still knows what has found no node after a garbage collection", () => {
+  const blocked = { Status: "blocked", ModifyIndex: 1141, FailedTGAllocs: { web: {} } };
+  expect(obstacleOf({ evaluations: [{ Status: "complete", ModifyIndex: 796 }, blocked] })).toBe(blocked);
 });
 
 test("a release says why an old copy is slow to stop", () => {
