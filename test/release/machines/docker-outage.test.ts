@@ -166,3 +166,18 @@ test("a stop also waits if the agent has started without Docker", async () => {
   await become("complete", ["service"]);
   expect(await machine.type("docker ps --no-trunc")).not.toContain("local/starts");
 });
+
+test("a stop names a Docker that has stopped after the first signal", async () => {
+  const pin = `constraint {\nattribute = "\${node.unique.name}"\nvalue = "${nodeName}"\n}`;
+  const slow = job("slow", "batch", pin)
+    .replace("exit 0", "touch /local/signalled")
+    .replace("config {", 'kill_timeout = "20s"\nconfig {');
+  await cluster.runJob(slow);
+  await haveStarted(1, ["slow"]);
+  await cluster.desk.type("steppe job stop -detach slow");
+  await until(() => machine.type(`ls ${localOf("slow")} | grep signalled || true`), "the signal");
+  await machine.type(STOP_DOCKER);
+  await until(async () => stopDelayReason(await allocationsOf("slow"))?.includes("start the engine"), "the reason");
+  await machine.type("systemctl reset-failed docker; systemctl start docker");
+  await become("complete", ["slow"]);
+});

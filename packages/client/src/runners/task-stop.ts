@@ -11,6 +11,8 @@ import type { TaskSetup } from "./task-setup.js";
 
 /** After this time, a driver has delivered the kill signal. */
 const DELIVERY_MS = 1000;
+/** An engine that works reports the exit of a killed container within this time. */
+const OVERDUE_MS = 15_000;
 /** How much of the end of each stream of a `pre_stop` command goes to the logs. Rotation does not count it. */
 const PRE_STOP_LOG_BYTES = 64 * 1024;
 
@@ -112,14 +114,19 @@ async function send(
   timeoutMs: number,
   { handle, setup, isFinal, isHalted, signal, clock }: TaskStopOptions,
 ): Promise<void> {
+  const explain = (): void => void (isFinal && !signal.aborted && setup.emit(events.killWaitsForEngine()));
   for (let attempt = 1; ; attempt++) {
+    // The driver retries its SIGKILL without an error, if the engine stops after it has taken the first signal.
+    const overdue = handle.endedWithoutEngine && clock.after(timeoutMs + OVERDUE_MS, explain, BACKGROUND);
     try {
       return await handle.kill(name, timeoutMs);
     } catch (error) {
       if (!(error instanceof SteppeError && error.code === "engineUnreachable") || isHalted()) throw error;
-      if (attempt === 1 && isFinal && !signal.aborted) setup.emit(events.killWaitsForEngine());
+      if (attempt === 1) explain();
       await pause(clock, DELIVERY_MS, signal);
       if (signal.aborted) return;
+    } finally {
+      overdue?.clear();
     }
   }
 }

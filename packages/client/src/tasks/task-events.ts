@@ -237,7 +237,7 @@ export const notRestarting = (reason: string): EventDraft => ({
 /** It has the type of `killing`, by which the servers know that the task's exit was requested. */
 export const killWaitsForEngine = (): EventDraft => ({
   ...killing(0),
-  DisplayMessage: "Cannot stop the task until the container engine responds: start the engine on that machine",
+  DisplayMessage: "Cannot stop the task until the container engine responds: check or start the engine there",
 });
 
 export function killing(killTimeoutNs: number): EventDraft {

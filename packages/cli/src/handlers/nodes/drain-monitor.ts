@@ -1,5 +1,6 @@
 import type { ListResponse } from "@steppe/api";
 import type { Allocation, Node } from "@steppe/structs";
+import { failedEngines } from "@steppe/structs/container-engines";
 import { stopDelayReason } from "@steppe/structs/outcomes";
 import { clientTerminal, serverTerminal, wasInterrupted } from "@steppe/structs/status";
 
@@ -67,9 +68,10 @@ function waitingForJobs(allocations: readonly Allocation[]): ReturnType<typeof w
   );
 }
 
-function adviceFor({ ID }: Node): string {
-  const drain = (flags: string): string => `\`steppe node drain ${flags} ${idText(ID, false)}\``;
+function adviceFor(node: Node): string {
+  const drain = (flags: string): string => `\`steppe node drain ${flags} ${idText(node.ID, false)}\``;
   return [
+    ...failedEngines(node).map((name) => `No container can stop until ${name} responds: start it on ${node.Name}`),
     "`steppe job why JOB` shows what a job waits for. To end the wait:",
     `  ${drain("-enable -force")} stops the rest now, even without replacements`,
     `  ${drain("-disable")} cancels the drain`,
