@@ -68,7 +68,7 @@ export function lostWithNode(view: ReadView, node: Node): Allocation[] {
  */
 export function keptByReturningNode(view: ReadView, node: Node, described: Node): Allocation[] {
   const sinceIndex = outageIndex(node);
-  if (wasDrained(node, sinceIndex)) return [];
+  if (wasDrainedInOutage(node)) return [];
   const budgets = new Map<string, QuotaBudget | undefined>();
   const fitsQuota = (alloc: Allocation): boolean => {
     const quota = quotaOf(view, alloc.Namespace);
@@ -110,11 +110,15 @@ function completeGroups(job: Job, allocs: readonly Allocation[]): Set<string> {
 }
 
 /** A drain of a node that is down ends at once, because the node looks empty. An earlier drain does not count. */
-const wasDrained = ({ DrainStrategy, SchedulingEligibility, LastDrain, Events }: Node, sinceIndex: number): boolean =>
-  DrainStrategy !== null ||
-  (SchedulingEligibility === NodeEligibility.ineligible &&
-    LastDrain?.Status === DrainStatus.complete &&
-    Events.some(({ Subsystem, CreateIndex }) => Subsystem === "Drain" && CreateIndex >= sinceIndex));
+export function wasDrainedInOutage(node: Node): boolean {
+  const { DrainStrategy, SchedulingEligibility, LastDrain, Events } = node;
+  return (
+    DrainStrategy !== null ||
+    (SchedulingEligibility === NodeEligibility.ineligible &&
+      LastDrain?.Status === DrainStatus.complete &&
+      Events.some(({ Subsystem, CreateIndex }) => Subsystem === "Drain" && CreateIndex >= outageIndex(node)))
+  );
+}
 
 /**
  * `lost_after` has passed if the allocation is lost, and `stop_on_client_after` if it has a replacement. Another node

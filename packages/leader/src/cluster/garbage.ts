@@ -1,4 +1,4 @@
-import { hasSlot, lostWithNode } from "@steppe/scheduler";
+import { hasSlot, lostWithNode, wasDrainedInOutage } from "@steppe/scheduler";
 import { NS_PER_MS, NS_PER_SECOND } from "@steppe/shared";
 import { hasTaggedVersion, isUnchangedCopy, jobFinished, jobKey, type ReadView } from "@steppe/state";
 import {
@@ -129,7 +129,7 @@ export function isGarbageNode(view: ReadView, node: Node, run: CollectionRun): b
     view.byIndex("csiClaims", "byNode", node.ID).length === 0 &&
     view.byIndex("hostVolumes", "byNode", node.ID).length === 0 &&
     view.byIndex("allocations", "byNode", node.ID).every(clientTerminal) &&
-    !lostWithNode(view, node).some((alloc) => awaitsItsNode(view, alloc, run))
+    (wasDrainedInOutage(node) || !lostWithNode(view, node).some((alloc) => awaitsItsNode(view, alloc, run)))
   );
 }
 

@@ -1,6 +1,7 @@
-// The evaluations that `lost_after` and `stop_on_client_after` plan, when something else happens before they are due.
+// `lost_after` and `stop_on_client_after`, when something else happens before their time has passed.
 import { afterEach, describe, expect, test } from "@jest/globals";
 import { jobKey } from "@steppe/state";
+import { MACHINE_ATTRIBUTE } from "@steppe/structs";
 
 import { A, B, BeatingCluster, jobOf, pinnedTo } from "./beating-cluster.js";
 
@@ -204,4 +205,19 @@ test.each(["service", "batch", "system"])("a drain keeps its deadline with an un
   await bringBack();
   await report(alloc, "running");
   expect(rowOf(alloc).DesiredStatus).toBe("stop");
+});
+
+test("a disconnected machine decides no build, and is removed without a drain", async () => {
+  await start(LOST_AFTER);
+  const { server } = cluster;
+  const node = server.state.get("nodes", A);
+  const Attributes = { ...node.Attributes, [MACHINE_ATTRIBUTE]: A, "cpu.arch": "arm64" };
+  const Drivers = { ...node.Drivers, docker: { Detected: true, Healthy: true } };
+  server.apply("nodeRegister", { node: { ...node, Attributes, Drivers }, nowMs: 0, evaluations: [] });
+  expect((await server.get("/v1/images")).json.Architectures).toEqual(["arm64"]);
+  await cutOff();
+  expect((await server.get("/v1/images")).json.Architectures).toEqual([]);
+  server.apply("machineSet", { machine: { ID: A, Name: "m", Role: "node", Removed: false } });
+  server.context.managedTls = {};
+  expect((await server.ask("DELETE", `/v1/cluster/machine/${A}`)).status).toBe(200);
 });

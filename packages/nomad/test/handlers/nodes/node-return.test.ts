@@ -272,6 +272,7 @@ describe("a node that is down", () => {
   test.each([
     ["its job is stopped", () => cluster.server.ask("DELETE", "/v1/job/j")],
     ["its group has no copies", () => cluster.register(jobOf("j", { ...STICKY, Count: 0 }))],
+    ["it is drained", () => cluster.server.ask("PUT", `/v1/node/${A}/drain`, { DrainSpec: { Deadline: -1 } })],
     ["its copy runs elsewhere", () => cluster.addNode(B)],
   ])("is collected once %s", async (_, change) => {
     await lose(jobOf("j", STICKY));
