@@ -9,6 +9,7 @@ export { unmetDependencies, unmetReason } from "./reconciliation/dependencies.js
 export { parseTimestampMs } from "./timestamps.js";
 export {
   disconnectPolicy,
+  mustRunAlone,
   stopsOnClient,
   survivesDisconnect,
   wasStoppedOnClient,

@@ -50,10 +50,11 @@ export class DisconnectedNodes implements Reconciler {
     const awaited = state
       .byIndex("allocations", "byNode", nodeID)
       .filter((alloc) => !clientTerminal(alloc) && survivesDisconnect(alloc));
-    const waitMs = awaited.reduce(
-      (longest, alloc) => Math.max(longest, serverTerminal(alloc) ? disconnectPolicy(alloc).lostAfterMs : Infinity),
-      0,
-    );
+    const waitMs = awaited.reduce((longest, alloc) => {
+      // With `replace = false` alone there is no limit, which matters only if a successor waits.
+      const ownMs = disconnectPolicy(alloc).lostAfterMs || (alloc.NextAllocation ? Infinity : 0);
+      return Math.max(longest, serverTerminal(alloc) ? ownMs : Infinity);
+    }, 0);
     return node.StatusUpdatedAt * 1000 + waitMs - clock.nowMs();
   }
 }

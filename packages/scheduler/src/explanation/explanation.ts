@@ -28,6 +28,7 @@ import { isFullyRunning } from "../pending-tasks.js";
 import { allocationName } from "../reconciliation/allocation-row.js";
 import { describeQueue } from "../reconciliation/launch-queue.js";
 import { presentGroup } from "../reconciliation/renamed-copies.js";
+import { unreportedStopNotes } from "../reconciliation/unreported-stops.js";
 import { scheduleRun } from "../schedule.js";
 import { csiNotes } from "./csi.js";
 import { JobOverlay } from "./job-overlay.js";
@@ -170,6 +171,7 @@ export function* explain(
       ...endedDependencyNotes(view, groups),
       ...budgetNotes(run, wanted),
       ...diskNotes(run, namesNodes),
+      ...unreportedStopNotes(run),
       ...claimNotes(run, wanted, namesNodes),
       ...csiNotes(view, run.allocs, namesNodes),
       ...(!namesNodes && groups.some(({ Missing }) => Missing > 0) ? [NODES_WITHHELD] : []),

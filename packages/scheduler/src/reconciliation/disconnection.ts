@@ -57,6 +57,9 @@ export const isDownFor = (node: Node | undefined, alloc: Allocation): boolean =>
 export const stopsOnClient = (alloc: Allocation): boolean =>
   disconnectPolicy(alloc).stopAfterMs !== undefined && !survivesDisconnect(alloc);
 
+/** Whether a successor waits for the allocation's end even if its node is unreachable. */
+export const mustRunAlone = (alloc: Allocation): boolean => stopsOnClient(alloc) || !disconnectPolicy(alloc).replace;
+
 /** Whether the servers still want an allocation that its node has stopped for `stop_on_client_after`. */
 export const wasStoppedOnClient = (alloc: Allocation): boolean =>
   alloc.ClientStatus === AllocClientStatus.complete &&

@@ -12,7 +12,7 @@ import {
 
 import type { EvaluationRun } from "../evaluation-run.js";
 import { outageStartMs } from "../returning-node.js";
-import { disconnectPolicy, isDownFor, lostAtMs, stopsOnClient } from "./disconnection.js";
+import { disconnectPolicy, isDownFor, lostAtMs, mustRunAlone, stopsOnClient } from "./disconnection.js";
 import { FollowUps } from "./follow-ups.js";
 
 const isStopping = (alloc: Allocation): boolean => serverTerminal(alloc) && !clientTerminal(alloc);
@@ -37,10 +37,22 @@ export function markUnreportedStops(run: EvaluationRun): void {
 }
 
 /**
- * By name: the oldest of them with `stop_on_client_after`. A copy that is wanted again follows it, and so waits for it.
+ * By name: the oldest of them that must run alone. A copy that is wanted again follows it, and so waits for it.
  * A successor would also take a sticky disk, so `diskHolders` decides for those groups.
  */
 export function stoppingCopies(group: TaskGroup, allocs: readonly Allocation[]): Map<string, Allocation> {
-  const stopping = keepsDisk(group) ? [] : allocs.filter((alloc) => isStopping(alloc) && stopsOnClient(alloc));
+  const stopping = keepsDisk(group) ? [] : allocs.filter((alloc) => isStopping(alloc) && mustRunAlone(alloc));
   return new Map(stopping.sort((a, b) => b.CreateIndex - a.CreateIndex).map((alloc) => [alloc.Name, alloc]));
+}
+
+/** For `job why`. */
+export function unreportedStopNotes({ allocs, view }: EvaluationRun): string[] {
+  return allocs.flatMap((alloc) => {
+    const node = isStopping(alloc) && alloc.NextAllocation && mustRunAlone(alloc) && view.get("nodes", alloc.NodeID);
+    if (!node || !isUnreachableNode(node)) return [];
+    return (
+      `${alloc.Name} may still run on a node that is ${node.Status}, so its disconnect block holds back the next copy. ` +
+      `If that machine is off: steppe operator api -X PUT /v1/node/${node.ID}/purge`
+    );
+  });
 }

@@ -15,6 +15,11 @@ export const errors = defineErrors({
     message: "{name} still runs allocations: run `steppe node drain -enable {nodeID}` first, or add -force",
     status: 409,
   },
+  isAwaited: {
+    message:
+      "{name} is disconnected, and {allocation} waits for it, because of a sticky disk or `replace = false`: bring the machine back, or add -force to start that copy elsewhere without its files",
+    status: 409,
+  },
   hasVolumes: {
     message:
       "{name} has the only copy of these volumes:\n{list}\nBring them to another machine with `steppe volume move`, or with `steppe backup restore` if this one is lost. Then delete the old ones with `steppe volume delete -type host`, or add -force",

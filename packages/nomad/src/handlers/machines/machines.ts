@@ -1,10 +1,14 @@
 import { regionServers, requireManagedTls, requireNotRemoved } from "@steppe/access";
 import { nodesByMachine } from "@steppe/leader";
+import { disconnectPolicy } from "@steppe/scheduler";
 import { requireOtherCopies, type ServerContext } from "@steppe/server-context";
 import {
+  type Allocation,
   clientTerminal,
+  findGroup,
   isIngressAllocation,
   isUnreachableNode,
+  keepsFiles,
   type Machine,
   MACHINE_ATTRIBUTE,
   MachineRole,
@@ -74,9 +78,16 @@ function checkDrained({ state }: ServerContext, { ID, Name }: Machine): void {
   for (const node of nodesByMachine(state).get(ID) ?? []) {
     // A drain leaves the ingress running.
     const allocs = state.byIndex("allocations", "byNode", node.ID).filter((alloc) => !isIngressAllocation(alloc));
+    const awaiting = node.Status === NodeStatus.disconnected && allocs.find(awaitsItsNode);
+    if (awaiting) throw errors.isAwaited({ name: Name, allocation: awaiting.Name });
     if (isUnreachableNode(node) || allocs.every(clientTerminal)) continue;
     throw errors.notDrained({ name: Name, nodeID: node.ID.slice(0, 8) });
   }
+}
+
+function awaitsItsNode(alloc: Allocation): boolean {
+  const group = clientTerminal(alloc) ? undefined : findGroup(alloc.Job, alloc.TaskGroup);
+  return group !== undefined && (keepsFiles(alloc.Job, group) || !disconnectPolicy(alloc).replace);
 }
 
 /** A removal cannot be undone, so no job could use these volumes again, even if the machine is only down. */

@@ -1,5 +1,5 @@
 // A replacement starts when its predecessors have exited. Its node sees only those that it runs itself.
-import { disconnectPolicy, stopsOnClient } from "@steppe/scheduler";
+import { mustRunAlone } from "@steppe/scheduler";
 import type { ReadView } from "@steppe/state";
 import {
   type Allocation,
@@ -16,8 +16,6 @@ interface PredecessorWait {
   /** The index of the change that has ended the wait, or a later one. It wakes the node's blocking query. */
   readonly index: number;
 }
-
-const mustRunAlone = (alloc: Allocation): boolean => stopsOnClient(alloc) || !disconnectPolicy(alloc).replace;
 
 export function predecessorWait(view: ReadView, alloc: Allocation): PredecessorWait {
   const isPending = alloc.ClientStatus === AllocClientStatus.pending && !serverTerminal(alloc);

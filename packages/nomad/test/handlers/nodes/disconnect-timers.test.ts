@@ -163,6 +163,7 @@ describe("no second copy starts before its time", () => {
     [STOP_AFTER, "service", "cutOff stopJob collect move"],
     [STOP_AFTER, "service", "addSurvivor move cutOff"],
     [LOST_AFTER, "service", "move cutOff"],
+    [LOST_AFTER, "service", "cutOff stopJob move"],
   ])("with %j in a %s job: %s", async (Disconnect, Type, order) => {
     await start(Disconnect, Type);
     const steps = {
@@ -176,6 +177,18 @@ describe("no second copy starts before its time", () => {
     await cluster.pass(105);
     expect(await startable()).toEqual([]);
     await cluster.pass(20);
+    expect(await startable()).toHaveLength(1);
+  });
+
+  test.each([STOP_AFTER, { Replace: false }])("with %j, unless the user does what job why says", async (Disconnect) => {
+    await start(Disconnect);
+    await cluster.register(jobOf("j", { Disconnect }, pinnedTo(B)));
+    await cutOff();
+    await cluster.pass(60);
+    expect(await startable()).toEqual([]);
+    const [, path] = /-X PUT ([^"]+)/.exec((await cluster.server.get("/v1/job/j/why")).text);
+    await cluster.server.ask("PUT", path);
+    await cluster.pass(1);
     expect(await startable()).toHaveLength(1);
   });
 });
@@ -207,8 +220,11 @@ test.each(["service", "batch", "system"])("a drain keeps its deadline with an un
   expect(rowOf(alloc).DesiredStatus).toBe("stop");
 });
 
-test("a disconnected machine decides no build, and is removed without a drain", async () => {
-  await start(LOST_AFTER);
+test.each([
+  [true, 200],
+  [false, 409],
+])("a disconnected machine decides no build, and with replace = %s its removal gets %d", async (Replace, status) => {
+  await start({ ...LOST_AFTER, Replace });
   const { server } = cluster;
   const node = server.state.get("nodes", A);
   const Attributes = { ...node.Attributes, [MACHINE_ATTRIBUTE]: A, "cpu.arch": "arm64" };
@@ -219,5 +235,5 @@ test("a disconnected machine decides no build, and is removed without a drain", 
   expect((await server.get("/v1/images")).json.Architectures).toEqual([]);
   server.apply("machineSet", { machine: { ID: A, Name: "m", Role: "node", Removed: false } });
   server.context.managedTls = {};
-  expect((await server.ask("DELETE", `/v1/cluster/machine/${A}`)).status).toBe(200);
+  expect((await server.ask("DELETE", `/v1/cluster/machine/${A}`)).status).toBe(status);
 });
