@@ -141,7 +141,7 @@ function* reconcile(
         approvedCount: approvedCount(run.view, job, group.Name),
         countBehindCanaries: countBehindCanaries(run.view, job, group),
         isRegrouped: run.regrouping?.added.includes(group) === true,
-        stopped: new Map([...stoppingCopies(group, allocs), ...diskHolders(job, group, allocs)]),
+        stopped: new Map([...stoppingCopies(job, group, allocs), ...diskHolders(job, group, allocs)]),
       });
   run.builder.countUpdates(group.Name, changes.updates);
   yield;

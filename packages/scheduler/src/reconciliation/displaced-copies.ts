@@ -63,7 +63,7 @@ function isDisplaced(alloc: Allocation): boolean {
 const wasReplacementRejected = ({ DesiredDescription: reason, NextAllocation }: Allocation): boolean =>
   !NextAllocation && (reason === StopReason.updating || reason === StopReason.rescheduled);
 
-/** After a restore, the servers can want an allocation of a service that its node has stopped since the snapshot. */
+/** The servers can want an allocation that its node has stopped: since a restored snapshot, or while cut off. */
 const hasEndedUnasked = (alloc: Allocation): boolean =>
   alloc.ClientStatus === AllocClientStatus.complete &&
   !alloc.NextAllocation &&

@@ -4,7 +4,9 @@ import {
   AllocClientStatus,
   clientTerminal,
   EvalTrigger,
+  isCanary,
   isUnreachableNode,
+  type Job,
   keepsDisk,
   serverTerminal,
   type TaskGroup,
@@ -38,10 +40,12 @@ export function markUnreportedStops(run: EvaluationRun): void {
 
 /**
  * By name: the oldest of them that must run alone. A copy that is wanted again follows it, and so waits for it.
- * A successor would also take a sticky disk, so `diskHolders` decides for those groups.
+ * A successor would also take a sticky disk, which must not be that of a canary or a purged job.
  */
-export function stoppingCopies(group: TaskGroup, allocs: readonly Allocation[]): Map<string, Allocation> {
-  const stopping = keepsDisk(group) ? [] : allocs.filter((alloc) => isStopping(alloc) && mustRunAlone(alloc));
+export function stoppingCopies(job: Job, group: TaskGroup, allocs: readonly Allocation[]): Map<string, Allocation> {
+  const stopping = allocs
+    .filter((alloc) => isStopping(alloc) && mustRunAlone(alloc))
+    .filter((alloc) => !keepsDisk(group) || (alloc.Job.CreateIndex === job.CreateIndex && !isCanary(alloc)));
   return new Map(stopping.sort((a, b) => b.CreateIndex - a.CreateIndex).map((alloc) => [alloc.Name, alloc]));
 }
 
