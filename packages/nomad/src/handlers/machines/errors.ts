@@ -17,9 +17,10 @@ export const errors = defineErrors({
   },
   isAwaited: {
     message:
-      "{name} is disconnected, and {allocation} waits for it, because of a sticky disk or `replace = false`: bring the machine back, or add -force to start that copy elsewhere without its files",
+      "{name} is disconnected, and may still run {allocation}, which has a sticky disk or `replace = false`: bring the machine back, or add -force to give up that copy and its files",
     status: 409,
   },
+  removalRefused: { message: "-force would override each of these reasons:\n\n{reasons}", status: 409 },
   hasVolumes: {
     message:
       "{name} has the only copy of these volumes:\n{list}\nBring them to another machine with `steppe volume move`, or with `steppe backup restore` if this one is lost. Then delete the old ones with `steppe volume delete -type host`, or add -force",

@@ -17,7 +17,7 @@ import {
   shownNodeStatus,
 } from "@steppe/structs";
 import { splitAddress } from "@steppe/api";
-import { sleep } from "@steppe/shared";
+import { errorMessage, sleep } from "@steppe/shared";
 import { certifiedMachine } from "@steppe/state";
 
 import { machineName } from "../../finding.js";
@@ -56,11 +56,7 @@ export const machineHandlers = {
       Name: presentName(context, stored, nodesByMachine(context.state).get(stored.ID)?.[0]),
     };
     requireManagedTls(context);
-    if (query.bool("force") !== true) {
-      checkDrained(context, machine);
-      checkNoVolumes(context, machine);
-      if (context.images) await requireOtherCopies(context.state, context.images.servers(), machine.ID);
-    }
+    if (query.bool("force") !== true) await checkRemoval(context, machine);
     if (machine.Role === MachineRole.server) await removeFromRaft(context, machine);
     const { index } = await context.propose("machineSet", { machine: { ...machine, Removed: true } });
     context.logger.warn(`the machine ${machine.Name} was removed by an operator`, { id: machine.ID });
@@ -72,6 +68,19 @@ export const machineHandlers = {
 function presentName(context: ServerContext, { ID, Name, Role }: Machine, node: Node | undefined): string {
   const server = Role === MachineRole.server && regionServers(context).find(({ id }) => id === ID);
   return server ? machineName(server.name, context.config.region) : (node?.Name ?? Name);
+}
+
+/** `-force` overrides all checks at once, so one refusal must give all their reasons. */
+async function checkRemoval(context: ServerContext, machine: Machine): Promise<void> {
+  const checkImages = ({ images, state }: ServerContext): unknown =>
+    images && requireOtherCopies(state, images.servers(), machine.ID);
+  const refusals: unknown[] = [];
+  for (const check of [checkDrained, checkNoVolumes, checkImages])
+    await Promise.resolve()
+      .then(() => check(context, machine))
+      .catch((error: unknown) => refusals.push(error));
+  if (refusals.length > 1) throw errors.removalRefused({ reasons: refusals.map(errorMessage).join("\n\n") });
+  if (refusals.length > 0) throw refusals[0];
 }
 
 function checkDrained({ state }: ServerContext, { ID, Name }: Machine): void {

@@ -158,6 +158,7 @@ describe("no second copy starts before its time", () => {
 
   test.each([
     [STOP_AFTER, "batch", "cutOff move"],
+    [STOP_AFTER, "batch", "stopJob cutOff moveSticky"],
     [STOP_AFTER, "service", "stopJob cutOff move"],
     [STOP_AFTER, "service", "stopJob move cutOff"],
     [STOP_AFTER, "service", "cutOff stopJob collect move"],
@@ -170,6 +171,7 @@ describe("no second copy starts before its time", () => {
       cutOff,
       stopJob,
       move: () => cluster.register(jobOf("j", { Disconnect }, { Type, ...pinnedTo(B) })),
+      moveSticky: () => cluster.register(jobOf("j", { Disconnect, EphemeralDisk: { Sticky: true } }, { Type })),
       collect: () => Promise.all([cluster.loops.garbageCollector.collect(true), cluster.pass(2)]),
       addSurvivor: () => cluster.run(jobOf("other", { Disconnect: { LostAfter: 60e9 } }, pinnedTo(A))),
     };
@@ -235,5 +237,8 @@ test.each([
   expect((await server.get("/v1/images")).json.Architectures).toEqual([]);
   server.apply("machineSet", { machine: { ID: A, Name: "m", Role: "node", Removed: false } });
   server.context.managedTls = {};
-  expect((await server.ask("DELETE", `/v1/cluster/machine/${A}`)).status).toBe(status);
+  const remove = () => server.ask("DELETE", `/v1/cluster/machine/${A}`);
+  expect((await remove()).status).toBe(status);
+  server.apply("hostVolumeUpsert", { volume: { ID: B, Namespace: "default", Name: "db", NodeID: A, HostPath: "/db" } });
+  expect((await remove()).text).toMatch(Replace ? /default\/db/ : /replace = false.*default\/db/s);
 });
