@@ -186,25 +186,30 @@ export function awaitStop(
   isMeant?: (alloc: AllocationRow) => boolean,
 ): Promise<Verdict> {
   const { api } = invocation;
+  const awaited = new Set<string>();
   return wait(invocation, async (state) => {
     const all = (await state.watch("listJobAllocations", byId(name, { all: true })).catch(undefinedIfMissing)) ?? [];
     const left = all.filter((one) => !clientTerminal(one) && (isMeant?.(one) ?? true));
-    if (left.length === 0) return DONE;
+    for (const { ID } of left) awaited.add(ID);
+    const lost = all.filter(({ ID, ClientStatus }) => ClientStatus === "lost" && awaited.has(ID));
+    if (left.length + lost.length === 0) return DONE;
     if (!isMeant && left.some((one) => !terminalStatus(one)) && (await api.find("getJob", byId(name)))?.Stop === false)
       return failed(`Job "${name.ID}" was started again`, `${commandFor("timeline", name)} shows how`);
     return (
-      judgeUnknown(left) ??
+      judgeUnreachable([...left, ...lost]) ??
       waitingFor(`${left.length} allocation(s) of job "${name.ID}" to stop`, stopDelayReason(left))
     );
   });
 }
 
-/** The verdict if all allocations that have yet to stop are on disconnected nodes, which may never return. */
-export function judgeUnknown(left: readonly AllocationFacts[]): Verdict | undefined {
+/** The verdict if all allocations that have yet to stop are on unreachable nodes, which may never return. */
+export function judgeUnreachable(left: readonly AllocationFacts[]): Verdict | undefined {
   const [first] = left;
-  if (!first || left.some(({ ClientStatus }) => ClientStatus !== "unknown")) return undefined;
+  if (!first || left.some(({ ClientStatus }) => ClientStatus !== "unknown" && ClientStatus !== "lost"))
+    return undefined;
+  const others = left.length > 1 ? `, and so may ${left.length - 1} more` : "";
   return unfinished(
-    `${first.Name} may still run, because its node is disconnected`,
+    `${first.Name} may still run, because its node does not respond${others}`,
     `It stops when the node returns: see \`steppe node status ${first.NodeName}\``,
   );
 }

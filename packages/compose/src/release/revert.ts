@@ -82,6 +82,12 @@ function followSuccessor(watch: Watch, failed: Job, current: Job): Step {
   if ((deployment && !deploymentActive(deployment)) || isOverdue || hasStoppedDatabase(main, current))
     return conclude(watch, failed, current, `and the version before it is not healthy. See ${watch.command("why")}`);
   watch.showProgress("revert", "Returning to the version before");
+  const away = main.allocations.find((each) => each.ClientStatus === "unknown" && each.DesiredStatus === "run");
+  if (away)
+    watch.showProgress(
+      "revert node",
+      `Waiting up to ${REVERT_PATIENCE_MS / 1000} s for ${away.TaskGroup}, whose node ${away.NodeName} is down`,
+    );
   return WAIT;
 }
 

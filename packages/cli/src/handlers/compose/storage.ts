@@ -46,6 +46,12 @@ export async function findNode(project: Project, storage: Storage, nodes: readon
   const preferred = wanted ?? project.state.node;
   const found =
     candidates.find((id) => id === preferred) ?? (candidates.length === 1 && !wanted ? candidates[0] : undefined);
+  const isRemoved = (id: string): boolean => nodes.length > 0 && nodes.every(({ ID }) => ID !== id);
+  for (const { ID, Name } of own.filter(({ NodeID }) => isRemoved(NodeID) && (found ?? NodeID) === NodeID))
+    project.invocation.note(
+      `Warning: the node of the volume ${Name} is no longer in the cluster. \`steppe backup restore\` brings its ` +
+        `data back. To start empty, run \`steppe volume delete -type host ${ID}\`, and choose a node with -node`,
+    );
   if (own.length > 0 && found === undefined) {
     const places = own.map(({ Name, NodeID }) => `${Name} on ${nodeName(nodes, NodeID)}`).join(", ");
     const advice =

@@ -48,7 +48,8 @@ export async function stopJob(invocation: Invocation): Promise<number> {
     if (!first) continue;
     const { stopRestOfProject } = await import("../../objects/project-removal.js");
     await stopRestOfProject(invocation, { ID: given, Namespace: first.Namespace }, jobs);
-    if (!invocation.flags.switch("detach")) stopping.push(...jobs.filter(({ Status }) => Status !== "dead"));
+    if (!invocation.flags.switch("detach"))
+      stopping.push(...jobs.filter(({ ID, Status }) => Status !== "dead" && ID !== given));
   }
   // The waits come last, so that a task that takes long to stop does not delay the other jobs.
   let worst: number = EXIT.done;

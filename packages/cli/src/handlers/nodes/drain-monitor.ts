@@ -7,7 +7,7 @@ import { clientTerminal, serverTerminal, wasInterrupted } from "@steppe/structs/
 import { idText, nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { byId, jobOf } from "../../request.js";
-import { judgeUnknown } from "../../waiting/jobs.js";
+import { judgeUnreachable } from "../../waiting/jobs.js";
 import { commandFor, DONE, failed, report, unfinished, type Verdict } from "../../waiting/verdict.js";
 import { wait, waitingFor } from "../../waiting/wait.js";
 
@@ -45,7 +45,7 @@ export async function monitorDrain(invocation: Invocation, id: string): Promise<
     isComplete = true;
     // At its deadline, a drain ends before the scheduler has stopped what was marked to move.
     const leaving = live.filter((one) => serverTerminal(one) || one.DesiredTransition?.Migrate);
-    if (leaving.length > 0) return judgeUnknown(leaving) ?? waitingForJobs(leaving);
+    if (leaving.length > 0) return judgeUnreachable(leaving) ?? waitingForJobs(leaving);
     const stranded = await findStranded(invocation, [...known.values()]);
     if (stranded === undefined) return waitingFor("the scheduler to place the replacements");
     progress(`All allocations on node "${id}" have stopped`);
