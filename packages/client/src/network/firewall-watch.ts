@@ -108,7 +108,7 @@ export class FirewallWatch {
     const { networks, repairMarker, logger } = this.#options;
     const records = new Map(networks());
     const isFirst = !this.#withStaleFlows;
-    const cause = existsSync(repairMarker) ? "repair" : "start";
+    const cause = isFirst && existsSync(repairMarker) ? "repair" : "start";
     this.#withStaleFlows ??= new Map([...records.keys()].map((allocation) => [allocation, cause]));
     if (records.size > 0) this.#reloads.start();
     else await this.#reloads.stop();

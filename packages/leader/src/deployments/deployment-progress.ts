@@ -20,6 +20,7 @@ import {
   findGroup,
   type Job,
   JobType,
+  isStopping,
   serverTerminal,
   type TaskGroup,
 } from "@steppe/structs";
@@ -76,7 +77,7 @@ export function awaitedStopMs(view: ReadView, { ID, Namespace, JobID, TaskGroups
     alloc.ClientStatus === AllocClientStatus.pending && alloc.DeploymentID === ID && alloc.TaskGroup === name;
   if (PlacedAllocs > HealthyAllocs && !allocs.some(isUnstarted)) return 0;
   return allocs
-    .filter((alloc) => serverTerminal(alloc) && !clientTerminal(alloc))
+    .filter(isStopping)
     .reduce((longest, alloc) => Math.max(longest, stopMs(findGroup(alloc.Job, alloc.TaskGroup))), 0);
 }
 

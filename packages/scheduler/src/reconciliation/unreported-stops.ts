@@ -2,13 +2,12 @@
 import {
   type Allocation,
   AllocClientStatus,
-  clientTerminal,
   EvalTrigger,
   isCanary,
+  isStopping,
   isUnreachableNode,
   type Job,
   keepsDisk,
-  serverTerminal,
   type TaskGroup,
 } from "@steppe/structs";
 
@@ -16,8 +15,6 @@ import type { EvaluationRun } from "../evaluation-run.js";
 import { outageStartMs } from "../returning-node.js";
 import { disconnectPolicy, isDownFor, lostAtMs, mustRunAlone, stopsOnClient } from "./disconnection.js";
 import { FollowUps } from "./follow-ups.js";
-
-const isStopping = (alloc: Allocation): boolean => serverTerminal(alloc) && !clientTerminal(alloc);
 
 /** Marks those on unreachable nodes as lost, after the time in their `disconnect` block. */
 export function markUnreportedStops(run: EvaluationRun): void {

@@ -198,6 +198,10 @@ export const lacksReplacement = (
     alloc.DesiredDescription?.startsWith(LOST_SINCE) === true ||
     alloc.DesiredStatus === AllocDesiredStatus.evict);
 
+/** The servers have stopped the allocation, and its node has not reported the end. */
+export const isStopping = (alloc: Pick<Allocation, "DesiredStatus" | "ClientStatus">): boolean =>
+  serverTerminal(alloc) && !clientTerminal(alloc);
+
 /** Promotion clears the flag, except that of a trial canary. */
 export const isCanary = (alloc: Pick<Allocation, "DeploymentStatus">): boolean =>
   alloc.DeploymentStatus?.Canary === true;

@@ -74,11 +74,14 @@ function presentName(context: ServerContext, { ID, Name, Role }: Machine, node: 
 async function checkRemoval(context: ServerContext, machine: Machine): Promise<void> {
   const checkImages = ({ images, state }: ServerContext): unknown =>
     images && requireOtherCopies(state, images.servers(), machine.ID);
+  const checks: ((context: ServerContext, machine: Machine) => unknown)[] = [checkDrained, checkNoVolumes, checkImages];
   const refusals: unknown[] = [];
-  for (const check of [checkDrained, checkNoVolumes, checkImages])
-    await Promise.resolve()
-      .then(() => check(context, machine))
-      .catch((error: unknown) => refusals.push(error));
+  for (const check of checks)
+    try {
+      await check(context, machine);
+    } catch (error) {
+      refusals.push(error);
+    }
   if (refusals.length > 1) throw errors.removalRefused({ reasons: refusals.map(errorMessage).join("\n\n") });
   if (refusals.length > 0) throw refusals[0];
 }
@@ -87,14 +90,14 @@ function checkDrained({ state }: ServerContext, { ID, Name }: Machine): void {
   for (const node of nodesByMachine(state).get(ID) ?? []) {
     // A drain leaves the ingress running.
     const allocs = state.byIndex("allocations", "byNode", node.ID).filter((alloc) => !isIngressAllocation(alloc));
-    const awaiting = node.Status === NodeStatus.disconnected && allocs.find(awaitsItsNode);
+    const awaiting = node.Status === NodeStatus.disconnected && allocs.find(isTiedToNode);
     if (awaiting) throw errors.isAwaited({ name: Name, allocation: awaiting.Name });
     if (isUnreachableNode(node) || allocs.every(clientTerminal)) continue;
     throw errors.notDrained({ name: Name, nodeID: node.ID.slice(0, 8) });
   }
 }
 
-function awaitsItsNode(alloc: Allocation): boolean {
+function isTiedToNode(alloc: Allocation): boolean {
   const group = clientTerminal(alloc) ? undefined : findGroup(alloc.Job, alloc.TaskGroup);
   return group !== undefined && (keepsFiles(alloc.Job, group) || !disconnectPolicy(alloc).replace);
 }

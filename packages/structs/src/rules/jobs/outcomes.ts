@@ -8,6 +8,7 @@ import {
   AllocClientStatus,
   clientTerminal,
   hasDoneItsWork,
+  isStopping,
   JobType,
   PresentHealth,
   RollingRestartStatus,
@@ -76,7 +77,7 @@ const STOP_EVENTS = ["Waiting for shutdown delay", "Pre-Stop", "Killing", "Drive
 
 /** Why one of the allocations has not ended yet, although it was told to stop. */
 export function stopDelayReason(allocs: readonly AllocationFacts[]): string | undefined {
-  for (const alloc of allocs.filter((one) => serverTerminal(one) && !clientTerminal(one)))
+  for (const alloc of allocs.filter(isStopping))
     for (const [task, state] of Object.entries(alloc.TaskStates ?? {})) {
       const event = state?.State === TaskStateName.dead ? undefined : state?.Events?.at(-1);
       if (event && STOP_EVENTS.includes(event.Type)) return `${task} on ${alloc.NodeName}: ${event.DisplayMessage}`;
