@@ -2,6 +2,7 @@ import { BACKGROUND, errorMessage, inBackground, Mutex, pause, sleep, type Timer
 import { CLUSTER_MODE, NETWORK_ATTRIBUTES, type NetworkEntry, rangeContains } from "@steppe/structs";
 
 import { errors } from "../errors/index.js";
+import { RELOAD_POLL_MS } from "../network/firewall-reloads.js";
 import { FIREWALL_CHECK_INTERVAL_MS } from "../network/firewall-watch.js";
 import { ClusterNetworkWatch } from "../servers/cluster-network-watch.js";
 import type { NodeCallOptions } from "../servers/server-pool.js";
@@ -17,7 +18,6 @@ import type { Underlay } from "./underlay.js";
 /** How long `join` waits for the servers before it returns the reason. */
 const JOIN_WAIT_MS = 5_000;
 const RULES_CHECK_MS = 1000;
-const RELOAD_POLL_MS = 100;
 const PROBLEM_LENGTH_MAX = 300;
 const NO_SUBNET = "no subnet is free: widen server.cluster_network_range";
 

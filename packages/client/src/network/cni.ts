@@ -32,7 +32,7 @@ import {
 import { type RuleCopy, writeRuleCopies } from "./rule-copies.js";
 import { PROGRAM_PATH } from "./run-program.js";
 import { assertLeasesAreShared } from "./shared-bridge.js";
-import { translateSegmentsOutsideWindow } from "./tcp-tracking.js";
+import { adjustTcpTracking } from "./tcp-tracking.js";
 
 /** The versions of the CNI specification, oldest first. */
 export const VERSIONS = ["0.1.0", "0.2.0", "0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0"];
@@ -51,6 +51,8 @@ const OUTPUT_BYTES_MAX = 1024 * 1024;
 
 /** Runs CNI plugins. The operation is passed in their environment, and the configuration on stdin. */
 export class NetworkPlugins {
+  /** Resolves when rules may be added. `FirewallWatch` sets it. */
+  awaitFirewall: () => Promise<void> = () => Promise.resolve();
   readonly #directories: readonly string[];
   /** One operation runs at a time, because plugins share iptables chains and do not update them atomically. */
   readonly #mutex = new Mutex();
@@ -95,6 +97,7 @@ export class NetworkPlugins {
     onResult: ResultListener,
   ): Promise<AttachmentResult> {
     for (const plugin of attachment.list.plugins) {
+      await this.awaitFirewall();
       if (plugin.type === "portmap") await guardLoopbackPorts(attachment, results.at(-1) ?? {});
       const add = (): Promise<string> => this.#run("ADD", attachment, plugin, results.at(-1));
       const output = await (plugin.type === "bridge" ? keepingLeasePosition(attachment.list, add) : add());
@@ -105,7 +108,7 @@ export class NetworkPlugins {
     const result = results.at(-1) ?? {};
     await writePortRanges(attachment, result);
     await openPublishedPorts(attachment, result);
-    await translateSegmentsOutsideWindow([{ attachment, result }]);
+    adjustTcpTracking([{ attachment, result }]);
     // Not every kind of interface can do this, and iproute2 may be missing. Neighbors then find the address later.
     if (attachment.interfaceName !== "lo" && addressesOf(result).length > 0)
       await announceAddresses(attachment).catch(() => undefined);

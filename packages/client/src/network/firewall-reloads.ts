@@ -23,6 +23,8 @@ const SINGLE_COMMAND = /^ip6?tables(-nft)?$/;
  */
 const QUIET_MS = { file: 250, script: 1500, withoutOperatorRules: 10_000 };
 const DELAY_MAX_MS = 30_000;
+/** How often those who wait for the end of a reload look at `isReloading`. */
+export const RELOAD_POLL_MS = 100;
 
 interface Reload {
   readonly sinceMs: number;

@@ -1,7 +1,16 @@
 import { existsSync } from "node:fs";
 import { rm, writeFile } from "node:fs/promises";
 
-import { BACKGROUND, type Clock, errorMessage, groupBy, inBackground, type Logger, type Timer } from "@steppe/shared";
+import {
+  BACKGROUND,
+  type Clock,
+  errorMessage,
+  groupBy,
+  inBackground,
+  type Logger,
+  sleep,
+  type Timer,
+} from "@steppe/shared";
 
 import {
   addressesOf,
@@ -11,14 +20,14 @@ import {
   type RecordedNetwork,
 } from "./attachment.js";
 import type { NetworkPlugins } from "./cni.js";
-import { FirewallReloads } from "./firewall-reloads.js";
+import { FirewallReloads, RELOAD_POLL_MS } from "./firewall-reloads.js";
 import { addressesWithRules, neededRules, type RuleKind } from "./firewall-rules.js";
 import { changeRules, FAMILIES, type Family, familyOf, saveRules } from "./iptables.js";
 import { deleteMisdirectedFlows } from "./misdirected-flows.js";
 import { readUdpFlowsOnce, type UdpFlowLookup } from "./port-rules.js";
 import type { RuleCopy } from "./rule-copies.js";
 import { deletionsOfStalePorts } from "./stale-port-rules.js";
-import { translateSegmentsOutsideWindow } from "./tcp-tracking.js";
+import { adjustTcpTracking } from "./tcp-tracking.js";
 
 export const FIREWALL_CHECK_INTERVAL_MS = 10_000;
 const CHECK_GAP_MS = 1000;
@@ -75,6 +84,10 @@ export class FirewallWatch {
       this.#isOutdated = true;
       inBackground(Promise.resolve(this.#running).then(() => this.check()));
     });
+    // A new allocation's rules would disturb the operator's script as a repair does, and open the others' ports too.
+    options.plugins.awaitFirewall = async (): Promise<void> => {
+      while (this.isReloading && !this.#isStopped) await sleep(options.clock, RELOAD_POLL_MS);
+    };
   }
 
   /** If so, repairs must wait. */
@@ -110,6 +123,7 @@ export class FirewallWatch {
     const isFirst = !this.#withStaleFlows;
     const cause = isFirst && existsSync(repairMarker) ? "repair" : "start";
     this.#withStaleFlows ??= new Map([...records.keys()].map((allocation) => [allocation, cause]));
+    adjustTcpTracking([...records.values()]);
     if (records.size > 0) this.#reloads.start();
     else await this.#reloads.stop();
     this.#isOutdated = false;
@@ -128,7 +142,6 @@ export class FirewallWatch {
     // The next reload needs copies of the repaired rules.
     if (damaged.length > 0 && this.#mayRepair) await this.#findDamaged(records, {}, failures);
     await this.#deleteStaleFlows(this.#withStaleFlows).catch((error: unknown) => failures.push(error));
-    if (isFirst) await translateSegmentsOutsideWindow([...records.values()]);
     const [failure = ""] = failures.map(errorMessage);
     // A lasting failure is logged once.
     if (failure !== "" && failure !== this.#lastFailure)

@@ -77,6 +77,16 @@ unlessMissing(missing).describe("a reload of the firewall", () => {
     expect(onNode(steps)).toBe("0\n");
   });
 
+  test("by a slow script is not disturbed by an allocation that starts", () => {
+    const steps = `await add("a", [8001]); run("iptables -A NOMAD-ADMIN -j DROP");
+      await startWatch(); run("iptables -F"); await until(() => watch.isReloading);
+      const rest = "sleep 3; iptables -X; iptables -N NOMAD-ADMIN; iptables -A NOMAD-ADMIN -j DROP";
+      const script = spawn("sh", ["-ec", rest]);
+      await add("b", [8002]); await until(() => script.exitCode !== null);
+      show(script.exitCode, rules().includes("--dport 8002"));`;
+    expect(onNode(steps)).toBe("0 true\n");
+  });
+
   test("by a script is not disturbed either if its flush has too many events for the monitor", () => {
     const steps = `await add("a", [8001]);
       run("(echo '*filter'; seq -f '-A INPUT -p tcp --dport %g' 5000; echo COMMIT) | iptables-restore --noflush");

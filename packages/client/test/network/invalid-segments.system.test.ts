@@ -24,9 +24,24 @@ const START_AGENT = `
   const list = { name: "nomad", plugins: [{ type: "portmap", capabilities: { portMappings: true } }] };
   const attachment = { list, portMappings: [{ hostPort: 80, containerPort: 80, protocol: "tcp" }] };
   const networks = () => [["a", { attachment, result: { ips: [{ address: "10.232.1.3/24" }] }, status: null }]];
-  const watch = new FirewallWatch({ lists: [], networks, repairMarker: "/run/repair", clock: systemClock, logger: console });
+  const watch = new FirewallWatch({ plugins: {}, lists: [], networks, repairMarker: "/run/repair", clock: systemClock, logger: console });
   watch.check();
   await watch.stop();`;
+
+/** The caller sends its request and closes its sending side. Prints for how many minutes the node tracks that. */
+const HALF_CLOSE = `
+import ctypes, os, re, subprocess
+from socket import *
+node = os.open("/proc/self/ns/net", 0)
+def enter(namespace): assert ctypes.CDLL(None).setns(namespace, 0) == 0
+enter(os.open("/run/netns/3", 0)); listener = create_server(("", 80))
+enter(os.open("/run/netns/2", 0)); caller = create_connection(("10.232.15.1", 80), 20)
+server, _ = listener.accept()
+caller.shutdown(SHUT_WR)
+enter(node)
+dump = ["conntrack", "--dump", "--proto", "tcp", "--sport", str(caller.getsockname()[1])]
+while not (entry := re.search(r"(\\d+) CLOSE_WAIT", subprocess.run(dump, capture_output=True, text=True).stdout)): pass
+print(-(-int(entry[1]) // 60))`;
 
 /** Node has no raw sockets. The server sends a segment far ahead of the window, and then its response. */
 const CALL = `
@@ -52,10 +67,12 @@ const NETWORK = `mount -t tmpfs tmp /run; ip link set lo up; echo 1 >/proc/sys/n
     ip -n $at link set eth0 up; ip -n $at route add default via 10.232.1.1
   done`;
 
+const PUBLISH = "iptables -t nat -A PREROUTING -d 10.232.15.1 -j DNAT --to-destination 10.232.1.3";
+
 /** In `steps`, `agent` runs the given module and `call` makes one connection. */
-function run(module: string, steps: string): string {
+function run(module: string, steps: string, call = CALL): string {
   const script = `${NETWORK}; agent() { "$0" --input-type=module -e "$MODULE"; }; call() { python3 -c "$CALL"; }; ${steps}`;
-  const options = { cwd: ROOT, env: { ...process.env, MODULE: module, CALL }, timeout: 60_000 };
+  const options = { cwd: ROOT, env: { ...process.env, MODULE: module, CALL: call }, timeout: 60_000 };
   return execFileSync("unshare", ["--net", "--mount", "sh", "-ec", script, process.execPath], options).toString();
 }
 
@@ -67,8 +84,26 @@ unlessMissing(attributes["steppe.bridge.missing"] ?? missingPrograms("python3"))
     });
 
     test("resets a connection to a published port only until the agent starts", () => {
-      const publish = "iptables -t nat -A PREROUTING -d 10.232.15.1 -j DNAT --to-destination 10.232.1.3";
-      expect(run(START_AGENT, `${publish}; call; agent; call`)).toBe("reset\nresponse\n");
+      expect(run(START_AGENT, `${PUBLISH}; call; agent; call`)).toBe("reset\nresponse\n");
+    });
+  },
+);
+
+unlessMissing(attributes["steppe.bridge.missing"] ?? missingPrograms("python3", "conntrack")).describe(
+  "a half-closed connection",
+  () => {
+    const SETTINGS = "/proc/sys/net/netfilter/nf_conntrack";
+
+    test("is tracked for an hour, unless the conntrack table is filling up", () => {
+      // The real limit is shared with the whole machine.
+      const shrinkTable = `echo 4 >/run/max; mount --bind /run/max ${SETTINGS}_max`;
+      const steps = `call; agent; call; ${shrinkTable}; agent; call; umount ${SETTINGS}_max; agent; call`;
+      expect(run(START_AGENT, `${PUBLISH}; ${steps}`, HALF_CLOSE)).toBe("1\n60\n1\n60\n");
+    });
+
+    test("keeps the time that the operator has set", () => {
+      const steps = `echo 300 >${SETTINGS}_tcp_timeout_close_wait; agent; call`;
+      expect(run(START_AGENT, `${PUBLISH}; ${steps}`, HALF_CLOSE)).toBe("5\n");
     });
   },
 );
