@@ -39,7 +39,8 @@ export {
 } from "./release/one-off.js";
 export { foreignJobReason, isReleasedJob } from "./release/refusals.js";
 export { releaseOf, releasesOf, rollbackTargetOf } from "./release/releases.js";
-export { planRollback } from "./release/rollback.js";
+export { oldPasswordRisks } from "./release/old-passwords.js";
+export { planRollback, type RollbackPlan } from "./release/rollback.js";
 export { selectedServices, selectServices } from "./release/selection.js";
 export { mayRunDatabase } from "./release/storage-places.js";
 export { missingVolumes, mountedVolumes } from "./release/storage.js";

@@ -118,6 +118,27 @@ async function composeServices(stage: Stage): Promise<void> {
   await until(async () => (await steppe.ok(logs)).split("second").length > 3, "the listener");
 }
 
+async function oldPasswords({ steppe }: Stage): Promise<void> {
+  for (const password of ["first", "second"]) {
+    const Path = `nomad/jobs/bank/~values/${password}`;
+    await steppe.ok(`var put ${Path} PASSWORD=${password}-password`);
+    const task = {
+      Driver: "raw_exec",
+      Config: { command: "sleep", args: ["600"] },
+      Env: { PASSWORD: "${secret.values.PASSWORD}" },
+      Secrets: [{ Name: "values", Provider: "nomad", Path }],
+    };
+    const Update = { MaxParallel: 1, MinHealthyTime: 0, HealthCheck: "task_states" };
+    const TaskGroups = ["db", "web"].map((Name) => ({ Name, Update, Tasks: [{ ...task, Name }] }));
+    writeFileSync("bank.json", JSON.stringify({ ID: "bank", Meta: { compose_project: "bank" }, TaskGroups }));
+    await steppe.ok("job run bank.json");
+  }
+  const rollback = "compose rollback -p bank -keep db -dry-run";
+  await steppe.fails(rollback, "web would get the old password of db (PASSWORD)");
+  await steppe.shows(`${rollback} -allow old-password`, "web returns");
+  await steppe.ok("job stop -purge bank");
+}
+
 async function forwardedPorts({ steppe, cluster }: Stage): Promise<void> {
   await steppe.fails(`port-forward blog :${new URL(cluster.address).port}`, "no such port. It has: echo");
   const tokenWith = async (...capabilities: string[]) => {
@@ -239,6 +260,7 @@ export const composeCommandAreas = [
   forwardedPorts,
   forwardedCopies,
   composeDown,
+  oldPasswords,
   registryLogins,
   triedLogins,
 ];

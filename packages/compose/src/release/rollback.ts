@@ -32,7 +32,14 @@ export interface RollbackRequest {
   readonly allowsOldImage: boolean;
 }
 
-export type Rollback = { readonly refusal: string } | { readonly wanted: Wanted; readonly lines: readonly string[] };
+export interface RollbackPlan {
+  /** The version that it returns to. */
+  readonly target: Job;
+  readonly wanted: Wanted;
+  readonly lines: readonly string[];
+}
+
+export type Rollback = { readonly refusal: string } | RollbackPlan;
 
 /** `jobs` has all released jobs of the project, and `values` the variables of all services with storage. */
 type Known = Pick<Observed, "jobs" | "values">;
@@ -101,7 +108,7 @@ export function planRollback(request: RollbackRequest, known: Known): Rollback {
   ];
   const translation = translationOf(current, groups, schedules, releaseOf(versions, current));
   const options = { rollbackTo, checkIndex: current.JobModifyIndex };
-  return { wanted: { translation, namespace: current.Namespace, key: "", nodeID: "", options }, lines };
+  return { target, wanted: { translation, namespace: current.Namespace, key: "", nodeID: "", options }, lines };
 }
 
 /** A job that runs once, whose image is newer than the services': their release has not got past it. */

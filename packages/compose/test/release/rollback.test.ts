@@ -2,7 +2,9 @@ import { describe, expect, test } from "@jest/globals";
 import { canonicalizeJob, decodeJob, validateJob, writtenPlaces } from "@steppe/structs";
 
 import {
+  jobsOf,
   loadProject,
+  oldPasswordRisks,
   oneOffJob,
   planRollback,
   rehearse,
@@ -19,10 +21,11 @@ const nightly = (tag: number, more = "") => web(tag, `x-schedule: "@daily", ${mo
 const stored = (job) => canonicalizeJob(decodeJob(JSON.parse(JSON.stringify(job))));
 const dryRun = () => Promise.resolve({ Warnings: "", FailedTGAllocs: null, Annotations: null });
 
-function wantedOf(services: string[], nodeID = "n1") {
-  const content = `name: shop\nservices:\n  ${services.join("\n  ")}\nvolumes: { data: {}, files: {} }`;
+function wantedOf(services: string[], nodeID = "n1", environment = {}) {
+  const declarations = "volumes: { data: {}, files: {} }\nsecrets: { password: { environment: PASSWORD } }";
+  const content = `name: shop\nservices:\n  ${services.join("\n  ")}\n${declarations}`;
   const target = { namespace: "default", key: "key", nodeID, volumes: new Map(), allowsUnlimitedMemory: true };
-  const loaded = loadProject({ content, file: "compose.yaml", directory: "/shop", environment: {} });
+  const loaded = loadProject({ content, file: "compose.yaml", directory: "/shop", environment });
   const options = { allows: ["unused-volume", "other-node"] };
   return { ...target, translation: translateProject(loaded, "/shop", target), options };
 }
@@ -144,6 +147,50 @@ describe("a rollback", () => {
     expect(await cluster.rollBack()).toMatch(/^release 3 has failed, and was reverted already/);
     await cluster.release(wantedOf(shop(5)));
     expect(await cluster.rollBack()).toBe("db=postgres:15 migrate=app:5 web=app:2");
+  });
+});
+
+describe("a rollback after a password has changed", () => {
+  /** Releases the file twice, with these passwords and a new tag, and returns the risks of going back. */
+  async function risksOf(file: (tag: number) => string[], passwords: string[]): Promise<string> {
+    const cluster = new Cluster();
+    const releases = passwords.map((PASSWORD, at) =>
+      wantedOf(file(at + 1), "n1", { PASSWORD, ESCAPED: encodeURIComponent(PASSWORD) }),
+    );
+    for (const release of releases) await cluster.release(release);
+    const values = releases.flatMap(({ translation }) => jobsOf(translation).flatMap(({ variables }) => variables));
+    const plan = planRollback({ project: "shop", keeps: [], allowsOldImage: false }, { jobs: cluster.jobs, values });
+    const current = [...cluster.jobs.values()].flatMap(({ versions }) => versions[0].TaskGroups);
+    const wanted = jobsOf(plan.wanted.translation).flatMap(({ job }) => job.TaskGroups);
+    return oldPasswordRisks({ target: plan.target.TaskGroups, current, wanted, values }).join("\n");
+  }
+
+  const postgres = (settings: string, name = "db") =>
+    `${name}: { image: "postgres:15", volumes: ["data:/var/lib/postgresql/data"], ${settings} }`;
+  const IN_VARIABLE = 'environment: { POSTGRES_PASSWORD: "${PASSWORD}" }';
+  const IN_FILE = "secrets: [password], environment: { POSTGRES_PASSWORD_FILE: /run/secrets/password }";
+  const IN_URL = 'environment: { URL: "postgres://postgres:${ESCAPED}@db" }';
+  const REDIS = 'db: { image: "redis:7", command: "redis-server --requirepass ${PASSWORD}" }';
+
+  test.each([
+    ["in a URL", (tag) => [postgres(IN_VARIABLE), web(tag, IN_URL)], /^web would get .* db \(POSTGRES_PASSWORD\)/],
+    ["in a secret", (tag) => [postgres(IN_FILE), web(tag, IN_FILE)], /^web would get .*POSTGRES_PASSWORD_FILE/],
+    ["of Redis", (tag) => [REDIS, web(tag, IN_URL)], /^web would get .*--requirepass/],
+    ["in a schedule", (tag) => [postgres(IN_VARIABLE), web(tag), nightly(tag, IN_URL)], /^report would get/],
+    ["of a renamed database", (tag) => [postgres(IN_VARIABLE, `db${tag}`), web(tag, IN_URL)], /password of db2 /],
+    ["that no other service has", (tag) => [postgres(IN_VARIABLE), web(tag)], /^$/],
+    ["of a service that returns too", (tag) => [web(tag, IN_VARIABLE, "api"), web(tag, IN_URL)], /^$/],
+  ])("%s", async (_name, file, risk) => {
+    const risks = await risksOf(file, ["old/secret", "new/secret"]);
+    expect(risks).toMatch(risk);
+    expect(risks).not.toContain("secret");
+    expect(await risksOf(file, ["old/secret", "old/secret"])).toBe("");
+  });
+
+  test("from one that is also the user's name", async () => {
+    const without = 'environment: { URL: "postgres://postgres@db" }';
+    expect(await risksOf((tag) => [postgres(IN_VARIABLE), web(tag, IN_URL)], ["postgres", "new"])).toMatch(/^web/);
+    expect(await risksOf((tag) => [postgres(IN_VARIABLE), web(tag, without)], ["postgres", "new"])).toBe("");
   });
 });
 

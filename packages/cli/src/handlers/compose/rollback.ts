@@ -3,13 +3,15 @@ import {
   isReleasedJob,
   jobsOf,
   type Observed,
+  oldPasswordRisks,
   planRollback,
   releasesOf,
+  type RollbackPlan,
   rollbackTargetOf,
   type Variable,
 } from "@steppe/compose";
 import { systemClock } from "@steppe/shared";
-import type { Task } from "@steppe/structs";
+import type { Job, Task, TaskGroup } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
 import { timeText } from "../../formatting.js";
@@ -22,7 +24,9 @@ import { findReleased, type ReleasedProject, servicesOf } from "./lookup.js";
 import { observeJobs } from "./observer.js";
 import { type ProjectLock, withProjectLock } from "./project-lock.js";
 import { Steps } from "./steps.js";
-import { readStorageValues } from "./values.js";
+import { readStorageValues, readValues } from "./values.js";
+
+const RISKS = ["old-image", "old-password", "shared-domain"];
 
 /** Another job can have the name of a project that has only batch jobs. */
 function mainJobOf({ name, rows }: ReleasedProject): string {
@@ -80,8 +84,8 @@ export async function rollBack(invocation: Invocation): Promise<number> {
   const { args, flags } = invocation;
   if (args.some((word) => !/^\d{1,15}$/.test(word)))
     throw errors.usage({ expected: "a number from `steppe compose releases`", command: "steppe compose rollback" });
-  const value = flags.list("allow").find((risk) => !["old-image", "shared-domain"].includes(risk));
-  if (value !== undefined) throw errors.flagValue({ flag: "allow", expected: "old-image or shared-domain", value });
+  const value = flags.list("allow").find((risk) => !RISKS.includes(risk));
+  if (value !== undefined) throw errors.flagValue({ flag: "allow", expected: RISKS.join(" or "), value });
   const project = mainJobOf(await findReleased(invocation, { changes: true }));
   if (flags.switch("dry-run")) return returnToRelease(invocation, project);
   return withProjectLock(invocation, project, (lock) => returnToRelease(invocation, project, lock));
@@ -96,6 +100,7 @@ async function returnToRelease(invocation: Invocation, project: string, lock?: P
   const request = { project, version, keeps: flags.list("keep"), allowsOldImage: allows.includes("old-image") };
   const plan = planRollback(request, observed);
   if ("refusal" in plan) throw errors.invalid({ reason: plan.refusal });
+  if (!allows.includes("old-password")) await refuseOldPasswords(invocation, plan, observed);
   const options = { ...plan.wanted.options, allows: allows.filter((risk) => risk === "shared-domain") };
   const wanted = { ...plan.wanted, options };
   out.heading(`Back to release ${options.rollbackTo}. No migration runs, and none is undone`);
@@ -113,6 +118,28 @@ async function returnToRelease(invocation: Invocation, project: string, lock?: P
     },
   }).takeAll();
 }
+
+async function refuseOldPasswords(invocation: Invocation, plan: RollbackPlan, observed: Observed): Promise<void> {
+  const wanted = jobsOf(plan.wanted.translation).map(({ job }) => job as Job);
+  const current = wanted.flatMap(({ ID }) => observed.jobs.get(ID)?.versions[0] ?? []);
+  let values = observed.values ?? [];
+  for (const job of [plan.target, ...current, ...wanted]) {
+    const tasks = job.TaskGroups.flatMap(({ Tasks }) => Tasks).map(withSingleFiles);
+    values = values.concat(
+      await readThroughOutage(invocation, () => readValues(invocation.api, job.ID, tasks, values)),
+    );
+  }
+  const groupsOf = (jobs: readonly Job[]): TaskGroup[] => jobs.flatMap(({ TaskGroups }) => TaskGroups);
+  const groups = { target: plan.target.TaskGroups, current: groupsOf(current), wanted: groupsOf(wanted) };
+  const risks = oldPasswordRisks({ ...groups, values });
+  if (risks.length > 0) throw errors.invalid({ reason: risks.join("\n") });
+}
+
+/** Leaves out copied directories, which would take many requests. */
+const withSingleFiles = (task: Task): Task => ({
+  ...task,
+  Templates: task.Templates?.filter(({ DestPath }) => DestPath.startsWith("secrets/")) ?? null,
+});
 
 async function observeProject(invocation: Invocation, project: string): Promise<Observed> {
   const { api } = invocation;
