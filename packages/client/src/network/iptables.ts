@@ -21,6 +21,10 @@ export const familyOf = (address: string): Family => (isIPv6(address) ? "ip6tabl
 /** All rules of a family, as `iptables-save` prints them. @throws `networkFailed` */
 export const saveRules = (family: Family): Promise<string> => runProgram(`${family}-save`, []);
 
+/** One table of the output of `saveRules`. */
+export const tableOf = (saved: string, name: string): string =>
+  saved.split(/^\*/m).find((section) => section.startsWith(`${name}\n`)) ?? "";
+
 export const hasRule = (rule: Rule): Promise<boolean> => succeeds(run("--check", rule));
 
 /** Appends the rule to its chain, unless it is there. @throws `networkFailed` */

@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 
 import { appendTo, groupBy } from "@steppe/shared";
 
-import { changeRules, type Family, saveRules } from "./iptables.js";
+import { changeRules, type Family, saveRules, tableOf } from "./iptables.js";
 
 /** Rules by chain. A rule is a line of `iptables-save` without `-A CHAIN`. */
 export type Chains = Readonly<Record<string, readonly string[]>>;
@@ -60,9 +60,6 @@ export async function hasJumps(wanted: OwnedTables): Promise<boolean> {
     );
   });
 }
-
-const tableOf = (saved: string, name: string): string =>
-  saved.split(/^\*/m).find((section) => section.startsWith(`${name}\n`)) ?? "";
 
 const ruleLines = (name: string, rules: readonly string[]): string[] =>
   rules.map((rule, at) => `-A ${name} ${at === 0 ? `-m comment --comment ${digestOf(rules)} ` : ""}${rule}`);

@@ -4,7 +4,7 @@
 import { readFile } from "node:fs/promises";
 import { isIPv6, SocketAddress } from "node:net";
 
-import { appendTo } from "@steppe/shared";
+import { appendTo, EventLoopSlices, systemClock } from "@steppe/shared";
 
 import type { Attachment, AttachmentResult, PortMapping } from "./attachment.js";
 import { chainName, isInFamily, neededRules, PORT_RANGES, type RuleKind, usesPortRanges } from "./firewall-rules.js";
@@ -113,7 +113,10 @@ async function readUdpFlows(family: Family): ReturnType<UdpFlowLookup> {
   if (table === undefined || !isLocal) return undefined;
   const flows = new Map<number, UdpFlow[]>();
   const seen = new Set<string>();
+  // A busy machine tracks hundreds of thousands of flows.
+  const slices = new EventLoopSlices(systemClock);
   for (const [, to = "", port, target = ""] of table.matchAll(UDP_FLOW)) {
+    if (slices.isOver()) await slices.next();
     const key = `${to} ${port} ${target}`;
     if (seen.has(key) || familyOf(to) !== family) continue;
     seen.add(key);

@@ -5,7 +5,7 @@ import { appendTo } from "@steppe/shared";
 
 import { addressesOf, type Attachment, type AttachmentResult } from "./attachment.js";
 import { chainName, LOOPBACK_PORTS } from "./firewall-rules.js";
-import { changeRules, FAMILIES, type Family, saveRules } from "./iptables.js";
+import { changeRules, FAMILIES, type Family, saveRules, tableOf } from "./iptables.js";
 
 export interface RuleCopy {
   readonly attachment: Attachment;
@@ -25,9 +25,8 @@ type RuleIndex = ReadonlyMap<string, readonly string[]>;
 
 function indexRules(saved: string): RuleIndex {
   const index = new Map<string, string[]>();
-  const sections = saved.split(/^\*/m);
   for (const [table, pattern] of Object.entries(OWNERS))
-    for (const line of sections.find((section) => section.startsWith(`${table}\n`))?.split("\n") ?? []) {
+    for (const line of tableOf(saved, table).split("\n")) {
       const [, owner] = pattern.exec(line) ?? [];
       if (owner !== undefined) appendTo(index, `${table} ${owner}`, line);
     }
