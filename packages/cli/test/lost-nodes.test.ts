@@ -10,14 +10,16 @@ const JOB = { ID: "web", Namespace: "default", Stop: true };
 test.each([
   ["running complete", 0],
   ["running lost", 2],
+  ["running running lost", 2],
   ["running unknown", 2],
   ["lost", 0],
 ])("job stop of a copy that is %s exits with %d", async (all, code) => {
   const statuses = all.split(" ");
+  const nextStatus = () => (statuses.length > 1 ? statuses.shift() : statuses[0]);
   const respond = (method: string, path: string): unknown => {
     if (method === "DELETE") return { EvalID: "e" };
     if (path === "/v1/job/web/allocations")
-      return [{ ID: "a", Name: "web.g[0]", DesiredStatus: "stop", ClientStatus: statuses.shift() }];
+      return [{ ID: "a", Name: "web.g[0]", DesiredStatus: "stop", ClientStatus: nextStatus() }];
     return { "/v1/jobs": [JOB], "/v1/job/web": JOB, "/v1/evaluation/e": { ID: "e", Status: "complete" } }[path] ?? [];
   };
   const agent: RequestListener = ({ method, url }, response) => {

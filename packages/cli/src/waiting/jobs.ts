@@ -16,6 +16,7 @@ import { clientTerminal, serverTerminal, terminalStatus } from "@steppe/structs/
 import type { Invocation } from "../invocation.js";
 import { byId, type NamespacedId } from "../request.js";
 import { isPortRefusal, isStarting, startFailuresOf } from "./start-failures.js";
+import { AwaitedAllocations, judgeUnreachable } from "./unreachable.js";
 import { commandFor, DONE, EXIT, failed, PATIENCE_MS, unfinished, type Verdict } from "./verdict.js";
 import { wait, waitingFor } from "./wait.js";
 
@@ -183,15 +184,17 @@ export async function judgeRun({ api }: Invocation, job: Job): Promise<Verdict> 
 export function awaitStop(
   invocation: Invocation,
   name: NamespacedId,
+  before: readonly AllocationFacts[],
   isMeant?: (alloc: AllocationRow) => boolean,
 ): Promise<Verdict> {
   const { api } = invocation;
-  const awaited = new Set<string>();
+  const awaited = new AwaitedAllocations(before);
   return wait(invocation, async (state) => {
     const all = (await state.watch("listJobAllocations", byId(name, { all: true })).catch(undefinedIfMissing)) ?? [];
-    const left = all.filter((one) => !clientTerminal(one) && (isMeant?.(one) ?? true));
-    for (const { ID } of left) awaited.add(ID);
-    const lost = all.filter(({ ID, ClientStatus }) => ClientStatus === "lost" && awaited.has(ID));
+    const selected = isMeant ? all.filter(isMeant) : all;
+    awaited.add(selected);
+    const left = selected.filter((one) => !clientTerminal(one));
+    const lost = awaited.lostAmong(selected);
     if (left.length + lost.length === 0) return DONE;
     if (!isMeant && left.some((one) => !terminalStatus(one)) && (await api.find("getJob", byId(name)))?.Stop === false)
       return failed(`Job "${name.ID}" was started again`, `${commandFor("timeline", name)} shows how`);
@@ -200,16 +203,4 @@ export function awaitStop(
       waitingFor(`${left.length} allocation(s) of job "${name.ID}" to stop`, stopDelayReason(left))
     );
   });
-}
-
-/** The verdict if all allocations that have yet to stop are on unreachable nodes, which may never return. */
-export function judgeUnreachable(left: readonly AllocationFacts[]): Verdict | undefined {
-  const [first] = left;
-  if (!first || left.some(({ ClientStatus }) => ClientStatus !== "unknown" && ClientStatus !== "lost"))
-    return undefined;
-  const others = left.length > 1 ? `, and so may ${left.length - 1} more` : "";
-  return unfinished(
-    `${first.Name} may still run, because its node does not respond${others}`,
-    `It stops when the node returns: see \`steppe node status ${first.NodeName}\``,
-  );
 }

@@ -3,10 +3,14 @@ import { clientTerminal, hasSucceeded, serverTerminal } from "@steppe/structs/st
 
 import type { Invocation } from "../invocation.js";
 import { byId, type NamespacedId } from "../request.js";
+import { judgeUnreachable } from "./unreachable.js";
 import { commandFor, DONE, failed, PATIENCE_MS, unfinished, type Verdict } from "./verdict.js";
 import { wait, waitingFor } from "./wait.js";
 
-/** Waits until an allocation that was told to stop has done so, and its replacement serves or has done its work. */
+/**
+ * Waits until an allocation that was told to stop has done so, and its replacement serves or has done its work. The
+ * allocation was running when the command began, so it does not count as stopped if it is lost.
+ */
 export function awaitReplacement(
   invocation: Invocation,
   job: NamespacedId,
@@ -17,6 +21,9 @@ export function awaitReplacement(
   const why = `See why with ${commandFor("why", job)}`;
   return wait(invocation, async (state) => {
     const old = await api.request("getAllocation", { id });
+    // The replacement may be waiting for this allocation's end, so its health would say nothing.
+    const unreachable = judgeUnreachable([old]);
+    if (unreachable) return unreachable;
     if (!old.NextAllocation) {
       const current = await api.find("getJob", byId(job));
       if (current === undefined || current.Stop)
@@ -28,11 +35,12 @@ export function awaitReplacement(
     const next = await api.request("getAllocation", { id: old.NextAllocation });
     if (serverTerminal(next)) return failed(`The replacement of ${old.Name} was stopped`, why);
     const hasEnded = clientTerminal(next);
-    if (hasEnded && hasSucceeded(next)) return DONE;
+    const stopping = clientTerminal(old) ? undefined : waitingFor(`${old.Name} to stop`, stopDelayReason([old]));
+    if (hasEnded && hasSucceeded(next)) return stopping ?? DONE;
     const health = `the replacement of ${old.Name} to be healthy`;
     if (hasEnded || next.DeploymentStatus?.Healthy === false || state.hasWaitedFor(health, healthyWithinMs))
       return failed(`The replacement of ${old.Name} has failed: ${failureReason(next)}`, why, next);
-    if (!clientTerminal(old)) return waitingFor(`${old.Name} to stop`, stopDelayReason([old]));
+    if (stopping) return stopping;
     return isServing(next) ? DONE : waitingFor(health, job);
   });
 }

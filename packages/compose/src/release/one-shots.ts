@@ -96,6 +96,13 @@ function followRun(situation: Situation, oneShot: OneShot, { status, allocations
   const mayLeave = !mustComplete && !situation.wanted.options.waits;
   if (situation.lastedMs("running", allocations.some(isRunning)) > UNAWAITED_PATIENCE_MS && mayLeave)
     return void situation.say("heading", `${service} still runs. ${situation.command("logs", ID)} shows its output`);
+  // Such a run would be `unknown` for as long as its storage waits for the node.
+  const away = allocations.find(({ ClientStatus, NextAllocation }) => ClientStatus === "unknown" && !NextAllocation);
+  if (away) situation.showProgress(ID, `${service}: its node ${away.NodeName} does not respond`);
+  if (situation.lastedMs("away", away !== undefined) > PLACEMENT_PATIENCE_MS && away) {
+    const advice = `See \`steppe node status ${away.NodeName}\`, and run the same command again`;
+    return situation.end(2, `${service} may still run, because its node does not respond. ${advice}`);
+  }
   const evaluation = obstacleOf(situation.job(ID));
   const groups = Object.keys(evaluation?.FailedTGAllocs ?? {});
   if (evaluation) situation.notes.push({ kind: "obstacles", evaluation, groups });

@@ -1,5 +1,5 @@
 import type { ResponseOf } from "@steppe/api";
-import { terminalStatus } from "@steppe/structs/status";
+import { AllocClientStatus, terminalStatus } from "@steppe/structs/status";
 
 import { errors } from "../../errors.js";
 import { idText } from "../../formatting.js";
@@ -7,7 +7,7 @@ import type { Invocation } from "../../invocation.js";
 import { prompt } from "../../objects/confirmation.js";
 import { jobOf } from "../../request.js";
 import { awaitReplacement } from "../../waiting/replacement.js";
-import { commandFor, DONE, EXIT, failed, report, type Verdict, worseCode } from "../../waiting/verdict.js";
+import { commandFor, DONE, EXIT, failed, report, unfinished, type Verdict, worseCode } from "../../waiting/verdict.js";
 import { wait, waitingFor } from "../../waiting/wait.js";
 
 type Move = ResponseOf<"planRebalance">["Moves"][number];
@@ -56,7 +56,8 @@ async function awaitMove(invocation: Invocation, { AllocID: id, Name, FromNodeNa
     const one = await state.watch("getAllocation", { id });
     const { MoveTo, Migrate } = one.DesiredTransition ?? {};
     const isPlanned = !terminalStatus(one) && (MoveTo || Migrate);
-    return isPlanned ? waitingFor(`${Name} to leave ${FromNodeName}`, jobOf(one)) : one;
+    const canMove = one.ClientStatus !== AllocClientStatus.unknown;
+    return isPlanned && canMove ? waitingFor(`${Name} to leave ${FromNodeName}`, jobOf(one)) : one;
   });
   const job = jobOf(alloc);
   if (terminalStatus(alloc)) {
@@ -64,6 +65,11 @@ async function awaitMove(invocation: Invocation, { AllocID: id, Name, FromNodeNa
     if (verdict === DONE) invocation.out.line(`${Name} has left ${FromNodeName}`);
     return verdict;
   }
+  if (alloc.ClientStatus === AllocClientStatus.unknown)
+    return unfinished(
+      `${Name} may still run on ${FromNodeName}, because that node does not respond`,
+      `See \`steppe node status ${FromNodeName}\``,
+    );
   return failed(
     `${Name} stays on ${FromNodeName}: its move was cancelled, or its target does not take it`,
     `For a new plan, run ${commandFor("rebalance", job)}`,

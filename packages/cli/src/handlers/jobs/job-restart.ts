@@ -8,7 +8,7 @@ import {
   restartOrder,
   restartStage,
 } from "@steppe/structs/outcomes";
-import { serverTerminal } from "@steppe/structs/status";
+import { AllocClientStatus, serverTerminal } from "@steppe/structs/status";
 
 import { errors } from "../../errors.js";
 import { idText } from "../../formatting.js";
@@ -182,6 +182,11 @@ async function restartInPlace(invocation: Invocation, restart: Restart): Promise
   await sendOnce(invocation, () => api.request("restartAllocation", { id, body }));
   const verdict = await wait(invocation, async (state) => {
     const now = await state.watch("getAllocation", { id });
+    if (now.ClientStatus === AllocClientStatus.unknown && !serverTerminal(now))
+      return unfinished(
+        `It is unknown whether ${Name} was restarted, because its node does not respond`,
+        `See \`steppe node status ${now.NodeName}\``,
+      );
     const unhealthy = (): Verdict =>
       failed(`${Name} is not healthy after its restart: ${failureReason(now)}`, why, now);
     const within = (ms: number, what: string, otherwise: () => Verdict) =>

@@ -2,12 +2,12 @@ import type { ListResponse } from "@steppe/api";
 import type { Allocation, Node } from "@steppe/structs";
 import { failedEngines } from "@steppe/structs/container-engines";
 import { stopDelayReason } from "@steppe/structs/outcomes";
-import { clientTerminal, serverTerminal, wasInterrupted } from "@steppe/structs/status";
+import { clientTerminal, NodeStatus, runsOnEveryNode, serverTerminal, wasInterrupted } from "@steppe/structs/status";
 
 import { idText, nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { byId, jobOf } from "../../request.js";
-import { judgeUnreachable } from "../../waiting/jobs.js";
+import { AwaitedAllocations, judgeUnreachable } from "../../waiting/unreachable.js";
 import { commandFor, DONE, failed, report, unfinished, type Verdict } from "../../waiting/verdict.js";
 import { wait, waitingFor } from "../../waiting/wait.js";
 
@@ -20,6 +20,9 @@ export async function monitorDrain(invocation: Invocation, id: string): Promise<
   const { api, out, verbose } = invocation;
   const progress = (text: string): void => out.line(`${nowText()}: ${text}`);
   const known = new Map<string, Allocation>();
+  const awaited = new AwaitedAllocations();
+  /** The allocations of a node that was down before the command are given up, even if they are not marked yet. */
+  let wasDown: boolean | undefined;
   let isComplete = false;
   let hasAdvised = false;
   /** The draining node, while allocations are leaving it. A look without a change reads it again. */
@@ -32,7 +35,13 @@ export async function monitorDrain(invocation: Invocation, id: string): Promise<
     const live = [...known.values()].filter((one) => !clientTerminal(one));
     const isMoving = "Written" in changes && changes.Written.length > 0 && live.some(serverTerminal);
     draining = isMoving && node.DrainStrategy !== null ? node : undefined;
+    const leaving = live.filter(node.DrainStrategy === null ? isLeaving : mustLeave);
+    wasDown ??= node.Status === NodeStatus.down;
+    if (!wasDown) awaited.add(leaving);
     if (node.DrainStrategy !== null) {
+      // Only a deadline ends the drain of a disconnected node.
+      const unreachable = node.DrainStrategy.Deadline === 0 ? judgeUnreachable(leaving) : undefined;
+      if (unreachable) return unreachable;
       const pending = waitingForJobs(live);
       const isStuck = state.hasWaitedFor(pending.what ?? "", ADVICE_MS) && !live.some(serverTerminal);
       if (isStuck && !hasAdvised) invocation.note(adviceFor(node));
@@ -43,9 +52,8 @@ export async function monitorDrain(invocation: Invocation, id: string): Promise<
       return notDrained(node, live.length);
     if (!isComplete) progress(`Drain complete for node ${id}, which is ${node.SchedulingEligibility}`);
     isComplete = true;
-    // At its deadline, a drain ends before the scheduler has stopped what was marked to move.
-    const leaving = live.filter((one) => serverTerminal(one) || one.DesiredTransition?.Migrate);
-    if (leaving.length > 0) return judgeUnreachable(leaving) ?? waitingForJobs(leaving);
+    const mayRun = [...leaving, ...awaited.lostAmong([...known.values()])];
+    if (mayRun.length > 0) return judgeUnreachable(mayRun) ?? waitingForJobs(leaving);
     const stranded = await findStranded(invocation, [...known.values()]);
     if (stranded === undefined) return waitingFor("the scheduler to place the replacements");
     progress(`All allocations on node "${id}" have stopped`);
@@ -53,6 +61,12 @@ export async function monitorDrain(invocation: Invocation, id: string): Promise<
   });
   return report(invocation, verdict);
 }
+
+/** At its deadline, a drain ends before the scheduler has stopped what was marked to move. */
+const isLeaving = (alloc: Allocation): boolean => serverTerminal(alloc) || alloc.DesiredTransition?.Migrate === true;
+
+/** A system job may stay: the ingress always does, and the others do with `-ignore-system`. */
+const mustLeave = (alloc: Allocation): boolean => isLeaving(alloc) || !runsOnEveryNode(alloc.Job);
 
 function waitingForJobs(allocations: readonly Allocation[]): ReturnType<typeof waitingFor> {
   // System jobs stop last, so they are rarely the reason.

@@ -1,0 +1,126 @@
+// What the commands that wait for an allocation's end report when its node stops responding.
+import type { RequestListener } from "node:http";
+
+import { describe, expect, test } from "@jest/globals";
+
+import { answeredCall } from "./answered-call.js";
+
+const OLD_ID = "11111111-2222-3333-4444-555555555555";
+const NODE_ID = "99999999-2222-3333-4444-555555555555";
+const JOB = { ID: "web", Namespace: "default", Type: "service", Version: 1, TaskGroups: [{ Name: "g", Count: 0 }] };
+const EVALUATION = { ID: "e", Status: "complete", JobID: "web", Namespace: "default", Type: "service" };
+
+const RUNNING = {
+  ID: OLD_ID,
+  Name: "web.g[0]",
+  Namespace: "default",
+  JobID: "web",
+  Job: JOB,
+  TaskGroup: "g",
+  NodeName: "node-1",
+  DesiredStatus: "run",
+  ClientStatus: "running",
+  TaskStates: { app: { State: "running" } },
+};
+const REPLACEMENT = { ...RUNNING, ID: "next" };
+const stopped = (ClientStatus: string) => ({ ...RUNNING, DesiredStatus: "stop", ClientStatus, NextAllocation: "next" });
+
+/** Returns the values in turn, and then the last one for ever. */
+function inTurn<T>(...values: T[]): () => T {
+  return () => (values.length > 1 ? values.shift() : values[0]);
+}
+
+type Routes = Record<string, (hasWritten: boolean) => unknown>;
+
+/** Runs a command against an agent with these routes. A route learns whether the command has sent its write. */
+async function run(command: string, routes: Routes): Promise<{ code: number; text: string }> {
+  const all: Routes = {
+    "/v1/jobs": () => [JOB],
+    "/v1/job/web": () => JOB,
+    "/v1/job/web/deployment": () => null,
+    "/v1/evaluation/e": () => EVALUATION,
+    "/v1/allocations": () => [RUNNING],
+    "/v1/allocation/next": () => REPLACEMENT,
+    ...routes,
+  };
+  let hasWritten = false;
+  const agent: RequestListener = ({ method, url }, response) => {
+    hasWritten ||= method !== "GET";
+    const route = all[url.replace(/\?.*/, "")] ?? (() => (method === "GET" ? [] : { EvalID: "e" }));
+    response.setHeader("Content-Type", "application/json");
+    response.end(JSON.stringify(route(hasWritten)));
+  };
+  const { code, out, err } = await answeredCall(agent, command.split(" "), 160);
+  return { code, text: out + err };
+}
+
+/** The routes of a copy that runs until the command's write, and is `after` from then on. */
+function copyThatBecomes(after: object): Routes {
+  const copy = (hasWritten: boolean) => (hasWritten ? after : RUNNING);
+  return { [`/v1/allocation/${OLD_ID}`]: copy, "/v1/job/web/allocations": (hasWritten) => [copy(hasWritten)] };
+}
+
+const UNREACHABLE = { code: 2, text: expect.stringContaining("does not respond") };
+const DONE = { code: 0, text: expect.not.stringContaining("does not respond") };
+
+describe.each(["job stop web", "job scale web 0", `alloc stop ${OLD_ID}`])("%s", (command) => {
+  test.each([
+    ["complete", DONE],
+    ["lost", UNREACHABLE],
+    ["unknown", UNREACHABLE],
+  ])("with a copy that is %s at the first look", async (status, expected) => {
+    expect(await run(command, copyThatBecomes(stopped(status)))).toEqual(expected);
+  });
+});
+
+test("job scale does not take a copy that was stopped for being lost as its surplus", async () => {
+  const lost = { ...stopped("lost"), DesiredDescription: "alloc is lost since its node is down" };
+  expect(await run("job scale web 0", copyThatBecomes(lost))).toEqual(DONE);
+});
+
+describe.each(["job restart -yes web", "job restart -yes -reschedule web", "job rebalance -yes web"])(
+  "%s",
+  (command) => {
+    const move = { AllocID: OLD_ID, Name: RUNNING.Name, FromNodeName: "node-1", NodeName: "node-2", Reason: "spread" };
+    const plan: Routes = { "/v1/jobs/rebalance": () => ({ Moves: [move], Skipped: [] }) };
+
+    test.each([
+      ["complete", DONE],
+      ["lost", UNREACHABLE],
+      ["unknown", UNREACHABLE],
+    ])("with a replaced copy that is %s", async (status, expected) => {
+      expect(await run(command, { ...plan, ...copyThatBecomes(stopped(status)) })).toEqual(expected);
+    });
+
+    test("with a copy that becomes unknown before the servers have stopped it", async () => {
+      const unknown = { ...RUNNING, ClientStatus: "unknown", DesiredTransition: { MoveTo: "node-2" } };
+      expect(await run(command, { ...plan, ...copyThatBecomes(unknown) })).toEqual(UNREACHABLE);
+    });
+  },
+);
+
+describe("node drain", () => {
+  const NODE = { ID: NODE_ID, Name: "node-1", SchedulingEligibility: "ineligible" };
+  const draining = (Status: string, Deadline = 1e9) => ({ ...NODE, Status, DrainStrategy: { Deadline } });
+  const drained = (Status: string) => ({ ...NODE, Status, DrainStrategy: null, LastDrain: { Status: "complete" } });
+  const system = (alloc: object) => ({ ...alloc, Job: { ...JOB, Type: "system" } });
+  const unknown = { ...RUNNING, ClientStatus: "unknown" };
+
+  test.each([
+    ["a copy that stops", [draining("ready"), drained("ready")], [RUNNING, stopped("complete")], DONE],
+    ["a copy that is lost meanwhile", [draining("ready"), drained("down")], [RUNNING, stopped("lost")], UNREACHABLE],
+    ["a stopping copy that is lost", [drained("ready")], [stopped("running"), stopped("lost")], UNREACHABLE],
+    ["a copy that was lost before", [drained("disconnected")], [stopped("lost")], DONE],
+    ["a node that was down before", [draining("down"), drained("down")], [RUNNING, stopped("lost")], DONE],
+    ["an unknown copy, and no deadline", [draining("disconnected", 0)], [unknown], UNREACHABLE],
+    ["a system job that stays", [draining("disconnected", 0), drained("disconnected")], [system(unknown)], DONE],
+  ])("with %s", async (_name, nodes, copies, expected) => {
+    const nextCopy = inTurn<object>(...copies);
+    const result = await run(`node drain -monitor ${NODE_ID}`, {
+      "/v1/nodes": () => [NODE],
+      [`/v1/node/${NODE_ID}`]: inTurn<object>(...nodes),
+      [`/v1/node/${NODE_ID}/allocations`]: () => [nextCopy()],
+    });
+    expect(result).toEqual(expected);
+  });
+});

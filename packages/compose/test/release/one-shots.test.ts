@@ -1,0 +1,40 @@
+import { expect, test } from "@jest/globals";
+
+import { runOnce } from "../../src/release/one-shots.js";
+import { Situation } from "../../src/release/situation.js";
+import { PLACEMENT_PATIENCE_MS } from "../../src/release/watch.js";
+import { REVISION_META } from "../../src/translation/translate.js";
+
+const JOB = {
+  ID: "shop-migrate",
+  Type: "batch",
+  Status: "running",
+  Version: 0,
+  VersionTag: { Name: "compose" },
+  Meta: { [REVISION_META]: "1" },
+  TaskGroups: [{ Name: "migrate", Count: 1 }],
+};
+const MIGRATION = { service: "migrate", job: JOB, mustComplete: true, isBeforeRelease: true };
+const WANTED = { namespace: "default", translation: { name: "shop" }, options: {} };
+
+/** The decision about a migration that has had this status for longer than the command's patience. */
+function decideAfterPatience(ClientStatus: string) {
+  const allocation = { Name: "migrate[0]", NodeName: "node-1", JobVersion: 0, DesiredStatus: "run", ClientStatus };
+  const job = { versions: [JOB], deployments: [], evaluations: [], allocations: [allocation] };
+  const observed = { jobs: new Map([[JOB.ID, job]]) };
+  const own = {};
+  const stage = runOnce(MIGRATION, true);
+  stage(new Situation(WANTED, observed, { watchedMs: 0, own }, {}));
+  const later = new Situation(WANTED, observed, { watchedMs: PLACEMENT_PATIENCE_MS + 1, own }, {});
+  return { step: stage(later), lastNote: later.notes.at(-1) };
+}
+
+test("a release waits for a migration that runs", () => {
+  expect(decideAfterPatience("running").step).toEqual({ kind: "wait" });
+});
+
+test("a release does not wait until lost_after for a migration on a disconnected node", () => {
+  const { step, lastNote } = decideAfterPatience("unknown");
+  expect(step).toEqual({ kind: "end", code: 2 });
+  expect(lastNote.text).toMatch(/migrate may still run.*steppe node status node-1/);
+});
