@@ -3,7 +3,7 @@ import { bodyText, makeRequest } from "@steppe/pipeline";
 import type { ServerContext } from "@steppe/server-context";
 import { errorMessage, groupBy, pause } from "@steppe/shared";
 import { type Change, type ReadView, runKey, type RunOutputUpdate } from "@steppe/state";
-import { type JobRunOutput, type Node, NodeStatus, type RememberedRun, RunOutputStatus } from "@steppe/structs";
+import { isUnreachableNode, type JobRunOutput, type Node, type RememberedRun, RunOutputStatus } from "@steppe/structs";
 
 import type { LeaderContext } from "../loops/leader-context.js";
 import type { FullPass, LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
@@ -62,7 +62,7 @@ export class RunOutputReader implements Reconciler {
     const { state, keyring, propose, logger, config } = this.#context;
     const node = state.get("nodes", nodeID);
     const isWanted = node !== undefined && config.settings.run_history.output_bytes > 0;
-    if (isWanted && (silent.has(nodeID) || node.Status === NodeStatus.down)) return;
+    if (isWanted && (silent.has(nodeID) || isUnreachableNode(node))) return;
     const outputs: RunOutputUpdate[] = [];
     try {
       for (const run of runs) {

@@ -1,5 +1,5 @@
 import { errorMessage, SteppeError } from "@steppe/shared";
-import { type Node, NodeStatus } from "@steppe/structs";
+import { isUnreachableNode, type Node } from "@steppe/structs";
 import { NODE_PROOF_HEADER, NODE_TARGET_HEADER, type OutboundTls } from "@steppe/api";
 
 import type { NodeAgents } from "@steppe/server-context";
@@ -53,8 +53,8 @@ export class NodeForwarder implements NodeAgents {
         : errors.nodeUnreachable({ ...where, reason: errorMessage(error) }, error);
     });
     if (response.status !== LOOP_DETECTED) return response;
-    throw node.Status === NodeStatus.down
-      ? errors.nodeUnreachable({ ...where, reason: "it is down, and another agent has that address now" })
+    throw isUnreachableNode(node)
+      ? errors.nodeUnreachable({ ...where, reason: `it is ${node.Status}, and another agent has that address now` })
       : errors.nodeAddressWrong(where);
   }
 

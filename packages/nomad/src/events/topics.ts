@@ -28,13 +28,13 @@ import {
   EngineInstanceSecrets,
   type Evaluation,
   isNomadService,
+  isUnreachableNode,
   type Job,
   type Namespace,
   type Node,
   nodePluginOf,
   type NodePool,
   NodeSchema,
-  NodeStatus,
   type QuotaSpec,
   redacted,
   redactedVolume,
@@ -301,7 +301,7 @@ function pluginEvents({ key: NodeID, before, after }: Change<"nodes">): EventDes
     .filter((ID) => pluginStateOn(before, ID) !== pluginStateOn(after, ID))
     .map((ID) => {
       const onNode = (info: CSIInfo | undefined) =>
-        info && after?.Status !== NodeStatus.down ? { [NodeID]: info } : {};
+        info && after && !isUnreachableNode(after) ? { [NodeID]: info } : {};
       const Controllers = onNode(after && controllerPluginOf(after, ID));
       const payload = () => ({ Plugin: { ID, NodeID, Controllers, Nodes: onNode(after && nodePluginOf(after, ID)) } });
       const type = "CSIPluginUpdated";

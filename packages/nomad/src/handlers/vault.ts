@@ -1,5 +1,5 @@
 import type { ServerContext } from "@steppe/server-context";
-import { type Job, type Node, type Task, tasksOf } from "@steppe/structs";
+import { isUnreachableNode, type Job, type Node, type Task, tasksOf } from "@steppe/structs";
 import { parseTemplate, variableForVaultPath, type VaultCall, vaultCalls, whyVaultIsNeeded } from "@steppe/template";
 
 const VARIABLES_LISTED_MAX = 10;
@@ -24,7 +24,7 @@ export function checkVaultUse({ state, config }: Cluster, job: Job): { errors: s
   ).filter(({ task, calls }) => task.Vault || calls.length > 0);
   if (users.length === 0) return { errors: [], warnings: [] };
   const sources = new Set<string | undefined>();
-  for (const node of state.scan("nodes")) if (node.Status !== "down") sources.add(node.Attributes[SOURCE]);
+  for (const node of state.scan("nodes")) if (!isUnreachableNode(node)) sources.add(node.Attributes[SOURCE]);
   if (config.vaultEnabled || sources.has("vault"))
     return { errors: [], warnings: warningsWithVault(users, sources, config.vaultEnabled) };
   const errors = users.flatMap(({ place, calls }) =>

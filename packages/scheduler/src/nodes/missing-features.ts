@@ -1,5 +1,5 @@
 import type { ReadView } from "@steppe/state";
-import { type Job, MESH_DRIVER, type Node, type TaskGroup } from "@steppe/structs";
+import { isUnreachableNode, type Job, MESH_DRIVER, type Node, type TaskGroup } from "@steppe/structs";
 
 import { describeConstraint } from "./constraints.js";
 import { GroupFeasibility, type NodeFilter } from "./feasibility.js";
@@ -15,7 +15,7 @@ const EXPLAINED_ELSEWHERE = "${attr.vault.version}";
  * attributes. A cluster without any node is still being set up, and gets no message.
  */
 export function missingFeatures(view: ReadView, job: Job): string[] {
-  const all = [...view.scan("nodes")].filter(({ Status }) => Status !== "down");
+  const all = [...view.scan("nodes")].filter((node) => !isUnreachableNode(node));
   if (all.length === 0) return [];
   const closed = poolsClosedTo(view, job.Namespace);
   const nodes = all.filter((node) => inPoolAndDatacenters(node, job, closed));

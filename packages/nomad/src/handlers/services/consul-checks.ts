@@ -1,6 +1,6 @@
 import type { ServerContext } from "@steppe/server-context";
 import { jobKey } from "@steppe/state";
-import { type Job, type Task, taskRoleName } from "@steppe/structs";
+import { isUnreachableNode, type Job, type Task, taskRoleName } from "@steppe/structs";
 import { parseTemplate } from "@steppe/template";
 
 const CONSUL_FUNCTIONS =
@@ -53,8 +53,8 @@ const consulReadersOf = (job: Job): { group: string; task: string }[] =>
 /** Has true if a node uses an external Consul, and false if a node uses this cluster's. */
 function consulSourcesOf(state: ServerContext["state"]): Set<boolean> {
   const isExternal = new Set<boolean>();
-  for (const { Status, Attributes } of state.scan("nodes"))
-    if (Status !== "down") isExternal.add(Attributes["consul.source"] === "external");
+  for (const node of state.scan("nodes"))
+    if (!isUnreachableNode(node)) isExternal.add(node.Attributes["consul.source"] === "external");
   return isExternal;
 }
 
