@@ -123,6 +123,8 @@ export function changingList(shape: ListShape, view: ReadView): ChangingList {
     table,
     includes: (row) => shape.contains(row),
     render: (row) => source.stub(row, shape.joinedRow(view, row)),
+    // It is unknown which entries a change of the source's other tables has affected.
+    redefinedAt: source.index ?? 0,
     ...(join === undefined ? {} : { dependsOn: { [join]: sameKey } }),
   };
 }

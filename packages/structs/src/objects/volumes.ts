@@ -58,6 +58,8 @@ export const HostVolumeState = {
   activating: "activating",
   /** It was `incoming`, and its node is yet to delete it. */
   discarded: "discarded",
+  /** It was `ready`, and its node is no longer in the cluster. The API derives this state, and no row has it. */
+  unavailable: "unavailable",
 } as const;
 
 /** Binds one allocation index of a group to the node that has its sticky volume. It outlives the allocation. */

@@ -44,8 +44,10 @@ export const hostVolumeHandlers = {
     if (row === undefined) return { missing: "volume not found", index: view.tableIndex("hostVolumes") };
     requireNamespace(request, row);
     const users = usersOf(view, row).map((alloc) => allocListStub(alloc, { resources: false, taskStates: true }));
-    const index = Math.max(row.ModifyIndex, view.valueIndex("allocations", "byNode", row.NodeID));
-    return { data: { ...row, Allocations: users }, index };
+    const node = view.get("nodes", row.NodeID);
+    const nodeIndex = node?.CreateIndex ?? view.tableIndex("nodes");
+    const index = Math.max(row.ModifyIndex, nodeIndex, view.valueIndex("allocations", "byNode", row.NodeID));
+    return { data: { ...withShownState(row, node !== undefined), Allocations: users }, index };
   },
 
   createHostVolume: (context, request) => putVolume(context, request, "create"),
@@ -59,6 +61,22 @@ export const hostVolumeHandlers = {
     return { data: {}, index };
   },
 } satisfies Partial<Handlers>;
+
+/**
+ * Storing `unavailable` was rejected: older servers would not do so when they purge a node, a purged node can register
+ * again, and a restore looks for the `ready` volume that it replaces.
+ */
+export function withShownState(volume: DynamicHostVolume, hasNode: boolean): DynamicHostVolume {
+  if (hasNode || volume.State !== HostVolumeState.ready) return volume;
+  return { ...volume, State: HostVolumeState.unavailable };
+}
+
+/** The IDs of the nodes that have host volumes, and are no longer in the cluster. */
+export function removedVolumeNodes(view: ReadView): Set<string> {
+  const removed = new Set<string>();
+  for (const { NodeID } of view.scan("hostVolumes")) if (!view.get("nodes", NodeID)) removed.add(NodeID);
+  return removed;
+}
 
 /** A volume as it appears in lists. */
 export function hostVolumeStub(volume: DynamicHostVolume) {

@@ -1,5 +1,6 @@
 import { aclErrors } from "@steppe/access";
 import { listSource } from "@steppe/pipeline";
+import type { DynamicHostVolume } from "@steppe/structs";
 import { errors } from "../../errors.js";
 import { requireNamespace } from "../authorization.js";
 import { csiClaimHandlers } from "../csi/claims.js";
@@ -8,7 +9,7 @@ import { csiPluginHandlers } from "../csi/plugins.js";
 import { csiSnapshotHandlers } from "../csi/snapshots.js";
 import { csiVolumeHandlers, csiVolumeList } from "../csi/volumes.js";
 import type { Handlers } from "../nomad-context.js";
-import { hostVolumeHandlers, hostVolumeStub } from "./host-volumes.js";
+import { hostVolumeHandlers, hostVolumeStub, removedVolumeNodes, withShownState } from "./host-volumes.js";
 
 /** Volumes of both types, and their claims. */
 export const volumeHandlers = {
@@ -31,15 +32,19 @@ export const volumeHandlers = {
       throw aclErrors.permissionDenied();
     if (type === "csi") return csiVolumeList(view, request);
     const [nodeID, nodePool] = [query.get("node_id") ?? "", query.get("node_pool") ?? ""];
+    const removed = removedVolumeNodes(view);
+    const shown = (volume: DynamicHostVolume): DynamicHostVolume => withShownState(volume, !removed.has(volume.NodeID));
     return listSource({
       table: "hostVolumes",
       order: "id",
       namespaced: true,
-      stub: hostVolumeStub,
+      stub: (volume) => hostVolumeStub(shown(volume)),
+      datum: shown,
       allowed: (caller, { Namespace }) => caller.allows("host-volume-read", Namespace),
       where: (volume) =>
         isHost && volume.NodeID.startsWith(nodeID) && (nodePool === "" || volume.NodePool === nodePool),
-      variant: JSON.stringify([type, nodeID, nodePool]),
+      index: view.tableIndex("nodes"),
+      variant: JSON.stringify([type, nodeID, nodePool, [...removed]]),
     });
   },
   listVolumeClaims: (_view, { query }) => {

@@ -37,6 +37,55 @@ async function create(fields: object = {}): Promise<DynamicHostVolume> {
   return (made.json as { Volume: DynamicHostVolume }).Volume;
 }
 
+describe("the volume of a node that was removed", () => {
+  const purgeNode = () => server.apply("nodeDelete", { nodeIDs: [OTHER], evaluations: [] });
+
+  /** The volume's state when it is read, and when it is listed. */
+  async function statesOf({ ID }: DynamicHostVolume): Promise<string[]> {
+    const read = await server.get(`/v1/volume/host/${ID}`);
+    const listed = await server.get("/v1/volumes?type=host");
+    return [read.json.State, listed.json[0].State];
+  }
+
+  test("is unavailable until the node registers again", async () => {
+    const volume = await create();
+    expect(await statesOf(volume)).toEqual(["ready", "ready"]);
+    purgeNode();
+    expect(await statesOf(volume)).toEqual(["unavailable", "unavailable"]);
+    await server.addNode(OTHER);
+    expect(await statesOf(volume)).toEqual(["ready", "ready"]);
+  });
+
+  test("is found by a filter on that state", async () => {
+    const { ID } = await create();
+    purgeNode();
+    const filter = encodeURIComponent('State == "unavailable"');
+    expect((await server.get(`/v1/volumes?type=host&filter=${filter}`)).json).toMatchObject([{ ID }]);
+  });
+
+  test.each(["/v1/volumes?type=host", "/v1/volume/host/ID?pretty"])("ends a blocking read of %s", async (path) => {
+    const { ID } = await create();
+    const blocked = server.get(`${path.replace("ID", ID)}&index=${server.state.index}`);
+    purgeNode();
+    expect((await blocked).text).toContain("unavailable");
+  });
+
+  test("reaches a client that asks only for changes", async () => {
+    await create();
+    const { index } = server.state;
+    purgeNode();
+    expect((await server.get(`/v1/volumes?type=host&changes&index=${index}`)).text).toContain("unavailable");
+  });
+
+  test("keeps its stored state for a restore, and can be deleted", async () => {
+    const { ID } = await create();
+    purgeNode();
+    expect(server.state.get("hostVolumes", ID).State).toBe("ready");
+    expect((await server.ask("DELETE", `/v1/volume/host/${ID}`)).status).toBe(200);
+    expect((await server.get("/v1/volumes?type=host")).json).toEqual([]);
+  });
+});
+
 describe("host volumes", () => {
   test("are made on a node that has the plugin, and can be read and listed", async () => {
     const volume = await create({ Parameters: { mode: "0755" } });
