@@ -6,6 +6,7 @@ import { nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { printLastOutput } from "../../waiting/verdict.js";
 import { failureLines, waitLines } from "../deployments/monitor.js";
+import { stoppedEngineLines } from "../deployments/stopped-engines.js";
 
 const SHOWN_EVENTS = /^(Driver|Driver Failure|Setup Failure|Template|Terminated|Alloc Unhealthy)$/;
 /** The progress shows what waits, and fields are dropped only because the file has dropped them. */
@@ -62,10 +63,14 @@ export class Progress {
         if (SHOWN_EVENTS.test(Type)) this.#show(`${task} ${DisplayMessage}`, `${task}: ${DisplayMessage}`);
   }
 
-  #showObstacles({ AwaitedJobs, FailedTGAllocs }: Evaluation, groups: readonly string[]): void {
+  async #showObstacles(evaluation: Evaluation, groups: readonly string[]): Promise<void> {
+    const { AwaitedJobs, FailedTGAllocs } = evaluation;
     for (const line of waitLines(AwaitedJobs).map((text) => text.replace(/: .*/, ""))) this.#show(line, line);
-    for (const [group, metric] of Object.entries(FailedTGAllocs ?? {}))
-      if (groups.includes(group))
-        this.#show(`${group} room`, `${group}: no node yet. ${failureLines(metric).join(". ")}`);
+    for (const [group, metric] of Object.entries(FailedTGAllocs ?? {})) {
+      const [key, text] = [`${group} room`, `${group}: no node yet. ${failureLines(metric).join(". ")}`];
+      if (!groups.includes(group) || this.#shown.get(key) === text) continue;
+      this.#show(key, text);
+      for (const line of await stoppedEngineLines(this.invocation, evaluation, group)) this.#show(line, line);
+    }
   }
 }

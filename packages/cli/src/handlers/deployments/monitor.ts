@@ -12,6 +12,7 @@ import { isPortRefusal, startFailuresOf } from "../../waiting/start-failures.js"
 import { commandFor, DONE, EXIT, failed, report, unfinished, type Verdict } from "../../waiting/verdict.js";
 import { wait, waitingFor } from "../../waiting/wait.js";
 import { printDeployment } from "./deployment-output.js";
+import { stoppedEngineLines } from "./stopped-engines.js";
 
 type Deployment = ResponseOf<"getDeployment">;
 /** Sees each state of a deployment, and ends the wait by returning a verdict. */
@@ -49,7 +50,10 @@ export async function monitorEvaluation(
   const failures = Object.entries(evaluation.FailedTGAllocs ?? {});
   if (failures.length > 0) {
     out.line(`==> ${nowText()}: ${out.colour("yellow", "Placement failures:")}`);
-    for (const [group, metric] of failures) describeFailure(invocation, group, metric);
+    for (const [group, metric] of failures) {
+      describeFailure(invocation, group, metric);
+      for (const line of await stoppedEngineLines(invocation, evaluation, group)) out.line(`      * ${line}`);
+    }
     if (evaluation.BlockedEval)
       out.line(`    Evaluation "${idText(evaluation.BlockedEval, verbose)}" waits for capacity to place the rest`);
   }
