@@ -20,6 +20,9 @@ import {
   CheckStatus,
   deepEqual,
   isJobService,
+  isUnreachableNode,
+  type Node,
+  NodeStatus,
   ownedName,
   type RegisteredCheck,
   ServiceKind,
@@ -62,6 +65,8 @@ export class JobServices implements Reconciler {
   readonly #context: CatalogContext;
   /** The namespaces that have registrations, by service name. The catalog does not record the namespace. */
   readonly #namespaces = new Map<string, Set<string>>();
+  /** The IDs of the nodes, by name. A reinstalled machine has the name of its old node. */
+  readonly #nodeIDs = new Map<string, Set<string>>();
   #isFirstPass = true;
 
   constructor(context: CatalogContext) {
@@ -70,9 +75,11 @@ export class JobServices implements Reconciler {
 
   start(): void {
     for (const row of this.#context.state.scan("serviceRegistrations")) this.#addNamespace(row);
+    for (const node of this.#context.state.scan("nodes")) this.#addNode(node);
   }
 
   stop(): void {
+    this.#nodeIDs.clear();
     this.#namespaces.clear();
     this.#isFirstPass = true;
   }
@@ -117,8 +124,14 @@ export class JobServices implements Reconciler {
 
   /** The catalog knows a node by its name. */
   #nodeChanged({ key, before, after }: Change<"nodes">, queue: LoopQueue): void {
-    if (before?.Name === after?.Name) return;
+    const isSameName = before?.Name === after?.Name;
+    if (isSameName && before?.Status === after?.Status) return;
+    if (before) this.#removeNode(before);
+    if (after) this.#addNode(after);
     const { state } = this.#context;
+    const namesakes = [before, after].flatMap((node) => (node ? this.#namesakesOf(node) : []));
+    for (const { ID } of namesakes) this.#enqueue(state.byIndex("serviceRegistrations", "byNode", ID), queue);
+    if (isSameName && namesakes.length === 0) return;
     for (const row of before ? state.byIndex("catalogServices", "byNode", before.Name) : [])
       if (isJobService(row.ServiceID)) queue.enqueue(keyOfCopy(row));
     this.#enqueue(state.byIndex("serviceRegistrations", "byNode", key), queue);
@@ -158,6 +171,29 @@ export class JobServices implements Reconciler {
     const [other] = this.#context.state.scan("serviceRegistrations", { prefix });
     const namespaces = this.#namespaces.get(ServiceName);
     if (!other && namespaces?.delete(Namespace) && namespaces.size === 0) this.#namespaces.delete(ServiceName);
+  }
+
+  #addNode({ ID, Name }: Node): void {
+    this.#nodeIDs.set(Name, (this.#nodeIDs.get(Name) ?? new Set<string>()).add(ID));
+  }
+
+  #removeNode({ ID, Name }: Node): void {
+    const ids = this.#nodeIDs.get(Name);
+    if (ids?.delete(ID) && ids.size === 0) this.#nodeIDs.delete(Name);
+  }
+
+  /** The other nodes that have this one's name. */
+  #namesakesOf({ ID, Name }: Node): Node[] {
+    const others = [...(this.#nodeIDs.get(Name) ?? [])].filter((id) => id !== ID);
+    return others.flatMap((id) => this.#context.state.get("nodes", id) ?? []);
+  }
+
+  /**
+   * A disconnected node keeps its registrations, and only its failing `serfHealth` check keeps callers away from them.
+   * That check passes again once another node has the name.
+   */
+  #isSuperseded(node: Node): boolean {
+    return isUnreachableNode(node) && this.#namesakesOf(node).some(({ Status }) => Status === NodeStatus.ready);
   }
 
   #sidecarOf({ Namespace, ServiceName, ID }: ServiceRegistration): ServiceRegistration | undefined {
@@ -232,7 +268,7 @@ export class JobServices implements Reconciler {
   #registration(row: ServiceRegistration): CatalogRegistration | undefined {
     const { state, config } = this.#context;
     const node = state.get("nodes", row.NodeID);
-    if (node === undefined || !isListedService(state, row)) return undefined;
+    if (node === undefined || this.#isSuperseded(node) || !isListedService(state, row)) return undefined;
     // With enable_tag_override, the tags that others have set in the catalog stay.
     const known = row.EnableTagOverride
       ? state.get("catalogServices", catalogServiceKey(node.Name, row.ID))

@@ -68,6 +68,27 @@ test.each([
   },
 );
 
+test.each(["before", "after"])(
+  "a reinstalled machine that registers %s its old node is disconnected does not have that node's instances",
+  async (order) => {
+    await register("passing", {});
+    const { server } = consul;
+    const setStatus = (status: string) =>
+      server.apply("nodeStatusUpdate", { nodeID: NODE, status, nowMs: 1, message: "", evaluations: [] });
+    const successor = { ...server.state.get("nodes", NODE), ID: uuid("c"), SecretID: uuid("d") };
+    const isListed = async () => (await consul.json<object[]>("GET", "/v1/catalog/service/web")).length > 0;
+
+    if (order === "after") setStatus("disconnected");
+    server.apply("nodeRegister", { node: successor, nowMs: 1, evaluations: [] });
+    if (order === "before") setStatus("disconnected");
+    await until(async () => !(await isListed()), "the old instance to leave the catalog");
+
+    setStatus("ready");
+    await until(isListed, "the instance of the node that has returned");
+    expect(consul.loops.status().filter(({ repairs }) => repairs > 0)).toEqual([]);
+  },
+);
+
 const CheckID = "_nomad-check-1";
 const onNode = { Node: "n1", Address: "10.0.0.1", SkipNodeUpdate: true };
 
