@@ -51,6 +51,10 @@ describe("a whole simulated cluster keeps the manual's promises", () => {
     expect((await run({ ...scriptOf(seed), hasIngress: true })).commands).toContain("httpsWrite");
   });
 
+  test("with a dead node that stays disconnected for its proxy", async () => {
+    expect((await run(scriptOf(71))).story.join("\n")).toMatch(/n1 loses its disk.*node n1 is disconnected/s);
+  });
+
   test.each([3, 15, 43])("with the releases of a Compose file, and seed %i", async (seed) => {
     const script = { ...scriptOf(seed, { jobs: ["api"] }), logVersion: LOG_VERSION, hasProject: true };
     expect((await run(script)).story.join("\n")).toContain("from a Compose file");

@@ -2,7 +2,7 @@ import { jobEvaluation } from "@steppe/leader";
 import { schedule } from "@steppe/scheduler";
 import { seededRandom } from "@steppe/shared";
 import { approvedCount, jobKey, type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
-import { type Allocation, deploymentActive, type Job, needsEvaluation, nodeReady } from "@steppe/structs";
+import { type Allocation, deploymentActive, INGRESS_JOB, type Job, needsEvaluation, nodeReady } from "@steppe/structs";
 
 import { EPOCH_MS } from "../../process.js";
 import type { SimulatedAuthority } from "../cluster/authority.js";
@@ -42,10 +42,19 @@ export function* unsettled(cluster: Cluster): Generator<Problem> {
   if (cluster.hasFastCollector) yield* garbage(cluster.state);
 }
 
+/** The ingress's `lost_after` outlasts the run. Until then its node is not down, and keeps the proxy's registration. */
+function isAwaitedProxy(view: ReadView, allocID: string): boolean {
+  const alloc = view.get("allocations", allocID);
+  if (alloc?.JobID !== INGRESS_JOB.ID || alloc.ClientStatus !== "unknown") return false;
+  return view.get("nodes", alloc.NodeID)?.Status === "disconnected";
+}
+
 function* wrongNodes({ state: { view }, nodes }: Cluster): Generator<Problem> {
-  for (const { ID, Name, Status } of view.scan("nodes"))
-    if (!nodes.machineOf(ID) && Status !== "down")
+  for (const { ID, Name, Status } of view.scan("nodes")) {
+    const isAwaited = view.byIndex("allocations", "byNode", ID).some((alloc) => isAwaitedProxy(view, alloc.ID));
+    if (!nodes.machineOf(ID) && Status !== "down" && !isAwaited)
       yield { rule: "a dead node is given up", text: `the former ${Name} is ${Status}` };
+  }
   for (const { name } of nodes.machines) {
     const check = view.byIndex("catalogChecks", "byNode", name).find(({ CheckID }) => CheckID === "serfHealth");
     if (check?.Status !== "passing") yield { rule: "the catalog is what serves", text: `${name} is not alive in it` };
@@ -119,7 +128,8 @@ function* wrongServices({ state: { view }, nodes, deregistered }: Cluster): Gene
       yield { rule, text: `${describe(alloc)} is registered with an outdated tag`, job: alloc.JobID };
   }
   const isRunning = (id: string): boolean => services.some(({ allocationId }) => id.includes(allocationId));
-  for (const id of [...registrations.map(({ ID }) => ID), ...catalog.map(({ ServiceID }) => ServiceID)])
+  const current = registrations.filter(({ AllocID }) => !isAwaitedProxy(view, AllocID));
+  for (const id of [...current.map(({ ID }) => ID), ...catalog.map(({ ServiceID }) => ServiceID)])
     if (!isRunning(id)) yield { rule, text: `${id} is registered, but does not run` };
 }
 
