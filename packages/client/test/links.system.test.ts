@@ -6,10 +6,10 @@ import { ROOT } from "../../../test/support/manual/blocks.js";
 import { missingPrograms, unlessMissing } from "../../../test/support/prerequisite.js";
 
 const sync = (...addresses: string[]) => `"$NODE" --input-type=module -e '
-  import { syncLinks } from "./packages/client/dist/cluster-network/links.js";
+  import { readLinkState, syncLinks } from "./packages/client/dist/cluster-network/links.js";
   const layout = { range: "10.64.0.0/16", subnet: "10.64.1.0/24", gateway: "10.64.1.1" };
   for (const address of ${JSON.stringify(addresses)})
-    await syncLinks(layout, [{ Assigned: "10.64.2.0", destination: "192.0.2.3" }], { device: "eth0", address });'`;
+    await syncLinks(layout, [{ Assigned: "10.64.2.0", destination: "192.0.2.3" }], { device: "eth0", address }, await readLinkState(layout.range));'`;
 
 const missing = process.getuid() === 0 ? missingPrograms("unshare", "ip", "bridge") : "it needs root";
 
@@ -71,6 +71,62 @@ unlessMissing(missing ?? missingPrograms("tc", "iptables", "dpkg")).describe("a 
     expect(output).toBe(
       "veth1 true\nveth2 true\n0.3.1 true\n0.2.0 false\nrules true\nmangle false true\nfilter false true\nnat false true\nsaved false true\n",
     );
+  });
+});
+
+unlessMissing(missing ?? missingPrograms("tc", "iptables")).describe("the periodic repair", () => {
+  /** Runs `steps` on a node that is set up. `repair` resolves with the programs that it has started. */
+  function onNode(steps: string): string {
+    const program = `import { execSync } from "node:child_process";
+      import { subscribe } from "node:diagnostics_channel";
+      import { LinuxSetup } from "./packages/client/dist/cluster-network/node-setup.js";
+      const run = (script) => String(execSync(script));
+      const peers = [{ Assigned: "10.64.2.0", HostIP: "10.0.0.2" }];
+      const layout = { range: "10.64.0.0/16", subnet: "10.64.1.0/24", gateway: "10.64.1.1", peers };
+      Object.assign(layout, { common: {}, own: { Assigned: "10.64.1.0" }, namespaces: new Map(), groups: new Map() });
+      const [setup, underlay] = [new LinuxSetup(console, "/dev/null/unwritable"), { device: "lo", address: "127.0.0.1" }];
+      const children = [];
+      subscribe("child_process", (event) => children.push(event.process));
+      async function repair() {
+        setup.distrust();
+        await setup.apply({ layout, underlay, members: [], connected: [] });
+        return children.splice(0).map(({ spawnfile }) => spawnfile);
+      }
+      run("ip link set lo up");
+      await repair();
+      ${steps}
+      await setup.remove();`;
+    const args = ["--net", process.execPath, "--input-type=module", "-e", program];
+    return execFileSync("unshare", args, { cwd: ROOT, env: { PATH: process.env.PATH }, encoding: "utf8" });
+  }
+
+  test("starts five programs if nothing has changed", () => {
+    expect(onNode("console.log((await repair()).join());")).toBe("ip,iptables-save,bridge,tc,ip\n");
+  });
+
+  test("restores each part of the device", () => {
+    const damages = [
+      "ip link del DEVICE",
+      "ip link set DEVICE down",
+      "ip link set DEVICE group 7",
+      "ip address flush dev DEVICE",
+      "ip route flush dev DEVICE",
+      "ip neighbor flush dev DEVICE nud permanent",
+      "bridge fdb del 02:53:74:0a:40:02 dev DEVICE",
+      "tc qdisc del dev DEVICE clsact",
+    ];
+    const show = `ip -4 address show dev DEVICE | cut -d: -f2-; ip -4 route; ip -4 neighbor show nud permanent | sort
+      bridge fdb | grep dst; tc filter show dev DEVICE egress`;
+    const steps = `const onDevice = (script) => run(script.replaceAll("DEVICE", "steppe-vxlan"));
+      const show = () => onDevice(${JSON.stringify(show)});
+      const before = show();
+      for (const damage of ${JSON.stringify(damages)}) {
+        onDevice(damage);
+        await repair();
+        if (show() !== before) console.log(damage, show(), before);
+      }
+      console.log(before.includes("via 10.64.2.0"));`;
+    expect(onNode(steps)).toBe("true\n");
   });
 });
 

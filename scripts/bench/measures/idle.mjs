@@ -1,5 +1,5 @@
-// What three machines from `cluster init` cost while ten containers run and nothing happens. The baseline's cluster
-// runs at the same time, so both see the same host.
+// What three machines from `cluster init` cost while ten containers run and nothing happens. The containers are in the
+// cluster network, as those of a Compose project. The baseline's cluster runs at the same time, on the same host.
 import { addInstalledProgramsToPath } from "../../test/machine.mjs";
 import { importRig } from "../../test/rig.mjs";
 import { pause, until } from "../api.mjs";
@@ -17,6 +17,7 @@ const JOB = `job "site" {
   group "web" {
     count = ${CONTAINERS}
     network {
+      mode = "cluster"
       port "http" { to = 8000 }
     }
     service {
@@ -35,7 +36,6 @@ const JOB = `job "site" {
         image   = "busybox:1"
         command = "httpd"
         args    = ["-f", "-p", "8000"]
-        ports   = ["http"]
       }
       resources { memory = 32 }
     }

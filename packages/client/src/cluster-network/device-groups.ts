@@ -7,7 +7,7 @@ import { VXLAN_DEVICE } from "@steppe/structs";
 import { saveRules } from "../network/iptables.js";
 import { runProgram } from "../network/run-program.js";
 import type { RuleDigests } from "./firewall.js";
-import { listDeviceGroups } from "./links.js";
+import { deviceGroupsOf, type LinkState, listLinks } from "./links.js";
 
 type Change = readonly [device: string, group: number];
 
@@ -17,6 +17,11 @@ export class DeviceGroups {
 
   distrust(): void {
     this.#known = undefined;
+  }
+
+  /** Takes the groups from what has just been read. */
+  adopt({ links }: LinkState): void {
+    this.#known = deviceGroupsOf(links);
   }
 
   /** Call this before new rules are written, so that the change drops no packet. @throws `networkFailed` */
@@ -36,7 +41,7 @@ export class DeviceGroups {
   }
 
   async #changes({ peers, members }: RuleDigests): Promise<Change[]> {
-    const known = (this.#known ??= await listDeviceGroups());
+    const known = (this.#known ??= deviceGroupsOf(await listLinks()));
     const veths = routedVeths().map(({ device, address }): Change => [device, members.get(address) ?? 0]);
     return [[VXLAN_DEVICE, peers] as const, ...veths].filter(([device, group]) => group && known.get(device) !== group);
   }

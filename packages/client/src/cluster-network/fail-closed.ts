@@ -14,6 +14,7 @@ import { runProgram } from "../network/run-program.js";
 import { FilterRemover } from "./filter-remover.js";
 import { MARK_MASK, PROBE, SEEN_MARK } from "./firewall.js";
 import type { Layout } from "./layout.js";
+import type { LinkState } from "./links.js";
 import type { Underlay } from "./underlay.js";
 
 interface NodeLinks {
@@ -74,8 +75,9 @@ export class FailClosed {
   }
 
   /** Has the next `sync` repair what the devices share. systemd-networkd deletes routing rules when it restarts. */
-  distrust(): void {
+  distrust(neighbors: LinkState["neighbors"]): void {
     this.#closed.delete(VXLAN_DEVICE);
+    this.#remover.checkEntry(neighbors);
   }
 
   /**

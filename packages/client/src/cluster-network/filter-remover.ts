@@ -17,6 +17,7 @@ import { FILTER_REMOVER } from "../fingerprint/secret-providers.js";
 import { PROGRAM_PATH, runProgram } from "../network/run-program.js";
 import { CHAIN_PREFIX, PROBE } from "./firewall.js";
 import type { Layout } from "./layout.js";
+import type { LinkState } from "./links.js";
 
 /**
  * `read` returns when the agent has ended. Another MAC address in the neighbor entry is that of a later agent. An agent
@@ -77,15 +78,22 @@ export class FilterRemover {
   /** Undefined after `release`. */
   #subnet: string | undefined;
   #launcherSubnet: string | undefined;
+  /** The address of this agent's neighbor entry, if the device was last seen with it. */
+  #entryAddress: string | undefined;
 
   constructor(launcherFile: string) {
     this.#launcherFile = launcherFile;
   }
 
+  /** Call this with the device's present entries, so that `watch` need not write one that is there. */
+  checkEntry(neighbors: LinkState["neighbors"]): void {
+    this.#entryAddress = neighbors.find(({ lladdr }) => lladdr === this.#mac)?.dst;
+  }
+
   /** Starts the shell unless it runs, and makes that of an earlier agent exit. @throws `networkFailed` */
   async watch({ subnet, own }: Layout): Promise<void> {
     const neighbor = [own.Assigned, "lladdr", this.#mac, "dev", VXLAN_DEVICE, "nud", "permanent"];
-    await runProgram("ip", ["neighbor", "replace", ...neighbor]);
+    if (own.Assigned !== this.#entryAddress) await runProgram("ip", ["neighbor", "replace", ...neighbor]);
     if (subnet !== this.#subnet || !this.#supervisor?.pid) await this.#start(subnet);
     // A full disk must not keep the network open. The next call tries again.
     if (subnet !== this.#launcherSubnet) await this.#writeLauncher(subnet).catch(() => undefined);

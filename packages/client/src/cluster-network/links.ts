@@ -1,5 +1,7 @@
 // The VXLAN device, and for each other node a route, a neighbor entry and a forwarding entry. Nothing is learned from
 // packets, and nothing is broadcast.
+import { existsSync } from "node:fs";
+
 import { parseRange, rangeContains, VXLAN_DEVICE, VXLAN_PORT } from "@steppe/structs";
 
 import { runProgram } from "../network/run-program.js";
@@ -30,9 +32,51 @@ interface Route {
   readonly gateway?: string;
 }
 
+interface Neighbor {
+  readonly dst: string;
+  readonly lladdr?: string;
+}
+
+/** What `ip` shows. The last three are those of the VXLAN device. */
+export interface LinkState {
+  readonly links: readonly Link[];
+  /** The routes of all tables that are within the cluster's range, or contain it. */
+  readonly routesNearRange: readonly Route[];
+  readonly addresses: readonly Link[];
+  readonly routes: readonly Route[];
+  readonly neighbors: readonly Neighbor[];
+}
+
 async function list<Row>(program: "ip" | "bridge", command: string): Promise<Row[]> {
   const output = await runProgram(program, ["-json", ...command.split(" ")]);
   return JSON.parse(output.trim() || "[]") as Row[];
+}
+
+/** The list of each command, from one run of `ip`. Starting programs is the largest cost of an idle node. */
+async function listTogether(commands: readonly string[]): Promise<never[][]> {
+  const output = await runProgram("ip", ["-json", "-4", "-batch", "-"], `${commands.join("\n")}\n`);
+  const lines = output.trim().split("\n");
+  if (lines.length === commands.length) return lines.map((line) => JSON.parse(line) as never[]);
+  // A version that prints nothing for an empty list leaves it open which line belongs to which command.
+  return await Promise.all(commands.map((command) => list<never>("ip", `-4 ${command}`)));
+}
+
+/** @throws `networkFailed` */
+export async function readLinkState(range: string): Promise<LinkState> {
+  // Unlike /sys, this directory always belongs to the agent's network namespace.
+  const hasDevice = existsSync(`/proc/sys/net/ipv4/conf/${VXLAN_DEVICE}`);
+  const ofDevice = hasDevice ? ["route show", "neighbor show nud permanent", "address show"] : [];
+  const commands = [
+    `route show table all root ${range}`,
+    `route show table all match ${range}`,
+    ...ofDevice.map((command) => `${command} dev ${VXLAN_DEVICE}`),
+    // It is last, because it sets the address family, which later commands of the batch could inherit.
+    "link show",
+  ];
+  const lists = await listTogether(commands);
+  const links = lists.pop() ?? [];
+  const [within = [], around = [], routes = [], neighbors = [], addresses = []] = lists;
+  return { links, routesNearRange: [...within, ...around], addresses, routes, neighbors };
 }
 
 async function runBatch(program: "ip" | "bridge", commands: readonly string[]): Promise<void> {
@@ -46,27 +90,30 @@ function macOf(subnet: string): string {
 }
 
 /** A network or address of this node that the range would hide. A wider route through a gateway is not one. */
-export async function findOverlap(range: string): Promise<string | undefined> {
-  const within = await list<Route>("ip", `-4 route show table all root ${range}`);
-  const around = await list<Route>("ip", `-4 route show table all match ${range}`);
+export function findOverlap(range: string, { routesNearRange }: LinkState): string | undefined {
   // `ip` prints the number of an interface that is deleted meanwhile.
   const isOwn = ({ dev = "", dst }: Route): boolean =>
     dev === VXLAN_DEVICE || (/^(veth|if\d+$)/.test(dev) && !dst.includes("/"));
   const isConnected = ({ dst, gateway }: Route): boolean =>
     (gateway === undefined || rangeContains(range, dst)) && (parseRange(dst)?.size ?? Infinity) <= NETWORK_SIZE_MAX;
-  const found = [...within, ...around].find((route) => route.dev && !isOwn(route) && isConnected(route));
+  const found = routesNearRange.find((route) => route.dev && !isOwn(route) && isConnected(route));
   return found && `${found.dst} on ${found.dev}`;
 }
 
-/** Creates or corrects the device and its entries. Returns the MTU for allocations. @throws `networkFailed` */
-export async function syncLinks(layout: Layout, peers: readonly Peer[], underlay: Underlay): Promise<number> {
-  const { mtu, isNew, isReplaced, commands } = await deviceChanges(layout, underlay);
+/**
+ * Creates or corrects the device and its entries. Returns the MTU for allocations, and whether the device is new.
+ * @throws `networkFailed`
+ */
+export async function syncLinks(
+  layout: Layout,
+  peers: readonly Peer[],
+  underlay: Underlay,
+  state: LinkState,
+): Promise<Pick<DeviceChanges, "mtu" | "isNew">> {
+  const { mtu, isNew, isReplaced, commands } = await deviceChanges(layout, underlay, state);
   const on = `dev ${VXLAN_DEVICE}`;
-  const entries = async <Row>(program: "ip" | "bridge", command: string): Promise<Row[]> =>
-    isNew ? [] : await list<Row>(program, `${command} ${on}`);
-  const routes = await entries<Route>("ip", "-4 route show");
-  const neighbors = await entries<{ dst: string; lladdr?: string }>("ip", "-4 neighbor show nud permanent");
-  const forwarding = await entries<{ mac: string; dst?: string }>("bridge", "fdb show");
+  const { routes, neighbors } = isNew ? { routes: [], neighbors: [] } : state;
+  const forwarding = isNew ? [] : await list<{ mac: string; dst?: string }>("bridge", `fdb show ${on}`);
   // While a device is replaced, TCP repeats a dropped packet. One that took the default route would be refused.
   const drop = (verb: string): string[] => (isReplaced ? [`route ${verb} blackhole ${layout.range} metric 1`] : []);
   await runBatch("ip", [
@@ -99,7 +146,7 @@ export async function syncLinks(layout: Layout, peers: readonly Peer[], underlay
       (entry) => `fdb replace ${entry} self permanent`,
     ),
   );
-  return mtu;
+  return { mtu, isNew };
 }
 
 interface DeviceChanges {
@@ -109,14 +156,18 @@ interface DeviceChanges {
   readonly commands: readonly string[];
 }
 
-async function deviceChanges({ subnet, gateway }: Layout, underlay: Underlay): Promise<DeviceChanges> {
-  const links = await list<Link>("ip", "link show");
+async function deviceChanges(
+  { subnet, gateway }: Layout,
+  underlay: Underlay,
+  state: LinkState,
+): Promise<DeviceChanges> {
+  const { links } = state;
   const underlayMtu = links.find(({ ifname }) => ifname === underlay.device)?.mtu ?? MTU_MAX;
   const mtu = Math.min(MTU_MAX, underlayMtu - OVERHEAD_BYTES);
   const found = links.find(({ ifname }) => ifname === VXLAN_DEVICE);
   // After `link set ... local`, a recent kernel drops every packet that has a group policy, so the device is replaced.
   const kept = found?.address === macOf(subnet) && (await localAddressOf(found)) === underlay.address && found;
-  const [addresses] = kept ? await list<Link>("ip", `address show dev ${VXLAN_DEVICE}`) : [];
+  const [addresses] = kept ? state.addresses : [];
   const options = `id 1 local ${underlay.address} dstport ${VXLAN_PORT} nolearning gbp`;
   const commands = [
     found && !kept && `link del ${VXLAN_DEVICE}`,
@@ -138,14 +189,16 @@ async function localAddressOf({ ifalias }: Link): Promise<string | undefined> {
   return /\blocal (\S+)/.exec(text)?.[1];
 }
 
-/** The group of each device. `ip` prints group 0 as "default". @throws `networkFailed` */
-export async function listDeviceGroups(): Promise<Map<string, number>> {
-  return new Map((await list<Link>("ip", "link show")).map(({ ifname, group }) => [ifname, Number(group) || 0]));
-}
+/** The group of each device. `ip` prints group 0 as "default". */
+export const deviceGroupsOf = (links: readonly Link[]): Map<string, number> =>
+  new Map(links.map(({ ifname, group }) => [ifname, Number(group) || 0]));
+
+/** @throws `networkFailed` */
+export const listLinks = (): Promise<Link[]> => list<Link>("ip", "link show");
 
 /** The routes and entries go with the device. @throws `networkFailed` */
 export async function removeLinks(): Promise<void> {
-  const links = await list<Link>("ip", "link show");
+  const links = await listLinks();
   if (links.some(({ ifname }) => ifname === VXLAN_DEVICE)) await runBatch("ip", [`link del ${VXLAN_DEVICE}`]);
 }
 

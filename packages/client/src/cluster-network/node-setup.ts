@@ -21,7 +21,7 @@ import {
   SEEN_CHAIN,
 } from "./firewall.js";
 import type { Layout } from "./layout.js";
-import { findOverlap, removeLinks, syncLinks } from "./links.js";
+import { findOverlap, readLinkState, removeLinks, syncLinks } from "./links.js";
 import type { Member } from "./members.js";
 import { namesFor, namesVersion } from "./names.js";
 import { peersOf } from "./peers.js";
@@ -161,11 +161,12 @@ export class LinuxSetup implements NetworkSetup {
   /** Returns whether firewall rules have changed. */
   async #applyAll({ layout, underlay, members }: WantedSetup, names: Chains): Promise<boolean> {
     const peers = peersOf(layout, underlay);
-    const isLinked = layout.common === this.#linked;
-    if (!isLinked) {
+    const state = layout.common === this.#linked ? undefined : await readLinkState(layout.range);
+    if (state) {
+      this.#groups.adopt(state);
       const hidden = peers.find(({ destination }) => rangeContains(layout.range, destination));
       this.overlap =
-        (await findOverlap(layout.range)) ?? (hidden && `the address ${hidden.destination} of another node`);
+        findOverlap(layout.range, state) ?? (hidden && `the address ${hidden.destination} of another node`);
     }
     // An overlap that appears later does not take the network from running tasks.
     if (this.overlap !== undefined && members.length === 0) {
@@ -176,10 +177,11 @@ export class LinuxSetup implements NetworkSetup {
     const marksBeforeRouting = this.#failClosed.usesRoute === true;
     const input = { layout, peers, members, marksBeforeRouting, deadTargets: this.#deadTargets };
     const hasNewRules = await this.#writeRules({ ...input, isTrackingStrict: await isTrackingStrict() }, names);
-    if (!isLinked) {
-      this.#failClosed.distrust();
-      this.#groups.distrust();
-      this.mtu = await syncLinks(layout, peers, underlay);
+    if (state) {
+      const { mtu, isNew } = await syncLinks(layout, peers, underlay, state);
+      this.mtu = mtu;
+      if (isNew) this.#groups.distrust();
+      this.#failClosed.distrust(isNew ? [] : state.neighbors);
       this.#linked = layout.common;
     }
     return hasNewRules;
