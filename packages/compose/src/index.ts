@@ -27,7 +27,7 @@ export {
   type Step,
   type Wanted,
 } from "./release/model.js";
-export { nextStep, rehearse } from "./release/next-step.js";
+export { nextStep, rehearse, unreleasedAfter } from "./release/next-step.js";
 export {
   ONE_OFF_META,
   oneOffJob,

@@ -16,6 +16,7 @@ describe("a Compose project on a simulated cluster", () => {
       15,
     );
     expect(story).toContain("The deployment has failed");
+    expect(story).toContain("Not released: migrate, web, worker. The servers do not finish this release");
     expect(outcomes).toEqual([
       { end: 1, serving: ["db:1", "web:1"] },
       { end: 1, serving: ["db:2", "web:1"] },

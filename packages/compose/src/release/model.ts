@@ -113,8 +113,11 @@ export type Step =
   /** `onlyStops`: a launch of the job still runs, and needs its variables. */
   | { readonly kind: "purge"; readonly jobID: string; readonly onlyStops: boolean; readonly summary: string }
   | { readonly kind: "wait" }
-  /** `code` is the exit code: 1 for a failure, and 2 if a service has found no node. */
-  | { readonly kind: "end"; readonly code: number };
+  /**
+   * `code` is the exit code: 1 for a failure, and 2 if a service has found no node. `unreleased` is the line to print
+   * last, if steps are left.
+   */
+  | { readonly kind: "end"; readonly code: number; readonly unreleased?: string };
 
 /** The response to the step before. It is empty if that was no `dryRun` or `register`, or if its outcome is unknown. */
 export interface Response {
@@ -163,6 +166,8 @@ export interface StageMemory {
   /** Older servers have ignored the request to revert the followed version. */
   needsCommand?: boolean;
   hasKeptRecord?: boolean;
+  /** Somebody else has stopped or changed the main job, so repeating the command would undo that. */
+  isChangedByOthers?: boolean;
   /** By name: since when a condition has held. */
   sinceMs?: Record<string, number>;
   /** By allocation: its restarts when it was first seen or last healthy, and when that was. */

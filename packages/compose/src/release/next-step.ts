@@ -10,6 +10,7 @@ import { registerSchedule } from "./schedules.js";
 import { withOtherServices } from "./selection.js";
 import { Situation, type Stage } from "./situation.js";
 import { prepareStorage } from "./storage.js";
+import { unreleasedLine } from "./unreleased.js";
 import { handOverDomains, releaseAll, releaseNeeds, shareVolumes } from "./versions.js";
 
 const purgeRemovedJobs: Stage = (situation) => {
@@ -59,12 +60,22 @@ export function nextStep(asked: Wanted, observed: Observed, before = START, resp
   const { notes } = situation;
   for (const stage of stagesOf(wanted).slice(memory.stage)) {
     const step = stage(situation);
-    if (step) return { step, notes, memory };
+    if (step) return { step: withUnreleased(step, situation), notes, memory };
     Object.assign(memory, afterStage(memory));
     situation.response = {};
   }
   return { step: { kind: "end", code: 0 }, notes, memory };
 }
+
+function withUnreleased(step: Step, situation: Situation): Step {
+  if (step.kind !== "end") return step;
+  const unreleased = unreleasedLine(situation);
+  return unreleased === undefined ? step : { ...step, unreleased };
+}
+
+/** The last line of a run that an error ends after this observation. Undefined if no step is left. */
+export const unreleasedAfter = (asked: Wanted, observed: Observed): string | undefined =>
+  unreleasedLine(new Situation(withOtherServices(asked, observed), observed, START, {}));
 
 export interface Rehearsal {
   /** Those that write, and a refusal. */

@@ -65,8 +65,10 @@ function isKeptIn(version: Job, group: TaskGroup): boolean {
 
 function followSuccessor(watch: Watch, failed: Job, current: Job): Step {
   const { main } = watch;
-  if (current.Stop || current.Version !== failed.Version + 1)
+  if (current.Stop || current.Version !== failed.Version + 1) {
+    watch.own.isChangedByOthers = true;
     return conclude(watch, failed, failed, "and was stopped or changed by somebody else");
+  }
   const deployment = deploymentOf(main, current);
   const restored = current.TaskGroups.filter((group) => !isKeptIn(failed, group));
   const isBack = restored.every(({ Name, Count }) => {

@@ -30,7 +30,7 @@ const UNHEALTHY_PATIENCE_MIN_MS = 60_000;
 const PATIENCE_MAX_MS = 600_000;
 
 /** `healthyInPart`: only services that the release does not answer for are down. `changed`: by somebody else. */
-type Verdict = "healthy" | "healthyInPart" | "failed" | "changed";
+type Verdict = "healthy" | "healthyInPart" | "waitsForNode" | "failed" | "changed";
 
 interface Fault {
   readonly allocation: AllocListStub;
@@ -194,20 +194,14 @@ class Rollout {
     // While a service has no node, others may crash only because they miss it.
     if (fault && !isBlocked) return this.#giveUp(fault);
     if (watch.lastedMs("blocked", isBlocked) > PLACEMENT_PATIENCE_MS) {
-      if (!this.#isDeploying && version.Stable) return this.#waitsForNode();
-      if (!this.#changed.some((group) => this.#isUnfinishedUpdate(group))) return this.#waitsForNode();
+      if (!this.#isDeploying && version.Stable) return "waitsForNode";
+      if (!this.#changed.some((group) => this.#isUnfinishedUpdate(group))) return "waitsForNode";
       watch.say("heading", `Version ${version.Version} has found no node`);
       return this.#fail(2, `${namesOf(withoutNode).join(", ")} has found no node`);
     }
     if (watch.lastedMs("no deadline", !this.#isDeploying) > PATIENCE_MAX_MS)
       return watch.end(1, `Job "${version.ID}" is not healthy. ${why}`);
     return WAIT;
-  }
-
-  #waitsForNode(): Step {
-    const { watch, version } = this;
-    const text = `waits for a node, and goes on when it finds one. See ${watch.command("why")}`;
-    return watch.end(2, `Job "${version.ID}" ${text}`);
   }
 
   #hasWorkedBefore(name: string): boolean {

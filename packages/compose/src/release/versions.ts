@@ -27,6 +27,7 @@ import { followRevert } from "./revert.js";
 import { judgeVersion } from "./rollout.js";
 import { outdatedSchedules } from "./schedules.js";
 import type { Situation, Stage } from "./situation.js";
+import { unreleasedParts } from "./unreleased.js";
 
 interface Goal {
   /** The groups that get another version. The others keep what runs, unless the goal is the last. */
@@ -91,6 +92,7 @@ function reach(situation: Situation, goalOf: () => Goal): Step | undefined {
   }
   const verdict = own.failure ? "failed" : judgeVersion(situation, version);
   if (verdict === "changed") return changedByOthers(situation);
+  if (verdict === "waitsForNode") return waitsForNode(situation);
   if (verdict === "failed")
     return followRevert(situation, version, (groups) => registration(situation, groups, "Return to what ran"));
   // The servers would revert a version in which a service stays down, although the release has not changed that one.
@@ -99,8 +101,16 @@ function reach(situation: Situation, goalOf: () => Goal): Step | undefined {
   return typeof verdict === "string" ? undefined : verdict;
 }
 
-const changedByOthers = (situation: Situation): Step =>
-  situation.end(1, `Job "${situation.name}" was stopped or changed by somebody else`);
+function changedByOthers(situation: Situation): Step {
+  situation.own.isChangedByOthers = true;
+  return situation.end(1, `Job "${situation.name}" was stopped or changed by somebody else`);
+}
+
+/** The servers go on with the version that waits, but they take no later step. */
+function waitsForNode(situation: Situation): Step {
+  const outlook = unreleasedParts(situation).length === 0 ? ", and goes on when it finds one" : "";
+  return situation.end(2, `Job "${situation.name}" waits for a node${outlook}. See ${situation.command("why")}`);
+}
 
 function mayDetach(situation: Situation): boolean {
   const { options, translation } = situation.wanted;

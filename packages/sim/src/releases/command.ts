@@ -60,6 +60,7 @@ export class ReleaseCommand {
         const { step, notes } = last;
         for (const note of notes) if (note.kind === "heading") site.story.tell(`  ==> ${note.text}`);
         if (step.kind === "refuse") return (site.story.tell(`  refused: ${step.reason}`), "refused");
+        if (step.kind === "end" && step.unreleased) site.story.tell(`  ==> ${step.unreleased}`);
         if (step.kind === "end") return detaches && step.code === 0 ? "detached" : step.code;
         if (step.kind === "createVolume") wanted = undefined;
         if ("summary" in step) site.story.tell(`  ${step.summary}`);

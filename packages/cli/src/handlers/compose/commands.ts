@@ -19,9 +19,9 @@ import { changes, printPlan, validate } from "../jobs/job-run.js";
 import { buildImages } from "./builds.js";
 import { Observer, planOf } from "./observer.js";
 import { splitWarnings } from "./progress.js";
-import { withProjectLock } from "./project-lock.js";
 import { Project, type Selection } from "./project.js";
 import { Release } from "./release.js";
+import { runRelease } from "./run.js";
 import { backupChanges } from "./storage.js";
 import { changedValues, missingValues } from "./values.js";
 
@@ -40,7 +40,7 @@ export async function runJob(invocation: Invocation, selection?: Selection): Pro
   const reason = foreignJobReason(project.translate(), await jobsNear(invocation.api, project.name));
   if (reason !== undefined) throw errors.invalid({ reason });
   await buildImages(project, { pushes: true });
-  return withProjectLock(invocation, project.name, (lock) => new Release(project, lock).run());
+  return runRelease(invocation, project.name, (run) => new Release(project, run).perform());
 }
 
 /** The job as the last of `steps` registers it. A batch job that none registers stays as it is. */

@@ -7,8 +7,8 @@ import { reportUrls } from "../https/domains.js";
 import { chooseImages } from "./images.js";
 import { Observer } from "./observer.js";
 import { printPorts } from "./ports.js";
-import type { ProjectLock } from "./project-lock.js";
 import type { Project } from "./project.js";
+import type { Run } from "./run.js";
 import { Steps, type StorageStep } from "./steps.js";
 import { createVolume, findNode, mentionMissingBackups, setBackupMethods } from "./storage.js";
 
@@ -19,20 +19,20 @@ export class Release {
 
   constructor(
     private readonly project: Project,
-    private readonly lock: ProjectLock,
+    private readonly run: Run,
   ) {
     this.#invocation = project.invocation;
   }
 
   /** Resolves with the exit code. */
-  async run(): Promise<number> {
-    const { project, lock } = this;
+  async perform(): Promise<number> {
+    const { project, run } = this;
     const invocation = this.#invocation;
     // The run before may have ended only now.
     await readThroughOutage(invocation, () => project.read());
     const observer = await readThroughOutage(invocation, () => Observer.begin(project));
     await chooseImages(project, { pulls: true });
-    const code = await new Steps(invocation, lock, {
+    const code = await new Steps(invocation, run, {
       look: async () => {
         const wanted = (this.#wanted ??= await this.#translateAgain(observer));
         return { wanted, observed: await observer.observe(wanted.translation) };
@@ -61,7 +61,7 @@ export class Release {
     const invocation = this.#invocation;
     switch (step.kind) {
       case "saveState":
-        await this.lock.save(step.state);
+        await this.run.lock.save(step.state);
         project.state = step.state;
         return;
       case "createVolume":

@@ -22,7 +22,7 @@ import { imageOf } from "./copies.js";
 import { pullChosenImages } from "./images.js";
 import { findReleased, type ReleasedProject, servicesOf } from "./lookup.js";
 import { observeJobs } from "./observer.js";
-import { type ProjectLock, withProjectLock } from "./project-lock.js";
+import { type Run, runRelease } from "./run.js";
 import { Steps } from "./steps.js";
 import { readStorageValues, readValues } from "./values.js";
 
@@ -88,11 +88,11 @@ export async function rollBack(invocation: Invocation): Promise<number> {
   if (value !== undefined) throw errors.flagValue({ flag: "allow", expected: RISKS.join(" or "), value });
   const project = mainJobOf(await findReleased(invocation, { changes: true }));
   if (flags.switch("dry-run")) return returnToRelease(invocation, project);
-  return withProjectLock(invocation, project, (lock) => returnToRelease(invocation, project, lock));
+  return runRelease(invocation, project, (run) => returnToRelease(invocation, project, run));
 }
 
-/** Without the lock, it only prints what would change. */
-async function returnToRelease(invocation: Invocation, project: string, lock?: ProjectLock): Promise<number> {
+/** Without a run, it only prints what would change. */
+async function returnToRelease(invocation: Invocation, project: string, run?: Run): Promise<number> {
   const { args, flags, out } = invocation;
   let observed = await readThroughOutage(invocation, () => observeProject(invocation, project));
   const allows = flags.list("allow");
@@ -106,11 +106,11 @@ async function returnToRelease(invocation: Invocation, project: string, lock?: P
   out.heading(`Back to release ${options.rollbackTo}. No migration runs, and none is undone`);
   for (const line of plan.lines) out.line(line);
   if (plan.lines.length === 0) out.line("No service has to change. To go further back, name a release");
-  if (lock === undefined) return 0;
+  if (run === undefined) return 0;
   const jobs = jobsOf(wanted.translation).map(({ job }) => job);
   for (const job of jobs) await pullChosenImages(invocation, job, observed.jobs.get(job.ID)?.versions[0]);
   const ids = jobs.map(({ ID }) => ID);
-  return new Steps(invocation, lock, {
+  return new Steps(invocation, run, {
     look: async () => {
       const now = await observeJobs(invocation, project, ids, observed.jobs);
       observed = { ...observed, ...now, nowMs: systemClock.monotonicMs() };

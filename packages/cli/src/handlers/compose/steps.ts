@@ -1,6 +1,15 @@
 // Takes the steps that `nextStep` decides on. A step that meets an outage is not repeated: the next decision sees in
 // the cluster whether it has happened.
-import { type Decision, jobsOf, nextStep, type Observed, type Response, type Step, type Wanted } from "@steppe/compose";
+import {
+  type Decision,
+  jobsOf,
+  nextStep,
+  type Observed,
+  type Response,
+  type Step,
+  unreleasedAfter,
+  type Wanted,
+} from "@steppe/compose";
 import { errorMessage, StatusError } from "@steppe/shared";
 
 import { errors } from "../../errors.js";
@@ -10,7 +19,7 @@ import { isOutage, readThroughOutage } from "../../outage.js";
 import { wait, waitingFor } from "../../waiting/wait.js";
 import { planOf } from "./observer.js";
 import { Progress } from "./progress.js";
-import type { ProjectLock } from "./project-lock.js";
+import type { Run } from "./run.js";
 import { deleteUnusedValues, storeValues } from "./values.js";
 
 /** The servers never collect a job with a tagged version, nor the allocations that show its outcome. */
@@ -35,7 +44,7 @@ export class Steps {
 
   constructor(
     invocation: Invocation,
-    private readonly lock: ProjectLock,
+    private readonly run: Run,
     private readonly source: Source,
   ) {
     this.#invocation = invocation;
@@ -55,12 +64,13 @@ export class Steps {
     const { wanted, observed } = await this.source.look();
     const { step, notes } = (this.#last = nextStep(wanted, observed, this.#last?.memory, this.#response));
     this.#response = {};
+    this.run.unreleased = () => unreleasedAt(step, wanted, observed);
     for (const note of notes) await this.#progress.print(note);
     if (step.kind === "refuse") throw errors.invalid({ reason: step.reason });
     if (step.kind === "end") return this.#deleteUnusedValues(wanted).then(() => step.code);
     if (step.kind === "wait") return waitingFor();
     if (step.kind === "dryRun") this.#response = { dryRun: await planOf(this.#invocation, step.job) };
-    else await this.lock.confirm().then(() => this.#write(step, wanted));
+    else await this.run.lock.confirm().then(() => this.#write(step, wanted));
     return undefined;
   }
 
@@ -68,7 +78,7 @@ export class Steps {
     const invocation = this.#invocation;
     for (const { job } of jobsOf(translation))
       await readThroughOutage(invocation, () =>
-        this.lock.confirm().then(() => deleteUnusedValues(invocation, job.ID, namespace)),
+        this.run.lock.confirm().then(() => deleteUnusedValues(invocation, job.ID, namespace)),
       );
   }
 
@@ -107,6 +117,12 @@ export class Steps {
       if (!errorMessage(error).includes("Enforcing job modify index")) throw error;
     }
   }
+}
+
+/** The last line of a run that ends at this step. A refusal has its own advice, since the same command would fail. */
+function unreleasedAt(step: Step, wanted: Wanted, observed: Observed): string | undefined {
+  if (step.kind === "refuse") return undefined;
+  return step.kind === "end" ? step.unreleased : unreleasedAfter(wanted, observed);
 }
 
 /** If the servers refuse, the deployment has ended or the token lacks the right. A new version ends it too. */

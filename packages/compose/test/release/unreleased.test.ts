@@ -1,0 +1,69 @@
+import { expect, test } from "@jest/globals";
+
+import { type Decision, nextStep, type Observed, unreleasedAfter, type Wanted } from "../../src/index.js";
+import { clusterWith, DB, shop, wantedOf, web } from "./projects.js";
+
+const AGAIN = "The servers do not finish this release: once the cause is gone, run the same command again";
+const DRY_RUN = { Warnings: "", FailedTGAllocs: null, Annotations: null };
+
+function withoutDatabaseNode(services: string[]): Observed {
+  const observed = clusterWith([services]);
+  const copy = observed.jobs.get("shop")!.allocations.find(({ TaskGroup }) => TaskGroup === "db");
+  Object.assign(copy, { ClientStatus: "unknown", NodeName: "server-2" });
+  return observed;
+}
+
+/** Decides once a second until the run ends. No registration changes a job. */
+function runToEnd(wanted: Wanted, observed: Observed, afterEachStep = (_decision: Decision) => {}) {
+  let last: Decision | undefined;
+  for (let nowMs = 0; nowMs < 100_000; nowMs += 1000) {
+    const response = last?.step.kind === "register" ? { registeredIndex: last.step.index } : { dryRun: DRY_RUN };
+    last = nextStep(wanted, { ...observed, nowMs }, last?.memory, response);
+    if (last.step.kind === "end") return { ...last.step, verdict: last.notes.at(-1).text };
+    if (last.step.kind === "saveState") observed = { ...observed, state: last.step.state };
+    afterEachStep(last);
+  }
+  throw new Error("the run has not ended");
+}
+
+test("a run that waits for its database's node names the later steps, and does not say that it goes on", () => {
+  expect(runToEnd(wantedOf(shop(2)), withoutDatabaseNode(shop()))).toMatchObject({
+    code: 2,
+    verdict: 'Job "shop" waits for a node. See `steppe job why shop`',
+    unreleased: `Not released: migrate, web. ${AGAIN}`,
+  });
+});
+
+test("a run that waits for a node in its last step says that it goes on", () => {
+  const end = runToEnd(wantedOf([DB, web()]), withoutDatabaseNode([DB, web()]));
+  expect(end).toMatchObject({ code: 2, verdict: expect.stringContaining("goes on when it finds one") });
+  expect(end.unreleased).toBeUndefined();
+});
+
+test("a schedule is not released while the services wait for a node", () => {
+  const report = 'report: { image: app, x-schedule: "0 3 * * *" }';
+  expect(runToEnd(wantedOf([DB, report]), withoutDatabaseNode([DB]))).toMatchObject({
+    verdict: expect.not.stringContaining("goes on"),
+    unreleased: `Not released: the schedule "shop-report-schedule". ${AGAIN}`,
+  });
+});
+
+test("a run whose job somebody else has changed does not advise a repetition", () => {
+  const observed = withoutDatabaseNode(shop());
+  const { versions } = observed.jobs.get("shop")!;
+  const changeDuringWait = ({ step }: Decision) => {
+    if (step.kind === "wait") versions.unshift({ ...versions[0], Version: 1, JobModifyIndex: 101 });
+  };
+  expect(runToEnd(wantedOf(shop(2)), observed, changeDuringWait)).toMatchObject({
+    code: 1,
+    unreleased: expect.stringMatching(/^Not released: migrate, web\. See `steppe compose releases` first/),
+  });
+});
+
+test.each([
+  ["a rename", [web("site")], {}, `Not released: site, the removal of web. ${AGAIN}`],
+  ["a rollback", [web("web", 0)], { rollbackTo: 3 }, `Not released: web. ${AGAIN}, and name release 3`],
+  ["an unchanged file", [web()], {}, undefined],
+])("what is left of %s follows from the cluster", (_name, services, options, line) => {
+  expect(unreleasedAfter(wantedOf(services, options), clusterWith([[web()]]))).toBe(line);
+});
