@@ -1,5 +1,5 @@
 // How a run of `compose up` or `rollback` ends early. The decisions are real, and the servers are a stand-in.
-import { expect, test } from "@jest/globals";
+import { describe, expect, test } from "@jest/globals";
 import { StatusError } from "@steppe/shared";
 
 import { clusterWith, wantedOf, web } from "../../compose/test/release/projects.js";
@@ -90,4 +90,45 @@ test.each([
 test("a run that ends with a verdict says last what is not released", async () => {
   const { code, output } = await release(new Servers());
   expect([code, output]).toEqual([1, expect.stringMatching(/somebody else\n==> .*: Not released: web\. [^\n]*$/)]);
+});
+
+describe("a run whose lock has expired while it was suspended", () => {
+  const LOOK_AFTER_REGISTRATION = 3;
+
+  /** Suspends a run before one of its looks, for as long as `meanwhile` takes. */
+  function suspendedRun(servers: Servers, look: number, meanwhile: () => unknown, options = {}) {
+    const suspend = async () => {
+      servers.variable.Lock = undefined;
+      await meanwhile();
+      servers.changes.length = 0;
+    };
+    return release(servers, (count) => count === look && suspend(), options);
+  }
+
+  test.each([
+    ["before its first step", 1, {}],
+    ["after its registration", LOOK_AFTER_REGISTRATION, {}],
+    ["in a rollback", 2, { rollbackTo: 0 }],
+  ])("%s stops if another run has changed the project", async (_name, look, options) => {
+    const servers = new Servers();
+    const { code, output } = await suspendedRun(servers, look, () => release(servers), options);
+    expect([code, servers.changes, servers.variable.Lock]).toEqual([1, [], undefined]);
+    expect(output).toMatch(/another run of "shop", which has changed the project.*compose releases -p shop/);
+    expect(output).not.toMatch(/again|somebody else/);
+  });
+
+  test("stops if another run holds the lock", async () => {
+    const servers = new Servers();
+    const { code, output } = await suspendedRun(servers, 2, () => (servers.variable.Lock = { ID: "other" }));
+    expect([code, servers.changes, servers.variable.Lock]).toEqual([1, [], { ID: "other" }]);
+    expect(output).toContain("which is still at work");
+    expect(output).not.toContain("again");
+  });
+
+  test("goes on if the other run has changed nothing", async () => {
+    const servers = new Servers();
+    await suspendedRun(servers, 2, () => command(servers, () => Promise.resolve(1)));
+    expect(servers.changes).toEqual(["registerJob"]);
+    expect(servers.variable.Items.key).toBe("key");
+  });
 });

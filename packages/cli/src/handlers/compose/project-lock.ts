@@ -1,7 +1,9 @@
 import { randomUUID } from "node:crypto";
 import { constants } from "node:os";
 
+import type { ResponseOf } from "@steppe/api";
 import type { ProjectState } from "@steppe/compose";
+import { namespaceFlag } from "@steppe/shared";
 
 import { errors } from "../../errors.js";
 import type { Invocation } from "../../invocation.js";
@@ -15,10 +17,75 @@ import { withPolicyHint } from "./project.js";
 const TTL = "15s";
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
 
-export interface ProjectLock {
+/**
+ * A lock that has expired can be taken again, which does not show whether another run has held it meanwhile. So each
+ * run writes its ID into this item of the variable before its first change.
+ */
+const RUN_ITEM = "run";
+
+type StateVariable = ResponseOf<"getVariable">;
+
+export class ProjectLock {
+  readonly #runID = randomUUID();
+  /** Set once the run must take no further step. */
+  #loss: Error | undefined;
+  /** Whether the lock has to be released at the end. */
+  isHeld = true;
+
+  /** `earlierRunID` is that of the last run that had begun to write when this one got the lock. */
+  constructor(
+    private readonly invocation: Invocation,
+    private readonly project: string,
+    readonly held: HeldLock,
+    private readonly earlierRunID: string | undefined,
+  ) {}
+
+  get isLost(): boolean {
+    return this.#loss !== undefined;
+  }
+
+  /** Call this after each observation, before anything is concluded from it. @throws if another run has written */
+  async check(): Promise<StateVariable | undefined> {
+    if (this.#loss) throw this.#loss;
+    const request = { path: this.held.path, query: { stale: undefined } };
+    const variable = await this.invocation.api.find("getVariable", request);
+    if ([this.#runID, this.earlierRunID].includes(variable?.Items?.[RUN_ITEM])) return variable;
+    this.isHeld = variable?.Lock?.ID === this.held.lock.ID;
+    throw this.#lose("has changed the project");
+  }
+
   /** Call this before each write. @throws if another run has begun */
-  confirm(): Promise<void>;
-  save(state: ProjectState): Promise<void>;
+  async confirm(): Promise<void> {
+    if (this.#loss) throw this.#loss;
+    this.isHeld = await keep(this.invocation, this.held);
+    const variable = await this.check();
+    if (!this.isHeld) throw this.#lose("is still at work");
+    if (variable?.Items?.[RUN_ITEM] === this.#runID) return;
+    await this.save(variable?.Items ?? {}, variable?.ModifyIndex).catch((error: unknown) => {
+      if (!isConflict(error)) throw error;
+      return this.confirm();
+    });
+  }
+
+  /** With `cas`, the variable must still have that index. */
+  async save(state: ProjectState, cas?: number): Promise<void> {
+    const { path, lock } = this.held;
+    const body = { Items: { ...state, [RUN_ITEM]: this.#runID }, Lock: lock };
+    await this.invocation.api.request("putVariable", { path, query: { cas }, body });
+  }
+
+  interrupt(): void {
+    this.#loss = errors.invalid({ reason: "interrupted: run the command again" });
+    this.isHeld = false;
+  }
+
+  #lose(otherRun: string): Error {
+    const releases = `steppe compose releases${namespaceFlag(this.held.namespace ?? "default")} -p ${this.project}`;
+    const reason =
+      `this run has lost its lock to another run of "${this.project}", which ${otherRun}. It takes no further step. ` +
+      `See \`${releases}\` first: the same command would replace the other run's release`;
+    return (this.#loss = errors.invalid({ reason }));
+  }
 }
 
 /** Runs `work` while no other run of the project does. Two would undo each other's steps and variables. */
@@ -27,18 +94,12 @@ export async function withProjectLock<T>(
   project: string,
   work: (lock: ProjectLock) => Promise<T>,
 ): Promise<T> {
-  const { api } = invocation;
-  const held = await acquire(invocation, project);
-  const { path, lock } = held;
-  let lost: string | undefined;
-  const confirm = async (): Promise<void> => {
-    if (lost === undefined && !(await keep(invocation, held))) lost = `another run of "${project}" has taken over`;
-    if (lost !== undefined) throw errors.invalid({ reason: `${lost}: run the command again` });
-  };
+  const lock = await acquire(invocation, project);
+  const { held } = lock;
   const stopped = new AbortController();
   const renewals = keepUntilStopped(invocation, held, stopped.signal);
   const interrupt = (signal: (typeof SIGNALS)[number]): void => {
-    lost = "interrupted";
+    lock.interrupt();
     invocation.note(
       "Interrupted. What has begun goes on in the cluster. Run the same command again to finish the release",
     );
@@ -46,20 +107,17 @@ export async function withProjectLock<T>(
     void release(invocation, held).then(() => process.exit(128 + constants.signals[signal]));
   };
   for (const signal of SIGNALS) process.once(signal, interrupt);
-  const save = async (state: ProjectState): Promise<void> => {
-    await api.request("putVariable", { path, body: { Items: { ...state }, Lock: lock } });
-  };
   try {
-    return await work({ confirm, save });
+    return await work(lock);
   } finally {
     stopped.abort();
     await renewals;
     for (const signal of SIGNALS) process.off(signal, interrupt);
-    if (lost === undefined) await release(invocation, held);
+    if (lock.isHeld) await release(invocation, held);
   }
 }
 
-function acquire(invocation: Invocation, project: string): Promise<HeldLock> {
+function acquire(invocation: Invocation, project: string): Promise<ProjectLock> {
   const { api } = invocation;
   const path = statePath(project);
   // With an ID of its own, the request can be repeated.
@@ -68,8 +126,9 @@ function acquire(invocation: Invocation, project: string): Promise<HeldLock> {
   let isAnnounced = false;
   return wait(invocation, async () => {
     try {
-      await api.request("putVariable", request);
-      return { path, namespace: api.namespace, lock };
+      const variable = await api.request("putVariable", request);
+      const held = { path, namespace: api.namespace, lock };
+      return new ProjectLock(invocation, project, held, variable.Items?.[RUN_ITEM]);
     } catch (error) {
       if (isOutage(error)) throw error;
       if (!isConflict(error)) throw withPolicyHint(error, project);

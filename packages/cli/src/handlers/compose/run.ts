@@ -31,6 +31,7 @@ export async function runRelease(
     if (line !== undefined) invocation.out.line(`==> ${nowText()}: ${line}`);
     return code;
   } catch (error) {
+    if (run?.lock.isLost) throw error;
     const line = run?.unreleased?.();
     if (hasCode(error, "outcomeUnknown") && (line !== undefined || !run?.unreleased)) {
       // The error's own message promises that the work goes on.

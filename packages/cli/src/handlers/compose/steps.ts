@@ -62,6 +62,8 @@ export class Steps {
   /** Takes one step. Resolves with the exit code after the last. */
   async #advance(): Promise<number | undefined | ReturnType<typeof waitingFor>> {
     const { wanted, observed } = await this.source.look();
+    // What another run has done must not be judged, or reverted, as the outcome of this one's steps.
+    await this.run.lock.check();
     const { step, notes } = (this.#last = nextStep(wanted, observed, this.#last?.memory, this.#response));
     this.#response = {};
     this.run.unreleased = () => unreleasedAt(step, wanted, observed);
