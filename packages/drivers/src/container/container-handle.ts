@@ -49,6 +49,7 @@ export class ContainerHandle implements TaskHandle {
   #onEndedWithoutEngine = (): void => undefined;
   readonly endedWithoutEngine = new Promise<void>((resolve) => (this.#onEndedWithoutEngine = resolve));
   wasKilled = false;
+  #stopRequest: Promise<void> | undefined;
   #image: ImageDetails | undefined;
 
   constructor(options: HandleOptions) {
@@ -71,9 +72,7 @@ export class ContainerHandle implements TaskHandle {
   async kill(signal: string, timeoutMs: number): Promise<void> {
     const { clock } = this.#options;
     this.wasKilled = true;
-    await this.#send(signal).catch(async (error: unknown) => {
-      if (!(await this.#hasEnded())) throw error;
-    });
+    await (signal.toUpperCase() === "SIGKILL" ? this.#sendUnlessEnded(signal) : this.#requestStop(signal));
     let timer: Timer | undefined;
     const force = (): void => {
       // Retry, because the engine may be unreachable at this moment.
@@ -124,6 +123,23 @@ export class ContainerHandle implements TaskHandle {
     this.#stop.abort();
     await this.#options.copy?.stop();
     await this.#options.dispose();
+  }
+
+  /**
+   * A task and its attached client can both stop the container. It gets one signal, because a second would run its
+   * handler again, and many programs take that as the order to exit at once.
+   */
+  #requestStop(signal: string): Promise<void> {
+    return (this.#stopRequest ??= this.#sendUnlessEnded(signal).catch((error: unknown) => {
+      this.#stopRequest = undefined;
+      throw error;
+    }));
+  }
+
+  async #sendUnlessEnded(signal: string): Promise<void> {
+    await this.#send(signal).catch(async (error: unknown) => {
+      if (!(await this.#hasEnded())) throw error;
+    });
   }
 
   async #hasEnded(): Promise<boolean> {

@@ -1,0 +1,37 @@
+import { expect, test } from "@jest/globals";
+
+import { until } from "../../../../test/support/until.js";
+import { ManualClock } from "../../../shared/test/manual-clock.js";
+import { ContainerHandle } from "../../src/container/container-handle.js";
+
+/** A container that ignores all signals but SIGKILL. The engine is unreachable for the first `lostSignals`. */
+function stubbornContainer(lostSignals = 0) {
+  const signals: string[] = [];
+  let exit: () => void;
+  const exited = new Promise<void>((resolve) => (exit = resolve));
+  async function json({ path }: { path: string }) {
+    const [, signal] = path.split("/kill?signal=");
+    if (signal && lostSignals-- > 0) throw new Error("unreachable");
+    if (signal) signals.push(signal);
+    if (signal === "SIGKILL") exit();
+    if (path.endsWith("/wait")) await exited;
+    return { State: { Running: false, ExitCode: 137 } };
+  }
+  const handle = new ContainerHandle({ engine: { json }, id: "id", hadExited: false, clock: new ManualClock() });
+  return { handle, signals };
+}
+
+test("a container that its task and its attached client both stop gets one signal, and can still be forced", async () => {
+  const { handle, signals } = stubbornContainer();
+  const stops = [handle.kill("SIGTERM", 10_000), handle.kill("SIGTERM", 10_000)];
+  await until(() => signals.length > 0, "the first signal");
+  await Promise.all([...stops, handle.kill("SIGTERM", 10_000), handle.kill("SIGKILL", 0)]);
+  expect(signals).toEqual(["SIGTERM", "SIGKILL"]);
+});
+
+test("a stop signal that the engine has not taken is sent again", async () => {
+  const { handle, signals } = stubbornContainer(1);
+  await expect(handle.kill("SIGTERM", 10_000)).rejects.toThrow("unreachable");
+  await Promise.all([handle.kill("SIGTERM", 10_000), handle.kill("SIGKILL", 0)]);
+  expect(signals).toEqual(["SIGTERM", "SIGKILL"]);
+});
