@@ -60,6 +60,18 @@ async function composeProjects({ steppe, cluster }: Stage): Promise<void> {
   expect((await steppe.run("job validate -env-file both.env nightly.yaml")).err).toContain("needs.yaml is not read");
   await steppe.fails("compose run -p night -allow all report", "-allow needs shared-data");
 
+  const findOneOff = async () => (await cluster.api.get("/v1/jobs?prefix=night~")).data[0]?.ID;
+  const interrupted = promisify(execFile)(
+    process.execPath,
+    [program, ...wordsOf("compose run -p night -T report ls")],
+    {
+      env: process.env,
+    },
+  );
+  await until(findOneOff, "the one-off job");
+  interrupted.child.kill("SIGINT");
+  await expect(interrupted).rejects.toMatchObject({ code: 130, stderr: expect.stringContaining("is being stopped") });
+
   // Its job finds no node, so the command ends when the test stops that.
   for (const [flags, parts] of [
     [
@@ -70,8 +82,7 @@ async function composeProjects({ steppe, cluster }: Stage): Promise<void> {
     ["-d", ['"Disabled":false']],
   ] as const) {
     const call = steppe.fails(`compose run -p night ${flags} report ls`, "its job was stopped");
-    const find = async () => (await cluster.api.get("/v1/jobs?prefix=night~")).data[0]?.ID;
-    await cluster.api.delete(`/v1/job/${await until(find, "the one-off job")}`);
+    await cluster.api.delete(`/v1/job/${await until(findOneOff, "the one-off job")}`);
     await call;
     for (const part of parts) expect(steppe.requests).toContain(part);
   }

@@ -66,8 +66,12 @@ export async function runOneOff(invocation: Invocation): Promise<number> {
   let removal: Promise<void> | undefined;
   const cleanUp = (): Promise<void> =>
     (removal ??= registered.catch(() => undefined).then(() => remove(invocation, job)));
-  const interrupt = (signal: (typeof SIGNALS)[number]): void =>
+  const interrupt = (signal: (typeof SIGNALS)[number]): void => {
+    // The signal may also have ended the terminal or the reader of a pipe, which must not prevent the cleanup.
+    process.stderr.on("error", () => undefined);
+    invocation.note("Interrupted. The command is being stopped, and may have done a part of its work");
     void cleanUp().then(() => process.exit(128 + constants.signals[signal]));
+  };
   for (const signal of SIGNALS) process.once(signal, interrupt);
   let goesOn = false;
   try {
