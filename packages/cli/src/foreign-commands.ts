@@ -15,7 +15,9 @@ export const UNSUPPORTED: Readonly<Record<string, string>> = {
 };
 
 const USE_CONSUL = "Consul's own command line works with Steppe: `steppe context env` prints its variables";
-const NO_IMAGES = "nodes pull the images that jobs name; build and push them with docker or podman";
+const BUILD =
+  "`steppe compose up` builds the services that have `build`. For a job, use `docker build` and `steppe image push IMAGE`";
+const PULL = "nodes pull the images that jobs name. `steppe compose up -pull always` looks for newer ones";
 
 /** Commands of the other programs for which Steppe has no command, each with advice. */
 export const ADVICE: Readonly<Record<string, string>> = {
@@ -29,13 +31,15 @@ export const ADVICE: Readonly<Record<string, string>> = {
   "config list": USE_CONSUL,
   "config delete": USE_CONSUL,
   reload: "send SIGHUP to the agent, as `systemctl reload steppe` does",
-  build: NO_IMAGES,
-  pull: NO_IMAGES,
-  push: NO_IMAGES,
-  image: NO_IMAGES,
-  images: NO_IMAGES,
-  "compose build": NO_IMAGES,
-  "compose push": NO_IMAGES,
+  build: BUILD,
+  "image build": BUILD,
+  pull: PULL,
+  "image pull": PULL,
+  "compose build":
+    "`steppe compose up` builds the services that have `build`; with `-build` also those with an `image`",
+  "compose push": "`steppe compose up` stores the images that it builds on the servers, so they need no registry",
+  "compose stop":
+    "`steppe job scale PROJECT SERVICE 0` stops one service, until the next `up`. `steppe compose down` stops all, databases too",
   stack: "`steppe compose up` runs a Compose file",
 };
 
@@ -67,6 +71,7 @@ export const EQUIVALENTS: Readonly<Record<string, string>> = {
   ls: "job status",
   rm: "job stop -purge JOB",
   kill: "alloc signal ALLOC",
+  push: "image push IMAGE",
   restart: "job restart JOB",
   stats: "alloc status -stats ALLOC",
   top: "alloc status -stats ALLOC",
@@ -87,7 +92,6 @@ export const EQUIVALENTS: Readonly<Record<string, string>> = {
   "swarm join-token": "cluster token create ROLE",
   "compose pull": "compose up -pull always",
   "compose start": "compose up",
-  "compose stop": "compose down",
   "compose images": "compose ps",
   "compose ls": "job status",
   "compose config": "job validate compose.yaml",

@@ -215,6 +215,9 @@ async function composeDown({ steppe, cluster }: Stage): Promise<void> {
   for (const ID of ids) await cluster.api.put("/v1/jobs", { Job: { ...schedule, ID } });
   expect((await steppe.run("job revert -detach blog 0")).err).toContain('"blog-nightly" stays as it is');
   await steppe.ok("job stop blog-paused");
+  await until(async () => (await steppe.run("job scale blog web 0")).code === 0, "the end of the deployment");
+  await steppe.shows("compose ps -p blog web", "stopped");
+  await steppe.ok("job scale blog web 1");
   await steppe.ok("compose down -p blog");
   await steppe.ok("job start -detach blog");
   const stops = ids.map(async (id) => (await cluster.api.get(`/v1/job/${id}`)).data.Stop);
