@@ -32,12 +32,14 @@ export async function runDocker(purpose: string, args: readonly string[], run: D
 
 /** The image's archive, in a file without a name, so that an interrupted command leaves nothing behind. */
 export async function saveImage(image: string): Promise<FileHandle> {
+  // Without a tag, Docker would save all tags of the name.
+  const one = /:[^/]*$|^[0-9a-f]{12,}$/.test(image) ? image : `${image}:latest`;
+  // The exit code of `save` does not tell a missing image from a full disk.
+  await runDocker(`find the image ${one} in your Docker`, ["inspect", "--type=image", "--", one], { output: "ignore" });
   const path = join(tmpdir(), `steppe-image-${randomUUID()}`);
   const file = await open(path, "wx+", 0o600);
   try {
     await unlink(path);
-    // Without a tag, Docker would save all tags of the name.
-    const one = /:[^/]*$|^[0-9a-f]{12,}$/.test(image) ? image : `${image}:latest`;
     await runDocker(`save the image into ${tmpdir()} (TMPDIR)`, ["save", "--", one], { output: file.fd });
     return file;
   } catch (error) {
