@@ -50,19 +50,29 @@ export async function logs(invocation: Invocation): Promise<number> {
   const all = [...new Set(project.services.map(({ job }) => job.ID))].reverse();
   const calls =
     named.length > 0
-      ? named.map(({ job, task }) => invocation.with([job.ID], { ...options, task: task.Name }))
-      : all.map((id) => invocation.with([id], options));
+      ? named.map(({ job, task }) => ({
+          call: invocation.with([job.ID], { ...options, task: task.Name }),
+          subject: `The service ${task.Name}`,
+        }))
+      : all.map((id) => ({ call: invocation.with([id], options), subject: subjectOf(project, id) }));
   if (flags.switch("f")) return followAll(calls);
   const codes: number[] = [];
-  for (const call of calls) codes.push(await showJobLogs(call));
+  for (const { call, subject } of calls) codes.push(await showJobLogs(call, { subject }));
   // A job without logs, such as a schedule that has not run yet, is no failure beside others.
   return [EXIT.unfinished, EXIT.done].find((code) => codes.includes(code)) ?? EXIT.failed;
 }
 
+function subjectOf({ services }: ReleasedProject, jobID: string): string {
+  const names = services.filter(({ job }) => job.ID === jobID).map(({ task }) => task.Name);
+  return `${names.length > 1 ? "The job of" : "The service"} ${names.join(", ")}`;
+}
+
 /** Only an error ends one of them, and it ends the others too. */
-async function followAll(calls: readonly Invocation[]): Promise<number> {
+async function followAll(calls: readonly { call: Invocation; subject: string }[]): Promise<number> {
   const failed = new AbortController();
-  await Promise.all(calls.map((call) => showJobLogs(call, failed.signal))).finally(() => failed.abort());
+  await Promise.all(calls.map(({ call, subject }) => showJobLogs(call, { signal: failed.signal, subject }))).finally(
+    () => failed.abort(),
+  );
   return EXIT.failed;
 }
 

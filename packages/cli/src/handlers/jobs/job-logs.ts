@@ -23,8 +23,14 @@ const EXIT_NO_LOGS = 1;
 /** Some lines are missing from the output. */
 const EXIT_INCOMPLETE = 2;
 
-/** `signal` ends `-f`. */
-export async function showJobLogs(invocation: Invocation, signal?: AbortSignal): Promise<number> {
+interface LogOptions {
+  /** Ends `-f`. */
+  readonly signal?: AbortSignal;
+  /** Replaces "The job" in the servers' notice that it has no logs, for a caller that prints several jobs. */
+  readonly subject?: string;
+}
+
+export async function showJobLogs(invocation: Invocation, { signal, subject }: LogOptions = {}): Promise<number> {
   const { flags } = invocation;
   const lines = flags.number("n");
   if (lines !== undefined && !(Number.isInteger(lines) && lines >= 0))
@@ -45,7 +51,7 @@ export async function showJobLogs(invocation: Invocation, signal?: AbortSignal):
   };
   const job = await resolveJobOrCollected(invocation.api, invocation.arg(0));
   await checkNames(invocation, job);
-  const printer = new LogPrinter(invocation, job);
+  const printer = new LogPrinter(invocation, job, subject);
   return flags.switch("f") ? await printer.follow(query, signal) : await printer.print(query);
 }
 
@@ -72,7 +78,11 @@ class LogPrinter {
   #exitCode = 0;
   #hasExplainedMark = false;
 
-  constructor(invocation: Invocation, job: NamespacedId) {
+  constructor(
+    invocation: Invocation,
+    job: NamespacedId,
+    private readonly subject = "The job",
+  ) {
     this.#invocation = invocation;
     this.#job = job;
     this.#isJson = invocation.flags.switch("json");
@@ -136,7 +146,7 @@ class LogPrinter {
       else if ("Through" in frame) this.#resume.reach(Date.parse(frame.Through));
       else if ("Error" in frame) throw errors.logsFailed({ reason: frame.Error });
       else if ("Notice" in frame) {
-        this.#invocation.note(frame.Notice);
+        this.#invocation.note(frame.Notice.replace(/^The job(?= has no logs)/, () => this.subject));
         if (frame.Kind === "none") this.#exitCode = EXIT_NO_LOGS;
         if (frame.Kind === "unreachable" || frame.Kind === "skipped") this.#exitCode = EXIT_INCOMPLETE;
       }

@@ -54,7 +54,7 @@ export async function restartJob(invocation: Invocation): Promise<number> {
   const isChosen = choiceOf(invocation, job);
   const all = await api.request("listJobAllocations", byId(name));
   const running = restartOrder(all.filter(isChosen));
-  if (running.length === 0) return report(invocation, nothingToRestart(job, all.filter(isChosen)));
+  if (running.length === 0) return report(invocation, nothingToRestart(invocation, job, all.filter(isChosen)));
   const size = batchSize(flags.text("batch-size") ?? "1", running.length);
   const refusal = refusalOf(job, all, running, size);
   if (refusal) return report(invocation, refusal);
@@ -95,13 +95,32 @@ function choiceOf({ flags }: Invocation, job: Job): (alloc: AllocationRow) => bo
   return ({ TaskGroup }) => having.some(({ Name }) => Name === TaskGroup);
 }
 
-function nothingToRestart(job: Job, chosen: readonly AllocationRow[]): Verdict {
-  const text = `Job "${job.ID}" has no running allocation to restart`;
+function nothingToRestart({ flags }: Invocation, job: Job, chosen: readonly AllocationRow[]): Verdict {
+  const task = flags.text("task");
+  const names = task ? [task] : flags.list("group");
+  const text = `Job "${job.ID}" has no running allocation${names.length > 0 ? ` of ${names.join(", ")}` : ""} to restart`;
   if (job.Stop) return failed(text, `To start it, run ${commandFor("start", job)}`);
   const current = chosen.filter((one) => !serverTerminal(one) && !one.NextAllocation);
   if (current.some(({ ClientStatus }) => ClientStatus === "failed"))
     return failed(text, `To start it, run ${commandFor("eval -force-reschedule", job)}`);
+  const exit = current.flatMap((one) => lastExitsOf(one, task)).at(0);
+  if (exit?.code) {
+    const logs = commandFor(`logs -task ${exit.task}`, job);
+    return failed(text, `${exit.task} has crashed, and its node starts it again by itself. See why with ${logs}`);
+  }
+  const [group] = job.TaskGroups.filter(({ Name, Tasks }) =>
+    task ? Tasks.some((one) => one.Name === task) : names.includes(Name),
+  );
+  if (group?.Count === 0) return failed(text, `To start it, run ${commandFor("scale", job, group.Name, "1")}`);
   return failed(text, `See why with ${commandFor("why", job)}`);
+}
+
+/** The last exits of the allocation's tasks that wait for a restart: of all, or only of `chosen`. */
+function lastExitsOf({ TaskStates }: AllocationRow, chosen: string | undefined): { task: string; code: number }[] {
+  return Object.entries(TaskStates ?? {}).flatMap(([task, { State, Events }]) => {
+    const exit = Events?.findLast(({ Type }) => Type === "Terminated");
+    return exit && State === "pending" && (!chosen || task === chosen) ? { task, code: exit.ExitCode } : [];
+  });
 }
 
 function refusalOf(

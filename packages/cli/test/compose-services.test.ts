@@ -1,0 +1,21 @@
+import { expect, test } from "@jest/globals";
+
+import { composeCall, CRASHING_WORKER, RUNNING_WEB } from "./answered-project.js";
+
+test.each([
+  ["worker", /no running allocation of worker to restart\n.*has crashed.*`steppe job logs -task worker shop`/],
+  ["idle", /no running allocation of idle to restart\n.*`steppe job scale shop idle 1`/],
+])("the restart of %s, which does not run, names the service and what to do", async (service, text) => {
+  const { code, out } = await composeCall(`restart ${service}`, [RUNNING_WEB, CRASHING_WORKER]);
+  expect([code, out]).toEqual([1, expect.stringMatching(text)]);
+});
+
+test.each([
+  ["logs", 0],
+  ["logs report", 1],
+])("%s names the service that has no logs", async (line, code) => {
+  expect(await composeCall(line, [])).toMatchObject({
+    code,
+    err: "The service report has no logs: it has not run yet\n",
+  });
+});
