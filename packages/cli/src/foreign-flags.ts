@@ -53,13 +53,37 @@ const DRY_RUNS: Readonly<Record<string, string>> = {
   fmt: "steppe fmt -check",
 };
 
+export const PUBLISH_ADVICE = "`steppe port-forward` reaches its ports";
+
 /** By a command and one of its flags in Docker Compose. */
 const COMPOSE_ADVICE: readonly (readonly [RegExp, string])[] = [
   [/^compose down (v|volumes)$/, "this deletes no data. Afterwards, `steppe volume delete NAME` deletes a volume"],
-  [/^compose exec (u|user)$/, "the command runs as the service's user. `steppe compose run` takes another"],
-  [/^compose run (P|publish|service-ports)$/, "`steppe port-forward` reaches its ports"],
+  [/^compose down rmi$/, "the nodes remove unused images by themselves"],
+  [/^compose (up|down|restart) (t|timeout)$/, "write `stop_grace_period` in the file"],
+  [/^compose exec (d|detach)$/, "`steppe compose run -d` runs a command in the background, in a new container"],
+  [/^compose exec privileged$/, "the command has the service's privileges. Write `privileged` in the file"],
+  [/^compose logs index$/, "`steppe alloc logs ALLOC` prints one copy, and `steppe compose ps` has its allocation"],
+  [/^compose ps filter$/, "use -status, such as `-status running`"],
+  [/^compose ps no-trunc$/, "`-q` prints whole IDs, and `-format json` whole values"],
+  [/^compose restart no-deps$/, "leave it out, because only the named services restart"],
+  [/^compose run (P|publish|service-ports)$/, PUBLISH_ADVICE],
+  [/^compose run (v|volume)$/, "pass a file on stdin, or write the mount into a service of a profile, and run that"],
+  [/^compose run name$/, "leave it out. The command's job gets a name of its own, which `-d` prints"],
+  [/^compose run (l|label|cap-add|cap-drop)$/, "write it into a service of a profile, and run that"],
+  [/^compose run (build|pull)$/, "it uses the released image. `steppe compose up` releases a new one"],
+  [/^compose run env-from-file$/, "export the variables, and name each with `-e NAME`"],
+  [/^compose run use-aliases$/, "a one-off command gets no requests. `steppe compose exec` runs in a copy that does"],
   [/^compose up scale$/, "write `replicas`, or run `steppe job scale PROJECT SERVICE COUNT`"],
-  [/^compose up force-recreate$/, "`steppe compose restart` gives services new containers"],
+  [/^compose up (force-recreate|always-recreate-deps)$/, "`steppe compose restart` gives services new containers"],
+  [/^compose up no-recreate$/, "only changed services are replaced. `up -no-deps SERVICE` releases just that one"],
+  [/^compose up no-build$/, "`-build=false` builds no service that has an `image`"],
+  [/^compose up wait-timeout$/, "the wait follows from `start_period` and `retries` of each `healthcheck`"],
+  [
+    /^compose up (abort-on-container-\w+|exit-code-from)$/,
+    "`steppe compose run SERVICE` exits with that service's code",
+  ],
+  [/^compose up (attach|attach-dependencies|no-attach)$/, "`steppe compose logs -f SERVICE` follows the output"],
+  [/^compose \w+ project-directory$/, "paths are relative to the first file. Name that with -file"],
 ];
 
 /** Compose has the flags of the project before the verb, where `-f` is always a file. This moves them behind it. */

@@ -69,6 +69,15 @@ test.each([
   ["job run -dry-run web.hcl", "did you mean `steppe job plan`?"],
   ["job stop -dry-run web", "this command has no dry run"],
   ["namespace delete -yes shop", "this command asks no question"],
+  ["compose exec -d web ls", "`steppe compose run -d` runs a command in the background"],
+  ["compose run -v ./a:/a web", "pass a file on stdin, or write the mount"],
+  ["compose run --name once web", "gets a name of its own"],
+  ["compose -p shop run -p 8080:80 web", "publishes no port: `steppe port-forward`"],
+  ["compose run --build web", "it uses the released image"],
+  ["compose ps --filter status=running", "use -status"],
+  ["compose down -t 5", "write `stop_grace_period`"],
+  ["compose up --exit-code-from tests", "`steppe compose run SERVICE` exits with"],
+  ["compose --project-directory=app up", "Name that with -file"],
   ["job status -x", 'unknown flag "-x"; '],
 ])("steppe %s says %s", async (line, text) => {
   expect((await call(wordsOf(line), 80)).err).toContain(text);

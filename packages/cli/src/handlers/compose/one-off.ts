@@ -29,6 +29,7 @@ import {
 import { failureReason } from "@steppe/structs/outcomes";
 
 import { errors } from "../../errors.js";
+import { PUBLISH_ADVICE } from "../../foreign-flags.js";
 import type { Invocation } from "../../invocation.js";
 import { deleteValues } from "../../objects/project-removal.js";
 import { readThroughOutage } from "../../outage.js";
@@ -49,6 +50,7 @@ const PLACEMENT_PATIENCE_MS = 45_000;
 const LEFTOVER_AGE_MS = 3_600_000;
 
 export async function runOneOff(invocation: Invocation): Promise<number> {
+  refusePublishedPort(invocation);
   const project = await findReleased(invocation);
   const request = requestOf(invocation, project.name);
   const source = await sourceOf(invocation, project).catch((error: unknown) => {
@@ -90,6 +92,12 @@ export async function runOneOff(invocation: Invocation): Promise<number> {
     if (!goesOn) await cleanUp();
     for (const signal of SIGNALS) process.off(signal, interrupt);
   }
+}
+
+/** After `run`, Compose reads `-p` as `--publish`. No project has a colon in its name. */
+function refusePublishedPort({ flags }: Invocation): void {
+  if (flags.list("project-name").some((name) => name.includes(":")))
+    throw errors.invalid({ reason: `-p names the project, and publishes no port: ${PUBLISH_ADVICE}` });
 }
 
 function requestOf(invocation: Invocation, project: string): OneOffRequest {
