@@ -110,6 +110,12 @@ export const COMBINATIONS: Readonly<Record<string, readonly Combination[]>> = {
     ["dry-run", "with -cancel", "refuse"],
     ["yes detach", "with -dry-run"],
   ],
+  "compose ps": [
+    ["services format", "with -json"],
+    ["services format", "with -t"],
+    ["services format", "with -quiet"],
+    ["format", "with -services"],
+  ],
   "alloc status": [["short stats", "without an argument"]],
   "alloc logs": [GROUP_OF_JOB],
   "alloc exec": [GROUP_OF_JOB],

@@ -110,6 +110,8 @@ async function composeServices(stage: Stage): Promise<void> {
   await steppe.formats("compose ps -p blog", "0.Name", "web-1");
   await steppe.adds("compose ps -p blog", "-a", "exited");
   expect(await steppe.ok("compose ps -p blog -q")).toBe(ID);
+  expect(await steppe.ok("compose ps -p blog --services --status running")).toBe("web");
+  expect(JSON.parse(await steppe.ok("compose ps -p blog --format json"))).toMatchObject({ ID, State: "running" });
   const exec = "compose exec -p blog -i=false";
   await steppe.shows(`${exec} -T -e A=b -w /usr --index 1 web sh -c 'echo $A $PWD $RELEASE'`, "b /usr 2");
   expect(steppe.requests).not.toMatch(/A(=|%3D)b/);

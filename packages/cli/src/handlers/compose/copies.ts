@@ -2,25 +2,28 @@
 import type { RowOf } from "@steppe/api";
 import { ONE_OFF_META } from "@steppe/compose";
 import { clientTerminal, findGroup, type Task } from "@steppe/structs";
-import { reportedHealth } from "@steppe/structs/outcomes";
 
+import { errors } from "../../errors.js";
 import { ageText, shortId } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
+import { type CopyStatus, NO_STATUS, STATES, statusOf } from "./copy-status.js";
 import { copyNumber, findReleased, type ReleasedService, requireService } from "./lookup.js";
 
 type AllocationRow = RowOf<"listJobAllocations">;
 
-/** A service without an allocation has a row too, in which only the first four are set. */
-interface Copy extends Record<"Name" | "Service" | "Image" | "Status" | "Node" | "AllocID", string> {
+/** A service without an allocation has a row too, in which only the names, `Image` and `Status` are set. */
+interface Copy extends CopyStatus, Record<"Name" | "Service" | "Image" | "Node" | "AllocID", string> {
   readonly CreateTime: number;
   readonly Ports: readonly string[];
 }
 
 export async function listCopies(invocation: Invocation): Promise<number> {
-  const { api, args, flags, out } = invocation;
+  const { api, args, flags } = invocation;
+  checkFlags(invocation);
   const project = await findReleased(invocation);
   const named = args.map((name) => requireService(project, name).task.Name);
-  const showsAll = flags.switch("all");
+  const states = flags.list("status");
+  const showsAll = flags.switch("all") || states.length > 0;
   const lasting = project.services.filter(({ job }) => job.Periodic ?? job.Type === "service");
   const all: Copy[] = [];
   for (const { ID: id } of project.rows.filter(({ Status, ParentID }) => showsAll || !ParentID || Status !== "dead")) {
@@ -33,12 +36,31 @@ export async function listCopies(invocation: Invocation): Promise<number> {
   }
   const copies = all
     .filter(({ Service }) => named.length === 0 || named.includes(Service))
+    .filter(({ State }) => states.length === 0 || states.includes(State))
     .sort((a, b) => a.Name.localeCompare(b.Name, "en", { numeric: true }) || a.CreateTime - b.CreateTime);
-  if (await invocation.printed(copies)) return 0;
-  if (flags.switch("quiet"))
-    for (const id of new Set(copies.map(({ AllocID }) => AllocID).filter(Boolean))) out.line(id);
-  else out.table(["Name", "Image", "Status", "Node", "Allocation", "Created", "Ports"], copies.map(cellsOf));
+  if (!(await invocation.printed(copies))) printCopies(invocation, project.name, copies);
   return 0;
+}
+
+function checkFlags({ flags }: Invocation): void {
+  const format = flags.text("format") ?? "table";
+  if (!["table", "json"].includes(format))
+    throw errors.flagValue({ flag: "format", expected: "table or json (-t takes a template)", value: format });
+  const state = flags.list("status").find((given) => !STATES.some((known) => known === given));
+  if (state !== undefined)
+    throw errors.flagValue({ flag: "status", expected: `one of ${STATES.join(", ")}`, value: state });
+}
+
+/** Compose lists containers, so only the table has the services without a copy. */
+function printCopies({ flags, out }: Invocation, Project: string, copies: readonly Copy[]): void {
+  const existing = copies.filter(({ AllocID }) => AllocID);
+  const printOnce = (lines: string[]): void => new Set(lines).forEach((line) => out.line(line));
+  if (flags.switch("quiet")) printOnce(existing.map(({ AllocID }) => AllocID));
+  else if (flags.switch("services")) printOnce(existing.map(({ Service }) => Service));
+  else if (flags.text("format") === "json")
+    for (const { AllocID: ID, Ports, ...rest } of existing)
+      out.line(JSON.stringify({ ID, Project, ...rest, Ports: Ports.join(", ") }));
+  else out.table(["Name", "Image", "Status", "Node", "Allocation", "Created", "Ports"], copies.map(cellsOf));
 }
 
 function cellsOf({ Name, Image, Status, Node, AllocID, CreateTime, Ports }: Copy): string[] {
@@ -59,7 +81,7 @@ async function copiesOf({ api }: Invocation, row: AllocationRow): Promise<Copy[]
     Name: `${task.Name}-${allocation.Job.Meta?.[ONE_OFF_META] ? "run" : copyNumber(row)}`,
     Service: task.Name,
     Image: imageOf(task),
-    Status: statusOf(row, task.Name),
+    ...statusOf(row, task.Name),
     Node: row.NodeName,
     AllocID: row.ID,
     CreateTime: row.CreateTime,
@@ -67,20 +89,19 @@ async function copiesOf({ api }: Invocation, row: AllocationRow): Promise<Copy[]
   }));
 }
 
-function statusOf(row: AllocationRow, task: string): string {
-  const { State, Events, Restarts = 0 } = row.TaskStates?.[task] ?? {};
-  if (["unknown", "lost"].includes(row.ClientStatus)) return "node is down";
-  const exit = Events?.findLast(({ Type }) => Type === "Terminated");
-  const restarts = Restarts > 0 ? `, ${Restarts} restart${Restarts > 1 ? "s" : ""}` : "";
-  if (State !== "running")
-    return `${exit ? `exited (${exit.ExitCode})` : row.ClientStatus === "failed" ? "failed" : "not started"}${restarts}`;
-  if (row.DesiredStatus !== "run") return "stopping";
-  return `${reportedHealth(row) === "unhealthy" ? "unhealthy" : "running"}${restarts}`;
-}
-
 function absentCopy({ job, group, task }: ReleasedService): Copy {
   const waiting = job.Periodic ? `scheduled (${job.Periodic.Specs.join()})` : "not running";
   const Status = job.Stop || group.Count === 0 ? "stopped" : waiting;
   const { Name } = task;
-  return { Name, Service: Name, Image: imageOf(task), Status, Node: "", AllocID: "", CreateTime: 0, Ports: [] };
+  return {
+    Name,
+    Service: Name,
+    Image: imageOf(task),
+    ...NO_STATUS,
+    Status,
+    Node: "",
+    AllocID: "",
+    CreateTime: 0,
+    Ports: [],
+  };
 }
