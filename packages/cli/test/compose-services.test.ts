@@ -10,6 +10,11 @@ test.each([
   expect([code, out]).toEqual([1, expect.stringMatching(text)]);
 });
 
+test("a restart that ends at one service names those that it has left out", async () => {
+  const { code, err } = await composeCall("restart worker web", [RUNNING_WEB, CRASHING_WORKER]);
+  expect([code, err]).toEqual([1, "Not restarted either: web\n"]);
+});
+
 test.each([
   ["logs", 0],
   ["logs report", 1],

@@ -99,6 +99,15 @@ describe.each(["job restart -yes web", "job restart -yes -reschedule web", "job 
   },
 );
 
+test.each([
+  ["run", UNREACHABLE],
+  ["stop", DONE],
+])("job restart beside a copy that is unknown already, and is to %s", async (DesiredStatus, expected) => {
+  const other = { ...RUNNING, ID: "other", Name: "web.g[1]", ClientStatus: "unknown", DesiredStatus };
+  const routes = { ...copyThatBecomes(stopped("complete")), "/v1/job/web/allocations": () => [RUNNING, other] };
+  expect(await run("job restart -yes -reschedule web", routes)).toEqual(expected);
+});
+
 describe("node drain", () => {
   const NODE = { ID: NODE_ID, Name: "node-1", SchedulingEligibility: "ineligible" };
   const draining = (Status: string, Deadline = 1e9) => ({ ...NODE, Status, DrainStrategy: { Deadline } });

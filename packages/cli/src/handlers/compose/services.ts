@@ -124,9 +124,12 @@ export async function restart(invocation: Invocation): Promise<number> {
   const tasks = [...new Set(invocation.args)].map((name) => requireLasting(project, name).task.Name);
   if (!project.rows.some(({ ID }) => ID === project.name))
     throw errors.invalid({ reason: `no service of "${project.name}" keeps running: use \`steppe compose run\`` });
-  for (const task of tasks.length > 0 ? tasks : [undefined]) {
+  for (const [at, task] of (tasks.length > 0 ? tasks : [undefined]).entries()) {
     const code = await restartJob(invocation.with([project.name], { task, yes: true }));
-    if (code !== EXIT.done) return code;
+    if (code === EXIT.done) continue;
+    const rest = tasks.slice(at + 1);
+    if (rest.length > 0) invocation.note(`Not restarted either: ${rest.join(", ")}`);
+    return code;
   }
   return EXIT.done;
 }

@@ -75,11 +75,22 @@ export async function restartJob(invocation: Invocation): Promise<number> {
   }
   if (restarted === running.length) {
     out.line(`==> ${restarted} allocation(s) of "${name.ID}" restarted`);
-    return EXIT.done;
+    return report(invocation, judgeUnknown(all.filter(isChosen)));
   }
   const rest = `${running.length - restarted} of ${running.length} allocation(s)`;
   invocation.note(`${rest} of "${name.ID}" were not restarted, or are not healthy`);
   return code || EXIT.failed;
+}
+
+/** A copy on a disconnected node was left out, and can return as it is. */
+function judgeUnknown(chosen: readonly AllocationRow[]): Verdict {
+  const unknown = chosen.filter((one) => one.ClientStatus === AllocClientStatus.unknown && !serverTerminal(one));
+  const [first] = unknown;
+  if (!first) return DONE;
+  return unfinished(
+    `${unknown.length} more were not restarted, because their node does not respond, and may still run`,
+    `When it has returned, run the command again. See \`steppe node status ${first.NodeName}\``,
+  );
 }
 
 /** Selects the allocations that `-group` and `-task` mean. */
