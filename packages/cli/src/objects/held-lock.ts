@@ -14,6 +14,10 @@ export interface HeldLock {
 
 const millisecondsOf = (duration: string): number => (parseDuration(duration) ?? 0) / NS_PER_MS;
 
+/** Renewals start a third of the TTL apart, so one that waits for a silent server does not delay the next as well. */
+const untilRenewalMs = ({ TTL }: VariableLock, lastSentMs: number): number =>
+  Math.max(0, lastSentMs + millisecondsOf(TTL) / 3 - performance.now());
+
 export const isConflict = (error: unknown): boolean => error instanceof StatusError && error.statusCode === 409;
 
 /**
@@ -28,9 +32,10 @@ export async function renewUntilLost(
   const ttlMs = millisecondsOf(lock.TTL);
   const never = new Promise<never>(() => undefined);
   let renewedMs = performance.now();
+  let sentMs = renewedMs;
   for (;;) {
-    await delay(ttlMs / 3, undefined, { signal: stopped }).catch(() => never);
-    const sentMs = performance.now();
+    await delay(untilRenewalMs(lock, sentMs), undefined, { signal: stopped }).catch(() => never);
+    sentMs = performance.now();
     try {
       await api.request("putVariable", {
         path,
@@ -66,9 +71,13 @@ export async function keep({ api }: Invocation, { path, namespace, lock }: HeldL
  * new leader gives the lock its whole TTL again.
  */
 export async function keepUntilStopped(invocation: Invocation, held: HeldLock, stopped: AbortSignal): Promise<void> {
+  let sentMs = performance.now();
   const pause = (): Promise<boolean> =>
-    delay(millisecondsOf(held.lock.TTL) / 3, true, { signal: stopped }).catch(() => false);
-  while (await pause()) if (!(await keep(invocation, held).catch(() => true))) return;
+    delay(untilRenewalMs(held.lock, sentMs), true, { signal: stopped }).catch(() => false);
+  while (await pause()) {
+    sentMs = performance.now();
+    if (!(await keep(invocation, held).catch(() => true))) return;
+  }
 }
 
 /** A failed release is only a warning, because the lock expires after its TTL. */
