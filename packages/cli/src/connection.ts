@@ -1,16 +1,17 @@
 import { type IncomingMessage, request as openHttp, type RequestOptions as HttpOptions } from "node:http";
-import { isIP } from "node:net";
+import { isIP, type LookupFunction } from "node:net";
 import type { Readable } from "node:stream";
 import type { TLSSocketOptions } from "node:tls";
 
 import type { EndpointName, EndpointsWith, ListResponse, ListEndpointName, ResponseOf, RowOf } from "@steppe/api";
-import { acceptProgress, errorMessage, StatusError } from "@steppe/shared";
+import { acceptProgress, errorMessage, StatusError, systemClock } from "@steppe/shared";
 
 import { type ConnectionSettings, tlsOptions } from "./connection-settings.js";
 import { outlastClosedOutput } from "./closed-output.js";
 import { errors, fileReason, unreachable } from "./errors.js";
-import { acceptsConnection, completesHandshake } from "./reachability.js";
+import { connectedIp, handshakenIp } from "./reachability.js";
 import { type ApiRequest, type Query, type RequestArgument, type RequestOptions, route } from "./request.js";
+import { type ChoiceOptions, type RequestKind, type Server, ServerChoice } from "./server-choice.js";
 
 /** A response body with the headers that commands use. */
 export interface ApiResponse<T> {
@@ -30,6 +31,15 @@ interface HttpRequest extends RequestOptions {
   readonly onProgress?: (text: string) => void;
 }
 
+/** A request, and the server that gets it. */
+interface Call {
+  readonly server: Server;
+  readonly abandoned: AbortSignal | undefined;
+  readonly method: string;
+  readonly path: string;
+  readonly options: HttpRequest;
+}
+
 const TIMEOUT_MS = 60_000;
 const STALE_HINT = "add -stale to read what this server knows";
 
@@ -39,48 +49,48 @@ const STALE_HINT = "add -stale to read what this server knows";
  */
 export class Connection {
   readonly settings: ConnectionSettings;
-  /** With several addresses, this is the one that the last request used. */
-  address: string;
   /** The defaults for all requests. Reading a job file fills in those that no flag has set. */
   region: string | undefined;
   namespace: string | undefined;
   readonly token: string | undefined;
   readonly #stale: true | undefined;
-  #target: HttpOptions;
-  #choice: Promise<void> | undefined;
+  readonly #servers: ServerChoice;
   readonly #tls: TLSSocketOptions | undefined;
 
-  constructor(settings: ConnectionSettings) {
+  constructor(
+    settings: ConnectionSettings,
+    { clock = systemClock, note = () => undefined }: Partial<ChoiceOptions> = {},
+  ) {
     this.settings = settings;
-    this.address = settings.addresses[0] ?? "";
+    this.#servers = new ServerChoice(settings.addresses, (server, signal) => this.#handshake(server, signal), {
+      clock,
+      note,
+    });
     ({ region: this.region, namespace: this.namespace, token: this.token } = settings.values);
     this.#stale = settings.stale || undefined;
-    this.#target = target(this.address);
+    // A malformed address is reported before the command does anything.
+    target(this.address);
     this.#tls = this.address.startsWith("https:") ? tlsOptions(settings) : undefined;
   }
 
-  /** Of several addresses, takes the first that completes a handshake. It stays in use until a request to it fails. */
-  async chooseAddress(): Promise<string> {
-    if (this.settings.addresses.length > 1) await (this.#choice ??= this.#raceAddresses());
-    return this.address;
+  /** With several addresses, this is the one that gets new requests. */
+  get address(): string {
+    return this.#servers.current.address;
   }
 
-  async #raceAddresses(): Promise<void> {
-    const done = new AbortController();
-    const attempts = this.settings.addresses.map(async (address) => {
-      const { hostname, port } = target(address);
-      const to = { host: hostname ?? "", port: Number(port) };
-      // A server with a wrong clock has a certificate that is not valid, and a frozen one still accepts connections.
-      const isUsable = this.#tls
-        ? completesHandshake({ ...to, servername: isIP(to.host) ? "" : to.host, ...this.#tls }, done.signal)
-        : acceptsConnection(to.host, to.port, done.signal);
-      if (await isUsable) return address;
-      throw new Error(`${address} is unreachable`);
-    });
-    // If none is reachable, the request reports why.
-    this.address = await Promise.any(attempts).catch(() => this.address);
-    this.#target = target(this.address);
-    done.abort();
+  /** Of several addresses, takes the first that completes a handshake. */
+  async chooseAddress(): Promise<string> {
+    return (await this.#servers.choose()).address;
+  }
+
+  async #handshake(server: Server, signal: AbortSignal): Promise<Server | undefined> {
+    const { hostname, port } = target(server.address);
+    const to = { host: hostname ?? "", port: Number(port), ...pinnedLookup(server) };
+    // A server with a wrong clock has a certificate that is not valid, and a frozen one still accepts connections.
+    const ip = await (this.#tls
+      ? handshakenIp({ ...to, servername: isIP(to.host) ? "" : to.host, ...this.#tls }, signal)
+      : connectedIp(to, signal));
+    return ip === undefined ? undefined : { address: server.address, ip, port: to.port };
   }
 
   /** Sends a request to an endpoint of the table and returns the response body: `request("getJob", { id })`. */
@@ -136,8 +146,10 @@ export class Connection {
   async #json<T>(name: EndpointName, request: HttpRequest = {}): Promise<ApiResponse<T>> {
     const { method, path } = route(name, request);
     if (method !== "GET") outlastClosedOutput();
-    const incoming = await this.open(method, path, request);
-    const text = await readBody(incoming);
+    let text = "";
+    const incoming = await this.open(method, path, request, async (response) => {
+      text = await readBody(response);
+    });
     const { "content-type": type, "x-nomad-index": index = 0, "x-nomad-nexttoken": nextToken = "" } = incoming.headers;
     try {
       const data = (type?.includes("json") ? JSON.parse(text) : text) as T;
@@ -147,26 +159,43 @@ export class Connection {
     }
   }
 
-  /** Sends a request to any path. Throws `StatusError` unless the status is 2xx or the response is a health report. */
-  async open(method: string, path: string, options: HttpRequest = {}): Promise<IncomingMessage> {
-    const incoming = await this.#send(method, path, options);
+  /**
+   * Sends a request to any path. Throws `StatusError` unless the status is 2xx or the response is a health report.
+   * `receive` is part of each attempt, so a read is also repeated if its server fails in the middle of the body.
+   */
+  open(
+    method: string,
+    path: string,
+    options: HttpRequest = {},
+    receive?: (response: IncomingMessage) => Promise<void>,
+  ): Promise<IncomingMessage> {
+    return this.#servers.run(kindOf(method, options), async (server, abandoned) => {
+      const incoming = await this.#open({ server, abandoned, method, path, options });
+      await receive?.(incoming);
+      return incoming;
+    });
+  }
+
+  async #open(call: Call): Promise<IncomingMessage> {
+    const incoming = await this.#send(call);
     const status = incoming.statusCode ?? 0;
-    if ((status >= 200 && status < 300) || isHealthReport(path, incoming)) return incoming;
+    if ((status >= 200 && status < 300) || isHealthReport(call.path, incoming)) return incoming;
     const text = (await readBody(incoming)).trim();
-    const hint = await this.#hint(text, method, path, options);
+    const hint = await this.#hint(text, call);
     throw new StatusError(status, hint === undefined ? text : `${text}: ${hint}`);
   }
 
   /** Advice for the errors whose text must be Nomad's, and therefore says little. */
-  async #hint(text: string, method: string, path: string, { query }: HttpRequest): Promise<string | undefined> {
+  async #hint(text: string, call: Call): Promise<string | undefined> {
+    const { method, path, options } = call;
     if (text === "No cluster leader") return method === "GET" && !this.#stale ? STALE_HINT : undefined;
     if (text.startsWith("Client sent an HTTP request")) return "use https://, a context, or sudo on a cluster's server";
     if (text !== "Permission denied") return undefined;
     if (!this.token) return "set -token or NOMAD_TOKEN to a token's secret ID";
     try {
-      const self = await this.#send("GET", route("getOwnAclToken").path, {});
+      const self = await this.#send({ ...call, ...route("getOwnAclToken"), options: {} });
       const { explainDenial } = await import("./denial.js");
-      const namespace = String(query?.["namespace"] ?? this.namespace ?? "default");
+      const namespace = String(options.query?.["namespace"] ?? this.namespace ?? "default");
       return explainDenial({ status: self.statusCode, body: await readBody(self) }, { method, path, namespace });
     } catch {
       // The denial is still the error to report.
@@ -180,7 +209,20 @@ export class Connection {
     request: ApiRequest<N>,
   ): { url: string; headers: Record<string, string>; tls: TLSSocketOptions } {
     const url = this.address.replace(/^http/, "ws") + this.#path(route(name, request).path, request.query);
-    return { url, headers: this.#headers(), tls: this.#tls ?? {} };
+    return { url, headers: this.#headers(), tls: { ...this.#tls, ...pinnedLookup(this.#servers.current) } };
+  }
+
+  /**
+   * Runs `open`, which opens a WebSocket with the values of `socket`, and again if its server fails. So opening must
+   * have no effect that matters, and `open` must reject when `abandoned` aborts.
+   */
+  openRepeatably<T>(open: (abandoned?: AbortSignal) => Promise<T>): Promise<T> {
+    return this.#servers.run("read", (server, abandoned) =>
+      open(abandoned).catch((error: NodeJS.ErrnoException) => {
+        const isNetworkError = error.syscall !== undefined || error.code === "ECONNRESET";
+        throw isNetworkError ? unreachable(this.#origin(server), error) : error;
+      }),
+    );
   }
 
   /** The full URL of a request, for other programs such as curl. */
@@ -189,18 +231,19 @@ export class Connection {
   }
 
   get socketPath(): string | undefined {
-    return this.#target.socketPath ?? undefined;
+    return target(this.address).socketPath ?? undefined;
   }
 
-  async #send(method: string, path: string, options: HttpRequest): Promise<IncomingMessage> {
+  async #send({ server, abandoned, method, path, options }: Call): Promise<IncomingMessage> {
     const body = options.body === undefined ? undefined : Buffer.from(JSON.stringify(options.body));
     const timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
     const open = this.#tls === undefined ? openHttp : (await import("node:https")).request;
-    await this.chooseAddress();
+    abandoned?.throwIfAborted();
     return new Promise((resolve, reject) => {
       const outgoing = open(
         {
-          ...this.#target,
+          ...target(server.address),
+          ...pinnedLookup(server),
           ...this.#tls,
           method,
           path: this.#path(path, options.query),
@@ -215,12 +258,13 @@ export class Connection {
         resolve,
       );
       if (options.onProgress !== undefined) acceptProgress(outgoing, options.onProgress);
+      abandoned?.addEventListener("abort", () => outgoing.destroy());
       outgoing.on("timeout", () =>
-        outgoing.destroy(errors.timedOut({ address: this.address, seconds: timeoutMs / 1000 })),
+        outgoing.destroy(errors.timedOut({ address: server.address, seconds: timeoutMs / 1000 })),
       );
       outgoing.on("error", (error: Error & { code?: unknown }) => {
-        this.#choice = undefined;
-        reject(error.code === "timedOut" ? error : unreachable(this.#origin(), error));
+        this.#servers.distrust(server);
+        reject(error.code === "timedOut" ? error : unreachable(this.#origin(server), error));
       });
       if (options.raw === undefined) outgoing.end(body);
       else {
@@ -236,9 +280,9 @@ export class Connection {
   }
 
   /** The address, for error messages. */
-  #origin(): string {
+  #origin({ address }: Server): string {
     const { context } = this.settings;
-    return context === undefined ? this.address : `${this.address} of the context "${context.name}"`;
+    return context === undefined ? address : `${address} of the context "${context.name}"`;
   }
 
   #headers(): Record<string, string> {
@@ -256,6 +300,21 @@ export class Connection {
     const separator = path.includes("?") ? "&" : "?";
     return parts.length === 0 ? path : `${path}${separator}${parts.join("&")}`;
   }
+}
+
+function kindOf(method: string, { raw, timeoutMs }: HttpRequest): RequestKind {
+  if (raw !== undefined) return "long-write";
+  if (method === "GET") return "read";
+  return timeoutMs === undefined ? "write" : "long-write";
+}
+
+/** Keeps a DNS name at the chosen server. Otherwise a check could reach another server than the request that waits. */
+function pinnedLookup({ ip }: Server): { lookup?: LookupFunction } {
+  if (ip === undefined) return {};
+  const family = isIP(ip);
+  const lookup: LookupFunction = (_name, { all }, found) =>
+    process.nextTick(() => (all ? found(null, [{ address: ip, family }]) : found(null, ip, family)));
+  return { lookup };
 }
 
 function blocking(request: RequestOptions, query: Query, waitMs: number): RequestOptions {

@@ -12,6 +12,10 @@ export const errors = defineErrors({
   download: { message: "cannot download {url}: {reason}" },
   refused: { message: "{text} (status {status})" },
   timedOut: { message: "no answer from {address} within {seconds} s" },
+  silent: { message: "no answer from {address}, which has gone silent" },
+  silentDuringWrite: {
+    message: "no answer from {address}, which has gone silent. It is unknown whether the request has taken effect",
+  },
   outcomeUnknown: { message: "{reason}. The work goes on in the cluster: `steppe job status` shows its outcome" },
   restoreNotBegun: {
     message:

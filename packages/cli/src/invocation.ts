@@ -38,7 +38,7 @@ export class Invocation {
   }
 
   get api(): Connection {
-    return (this.#connection ??= new Connection(connectionSettings(this.flags)));
+    return (this.#connection ??= new Connection(connectionSettings(this.flags), { note: (text) => this.note(text) }));
   }
 
   get verbose(): boolean {

@@ -5,6 +5,7 @@ import type { Invocation } from "./invocation.js";
 
 const OUTAGE_MAX_MS = 60_000;
 const RETRY_MS = 1000;
+const OUTAGE_CODES = ["unreachable", "timedOut", "silent", "silentDuringWrite", "ECONNRESET"];
 
 /**
  * Repeats a read through a restart of the server or an election. A command that follows work in the cluster needs this,
@@ -27,5 +28,5 @@ export async function readThroughOutage<T>(invocation: Invocation, read: () => P
 
 export function isOutage(error: unknown): boolean {
   if (error instanceof StatusError) return error.statusCode >= 500;
-  return ["unreachable", "timedOut", "ECONNRESET"].includes((error as { code?: string }).code ?? "");
+  return OUTAGE_CODES.includes((error as { code?: string }).code ?? "");
 }

@@ -25,6 +25,7 @@ test("every command that waits is in the table", () => {
 const OWN_TIMERS = {
   "connection.ts": "it sends the blocking queries",
   "outage.ts": "it is part of the mechanism",
+  "server-choice.ts": "it gives a server time for a handshake",
   "waiting/wait.ts": "it is the mechanism",
   "handlers/access/login.ts": "it waits for a person in a browser",
   "handlers/cluster/debug.ts": "it samples at an interval",

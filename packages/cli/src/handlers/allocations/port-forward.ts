@@ -42,7 +42,9 @@ export async function forwardPort(invocation: Invocation): Promise<number> {
   const server = createServer({ allowHalfOpen: true, pauseOnConnect: true }, (socket) => {
     sockets.add(socket);
     socket.on("error", () => socket.destroy()).on("close", () => sockets.delete(socket));
-    withCopy(invocation, target, (request) => openTunnel(invocation, request, socket)).catch((error: unknown) => {
+    const connect = (request: PortRequest): Promise<void> =>
+      api.openRepeatably((abandoned) => openTunnel(invocation, request, socket, abandoned));
+    withCopy(invocation, target, connect).catch((error: unknown) => {
       invocation.note(`A connection has failed: ${errorMessage(error)}`);
       if (!socket.destroyed) socket.resetAndDestroy();
     });
@@ -106,11 +108,17 @@ async function withCopy<T>(
   throw failure ?? errors.invalid({ reason: `no copy of ${group} runs. See ${commandFor("why", job)}` });
 }
 
-/** It fails only before the socket's first byte is read, so another copy can take the connection. */
-async function openTunnel({ api }: Invocation, request: PortRequest, socket: Socket): Promise<void> {
+/** It fails only before the socket's first byte is read, so another server or copy can take the connection. */
+async function openTunnel(
+  { api }: Invocation,
+  request: PortRequest,
+  socket: Socket,
+  abandoned?: AbortSignal,
+): Promise<void> {
   const { url, headers, tls } = api.socket("forwardAllocationPort", request);
   const limits = { maxPayload: TUNNEL_MESSAGE_BYTES_MAX, handshakeTimeout: HANDSHAKE_TIMEOUT_MS };
   const tunnel = new WebSocket(url, { headers, ...tls, ...limits, perMessageDeflate: false });
+  abandoned?.addEventListener("abort", () => tunnel.terminate());
   await new Promise<void>((resolve, reject) => {
     tunnel.on("error", reject).on("open", () => resolve(joinTunnel(tunnel, socket)));
     tunnel.on("unexpected-response", (_request, response) => {
