@@ -10,6 +10,7 @@ import {
   restartsOf,
   stopDelayReason,
   type TaskGroup,
+  waitsForEngine,
 } from "@steppe/structs";
 
 import { PULL_TIME_NS } from "../translation/pull-time.js";
@@ -46,6 +47,11 @@ const hasFinished = (allocation: AllocListStub): boolean =>
     const last = Events?.findLast(({ Type }) => ["Started", "Terminated", "Restarting"].includes(Type));
     return State === "pending" && last?.Type === "Terminated" && last.ExitCode === 0;
   });
+
+const engineWaitOf = (allocation: AllocListStub): string | undefined =>
+  waitsForEngine(allocation)
+    ? `The container engine does not respond on ${allocation.NodeName}: start it there`
+    : undefined;
 
 export const judgeVersion = (watch: Watch, version: Job): Verdict | Step => new Rollout(watch, version).judge();
 
@@ -146,6 +152,8 @@ class Rollout {
       const isUnchanged = created.length === 0 && copies.filter((each) => !isDown(each)).length >= Count;
       const text = isUnchanged ? "unchanged" : `${copies.filter(isHealthy).length} of ${Count} healthy`;
       if (copies.length > 0) watch.showProgress(Name, `${Name}: ${text}`);
+      const engineWait = copies.map(engineWaitOf).find(Boolean);
+      if (engineWait) watch.showProgress(`${Name} engine`, `${Name}: ${engineWait}`);
     }
     const delay = stopDelayReason(watch.main.allocations);
     if (watch.lastedMs("slow stop", delay !== undefined) >= SLOW_STOP_MS)
@@ -246,17 +254,19 @@ class Rollout {
     if (hasCrashed && waitedMs > CRASH_PATIENCE_MS[isRelease ? "release" : "firstStart"]) return crashText(allocation);
     const deadlineNs = findGroup(this.version, name)?.Update?.HealthyDeadline ?? 0;
     const allowedMs = Math.max(UNHEALTHY_PATIENCE_MIN_MS, (deadlineNs - PULL_TIME_NS) / NS_PER_MS);
-    return waitedMs > allowedMs && (this.#isReplacement(name) || !this.#isDeploying)
-      ? `does not become healthy. ${databaseWaitOf(allocation) ?? "If it needs longer, raise `start_period` of its `healthcheck`"}`
-      : undefined;
+    const isOverdue = waitedMs > allowedMs && (this.#isReplacement(name) || !this.#isDeploying);
+    if (!isOverdue) return undefined;
+    const cause = engineWaitOf(allocation) ?? databaseWaitOf(allocation);
+    return `does not become healthy. ${cause ?? "If it needs longer, raise `start_period` of its `healthcheck`"}`;
   }
 
   #giveUp({ allocation, text }: Fault): Verdict | Step {
     const { watch, version } = this;
     const { TaskGroup: name } = allocation;
     watch.say("heading", `${name} ${text}`);
-    if (!stopOf(allocation)) watch.show("output", allocation);
+    if (!stopOf(allocation) && !waitsForEngine(allocation)) watch.show("output", allocation);
     if (this.isRevertedFor(name)) return this.#fail(1, `${name} ${text}`);
+    if (waitsForEngine(allocation)) return watch.end(1, `Job "${version.ID}" waits for the container engine`);
     const state = stopOf(allocation) ? "has failed" : "keeps trying";
     return watch.end(1, `Job "${version.ID}" ${state}. Correct the file, and run it again`);
   }

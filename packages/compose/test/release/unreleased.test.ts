@@ -40,6 +40,21 @@ test("a run that waits for a node in its last step says that it goes on", () => 
   expect(end.unreleased).toBeUndefined();
 });
 
+test("a run whose unchanged database waits for its container engine names that, and does not blame the file", () => {
+  const observed = clusterWith([shop()]);
+  const copy = observed.jobs.get("shop")!.allocations.find(({ TaskGroup }) => TaskGroup === "db");
+  const state = { State: "pending", StartedAt: "2026-01-01T00:00:00Z", Events: [{ Type: "Waiting For Engine" }] };
+  Object.assign(copy, { ClientStatus: "pending", NodeName: "server-2", TaskStates: { db: state } });
+  const shown = new Set<string>();
+  const end = runToEnd(wantedOf(shop(2)), observed, ({ notes }) => notes.forEach(({ text }) => shown.add(text)));
+  expect(shown).toContain("db: The container engine does not respond on server-2: start it there");
+  expect(end).toMatchObject({
+    code: 1,
+    verdict: 'Job "shop" waits for the container engine',
+    unreleased: `Not released: migrate, web. ${AGAIN}`,
+  });
+});
+
 test("a schedule is not released while the services wait for a node", () => {
   const report = 'report: { image: app, x-schedule: "0 3 * * *" }';
   expect(runToEnd(wantedOf([DB, report]), withoutDatabaseNode([DB]))).toMatchObject({
