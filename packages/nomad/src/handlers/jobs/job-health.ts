@@ -48,6 +48,8 @@ export interface JobFacts extends ProblemFacts {
 /** A job counts as crashing for ten minutes after a crash. After this time it may already have recovered. */
 const CRASH_FADES_NS = 60e9;
 
+const CANNOT_PLACE = "cannot place group";
+
 type Finding = readonly [state: JobHealthState, description: string];
 
 /**
@@ -145,7 +147,7 @@ function unchecked({ current }: Findings): Finding | undefined {
   return copy && [JobHealthState.deploying, `${copy.Name} has not passed its checks yet`];
 }
 
-function crashed({ crashing, failure }: Findings): Finding | undefined {
+function crashed({ crashing, failure, evaluations }: Findings): Finding | undefined {
   // An older crash may have ended, and would hide the cause of a release's failure.
   const all = [...crashing];
   const latest = lastFailure(all);
@@ -156,7 +158,10 @@ function crashed({ crashing, failure }: Findings): Finding | undefined {
   const because = cause === undefined ? "" : `: ${cause.Message}`;
   const restarts = retriesOf(first);
   const history = restarts === 0 ? "will be rescheduled" : `restarted ${times(restarts)}`;
-  return [JobHealthState.crashing, `${first.Name}${others} ${history}${because}`];
+  // A group without a node, such as a database, is often the reason why the others crash.
+  const obstacle = blocked(evaluations);
+  const unplaced = obstacle?.startsWith(CANNOT_PLACE) ? `; ${obstacle}` : "";
+  return [JobHealthState.crashing, `${first.Name}${others} ${history}${because}${unplaced}`];
 }
 
 const retriesOf = (alloc: Allocation): number => restartsOf(alloc) + (alloc.RescheduleTracker?.Events?.length ?? 0);
@@ -249,7 +254,7 @@ function blocked(evaluations: readonly Evaluation[]): string | undefined {
   if (awaited !== undefined) return `waits ${describeAwaited(awaited)}`;
   return group === undefined
     ? "waits for resources"
-    : `cannot place group ${group[0]}: ${placementFailureReason(group[1])}`;
+    : `${CANNOT_PLACE} ${group[0]}: ${placementFailureReason(group[1])}`;
 }
 
 const times = (count: number): string => (count === 1 ? "once" : `${count} times`);

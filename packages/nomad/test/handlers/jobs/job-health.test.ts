@@ -196,6 +196,16 @@ describe("how a job is", () => {
     ]);
   });
 
+  test("a crash does not hide a group that has no place", () => {
+    const FailedTGAllocs = { db: { ConstraintFiltered: { "missing compatible host volumes": 2 } } };
+    const evaluations = [{ Status: "blocked", CreateIndex: 5, FailedTGAllocs }] as unknown as Evaluation[];
+    const allocations = [allocation("pending", 3, [ended(30), ended(20), ended(10)])];
+    expect(state({ allocations, evaluations })).toEqual([
+      "crashing",
+      expect.stringMatching(/restarted 3 times: .*; cannot place group db: missing compatible host volumes/),
+    ]);
+  });
+
   test("what has come to its end says how", () => {
     const batch = (more: object) => job({ Type: "batch", Status: "dead", ...more });
     expect(state({ job: batch({}), allocations: [allocation("complete")] })[0]).toBe("complete");
