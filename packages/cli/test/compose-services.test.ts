@@ -1,5 +1,6 @@
 import { expect, test } from "@jest/globals";
 
+import { healthPatienceMs } from "../src/handlers/jobs/job-restart.js";
 import { composeCall, CRASHING_WORKER, RUNNING_WEB } from "./answered-project.js";
 
 test.each([
@@ -8,6 +9,15 @@ test.each([
 ])("the restart of %s, which does not run, names the service and what to do", async (service, text) => {
   const { code, out } = await composeCall(`restart ${service}`, [RUNNING_WEB, CRASHING_WORKER]);
   expect([code, out]).toEqual([1, expect.stringMatching(text)]);
+});
+
+test.each([
+  [2, 300_000, 300_000],
+  [3, 300_000, 45_000],
+  [3, 10_000, 10_000],
+])("after %d crashes, a restart with a deadline of %d ms waits for %d ms", (crashes, deadlineMs, expectedMs) => {
+  const withRestarts = (Restarts: number) => ({ TaskStates: { web: { Restarts } } });
+  expect(healthPatienceMs(withRestarts(7), withRestarts(8 + crashes), deadlineMs)).toBe(expectedMs);
 });
 
 test("a restart that ends at one service names those that it has left out", async () => {

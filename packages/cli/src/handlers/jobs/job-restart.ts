@@ -35,6 +35,9 @@ type AllocationRow = RowOf<"listJobAllocations">;
 
 /** How long a node may take to show a request whose response was lost. */
 const REQUEST_SEEN_MS = 60_000;
+const CRASHES_MAX = 3;
+/** A task may crash for a while because a service that it needs is restarting too. */
+const CRASH_PATIENCE_MS = 45_000;
 
 /**
  * Restarts the job's allocations in batches, in place or by rescheduling. A batch must be healthy again before the next
@@ -202,6 +205,15 @@ async function restartOne(
 
 const budgetText = ({ Name }: Allocation): string => `the group to have enough healthy copies to spare ${Name}`;
 
+/** How long a restarted allocation may take to be healthy. One that keeps crashing does not get its whole deadline. */
+export function healthPatienceMs(before: Allocation, now: Allocation, healthyWithinMs: number): number {
+  // One of a task's restarts is the requested one.
+  const keepsCrashing = Object.entries(now.TaskStates ?? {}).some(
+    ([task, { Restarts }]) => Restarts - (before.TaskStates?.[task]?.Restarts ?? 0) > CRASHES_MAX,
+  );
+  return keepsCrashing ? Math.min(CRASH_PATIENCE_MS, healthyWithinMs) : healthyWithinMs;
+}
+
 async function restartInPlace(invocation: Invocation, restart: Restart): Promise<Verdict> {
   const { api, flags } = invocation;
   const { job, before, isRolling, healthyWithinMs } = restart;
@@ -233,7 +245,7 @@ async function restartInPlace(invocation: Invocation, restart: Restart): Promise
       case "stopping":
         return waitingFor(`${Name} to stop`, job);
       case "starting":
-        return within(healthyWithinMs, `${Name} to be healthy`, unhealthy);
+        return within(healthPatienceMs(before, now, healthyWithinMs), `${Name} to be healthy`, unhealthy);
       case "failed":
         return unhealthy();
       case "done":
