@@ -41,3 +41,13 @@ test.each([
   await findNode(project, { services: ["db"], volumes: ["data"], externalVolumes: [] }, nodes);
   expect(notes).toEqual(expected);
 });
+
+test.each([
+  ["own", "steppe volume move"],
+  ["other", "steppe backup restore"],
+])("-node for a volume on another node, in a cluster with the node %s, advises %s", async (ID, advice) => {
+  const invocation = { flags: { text: () => "99999999-2222-3333-4444-555555555555" }, note: () => undefined };
+  const project = { invocation, state: {}, volumes: [{ ID: "v1", Name: "data", NodeID: "own" }] };
+  const storage = { services: ["db"], volumes: ["data"], externalVolumes: [] };
+  await expect(findNode(project, storage, [{ ID }])).rejects.toThrow(advice);
+});

@@ -98,7 +98,7 @@ export function planRollback(request: RollbackRequest, known: Known): Rollback {
     rollbackTargetOf(current.ComposeRelease) !== rollbackTo
   )
     return {
-      refusal: `only ${namesOf(staying).join(", ")} differs from release ${rollbackTo}, and a rollback leaves that as it is. ${USE_FILE}`,
+      refusal: `only ${namesOf(staying).join(", ")} ${staying.length > 1 ? "differ" : "differs"} from release ${rollbackTo}, and a rollback leaves that as it is. ${USE_FILE}`,
     };
   const lines = [
     ...changed.map((group) => `${group.Name} returns to ${imagesOf(group).join(", ")}`),

@@ -46,18 +46,17 @@ export async function findNode(project: Project, storage: Storage, nodes: readon
   const preferred = wanted ?? project.state.node;
   const found =
     candidates.find((id) => id === preferred) ?? (candidates.length === 1 && !wanted ? candidates[0] : undefined);
-  const isRemoved = (id: string): boolean => nodes.length > 0 && nodes.every(({ ID }) => ID !== id);
-  for (const { ID, Name } of own.filter(({ NodeID }) => isRemoved(NodeID) && (found ?? NodeID) === NodeID))
+  for (const { ID, Name } of own.filter(({ NodeID }) => isRemoved(nodes, NodeID) && (found ?? NodeID) === NodeID))
     project.invocation.note(
       `Warning: the node of the volume ${Name} is no longer in the cluster. \`steppe backup restore\` brings its ` +
         `data back. To start empty, run \`steppe volume delete -type host ${ID}\`, and choose a node with -node`,
     );
   if (own.length > 0 && found === undefined) {
     const places = own.map(({ Name, NodeID }) => `${Name} on ${nodeName(nodes, NodeID)}`).join(", ");
-    const advice =
-      candidates.length > 1
-        ? "Choose one node with -node"
-        : "-node does not move data: leave it out, or run `steppe volume move`";
+    const wayOut = own.every(({ NodeID }) => isRemoved(nodes, NodeID))
+      ? "run `steppe backup restore`, or delete the volumes to start empty"
+      : "leave it out, or run `steppe volume move`";
+    const advice = candidates.length > 1 ? "Choose one node with -node" : `-node does not move data: ${wayOut}`;
     throw errors.invalid({
       reason: `all storage of a project is on one node, but the volumes are: ${places}. ${advice}`,
     });
@@ -74,6 +73,10 @@ export async function findNode(project: Project, storage: Storage, nodes: readon
     );
   await findExternalVolumes(project, storage, nodes);
 }
+
+/** A token that cannot read nodes has none, and so cannot tell. */
+const isRemoved = (nodes: readonly Node[], id: string): boolean =>
+  nodes.length > 0 && nodes.every(({ ID }) => ID !== id);
 
 /** An external volume may also be one in a node's configuration, which only a reader of nodes can see. */
 async function findExternalVolumes(project: Project, storage: Storage, nodes: readonly Node[]): Promise<void> {
@@ -129,7 +132,7 @@ export async function createVolume(
     if (!(error instanceof StatusError) || [403, 412].includes(error.statusCode) || isElection(error)) throw error;
     const need = isFirst
       ? `It needs a node with Docker${storage.usesNode ? " and `volumes { enabled = true }`" : ""}${placement.length > 0 ? " that suits `deploy.placement`" : ""}`
-      : `The project's storage is on node ${nodeName(nodes, nodeID)}, which must be up`;
+      : `The project's storage is on node ${nodeName(nodes, nodeID)}, which ${isRemoved(nodes, nodeID) ? "is no longer in the cluster: choose another with -node" : "must be up"}`;
     throw errors.invalid({ reason: `cannot create the volume ${Name}: ${errorMessage(error)}. ${need}` }, error);
   }
 }
