@@ -1,8 +1,7 @@
-import { BACKGROUND, errorMessage, inBackground, Mutex, pause, sleep, type Timer } from "@steppe/shared";
+import { BACKGROUND, errorMessage, inBackground, Mutex, pause, type Timer } from "@steppe/shared";
 import { CLUSTER_MODE, NETWORK_ATTRIBUTES, type NetworkEntry, rangeContains } from "@steppe/structs";
 
 import { errors } from "../errors/index.js";
-import { RELOAD_POLL_MS } from "../network/firewall-reloads.js";
 import { FIREWALL_CHECK_INTERVAL_MS } from "../network/firewall-watch.js";
 import { ClusterNetworkWatch } from "../servers/cluster-network-watch.js";
 import type { NodeCallOptions } from "../servers/server-pool.js";
@@ -29,7 +28,8 @@ export interface ClusterNetworkOptions extends NodeCallOptions {
   readonly probes?: PeerProbes;
   /** Called after the repair, because the rules of published ports are gone too. */
   readonly onFirewallReload?: () => void;
-  readonly isFirewallReloading?: () => boolean;
+  /** See `FirewallWatch.prepareChange`. */
+  readonly prepareFirewall?: (isExempt: () => Promise<boolean>) => Promise<void> | undefined;
   /** What an earlier agent has saved. */
   readonly stored: ClusterNetworkState | undefined;
   readonly save: (state: ClusterNetworkState) => Promise<void>;
@@ -285,8 +285,7 @@ export class ClusterNetwork {
       // Lets the caller set `#nextSync` first.
       await Promise.resolve();
       // A repair waits for the end of a reload. One that has left the rules alone must not delay a failover.
-      while (this.#options.isFirewallReloading?.() && !this.#isClosed && !(await this.#setup.hasRules?.()))
-        await sleep(this.#options.clock, RELOAD_POLL_MS);
+      await this.#options.prepareFirewall?.(async () => this.#isClosed || (await this.#setup.hasRules?.()) === true);
       this.#nextSync = undefined;
       if (this.#isClosed) return;
       const failure = await this.#apply().then(() => "", errorMessage);

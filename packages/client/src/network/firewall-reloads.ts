@@ -2,6 +2,7 @@ import { runChild } from "@steppe/linux";
 import { BACKGROUND, type Clock, type Timer } from "@steppe/shared";
 
 import { saveRules } from "./iptables.js";
+import { COPY_PREFIX } from "./operator-rules.js";
 import { PROGRAM_PATH } from "./run-program.js";
 
 /** The program buffers its output in a pipe, and version 1.8.9 cannot print the port rules of IPv6. */
@@ -15,7 +16,7 @@ const SAVED_JUMPS = [
 /** The last event of a transaction. The group is the name of its program, cut to 15 characters. */
 const COMMIT_EVENT = /^NEWGEN.* NAME=(.*)/;
 /** A rule with which the operator closes published ports. The group is `D` for its deletion. */
-const OPERATOR_EVENT = / -([ADI]) (?:NOMAD-ADMIN|DOCKER-USER) (?!-j RETURN)/;
+const OPERATOR_EVENT = new RegExp(` -([ADI]) (?:NOMAD-ADMIN|DOCKER-USER) (?!(?:\\d+ )?-j (?:RETURN|${COPY_PREFIX}))`);
 const SINGLE_COMMAND = /^ip6?tables(-nft)?$/;
 /**
  * A reload has ended when the firewall has not changed for this time. A repair in the middle of a script would make its
@@ -23,8 +24,6 @@ const SINGLE_COMMAND = /^ip6?tables(-nft)?$/;
  */
 const QUIET_MS = { file: 250, script: 1500, withoutOperatorRules: 10_000 };
 const DELAY_MAX_MS = 30_000;
-/** How often those who wait for the end of a reload look at `isReloading`. */
-export const RELOAD_POLL_MS = 100;
 
 interface Reload {
   readonly sinceMs: number;
@@ -37,14 +36,19 @@ interface Reload {
 export class FirewallReloads {
   readonly #clock: Clock;
   readonly #onChange: () => void;
+  readonly #onOperatorFile: () => void;
   #abort = new AbortController();
   #monitor: Promise<void> | undefined;
   #reload: Reload | undefined;
 
-  /** `onChange` is called when a file has been loaded, and at the end of a reload. */
-  constructor(clock: Clock, onChange: () => void) {
+  /**
+   * `onChange` is called when a file has been loaded, and at the end of a reload. `onOperatorFile` is called before
+   * that if the file has replaced a table and has rules for the operator's chains.
+   */
+  constructor(clock: Clock, onChange: () => void, onOperatorFile: () => void) {
     this.#clock = clock;
     this.#onChange = onChange;
+    this.#onOperatorFile = onOperatorFile;
   }
 
   get isReloading(): boolean {
@@ -88,6 +92,7 @@ export class FirewallReloads {
       if (program === undefined) return;
       const isScript = isReload && SINGLE_COMMAND.test(program);
       if (isReload || this.#reload) this.#endWhenQuiet(isScript, operatorChange);
+      if (isReload && !isScript && operatorChange && operatorChange !== "D") this.#onOperatorFile();
       if (isReload && !isScript) this.#onChange();
       [isReload, operatorChange] = [false, undefined];
     };

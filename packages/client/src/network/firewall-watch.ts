@@ -20,10 +20,11 @@ import {
   type RecordedNetwork,
 } from "./attachment.js";
 import type { NetworkPlugins } from "./cni.js";
-import { FirewallReloads, RELOAD_POLL_MS } from "./firewall-reloads.js";
+import { FirewallReloads } from "./firewall-reloads.js";
 import { addressesWithRules, neededRules, type RuleKind } from "./firewall-rules.js";
 import { changeRules, FAMILIES, type Family, familyOf, saveRules } from "./iptables.js";
 import { deleteMisdirectedFlows } from "./misdirected-flows.js";
+import { OperatorRules } from "./operator-rules.js";
 import { readUdpFlowsOnce, type UdpFlowLookup } from "./port-rules.js";
 import type { RuleCopy } from "./rule-copies.js";
 import { deletionsOfStalePorts } from "./stale-port-rules.js";
@@ -31,6 +32,7 @@ import { adjustTcpTracking } from "./tcp-tracking.js";
 
 export const FIREWALL_CHECK_INTERVAL_MS = 10_000;
 const CHECK_GAP_MS = 1000;
+const RELOAD_POLL_MS = 100;
 /** One in so many checks reads a family in which no allocation has an address. */
 const CHECKS_PER_FULL_CHECK = 6;
 
@@ -65,6 +67,7 @@ type AddressLookup = (family: Family, kind: RuleKind) => Promise<ReadonlySet<str
 export class FirewallWatch {
   readonly #options: FirewallWatchOptions;
   readonly #reloads: FirewallReloads;
+  readonly #operatorRules: OperatorRules;
   /** A record that changes is replaced, and so loses its copy. */
   readonly #copies = new WeakMap<RecordedNetwork, RuleCopy>();
   /** The allocations that may have UDP flows from a time without rules. An earlier agent can have left any. */
@@ -80,14 +83,25 @@ export class FirewallWatch {
 
   constructor(options: FirewallWatchOptions) {
     this.#options = options;
-    this.#reloads = new FirewallReloads(options.clock, () => {
+    this.#operatorRules = new OperatorRules(options.clock, options.logger);
+    const onChange = (): void => {
       this.#isOutdated = true;
-      inBackground(Promise.resolve(this.#running).then(() => this.check()));
-    });
-    // A new allocation's rules would disturb the operator's script as a repair does, and open the others' ports too.
-    options.plugins.awaitFirewall = async (): Promise<void> => {
-      while (this.isReloading && !this.#isStopped) await sleep(options.clock, RELOAD_POLL_MS);
+      inBackground(this.idle().then(() => this.check()));
     };
+    this.#reloads = new FirewallReloads(options.clock, onChange, () => this.#operatorRules.forget());
+    // A new allocation's rules would disturb the operator's script as a repair does, and open the others' ports too.
+    options.plugins.awaitFirewall = () => this.prepareChange();
+  }
+
+  /**
+   * Resolves when rules that open ports may be added: a reload has ended, and the operator's rules are in force.
+   * With `isExempt`, a caller whose own rules are unharmed goes on at once.
+   */
+  async prepareChange(isExempt = (): Promise<boolean> => Promise.resolve(false)): Promise<void> {
+    while ((this.isReloading || this.#operatorRules.exist) && !(await isExempt())) {
+      if (!this.isReloading || this.#isStopped) return await this.#operatorRules.protect();
+      await sleep(this.#options.clock, RELOAD_POLL_MS);
+    }
   }
 
   /** If so, repairs must wait. */
@@ -110,10 +124,15 @@ export class FirewallWatch {
     if (this.#timer && this.#options.clock.monotonicMs() >= this.#checkedAtMs + CHECK_GAP_MS) this.check();
   }
 
+  /** Resolves when the running check has ended. */
+  async idle(): Promise<void> {
+    await this.#running;
+  }
+
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#timer?.clear();
-    await this.#running;
+    await this.idle();
     await this.#reloads.stop();
   }
 
@@ -131,6 +150,7 @@ export class FirewallWatch {
     const failures: unknown[] = [];
     const deleted = await this.#deleteStaleRules(records, saved, failures);
     const damaged = await this.#findDamaged(records, saved, failures);
+    await this.#syncOperatorRules(saved);
     // A full disk must not prevent the repair.
     if (damaged.length > 0) await writeFile(repairMarker, "").catch(() => undefined);
     await this.#repair(damaged, failures);
@@ -140,7 +160,11 @@ export class FirewallWatch {
       }),
     );
     // The next reload needs copies of the repaired rules.
-    if (damaged.length > 0 && this.#mayRepair) await this.#findDamaged(records, {}, failures);
+    if (damaged.length > 0 && this.#mayRepair) {
+      const repaired: SavedRules = {};
+      await this.#findDamaged(records, repaired, failures);
+      await this.#syncOperatorRules(repaired);
+    }
     await this.#deleteStaleFlows(this.#withStaleFlows).catch((error: unknown) => failures.push(error));
     const [failure = ""] = failures.map(errorMessage);
     // A lasting failure is logged once.
@@ -148,6 +172,13 @@ export class FirewallWatch {
       logger.warn("cannot restore the firewall rules of allocations, and keeps trying", { reason: failure });
     this.#lastFailure = failure;
     this.#checkedAtMs = this.#options.clock.monotonicMs();
+  }
+
+  async #syncOperatorRules(saved: SavedRules): Promise<void> {
+    for (const family of FAMILIES) {
+      const rules = await saved[family]?.catch(() => undefined);
+      if (rules !== undefined && this.#mayRepair) await this.#operatorRules.sync(family, rules);
+    }
   }
 
   /** Also keeps a copy of the rules of the others. */

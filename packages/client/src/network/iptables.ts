@@ -25,6 +25,13 @@ export const saveRules = (family: Family): Promise<string> => runProgram(`${fami
 export const tableOf = (saved: string, name: string): string =>
   saved.split(/^\*/m).find((section) => section.startsWith(`${name}\n`)) ?? "";
 
+/** The chains of one table of that output, also the empty ones. A rule is a line without `-A CHAIN`. */
+export function rulesByChain(table: string): Map<string, string[]> {
+  const chains = new Map([...table.matchAll(/^:(\S+)/gm)].map(([, name = ""]): [string, string[]] => [name, []]));
+  for (const [, chain = "", rule = ""] of table.matchAll(/^-A (\S+) (.*)$/gm)) chains.get(chain)?.push(rule);
+  return chains;
+}
+
 export const hasRule = (rule: Rule): Promise<boolean> => succeeds(run("--check", rule));
 
 /** Appends the rule to its chain, unless it is there. @throws `networkFailed` */

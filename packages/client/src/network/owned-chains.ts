@@ -2,9 +2,9 @@
 import { createHash } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 
-import { appendTo, groupBy } from "@steppe/shared";
+import { groupBy } from "@steppe/shared";
 
-import { changeRules, type Family, saveRules, tableOf } from "./iptables.js";
+import { changeRules, type Family, rulesByChain, saveRules, tableOf } from "./iptables.js";
 
 /** Rules by chain. A rule is a line of `iptables-save` without `-A CHAIN`. */
 export type Chains = Readonly<Record<string, readonly string[]>>;
@@ -69,9 +69,8 @@ const ruleLines = (name: string, rules: readonly string[]): string[] =>
  * rules, and a chain counts as unchanged if it has that digest and the right length.
  */
 function changesOf(prefix: string, saved: string, { chains, jumps, shared = [] }: OwnedTable): string[] {
-  const existing = new Set([...saved.matchAll(/^:(\S+)/gm)].map(([, name = ""]) => name));
-  const savedRules = new Map<string, string[]>();
-  for (const [, chain = "", rule = ""] of saved.matchAll(/^-A (\S+) (.*)$/gm)) appendTo(savedRules, chain, rule);
+  const savedRules = rulesByChain(saved);
+  const existing = new Set(savedRules.keys());
   const written = Object.entries(chains).filter(([name, rules]) => {
     const found = savedRules.get(name) ?? [];
     return !existing.has(name) || found.length !== rules.length || found[0]?.includes(digestOf(rules)) === false;

@@ -180,7 +180,7 @@ describe("a node's part", () => {
       random: seededRandom(1),
       logger: quietLogger,
       findUnderlay,
-      isFirewallReloading,
+      prepareFirewall: (isExempt) => until(() => !isFirewallReloading() || isExempt()),
       setup,
       stored,
       save: (state: ClusterNetworkState) => Promise.resolve(void (seen.saved = state)),

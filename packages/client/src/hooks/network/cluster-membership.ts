@@ -55,7 +55,7 @@ export async function openClusterNetwork(node: NodeContext, setup: NamedSetup): 
     setup,
     probes: new PeerProbes(),
     onFirewallReload: () => node.firewall()?.check(),
-    isFirewallReloading: () => node.firewall()?.isReloading === true,
+    prepareFirewall: (isExempt: () => Promise<boolean>) => node.firewall()?.prepareChange(isExempt),
     stored,
     save: (state: object) => writeState(stateFile, state),
   };
