@@ -30,6 +30,30 @@ unlessMissing(missing).describe("a node whose address changes", () => {
   });
 });
 
+unlessMissing(missing).describe("an iproute2 that prints nothing for an empty list", () => {
+  test("gives the same state of the links", () => {
+    const read = `"$NODE" --input-type=module -e '
+      import { readLinkState } from "./packages/client/dist/cluster-network/links.js";
+      console.dir(await readLinkState("10.64.0.0/16"), { depth: 9, breakLength: Infinity, compact: true });'`;
+    const script = String.raw`ip link add eth0 up type veth peer name router; ip address add 192.0.2.1/24 dev eth0
+      ${sync("192.0.2.1")}
+      ip neighbor flush nud permanent dev steppe-vxlan
+      ${read}
+      real=$(command -v ip); mount -t tmpfs tmp /usr/local/sbin
+      printf '#!/bin/sh\n%s "$@" | sed "/^\\[\\]$/d"; echo >>/usr/local/sbin/calls\n' "$real" >/usr/local/sbin/ip
+      chmod +x /usr/local/sbin/ip
+      ${read}
+      wc -l </usr/local/sbin/calls`;
+    const options = { cwd: ROOT, env: { ...process.env, NODE: process.execPath }, encoding: "utf8" } as const;
+    const [usual, old, calls] = execFileSync("unshare", ["--net", "--mount", "bash", "-ec", script], options).split(
+      "\n",
+    );
+    expect(usual).toContain("10.64.2.0");
+    expect(old).toBe(usual);
+    expect(Number(calls)).toBeGreaterThan(1);
+  });
+});
+
 unlessMissing(missing ?? missingPrograms("tc", "iptables", "dpkg")).describe("a node's setup", () => {
   test("filters an interface that has replaced another, restores routing rules, and notices the loss of each table", () => {
     const program = `import { execSync } from "node:child_process";
