@@ -179,7 +179,23 @@ describe("a rollback after a password has changed", () => {
     ["in a schedule", (tag) => [postgres(IN_VARIABLE), web(tag), nightly(tag, IN_URL)], /^report would get/],
     ["of a renamed database", (tag) => [postgres(IN_VARIABLE, `db${tag}`), web(tag, IN_URL)], /password of db2 /],
     ["that no other service has", (tag) => [postgres(IN_VARIABLE), web(tag)], /^$/],
-    ["of a service that returns too", (tag) => [web(tag, IN_VARIABLE, "api"), web(tag, IN_URL)], /^$/],
+    [
+      "of a database outside the project",
+      (tag) => [web(tag, IN_VARIABLE, "api"), web(tag, IN_URL)],
+      /^api would get an old credential \(POSTGRES_PASSWORD\).*\nweb would get an old credential \(URL\)/,
+    ],
+    ["of a renamed service", (tag) => [web(tag, IN_URL, `web${tag}`)], /^web1 would get an old credential/],
+    ["of a schedule alone", (tag) => [web(tag), nightly(tag, IN_URL)], /^report would get an old credential/],
+    [
+      "under any name",
+      (tag) => [postgres(IN_VARIABLE), web(tag, `environment: { LOGIN${tag}: "app \${PASSWORD}" }`)],
+      /^web would get the old password of db/,
+    ],
+    [
+      "in a service that was removed",
+      (tag) => [postgres(IN_VARIABLE), web(tag), ...(tag === 1 ? [web(tag, IN_URL, "worker")] : [])],
+      /^worker would get the old password of db/,
+    ],
   ])("%s", async (_name, file, risk) => {
     const risks = await risksOf(file, ["old/secret", "new/secret"]);
     expect(risks).toMatch(risk);

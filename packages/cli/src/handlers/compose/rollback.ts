@@ -8,6 +8,7 @@ import {
   releasesOf,
   type RollbackPlan,
   rollbackTargetOf,
+  tasksToCompare,
   type Variable,
 } from "@steppe/compose";
 import { systemClock } from "@steppe/shared";
@@ -123,8 +124,8 @@ async function refuseOldPasswords(invocation: Invocation, plan: RollbackPlan, ob
   const wanted = jobsOf(plan.wanted.translation).map(({ job }) => job as Job);
   const current = wanted.flatMap(({ ID }) => observed.jobs.get(ID)?.versions[0] ?? []);
   let values = observed.values ?? [];
-  for (const job of [plan.target, ...current, ...wanted]) {
-    const tasks = job.TaskGroups.flatMap(({ Tasks }) => Tasks).map(withSingleFiles);
+  for (const job of [plan.target, ...wanted.filter(({ ID }) => ID !== plan.target.ID)]) {
+    const tasks = tasksToCompare(job, observed.jobs.get(job.ID)?.versions[0]);
     values = values.concat(
       await readThroughOutage(invocation, () => readValues(invocation.api, job.ID, tasks, values)),
     );
@@ -134,12 +135,6 @@ async function refuseOldPasswords(invocation: Invocation, plan: RollbackPlan, ob
   const risks = oldPasswordRisks({ ...groups, values });
   if (risks.length > 0) throw errors.invalid({ reason: risks.join("\n") });
 }
-
-/** Leaves out copied directories, which would take many requests. */
-const withSingleFiles = (task: Task): Task => ({
-  ...task,
-  Templates: task.Templates?.filter(({ DestPath }) => DestPath.startsWith("secrets/")) ?? null,
-});
 
 async function observeProject(invocation: Invocation, project: string): Promise<Observed> {
   const { api } = invocation;

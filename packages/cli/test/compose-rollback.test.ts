@@ -1,0 +1,70 @@
+import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
+import type { RequestListener } from "node:http";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { expect, test } from "@jest/globals";
+import { loadProject, translateProject } from "@steppe/compose";
+import { canonicalizeJob, decodeJob } from "@steppe/structs";
+
+import { answeredCall } from "./answered-call.js";
+
+const FILE = `name: shop
+services:
+  db: { image: "postgres:15", environment: { POSTGRES_PASSWORD: "\${INITIAL}" }, volumes: ["data:/var/lib/postgresql/data"] }
+  web: { image: "app:\${TAG}", volumes: ["./assets:/assets:ro", "./config:/config:ro", "./start.sh:/start.sh:ro"] }
+volumes: { data: {} }`;
+
+const FIRST = { initial: "initial-value", inDirectory: "first-value", inScript: "first-value", login: "" };
+
+function releaseOf({ initial, inDirectory, inScript, login }: typeof FIRST, Version: number) {
+  const directory = mkdtempSync(join(tmpdir(), "shop-"));
+  for (const name of ["assets", "config"]) mkdirSync(join(directory, name));
+  for (let at = 0; at < 50; at++) writeFileSync(join(directory, `assets/${at}.txt`), "unchanged ".repeat(1000));
+  writeFileSync(join(directory, "config/database.yml"), `password: ${inDirectory}\nlogin: ${login}\n`);
+  writeFileSync(join(directory, "start.sh"), `#!/bin/sh\nAPI_KEY=${inScript} exec app\n`, { mode: 0o755 });
+  const environment = { TAG: String(Version), INITIAL: initial };
+  const loaded = loadProject({ content: FILE, file: "compose.yaml", directory, environment });
+  const target = { namespace: "default", key: "key", nodeID: "n1", volumes: new Map(), allowsUnlimitedMemory: true };
+  const { job, variables } = translateProject(loaded, directory, target).main!;
+  return { job: { ...canonicalizeJob(decodeJob(job)), Version, JobModifyIndex: Version + 1, Stable: true }, variables };
+}
+
+/** Tries the rollback from the second release to the first, against an agent that has both. */
+async function rollBack(second: Partial<typeof FIRST>, first: Partial<typeof FIRST> = {}, ...flags: string[]) {
+  const releases = [releaseOf({ ...FIRST, ...second }, 1), releaseOf({ ...FIRST, ...first }, 0)];
+  const Versions = releases.map(({ job }) => job);
+  const responses = {
+    "/v1/jobs": [Versions[0]],
+    "/v1/job/shop": Versions[0],
+    "/v1/job/shop/versions": { Versions },
+  };
+  for (const { path, items } of releases.flatMap(({ variables }) => variables))
+    responses[`/v1/var/${path}`] = { Items: items };
+  let variableReads = 0;
+  const agent: RequestListener = ({ url = "" }, response) => {
+    if (url.startsWith("/v1/var/")) variableReads++;
+    response.setHeader("Content-Type", "application/json");
+    response.end(JSON.stringify(responses[decodeURIComponent(url.replace(/\?.*/, ""))] ?? []));
+  };
+  const shown = await answeredCall(agent, ["compose", "rollback", "-p", "shop", "-dry-run", ...flags], 200);
+  return { ...shown, variableReads };
+}
+
+test.each([
+  [{ inDirectory: "second-value" }, {}, "an old credential (password in /config/database.yml)"],
+  [{ inScript: "second-value" }, {}, "an old credential (API_KEY in /start.sh)"],
+  [{ initial: "second-value" }, { login: "initial-value" }, "the old password of db (POSTGRES_PASSWORD)"],
+])("a rollback from %j is refused, and reads few of the unchanged files", async (second, first, text) => {
+  const { code, out, err, variableReads } = await rollBack(second, first);
+  expect([code, err]).toEqual([1, expect.stringContaining(`web would get ${text}`)]);
+  expect(out + err).not.toContain("-value");
+  // The unchanged directory alone has more than ten variables.
+  expect(variableReads).toBeLessThanOrEqual(4);
+  for (const flag of ["-allow=old-password", "-keep=web"])
+    expect((await rollBack(second, first, flag)).err).not.toContain("would get");
+});
+
+test("a rollback of another setting in a copied directory is not refused", async () => {
+  expect(await rollBack({ login: "other" })).toMatchObject({ code: 0, out: expect.stringContaining("web returns") });
+});
