@@ -48,9 +48,13 @@ export interface JobFacts extends ProblemFacts {
 /** A job counts as crashing for ten minutes after a crash. After this time it may already have recovered. */
 const CRASH_FADES_NS = 60e9;
 
-const CANNOT_PLACE = "cannot place group";
-
 type Finding = readonly [state: JobHealthState, description: string];
+
+interface Obstacle {
+  /** `placement`: a group has found no node. */
+  readonly kind: "dependency" | "resources" | "placement";
+  readonly text: string;
+}
 
 /**
  * A job's health as one state with a description. The job's status is not enough, because it is `running` even for a
@@ -160,7 +164,7 @@ function crashed({ crashing, failure, evaluations }: Findings): Finding | undefi
   const history = restarts === 0 ? "will be rescheduled" : `restarted ${times(restarts)}`;
   // A group without a node, such as a database, is often the reason why the others crash.
   const obstacle = blocked(evaluations);
-  const unplaced = obstacle?.startsWith(CANNOT_PLACE) ? `; ${obstacle}` : "";
+  const unplaced = obstacle?.kind === "placement" ? `; ${obstacle.text}` : "";
   return [JobHealthState.crashing, `${first.Name}${others} ${history}${because}${unplaced}`];
 }
 
@@ -209,7 +213,7 @@ function rollingOut({ job, deployment, current, evaluations, problems }: Finding
   const obstacle = blocked(evaluations);
   if (current.length === 0 && obstacle !== undefined) return undefined;
   if (problem !== undefined && !current.some(isFullyRunning)) return undefined;
-  return [JobHealthState.deploying, obstacle === undefined ? detailed : `${obstacle}; ${detailed}`];
+  return [JobHealthState.deploying, obstacle === undefined ? detailed : `${obstacle.text}; ${detailed}`];
 }
 
 /** True after the copies of a failed deployment have been rescheduled with success. */
@@ -223,7 +227,7 @@ function incomplete({ job, current, evaluations, problems }: Findings): Finding 
   const wanted = isCounted ? (job.TaskGroups ?? []).reduce((sum, group) => sum + group.Count, 0) : current.length;
   const isBatch = job.Type === JobType.batch || job.Type === JobType.sysbatch;
   const done = isBatch ? current.filter((alloc) => alloc.ClientStatus === "complete").length : 0;
-  const reasons = [blocked(evaluations), describeProblems(problems)].filter((reason) => reason !== undefined);
+  const reasons = [blocked(evaluations)?.text, describeProblems(problems)].filter((reason) => reason !== undefined);
   if (wanted > running + done || blocked(evaluations) !== undefined) {
     const reason =
       reasons.join("; ") || (current.length < wanted ? "waits for the scheduler" : "its tasks are being started");
@@ -243,7 +247,7 @@ function describeProblems([first]: readonly AllocationProblem[]): string | undef
 }
 
 /** The reason why the newest blocked evaluation could not place its allocations. */
-function blocked(evaluations: readonly Evaluation[]): string | undefined {
+function blocked(evaluations: readonly Evaluation[]): Obstacle | undefined {
   let newest: Evaluation | undefined;
   for (const evaluation of evaluations)
     if (evaluation.Status === EvalStatus.blocked && evaluation.CreateIndex >= (newest?.CreateIndex ?? 0))
@@ -251,10 +255,10 @@ function blocked(evaluations: readonly Evaluation[]): string | undefined {
   const [group] = Object.entries(newest?.FailedTGAllocs ?? {});
   if (newest === undefined) return undefined;
   const [awaited] = newest.AwaitedJobs ?? [];
-  if (awaited !== undefined) return `waits ${describeAwaited(awaited)}`;
+  if (awaited !== undefined) return { kind: "dependency", text: `waits ${describeAwaited(awaited)}` };
   return group === undefined
-    ? "waits for resources"
-    : `${CANNOT_PLACE} ${group[0]}: ${placementFailureReason(group[1])}`;
+    ? { kind: "resources", text: "waits for resources" }
+    : { kind: "placement", text: `cannot place group ${group[0]}: ${placementFailureReason(group[1])}` };
 }
 
 const times = (count: number): string => (count === 1 ? "once" : `${count} times`);
