@@ -132,13 +132,25 @@ function examine(view: ReadView, job: Job, health: JobHealth, nowMs: number): Ve
   if (!cause) return database ?? "unsettled";
   if (isBatch(job) || cause.isFading) return jobFinding(job, cause, health.Description);
   const unwell = new Set(problems.map(({ AllocID }) => AllocID));
-  const working = current.filter((alloc) => isFullyRunning(alloc) && !unwell.has(alloc.ID)).length;
+  const working = current.filter((alloc) => isFullyRunning(alloc) && !unwell.has(alloc.ID));
   const count = job.Type === JobType.service ? job.TaskGroups.reduce((sum, group) => sum + group.Count, 0) : 0;
-  const Summary = `${cause.Summary} (${working} of ${Math.max(count || current.length, working)} healthy)`;
+  const down = working.length === 0 ? [] : groupsDown(job, current, working);
+  const more = down.length > 1 ? ` and ${down.length - 1} more` : "";
+  const none = down.length === 0 ? "" : `, none of ${down[0]}${more}`;
+  const total = Math.max(count || current.length, working.length);
+  const Summary = `${cause.Summary} (${working.length} of ${total} healthy${none})`;
   return {
     ...jobFinding(job, { ...cause, Summary }, health.Description),
-    Severity: working === 0 ? "critical" : "warning",
+    Severity: working.length === 0 || down.length > 0 ? "critical" : "warning",
   };
+}
+
+/** The groups without a working copy, such as a database. A group of a system job may be intended for no node. */
+function groupsDown(job: Job, current: readonly Allocation[], working: readonly Allocation[]): string[] {
+  if (job.Type !== JobType.service) return [];
+  const finished = current.filter(({ ClientStatus }) => ClientStatus === "complete");
+  const well = new Set([...working, ...finished].map(({ TaskGroup }) => TaskGroup));
+  return job.TaskGroups.filter(({ Name, Count }) => Count > 0 && !well.has(Name)).map(({ Name }) => Name);
 }
 
 function databaseFinding(view: ReadView, job: Job): Finding | undefined {

@@ -50,6 +50,19 @@ test("a release whose canary has no room is listed and sent, although the old ve
   expect(receiver.alerts).toEqual(["WARNING: Job web cannot be placed (1 of 1 healthy)"]);
 });
 
+test.each([
+  [1, "critical: Job shop cannot be placed (1 of 2 healthy, none of db)"],
+  [0, undefined],
+])("a job with a healthy group, and %d copies of a group without a node, is listed as %s", async (Count, summary) => {
+  const { cluster } = await start();
+  const job = serviceJob("shop", WITHOUT_DEPLOYMENT);
+  const [huge] = serviceJob("shop", { ...WITHOUT_DEPLOYMENT, MemoryMB: 9_000_000 }).TaskGroups;
+  await cluster.register({ ...job, TaskGroups: [...job.TaskGroups, { ...huge, Name: "db", Count }] });
+  await report("shop", "running", [{ Type: "Started" }]);
+  await site.pass(60);
+  expect(await site.summaries()).toEqual(summary ? [summary] : []);
+});
+
 test("a task that crashed only at its start is listed but not sent, and one that crashes again is sent", async () => {
   const { cluster, receiver } = await start();
   await site.setUpAlerts();
