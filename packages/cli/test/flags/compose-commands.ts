@@ -152,6 +152,17 @@ async function oldPasswords({ steppe }: Stage): Promise<void> {
   await steppe.ok("job stop -purge bank");
 }
 
+async function publishedPorts({ steppe }: Stage): Promise<void> {
+  const TaskGroups = [{ Name: "web", Count: 0, Tasks: [{ Name: "web", Driver: "mock_driver" }] }];
+  writeFileSync("2024.json", JSON.stringify({ ID: "2024", Meta: { compose_project: "2024" }, TaskGroups }));
+  await steppe.ok("job run -detach 2024.json");
+  for (const flags of ["-p 8080", "-p 8080-8090", "-p 53/udp", "-p shop -p 2024"])
+    await steppe.fails(`compose run ${flags} web`, "publishes no port: `steppe port-forward`");
+  // This refusal comes after the project has been found.
+  await steppe.fails("compose run -p 2024 -allow all web", "-allow needs shared-data");
+  await steppe.ok("job stop -purge -detach 2024");
+}
+
 async function forwardedPorts({ steppe, cluster }: Stage): Promise<void> {
   await steppe.fails(`port-forward blog :${new URL(cluster.address).port}`, "no such port. It has: echo");
   const tokenWith = async (...capabilities: string[]) => {
@@ -277,6 +288,7 @@ export const composeCommandAreas = [
   forwardedCopies,
   composeDown,
   oldPasswords,
+  publishedPorts,
   registryLogins,
   triedLogins,
 ];

@@ -31,6 +31,7 @@ import { failureReason } from "@steppe/structs/outcomes";
 import { errors } from "../../errors.js";
 import { PUBLISH_ADVICE } from "../../foreign-flags.js";
 import type { Invocation } from "../../invocation.js";
+import { jobsNear, projectOf } from "../../objects/project-jobs.js";
 import { deleteValues } from "../../objects/project-removal.js";
 import { readThroughOutage } from "../../outage.js";
 import { byId, type NamespacedId } from "../../request.js";
@@ -50,7 +51,7 @@ const PLACEMENT_PATIENCE_MS = 45_000;
 const LEFTOVER_AGE_MS = 3_600_000;
 
 export async function runOneOff(invocation: Invocation): Promise<number> {
-  refusePublishedPort(invocation);
+  await refusePublishedPort(invocation);
   const project = await findReleased(invocation);
   const request = requestOf(invocation, project.name);
   const source = await sourceOf(invocation, project).catch((error: unknown) => {
@@ -94,10 +95,15 @@ export async function runOneOff(invocation: Invocation): Promise<number> {
   }
 }
 
-/** After `run`, Compose reads `-p` as `--publish`. No project has a colon in its name. */
-function refusePublishedPort({ flags }: Invocation): void {
-  if (flags.list("project-name").some((name) => name.includes(":")))
-    throw errors.invalid({ reason: `-p names the project, and publishes no port: ${PUBLISH_ADVICE}` });
+/** After `run`, Compose reads `-p` as `--publish`. A number is also a valid name, so a project that has it wins. */
+async function refusePublishedPort({ api, flags }: Invocation): Promise<void> {
+  const names = flags.list("project-name");
+  const port = names.find((name) => /:|^\d+(-\d+)?(\/\w+)?$/.test(name));
+  if (port === undefined) return;
+  const mayBeProject = names.length === 1 && !/[:/]/.test(port);
+  if (mayBeProject && (await jobsNear(api, port)).some((row) => projectOf(row) === port)) return;
+  const missing = mayBeProject ? `there is no project "${port}". ` : "";
+  throw errors.invalid({ reason: `${missing}-p names the project, and publishes no port: ${PUBLISH_ADVICE}` });
 }
 
 function requestOf(invocation: Invocation, project: string): OneOffRequest {
