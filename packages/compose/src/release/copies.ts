@@ -7,7 +7,9 @@ import {
   PresentHealth,
   restartsOf,
   type TaskState,
+  waitsForEngine,
 } from "@steppe/structs";
+import { describeStoppedEngine } from "@steppe/structs/container-engines";
 
 import type { DeploymentRow, ObservedJob } from "./model.js";
 
@@ -20,6 +22,9 @@ export const isHealthy = (allocation: AllocListStub): boolean =>
 export const isDown = (allocation: AllocListStub): boolean =>
   allocation.ClientStatus !== "running" ||
   statesOf(allocation).some(({ Health }) => Health === PresentHealth.unhealthy);
+
+export const engineWaitOf = (allocation: AllocListStub): string | undefined =>
+  waitsForEngine(allocation) ? describeStoppedEngine("docker", [allocation.NodeName]) : undefined;
 
 /** The allocations of a group that are to run, of any version. */
 export const copiesOf = ({ allocations }: ObservedJob, group: string): AllocListStub[] =>

@@ -7,7 +7,7 @@ import { hasStoppedDatabase } from "./databases.js";
 import { areSameGroups, imagesOf, isOneWay, isSameGroup, namesOf } from "./groups.js";
 import { lastWorking, revertedGroups } from "./history.js";
 import type { Step } from "./model.js";
-import { type Watch, WAIT } from "./watch.js";
+import { obstacleOf, type Watch, WAIT } from "./watch.js";
 
 const REVERT_PATIENCE_MS = 120_000;
 const AGAIN = "Correct the file, and run it again";
@@ -90,6 +90,10 @@ function followSuccessor(watch: Watch, failed: Job, current: Job): Step {
       "revert node",
       `Waiting up to ${REVERT_PATIENCE_MS / 1000} s for ${away.TaskGroup}, whose node ${away.NodeName} is down`,
     );
+  for (const name of namesOf(current.TaskGroups)) watch.showEngineWait(name, copiesOf(main, name));
+  const evaluation = obstacleOf(main);
+  const groups = namesOf(current.TaskGroups).filter((name) => name !== away?.TaskGroup);
+  if (evaluation) watch.notes.push({ kind: "obstacles", evaluation, groups });
   return WAIT;
 }
 

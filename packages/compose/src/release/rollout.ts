@@ -14,7 +14,7 @@ import {
 } from "@steppe/structs";
 
 import { PULL_TIME_NS } from "../translation/pull-time.js";
-import { copiesOf, deploymentOf, hasPassed, isDown, isHealthy, lacksCopies, statesOf } from "./copies.js";
+import { copiesOf, deploymentOf, engineWaitOf, hasPassed, isDown, isHealthy, lacksCopies, statesOf } from "./copies.js";
 import { faultsOf, stopOf } from "./databases.js";
 import { isSameGroup, named, namesOf, shareRoute } from "./groups.js";
 import { lastWorking, removedGroups, versionsUpTo } from "./history.js";
@@ -47,11 +47,6 @@ const hasFinished = (allocation: AllocListStub): boolean =>
     const last = Events?.findLast(({ Type }) => ["Started", "Terminated", "Restarting"].includes(Type));
     return State === "pending" && last?.Type === "Terminated" && last.ExitCode === 0;
   });
-
-const engineWaitOf = (allocation: AllocListStub): string | undefined =>
-  waitsForEngine(allocation)
-    ? `The container engine does not respond on ${allocation.NodeName}: start it there`
-    : undefined;
 
 export const judgeVersion = (watch: Watch, version: Job): Verdict | Step => new Rollout(watch, version).judge();
 
@@ -152,8 +147,7 @@ class Rollout {
       const isUnchanged = created.length === 0 && copies.filter((each) => !isDown(each)).length >= Count;
       const text = isUnchanged ? "unchanged" : `${copies.filter(isHealthy).length} of ${Count} healthy`;
       if (copies.length > 0) watch.showProgress(Name, `${Name}: ${text}`);
-      const engineWait = copies.map(engineWaitOf).find(Boolean);
-      if (engineWait) watch.showProgress(`${Name} engine`, `${Name}: ${engineWait}`);
+      watch.showEngineWait(Name, copies);
     }
     const delay = stopDelayReason(watch.main.allocations);
     if (watch.lastedMs("slow stop", delay !== undefined) >= SLOW_STOP_MS)

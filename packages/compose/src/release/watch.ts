@@ -1,6 +1,7 @@
 import { namespaceFlag } from "@steppe/shared";
 import type { AllocListStub, ComposeRelease, Evaluation } from "@steppe/structs";
 
+import { engineWaitOf } from "./copies.js";
 import type { Memory, Note, ObservedJob, StageMemory, Step } from "./model.js";
 
 export const WAIT: Step = { kind: "wait" };
@@ -37,6 +38,11 @@ export abstract class Watch {
 
   showProgress(key: string, text: string): void {
     this.notes.push({ kind: "progress", key, text });
+  }
+
+  showEngineWait(group: string, copies: readonly AllocListStub[]): void {
+    const text = copies.map(engineWaitOf).find(Boolean);
+    if (text) this.showProgress(`${group} engine`, `${group}: ${text}`);
   }
 
   show(kind: "events" | "output", allocation: AllocListStub): void {

@@ -47,7 +47,9 @@ test("a run whose unchanged database waits for its container engine names that, 
   Object.assign(copy, { ClientStatus: "pending", NodeName: "server-2", TaskStates: { db: state } });
   const shown = new Set<string>();
   const end = runToEnd(wantedOf(shop(2)), observed, ({ notes }) => notes.forEach(({ text }) => shown.add(text)));
-  expect(shown).toContain("db: The container engine does not respond on server-2: start it there");
+  expect(shown).toContain(
+    "db: The container engine docker does not respond on server-2: start it there, as with `systemctl start docker`",
+  );
   expect(end).toMatchObject({
     code: 1,
     verdict: 'Job "shop" waits for the container engine',

@@ -22,3 +22,12 @@ export const waitsForEngine = ({ TaskStates }: Pick<Allocation, "TaskStates">): 
       state?.State === "pending" &&
       state.Events?.findLast(({ Type }) => DECISIVE_EVENTS.includes(Type))?.Type === ENGINE_WAIT_EVENT,
   );
+
+const NODES_NAMED = 5;
+
+export function describeStoppedEngine(driver: string, nodeNames: readonly string[]): string {
+  const more = nodeNames.length > NODES_NAMED ? ` and ${nodeNames.length - NODES_NAMED} more` : "";
+  const where = `${nodeNames.slice(0, NODES_NAMED).join(", ")}${more}`;
+  const unit = driver === "podman" ? "podman.socket" : driver;
+  return `The container engine ${driver} does not respond on ${where}: start it there, as with \`systemctl start ${unit}\``;
+}

@@ -1,12 +1,10 @@
 // The scheduler reports "missing drivers" both for a driver that no node has, and for an engine that has stopped.
 import type { AllocMetric, Evaluation } from "@steppe/structs";
-import { failedEngines } from "@steppe/structs/container-engines";
+import { describeStoppedEngine, failedEngines } from "@steppe/structs/container-engines";
 import { isUnreachableNode } from "@steppe/structs/status";
 
 import type { Invocation } from "../../invocation.js";
 import { byId, jobOf } from "../../request.js";
-
-const NODES_NAMED = 5;
 
 const lacksDriver = (metric: AllocMetric | undefined): boolean =>
   Boolean(metric?.ConstraintFiltered?.["missing drivers"]);
@@ -32,11 +30,4 @@ export async function stoppedEngineLines(
     if (stopped.length > 0) lines.push(describeStoppedEngine(driver, stopped.map(({ Name }) => Name).sort()));
   }
   return lines;
-}
-
-function describeStoppedEngine(driver: string, nodeNames: readonly string[]): string {
-  const more = nodeNames.length > NODES_NAMED ? ` and ${nodeNames.length - NODES_NAMED} more` : "";
-  const where = `${nodeNames.slice(0, NODES_NAMED).join(", ")}${more}`;
-  const unit = driver === "podman" ? "podman.socket" : driver;
-  return `The container engine ${driver} does not respond on ${where}: start it there, as with \`systemctl start ${unit}\``;
 }
