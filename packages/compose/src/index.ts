@@ -42,6 +42,7 @@ export { releaseOf, releasesOf, rollbackTargetOf } from "./release/releases.js";
 export { oldPasswordRisks, tasksToCompare } from "./release/old-passwords.js";
 export { planRollback, type RollbackPlan } from "./release/rollback.js";
 export { selectedServices, selectServices } from "./release/selection.js";
+export { isRemoved } from "./release/situation.js";
 export { mayRunDatabase } from "./release/storage-places.js";
 export { missingVolumes, mountedVolumes } from "./release/storage.js";
 export { type Build, buildsOf, type BuiltImage, isBuilt, sharedNameOf, withBuiltImages } from "./translation/builds.js";

@@ -12,6 +12,10 @@ export type Stage = (situation: Situation) => Step | undefined;
 
 const NO_JOB: ObservedJob = { versions: [], deployments: [], allocations: [], evaluations: [] };
 
+/** A token that cannot read nodes has none, and so cannot tell. */
+export const isRemoved = (nodes: Observed["nodes"], id: string): boolean =>
+  nodes.length > 0 && nodes.every(({ ID }) => ID !== id);
+
 /** The inputs of one decision of the command. */
 export class Situation extends Watch {
   /** The main job's current version, unless that is stopped. */

@@ -40,6 +40,17 @@ test("a run that waits for a node in its last step says that it goes on", () => 
   expect(end.unreleased).toBeUndefined();
 });
 
+test.each([
+  ["n2", /^Job "shop" cannot start db: the node of its storage is no longer in the cluster.*backup restore.*-node$/],
+  ["n1", /waits for a node, and goes on when it finds one/],
+])("a run whose storage is on n1, in a cluster with the node %s, says whether waiting helps", (ID, verdict) => {
+  const observed = { ...clusterWith([[DB, web()]]), nodes: [{ ID, Name: "server-1" }] };
+  const main = observed.jobs.get("shop")!;
+  main.allocations.shift();
+  main.evaluations.push({ Status: "blocked", FailedTGAllocs: { db: {} } });
+  expect(runToEnd(wantedOf([DB, web()]), observed)).toMatchObject({ code: 2, verdict: expect.stringMatching(verdict) });
+});
+
 test("a run whose unchanged database waits for its container engine names that, and does not blame the file", () => {
   const observed = clusterWith([shop()]);
   const copy = observed.jobs.get("shop")!.allocations.find(({ TaskGroup }) => TaskGroup === "db");

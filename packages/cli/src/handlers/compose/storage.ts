@@ -1,6 +1,6 @@
 // Keeps all of a project's storage on one node.
 import type { RowOf } from "@steppe/api";
-import { jobsOf, mountedVolumes, type NamedGroup, NO_NODE, type Storage } from "@steppe/compose";
+import { isRemoved, jobsOf, mountedVolumes, type NamedGroup, NO_NODE, type Storage } from "@steppe/compose";
 import { errorMessage, isUUID, StatusError } from "@steppe/shared";
 import { BACKUP_PAUSE_MS_DEFAULT } from "@steppe/structs";
 
@@ -73,10 +73,6 @@ export async function findNode(project: Project, storage: Storage, nodes: readon
     );
   await findExternalVolumes(project, storage, nodes);
 }
-
-/** A token that cannot read nodes has none, and so cannot tell. */
-const isRemoved = (nodes: readonly Node[], id: string): boolean =>
-  nodes.length > 0 && nodes.every(({ ID }) => ID !== id);
 
 /** An external volume may also be one in a node's configuration, which only a reader of nodes can see. */
 async function findExternalVolumes(project: Project, storage: Storage, nodes: readonly Node[]): Promise<void> {
