@@ -1,8 +1,9 @@
 // What the commands that wait for an allocation's end report when its node stops responding.
 import type { RequestListener } from "node:http";
 
-import { describe, expect, test } from "@jest/globals";
+import { afterEach, describe, expect, jest, test } from "@jest/globals";
 
+import { Wait } from "../src/waiting/wait.js";
 import { answeredCall } from "./answered-call.js";
 
 const OLD_ID = "11111111-2222-3333-4444-555555555555";
@@ -17,6 +18,7 @@ const RUNNING = {
   JobID: "web",
   Job: JOB,
   TaskGroup: "g",
+  NodeID: NODE_ID,
   NodeName: "node-1",
   DesiredStatus: "run",
   ClientStatus: "running",
@@ -106,6 +108,29 @@ test.each([
   const other = { ...RUNNING, ID: "other", Name: "web.g[1]", ClientStatus: "unknown", DesiredStatus };
   const routes = { ...copyThatBecomes(stopped("complete")), "/v1/job/web/allocations": () => [RUNNING, other] };
   expect(await run("job restart -yes -reschedule web", routes)).toEqual(expected);
+});
+
+describe("job promote, when its patience has run out", () => {
+  const DEPLOYMENT = { ID: "d", JobID: "web", Namespace: "default", Status: "successful", TaskGroups: {} };
+  const STILL_RUNS = { code: 2, text: expect.stringContaining('1 old allocation(s) of job "web" still run') };
+  afterEach(() => void jest.restoreAllMocks());
+
+  test.each([
+    ["is stopping", stopped("running"), "ready", STILL_RUNS],
+    ["is stopping on a node that is down", stopped("running"), "down", DONE],
+    ["is being moved", { ...stopped("running"), DesiredTransition: { Migrate: true } }, "ready", DONE],
+    ["is unknown", stopped("unknown"), "disconnected", DONE],
+    ["is lost", stopped("lost"), "down", DONE],
+  ])("with an old copy that %s", async (_name, copy, Status, expected) => {
+    jest.spyOn(Wait.prototype, "hasLasted").mockReturnValue(true);
+    const result = await run("job promote web", {
+      "/v1/job/web/deployment": () => DEPLOYMENT,
+      "/v1/deployment/d": () => DEPLOYMENT,
+      [`/v1/node/${NODE_ID}`]: () => ({ ID: NODE_ID, Status }),
+      ...copyThatBecomes(copy),
+    });
+    expect(result).toEqual(expected);
+  });
 });
 
 describe("node drain", () => {

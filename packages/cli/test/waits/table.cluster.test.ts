@@ -30,6 +30,39 @@ test("job stop says which task is slow to stop, and when it will be killed", asy
   expect((await running.finish(site)).code).toBe(0);
 });
 
+/** Each command stops a copy of release 1 that no new copy has to wait for. */
+const RETIRING: Record<string, (site: Site) => Promise<string>> = {
+  "job promote": async (site) => {
+    await site.deploy({ release: "2", update: { Canary: 1 } });
+    return site.id;
+  },
+  "deployment promote": async (site) => {
+    await site.deploy({ release: "2", update: { Canary: 1 } });
+    return (await site.deployment()).ID;
+  },
+  "job run": async (site) => {
+    await site.deploy({ release: "2", update: { Canary: 1 } });
+    const DeploymentID = (await site.deployment()).ID;
+    await site.cluster.api.put(`/v1/deployment/promote/${DeploymentID}`, { DeploymentID, All: true });
+    return site.file({ release: "2", update: { Canary: 1 } });
+  },
+};
+
+test.each(Object.keys(RETIRING))("%s does not succeed while an old copy is still stopping", async (command) => {
+  const site = newSite();
+  await site.deploy();
+  site.set("hold");
+  const words = await RETIRING[command](site);
+  shortenWaits(30);
+  const running = new Running(`${command} ${words}`, () => site.runs("2"));
+  await until(async () => (await site.deployment()).Status === "successful", "the end of the deployment");
+  await until(() => running.hasEnded || running.written.err.includes("1 old allocation(s)"), "the wait");
+  expect([running.hasEnded, site.runs("1", "2")]).toEqual([false, true]);
+  jest.restoreAllMocks();
+  site.clear("hold");
+  expect(await running.finish(site)).toMatchObject({ code: 0, seen: true });
+});
+
 test("a drain that makes no progress names the command that ends it", async () => {
   const site = newSite();
   site.set("hold");

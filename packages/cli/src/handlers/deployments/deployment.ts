@@ -7,7 +7,7 @@ import { printDeployments } from "../../objects/tables.js";
 import { targetId } from "../../objects/target.js";
 import { report } from "../../waiting/verdict.js";
 import { printDeployment } from "./deployment-output.js";
-import { monitorDeployment } from "./monitor.js";
+import { followDeployment } from "./monitor.js";
 
 export async function listDeployments(invocation: Invocation): Promise<number> {
   const rows = await listPage(invocation, "listDeployments", { query: { filter: invocation.flags.text("filter") } });
@@ -24,7 +24,7 @@ export async function showDeployment(invocation: Invocation): Promise<number> {
   const deployment = await api.request("getDeployment", { id });
   if (await invocation.printed(deployment)) return 0;
   printDeployment(invocation, deployment);
-  return flags.switch("monitor") ? report(invocation, await monitorDeployment(invocation, id)) : 0;
+  return flags.switch("monitor") ? report(invocation, await followDeployment(invocation, id)) : 0;
 }
 
 const ACTIONS = {
@@ -56,7 +56,7 @@ export async function changeDeployment(invocation: Invocation, verb: Verb): Prom
     if (response.EvalID) out.line(`Evaluation ID: ${response.EvalID}`);
     return 0;
   }
-  const verdict = await monitorDeployment(invocation, id);
+  const verdict = await followDeployment(invocation, id);
   // For `deployment fail`, a failed deployment is the intended outcome.
   return verb === "fail" ? 0 : report(invocation, verdict);
 }

@@ -8,6 +8,7 @@ import type { Invocation } from "../../invocation.js";
 import { readThroughOutage } from "../../outage.js";
 import { byId, jobOf } from "../../request.js";
 import { awaitCopies, judgeRun, refusedPort, type Release, retryAdvice } from "../../waiting/jobs.js";
+import { awaitOldCopies } from "../../waiting/old-copies.js";
 import { isPortRefusal, startFailuresOf } from "../../waiting/start-failures.js";
 import { commandFor, DONE, EXIT, failed, report, unfinished, type Verdict } from "../../waiting/verdict.js";
 import { wait, waitingFor } from "../../waiting/wait.js";
@@ -76,7 +77,7 @@ export const lacksRoom = ({ FailedTGAllocs }: Evaluation): boolean => Object.key
 const isHeldBack = ({ AwaitedJobs, JobID }: Evaluation): boolean =>
   (AwaitedJobs ?? []).some((awaited) => awaited.Condition !== "queued" && awaited.JobID !== JobID);
 
-/** Follows an evaluation and its deployment, and with `copies` waits until these serve. */
+/** Follows an evaluation and its deployment, and with `copies` waits until these serve. The old ones must exit. */
 export async function monitorRelease(
   invocation: Invocation,
   id: string,
@@ -94,14 +95,16 @@ export async function monitorRelease(
     const verdict = await monitorDeployment(invocation, evaluation.DeploymentID, copies?.checksPorts, endsEarly);
     if (verdict !== DONE) return report(invocation, verdict);
   }
-  if (copies === undefined) return EXIT.done;
   const job = jobOf(evaluation);
+  if (copies === undefined)
+    return evaluation.DeploymentID ? report(invocation, await awaitOldCopies(invocation, job)) : EXIT.done;
   const release = { ...copies, job, index: evaluation.CreateIndex };
-  if (!evaluation.Type.endsWith("batch"))
-    return report(
-      invocation,
-      await awaitCopies(invocation, { ...release, needsTrial: placed > 0 && !evaluation.DeploymentID }),
-    );
+  if (!evaluation.Type.endsWith("batch")) {
+    const verdict = await awaitCopies(invocation, { ...release, needsTrial: placed > 0 && !evaluation.DeploymentID });
+    // `job scale` waits for the surplus of its group by itself.
+    const awaitsOld = verdict === DONE && copies.group === undefined;
+    return report(invocation, awaitsOld ? await awaitOldCopies(invocation, job) : verdict);
+  }
   // A repeated command places nothing, so the outcome is that of the earlier run.
   const earlier = placed > 0 ? undefined : await readThroughOutage(invocation, () => api.find("getJob", byId(job)));
   if (earlier?.Status === "dead" && !earlier.Stop && earlier.TaskGroups.some(({ Count }) => Count > 0))
@@ -147,11 +150,19 @@ export function failureLines(metric: AllocMetric): string[] {
   return lines;
 }
 
+/** Follows a deployment, and after its success waits until the old copies have exited. */
+export async function followDeployment(invocation: Invocation, id: string): Promise<Verdict> {
+  const verdict = await monitorDeployment(invocation, id);
+  if (verdict !== DONE) return verdict;
+  const deployment = await readThroughOutage(invocation, () => invocation.api.request("getDeployment", { id }));
+  return awaitOldCopies(invocation, jobOf(deployment));
+}
+
 /**
  * Prints a deployment's progress until it finishes or needs a manual promotion. Only a successful one gives `DONE`.
  * With `checksPorts`, a port that a node refuses is a failure at once.
  */
-export function monitorDeployment(
+function monitorDeployment(
   invocation: Invocation,
   id: string,
   checksPorts = false,

@@ -17,7 +17,7 @@ import { byId, type NamespacedId } from "../../request.js";
 import { awaitCompletion, awaitStop } from "../../waiting/jobs.js";
 import { readBeforeStop } from "../../waiting/unreachable.js";
 import { EXIT, report, worseCode } from "../../waiting/verdict.js";
-import { judgePlacement, lacksRoom, monitorDeployment, monitorEvaluation } from "../deployments/monitor.js";
+import { followDeployment, judgePlacement, lacksRoom, monitorEvaluation } from "../deployments/monitor.js";
 import { inRegion } from "./job-regions.js";
 import { followEvaluation, printDiff } from "./job-run.js";
 
@@ -212,7 +212,7 @@ export async function promoteJob(invocation: Invocation): Promise<number> {
     id: deployment.ID,
     body: { DeploymentID: deployment.ID, ...(groups.length > 0 ? { Groups: [...groups] } : { All: true }) },
   });
-  if (!flags.switch("detach")) return report(invocation, await monitorDeployment(invocation, deployment.ID));
+  if (!flags.switch("detach")) return report(invocation, await followDeployment(invocation, deployment.ID));
   invocation.out.line(`Evaluation ID: ${EvalID}`);
   return 0;
 }

@@ -8,7 +8,7 @@ import type { Invocation } from "../../invocation.js";
 import { byId, jobOf } from "../../request.js";
 import { awaitCompletion } from "../../waiting/jobs.js";
 import { DONE, EXIT, report, unfinished, type Verdict, worseCode } from "../../waiting/verdict.js";
-import { monitorDeployment, monitorEvaluation, monitorRelease } from "../deployments/monitor.js";
+import { followDeployment, monitorEvaluation, monitorRelease } from "../deployments/monitor.js";
 import { statusText } from "./job-overview.js";
 import type { ApiJob } from "./job-source.js";
 
@@ -82,7 +82,7 @@ export async function monitorRegions(
   const worst = (): number => [...codes.values()].reduce(worseCode, EXIT.done);
   for (const [region, deployment] of seen)
     if (worst() === EXIT.done && !isStalled() && deploymentActive(deployment))
-      await follow(region, async () => report(invocation, await monitorDeployment(invocation, deployment.ID)));
+      await follow(region, async () => report(invocation, await followDeployment(invocation, deployment.ID)));
   for (const [region, code] of codes)
     if (code !== EXIT.done)
       out.line(
