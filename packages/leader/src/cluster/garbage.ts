@@ -7,6 +7,7 @@ import {
   clientTerminal,
   type Deployment,
   deploymentActive,
+  disconnectPolicy,
   evalTerminal,
   type Evaluation,
   findGroup,
@@ -82,7 +83,8 @@ export function isGarbageAllocation(view: ReadView, alloc: Allocation, run: Coll
   const key = jobKey(alloc.Namespace, alloc.JobID);
   if (!olderThan(run, alloc.ModifyTime, historyMs(run, key, alloc.Job.Type))) return false;
   const isLost = alloc.ClientStatus === AllocClientStatus.lost && !alloc.NextAllocation;
-  if (isLost && !olderThan(run, alloc.ModifyTime, stopOnClientMs(alloc))) return false;
+  // For this long a lost allocation may still run on its node, and holds back its replacement.
+  if (isLost && !olderThan(run, alloc.ModifyTime, disconnectPolicy(alloc).stopAfterMs ?? 0)) return false;
   const job = view.get("jobs", key);
   if (!job) return true;
   // Finished batch work must not run again, and is what `condition = "complete"` counts.
@@ -149,12 +151,6 @@ const isBatch = (type: string): boolean => type === JobType.batch || type === Jo
 function historyMs({ thresholds, deletedJobs }: CollectionRun, key: string, type: string): number {
   if (deletedJobs.has(key)) return 0;
   return isBatch(type) ? thresholds.batchEvaluationMs : thresholds.evaluationMs;
-}
-
-/** For this long a lost allocation may still run on its node, and holds back its replacement. */
-function stopOnClientMs(alloc: Allocation): number {
-  const group = findGroup(alloc.Job, alloc.TaskGroup);
-  return (group?.Disconnect?.StopOnClientAfter ?? group?.StopAfterClientDisconnect ?? 0) / NS_PER_MS;
 }
 
 function olderThan({ nowMs }: CollectionRun, timeNs: number, ageMs: number): boolean {

@@ -1,6 +1,6 @@
-import { disconnectPolicy, OutageEvent, survivesDisconnect } from "@steppe/scheduler";
+import { OutageEvent, survivesDisconnect } from "@steppe/scheduler";
 import type { Change, ReadView } from "@steppe/state";
-import { clientTerminal, type Node, NodeStatus, serverTerminal } from "@steppe/structs";
+import { clientTerminal, disconnectPolicy, type Node, NodeStatus, serverTerminal } from "@steppe/structs";
 
 import type { LeaderContext } from "../loops/leader-context.js";
 import type { FullPass, LoopQueue, LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";

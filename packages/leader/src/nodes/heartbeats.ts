@@ -1,8 +1,9 @@
 import { requiredLogVersion } from "@steppe/peers";
-import { disconnectPolicy, OutageEvent, survivesDisconnect } from "@steppe/scheduler";
+import { OutageEvent, survivesDisconnect } from "@steppe/scheduler";
 import { inBackground, MonotonicDeadline } from "@steppe/shared";
 import type { Change, ReadView } from "@steppe/state";
 import {
+  disconnectPolicy,
   isShuttingDown,
   isSilentNode,
   isUnreachableNode,

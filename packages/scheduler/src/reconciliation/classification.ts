@@ -3,6 +3,7 @@ import {
   AllocClientStatus,
   type Allocation,
   type Deployment,
+  disconnectPolicy,
   isUnreachableNode,
   isUnresponsiveNode,
   type Job,
@@ -14,7 +15,7 @@ import {
   wasInterrupted,
 } from "@steppe/structs";
 import { losesVolume } from "../nodes/volumes.js";
-import { disconnectPolicy, lostAtMs, statusSinceMs, survivesDisconnect, wasStoppedOnClient } from "./disconnection.js";
+import { lostAtMs, statusSinceMs, survivesDisconnect, wasStoppedOnClient } from "./disconnection.js";
 import { displacedCopies } from "./displaced-copies.js";
 import {
   hasAttemptsLeft,

@@ -1,5 +1,6 @@
 import {
   type Allocation,
+  disconnectPolicy,
   isSilentNode,
   isUnreachableNode,
   keepsDisk,
@@ -10,7 +11,7 @@ import {
 } from "@steppe/structs";
 
 import type { EvaluationRun } from "../evaluation-run.js";
-import { disconnectPolicy, survivesDisconnect } from "./disconnection.js";
+import { survivesDisconnect } from "./disconnection.js";
 import { evaluateAt } from "./follow-ups.js";
 import { lastStarted } from "./predecessors.js";
 import { isDue } from "./reschedule.js";

@@ -4,6 +4,7 @@ import {
   type Allocation,
   type Deployment,
   DeploymentStatus,
+  disconnectPolicy,
   findGroup,
   JobType,
   type RescheduleEvent,
@@ -12,7 +13,7 @@ import {
   wasEvicted,
 } from "@steppe/structs";
 import { parseTimestampMs } from "../timestamps.js";
-import { disconnectPolicy, statusSinceMs } from "./disconnection.js";
+import { statusSinceMs } from "./disconnection.js";
 
 /** A reschedule that is due within this window happens now, not in a follow-up evaluation. */
 const RESCHEDULE_WINDOW_MS = 1000;

@@ -2,6 +2,7 @@
 import {
   type Allocation,
   AllocClientStatus,
+  disconnectPolicy,
   EvalTrigger,
   isCanary,
   isStopping,
@@ -13,7 +14,7 @@ import {
 
 import type { EvaluationRun } from "../evaluation-run.js";
 import { outageStartMs } from "../returning-node.js";
-import { disconnectPolicy, isDownFor, lostAtMs, mustRunAlone, stopsOnClient } from "./disconnection.js";
+import { isDownFor, lostAtMs, mustRunAlone, stopsOnClient } from "./disconnection.js";
 import { FollowUps } from "./follow-ups.js";
 
 /** Marks those on unreachable nodes as lost, after the time in their `disconnect` block. */

@@ -1,10 +1,10 @@
 import { regionServers, requireManagedTls, requireNotRemoved } from "@steppe/access";
 import { nodesByMachine } from "@steppe/leader";
-import { disconnectPolicy } from "@steppe/scheduler";
 import { requireOtherCopies, type ServerContext } from "@steppe/server-context";
 import {
   type Allocation,
   clientTerminal,
+  disconnectPolicy,
   findGroup,
   isIngressAllocation,
   isUnreachableNode,

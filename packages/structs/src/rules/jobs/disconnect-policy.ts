@@ -1,0 +1,33 @@
+// What happens to an allocation whose node does not respond. The command line loads this module too.
+import { NS_PER_MS } from "@steppe/shared";
+
+import type { Allocation } from "../../objects/allocations/allocation.js";
+import { findGroup } from "../../objects/jobs/find-group.js";
+
+/** A group's behaviour while its client is disconnected, from the `disconnect` block or the deprecated fields. */
+export interface DisconnectPolicy {
+  /** How long allocations may be unknown before they count as lost; 0 when they are lost at once. */
+  readonly lostAfterMs: number;
+  /** After how long a disconnected client stops its allocations; undefined if it does not. */
+  readonly stopAfterMs: number | undefined;
+  /** Whether unknown allocations are replaced. */
+  readonly replace: boolean;
+  /** Which allocation is kept on reconnect: best_score, longest_running, keep_original or keep_replacement. */
+  readonly reconcile: string;
+}
+
+const NO_POLICY: DisconnectPolicy = { lostAfterMs: 0, stopAfterMs: undefined, replace: true, reconcile: "best_score" };
+
+/** The policy that an allocation was placed with. */
+export function disconnectPolicy(alloc: Pick<Allocation, "Job" | "TaskGroup">): DisconnectPolicy {
+  const group = findGroup(alloc.Job, alloc.TaskGroup);
+  if (!group) return NO_POLICY;
+  const { Disconnect: block } = group;
+  const stopAfterNs = block ? block.StopOnClientAfter : group.StopAfterClientDisconnect;
+  return {
+    lostAfterMs: (block ? block.LostAfter : (group.MaxClientDisconnect ?? 0)) / NS_PER_MS,
+    stopAfterMs: stopAfterNs === null ? undefined : stopAfterNs / NS_PER_MS,
+    replace: block ? (block.Replace ?? true) : !group.PreventRescheduleOnLost,
+    reconcile: block?.Reconcile || "best_score",
+  };
+}
