@@ -7,15 +7,20 @@ import { answeredCall } from "../../answered-call.js";
 const ID = "11111111-2222-3333-4444-555555555555";
 const CANARY = { DesiredTotal: 2, PlacedAllocs: 1, HealthyAllocs: 1, UnhealthyAllocs: 0, DesiredCanaries: 1 };
 
-/** How the deployment goes on: every question is answered with the next state. */
+/** How the deployment goes on: every question is answered with the next state, and then with the last one. */
 let states: object[] = [];
 const agent: RequestListener = (request, response) => {
-  const { searchParams } = new URL(request.url ?? "", "http://localhost");
+  const { pathname, searchParams } = new URL(request.url ?? "", "http://localhost");
   response.setHeader("x-nomad-index", "1");
   // A follower that has not heard of the deployment yet.
   if (searchParams.has("stale")) response.writeHead(404).end("deployment not found");
-  else response.setHeader("content-type", "application/json").end(JSON.stringify(states.shift()));
+  else response.setHeader("content-type", "application/json").end(JSON.stringify(responseTo(pathname)));
 };
+
+function responseTo(path: string): unknown {
+  if (path.endsWith("/allocations")) return [];
+  return states.length > 1 ? states.shift() : states[0];
+}
 
 const state = (Status: string, group: object): object => ({
   ...{ ID, JobID: "web", JobVersion: 1, Status, StatusDescription: "" },
