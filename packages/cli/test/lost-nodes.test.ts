@@ -6,28 +6,68 @@ import { findNode } from "../src/handlers/compose/storage.js";
 import { answeredCall } from "./answered-call.js";
 
 const JOB = { ID: "web", Namespace: "default", Stop: true };
+const COPY = { ID: "a", Name: "web.g[0]", NodeID: "n", TaskGroup: "g", DesiredStatus: "stop" };
+const DOWN = { Status: "down", StatusUpdatedAt: Date.now() / 1000 - 600 };
+
+/** Runs `job stop web` against an agent with these responses. A function is called, and a number is a status. */
+function stop(responses: Record<string, unknown>) {
+  const all = {
+    "/v1/jobs": [JOB],
+    "/v1/job/web": JOB,
+    "/v1/evaluation/e": { ID: "e", Status: "complete" },
+    "/v1/job/web/allocations": [{ ...COPY, ClientStatus: "lost" }],
+    "/v1/allocation/a": lostCopy(),
+    "/v1/node/n": DOWN,
+    ...responses,
+  };
+  const agent: RequestListener = ({ method, url }, response) => {
+    const found = method === "DELETE" ? { EvalID: "e" } : (all[url.replace(/\?.*/, "")] ?? []);
+    if (typeof found === "number") response.statusCode = found;
+    response.setHeader("Content-Type", "application/json");
+    response.end(JSON.stringify(typeof found === "function" ? found() : found));
+  };
+  return answeredCall(agent, ["job", "stop", "web"], 160);
+}
+
+function lostCopy(StopOnClientAfter: number | null = null) {
+  const Job = { TaskGroups: [{ Name: "g", Disconnect: { StopOnClientAfter } }] };
+  return { ...COPY, ClientStatus: "lost", ModifyTime: DOWN.StatusUpdatedAt * 1e9, Job };
+}
 
 test.each([
   ["running complete", 0],
   ["running lost", 2],
   ["running running lost", 2],
   ["running unknown", 2],
-  ["lost", 0],
+  ["lost", 2],
 ])("job stop of a copy that is %s exits with %d", async (all, code) => {
   const statuses = all.split(" ");
   const nextStatus = () => (statuses.length > 1 ? statuses.shift() : statuses[0]);
-  const respond = (method: string, path: string): unknown => {
-    if (method === "DELETE") return { EvalID: "e" };
-    if (path === "/v1/job/web/allocations")
-      return [{ ID: "a", Name: "web.g[0]", DesiredStatus: "stop", ClientStatus: nextStatus() }];
-    return { "/v1/jobs": [JOB], "/v1/job/web": JOB, "/v1/evaluation/e": { ID: "e", Status: "complete" } }[path] ?? [];
-  };
-  const agent: RequestListener = ({ method, url }, response) => {
-    response.setHeader("Content-Type", "application/json");
-    response.end(JSON.stringify(respond(method, url.replace(/\?.*/, ""))));
-  };
-  const result = await answeredCall(agent, ["job", "stop", "web"], 160);
+  const result = await stop({ "/v1/job/web/allocations": () => [{ ...COPY, ClientStatus: nextStatus() }] });
   expect([result.code, result.err, result.out.includes("web.g[0] may still run")]).toEqual([code, "", code === 2]);
+});
+
+test.each([
+  ["its node is disconnected", 2, { "/v1/node/n": { ...DOWN, Status: "disconnected" } }],
+  ["its node has returned", 0, { "/v1/node/n": { ...DOWN, Status: "ready" } }],
+  ["its node was removed", 0, { "/v1/node/n": 404 }],
+  ["the token cannot read its node", 2, { "/v1/node/n": 403 }],
+  ["stop_on_client_after has passed", 0, { "/v1/allocation/a": lostCopy(60e9) }],
+  ["stop_on_client_after has not passed", 2, { "/v1/allocation/a": lostCopy(3600e9) }],
+  ["stop_on_client_after is 0, which means never", 2, { "/v1/allocation/a": lostCopy(0) }],
+])("job stop of a lost copy, if %s, exits with %d", async (_name, code, responses) => {
+  const { code: actual, out } = await stop(responses);
+  expect([actual, out.includes("web.g[0] may still run")]).toEqual([code, code === 2]);
+});
+
+test("job stop of a project counts the lost copy of a batch job that is dead already", async () => {
+  const Meta = { compose_project: "web" };
+  const { code, out } = await stop({
+    "/v1/jobs": [JOB, { ...JOB, ID: "web-migrate", Status: "dead" }].map((job) => ({ ...job, Meta })),
+    "/v1/job/web/allocations": [],
+    "/v1/job/web-migrate/allocations": [lostCopy()],
+  });
+  expect([code, out]).toEqual([2, expect.stringContaining("may still run")]);
 });
 
 test.each([

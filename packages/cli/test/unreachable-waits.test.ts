@@ -25,7 +25,8 @@ const RUNNING = {
   TaskStates: { app: { State: "running" } },
 };
 const REPLACEMENT = { ...RUNNING, ID: "next" };
-const stopped = (ClientStatus: string) => ({ ...RUNNING, DesiredStatus: "stop", ClientStatus, NextAllocation: "next" });
+const surplus = (ClientStatus: string) => ({ ...RUNNING, DesiredStatus: "stop", ClientStatus, ModifyIndex: 11 });
+const stopped = (ClientStatus: string) => ({ ...surplus(ClientStatus), NextAllocation: "next" });
 
 /** Returns the values in turn, and then the last one for ever. */
 function inTurn<T>(...values: T[]): () => T {
@@ -43,12 +44,15 @@ async function run(command: string, routes: Routes): Promise<{ code: number; tex
     "/v1/evaluation/e": () => EVALUATION,
     "/v1/allocations": () => [RUNNING],
     "/v1/allocation/next": () => REPLACEMENT,
+    [`/v1/allocation/${OLD_ID}`]: () => stopped("lost"),
+    [`/v1/node/${NODE_ID}`]: () => ({ ID: NODE_ID, Status: "down" }),
     ...routes,
   };
   let hasWritten = false;
   const agent: RequestListener = ({ method, url }, response) => {
     hasWritten ||= method !== "GET";
-    const route = all[url.replace(/\?.*/, "")] ?? (() => (method === "GET" ? [] : { EvalID: "e" }));
+    const route =
+      all[url.replace(/\?.*/, "")] ?? (() => (method === "GET" ? [] : { EvalID: "e", EvalCreateIndex: 10 }));
     response.setHeader("Content-Type", "application/json");
     response.end(JSON.stringify(route(hasWritten)));
   };
@@ -71,12 +75,20 @@ describe.each(["job stop web", "job scale web 0", `alloc stop ${OLD_ID}`])("%s",
     ["lost", UNREACHABLE],
     ["unknown", UNREACHABLE],
   ])("with a copy that is %s at the first look", async (status, expected) => {
-    expect(await run(command, copyThatBecomes(stopped(status)))).toEqual(expected);
+    expect(await run(command, copyThatBecomes(surplus(status)))).toEqual(expected);
   });
 });
 
+test.each(["lost", "unknown"])(
+  "job scale is not failed by a copy that was stopped earlier, and is %s",
+  async (status) => {
+    for (const copy of [{ ...surplus(status), ModifyIndex: 9 }, stopped(status)])
+      expect(await run("job scale web 0", { "/v1/job/web/allocations": () => [copy] })).toEqual(DONE);
+  },
+);
+
 test("job scale does not take a copy that was stopped for being lost as its surplus", async () => {
-  const lost = { ...stopped("lost"), DesiredDescription: "alloc is lost since its node is down" };
+  const lost = { ...surplus("lost"), DesiredDescription: "alloc is lost since its node is down" };
   expect(await run("job scale web 0", copyThatBecomes(lost))).toEqual(DONE);
 });
 
@@ -139,13 +151,15 @@ describe("node drain", () => {
   const drained = (Status: string) => ({ ...NODE, Status, DrainStrategy: null, LastDrain: { Status: "complete" } });
   const system = (alloc: object) => ({ ...alloc, Job: { ...JOB, Type: "system" } });
   const unknown = { ...RUNNING, ClientStatus: "unknown" };
+  const downAfterTwoLooks = ["ready", "ready", "down"].map(drained);
 
   test.each([
     ["a copy that stops", [draining("ready"), drained("ready")], [RUNNING, stopped("complete")], DONE],
     ["a copy that is lost meanwhile", [draining("ready"), drained("down")], [RUNNING, stopped("lost")], UNREACHABLE],
-    ["a stopping copy that is lost", [drained("ready")], [stopped("running"), stopped("lost")], UNREACHABLE],
-    ["a copy that was lost before", [drained("disconnected")], [stopped("lost")], DONE],
-    ["a node that was down before", [draining("down"), drained("down")], [RUNNING, stopped("lost")], DONE],
+    ["a stopping copy that is lost", downAfterTwoLooks, [stopped("running"), stopped("lost")], UNREACHABLE],
+    ["a copy that was lost before", [drained("disconnected")], [stopped("lost")], UNREACHABLE],
+    ["a node that was down before", [draining("down"), drained("down")], [RUNNING, stopped("lost")], UNREACHABLE],
+    ["a lost copy on a node that has returned", [drained("ready")], [stopped("lost")], DONE],
     ["an unknown copy, and no deadline", [draining("disconnected", 0)], [unknown], UNREACHABLE],
     ["a system job that stays", [draining("disconnected", 0), drained("disconnected")], [system(unknown)], DONE],
   ])("with %s", async (_name, nodes, copies, expected) => {

@@ -3,7 +3,6 @@ import type { RowOf } from "@steppe/api";
 import { NS_PER_MS } from "@steppe/shared";
 import type { Job } from "@steppe/structs";
 import {
-  type AllocationFacts,
   failureReason,
   isServing,
   reportedHealth,
@@ -16,7 +15,7 @@ import { clientTerminal, serverTerminal, terminalStatus } from "@steppe/structs/
 import type { Invocation } from "../invocation.js";
 import { byId, type NamespacedId } from "../request.js";
 import { isPortRefusal, isStarting, startFailuresOf } from "./start-failures.js";
-import { AwaitedAllocations, judgeUnreachable } from "./unreachable.js";
+import { findLostThatMayRun, isUnreachable, judgeUnreachable } from "./unreachable.js";
 import { commandFor, DONE, EXIT, failed, PATIENCE_MS, unfinished, type Verdict } from "./verdict.js";
 import { wait, waitingFor } from "./wait.js";
 
@@ -184,23 +183,18 @@ export async function judgeRun({ api }: Invocation, job: Job): Promise<Verdict> 
 export function awaitStop(
   invocation: Invocation,
   name: NamespacedId,
-  before: readonly AllocationFacts[],
   isMeant?: (alloc: AllocationRow) => boolean,
 ): Promise<Verdict> {
   const { api } = invocation;
-  const awaited = new AwaitedAllocations(before);
   return wait(invocation, async (state) => {
     const all = (await state.watch("listJobAllocations", byId(name, { all: true })).catch(undefinedIfMissing)) ?? [];
     const selected = isMeant ? all.filter(isMeant) : all;
-    awaited.add(selected);
     const left = selected.filter((one) => !clientTerminal(one));
-    const lost = awaited.lostAmong(selected);
-    if (left.length + lost.length === 0) return DONE;
     if (!isMeant && left.some((one) => !terminalStatus(one)) && (await api.find("getJob", byId(name)))?.Stop === false)
       return failed(`Job "${name.ID}" was started again`, `${commandFor("timeline", name)} shows how`);
-    return (
-      judgeUnreachable([...left, ...lost]) ??
-      waitingFor(`${left.length} allocation(s) of job "${name.ID}" to stop`, stopDelayReason(left))
-    );
+    if (!left.every(isUnreachable))
+      return waitingFor(`${left.length} allocation(s) of job "${name.ID}" to stop`, stopDelayReason(left));
+    const mayRun = [...left, ...(await findLostThatMayRun(invocation, selected))];
+    return judgeUnreachable(mayRun, isMeant ? undefined : `Everything else of job "${name.ID}" has stopped`) ?? DONE;
   });
 }

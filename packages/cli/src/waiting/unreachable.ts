@@ -1,48 +1,64 @@
 // Allocations on nodes that do not respond. Their tasks may still run, and no report of their end can be expected.
+import { groupBy, NS_PER_MS, NS_PER_SECOND } from "@steppe/shared";
+import { isLostButMayRun } from "@steppe/structs/disconnect-policy";
 import type { AllocationFacts } from "@steppe/structs/outcomes";
-import { AllocClientStatus, clientTerminal } from "@steppe/structs/status";
+import { AllocClientStatus, isUnreachableNode, NodeStatus, terminalStatus } from "@steppe/structs/status";
 
 import type { Invocation } from "../invocation.js";
-import { byId, type NamespacedId } from "../request.js";
+import { undefinedIfDenied } from "../objects/resolve.js";
 import { unfinished, type Verdict } from "./verdict.js";
 
-const isUnreachable = ({ ClientStatus }: AllocationFacts): boolean =>
+export const isUnreachable = ({ ClientStatus }: AllocationFacts): boolean =>
   ClientStatus === AllocClientStatus.unknown || ClientStatus === AllocClientStatus.lost;
 
-/** The verdict if all allocations that have yet to stop are on unreachable nodes, which may never return. */
-export function judgeUnreachable(left: readonly AllocationFacts[]): Verdict | undefined {
+/**
+ * The verdict if all allocations that have yet to stop are on unreachable nodes, which may never return. `outcome` is a
+ * sentence about what the command has achieved.
+ */
+export function judgeUnreachable(left: readonly AllocationFacts[], outcome?: string): Verdict | undefined {
   const [first] = left;
   if (!first || !left.every(isUnreachable)) return undefined;
+  const { Name, NodeName, NodeID } = first;
   const others = left.length > 1 ? `, and so may ${left.length - 1} more` : "";
-  return unfinished(
-    `${first.Name} may still run, because its node does not respond${others}`,
-    `It stops when the node returns: see \`steppe node status ${first.NodeName}\``,
-  );
+  const onReturn = terminalStatus(first)
+    ? "It stops when the node returns"
+    : "When the node has returned, run the command again";
+  const next = [
+    `${onReturn}: see \`steppe node status ${NodeName}\``,
+    `If the machine is gone for good, switch it off, and remove it with \`steppe cluster remove ${NodeName}\``,
+    `If \`steppe cluster machines\` does not list it, use \`steppe operator api -X PUT /v1/node/${NodeID}/purge\``,
+  ];
+  const text = `${Name} may still run, because its node does not respond${others}`;
+  return unfinished(outcome ? `${text}. ${outcome}` : text, next.join("\n    "));
 }
 
 /**
- * The allocations whose end a command waits for. One that becomes `lost` has not ended. One that was lost before the
- * command does not count, or a dead machine would fail every later stop of its jobs.
+ * The lost allocations that may still run, no matter when they were lost. The nodes are read after the allocations,
+ * because a node that was read earlier may have gone down since.
  */
-export class AwaitedAllocations {
-  readonly #ids = new Set<string>();
-
-  /** `before` was read before the command's write, because a node can be lost between the write and the first look. */
-  constructor(before: readonly AllocationFacts[] = []) {
-    this.add(before);
+export async function findLostThatMayRun(
+  invocation: Invocation,
+  allocations: readonly AllocationFacts[],
+): Promise<AllocationFacts[]> {
+  const { api } = invocation;
+  const lost = allocations.filter(({ ClientStatus }) => ClientStatus === AllocClientStatus.lost);
+  const found: AllocationFacts[] = [];
+  for (const [id, ofNode] of groupBy(lost, ({ NodeID }) => NodeID)) {
+    const node = await api
+      .find("getNode", { id })
+      .catch((error: unknown) => undefinedIfDenied(error) ?? ("denied" as const));
+    if (node === undefined || (node !== "denied" && !isUnreachableNode(node))) continue;
+    if (node === "denied")
+      invocation.note(`Warning: the token cannot read nodes, so ${ofNode[0]?.NodeName} counts as still unreachable`);
+    for (const { ID } of ofNode) {
+      // A row of a list lacks the job, and with it `stop_on_client_after`.
+      const alloc = await api.find("getAllocation", { id: ID });
+      if (alloc === undefined) continue;
+      const assumed = { Status: NodeStatus.down, StatusUpdatedAt: alloc.ModifyTime / NS_PER_SECOND };
+      // This machine's clock may be behind that of the servers.
+      const nowMs = Math.max(Date.now(), alloc.ModifyTime / NS_PER_MS);
+      if (isLostButMayRun(alloc, node === "denied" ? assumed : node, nowMs)) found.push(alloc);
+    }
   }
-
-  add(allocations: readonly AllocationFacts[]): void {
-    for (const alloc of allocations) if (!clientTerminal(alloc)) this.#ids.add(alloc.ID);
-  }
-
-  lostAmong<Alloc extends AllocationFacts>(allocations: readonly Alloc[]): Alloc[] {
-    return allocations.filter(({ ID, ClientStatus }) => ClientStatus === AllocClientStatus.lost && this.#ids.has(ID));
-  }
-}
-
-/** A job's allocations before a command stops them. A failed read must not prevent the stop. */
-export async function readBeforeStop({ api, flags }: Invocation, job: NamespacedId): Promise<AllocationFacts[]> {
-  if (flags.switch("detach")) return [];
-  return api.request("listJobAllocations", byId(job, { all: true })).catch(() => []);
+  return found;
 }

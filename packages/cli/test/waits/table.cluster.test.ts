@@ -63,6 +63,41 @@ test.each(Object.keys(RETIRING))("%s does not succeed while an old copy is still
   expect(await running.finish(site)).toMatchObject({ code: 0, seen: true });
 });
 
+test.each(["returns", "is removed"])("a lost copy fails only stops and drains, until its node %s", async (end) => {
+  const site = newSite();
+  const exitOf = async (line: string) => {
+    const running = new Running(line);
+    await until(() => running.hasEnded, "the command's end");
+    return running.finish(site);
+  };
+  // The site does not let time pass while a process runs that the servers have given up.
+  site.group = { Migrate: { MaxParallel: 1, HealthCheck: "task_states", MinHealthyTime: 1e6, HealthyDeadline: 150e9 } };
+  const file = (release: string) => site.file({ release, update: { MaxParallel: 0, MinHealthyTime: 1e6 } });
+  await exitOf(`job run ${file("1")}`);
+  const [{ node: name }] = await until(() => site.runs("1") && site.processes(), "the copy");
+  const [node, id] = [site.cluster.nodes.find((one) => one.name === name), await site.node(name)];
+  await node.stop();
+  try {
+    await site.cluster.clock.advance("2m");
+    await until(() => site.runs("1", "1"), "the replacement");
+    for (const line of [`job run ${file("2")}`, `job scale ${site.id} 2`, `job scale ${site.id} 1`])
+      expect(await exitOf(line)).toMatchObject({ code: 0 });
+    const says = new RegExp(`may still run[^]*Everything else[^]*steppe cluster remove ${name}`);
+    for (const _ of [1, 2]) {
+      expect(await exitOf(`job stop ${site.id}`)).toMatchObject({ code: 2, out: expect.stringMatching(says) });
+      expect(site.runs("1")).toBe(true);
+    }
+    expect(await exitOf(`node drain -enable -yes ${name}`)).toMatchObject({ code: 2 });
+    if (end === "returns") {
+      await node.start();
+      await until(() => site.runs(), "the end of the lost copy");
+    } else await site.cluster.api.put(`/v1/node/${id}/purge`, {});
+    expect(await exitOf(`job stop ${site.id}`)).toMatchObject({ code: 0 });
+  } finally {
+    if (!node.running) await node.start();
+  }
+});
+
 test("a drain that makes no progress names the command that ends it", async () => {
   const site = newSite();
   site.set("hold");

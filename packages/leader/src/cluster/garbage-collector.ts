@@ -83,17 +83,21 @@ export class GarbageCollector implements Reconciler {
    * Rejects if a proposal fails.
    */
   collect(force: boolean, signal?: AbortSignal): Promise<void> {
-    return this.#runs.run(() => this.#collect(force ? FORCED : this.#thresholds, signal));
+    return this.#runs.run(() => this.#collect(force, signal));
+  }
+
+  #newRun(isForced: boolean, dependedOn: ReadonlySet<string>, deletedJobs: ReadonlySet<string>): CollectionRun {
+    const [thresholds, nowMs] = [isForced ? FORCED : this.#thresholds, this.#context.clock.nowMs()];
+    return { thresholds, nowMs, isForced, dependedOn, deletedJobs, copyRecords: new CopyRecords(nowMs) };
   }
 
   /** Rows that refer to others are deleted first, so that one run can delete both. */
-  async #collect(thresholds: GarbageThresholds, signal: AbortSignal | undefined): Promise<void> {
+  async #collect(isForced: boolean, signal: AbortSignal | undefined): Promise<void> {
     const { state, clock, propose } = this.#context;
     const dependencies = new Dependencies();
     await dependencies.load(state.snapshotView(), clock);
     const deletedJobs = new Set<string>();
-    const [nowMs, dependedOn] = [clock.nowMs(), dependencies.targets];
-    const run: CollectionRun = { thresholds, nowMs, dependedOn, deletedJobs, copyRecords: new CopyRecords(nowMs) };
+    const run = this.#newRun(isForced, dependencies.targets, deletedJobs);
 
     const sweep = async <T extends TableName>(
       table: T,

@@ -11,6 +11,7 @@ import {
   evalTerminal,
   type Evaluation,
   findGroup,
+  isLostButMayRun,
   type Job,
   JobType,
   KEPT_DISK_DAYS,
@@ -40,6 +41,8 @@ export interface GarbageThresholds {
 export interface CollectionRun {
   readonly thresholds: GarbageThresholds;
   readonly nowMs: number;
+  /** An operator has requested the run with `system gc`. */
+  readonly isForced: boolean;
   /** Keys of the jobs that an unfinished job names in `depends_on`. */
   readonly dependedOn: ReadonlySet<string>;
   /** Keys of the jobs that this run has deleted. Their allocations and evaluations follow at once. */
@@ -73,13 +76,13 @@ export function isGarbageJob(view: ReadView, job: Job, run: CollectionRun): bool
   return (
     view.byIndex("jobs", "byParent", key).length === 0 &&
     view.byIndex("evaluations", "byJob", key).every((row) => evalTerminal(row) && isOld(row.ModifyTime)) &&
-    view.byIndex("allocations", "byJob", key).every((row) => clientTerminal(row) && isOld(row.ModifyTime))
+    view.byIndex("allocations", "byJob", key).every((row) => hasEnded(view, row, run) && isOld(row.ModifyTime))
   );
 }
 
 /** An allocation can be deleted when it has stopped and the scheduler would decide the same without it. */
 export function isGarbageAllocation(view: ReadView, alloc: Allocation, run: CollectionRun): boolean {
-  if (!clientTerminal(alloc)) return false;
+  if (!hasEnded(view, alloc, run)) return false;
   const key = jobKey(alloc.Namespace, alloc.JobID);
   if (!olderThan(run, alloc.ModifyTime, historyMs(run, key, alloc.Job.Type))) return false;
   const isLost = alloc.ClientStatus === AllocClientStatus.lost && !alloc.NextAllocation;
@@ -144,6 +147,10 @@ function awaitsItsNode(view: ReadView, alloc: Allocation, run: CollectionRun): b
   if (runsOnEveryNode(job) && olderThan(run, alloc.ModifyTime, KEPT_DISK_DAYS * 24 * HOUR_MS)) return false;
   return run.copyRecords.has(view, job, alloc);
 }
+
+/** A lost allocation is the only record from which `job stop` and `node drain` know that a copy may still run. */
+const hasEnded = (view: ReadView, alloc: Allocation, { isForced, nowMs }: CollectionRun): boolean =>
+  clientTerminal(alloc) && (isForced || !isLostButMayRun(alloc, view.get("nodes", alloc.NodeID), nowMs));
 
 const isBatch = (type: string): boolean => type === JobType.batch || type === JobType.sysbatch;
 

@@ -227,6 +227,37 @@ describe("allocations and evaluations", () => {
     expect(has("allocations", ID)).toBe(false);
   });
 
+  test.each(["service", "batch"])(
+    "the lost allocation of a stopped %s job stays while its node is away",
+    async (type) => {
+      const job = run({ type });
+      const { ID } = first(job);
+      cluster.report(first(job), "running");
+      setNode("disconnected");
+      cluster.settle(cluster.evaluation(job));
+      stop(job);
+      clock.advance(48 * HOUR_MS);
+      await collector.collect(false);
+      expect([cluster.store.get("allocations", ID)?.ClientStatus, jobIDs()]).toEqual(["lost", ["web"]]);
+      setNode("ready");
+      await collector.collect(false);
+      expect(has("allocations", ID)).toBe(false);
+    },
+  );
+
+  test("a lost allocation does not keep its node, and goes after it", async () => {
+    const job = run();
+    const { ID } = first(job);
+    setNode("down");
+    cluster.settle(cluster.evaluation(job));
+    stop(job);
+    clock.advance(25 * HOUR_MS);
+    await collector.collect(false);
+    expect([has("nodes", nodeID), has("allocations", ID)]).toEqual([false, true]);
+    await collector.collect(false);
+    expect(has("allocations", ID)).toBe(false);
+  });
+
   test("an allocation stays until its replacement, which may need its disk, has started", async () => {
     const group = { EphemeralDisk: { Migrate: true, Sticky: true, SizeMB: 10 } };
     const job = run({ group });

@@ -252,7 +252,7 @@ export async function stopAllocation(invocation: Invocation): Promise<number> {
   const { evaluation } = await monitorEvaluation(invocation, response.EvalID);
   const placement = judgePlacement(evaluation);
   if (placement.code === EXIT.failed) return report(invocation, placement);
-  const stop = await awaitStop(invocation, jobOf(alloc), [alloc], ({ ID }) => ID === alloc.ID);
+  const stop = await awaitStop(invocation, jobOf(alloc), ({ ID }) => ID === alloc.ID);
   return report(invocation, stop === DONE ? placement : stop);
 }
 

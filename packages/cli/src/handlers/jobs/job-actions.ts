@@ -1,7 +1,6 @@
 import type { BodyOf, ResponseOf, RowOf } from "@steppe/api";
 import { namespaceFlag, StatusError } from "@steppe/shared";
 import type { TaskGroup } from "@steppe/structs";
-import type { AllocationFacts } from "@steppe/structs/outcomes";
 import { LOST_SINCE, serverTerminal, regionsOf } from "@steppe/structs/status";
 
 import { errors } from "../../errors.js";
@@ -15,15 +14,15 @@ import { resolveJob, undefinedIfDenied } from "../../objects/resolve.js";
 import { targetJob } from "../../objects/target.js";
 import { byId, type NamespacedId } from "../../request.js";
 import { awaitCompletion, awaitStop } from "../../waiting/jobs.js";
-import { readBeforeStop } from "../../waiting/unreachable.js";
-import { EXIT, report, worseCode } from "../../waiting/verdict.js";
+import { isUnreachable } from "../../waiting/unreachable.js";
+import { EXIT, report, type Verdict, worseCode } from "../../waiting/verdict.js";
 import { followDeployment, judgePlacement, lacksRoom, monitorEvaluation } from "../deployments/monitor.js";
 import { inRegion } from "./job-regions.js";
 import { followEvaluation, printDiff } from "./job-run.js";
 
 type Submission = ResponseOf<"getJobSubmission">;
 /** A job whose tasks the command waits for. `region` is set for the other regions of a multiregion job. */
-type Stopping = NamespacedId & { readonly region?: string; readonly before: readonly AllocationFacts[] };
+type Stopping = NamespacedId & { readonly region?: string };
 
 async function follow(
   invocation: Invocation,
@@ -49,17 +48,15 @@ export async function stopJob(invocation: Invocation): Promise<number> {
     if (!first || jobs.some(({ ID }) => ID === given)) stopping.push(...(await stopOne(invocation, given)));
     if (!first) continue;
     const { stopRestOfProject } = await import("../../objects/project-removal.js");
-    const rest = jobs.filter(({ ID, Status }) => Status !== "dead" && ID !== given);
-    if (!invocation.flags.switch("detach"))
-      for (const job of rest) stopping.push({ ...job, before: await readBeforeStop(invocation, job) });
+    // That includes dead jobs, whose lost copies may still run.
+    if (!invocation.flags.switch("detach")) stopping.push(...jobs.filter(({ ID }) => ID !== given));
     await stopRestOfProject(invocation, { ID: given, Namespace: first.Namespace }, jobs);
   }
   // The waits come last, so that a task that takes long to stop does not delay the other jobs.
+  const verdicts: Verdict[] = [];
+  for (const job of stopping) verdicts.push(await inRegion(invocation, job.region, () => awaitStop(invocation, job)));
   let worst: number = EXIT.done;
-  for (const job of stopping) {
-    const verdict = await inRegion(invocation, job.region, () => awaitStop(invocation, job, job.before));
-    worst = worseCode(worst, await report(invocation, verdict));
-  }
+  for (const verdict of verdicts) worst = worseCode(worst, await report(invocation, verdict));
   return worst;
 }
 
@@ -78,16 +75,10 @@ async function stopOne(invocation: Invocation, given: string): Promise<Stopping[
   const named = job?.ParentID ? [] : regionsOf(job).filter((region) => region !== job?.Region);
   // A retired region cannot be waited for.
   const others = named.length > 0 ? (await api.request("listRegions")).filter((one) => named.includes(one)) : [];
-  const before = await readBeforeStop(invocation, name);
   const response = await api.request("deregisterJob", byId(name, query));
   if (others.length > 0 && !query.global)
     invocation.note(`Warning: the job is not stopped in region ${others.join(", ")}. -global stops it everywhere`);
-  // Other regions are read after the write, so that one that is down does not delay the stop.
-  const elsewhere: Stopping[] = [];
-  for (const region of query.global ? others : []) {
-    const inOtherRegion = await inRegion(invocation, region, () => readBeforeStop(invocation, name));
-    elsewhere.push({ ...name, region, before: inOtherRegion });
-  }
+  const elsewhere = query.global ? others.map((region) => ({ ...name, region })) : [];
   // The description says so if the stop has returned to an earlier version. The token may be unable to read it.
   const stopped = query.purge ? undefined : await api.request("getJob", byId(name)).catch(() => undefined);
   if (stopped?.StatusDescription) invocation.note(`Warning: ${stopped.StatusDescription}`);
@@ -96,7 +87,7 @@ async function stopOne(invocation: Invocation, given: string): Promise<Stopping[
   if (collected) invocation.note(`Deleted the remembered runs of job "${name.ID}"`);
   else if (response.EvalID === "") invocation.note(`Job "${name.ID}" stopped`);
   else if (flags.switch("detach")) out.line(response.EvalID);
-  else return monitorEvaluation(invocation, response.EvalID).then(() => [{ ...name, before }, ...elsewhere]);
+  else return monitorEvaluation(invocation, response.EvalID).then(() => [name, ...elsewhere]);
   return [];
 }
 
@@ -240,7 +231,6 @@ export async function scaleJob(invocation: Invocation): Promise<number> {
     Message: "submitted using the Nomad CLI",
     ...(checkIndex !== undefined && { EnforceIndex: true, JobModifyIndex: checkIndex }),
   };
-  const before = await readBeforeStop(invocation, name);
   const response = await api.request("scaleJob", { ...byId(name), body }).catch(async (error: unknown) => {
     const isBlocked = error instanceof StatusError && error.message.includes("due to active deployment");
     const deployment = isBlocked ? await api.request("getJobDeployment", byId(name)).catch(() => null) : null;
@@ -254,15 +244,17 @@ export async function scaleJob(invocation: Invocation): Promise<number> {
   const code = await followEvaluation(invocation, response, { action: "scale", group });
   if (code !== EXIT.done || response.EvalID === "" || invocation.flags.switch("detach")) return code;
   // A lower count is not reached while the surplus still runs.
-  return report(
-    invocation,
-    await awaitStop(invocation, name, before, (one) => one.TaskGroup === group && isSurplus(one)),
-  );
+  const isMeant = (one: RowOf<"listJobAllocations">) =>
+    one.TaskGroup === group && isSurplus(one, response.EvalCreateIndex);
+  return report(invocation, await awaitStop(invocation, name, isMeant));
 }
 
-/** The servers also stop a copy that is lost, although the count has not asked for that. */
-const isSurplus = (alloc: RowOf<"listJobAllocations">): boolean =>
-  serverTerminal(alloc) && !alloc.DesiredDescription?.startsWith(LOST_SINCE);
+/** `index` is that of the new count. A dead machine must not fail every later change of the count. */
+function isSurplus(alloc: RowOf<"listJobAllocations">, index: number): boolean {
+  // The servers also stop a copy that is lost, although the count has not asked for that.
+  if (!serverTerminal(alloc) || alloc.DesiredDescription?.startsWith(LOST_SINCE)) return false;
+  return !isUnreachable(alloc) || (alloc.ModifyIndex >= index && !alloc.NextAllocation);
+}
 
 export async function dispatchJob(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;

@@ -2,12 +2,12 @@ import type { ListResponse } from "@steppe/api";
 import type { Allocation, Node } from "@steppe/structs";
 import { failedEngines } from "@steppe/structs/container-engines";
 import { stopDelayReason } from "@steppe/structs/outcomes";
-import { clientTerminal, NodeStatus, runsOnEveryNode, serverTerminal, wasInterrupted } from "@steppe/structs/status";
+import { clientTerminal, runsOnEveryNode, serverTerminal, wasInterrupted } from "@steppe/structs/status";
 
 import { idText, nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { byId, jobOf } from "../../request.js";
-import { AwaitedAllocations, judgeUnreachable } from "../../waiting/unreachable.js";
+import { findLostThatMayRun, isUnreachable, judgeUnreachable } from "../../waiting/unreachable.js";
 import { commandFor, DONE, failed, report, unfinished, type Verdict } from "../../waiting/verdict.js";
 import { wait, waitingFor } from "../../waiting/wait.js";
 
@@ -20,9 +20,6 @@ export async function monitorDrain(invocation: Invocation, id: string): Promise<
   const { api, out, verbose } = invocation;
   const progress = (text: string): void => out.line(`${nowText()}: ${text}`);
   const known = new Map<string, Allocation>();
-  const awaited = new AwaitedAllocations();
-  /** The allocations of a node that was down before the command are given up, even if they are not marked yet. */
-  let wasDown: boolean | undefined;
   let isComplete = false;
   let hasAdvised = false;
   /** The draining node, while allocations are leaving it. A look without a change reads it again. */
@@ -36,8 +33,6 @@ export async function monitorDrain(invocation: Invocation, id: string): Promise<
     const isMoving = "Written" in changes && changes.Written.length > 0 && live.some(serverTerminal);
     draining = isMoving && node.DrainStrategy !== null ? node : undefined;
     const leaving = live.filter(node.DrainStrategy === null ? isLeaving : mustLeave);
-    wasDown ??= node.Status === NodeStatus.down;
-    if (!wasDown) awaited.add(leaving);
     if (node.DrainStrategy !== null) {
       // Only a deadline ends the drain of a disconnected node.
       const unreachable = node.DrainStrategy.Deadline === 0 ? judgeUnreachable(leaving) : undefined;
@@ -52,8 +47,9 @@ export async function monitorDrain(invocation: Invocation, id: string): Promise<
       return notDrained(node, live.length);
     if (!isComplete) progress(`Drain complete for node ${id}, which is ${node.SchedulingEligibility}`);
     isComplete = true;
-    const mayRun = [...leaving, ...awaited.lostAmong([...known.values()])];
-    if (mayRun.length > 0) return judgeUnreachable(mayRun) ?? waitingForJobs(leaving);
+    if (!leaving.every(isUnreachable)) return waitingForJobs(leaving);
+    const unreachable = judgeUnreachable([...leaving, ...(await findLostThatMayRun(invocation, [...known.values()]))]);
+    if (unreachable) return unreachable;
     const stranded = await findStranded(invocation, [...known.values()]);
     if (stranded === undefined) return waitingFor("the scheduler to place the replacements");
     progress(`All allocations on node "${id}" have stopped`);

@@ -117,6 +117,8 @@ export function* garbage({ view, nowMs }: CommittedState): Generator<Problem> {
   const rule = "garbage is collected";
   const isOld = (timeNs: number): boolean =>
     runTimeMs(timeNs) < nowMs - FAST_COLLECTOR.batchEvaluationMs - 2 * FAST_COLLECTOR.intervalMs;
+  const mayRun = ({ ClientStatus, NodeID }: Allocation): boolean =>
+    ClientStatus === "lost" && ["down", "disconnected"].includes(view.get("nodes", NodeID)?.Status ?? "");
   const allocs = [...view.scan("allocations")];
   const used = new Set(allocs.flatMap(({ EvalID, FollowupEvalID }) => [EvalID, FollowupEvalID]));
   for (const { ID, Status, ModifyTime, JobID: job } of view.scan("evaluations"))
@@ -131,6 +133,7 @@ export function* garbage({ view, nowMs }: CommittedState): Generator<Problem> {
   for (const { ID: job, Namespace, ParentID, Status, SubmitTime } of view.scan("jobs")) {
     const own = view.byIndex("allocations", "byJob", jobKey(Namespace, job));
     const isDone = own.every((one) => hasEnded(one) && isOld(one.ModifyTime)) && isOld(SubmitTime ?? 0);
-    if (ParentID !== "" && Status === "dead" && isDone) yield { rule, text: `${job} is still stored`, job };
+    if (ParentID !== "" && Status === "dead" && isDone && !own.some(mayRun))
+      yield { rule, text: `${job} is still stored`, job };
   }
 }

@@ -3,6 +3,8 @@ import { NS_PER_MS } from "@steppe/shared";
 
 import type { Allocation } from "../../objects/allocations/allocation.js";
 import { findGroup } from "../../objects/jobs/find-group.js";
+import type { Node } from "../../objects/nodes/node.js";
+import { AllocClientStatus, isUnreachableNode } from "../../objects/status.js";
 
 /** A group's behaviour while its client is disconnected, from the `disconnect` block or the deprecated fields. */
 export interface DisconnectPolicy {
@@ -30,4 +32,19 @@ export function disconnectPolicy(alloc: Pick<Allocation, "Job" | "TaskGroup">): 
     replace: block ? (block.Replace ?? true) : !group.PreventRescheduleOnLost,
     reconcile: block?.Reconcile || "best_score",
   };
+}
+
+/**
+ * Whether the allocation is lost, and its machine may only be cut off. A node that has returned stops its lost
+ * allocations, and one that is no longer known has been given up for good.
+ */
+export function isLostButMayRun(
+  alloc: Pick<Allocation, "Job" | "TaskGroup" | "ClientStatus">,
+  node: Pick<Node, "Status" | "StatusUpdatedAt"> | undefined,
+  nowMs: number,
+): boolean {
+  if (alloc.ClientStatus !== AllocClientStatus.lost || !node || !isUnreachableNode(node)) return false;
+  // The node counts from its last heartbeat, which is earlier than its status. It takes 0 for "never".
+  const { stopAfterMs } = disconnectPolicy(alloc);
+  return !stopAfterMs || nowMs < node.StatusUpdatedAt * 1000 + stopAfterMs;
 }
