@@ -7,7 +7,8 @@ import type { Invocation } from "../../invocation.js";
 import { prompt } from "../../objects/confirmation.js";
 import { jobOf } from "../../request.js";
 import { awaitReplacement } from "../../waiting/replacement.js";
-import { commandFor, DONE, EXIT, failed, report, unfinished, type Verdict, worseCode } from "../../waiting/verdict.js";
+import { judgeUnreachable } from "../../waiting/unreachable.js";
+import { commandFor, DONE, EXIT, failed, report, type Verdict, worseCode } from "../../waiting/verdict.js";
 import { wait, waitingFor } from "../../waiting/wait.js";
 
 type Move = ResponseOf<"planRebalance">["Moves"][number];
@@ -65,11 +66,8 @@ async function awaitMove(invocation: Invocation, { AllocID: id, Name, FromNodeNa
     if (verdict === DONE) invocation.out.line(`${Name} has left ${FromNodeName}`);
     return verdict;
   }
-  if (alloc.ClientStatus === AllocClientStatus.unknown)
-    return unfinished(
-      `${Name} may still run on ${FromNodeName}, because that node does not respond`,
-      `See \`steppe node status ${FromNodeName}\``,
-    );
+  const unreachable = judgeUnreachable([alloc]);
+  if (unreachable) return unreachable;
   return failed(
     `${Name} stays on ${FromNodeName}: its move was cancelled, or its target does not take it`,
     `For a new plan, run ${commandFor("rebalance", job)}`,

@@ -18,6 +18,7 @@ import { targetJob } from "../../objects/target.js";
 import { isOutage, readThroughOutage } from "../../outage.js";
 import { byId } from "../../request.js";
 import { awaitReplacement } from "../../waiting/replacement.js";
+import { judgeUnreachable } from "../../waiting/unreachable.js";
 import {
   commandFor,
   DONE,
@@ -88,12 +89,7 @@ export async function restartJob(invocation: Invocation): Promise<number> {
 /** A copy on a disconnected node was left out, and can return as it is. */
 function judgeUnknown(chosen: readonly AllocationRow[]): Verdict {
   const unknown = chosen.filter((one) => one.ClientStatus === AllocClientStatus.unknown && !serverTerminal(one));
-  const [first] = unknown;
-  if (!first) return DONE;
-  return unfinished(
-    `${unknown.length} more were not restarted, because their node does not respond, and may still run`,
-    `When it has returned, run the command again. See \`steppe node status ${first.NodeName}\``,
-  );
+  return judgeUnreachable(unknown, `${unknown.length} allocation(s) were not restarted`) ?? DONE;
 }
 
 /** Selects the allocations that `-group` and `-task` mean. */
@@ -225,10 +221,7 @@ async function restartInPlace(invocation: Invocation, restart: Restart): Promise
   const verdict = await wait(invocation, async (state) => {
     const now = await state.watch("getAllocation", { id });
     if (now.ClientStatus === AllocClientStatus.unknown && !serverTerminal(now))
-      return unfinished(
-        `It is unknown whether ${Name} was restarted, because its node does not respond`,
-        `See \`steppe node status ${now.NodeName}\``,
-      );
+      return judgeUnreachable([now], "It is unknown whether it was restarted");
     const unhealthy = (): Verdict =>
       failed(`${Name} is not healthy after its restart: ${failureReason(now)}`, why, now);
     const within = (ms: number, what: string, otherwise: () => Verdict) =>
