@@ -214,8 +214,8 @@ export async function scaleJob(invocation: Invocation): Promise<number> {
   const last = invocation.args.at(-1) ?? "";
   if (!/^\d+$/.test(last)) throw errors.invalid({ reason: `COUNT must be a whole number, not "${last}"` });
   let group = invocation.args.length === 3 ? invocation.arg(1) : undefined;
+  const job = await api.request("getJob", byId(name)).catch(undefinedIfDenied);
   if (group === undefined) {
-    const job = await api.request("getJob", byId(name)).catch(undefinedIfDenied);
     if (job === undefined)
       throw errors.invalid({ reason: "Permission denied: the token cannot read the job, so name its group" });
     if (job.TaskGroups.length !== 1)
@@ -244,12 +244,13 @@ export async function scaleJob(invocation: Invocation): Promise<number> {
   const code = await followEvaluation(invocation, response, { action: "scale", group });
   if (code !== EXIT.done || response.EvalID === "" || invocation.flags.switch("detach")) return code;
   // A lower count is not reached while the surplus still runs.
-  const isMeant = (one: RowOf<"listJobAllocations">) =>
-    one.TaskGroup === group && isSurplus(one, response.EvalCreateIndex);
+  const isRepeated = job?.TaskGroups.some(({ Name, Count }) => Name === group && Count === body.Count);
+  const sinceIndex = isRepeated ? 0 : response.EvalCreateIndex;
+  const isMeant = (one: RowOf<"listJobAllocations">) => one.TaskGroup === group && isSurplus(one, sinceIndex);
   return report(invocation, await awaitStop(invocation, name, isMeant));
 }
 
-/** `index` is that of the new count. A dead machine must not fail every later change of the count. */
+/** An unreachable copy counts only if it was stopped at `index` or later: a dead machine must not fail every change. */
 function isSurplus(alloc: RowOf<"listJobAllocations">, index: number): boolean {
   // The servers also stop a copy that is lost, although the count has not asked for that.
   if (!serverTerminal(alloc) || alloc.DesiredDescription?.startsWith(LOST_SINCE)) return false;
