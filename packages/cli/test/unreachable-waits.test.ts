@@ -66,6 +66,9 @@ function copyThatBecomes(after: object): Routes {
   return { [`/v1/allocation/${OLD_ID}`]: copy, "/v1/job/web/allocations": (hasWritten) => [copy(hasWritten)] };
 }
 
+const FROM_ONE: Routes = {
+  "/v1/job/web": (hasWritten) => (hasWritten ? JOB : { ...JOB, TaskGroups: [{ Name: "g", Count: 1 }] }),
+};
 const UNREACHABLE = { code: 2, text: expect.stringContaining("does not respond") };
 const DONE = { code: 0, text: expect.not.stringContaining("does not respond") };
 
@@ -83,9 +86,14 @@ test.each(["lost", "unknown"])(
   "job scale is not failed by a copy that was stopped earlier, and is %s",
   async (status) => {
     for (const copy of [{ ...surplus(status), ModifyIndex: 9 }, stopped(status)])
-      expect(await run("job scale web 0", { "/v1/job/web/allocations": () => [copy] })).toEqual(DONE);
+      expect(await run("job scale web 0", { ...FROM_ONE, "/v1/job/web/allocations": () => [copy] })).toEqual(DONE);
   },
 );
+
+test.each(["lost", "unknown"])("a repeated job scale reports its surplus again, which is %s", async (status) => {
+  const copy = { ...surplus(status), ModifyIndex: 9 };
+  expect(await run("job scale web 0", { "/v1/job/web/allocations": () => [copy] })).toEqual(UNREACHABLE);
+});
 
 test("job scale does not take a copy that was stopped for being lost as its surplus", async () => {
   const lost = { ...surplus("lost"), DesiredDescription: "alloc is lost since its node is down" };
@@ -124,12 +132,14 @@ test.each([
 
 describe("job promote, when its patience has run out", () => {
   const DEPLOYMENT = { ID: "d", JobID: "web", Namespace: "default", Status: "successful", TaskGroups: {} };
+  const WITHOUT_ENGINE = { Status: "ready", Drivers: { docker: { Detected: true, Healthy: false } } };
   const STILL_RUNS = { code: 2, text: expect.stringContaining('1 old allocation(s) of job "web" still run') };
   afterEach(() => void jest.restoreAllMocks());
 
   test.each([
     ["is stopping", stopped("running"), "ready", STILL_RUNS],
     ["is stopping on a node that is down", stopped("running"), "down", DONE],
+    ["is stopping on a node whose engine is away", stopped("running"), "no engine", DONE],
     ["is being moved", { ...stopped("running"), DesiredTransition: { Migrate: true } }, "ready", DONE],
     ["is unknown", stopped("unknown"), "disconnected", DONE],
     ["is lost", stopped("lost"), "down", DONE],
@@ -138,7 +148,7 @@ describe("job promote, when its patience has run out", () => {
     const result = await run("job promote web", {
       "/v1/job/web/deployment": () => DEPLOYMENT,
       "/v1/deployment/d": () => DEPLOYMENT,
-      [`/v1/node/${NODE_ID}`]: () => ({ ID: NODE_ID, Status }),
+      [`/v1/node/${NODE_ID}`]: () => ({ ID: NODE_ID, ...(Status === "no engine" ? WITHOUT_ENGINE : { Status }) }),
       ...copyThatBecomes(copy),
     });
     expect(result).toEqual(expected);

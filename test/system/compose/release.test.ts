@@ -116,7 +116,9 @@ unlessMissing(missingForDockerMachine).describe("a Compose file on Docker, with 
     expect(machine.containers("web")).toEqual(web);
     uploads("rm outage");
     succeeded(await run({ RELEASE: "2" }).outcome);
-    expect(await onlyWeb()).not.toEqual(web);
+    // The command has waited for the old copy.
+    expect(machine.containers("web")).toHaveLength(1);
+    expect(machine.containers("web")).not.toEqual(web);
     expect(machine.containers("db")).toEqual(db);
     expect(uploads("cat migrations")).toBe("1\n2\n");
   });

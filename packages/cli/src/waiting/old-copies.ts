@@ -1,3 +1,4 @@
+import { failedEngines } from "@steppe/structs/container-engines";
 import { stopDelayReason } from "@steppe/structs/outcomes";
 import { AllocClientStatus, isStopping, isUnreachableNode, wasInterrupted } from "@steppe/structs/status";
 
@@ -19,20 +20,20 @@ export function awaitOldCopies(invocation: Invocation, name: NamespacedId): Prom
     const old = all.filter(
       (one) => isStopping(one) && !wasInterrupted(one) && one.ClientStatus !== AllocClientStatus.unknown,
     );
-    if (!(await isAnyNodeReachable(invocation, new Set(old.map(({ NodeID }) => NodeID))))) return DONE;
+    if (!(await canAnyNodeStop(invocation, new Set(old.map(({ NodeID }) => NodeID))))) return DONE;
     const what = `${old.length} old allocation(s) of job "${name.ID}"`;
-    // A container cannot stop while its engine is down, so `kill_timeout` is no limit.
+    // A container cannot stop while its engine hangs, so `kill_timeout` is no limit.
     if (state.hasLasted(PATIENCE_MS))
       return unfinished(`The new copies serve, but ${what} still run`, `${commandFor("status", name)} lists them`);
     return waitingFor(`${what} to stop`, stopDelayReason(old));
   });
 }
 
-/** With `stop_on_client_after`, a stopping copy stays `running` on a node that is down. */
-async function isAnyNodeReachable({ api }: Invocation, ids: ReadonlySet<string>): Promise<boolean> {
+/** With `stop_on_client_after`, a stopping copy stays `running` on a node that is down. So does a container without its engine. */
+async function canAnyNodeStop({ api }: Invocation, ids: ReadonlySet<string>): Promise<boolean> {
   for (const id of ids) {
     const node = await api.find("getNode", { id }).catch(undefinedIfDenied);
-    if (node === undefined || !isUnreachableNode(node)) return true;
+    if (node === undefined || (!isUnreachableNode(node) && failedEngines(node).length === 0)) return true;
   }
   return false;
 }

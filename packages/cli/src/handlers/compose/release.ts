@@ -3,6 +3,8 @@ import { NO_NODE, type Wanted } from "@steppe/compose";
 
 import type { Invocation } from "../../invocation.js";
 import { readThroughOutage } from "../../outage.js";
+import { awaitOldCopies } from "../../waiting/old-copies.js";
+import { report } from "../../waiting/verdict.js";
 import { reportUrls } from "../https/domains.js";
 import { chooseImages } from "./images.js";
 import { Observer } from "./observer.js";
@@ -46,7 +48,7 @@ export class Release {
     await mentionMissingBackups(project, translation.storage);
     await readThroughOutage(invocation, () => printPorts(invocation, main.job));
     await reportUrls(invocation, main.job);
-    return 0;
+    return report(invocation, await awaitOldCopies(invocation, { ID: main.job.ID, Namespace: project.namespace }));
   }
 
   async #translateAgain({ nodes }: Observer): Promise<Wanted> {

@@ -19,6 +19,8 @@ import { timeText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
 import { jobsNear } from "../../objects/project-jobs.js";
 import { readThroughOutage } from "../../outage.js";
+import { awaitOldCopies } from "../../waiting/old-copies.js";
+import { report } from "../../waiting/verdict.js";
 import { imageOf } from "./copies.js";
 import { pullChosenImages } from "./images.js";
 import { findReleased, type ReleasedProject, servicesOf } from "./lookup.js";
@@ -111,13 +113,14 @@ async function returnToRelease(invocation: Invocation, project: string, run?: Ru
   const jobs = jobsOf(wanted.translation).map(({ job }) => job);
   for (const job of jobs) await pullChosenImages(invocation, job, observed.jobs.get(job.ID)?.versions[0]);
   const ids = jobs.map(({ ID }) => ID);
-  return new Steps(invocation, run, {
+  const code = await new Steps(invocation, run, {
     look: async () => {
       const now = await observeJobs(invocation, project, ids, observed.jobs);
       observed = { ...observed, ...now, nowMs: systemClock.monotonicMs() };
       return { wanted, observed };
     },
   }).takeAll();
+  return code === 0 ? report(invocation, await awaitOldCopies(invocation, plan.target)) : code;
 }
 
 async function refuseOldPasswords(invocation: Invocation, plan: RollbackPlan, observed: Observed): Promise<void> {
