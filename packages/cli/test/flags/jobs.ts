@@ -217,7 +217,10 @@ async function deployments(stage: Stage): Promise<void> {
   await steppe.shows(`deployment fail -verbose ${await withCanaries(stage, "failed")}`, FULL_ID_IN_QUOTES);
   // Only a deployment in several regions is ever blocked.
   await withServer(
-    (_request, response) => response.end(JSON.stringify({ ID: id, Status: "successful", TaskGroups: {} })),
+    ({ url }, response) =>
+      response.end(
+        JSON.stringify(url.includes("/allocations") ? [] : { ID: id, Status: "successful", TaskGroups: {} }),
+      ),
     async (address) => {
       await steppe.shows(`deployment unblock -address=${address} -detach ${id}`, `"${id}" unblocked`);
       await steppe.shows(`deployment unblock -address=${address} -verbose ${id}`, FULL_ID_IN_QUOTES);
