@@ -5,7 +5,14 @@ import { CSI_VOLUME_FIELDS, HOST_VOLUME_FIELDS } from "@steppe/structs/fields";
 
 import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
-import { emptyIfDenied, nameFilter, resolveId } from "../objects/resolve.js";
+import {
+  emptyIfDenied,
+  inOtherNamespaces,
+  isCurrentNamespace,
+  nameFilter,
+  resolveId,
+  undefinedIfDenied,
+} from "../objects/resolve.js";
 import { listResource, showResource } from "../objects/resources.js";
 import type { Row } from "../objects/row.js";
 import { readSpecification } from "../objects/specification.js";
@@ -146,9 +153,23 @@ async function removesCSIVolume(invocation: Invocation, { deletesData }: { delet
   return csiById !== undefined;
 }
 
+/**
+ * A whole ID needs no -namespace, as in earlier releases. Nomad refuses that. A namespace that was chosen is a limit,
+ * so an ID from the wrong list deletes nothing.
+ */
+async function targetHostVolume(invocation: Invocation): Promise<string> {
+  const { api } = invocation;
+  const id = await targetId(invocation, "volume", invocation.arg(0));
+  const volume = await api.request("getHostVolume", { id }).catch(undefinedIfDenied);
+  if (volume === undefined || isCurrentNamespace(api, volume.Namespace)) return id;
+  if (api.namespace !== undefined) throw inOtherNamespaces("volume", id, [volume.Namespace]);
+  invocation.note(`Warning: "${id}" is the volume ${volume.Name} of the namespace "${volume.Namespace}"`);
+  return id;
+}
+
 export async function deleteVolume(invocation: Invocation): Promise<number> {
   if (await removesCSIVolume(invocation, { deletesData: true })) return deleteCSIVolume(invocation);
-  const id = await targetId(invocation, "volume", invocation.arg(0));
+  const id = await targetHostVolume(invocation);
   await deleteHostVolume(invocation, id);
   invocation.out.line(`Successfully deleted volume "${id}"!`);
   return 0;
@@ -157,7 +178,7 @@ export async function deleteVolume(invocation: Invocation): Promise<number> {
 /** The API has one request for removing a host volume. It keeps the files only if the volume was registered. */
 export async function deregisterVolume(invocation: Invocation): Promise<number> {
   if (await removesCSIVolume(invocation, { deletesData: false })) return deregisterCSIVolume(invocation);
-  const id = await targetId(invocation, "volume", invocation.arg(0));
+  const id = await targetHostVolume(invocation);
   const volume = await invocation.api.request("getHostVolume", { id });
   if (!isRegistered(volume))
     throw errors.invalid({

@@ -12,6 +12,8 @@ import type { NamespacedId, Query } from "../request.js";
 export interface Candidate {
   readonly ID: string;
   readonly description: string;
+  /** Absent for an object of the whole cluster. */
+  readonly Namespace?: string;
 }
 
 /** The one object that an argument stands for. */
@@ -30,7 +32,12 @@ interface Kind {
 }
 
 const candidate = (ID: string, description: string): Candidate => ({ ID, description });
-const everywhere = (api: Connection, query: Query) => ({ query: { ...query, namespace: api.namespace ?? "*" } });
+const namespaced = ({ ID, Namespace }: NamespacedId, description: string): Candidate => ({
+  ID,
+  Namespace,
+  description,
+});
+const everywhere = (api: Connection, query: Query) => ({ query: { namespace: api.namespace ?? "*", ...query } });
 
 /** A string in a filter ends at the first quote, even after a backslash. */
 export const nameFilter = (name: string): string =>
@@ -42,7 +49,7 @@ const KINDS = {
     noun: "allocation",
     byPrefix: async (api, query) =>
       (await api.request("listAllocations", everywhere(api, query))).map((row) =>
-        candidate(row.ID, `${row.Name} ${row.ClientStatus}`),
+        namespaced(row, `${row.Name} ${row.ClientStatus}`),
       ),
   },
   node: {
@@ -54,14 +61,14 @@ const KINDS = {
     noun: "evaluation",
     byPrefix: async (api, query) =>
       (await api.request("listEvaluations", everywhere(api, query))).map((row) =>
-        candidate(row.ID, `${row.JobID ?? ""} ${row.Status}`),
+        namespaced(row, `${row.JobID ?? ""} ${row.Status}`),
       ),
   },
   deployment: {
     noun: "deployment",
     byPrefix: async (api, query) =>
       (await api.request("listDeployments", everywhere(api, query))).map((row) =>
-        candidate(row.ID, `${row.JobID} ${row.Status}`),
+        namespaced(row, `${row.JobID} ${row.Status}`),
       ),
   },
   scalingPolicy: {
@@ -79,7 +86,7 @@ const KINDS = {
     noun: "claim",
     byPrefix: async (api, query) =>
       (await api.request("listVolumeClaims", everywhere(api, query))).map((row) =>
-        candidate(row.ID, `${row.JobID} ${row.VolumeName}`),
+        namespaced(row, `${row.JobID} ${row.VolumeName}`),
       ),
   },
   server: {
@@ -102,8 +109,16 @@ export async function resolveId(api: Connection, kind: KindName, given: string):
   return (await findMatch(api, kind, given)).ID;
 }
 
-/** A whole ID costs no request, so it also works for a token that cannot list the objects. */
-export async function findMatch(api: Connection, kind: KindName, given: string): Promise<Match> {
+/**
+ * A whole ID costs no request, so it also works for a token that cannot list the objects. If no namespace was chosen, a
+ * prefix counts in all of them, unless `staysInNamespace` is set.
+ */
+export async function findMatch(
+  api: Connection,
+  kind: KindName,
+  given: string,
+  { staysInNamespace = false } = {},
+): Promise<Match> {
   const { noun, byPrefix, byName }: Kind = KINDS[kind];
   const prefix = given.toLowerCase();
   if (isUUID(prefix)) return { ID: prefix, description: "", noun, given, isExact: true };
@@ -112,7 +127,16 @@ export async function findMatch(api: Connection, kind: KindName, given: string):
   // The server accepts only prefixes with an even number of digits.
   const even = prefix.replaceAll("-", "").length % 2 === 0 ? prefix : prefix.slice(0, -1);
   const isPrefix = /^[0-9a-f]{1,8}$|^[0-9a-f]{8}-[0-9a-f-]*$/.test(prefix);
-  return matchByPrefix(noun, given, isPrefix ? await byPrefix(api, { prefix: even }) : []);
+  if (!isPrefix) throw errors.notFound({ kind: noun, id: given });
+  const search = async (query: Query): Promise<Candidate[]> =>
+    (await byPrefix(api, { prefix: even, ...query })).filter(({ ID }) => ID.startsWith(prefix));
+  const found = await search({});
+  if (!staysInNamespace) return matchByPrefix(noun, given, found);
+  const here = found.filter(({ Namespace }) => Namespace === undefined || isCurrentNamespace(api, Namespace));
+  if (here.length > 0) return matchByPrefix(noun, given, here);
+  const all = api.namespace === undefined ? found : await search({ namespace: "*" }).catch(emptyIfDenied);
+  const others = all.flatMap(({ Namespace }) => Namespace ?? []);
+  throw others.length > 0 ? inOtherNamespaces(noun, given, others) : errors.notFound({ kind: noun, id: given });
 }
 
 function matchByName(noun: string, given: string, named: readonly Candidate[]): Match {
@@ -153,7 +177,7 @@ async function findNodesByName(api: Connection, name: string): Promise<Candidate
 }
 
 const volumeCandidate = (volume: { ID: string; Name: string; Namespace: string; NodeID: string }): Candidate =>
-  candidate(volume.ID, `${volume.Name} in ${volume.Namespace} on node ${shortId(volume.NodeID)}`);
+  namespaced(volume, `${volume.Name} in ${volume.Namespace} on node ${shortId(volume.NodeID)}`);
 
 /** A name counts only in the current namespace. If only others have it, it is still not taken for a prefix. */
 async function findVolumesByName(api: Connection, name: string): Promise<Candidate[]> {

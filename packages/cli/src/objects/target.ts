@@ -11,9 +11,9 @@ const canAsk = (): boolean => process.stdin.isTTY === true && process.stderr.isT
 const describePrefix = ({ ID, description, noun, given }: Match): string =>
   `"${given}" is only a prefix of the ${noun} "${ID}" (${description})`;
 
-/** Like `resolveId`, with a prefix confirmed. */
+/** Like `resolveId`, but a prefix counts only in the namespace in effect, and is confirmed. */
 export async function targetId(invocation: Invocation, kind: KindName, given: string): Promise<string> {
-  const match = await findMatch(invocation.api, kind, given);
+  const match = await findMatch(invocation.api, kind, given, { staysInNamespace: true });
   await confirmMatch(invocation, match);
   return match.ID;
 }

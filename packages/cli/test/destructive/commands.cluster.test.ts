@@ -13,7 +13,7 @@ import { Caller, type Stage, withServer } from "../flags/caller.js";
 import { startStage, stopStage } from "../flags/stage.js";
 import type { Shown } from "../transcript.js";
 import { csiVolume, hostVolume, newName, registerJob } from "./objects.js";
-import { claimedCSIVolume, HARMLESS, RUNNING, TARGETS, WITHOUT_PREFIXES } from "./targets.js";
+import { claimedCSIVolume, HARMLESS, NAMESPACED_UUIDS, RUNNING, TARGETS, WITHOUT_PREFIXES } from "./targets.js";
 
 const steppe = new Caller();
 let stage: Stage;
@@ -36,6 +36,12 @@ const writes = (): string[] => steppe.requests.split("\n").filter((line) => /^(P
 async function expectRefusal(line: string, message: string | RegExp): Promise<void> {
   await steppe.fails(line, message);
   expect({ line, writes: writes() }).toEqual({ line, writes: [] });
+}
+
+function inNamespace(name: string): Caller {
+  const caller = new Caller();
+  caller.run = (line) => steppe.run(`${line} -namespace=${name}`);
+  return caller;
 }
 
 /** Runs a command with this input: on a terminal, or else from a pipe. */
@@ -103,6 +109,16 @@ describe.each(Object.entries(TARGETS))("%s", (command, makeTarget) => {
       const { id, rest, refusal } = await makeTarget(stage);
       await expectAction(lineOf(rest, isUUID(id) ? id.slice(0, 8) : id), refusal);
     }));
+});
+
+describe.each(NAMESPACED_UUIDS)("%s, for an object of another namespace,", (command) => {
+  test("takes the ID that tables print only with that namespace", async () => {
+    const { id, rest } = await TARGETS[command]({ ...stage, namespace: "team", steppe: inNamespace("team") });
+    const line = `${command} -yes ${rest.replace("@", id.slice(0, 8))}`;
+    for (const flag of ["", "-namespace=default"]) await expectRefusal(`${line} ${flag}`, "add -namespace=team");
+    await steppe.ok(`${line} -namespace=team`);
+    expect(writes()).toEqual([expect.stringContaining(id)]);
+  });
 });
 
 describe("a job's prefix", () => {
@@ -188,7 +204,16 @@ describe("a host volume", () => {
     writeFileSync("team.hcl", 'namespace "team" { capabilities = ["host-volume-write"] }');
     await steppe.ok("acl policy apply team team.hcl");
     const { SecretID } = await steppe.json("acl token create -policy=team");
-    await steppe.shows(`volume delete -token=${SecretID} ${id.slice(0, 8)}`, id);
+    await expectRefusal(`volume delete -token=${SecretID} ${id.slice(0, 8)}`, "add -namespace=team");
+    await steppe.shows(`volume delete -token=${SecretID} -namespace=team ${id.slice(0, 8)}`, id);
+  });
+
+  test("is deleted by its whole ID, unless another namespace was chosen", async () => {
+    const { id, file } = await hostVolume(stage, "create", { name: newName("volume"), namespace: "team" });
+    for (const verb of ["delete", "deregister"])
+      await expectRefusal(`volume ${verb} -namespace=default ${id}`, "add -namespace=team");
+    const shown = await steppe.run(`volume delete ${id}`);
+    expect([shown.code, shown.err, existsSync(file)]).toEqual([0, expect.stringContaining('namespace "team"'), false]);
   });
 
   test("that was created is deregistered only after it has been registered, and keeps its files", async () => {

@@ -47,8 +47,8 @@ export async function jobWithCanary(stage: Stage) {
 }
 
 /** Creates or registers a host volume, and writes a file into it. */
-export async function hostVolume({ steppe }: Stage, verb: "create" | "register", fields: object) {
-  writeFileSync("volume.json", JSON.stringify({ type: "host", ...fields }));
+export async function hostVolume({ steppe, namespace }: Stage, verb: "create" | "register", fields: object) {
+  writeFileSync("volume.json", JSON.stringify({ type: "host", namespace, ...fields }));
   const id = (await steppe.ok(`volume ${verb} volume.json`)).split(" ").at(-1)!;
   const { HostPath: path, NodeID: node } = await steppe.json(`volume status ${id}`);
   const file = join(path, "table.db");

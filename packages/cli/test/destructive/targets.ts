@@ -88,6 +88,11 @@ export const TARGETS: Record<string, (stage: Stage) => Promise<Target>> = {
   }),
 };
 
+/** Those of `TARGETS` whose object has a UUID and a namespace. */
+export const NAMESPACED_UUIDS = Object.keys(TARGETS).filter((name) =>
+  /^(alloc|deployment|eval|volume (?!detach))/.test(name),
+);
+
 /** A CSI volume that an allocation on the fake node has claimed. */
 export async function claimedCSIVolume(stage: Stage): Promise<string> {
   const volume = newName("disk");

@@ -1,4 +1,5 @@
 import type { ResponseOf, RowOf } from "@steppe/api";
+import { namespaceFlag } from "@steppe/shared";
 import type { AllocMetric, AwaitedJob, Evaluation } from "@steppe/structs";
 import { failureReason, isServing } from "@steppe/structs/outcomes";
 import { deploymentActive, isHeldUpByRegion, RESERVED_BY_NODE } from "@steppe/structs/status";
@@ -205,7 +206,7 @@ function monitorDeployment(
       return unfinished(deployment.StatusDescription, `${commandFor("status", jobOf(deployment))} shows all regions`);
     if (deployment.Status === "running" && waitsForPromotion(deployment)) {
       const region = deployment.IsMultiregion && api.region ? ` -region ${api.region}` : "";
-      const promote = `\`steppe deployment promote${region} ${idText(id, verbose)}\``;
+      const promote = `\`steppe deployment promote${region}${namespaceFlag(deployment.Namespace)} ${idText(id, verbose)}\``;
       return { code: EXIT.done, text: `Canaries are healthy; run ${promote} to continue` };
     }
     if (deploymentActive(deployment))

@@ -23,7 +23,7 @@ function responseTo(path: string): unknown {
 }
 
 const state = (Status: string, group: object): object => ({
-  ...{ ID, JobID: "web", JobVersion: 1, Status, StatusDescription: "" },
+  ...{ ID, Namespace: "default", JobID: "web", JobVersion: 1, Status, StatusDescription: "" },
   TaskGroups: { web: { RequireProgressBy: "0001-01-01T00:00:00Z", Promoted: false, ...CANARY, ...group } },
 });
 
@@ -43,4 +43,10 @@ test("one that somebody has to promote is left when its canaries are healthy", a
   const { code, out } = await answeredCall(agent, ["deployment", "status", "-monitor", ID]);
   expect(code).toBe(0);
   expect(out).toContain("steppe deployment promote 11111111");
+});
+
+test("the command that promotes a deployment of another namespace names it", async () => {
+  states = [{ ...state("running", { AutoPromote: false }), Namespace: "team" }];
+  const { out } = await answeredCall(agent, ["deployment", "status", "-monitor", ID]);
+  expect(out).toContain("steppe deployment promote -namespace=team 11111111");
 });
