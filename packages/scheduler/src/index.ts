@@ -42,5 +42,6 @@ export { displacedCopies, hasSlot } from "./reconciliation/displaced-copies.js";
 export { inPoolAndDatacenters, poolsClosedTo } from "./nodes/node-set.js";
 export { diskHolders } from "./reconciliation/disk-holders.js";
 export { findRegrouping } from "./reconciliation/regrouping.js";
+export { isNodePin } from "./nodes/volumes.js";
 export { obstacleToMove, type VolumeMove } from "./volume-move.js";
 export { copiesOf, presentGroup } from "./reconciliation/renamed-copies.js";

@@ -6,6 +6,7 @@ import {
   findGroup,
   groupVolumeUses,
   hasEnvTemplate,
+  HostVolumeState,
   type Job,
   lacksEnvQuoting,
   LOOPBACK_NETWORK,
@@ -86,7 +87,7 @@ export class GroupFeasibility {
     this.escaped = unique.length > 0;
     this.#classFilters = all.filter((constraint) => !escapes(constraint)).map((each) => constraintFilter(each, scope));
     this.#nodeFilters = [
-      ...unique.map((each) => followingVolumes(view, group, constraintFilter(each, scope))),
+      ...unique.map((each) => followingVolumes(view, job, group, constraintFilter(each, scope))),
       ...driverFilters(group),
       ...(job.QuotesEnvValues && hasEnvTemplate(group) ? [ENV_QUOTING_FILTER] : []),
       ...networkFilters(group),
@@ -167,14 +168,18 @@ function escapes(constraint: Constraint): boolean {
   return escapesClass(constraint.LTarget) || escapesClass(constraint.RTarget);
 }
 
-function followingVolumes(view: ReadView, group: TaskGroup, filter: NodeFilter): NodeFilter {
+function followingVolumes(view: ReadView, job: Job, group: TaskGroup, filter: NodeFilter): NodeFilter {
   const { constraint, holds } = filter;
   if (!group.Volumes || !constraint || !isNodePin(constraint)) return filter;
   const sources = Object.values(group.Volumes).map(({ Source }) => Source);
-  const moved = view
-    .byIndex("hostVolumes", "byNode", constraint.RTarget)
-    .map(({ ID }) => successorOf(view, ID))
-    .find((volume) => volume && sources.includes(volume.Name));
+  const formerID = constraint.RTarget;
+  // The old volumes lead to the new ones without a scan. They are deleted before their node is removed.
+  const successors = view.get("nodes", formerID)
+    ? view.byIndex("hostVolumes", "byNode", formerID).flatMap(({ ID }) => successorOf(view, ID) ?? [])
+    : [...view.scan("hostVolumes")].filter(
+        ({ FormerNodeIDs, State }) => FormerNodeIDs?.includes(formerID) && State !== HostVolumeState.retired,
+      );
+  const moved = successors.find(({ Namespace, Name }) => Namespace === job.Namespace && sources.includes(Name));
   return {
     ...filter,
     reason: describeConstraint({ ...constraint, RTarget: moved?.NodeID ?? constraint.RTarget }),

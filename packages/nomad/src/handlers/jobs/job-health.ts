@@ -41,6 +41,8 @@ import { crashingUntil, UNTIL_CHANGED_NS } from "../allocations/crash.js";
 export interface JobFacts extends ProblemFacts {
   readonly evaluations: readonly Evaluation[];
   readonly approvedCountOf?: (groupName: string) => number | undefined;
+  /** Says that the group's volumes are on a node that is down or removed, if they are. */
+  readonly strandedVolumesOf?: (groupName: string) => string | undefined;
   /** For a periodic or parameterized job, the health of its last finished child. */
   readonly lastRun: Pick<JobHealth, "State" | "Description"> | undefined;
 }
@@ -151,7 +153,8 @@ function unchecked({ current }: Findings): Finding | undefined {
   return copy && [JobHealthState.deploying, `${copy.Name} has not passed its checks yet`];
 }
 
-function crashed({ crashing, failure, evaluations }: Findings): Finding | undefined {
+function crashed(facts: Findings): Finding | undefined {
+  const { crashing, failure } = facts;
   // An older crash may have ended, and would hide the cause of a release's failure.
   const all = [...crashing];
   const latest = lastFailure(all);
@@ -163,7 +166,7 @@ function crashed({ crashing, failure, evaluations }: Findings): Finding | undefi
   const restarts = retriesOf(first);
   const history = restarts === 0 ? "will be rescheduled" : `restarted ${times(restarts)}`;
   // A group without a node, such as a database, is often the reason why the others crash.
-  const obstacle = blocked(evaluations);
+  const obstacle = blocked(facts);
   const unplaced = obstacle?.kind === "placement" ? `; ${obstacle.text}` : "";
   return [JobHealthState.crashing, `${first.Name}${others} ${history}${because}${unplaced}`];
 }
@@ -198,7 +201,8 @@ function outcomeOfLastRun(allocations: readonly Allocation[]): Finding {
   return [JobHealthState.failed, failureReason(allocation).replace(/^it /, () => `${allocation.Name} `)];
 }
 
-function rollingOut({ job, deployment, current, evaluations, problems }: Findings): Finding | undefined {
+function rollingOut(facts: Findings): Finding | undefined {
+  const { job, deployment, current, problems } = facts;
   if (deployment === undefined || deployment.JobVersion !== job.Version) return undefined;
   const { Status: status, StatusDescription: description } = deployment;
   const problem = describeProblems(problems);
@@ -210,7 +214,7 @@ function rollingOut({ job, deployment, current, evaluations, problems }: Finding
   if (canaries.length > 0 && canaries.every((group) => group.HealthyAllocs >= group.DesiredCanaries))
     return [JobHealthState.waitsForPromotion, `version ${job.Version} has healthy canaries`];
   // A job that cannot be placed or started is not deploying, whatever the deployment's status.
-  const obstacle = blocked(evaluations);
+  const obstacle = blocked(facts);
   if (current.length === 0 && obstacle !== undefined) return undefined;
   if (problem !== undefined && !current.some(isFullyRunning)) return undefined;
   return [JobHealthState.deploying, obstacle === undefined ? detailed : `${obstacle.text}; ${detailed}`];
@@ -221,14 +225,16 @@ const servesWholeVersion = (job: Job, current: readonly Allocation[]): boolean =
   current.length >= (job.Type === JobType.service ? job.TaskGroups.reduce((sum, { Count }) => sum + Count, 0) : 1) &&
   current.every((alloc) => alloc.Job.Version === job.Version && reportedHealth(alloc) && isServing(alloc));
 
-function incomplete({ job, current, evaluations, problems }: Findings): Finding | undefined {
+function incomplete(facts: Findings): Finding | undefined {
+  const { job, current, problems } = facts;
+  const obstacle = blocked(facts);
   const running = current.filter(isFullyRunning).length;
   const isCounted = job.Type === JobType.service || job.Type === JobType.batch;
   const wanted = isCounted ? (job.TaskGroups ?? []).reduce((sum, group) => sum + group.Count, 0) : current.length;
   const isBatch = job.Type === JobType.batch || job.Type === JobType.sysbatch;
   const done = isBatch ? current.filter((alloc) => alloc.ClientStatus === "complete").length : 0;
-  const reasons = [blocked(evaluations)?.text, describeProblems(problems)].filter((reason) => reason !== undefined);
-  if (wanted > running + done || blocked(evaluations) !== undefined) {
+  const reasons = [obstacle?.text, describeProblems(problems)].filter((reason) => reason !== undefined);
+  if (wanted > running + done || obstacle !== undefined) {
     const reason =
       reasons.join("; ") || (current.length < wanted ? "waits for the scheduler" : "its tasks are being started");
     if (running + done === 0) return [JobHealthState.pending, reason];
@@ -247,13 +253,19 @@ function describeProblems([first]: readonly AllocationProblem[]): string | undef
 }
 
 /** The reason why the newest blocked evaluation could not place its allocations. */
-function blocked(evaluations: readonly Evaluation[]): Obstacle | undefined {
+function blocked({ evaluations, strandedVolumesOf }: JobFacts): Obstacle | undefined {
   let newest: Evaluation | undefined;
   for (const evaluation of evaluations)
     if (evaluation.Status === EvalStatus.blocked && evaluation.CreateIndex >= (newest?.CreateIndex ?? 0))
       newest = evaluation;
-  const [group] = Object.entries(newest?.FailedTGAllocs ?? {});
   if (newest === undefined) return undefined;
+  const failed = Object.entries(newest.FailedTGAllocs ?? {});
+  // This comes first, because other groups may only wait for that one.
+  for (const [name] of failed) {
+    const text = strandedVolumesOf?.(name);
+    if (text !== undefined) return { kind: "placement", text };
+  }
+  const [group] = failed;
   const [awaited] = newest.AwaitedJobs ?? [];
   if (awaited !== undefined) return { kind: "dependency", text: `waits ${describeAwaited(awaited)}` };
   return group === undefined

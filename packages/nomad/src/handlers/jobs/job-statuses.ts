@@ -29,6 +29,7 @@ import type { ProblemFacts } from "../allocations/allocation-problems.js";
 import type { Handlers } from "../nomad-context.js";
 import { nextTokenHeader } from "../pages.js";
 import { healthOf, type JobFacts } from "./job-health.js";
+import { describeStrandedVolumes } from "./stranded-volumes.js";
 
 /** Jobs with their status for the web interface, most recently changed first. */
 export const jobStatusHandlers = {
@@ -130,6 +131,7 @@ export function healthIn(view: ReadView, job: Job, nowMs: number): JobHealth {
     ...problemFacts(view, job, nowMs),
     evaluations: view.byIndex("evaluations", "byJob", key),
     approvedCountOf: (group) => approvedCount(view, job, group),
+    strandedVolumesOf: (group) => describeStrandedVolumes(view, job, group),
     lastRun: lastRun ? healthIn(view, lastRun, nowMs) : collectedFailure(view, job),
   });
 }

@@ -27,6 +27,7 @@ import { parseID } from "../ids.js";
 import { consulWarnings } from "../services/consul-checks.js";
 import { checkVaultUse } from "../vault.js";
 import { problemFacts } from "./job-statuses.js";
+import { describeStrandedVolumes } from "./stranded-volumes.js";
 import { describeMoves, describeRollingRestarts, domainStatuses, jobEvaluation } from "@steppe/leader";
 import { describeServiceNames } from "../services/service-ownership.js";
 
@@ -102,13 +103,26 @@ async function explainPlacement(
   const allocs = view.byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID));
   const vault = checkVaultUse(context, job);
   const problems = allocationProblems(problemFacts(view, job, scope.nowMs));
+  const stranded = new Map<string, string>();
+  for (const { Name, Missing, Fitting } of explanation.Groups) {
+    const text = Missing > 0 && Fitting === 0 && !whatIf ? describeStrandedVolumes(view, job, Name) : undefined;
+    if (text !== undefined) stranded.set(Name, text);
+  }
   return {
     ...explanation,
     Groups: explanation.Groups.map((group) => ({
       ...group,
+      // What the other nodes lack is beside the point, and a change that suits one of them would leave the data behind.
+      ...(stranded.has(group.Name) && {
+        Summary: stranded.get(group.Name) ?? "",
+        Filters: [],
+        NearestMisses: [],
+        SmallestChange: null,
+      }),
       Problems: problems.filter(({ Group }) => Group === group.Name).slice(0, PROBLEMS_MAX),
     })),
     Notes: [
+      ...stranded.values(),
       ...explanation.Notes,
       ...describeRollingRestarts(job, allocs, (group) => approvedCount(view, job, group)),
       ...describeMoves(allocs),
