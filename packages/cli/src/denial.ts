@@ -27,6 +27,7 @@ function describeNeed({ method, path, namespace }: DeniedRequest): string {
   // For these endpoints the handler decides, for example by the path of a variable.
   if (capability === "any" || capability === "none") return `has no policy that allows ${method} ${bare}`;
   const needed = capability.replaceAll("|", " or ").replaceAll("+", " and ");
-  if (capability.split(/[|+]/).every((one) => one.includes(":"))) return `needs ${needed}`;
+  const isOfCluster = (one: string): boolean => one.includes(":") && !one.startsWith("variables:");
+  if (capability.split(/[|+]/).every(isOfCluster)) return `needs ${needed}`;
   return `needs ${needed} in ${endpoint?.namespaceOf === "object" ? "the object's namespace" : `the namespace "${namespace}"`}`;
 }

@@ -79,7 +79,7 @@ async function tokens({ steppe }: Stage): Promise<void> {
     ["job status -namespace=other", 'the token "two" needs list-jobs in the namespace "other"'],
     ["node status", 'the token "two" needs node:read'],
     ["acl token list", 'the token "two" is not a management token'],
-    ["var get a", 'the token "two" needs variables:read'],
+    ["var get a", 'the token "two" needs variables:read in the namespace "default"'],
   ])
     await steppe.fails(`${line} -token=${secret}`, `Permission denied: ${need} (status 403)`);
   await steppe.fails(`job status -token=${randomUUID()}`, "the cluster has no such token");

@@ -55,7 +55,7 @@ export async function runOneOff(invocation: Invocation): Promise<number> {
   const project = await findReleased(invocation);
   const request = requestOf(invocation, project.name);
   const source = await sourceOf(invocation, project).catch((error: unknown) => {
-    throw withPolicyHint(error, project.name);
+    throw withPolicyHint(invocation.api, error, project.name);
   });
   const { Name: task, Lifecycle } = source.task;
   if (Lifecycle)

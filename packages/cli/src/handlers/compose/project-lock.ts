@@ -131,7 +131,7 @@ function acquire(invocation: Invocation, project: string): Promise<ProjectLock> 
       return new ProjectLock(invocation, project, held, variable.Items?.[RUN_ITEM]);
     } catch (error) {
       if (isOutage(error)) throw error;
-      if (!isConflict(error)) throw withPolicyHint(error, project);
+      if (!isConflict(error)) throw withPolicyHint(invocation.api, error, project);
       if (!isAnnounced)
         invocation.note(`Waiting for another run of "${project}". One that was killed ends after ${TTL}`);
       isAnnounced = true;

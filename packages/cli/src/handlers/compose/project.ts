@@ -28,6 +28,7 @@ import {
 import { errorMessage, StatusError } from "@steppe/shared";
 import { UNLIMITED_MEMORY_REFUSAL } from "@steppe/structs";
 
+import type { Connection } from "../../connection.js";
 import { errors } from "../../errors.js";
 import { readFile } from "../../file.js";
 import type { Invocation } from "../../invocation.js";
@@ -123,7 +124,7 @@ export class Project {
   async read(): Promise<void> {
     const { api } = this.invocation;
     const variable = await api.find("getVariable", { path: statePath(this.name) }).catch((error: unknown) => {
-      throw withPolicyHint(error, this.name);
+      throw withPolicyHint(api, error, this.name);
     });
     this.state = variable?.Items ?? {};
     this.#allowsUnlimitedMemory = await allowsUnlimitedMemory(this.invocation, this.name);
@@ -204,11 +205,14 @@ function optionsOf({ flags }: Invocation): ReleaseOptions {
 
 export const problemLine = ({ file, line, message }: Problem): string => `${file}:${line}: ${message}`;
 
-export function withPolicyHint(error: unknown, project: string): unknown {
+export function withPolicyHint(api: Connection, error: unknown, project: string): unknown {
   if (!(error instanceof StatusError) || error.statusCode !== 403) return error;
   const rule = `variables { path "nomad/jobs/${project}*" { capabilities = ["write", "read", "destroy"] } }`;
-  return errors.invalid(
-    { reason: `${errorMessage(error)}. For a Compose file, add to its namespace's rule: ${rule}` },
-    error,
-  );
+  // A wider policy would let a pipeline for staging release into `default`.
+  const advice =
+    api.settings.values.namespace === undefined
+      ? "No namespace was chosen: if the project is in another one, give -namespace to this command or to `steppe context add`. Otherwise"
+      : "For a Compose file,";
+  const reason = `${errorMessage(error)}. ${advice} add to the policy's rule for "${api.namespace ?? "default"}": ${rule}`;
+  return errors.invalid({ reason }, error);
 }
