@@ -17,6 +17,7 @@ import { faultsOf } from "./databases.js";
 import { groupsOf, imagesOf, isSameGroup, named, namesOf, nodeOf, repositoryOf, volumesOf } from "./groups.js";
 import type { Observed, Risk, Step } from "./model.js";
 import { ONE_OFF_META } from "./one-off.js";
+import { removedStorage } from "./removed-storage.js";
 import type { Situation, Stage } from "./situation.js";
 import { registeredPlaces, registeredServer } from "./storage-places.js";
 import { hasVolume, mayHaveData, type Mount, mountsOf, oldDatabasePlaces, oldMounts } from "./storage-record.js";
@@ -76,6 +77,8 @@ export const checkFile: Stage = (situation) => {
   const { allows = [] } = situation.wanted.options;
   const refusal = checkJobs(situation);
   if (refusal) return refusal;
+  const removed = removedStorage(situation);
+  if (removed !== undefined) return refuse(removed);
   const risks = Object.entries(RULES).flatMap(([risk, rule]) => {
     const found = allows.includes(risk as Risk) ? undefined : rule(situation);
     return found === undefined ? [] : withFlag(risk, found);

@@ -71,7 +71,9 @@ export class Situation extends Watch {
     return this.observed.jobs.get(id) ?? NO_JOB;
   }
 
+  /** A token that cannot read nodes still sees their names in allocations. */
   nodeName(id: string): string {
-    return this.observed.nodes.find(({ ID }) => ID === id)?.Name ?? id.slice(0, 8);
+    const listed = this.observed.nodes.find(({ ID }) => ID === id)?.Name;
+    return listed ?? this.main.allocations.find(({ NodeID }) => NodeID === id)?.NodeName ?? id.slice(0, 8);
   }
 }

@@ -24,10 +24,11 @@ import type { JobToRegister, Step } from "./model.js";
 import { lastRunOf } from "./one-shots.js";
 import { removedJobs } from "./refusals.js";
 import { releaseOf } from "./releases.js";
+import { isStorageRemoved, removedStorageText } from "./removed-storage.js";
 import { followRevert } from "./revert.js";
 import { judgeVersion } from "./rollout.js";
 import { outdatedSchedules } from "./schedules.js";
-import { isRemoved, type Situation, type Stage } from "./situation.js";
+import type { Situation, Stage } from "./situation.js";
 import { unreleasedParts } from "./unreleased.js";
 
 interface Goal {
@@ -109,15 +110,10 @@ function changedByOthers(situation: Situation): Step {
 
 /** The servers go on with the version that waits, but they take no later step. */
 function waitsForNode(situation: Situation): Step {
-  const { observed, running, wanted } = situation;
+  const { running, wanted } = situation;
   const onStorageNode = running?.TaskGroups.filter((group) => group.Count > 0 && nodeOf(group) === wanted.nodeID) ?? [];
-  if (onStorageNode.length > 0 && isRemoved(observed.nodes, wanted.nodeID))
-    return situation.end(
-      2,
-      `Job "${situation.name}" cannot start ${namesOf(onStorageNode).join(", ")}: the node of its storage is no longer ` +
-        "in the cluster. `steppe backup restore` brings the data back. To start empty, delete its volumes with " +
-        "`steppe volume delete`, and choose a node with -node",
-    );
+  if (onStorageNode.length > 0 && isStorageRemoved(situation))
+    return situation.end(2, removedStorageText(situation, namesOf(onStorageNode)));
   const outlook = unreleasedParts(situation).length === 0 ? ", and goes on when it finds one" : "";
   return situation.end(2, `Job "${situation.name}" waits for a node${outlook}. See ${situation.command("why")}`);
 }
