@@ -4,16 +4,30 @@ import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
 import type { NamespacedId } from "../request.js";
 import { hasYesFlag, prompt } from "./confirmation.js";
-import { findMatch, inOtherNamespaces, type KindName, type Match, namespacesOfJob, resolveJob } from "./resolve.js";
+import {
+  findMatch,
+  inOtherNamespaces,
+  isCurrentNamespace,
+  type KindName,
+  type Match,
+  namespacesOfJob,
+  resolveJob,
+} from "./resolve.js";
 
 const canAsk = (): boolean => process.stdin.isTTY === true && process.stderr.isTTY === true;
 
 const describePrefix = ({ ID, description, noun, given }: Match): string =>
   `"${given}" is only a prefix of the ${noun} "${ID}" (${description})`;
 
-/** Like `resolveId`, but a prefix counts only in the namespace in effect, and is confirmed. */
+/**
+ * Like `resolveId`, but a prefix is confirmed. One that deletes stored data counts only in the namespace in effect.
+ * The others get a warning, because scripts for earlier releases give the ID that a table prints, and no namespace.
+ */
 export async function targetId(invocation: Invocation, kind: KindName, given: string): Promise<string> {
-  const match = await findMatch(invocation.api, kind, given, { staysInNamespace: true });
+  const { api } = invocation;
+  const match = await findMatch(api, kind, given, { staysInNamespace: kind === "volume" || kind === "claim" });
+  if (match.Namespace !== undefined && !isCurrentNamespace(api, match.Namespace))
+    invocation.note(`Warning: the ${match.noun} "${given}" is in the namespace "${match.Namespace}"`);
   await confirmMatch(invocation, match);
   return match.ID;
 }

@@ -112,11 +112,16 @@ describe.each(Object.entries(TARGETS))("%s", (command, makeTarget) => {
 });
 
 describe.each(NAMESPACED_UUIDS)("%s, for an object of another namespace,", (command) => {
-  test("takes the ID that tables print only with that namespace", async () => {
+  const deletesData = command.startsWith("volume");
+
+  test(`takes the ID that tables print ${deletesData ? "only with that namespace" : "with a warning"}`, async () => {
     const { id, rest } = await TARGETS[command]({ ...stage, namespace: "team", steppe: inNamespace("team") });
     const line = `${command} -yes ${rest.replace("@", id.slice(0, 8))}`;
-    for (const flag of ["", "-namespace=default"]) await expectRefusal(`${line} ${flag}`, "add -namespace=team");
-    await steppe.ok(`${line} -namespace=team`);
+    await expectRefusal(`${line} -namespace=default`, deletesData ? "add -namespace=team" : "found");
+    if (deletesData) {
+      await expectRefusal(line, "add -namespace=team");
+      await steppe.ok(`${line} -namespace=team`);
+    } else expect(await steppe.run(line)).toMatchObject({ code: 0, err: expect.stringContaining('namespace "team"') });
     expect(writes()).toEqual([expect.stringContaining(id)]);
   });
 });
