@@ -17,6 +17,7 @@ function cluster(nodes: Nodes, registry?: string) {
   };
   const pullOn = (own: string, { Digests, Policy }) => {
     if (["outdated", "unreachable"].includes(own)) return { Status: own };
+    if (own === "pulling") return { Status: state.pulls < 50 ? own : "unreachable" };
     const failed = { Status: "failed", Error: "denied" };
     const canPull = own !== "failed" && state.registry !== undefined;
     if (Digests.includes(own)) return present(own);
@@ -92,4 +93,13 @@ test("a service is run by its name until all its nodes are upgraded, and it chan
   Object.assign(shop, { nodes: { a: "one", b: "one" }, isChanged: false });
   expect(await shop.run()).toBeUndefined();
   expect(await shop.run({ pull: true })).toEqual(["app@one", "one"]);
+});
+
+test("a node that refuses a built image ends the release at once, while others still load it", async () => {
+  const shop = cluster({ a: "" }, "one");
+  await shop.run();
+  Object.assign(shop, { nodes: { a: "pulling", b: "failed" }, pulls: 0 });
+  const image = `steppe.invalid/app@sha256:${"1".repeat(64)}`;
+  await expect(shop.run({ image })).rejects.toThrow("nothing was changed, because on node b: denied");
+  expect(shop.pulls).toBe(1);
 });

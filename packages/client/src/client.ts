@@ -10,6 +10,7 @@ import { isIngressAllocation, type Node, nodeToken, USAGE_SLOT_MS } from "@stepp
 import { NodeBackups, type NodeBackupsOptions } from "./backup/node-backups.js";
 import type { Client, ClientOptions, ClientStats } from "./client-interface.js";
 import { type ClientConfig, inheritedVariables } from "./config/config.js";
+import { diskLimits } from "./config/disk-limits.js";
 import { CLIENT, type ClientSettings } from "./config/settings.js";
 import { ExternalConsul } from "./consul/external-consul.js";
 import { LogRotator } from "./directory/log-files.js";
@@ -245,12 +246,17 @@ class NodeAgent implements Client {
     return (await Promise.all(this.#running.hooks.flatMap((provider) => provider.metrics?.() ?? []))).flat();
   }
 
-  #imageSource(nodeId: string, isUpgraded: boolean): ReturnType<typeof imagesOfServers> {
-    return imagesOfServers(() => this.#running.pool, nodeId, {
+  #imageOptions(
+    nodeId: string,
+    isUpgraded: boolean,
+    { disk_min_free_mb: minFreeMB }: ReturnType<typeof CLIENT.settle>,
+  ): Pick<Parameters<typeof createDrivers>[0], "imageSource" | "diskThresholds"> {
+    const imageSource = imagesOfServers(() => this.#running.pool, nodeId, {
       isUpgraded,
       startedTasks: () => startedTasksOf(this.allocations()),
       onlyTenant: () => this.#parts?.registration.onlyNamespace,
     });
+    return { imageSource, diskThresholds: (totalBytes) => diskLimits("bytes", totalBytes, minFreeMB) };
   }
 
   async #assemble(): Promise<Parts> {
@@ -264,7 +270,7 @@ class NodeAgent implements Client {
     const identity = await loadIdentity(clientDirectory, random);
     const { proof, ...state } = await openState(config, clientDirectory, clock, logger);
     const ownership = { owner, stateDirectory: path.join(clientDirectory, "state"), cgroups: this.#cgroups };
-    const sources = { usesExternalConsul: !!consul, imageSource: this.#imageSource(identity.nodeId, isUpgraded) };
+    const sources = { usesExternalConsul: !!consul, ...this.#imageOptions(identity.nodeId, isUpgraded, settings) };
     const drivers = createDrivers({ ...ownership, ...sources, config, devMode, clock, logger });
     const providersDirectory = path.join(settings.common_plugin_dir || path.join(dataDir, "common_plugins"), "secrets");
     const needs = agentNeeds(this.#options, settings, state.store.entries());

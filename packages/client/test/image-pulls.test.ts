@@ -24,3 +24,20 @@ test("a slow pull outlasts its request, and only a new attempt pulls again", asy
   pulls[1].reject(new Error("denied"));
   expect(await second).toEqual({ Status: "failed", Error: "denied" });
 });
+
+test("a pull is aborted when its request is not repeated, and begins again for a caller that returns", async () => {
+  const clock = new ManualClock();
+  const signals: AbortSignal[] = [];
+  const pullImage = (_pull, signal: AbortSignal) => new Promise(() => void signals.push(signal));
+  const node = new ImagePulls({ pullImage }, clock);
+  const readBody = () => Promise.resolve(Buffer.from(JSON.stringify({ Image: "app", Attempt: "a" })));
+  const ask = () => node.serve({ readBody, signal: AbortSignal.abort() });
+  for (let count = 0; count < 3; count++) {
+    await ask();
+    await clock.advance(25_000);
+  }
+  expect(signals.map((signal) => signal?.aborted)).toEqual([false]);
+  await clock.advance(5000);
+  await ask();
+  expect(signals.map(({ aborted }) => aborted)).toEqual([true, false]);
+});

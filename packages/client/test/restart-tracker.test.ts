@@ -1,6 +1,6 @@
 import { describe, expect, test } from "@jest/globals";
 
-import { RestartTracker } from "../src/runners/restart-tracker.js";
+import { failedStart, RestartTracker } from "../src/runners/restart-tracker.js";
 import { ManualClock } from "../../shared/test/manual-clock.js";
 
 const random = { next: () => 0.5, uuid: () => "" };
@@ -62,4 +62,14 @@ describe("restart policy", () => {
       reason: "Error was unrecoverable",
     });
   });
+});
+
+test.each([
+  ["service", { Unlimited: true }, false],
+  ["batch", { Attempts: 1 }, false],
+  ["service", { Attempts: 0 }, true],
+  ["system", null, true],
+])("without room for its image, a task of a %s job with %j retries on its node: %s", (Type, policy, recoverable) => {
+  const Job = { Type, TaskGroups: [{ Name: "g", ReschedulePolicy: policy }] };
+  expect(failedStart({ code: "noRoomForImage" }, { Job, TaskGroup: "g" })).toEqual({ startFailed: true, recoverable });
 });

@@ -3,7 +3,7 @@ import type { Clock, Logger } from "@steppe/shared";
 
 import { driverEnabled, driverSetting, type DriverSettings, listOf } from "./config/driver-settings.js";
 import type { Driver } from "./contract/driver.js";
-import type { ImageSource } from "./contract/image-source.js";
+import type { DiskThresholds, ImageSource } from "./contract/image-source.js";
 import { createDockerDriver } from "./docker/index.js";
 import type { DriverName } from "./driver-fields.js";
 import { MockDriver } from "./mock/mock-driver.js";
@@ -27,6 +27,7 @@ export function createDrivers(options: {
   stateDirectory?: string;
   cgroups?: ContainerCgroups | undefined;
   imageSource?: ImageSource;
+  diskThresholds?: DiskThresholds;
   usesExternalConsul?: boolean;
   clock: Clock;
   logger: Logger;
@@ -48,6 +49,7 @@ export function createDrivers(options: {
     cgroups,
     processLimits,
     imageSource: options.imageSource,
+    diskThresholds: options.diskThresholds,
     clock,
     logger,
   };

@@ -4,6 +4,7 @@ export {
   type ExitResult,
   type HandleState,
   type ImageStore,
+  isNoRoom,
   isRecoverable,
   type TaskConfig,
   type TaskDirectories,

@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 
 import type { Endpoint } from "@steppe/api";
 import type { Driver } from "@steppe/drivers";
-import { type Clock, errorMessage, pause } from "@steppe/shared";
+import { BACKGROUND, type Clock, errorMessage, pause, type Timer } from "@steppe/shared";
 import { decode, type ImagePull, ImagePullSchema, type NodeImage } from "@steppe/structs";
 
 import { jsonResponse, type NodeRequest, type NodeResponse, objectBody } from "./message.js";
@@ -18,16 +18,26 @@ export const IMAGE_PULL_ENDPOINT: Endpoint = {
 
 /** Shorter than the timeouts of the servers and proxies between the caller and this node. */
 const WAIT_MS = 5_000;
+/** A caller repeats its request at once, but a server can first wait 20 seconds for another node. */
+const ABANDONED_MS = 30_000;
 /** The outcomes that are kept, because a caller repeats its request for as long as the slowest node pulls. */
 const PULLS_MAX = 200;
 
 type Outcome = Pick<NodeImage, "Status"> & Partial<NodeImage>;
 
-/** The pulls for releases. One outlasts its request, and a repeated request gets its outcome. */
+interface Pull {
+  readonly outcome: Promise<Outcome>;
+  readonly abandoned: AbortController;
+  /** Runs from the last request until the pull has ended. */
+  timer?: Timer;
+  hasEnded?: true;
+}
+
+/** The pulls for releases. One goes on while its request is repeated, and a repeated request gets its outcome. */
 export class ImagePulls {
   readonly #driver: Pick<Driver, "pullImage"> | undefined;
   readonly #clock: Clock;
-  readonly #pulls = new Map<string, Promise<Outcome>>();
+  readonly #pulls = new Map<string, Pull>();
 
   constructor(driver: Pick<Driver, "pullImage"> | undefined, clock: Clock) {
     this.#driver = driver;
@@ -44,19 +54,34 @@ export class ImagePulls {
 
   #findOrBegin(pull: ImagePull): Promise<Outcome> {
     const key = createHash("sha256").update(JSON.stringify(pull)).digest("hex");
-    const known = this.#pulls.get(key);
-    if (known) return known;
+    const found = this.#pulls.get(key) ?? this.#begin(key, pull);
+    const abandon = (): void => {
+      // A caller that returns after an outage begins the pull again.
+      this.#pulls.delete(key);
+      found.abandoned.abort();
+    };
+    found.timer?.clear();
+    if (!found.hasEnded) found.timer = this.#clock.after(ABANDONED_MS, abandon, BACKGROUND);
+    return found.outcome;
+  }
+
+  #begin(key: string, pull: ImagePull): Pull {
     const [oldest = ""] = this.#pulls.keys();
     if (this.#pulls.size >= PULLS_MAX) this.#pulls.delete(oldest);
-    const begun = this.#pull(pull);
+    const abandoned = new AbortController();
+    const outcome = this.#pull(pull, abandoned.signal).finally(() => {
+      begun.hasEnded = true;
+      begun.timer?.clear();
+    });
+    const begun: Pull = { outcome, abandoned };
     this.#pulls.set(key, begun);
     return begun;
   }
 
-  async #pull(pull: ImagePull): Promise<Outcome> {
+  async #pull(pull: ImagePull, signal: AbortSignal): Promise<Outcome> {
     try {
       if (!this.#driver?.pullImage) throw new Error("the node has no docker driver");
-      return { Status: "present", Image: await this.#driver.pullImage(pull) };
+      return { Status: "present", Image: await this.#driver.pullImage(pull, signal) };
     } catch (error) {
       return { Status: "failed", Error: errorMessage(error) };
     }

@@ -1,5 +1,6 @@
+import { isNoRoom, isRecoverable } from "@steppe/drivers";
 import { type Clock, formatDuration, NS_PER_MS, type Random } from "@steppe/shared";
-import { JobType, type RestartPolicy } from "@steppe/structs";
+import { type Allocation, findGroup, JobType, type RestartPolicy } from "@steppe/structs";
 
 import type { StoredTask } from "../state/state-store.js";
 import { deadlineIn, remainingMs } from "../tasks/deadline.js";
@@ -11,6 +12,13 @@ export type RestartDecision =
 
 /** The task has either exited or failed to start. */
 export type TaskOutcome = { success: boolean } | { startFailed: true; recoverable: boolean };
+
+/** Without room for its image, an allocation that would be replaced fails at once: another node may have room. */
+export function failedStart(error: unknown, { Job, TaskGroup }: Pick<Allocation, "Job" | "TaskGroup">): TaskOutcome {
+  const { Unlimited = false, Attempts = 0 } = findGroup(Job, TaskGroup)?.ReschedulePolicy ?? {};
+  const isReplaced = (Job.Type === JobType.service || Job.Type === JobType.batch) && (Unlimited || Attempts > 0);
+  return { startFailed: true, recoverable: isNoRoom(error) ? !isReplaced : isRecoverable(error) };
+}
 
 /** The maximum jitter as a fraction of the delay, so that tasks that failed together do not restart together. */
 const JITTER = 0.25;

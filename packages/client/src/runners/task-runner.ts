@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 
-import { type Driver, type ExitResult, isRecoverable, type TaskHandle } from "@steppe/drivers";
+import type { Driver, ExitResult, TaskHandle } from "@steppe/drivers";
 import { errorMessage, inBackground, NS_PER_MS, pause } from "@steppe/shared";
 import {
   ENGINE_WAIT_EVENT,
@@ -22,7 +22,7 @@ import * as events from "../tasks/task-events.js";
 import { newGate } from "../tasks/task-order.js";
 import { applyChangeMode } from "./change-mode.js";
 import { awaitEngine, findHandle } from "./engine-wait.js";
-import { type RestartDecision, RestartTracker } from "./restart-tracker.js";
+import { failedStart, type RestartDecision, RestartTracker } from "./restart-tracker.js";
 import { logTaskEvent } from "./task-log.js";
 import type { TaskRunnerOptions } from "./task-runner-options.js";
 import { TaskSetup } from "./task-setup.js";
@@ -319,7 +319,7 @@ export class TaskRunner {
       const wait = { ...attempt, givesUp: this.#options.isStopped, onWaiting: () => this.#recordEngineWait() };
       // A cancelled start is not a failure.
       if (signal.aborted || (await awaitEngine(driver, error, wait)) || signal.aborted) return;
-      const decision = this.#restarts.next({ startFailed: true, recoverable: isRecoverable(error) });
+      const decision = this.#restarts.next(failedStart(error, this.#options.allocation));
       this.#follow(decision, this.#setup.failureEvent(errorMessage(error)));
     } finally {
       this.#isStarting = false;

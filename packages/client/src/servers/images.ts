@@ -22,7 +22,7 @@ export function imagesOfServers(pool: () => ServerPool, nodeId: string, history:
   return {
     ...history,
     blobs: async (image) => (await pool().request<{ Blobs: ImageBlob[] }>(request(image))).data.Blobs,
-    read: (image, { Digest }) => pool().stream(request(image, `/blob/${Digest}`)),
+    read: (image, { Digest }, signal) => pool().stream({ ...request(image, `/blob/${Digest}`), signal }),
     sendToRegistry: (url, request) =>
       sendLimitedRequest(url, { ...request, idleTimeoutMs: IDLE_TIMEOUT_MS, destinationRule }),
   };

@@ -10,7 +10,7 @@ import {
 import { type Clock, errorMessage, inBackground, type Logger, sleep } from "@steppe/shared";
 
 import type { HandleState, ImageStore, TaskConfig, TaskHandle, TaskStorage } from "../contract/driver.js";
-import type { ImageSource } from "../contract/image-source.js";
+import type { DiskThresholds, ImageSource } from "../contract/image-source.js";
 import { errors } from "../contract/errors.js";
 import { handOverNewVolumes } from "../contract/new-volumes.js";
 import { Engine, type EngineTls, type EngineVersion } from "../engine/engine.js";
@@ -29,6 +29,7 @@ import {
 } from "./containers.js";
 import { ImageAccess } from "./image-access.js";
 import { ImageCleaner, type ImageRules } from "./image-cleaner.js";
+import { ImageSpace } from "./image-space.js";
 import { Images } from "./images.js";
 import { StoredImages } from "./stored-images.js";
 import { LogCopy } from "./log-copy.js";
@@ -58,6 +59,8 @@ export interface ContainerHostOptions {
   readonly processLimits?: ContainerProcessLimits | undefined;
   readonly cgroups?: ContainerCgroups | undefined;
   readonly imageSource?: ImageSource | undefined;
+  /** Without them, pulls and loads do not look at the disk. */
+  readonly diskThresholds?: DiskThresholds | undefined;
   /** Where the node records which namespaces may run an image. Without it that is known only in memory. */
   readonly stateDirectory?: string | undefined;
   /** When to remove images. Never by default. */
@@ -73,6 +76,7 @@ export interface EngineConnection {
   readonly version: EngineVersion;
   readonly images: Images;
   readonly access: ImageAccess;
+  readonly space: ImageSpace;
   readonly stored: StoredImages;
 }
 
@@ -144,7 +148,7 @@ export class ContainerHost {
 
   /** Returns the first endpoint that responds. Once one has, only that one is used. @throws `engineAbsent` */
   async connect(): Promise<EngineConnection> {
-    const { endpoints, tls, requestTimeoutMs, clock, imageSource } = this.#options;
+    const { endpoints, tls, requestTimeoutMs } = this.#options;
     const candidates = this.#connection
       ? [this.#connection.engine]
       : endpoints.map((endpoint) => new Engine(endpoint, tls, requestTimeoutMs));
@@ -152,13 +156,7 @@ export class ContainerHost {
     for (const engine of candidates) {
       try {
         const version = await engine.version(PING_TIMEOUT_MS);
-        const access = this.#connection?.access ?? new ImageAccess(engine, clock, this.#options);
-        this.#connection ??= {
-          engine,
-          access,
-          images: new Images(engine, clock, this.cleaner, access, imageSource),
-          stored: new StoredImages(engine, imageSource, this.cleaner, access),
-        };
+        this.#connection ??= this.#connectImages(engine);
         return { ...this.#connection, version };
       } catch (error) {
         reasons.push(errorMessage(error));
@@ -275,6 +273,21 @@ export class ContainerHost {
     const directory = await this.#findDataRoot(engine);
     const removeOldest = async (): Promise<boolean> => (await this.cleaner?.removeEarly(engine)) ?? false;
     return directory === undefined ? [] : [{ directory, removeOldest }];
+  }
+
+  #connectImages(engine: Engine): Omit<EngineConnection, "version"> {
+    const { clock, imageSource: source, diskThresholds: thresholds } = this.#options;
+    const { cleaner } = this;
+    const access = new ImageAccess(engine, clock, this.#options);
+    const space = new ImageSpace({
+      directory: () => this.#findDataRoot(engine),
+      removeUnused: async (keptId) => (await cleaner?.removeForRoom(engine, keptId)) ?? false,
+      thresholds,
+      clock,
+    });
+    const images = new Images(engine, clock, cleaner, access, source, space);
+    const stored = new StoredImages({ engine, source, cleaner, access, space, clock });
+    return { engine, access, space, images, stored };
   }
 
   #findDataRoot(engine: Engine): Promise<string | undefined> {

@@ -15,6 +15,11 @@ const DEFAULT_DELAY_MS = 72 * 3_600_000;
 const ENABLED_DELAY_MS = 3 * 60_000;
 /** Even a filling disk keeps an image this long, because the replacement of its allocation may be about to start. */
 const SHORTEST_DELAY_MS = 30_000;
+/** A release starts its tasks when all nodes have all of its images. */
+const RELEASE_WAIT_MS = 15 * 60_000;
+
+/** Stands for the allocation in a pull for a release. The image counts as unused until one starts with it. */
+export const RELEASE = "release";
 
 export interface ImageRules {
   /** How long an image is kept after its last use. */
@@ -41,6 +46,8 @@ interface OwnImage {
   /** The allocations that have used it, and were not known to have ended at the last check. */
   users: string[];
   unusedSinceMs: number | null;
+  /** When a release has asked for it, unless an allocation has used it since. */
+  requestedAtMs?: number | undefined;
 }
 
 interface InspectedImage {
@@ -81,13 +88,13 @@ export class ImageCleaner {
     return this.#update((images) => {
       if (!images.some((image) => image.id === id && image.name === name))
         images.push({ id, name, users: [], unusedSinceMs: null });
-      addUser(images, id, allocationId);
+      addUser(images, id, allocationId, this.#clock.nowMs());
     });
   }
 
   /** Keeps the image with this name or ID until the allocation has ended. */
   use(reference: string, allocationId: string): Promise<void> {
-    return this.#update((images) => addUser(images, reference, allocationId));
+    return this.#update((images) => addUser(images, reference, allocationId, this.#clock.nowMs()));
   }
 
   /** Call this when the name that was given to `use` has led to this image, which may be newer than it was then. */
@@ -95,7 +102,7 @@ export class ImageCleaner {
     return this.#update((images) => {
       for (const image of images)
         if (image.name === name) image.users = image.users.filter((one) => one !== allocationId);
-      addUser(images, id, allocationId);
+      addUser(images, id, allocationId, this.#clock.nowMs());
     });
   }
 
@@ -127,7 +134,14 @@ export class ImageCleaner {
     return this.#removeOldest(engine, Math.min(this.#rules.delayMs, SHORTEST_DELAY_MS));
   }
 
-  #removeOldest(engine: Engine, delayMs: number): Promise<boolean> {
+  /** The same, to make room for another image. One image of a release must not push out the one before it. */
+  removeForRoom(engine: Engine, keptId: string | undefined): Promise<boolean> {
+    const isKept = ({ id, requestedAtMs = -Infinity }: OwnImage): boolean =>
+      id === keptId || Math.abs(this.#clock.nowMs() - requestedAtMs) < RELEASE_WAIT_MS;
+    return this.#removeOldest(engine, Math.min(this.#rules.delayMs, SHORTEST_DELAY_MS), isKept);
+  }
+
+  #removeOldest(engine: Engine, delayMs: number, isKept?: (image: OwnImage) => boolean): Promise<boolean> {
     return this.#update(async (images) => {
       const nowMs = this.#clock.nowMs();
       for (const image of images) {
@@ -138,6 +152,7 @@ export class ImageCleaner {
       const unusedMs = ({ unusedSinceMs }: OwnImage): number => (unusedSinceMs === null ? -1 : nowMs - unusedSinceMs);
       const due = images.filter((image) => unusedMs(image) >= delayMs).sort((a, b) => unusedMs(b) - unusedMs(a));
       for (const image of due) {
+        if (isKept?.(image)) continue;
         try {
           await this.#remove(engine, image);
           images.splice(images.indexOf(image), 1);
@@ -207,10 +222,11 @@ export class ImageCleaner {
   }
 }
 
-function addUser(images: readonly OwnImage[], reference: string, allocationId: string): void {
+function addUser(images: readonly OwnImage[], reference: string, allocationId: string, nowMs: number): void {
   for (const image of images) {
     if (image.id !== reference && image.name !== reference) continue;
     if (!image.users.includes(allocationId)) image.users.push(allocationId);
     image.unusedSinceMs = null;
+    image.requestedAtMs = allocationId === RELEASE ? nowMs : undefined;
   }
 }

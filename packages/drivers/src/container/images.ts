@@ -14,9 +14,10 @@ import type { ImageSource, RegistryCredentials } from "../contract/image-source.
 import { type Engine, engineStatus } from "../engine/engine.js";
 import { describeLayers, isAboutLayer, progressFailure, progressLines, type PullProgress } from "../engine/progress.js";
 import type { ImageAccess } from "./image-access.js";
-import type { ImageCleaner } from "./image-cleaner.js";
+import { type ImageCleaner, RELEASE } from "./image-cleaner.js";
 import { type ImageDetails, inspectImage, parseReference, repositoryOf } from "./image-details.js";
 import { hasOwnLogin } from "./image-owners.js";
+import type { ImageSpace } from "./image-space.js";
 import { proofByRegistry } from "./registry-proof.js";
 import { isIngress, tenantOf } from "./tenants.js";
 
@@ -73,13 +74,14 @@ export class Images {
     cleaner: ImageCleaner | undefined,
     private readonly access: ImageAccess,
     private readonly source?: ImageSource,
+    private readonly space?: ImageSpace,
   ) {
     this.#engine = engine;
     this.#cleaner = cleaner;
     this.#clock = clock;
   }
 
-  /** Resolves with the image's ID. @throws `imageFailed`, which is recoverable */
+  /** Resolves with the image's ID. @throws `imageFailed`, which is recoverable, or `noRoomForImage` */
   async ensure(request: ImageRequest): Promise<string> {
     const { image, allocationId } = request;
     if (allocationId === undefined) return await this.#findOrPull(request);
@@ -158,18 +160,27 @@ export class Images {
     const key = JSON.stringify([name, tag, credentials, libpod, request.tenant]);
     let pull = this.#pulls.get(key);
     if (pull === undefined) {
-      pull = this.#acquire(request, name, tag, known).finally(() => this.#pulls.delete(key));
+      const acquire = (full?: AbortSignal): Promise<void> => this.#acquire(request, name, tag, known, full);
+      const transfer = { image: request.image, isForRelease: request.allocationId === RELEASE };
+      pull = (this.space?.guard(transfer, acquire) ?? acquire()).finally(() => this.#pulls.delete(key));
       this.#pulls.set(key, pull);
     }
     request.notify("Downloading image");
     await Promise.race([pull, aborted(request.signal, request.image)]);
   }
 
-  async #acquire(request: ImageRequest, name: string, tag: string, known: string | undefined): Promise<void> {
+  /** `full` aborts when the disk is about to be full. */
+  async #acquire(
+    request: ImageRequest,
+    name: string,
+    tag: string,
+    known: string | undefined,
+    full?: AbortSignal,
+  ): Promise<void> {
     const { image, tenant, isPrivate = false, libpod, timeoutMs } = request;
     let credentials: RegistryCredentials | undefined;
     const pull = async (onRefusal?: () => void): Promise<string[]> => {
-      credentials = await this.#pull(request, name, tag, onRefusal);
+      credentials = await this.#pull(request, name, tag, full, onRefusal);
       await this.#recordPull(request, known);
       return [];
     };
@@ -201,6 +212,7 @@ export class Images {
     request: ImageRequest,
     name: string,
     tag: string,
+    full: AbortSignal | undefined,
     onRefusal?: () => void,
   ): Promise<RegistryCredentials | undefined> {
     const { image, credentials, softFail, timeoutMs, activityTimeoutMs = Infinity } = request;
@@ -227,19 +239,20 @@ export class Images {
       },
       BACKGROUND,
     );
-    const target = { request, name, tag, signal: stop.signal, onActivity };
+    const signal = full ? AbortSignal.any([stop.signal, full]) : stop.signal;
+    const target = { request, name, tag, signal, onActivity };
     try {
       return await this.#download(target, credentials).then(
         () => credentials,
         async (error: unknown) => {
-          if (!softFail || !credentials || stop.signal.aborted) throw error;
+          if (!softFail || !credentials || signal.aborted) throw error;
           await this.#download(target, undefined);
           return undefined;
         },
       );
     } catch (error) {
-      if (!seen.layer && !stop.signal.aborted && (seen.failure || engineStatus(error) !== undefined)) onRefusal?.();
-      const cause = (stop.signal.aborted ? stop.signal.reason : error) as Error;
+      if (!seen.layer && !signal.aborted && (seen.failure || engineStatus(error) !== undefined)) onRefusal?.();
+      const cause = (signal.aborted ? signal.reason : error) as Error;
       throw recoverable(errors.imageFailed({ image, reason: withLoginAdvice(cause.message, image) }, error));
     } finally {
       totalTimer.clear();

@@ -9,13 +9,14 @@ import { compressionOf, DECOMPRESSORS, openRegularFile } from "@steppe/linux";
 import { errorMessage, KeyedMutex } from "@steppe/shared";
 import { readIfExists, writeDurably } from "@steppe/shared/small-file";
 
-import type { TaskConfig } from "../contract/driver.js";
+import { isNoRoom, type TaskConfig } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import type { Engine } from "../engine/engine.js";
 import { progressFailure, progressLines } from "../engine/progress.js";
 import type { ImageAccess } from "./image-access.js";
 import { inspectImage, shortName } from "./image-details.js";
 import { ARCHIVE_SOURCE } from "./image-owners.js";
+import type { ImageSpace } from "./image-space.js";
 import { digestsIn, type ListedImage, withoutNames } from "./nameless-archive.js";
 import { tenantOf } from "./tenants.js";
 
@@ -27,7 +28,7 @@ const writes = new KeyedMutex();
 
 /** Loads an archive without changing a name on the engine. Returns the ID of its first image. @throws `imageFailed` */
 export async function loadArchive(
-  { engine, access }: { readonly engine: Engine; readonly access: ImageAccess },
+  { engine, access, space }: { readonly engine: Engine; readonly access: ImageAccess; readonly space: ImageSpace },
   api: "docker" | "libpod",
   file: string,
   task: TaskConfig,
@@ -35,21 +36,30 @@ export async function loadArchive(
   try {
     const listed: ListedImage[] = [];
     let digests: string[] = [];
-    const load = async (onRefusal: () => void): Promise<string[]> => {
-      digests = await sendArchive(engine, api, file, listed, task.abort).catch((error: unknown) => {
-        // An engine takes no layer before it has the list of the images.
-        if (listed.length === 0) onRefusal();
-        throw error;
-      });
+    const load = async (full: AbortSignal, onRefusal: () => void): Promise<string[]> => {
+      digests = await sendArchive(engine, api, file, listed, AbortSignal.any([task.abort, full])).catch(
+        (error: unknown) => {
+          // An engine takes no layer before it has the list of the images.
+          if (listed.length === 0) onRefusal();
+          throw error;
+        },
+      );
       return digests.map((digest) => `sha256:${digest}`);
     };
     const wanted = { tenant: tenantOf(task), isPrivate: true, source: ARCHIVE_SOURCE, references: [] };
     const subject = [task.jobID, task.taskName, path.basename(file)].join();
-    await access.acquire({ ...wanted, subject, timeoutMs: LOAD_MS_MAX }, load, () => digestsIn(readDecompressed(file)));
+    await space.guard({ image: path.basename(file), subject: `${wanted.tenant},${subject}` }, (full) =>
+      access.acquire(
+        { ...wanted, subject, timeoutMs: LOAD_MS_MAX },
+        (onRefusal) => load(full, onRefusal),
+        () => digestsIn(readDecompressed(file)),
+      ),
+    );
     if (digests[0] === undefined) throw new Error("the engine has reported no image");
     await recordNames(task, listed, digests);
     return `sha256:${digests[0]}`;
   } catch (error) {
+    if (isNoRoom(error)) throw error;
     throw errors.imageFailed({ image: path.basename(file), reason: errorMessage(error) }, error);
   }
 }

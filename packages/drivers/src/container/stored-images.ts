@@ -2,20 +2,24 @@
 //
 // The node writes the archive itself, so a job cannot choose a name on the engine. The image's only name is a tag that
 // says which namespace has loaded it. Neither a pull nor a task's own archive can create such a tag.
+//
+// The engine keeps a copy of each archive until it has unpacked it. So loads run one at a time: each finds the layers
+// that the one before has brought, and the free space that it has left.
 import { createHash } from "node:crypto";
 import { Readable } from "node:stream";
 
-import { errorMessage } from "@steppe/shared";
+import { type Clock, errorMessage, pause, Semaphore } from "@steppe/shared";
 import { type ImageBlob, parseImageReference, STORED_IMAGE_PREFIX } from "@steppe/structs";
 
-import type { TaskConfig } from "../contract/driver.js";
+import { isNoRoom, type TaskConfig } from "../contract/driver.js";
 import type { ImageSource, TaskNamespace, WantedImage } from "../contract/image-source.js";
 import { errors } from "../contract/errors.js";
 import type { Engine } from "../engine/engine.js";
 import { progressFailure, progressLines } from "../engine/progress.js";
 import type { ImageAccess } from "./image-access.js";
-import type { ImageCleaner } from "./image-cleaner.js";
-import { inspectImage } from "./image-details.js";
+import { type ImageCleaner, RELEASE } from "./image-cleaner.js";
+import { inspectImage, isStoredName, layersOf, listImages, skipUnreadable } from "./image-details.js";
+import type { ImageSpace } from "./image-space.js";
 import { aborted, recoverable } from "./images.js";
 import { markOf, tenantOf } from "./tenants.js";
 
@@ -23,28 +27,55 @@ const OCI = "application/vnd.oci.image.";
 const BLOCK_BYTES = 512;
 /** A server deletes a file that it finds to be damaged, and then serves another server's. */
 const ATTEMPTS = 3;
-const COMPARED_IMAGES_MAX = 20;
+const COMPARED_IMAGES_MAX = 100;
 /** For an engine that neither reads the archive nor responds. It is silent while it unpacks. */
 const ENGINE_IDLE_MS = 30 * 60_000;
+/** A load that has sent nothing for a whole such interval lets the next one begin. */
+const STALL_MS = 2 * 60_000;
 
 type ImageUser = TaskNamespace & Pick<TaskConfig, "allocationId" | "notify" | "abort">;
-type Wanted = WantedImage & { readonly tenant: string };
+
+/** All who need the same image at the same time share one load. */
+interface Load {
+  readonly source: ImageSource;
+  readonly image: string;
+  readonly tag: string;
+  readonly wanted: WantedImage & { readonly tenant: string };
+  readonly waiters: Set<ImageUser>;
+  /** Aborts when the last waiter has left. */
+  readonly abandoned: AbortController;
+  sentBytes: number;
+}
+
+/** How many of an image's first layers the engine has. */
+interface PresentLayers {
+  /** In one of the namespace's stored images. The archive can leave them out. */
+  readonly own: number;
+  /** In any image, which is `baseId`. The engine does not unpack them again. */
+  readonly unpacked: number;
+  readonly baseId: string | undefined;
+}
+
+export interface StoredImagesOptions {
+  readonly engine: Engine;
+  readonly source: ImageSource | undefined;
+  readonly cleaner: ImageCleaner | undefined;
+  readonly access: ImageAccess;
+  readonly space: ImageSpace;
+  readonly clock: Clock;
+}
 
 export class StoredImages {
-  readonly #loads = new Map<string, Promise<void>>();
+  readonly #loads = new Map<string, { readonly load: Load; readonly ended: Promise<void> }>();
+  readonly #queue = new Semaphore(1);
 
-  constructor(
-    private readonly engine: Engine,
-    private readonly source: ImageSource | undefined,
-    private readonly cleaner: ImageCleaner | undefined,
-    private readonly access: ImageAccess,
-  ) {}
+  constructor(private readonly options: StoredImagesOptions) {}
 
-  /** Resolves with the ID. An image that the engine has needs no server. @throws `imageFailed` */
+  /** Resolves with the ID. An image that the engine has needs no server. @throws `imageFailed`, `noRoomForImage` */
   async ensure(image: string, user: ImageUser): Promise<string> {
-    const { namespace, allocationId, notify, abort } = user;
+    const { namespace, allocationId, notify } = user;
     const tenant = tenantOf(user);
-    const { engine, source, cleaner } = this;
+    const { engine, source, cleaner } = this.options;
     const { Name, Digest: digest } = parseImageReference(image) ?? {};
     if (!Name || !digest || !source)
       throw errors.imageFailed({ image, reason: "it is not a reference that `steppe image push` has printed" });
@@ -52,90 +83,155 @@ export class StoredImages {
     await cleaner?.use(tag, allocationId);
     if (this.#loads.has(tag) || !(await inspectImage(engine, tag))) {
       notify("Downloading image from the servers");
-      // The load goes on when this task is killed, because others may be waiting for it.
-      const load =
-        this.#loads.get(tag) ??
-        this.#load(source, { namespace, tenant, digest, allocationId }, tag).finally(() => this.#loads.delete(tag));
-      this.#loads.set(tag, load);
-      const loaded = load.catch((error: unknown) => {
-        throw recoverable(errors.imageFailed({ image, reason: errorMessage(error) }, error));
-      });
-      await Promise.race([loaded, aborted(abort, image)]);
+      await this.#await({ source, image, tag, wanted: { namespace, tenant, digest, allocationId } }, user);
     }
     return await this.#record(tag, allocationId);
   }
 
+  async #await(request: Pick<Load, "source" | "image" | "tag" | "wanted">, user: ImageUser): Promise<void> {
+    const { image, tag } = request;
+    let shared = this.#loads.get(tag);
+    if (!shared || shared.load.abandoned.signal.aborted) {
+      const load: Load = { ...request, waiters: new Set(), abandoned: new AbortController(), sentBytes: 0 };
+      const ended = this.#enqueue(load).finally(() => this.#loads.get(tag)?.load === load && this.#loads.delete(tag));
+      this.#loads.set(tag, (shared = { load, ended }));
+    }
+    const { waiters, abandoned } = shared.load;
+    const loaded = shared.ended.catch((error: unknown) => {
+      throw isNoRoom(error) ? error : recoverable(errors.imageFailed({ image, reason: errorMessage(error) }, error));
+    });
+    waiters.add(user);
+    try {
+      await Promise.race([loaded, aborted(user.abort, image)]);
+    } finally {
+      waiters.delete(user);
+      if (waiters.size === 0) abandoned.abort();
+    }
+  }
+
   async #record(tag: string, allocationId: string): Promise<string> {
-    const id = (await inspectImage(this.engine, tag))?.Id;
+    const id = (await inspectImage(this.options.engine, tag))?.Id;
     if (id === undefined) throw recoverable(errors.imageFailed({ image: tag, reason: "it is missing after the load" }));
-    await this.cleaner?.add(id, tag, allocationId);
+    await this.options.cleaner?.add(id, tag, allocationId);
     return id;
   }
 
-  async #load(source: ImageSource, wanted: Wanted, tag: string): Promise<void> {
-    const blobs = await source.blobs(wanted);
+  async #enqueue(load: Load): Promise<void> {
+    const blobs = await load.source.blobs(load.wanted);
+    const { ended } = await this.#queue.run(async () => {
+      const over = new AbortController();
+      const ended = this.#load(load, blobs);
+      ended.finally(() => over.abort()).catch(() => undefined);
+      for (let seenBytes = -1; seenBytes < load.sentBytes && !over.signal.aborted;) {
+        seenBytes = load.sentBytes;
+        await pause(this.options.clock, STALL_MS, over.signal);
+      }
+      return { ended };
+    }, load.abandoned.signal);
+    await ended;
+  }
+
+  async #load(load: Load, blobs: readonly ImageBlob[]): Promise<void> {
+    const { engine, space } = this.options;
+    const { image, tag, wanted, waiters, abandoned } = load;
+    // An abandoned load of the same image may have finished meanwhile.
+    if (await inspectImage(engine, tag)) return;
+    const layers = blobs.slice(1);
+    const { own, baseId, unpacked } = await this.#presentLayers(layers, wanted.tenant);
+    const subject = layers.map(({ Digest }) => Digest).join();
+    // An engine needs no file for a layer that it has. If it refuses such an archive, it gets all layers.
+    for (let skipped = own, failures = 0; ;) {
+      // The layers are not compressed. The engine stores the archive, and then unpacks it.
+      const neededBytes = sizeOf(distinct(layers.slice(skipped))) + sizeOf(layers.slice(unpacked));
+      const isForRelease = [...waiters].every(({ allocationId }) => allocationId === RELEASE);
+      try {
+        const transfer = { image, subject, neededBytes, isForRelease, baseId };
+        return await space.guard(transfer, (full) => this.#transfer(load, blobs, skipped, full));
+      } catch (error) {
+        if (isNoRoom(error) || abandoned.signal.aborted) throw error;
+        if (skipped > 0 && !(error instanceof DownloadError)) skipped = 0;
+        else if (++failures === ATTEMPTS) throw error;
+      }
+    }
+  }
+
+  async #transfer(load: Load, blobs: readonly ImageBlob[], skipped: number, full: AbortSignal): Promise<void> {
+    const { engine, access } = this.options;
+    const { tag, wanted } = load;
     // The namespace has uploaded each of these files.
     const owned = blobs.map(({ Digest }) => Digest);
     const rights = { tenant: wanted.tenant, isPrivate: true, source: "", owned };
-    await this.access.acquire({ ...rights, references: [tag], timeoutMs: ENGINE_IDLE_MS }, () =>
-      this.#transfer(source, wanted, tag, blobs).then(() => []),
-    );
-  }
-
-  async #transfer(source: ImageSource, wanted: Wanted, tag: string, blobs: readonly ImageBlob[]): Promise<void> {
-    // An engine needs no file for a layer that it has. If it refuses such an archive, it gets all layers.
-    let skipped = await this.#presentLayers(blobs.slice(1), wanted.tenant);
-    for (let failures = 0; ; skipped = 0) {
-      try {
-        await this.#send(archiveOf(blobs, skipped, tag, (blob) => source.read(wanted, blob)));
-        break;
-      } catch (error) {
+    await access.acquire({ ...rights, references: [tag], timeoutMs: ENGINE_IDLE_MS }, async () => {
+      await this.#send(load, blobs, skipped, full).catch(async (error: unknown) => {
         // The containerd store names an image before it unpacks it.
-        await this.engine.json({ method: "DELETE", path: `/images/${encodeURIComponent(tag)}` }).catch(() => undefined);
-        if (skipped === 0 && ++failures === ATTEMPTS) throw error;
-      }
-    }
-    await this.#record(tag, wanted.allocationId);
+        await engine.json({ method: "DELETE", path: `/images/${encodeURIComponent(tag)}` }).catch(() => undefined);
+        throw error;
+      });
+      await this.#record(tag, wanted.allocationId);
+      return [];
+    });
   }
 
-  /** How many of the first layers the engine has in one of the namespace's newest images. */
-  async #presentLayers(layers: readonly ImageBlob[], tenant: string): Promise<number> {
-    const all = await this.engine.json<{ Id: string; Created: number; RepoTags?: string[] | null }[]>({
-      path: "/images/json",
-    });
-    const own = all.filter(({ RepoTags }) =>
-      RepoTags?.some((tag) => tag.startsWith(STORED_IMAGE_PREFIX) && tag.includes(markOf(tenant))),
-    );
-    let most = 0;
-    for (const { Id } of own.sort((a, b) => b.Created - a.Created).slice(0, COMPARED_IMAGES_MAX)) {
-      const present = (await inspectImage(this.engine, Id))?.RootFS?.Layers ?? [];
+  /** Compares the layers with those of the newest images, the namespace's own first. */
+  async #presentLayers(layers: readonly ImageBlob[], tenant: string): Promise<PresentLayers> {
+    const { engine } = this.options;
+    const listed = (await listImages(engine)).map(({ Id, Created, RepoTags }) => ({
+      id: Id,
+      created: Number(Created),
+      isOwn: RepoTags?.some((tag) => isStoredName(tag) && tag.includes(markOf(tenant))) === true,
+    }));
+    listed.sort((a, b) => Number(b.isOwn) - Number(a.isOwn) || b.created - a.created);
+    let most: PresentLayers = { own: 0, baseId: undefined, unpacked: 0 };
+    for (const { id, isOwn } of listed.slice(0, COMPARED_IMAGES_MAX)) {
+      const present = layersOf(await inspectImage(engine, id).catch(skipUnreadable));
       const first = layers.findIndex(({ Digest }, at) => Digest !== present[at]);
-      most = Math.max(most, first < 0 ? layers.length : first);
+      const count = first < 0 ? layers.length : first;
+      if (count > most.unpacked) most = { own: isOwn ? count : most.own, baseId: id, unpacked: count };
     }
     return most;
   }
 
-  async #send(archive: AsyncIterable<Buffer>): Promise<void> {
-    const body = Readable.from(archive, { objectMode: false });
+  /**
+   * An abandoned load ends only while the archive is sent. An engine goes on unpacking without its client, so the next
+   * load has to wait for that, and the image has to be recorded for its removal.
+   */
+  async #send(load: Load, blobs: readonly ImageBlob[], skipped: number, full: AbortSignal): Promise<void> {
+    const { source, wanted, tag, abandoned } = load;
+    const stopped = AbortSignal.any([abandoned.signal, full]);
+    stopped.throwIfAborted();
+    const archive = archiveOf(blobs, skipped, tag, (blob) => source.read(wanted, blob, stopped));
+    const body = Readable.from(counted(archive, load), { objectMode: false });
+    const cancel = new AbortController();
+    abandoned.signal.addEventListener("abort", () => body.readableEnded || cancel.abort(), { once: true });
     try {
-      const headers = { "Content-Type": "application/x-tar" };
       const request = {
         method: "POST",
         path: "/images/load?quiet=1",
-        headers,
+        headers: { "Content-Type": "application/x-tar" },
         body,
         timeoutMs: ENGINE_IDLE_MS,
+        signal: AbortSignal.any([cancel.signal, full]),
       } as const;
-      for await (const line of progressLines(await this.engine.stream(request))) {
+      for await (const line of progressLines(await this.options.engine.stream(request))) {
         const failure = progressFailure(line) ?? /^Error unpacking.*/.exec(line.stream ?? "")?.[0];
         if (failure !== undefined) throw new Error(failure);
       }
     } catch (error) {
       // The request reports a failed download as an unreachable engine.
-      throw body.errored ?? error;
+      throw body.errored ? new DownloadError(body.errored.message, { cause: body.errored }) : error;
     } finally {
       body.destroy();
     }
+  }
+}
+
+/** The servers have failed, and not the engine. */
+class DownloadError extends Error {}
+
+async function* counted(chunks: AsyncIterable<Buffer>, load: Load): AsyncGenerator<Buffer> {
+  for await (const chunk of chunks) {
+    load.sentBytes += chunk.length;
+    yield chunk;
   }
 }
 
@@ -146,12 +242,18 @@ async function* archiveOf(
   tag: string,
   read: (blob: ImageBlob) => Promise<AsyncIterable<Buffer>>,
 ): AsyncGenerator<Buffer> {
-  const sent = new Map(blobs.filter((_, at) => at === 0 || at > skipped).map((blob) => [pathOf(blob), blob]));
-  for (const [path, blob] of sent) yield* entry(path, blob.Bytes, () => read(blob));
+  for (const blob of distinct(blobs.filter((_, at) => at === 0 || at > skipped)))
+    yield* entry(pathOf(blob), blob.Bytes, () => read(blob));
   for (const [path, text] of Object.entries(listsOf(blobs, tag)))
     yield* entry(path, text.length, () => [Buffer.from(text)]);
   yield Buffer.alloc(2 * BLOCK_BYTES);
 }
+
+const distinct = (blobs: readonly ImageBlob[]): ImageBlob[] => [
+  ...new Map(blobs.map((blob) => [blob.Digest, blob])).values(),
+];
+
+const sizeOf = (blobs: readonly ImageBlob[]): number => blobs.reduce((sum, { Bytes }) => sum + Bytes, 0);
 
 const pathOf = ({ Digest }: ImageBlob): string => `blobs/${Digest.replace(":", "/")}`;
 

@@ -274,7 +274,7 @@ export interface Driver {
   /** Undefined unless the start of that task waits for a client. */
   findAttachment?(allocationId: string, taskName: string): Attach | undefined;
   /** Brings an image to the node before a task needs it. Rejects with a message for the user. */
-  pullImage?(request: ImagePull): Promise<ImageReport>;
+  pullImage?(request: ImagePull, signal: AbortSignal): Promise<ImageReport>;
   /** The stores in which this node has containers or images. */
   imageStores?(): Promise<ImageStore[]>;
 }
@@ -282,6 +282,11 @@ export interface Driver {
 /** Whether the restart policy may retry a failed start. */
 export function isRecoverable(error: unknown): boolean {
   return (error as { recoverable?: unknown }).recoverable === true;
+}
+
+/** Whether a start has failed because the disk has no room for the image. Such an error is not marked recoverable. */
+export function isNoRoom(error: unknown): boolean {
+  return (error as { code?: unknown }).code === "noRoomForImage";
 }
 
 /** A path on the node that is mounted into a task. */

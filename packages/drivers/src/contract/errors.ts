@@ -21,6 +21,9 @@ export const errors = defineErrors({
   imageMissing: { message: "image name required for {driver} driver" },
   notPodman: { message: "The container engine at {endpoint} is not Podman" },
   imageFailed: { message: "Failed to pull `{image}`: {reason}" },
+  noRoomForImage: {
+    message: "No room for `{image}`: {reason}. Free some space on the node, or make the image smaller",
+  },
   containerFailed: { message: "Failed to start container: {reason}" },
   guestFileMissing: { message: "the file {path} does not exist: download it with an artifact block" },
   guestMemory: {

@@ -54,12 +54,15 @@ export interface ImageHistory {
   readonly onlyTenant: () => string | undefined;
 }
 
+/** The free bytes below which a disk of this size is nearly full, and full. Both are 0 if the node keeps none free. */
+export type DiskThresholds = (totalBytes: number) => { readonly minFree: number; readonly critical: number };
+
 /** Where a driver gets the images that the cluster stores, and how it reaches a registry without the engine. */
 export interface ImageSource extends ImageHistory {
   /** The configuration, and then the layers. */
   blobs(image: WantedImage): Promise<readonly ImageBlob[]>;
   /** The stream fails before its end if the file does not match its digest. */
-  read(image: WantedImage, blob: ImageBlob): Promise<AsyncIterable<Buffer>>;
+  read(image: WantedImage, blob: ImageBlob, signal: AbortSignal): Promise<AsyncIterable<Buffer>>;
   readonly sendToRegistry: (
     url: URL,
     request: RegistryRequest,

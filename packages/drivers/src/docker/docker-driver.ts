@@ -198,8 +198,8 @@ export class DockerDriver implements Driver {
     return await this.#host.recover(engine, state, task, containerOptions(reader));
   }
 
-  async pullImage(pull: ImagePull): Promise<ImageReport> {
-    return await pullForRelease(await this.#host.connect(), pull, await this.#pullSettings(pull.Image));
+  async pullImage(pull: ImagePull, signal: AbortSignal): Promise<ImageReport> {
+    return await pullForRelease(await this.#host.connect(), pull, await this.#pullSettings(pull.Image), signal);
   }
 
   async createSandbox(request: SandboxRequest): Promise<{ id: string; pid: number }> {
@@ -318,13 +318,13 @@ function forEngine(spec: ContainerSpec, version: EngineVersion, task: TaskConfig
 
 /** The ID of the task's image, if it is in the archive of `load` or in one that its allocation has loaded before. */
 async function imageFromArchive(
-  { engine, access }: EngineConnection,
+  { engine, access, space }: EngineConnection,
   reader: ConfigReader,
   task: TaskConfig,
 ): Promise<string | undefined> {
   const archive = reader.string("load");
   if (archive !== "")
-    await loadArchive({ engine, access }, "docker", resolveInside(task.directories.local, archive), task);
+    await loadArchive({ engine, access, space }, "docker", resolveInside(task.directories.local, archive), task);
   if (reader.boolean("force_pull")) return undefined;
   // If the task's own image has just been removed, the start must fail rather than use the node's image of that name.
   return await (archive === "" ? findLoadedImage(engine, task, imageOf(reader)) : loadedImageId(task, imageOf(reader)));

@@ -19,7 +19,7 @@ import { DEFAULT_SWEEP_MS } from "../container/container-host.js";
 import { containerRules } from "../container/container-rules.js";
 import { imageDelayMs } from "../container/image-cleaner.js";
 import { DEFAULT_PULL_TIMEOUT_MS } from "../container/images.js";
-import type { ImageSource } from "../contract/image-source.js";
+import type { DiskThresholds, ImageSource } from "../contract/image-source.js";
 import type { EngineTls } from "../engine/engine.js";
 import { DockerDriver, type DockerOptions } from "./docker-driver.js";
 
@@ -40,6 +40,7 @@ export function createDockerDriver(options: {
   devMode?: boolean;
   stateDirectory?: string | undefined;
   imageSource?: ImageSource | undefined;
+  diskThresholds?: DiskThresholds | undefined;
   cgroups?: ContainerCgroups | undefined;
   processLimits?: ContainerProcessLimits | undefined;
   clock: Clock;
@@ -56,6 +57,7 @@ export function createDockerDriver(options: {
     ...connection(setting),
     rules: containerRules(setting),
     imageSource: options.imageSource,
+    diskThresholds: options.diskThresholds,
     stateDirectory: options.stateDirectory,
     cgroups: options.cgroups,
     processLimits: options.processLimits,

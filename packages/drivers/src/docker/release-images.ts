@@ -3,19 +3,18 @@ import { errorMessage } from "@steppe/shared";
 import { type ImagePull, type ImageReport, isStoredImage, registryHostOf } from "@steppe/structs";
 
 import type { EngineConnection } from "../container/container-host.js";
+import { RELEASE } from "../container/image-cleaner.js";
 import { parseReference, reportOf } from "../container/image-details.js";
 import type { ImageRequest } from "../container/images.js";
 import { tenantOf } from "../container/tenants.js";
 import { errors } from "../contract/errors.js";
 
-/** No allocation has this ID, so the image counts as unused until one starts with it. */
-const RELEASE = "release";
-
-/** @throws `imageFailed` */
+/** @throws `imageFailed`, `noRoomForImage` */
 export async function pullForRelease(
   { images, stored }: EngineConnection,
   { Image: image, Digests: digests, Policy: policy, Login, Namespace: namespace = "", NamespaceIndex }: ImagePull,
   settings: Pick<ImageRequest, "timeoutMs" | "activityTimeoutMs" | "credentials">,
+  signal: AbortSignal,
 ): Promise<ImageReport> {
   const owner = { namespace, namespaceIndex: NamespaceIndex };
   const tenant = tenantOf(owner);
@@ -29,7 +28,7 @@ export async function pullForRelease(
     storedLogin: (pulled) => Promise.resolve((registryHostOf(pulled) === registryHostOf(image) && Login) || undefined),
     softFail: false,
     notify: () => undefined,
-    signal: new AbortController().signal,
+    signal,
   };
   const report = async (reference: string, more: Partial<ImageReport> = {}): Promise<ImageReport> => {
     const details = await images.find({ image: reference, tenant });

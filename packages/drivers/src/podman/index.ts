@@ -8,7 +8,7 @@ import { driverSetting, type DriverSettings, pluginConfig } from "../config/driv
 import { DEFAULT_SWEEP_MS } from "../container/container-host.js";
 import { containerRules } from "../container/container-rules.js";
 import { imageDelayMs } from "../container/image-cleaner.js";
-import type { ImageSource } from "../contract/image-source.js";
+import type { DiskThresholds, ImageSource } from "../contract/image-source.js";
 import { errors } from "../contract/errors.js";
 import { DEFAULT_SOCKET, PodmanDriver, type PodmanOptions } from "./podman-driver.js";
 import { logDriver } from "./podman-spec.js";
@@ -22,6 +22,7 @@ export function createPodmanDriver(options: {
   devMode?: boolean;
   stateDirectory?: string | undefined;
   imageSource?: ImageSource | undefined;
+  diskThresholds?: DiskThresholds | undefined;
   cgroups?: ContainerCgroups | undefined;
   processLimits?: ContainerProcessLimits | undefined;
   clock: Clock;
@@ -32,6 +33,7 @@ export function createPodmanDriver(options: {
   const common = {
     owner: `${options.owner}-podman`,
     imageSource: options.imageSource,
+    diskThresholds: options.diskThresholds,
     stateDirectory: options.stateDirectory,
     cgroups: options.cgroups,
     processLimits: options.processLimits,

@@ -110,13 +110,13 @@ export class PodmanDriver implements Driver {
     await writeHostsFile(reader, task, spec.Hostname);
     const archive = archiveFile(image, task, rules);
     const host = this.#hostOf(reader);
-    const { engine, version, images, stored, access } = await host.connect().catch(async (error: Error) => {
+    const { engine, version, images, stored, access, space } = await host.connect().catch(async (error: Error) => {
       // The scheduler does not know which of several services is down, so a task must fail in order to leave the node.
       const hasOthers = this.#hosts.size > 1 && (await this.fingerprint()).healthy;
       throw hasOthers ? startFailure(error) : Object.assign(error, { recoverable: true });
     });
     const name = archive
-      ? await loadArchive({ engine, access }, "libpod", archive, task)
+      ? await loadArchive({ engine, access, space }, "libpod", archive, task)
       : await (isStoredImage(image) ? stored.ensure(image, task) : this.#pull(engine, images, image, task));
     const { Id: id, Config: config } = await engine.json<{ Id: string; Config: ContainerSpec }>({
       path: `/libpod/images/${encodeURIComponent(name)}/json`,

@@ -21,6 +21,8 @@ import type { Invocation } from "../../invocation.js";
 import { readThroughOutage } from "../../outage.js";
 import type { Project } from "./project.js";
 
+const MEND_NODE = ". Mend that node, or make it ineligible";
+
 /** One task of the project, with its image. */
 interface Use {
   readonly task: string;
@@ -34,6 +36,8 @@ interface Use {
   readonly isRunning: boolean;
   /** What the job has now, possibly under another name. */
   readonly before: KnownImage | undefined;
+  /** Aborts when another image of the release has failed. */
+  readonly signal: AbortSignal;
 }
 
 /**
@@ -58,9 +62,12 @@ export async function chooseImages(project: Project, { pulls }: { pulls: boolean
   }
   project.images = images;
   if (pulls) {
-    const uses = await usesOf(project, registered);
+    const failed = new AbortController();
+    const uses = await usesOf(project, registered, failed.signal);
     // The services of one image take turns, so that they agree on it.
-    await Promise.all([...groupBy(uses, ({ name }) => name).values()].map((own) => settle(invocation, own, images)));
+    const settled = [...groupBy(uses, ({ name }) => name).values()].map((own) => settle(invocation, own, images));
+    // The nodes go on loading an image for as long as this command asks for it.
+    await Promise.all(settled).finally(() => failed.abort());
   }
   const printed = new Set(first.warnings.map(({ message }) => message));
   for (const { file, line, message } of project.translate().warnings)
@@ -86,7 +93,7 @@ export async function pullChosenImages(
 const tasksOf = (jobs: readonly (Job | ProjectJob["job"])[]): NonNullable<NamedGroup["Tasks"]> =>
   jobs.flatMap(({ TaskGroups }): NamedGroup[] => TaskGroups).flatMap(({ Tasks }) => Tasks ?? []);
 
-async function usesOf(project: Project, registered: readonly Job[]): Promise<Use[]> {
+async function usesOf(project: Project, registered: readonly Job[], signal: AbortSignal): Promise<Use[]> {
   const translation = project.translate();
   const { main, pullPolicies } = translation;
   const pullsAll = project.invocation.flags.switch("pull");
@@ -108,6 +115,7 @@ async function usesOf(project: Project, registered: readonly Job[]): Promise<Use
           isChanged: !kept.includes(group) || old?.Config?.["image"] !== name,
           isRunning: old !== undefined && job === main?.job,
           before: project.images.get(task),
+          signal,
         });
       }
   }
@@ -177,7 +185,7 @@ async function provide(
   if (!isKnown && !wanted && image.digests.filter((digest) => !digest.includes("@")).length > 1)
     warn(`the nodes have different images under the name ${name}. Each runs its own.`);
   for (const node of nodes.filter(({ Status }) => Status === "failed" && (use.isChanged || !isKnown))) {
-    if (use.isRunning) throw refusal(use, node, ". Mend that node, or make it ineligible");
+    if (use.isRunning) throw refusal(use, node, MEND_NODE);
     warn(`node ${node.NodeName} cannot run it: ${node.Error}`);
   }
   for (const { NodeName, Error: reason } of nodes.filter(({ Status }) => Status === "unreachable"))
@@ -218,9 +226,12 @@ async function agree(
 /** Waits until no node pulls any more. Undefined if the servers are too old for the request. */
 async function askNodes(
   invocation: Invocation,
-  { task, name, policy, jobID, group }: Pick<Use, "task" | "name" | "policy" | "jobID" | "group">,
+  use: Pick<Use, "task" | "name" | "policy" | "jobID" | "group"> & Partial<Use>,
   digests: readonly string[],
 ): Promise<readonly NodeImage[] | undefined> {
+  const { task, name, policy, jobID, group, signal } = use;
+  // No other node's outcome can save such a release.
+  const needsAll = isStoredImage(name) && use.isRunning && use.isChanged;
   const Constraints = (group.Constraints ?? []).filter(({ RTarget }) => RTarget !== NO_NODE);
   const pull = { Image: name, Digests: [...digests], Policy: policy, Attempt: randomUUID() };
   const body = { ...pull, JobID: jobID, TaskGroup: group.Name, Constraints };
@@ -230,7 +241,10 @@ async function askNodes(
         if (!(error instanceof StatusError) || error.statusCode !== 404) throw error;
       },
     );
+    signal?.throwIfAborted();
     if (!response) return undefined;
+    const failure = response.Nodes.find(({ Status }) => Status === "failed");
+    if (failure && needsAll) throw refusal(use, failure, response.Nodes.length > 1 ? MEND_NODE : "");
     const pulling = response.Nodes.filter(({ Status }) => Status === "pulling").map(({ NodeName }) => NodeName);
     if (pulling.length === 0) return response.Nodes;
     if (!isShown) invocation.out.line(`    ${nowText()}: ${task}: pulling ${name} on ${pulling.join(", ")}`);
