@@ -157,3 +157,16 @@ test("a server whose disk is full passes an upload on, also after one that was b
   expect(files().map(({ length }) => length)).toEqual([0, 3, 3]);
   room.mockRestore();
 });
+
+test("servers that would take no layer are a problem, once the cluster stores images", async () => {
+  await cluster.stop();
+  cluster = await createCluster({ acl: true, configuration: { client: { disk_min_free_mb: 100_000_000 } } });
+  const find = async () => (await json("GET", "problems")).Problems.find(({ ID }) => ID === "disk/servers/images");
+  await json("PUT", "images/push", IMAGE.push);
+  expect(await outcome("PUT", pathOf(IMAGE, IMAGE.config), gzipSync(IMAGE.config))).toMatch(/^409 .*no room/);
+  expect(await afterTime(find)).toMatchObject({
+    Severity: "warning",
+    Summary: expect.stringContaining("No new image can be pushed"),
+    Detail: expect.stringContaining("images leave 200000000 MB free"),
+  });
+});

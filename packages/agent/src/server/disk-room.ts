@@ -1,6 +1,7 @@
 import { rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
+import { diskLimits } from "@steppe/client";
 import { diskSpace } from "@steppe/linux";
 import { isDiskFull, sleep } from "@steppe/shared";
 import type { Retries } from "@steppe/storage";
@@ -48,4 +49,18 @@ export async function hasRoom({ directory }: AgentParts): Promise<boolean> {
   } finally {
     await rm(probe, { force: true });
   }
+}
+
+/** Images leave twice the space below which a disk is nearly full, so that they stop neither the log nor a task. */
+export async function imageSpace({
+  configuration,
+  directory,
+}: AgentParts): Promise<{ freeBytes: number; reserveBytes: number }> {
+  const { total, available } = (await diskSpace(directory.path)).bytes;
+  const limits = [undefined, configuration.settings.client.disk_min_free_mb].map((mb) =>
+    diskLimits("bytes", total, mb),
+  );
+  const reserveBytes = 2 * limits.reduce((most, { minFree }) => Math.max(most, minFree), 0);
+  // Some network file systems report no size at all.
+  return { freeBytes: total === 0 ? Infinity : available, reserveBytes };
 }

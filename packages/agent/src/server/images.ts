@@ -2,9 +2,8 @@
 import { Readable } from "node:stream";
 
 import { ImageBackups, repositoryOf } from "@steppe/backup";
-import { diskLimits } from "@steppe/client";
 import { backupSecretsOf, backupSettingsOf } from "@steppe/leader";
-import { diskSpace, type Restic } from "@steppe/linux";
+import type { Restic } from "@steppe/linux";
 import { peerRequest, raftIdOf } from "@steppe/peers";
 import {
   type CopyStatus,
@@ -19,6 +18,7 @@ import { parseBlobKey, STATE_SET } from "@steppe/structs";
 
 import type { AgentParts } from "../parts.js";
 import { openRestic } from "./backup.js";
+import { imageSpace } from "./disk-room.js";
 import type { PeerChannel } from "./problems.js";
 
 const PATHS = {
@@ -53,7 +53,7 @@ export class ServerImages {
     const store = (this.store = new ImageStore({
       directory: directory.subdirectory("images"),
       serverName: configuration.name,
-      space: () => this.#space(),
+      space: () => imageSpace(parts),
       state,
       serverId: () => context().config.id,
       catchUp: () => context().raft.readIndex(),
@@ -93,18 +93,6 @@ export class ServerImages {
       timer.clear();
       await Promise.allSettled([this.store.stop(), running]);
     };
-  }
-
-  /** Twice the space below which a disk counts as nearly full, so that images stop neither the log nor a task. */
-  async #space(): Promise<{ freeBytes: number; reserveBytes: number }> {
-    const { configuration, directory } = this.parts;
-    const { total, available } = (await diskSpace(directory.path)).bytes;
-    const limits = [undefined, configuration.settings.client.disk_min_free_mb].map((mb) =>
-      diskLimits("bytes", total, mb),
-    );
-    const reserveBytes = 2 * limits.reduce((most, { minFree }) => Math.max(most, minFree), 0);
-    // Some network file systems report no size at all.
-    return { freeBytes: total === 0 ? Infinity : available, reserveBytes };
   }
 
   #servers(): ImageServer[] {

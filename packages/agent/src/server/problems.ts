@@ -15,10 +15,12 @@ import type { Problem } from "@steppe/structs";
 
 import { overdueCertificateMs } from "../apis/certificate-metric.js";
 import type { AgentParts } from "../parts.js";
+import { imageSpace } from "./disk-room.js";
 
 /** A server's databases, listeners and peers need these, however few nodes it has. */
 const OPEN_FILES_MIN = 128;
 const STATE_SIZE_INTERVAL_MS = 300_000;
+const MIB = 1024 * 1024;
 const REPORT_PATH = "/problems/report";
 const LIST_PATH = "/problems/list";
 const REPORT_TIMEOUT_MS = 2000;
@@ -37,6 +39,7 @@ export class ServerProblems {
   readonly #transport: RpcTransport;
   #snapshots: SnapshotSchedule | undefined;
   #isDiskLow = false;
+  #noImageRoom: ServerReport["NoImageRoom"];
   #stateShare = 0;
   #hasWarnedOfFiles = false;
 
@@ -70,8 +73,8 @@ export class ServerProblems {
       inBackground(running);
     };
     this.#warnOfFiles();
-    const timers = [step, () => inBackground(this.#measureDisk())].map((run) =>
-      clock.every(PROBLEM_INTERVAL_MS, run, BACKGROUND),
+    const timers = [step, () => inBackground(this.#measureDisk()), () => inBackground(this.#measureImageRoom())].map(
+      (run) => clock.every(PROBLEM_INTERVAL_MS, run, BACKGROUND),
     );
     const measureState = async (): Promise<void> => {
       this.#stateShare = (await estimateStateBytes(this.#context)) / stateLimitBytes();
@@ -97,6 +100,7 @@ export class ServerProblems {
       OpenFiles: this.#lackedFiles(),
       StateShare: this.#stateShare,
       LackedImages: this.#context.images?.lacked(),
+      NoImageRoom: this.#noImageRoom,
       Snapshots: this.#snapshots?.status(),
     };
   }
@@ -129,6 +133,12 @@ export class ServerProblems {
       const { total = 0, available = 0 } = space?.[unit] ?? {};
       return available < diskLimits(unit, total, undefined)[this.#isDiskLow ? "recovered" : "minFree"];
     });
+  }
+
+  async #measureImageRoom(): Promise<void> {
+    const { freeBytes = Infinity, reserveBytes = 0 } = (await imageSpace(this.#parts).catch(() => undefined)) ?? {};
+    const [FreeMB, ReserveMB] = [Math.floor(freeBytes / MIB), Math.ceil(reserveBytes / MIB)];
+    this.#noImageRoom = FreeMB <= ReserveMB ? { Directory: this.#parts.directory.path, FreeMB, ReserveMB } : undefined;
   }
 
   async #call<T>(serverID: string, path: string, timeoutMs: number): Promise<T | undefined> {

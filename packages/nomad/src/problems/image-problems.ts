@@ -2,7 +2,7 @@ import type { Finding } from "@steppe/leader";
 import { groupBy, namespaceFlag } from "@steppe/shared";
 import { isImageNeeded, type ReadView } from "@steppe/state";
 
-import { agentLog, finding } from "../finding.js";
+import { agentLog, finding, onMachine, shellWord } from "../finding.js";
 import type { Received } from "./machine-problems.js";
 
 /** The images that no server has, and the servers that lack images of the others. */
@@ -30,4 +30,24 @@ export function imageProblems(view: ReadView, reports: ReadonlyMap<string, Recei
     found.push(finding("server", `${name}/images`, { Severity: "warning", Summary, Detail, Command }));
   }
   return found;
+}
+
+/** A push needs a majority of the `voters`, given by name. A cluster that stores no images is not affected. */
+export function imageRoomProblems(
+  view: ReadView,
+  reports: ReadonlyMap<string, Received>,
+  voters: readonly string[],
+): Finding[] {
+  const full = voters.toSorted().flatMap((name) => {
+    const room = reports.get(name)?.NoImageRoom;
+    return room ? { name, ...room } : [];
+  });
+  const [first] = full;
+  if (!first || voters.length - full.length > voters.length / 2 || view.count("images") === 0) return [];
+  const Summary = `No new image can be pushed, because the disk lacks room on ${full.map(({ name }) => name).join(", ")}`;
+  const Detail = full
+    .map(({ name, FreeMB, ReserveMB }) => `${name} has ${FreeMB} MB free, and images leave ${ReserveMB} MB free`)
+    .join("; ");
+  const Command = onMachine(first.name, `df -h ${shellWord(first.Directory)}`);
+  return [{ ...finding("disk", "", { Severity: "warning", Summary, Detail, Command }), ID: "disk/servers/images" }];
 }

@@ -39,6 +39,9 @@ export interface ServerReport extends AgentReport {
   readonly StateShare?: number;
   /** Absent from a server of an older release. */
   readonly LackedImages?: readonly LackedImage[] | undefined;
+  /** Set if it takes no layer of an image, because its disk has no more free space than images leave. */
+  readonly NoImageRoom?:
+    { readonly Directory: string; readonly FreeMB: number; readonly ReserveMB: number } | undefined;
   /** Absent without scheduled snapshots. `Error` is that of the last attempt. */
   readonly Snapshots?: { readonly AgeMs: number; readonly IntervalMs: number; readonly Error: string } | undefined;
 }

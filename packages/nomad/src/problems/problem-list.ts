@@ -18,7 +18,7 @@ import { domainsOf, DomainState, isUnresponsiveNode, isWorse, type Job, PROBLEM_
 
 import { backupProblems } from "../handlers/backup/problems.js";
 import { agentLog, finding, roughSpan, shellWord, machineName } from "../finding.js";
-import { imageProblems } from "./image-problems.js";
+import { imageProblems, imageRoomProblems } from "./image-problems.js";
 import {
   certificateProblems,
   clockProblems,
@@ -55,7 +55,7 @@ export interface Observations {
 
 /** The one list of present problems, for the API, the metric and the alerts. The worst come first. */
 export function* findProblems(context: ServerContext, view: ReadView, seen: Observations): Generator<void, Finding[]> {
-  const { raft, operations, clock, managedTls } = context;
+  const { raft, operations, clock, config, managedTls } = context;
   const servers = serverProblems(context, view, raft.isLeader() ? operations.serverHealth() : []);
   // The state of a server that was left out, or that is a copy, is not the cluster's.
   if (context.isExcluded?.()) return seen.quorum ? [seen.quorum, ...servers] : servers;
@@ -64,6 +64,7 @@ export function* findProblems(context: ServerContext, view: ReadView, seen: Obse
   const responding = nodes.filter((node) => !isUnresponsiveNode(node));
   const clocks = clockProblems(seen.reports);
   const wrongClocks = new Set(clocks.map(({ Subject }) => Subject));
+  const voters = raft.configuration().flatMap(({ name, voter }) => (voter ? machineName(name, config.region) : []));
   const parts = [
     () => (seen.quorum ? [seen.quorum, ...servers] : servers),
     // One machine that has died is one problem.
@@ -80,6 +81,7 @@ export function* findProblems(context: ServerContext, view: ReadView, seen: Obse
     () => snapshotProblems(view, seen.reports),
     () => backupProblems(view, clock.nowMs()),
     () => imageProblems(view, seen.reports),
+    () => imageRoomProblems(view, seen.reports, voters),
     () => regionProblems(context, view),
     () => loopProblems(context),
     () => alertProblems(seen.alertFailures),
