@@ -46,7 +46,12 @@ export async function startStandIn(
     const about = { Version: "29.1.3", ApiVersion: newest, MinAPIVersion: oldest, Os: "linux" };
     if (path === "/version") return void response.end(JSON.stringify(about));
     const chunks: Buffer[] = [];
-    for await (const chunk of request) chunks.push(chunk as Buffer);
+    try {
+      for await (const chunk of request) chunks.push(chunk as Buffer);
+    } catch {
+      // An engine ignores a request that its client has broken off.
+      return;
+    }
     const text = Buffer.concat(chunks).toString();
     const body: unknown = text.startsWith("{") ? JSON.parse(text) : text;
     answer({ method: request.method ?? "", path, query: url.searchParams, headers: request.headers, body }, response);
