@@ -29,7 +29,10 @@ export function awaitOldCopies(invocation: Invocation, name: NamespacedId): Prom
   });
 }
 
-/** With `stop_on_client_after`, a stopping copy stays `running` on a node that is down. So does a container without its engine. */
+/**
+ * With `stop_on_client_after`, a stopping copy stays `running` on a node that is down. So does a container without its
+ * engine.
+ */
 async function canAnyNodeStop({ api }: Invocation, ids: ReadonlySet<string>): Promise<boolean> {
   for (const id of ids) {
     const node = await api.find("getNode", { id }).catch(undefinedIfDenied);
