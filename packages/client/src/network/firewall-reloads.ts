@@ -24,6 +24,8 @@ const SINGLE_COMMAND = /^ip6?tables(-nft)?$/;
  */
 const QUIET_MS = { file: 250, script: 1500, withoutOperatorRules: 10_000 };
 const DELAY_MAX_MS = 30_000;
+/** The rules that the operator adds within this time are reported together. */
+const NEW_RULE_MS = 1000;
 
 interface Reload {
   readonly sinceMs: number;
@@ -40,10 +42,11 @@ export class FirewallReloads {
   #abort = new AbortController();
   #monitor: Promise<void> | undefined;
   #reload: Reload | undefined;
+  #newRuleTimer: Timer | undefined;
 
   /**
-   * `onChange` is called when a file has been loaded, and at the end of a reload. `onOperatorFile` is called before
-   * that if the file has replaced a table and has rules for the operator's chains.
+   * `onChange` is called when a file has been loaded, at the end of a reload, and after a new rule of the operator.
+   * `onOperatorFile` is called before that if the file has replaced a table and has rules for the operator's chains.
    */
   constructor(clock: Clock, onChange: () => void, onOperatorFile: () => void) {
     this.#clock = clock;
@@ -65,6 +68,8 @@ export class FirewallReloads {
     await this.#monitor;
     this.#reload?.timer?.clear();
     this.#reload = undefined;
+    this.#newRuleTimer?.clear();
+    this.#newRuleTimer = undefined;
   }
 
   /** The program exits at a rule that it cannot print, and when a large change overflows its socket. */
@@ -92,7 +97,9 @@ export class FirewallReloads {
       if (program === undefined) return;
       const isScript = isReload && SINGLE_COMMAND.test(program);
       if (isReload || this.#reload) this.#endWhenQuiet(isScript, operatorChange);
-      if (isReload && !isScript && operatorChange && operatorChange !== "D") this.#onOperatorFile();
+      const hasNewRule = operatorChange !== undefined && operatorChange !== "D";
+      if (hasNewRule && !this.#reload) this.#reportNewRule();
+      if (hasNewRule && isReload && !isScript) this.#onOperatorFile();
       if (isReload && !isScript) this.#onChange();
       [isReload, operatorChange] = [false, undefined];
     };
@@ -101,6 +108,14 @@ export class FirewallReloads {
       () => undefined,
     );
     return hasEvents;
+  }
+
+  #reportNewRule(): void {
+    const report = (): void => {
+      this.#newRuleTimer = undefined;
+      this.#onChange();
+    };
+    this.#newRuleTimer ??= this.#clock.after(NEW_RULE_MS, report, BACKGROUND);
   }
 
   #endWhenQuiet(isScript: boolean, operatorChange?: string): void {

@@ -43,6 +43,7 @@ interface FirewallWatchOptions {
   readonly networks: () => Iterable<readonly [string, RecordedNetwork]>;
   /** An empty file that exists from the start of a repair until the stale UDP flows are deleted. */
   readonly repairMarker: string;
+  readonly operatorRulesFile: string;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -83,7 +84,7 @@ export class FirewallWatch {
 
   constructor(options: FirewallWatchOptions) {
     this.#options = options;
-    this.#operatorRules = new OperatorRules(options.clock, options.logger);
+    this.#operatorRules = new OperatorRules(options.operatorRulesFile, options.clock, options.logger);
     const onChange = (): void => {
       this.#isOutdated = true;
       inBackground(this.idle().then(() => this.check()));

@@ -3,7 +3,10 @@
 // ports again, it puts a copy of the earlier rules behind those that have returned.
 //
 // The rejected design is to wait for the operator's rules, which takes the site down if they were deleted on purpose.
+import { readFileSync } from "node:fs";
+
 import { type Clock, errorMessage, type Logger, Mutex } from "@steppe/shared";
+import { writeDurably } from "@steppe/shared/small-file";
 
 import { changeRules, FAMILIES, type Family, rulesByChain, saveRules, tableOf } from "./iptables.js";
 import { type Chains, syncChains } from "./owned-chains.js";
@@ -27,19 +30,29 @@ interface Snapshot {
   copyUntilMs?: number;
 }
 
+type StoredSnapshots = readonly [Family, Snapshot["entries"], [chain: string, rules: readonly string[]][]][];
+
 /** Remembers the operator's rules, and keeps them in force for a while after a flush. */
 export class OperatorRules {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #mutex = new Mutex();
   readonly #snapshots = new Map<Family, Snapshot>();
-  /** Until then, a copy from an earlier agent stays. */
-  #inheritedUntilMs: number;
+  readonly #file: string;
+  #stored = "[]";
 
-  constructor(clock: Clock, logger: Logger) {
+  /** The snapshots are stored in `file`, because a script or playbook may also restart the agent. */
+  constructor(file: string, clock: Clock, logger: Logger) {
+    this.#file = file;
     this.#clock = clock;
     this.#logger = logger;
-    this.#inheritedUntilMs = clock.monotonicMs() + COPY_LIFETIME_MS;
+    try {
+      this.#stored = readFileSync(file, "utf8");
+      for (const [family, entries, rules] of JSON.parse(this.#stored) as StoredSnapshots)
+        this.#snapshots.set(family, { entries, rules: new Map(rules) });
+    } catch {
+      // Most nodes have no such rules, and the next check replaces a damaged file.
+    }
   }
 
   get exist(): boolean {
@@ -49,7 +62,6 @@ export class OperatorRules {
   /** Call this when the operator has loaded a complete set of rules. */
   forget(): void {
     this.#snapshots.clear();
-    this.#inheritedUntilMs = 0;
   }
 
   /** Call this before any rule that opens a port. Never rejects. */
@@ -78,14 +90,25 @@ export class OperatorRules {
           { family, chains: earlier.entries.join(",") },
         );
       earlier.copyUntilMs ??= nowMs + COPY_LIFETIME_MS;
-      this.#inheritedUntilMs = 0;
       return await writeCopy(family, earlier, table);
     }
     const snapshot = snapshotOf(table);
     if (snapshot.entries.length > 0) this.#snapshots.set(family, snapshot);
     else this.#snapshots.delete(family);
     const hasCopy = [...table.keys()].some((chain) => chain.startsWith(COPY_PREFIX));
-    if (hasCopy && nowMs >= this.#inheritedUntilMs) await syncChains(COPY_PREFIX, {}, family);
+    if (hasCopy) await syncChains(COPY_PREFIX, {}, family);
+    await this.#store();
+  }
+
+  async #store(): Promise<void> {
+    const rows: StoredSnapshots = [...this.#snapshots].map(([family, one]) => [family, one.entries, [...one.rules]]);
+    const text = JSON.stringify(rows);
+    if (text === this.#stored) return;
+    // With a full disk the snapshots still work in memory, and the next check tries again.
+    await writeDurably(this.#file, text).then(
+      () => (this.#stored = text),
+      () => undefined,
+    );
   }
 }
 

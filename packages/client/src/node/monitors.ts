@@ -67,6 +67,7 @@ export function createMonitors(options: {
     lists: [...networks.lists.values()],
     networks: () => store.networks(),
     repairMarker: path.join(options.clientDirectory, "firewall-repair"),
+    operatorRulesFile: path.join(options.clientDirectory, "operator-rules.json"),
     clock,
     logger,
   });

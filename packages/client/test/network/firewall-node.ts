@@ -37,7 +37,7 @@ export function onNode(steps: string): string {
       run("ip netns delete " + idOf(name));
     }
     const rules = () => run("(iptables-save; ip6tables-save) | grep '^-A' | sort");
-    const newWatch = () => new FirewallWatch({ plugins, lists: [list], networks: () => records, repairMarker: "/run/repair", clock, logger });
+    const newWatch = () => new FirewallWatch({ plugins, lists: [list], networks: () => records, repairMarker: "/run/repair", operatorRulesFile: "/run/rules.json", clock, logger });
     let watch = newWatch();
     async function startWatch() {
       let isCopied = false;

@@ -49,6 +49,12 @@ unlessMissing(missing).describe("a port that the operator has closed", () => {
     expect(withRules(ONLY_SECOND, steps)).toBe("true\n2\n");
   });
 
+  test("stays closed if its rule is new, and the agent restarts right after the flush", () => {
+    const steps = `run(${ONLY_SECOND}); await until(() => run("cat /run/rules.json 2>&1; true").includes("REJECT"));
+      await watch.stop(); run(FLUSH); watch = newWatch(); await startWatch(); await repaired(); show(admitted())`;
+    expect(withRules(`"true"`, steps)).toBe("2\n");
+  });
+
   test("loses its copy when the rules are back, or when the operator deletes the jump", () => {
     const steps = `const flush = async () => { run("iptables -F; iptables -t nat -F; iptables -A DOCKER-USER -s 192.0.2.2 -j RETURN"); await repaired(); };
       await flush(); show(hasCopy()); run("iptables -A DOCKER-USER " + DENY); await check(); show(hasCopy());
