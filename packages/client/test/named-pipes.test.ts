@@ -54,7 +54,8 @@ test("a pipe is neither loaded as an image nor opened as the secrets directory",
   const { pipe } = await prepare();
   const engine = { stream: ({ body }) => body.toArray() };
   const access = { acquire: (_wanted, load) => load(() => undefined) };
-  await expect(loadArchive({ engine, access } as never, "docker", pipe, await preparedTask())).rejects.toThrow(
+  const space = { guard: (_transfer, load) => load(new AbortController().signal) };
+  await expect(loadArchive({ engine, access, space } as never, "docker", pipe, await preparedTask())).rejects.toThrow(
     "not a regular file",
   );
   await expect(openTaskApi(pipe, {} as never)).rejects.toThrow("ENOTDIR");
