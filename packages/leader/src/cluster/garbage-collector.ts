@@ -24,6 +24,7 @@ import type { LoopRun, Pace, Reconciler } from "../loops/leader-loop.js";
 import { CopyRecords } from "./copy-records.js";
 import {
   type CollectionRun,
+  findAwaitedNodes,
   type GarbageThresholds,
   isGarbageAllocation,
   isGarbageDeployment,
@@ -88,10 +89,11 @@ export class GarbageCollector implements Reconciler {
 
   #newRun(isForced: boolean, dependedOn: ReadonlySet<string>, deletedJobs: ReadonlySet<string>): CollectionRun {
     const [thresholds, nowMs] = [isForced ? FORCED : this.#thresholds, this.#context.clock.nowMs()];
-    return { thresholds, nowMs, isForced, dependedOn, deletedJobs, copyRecords: new CopyRecords(nowMs) };
+    const awaitedNodes = findAwaitedNodes(this.#context.state);
+    return { thresholds, nowMs, awaitedNodes, dependedOn, deletedJobs, copyRecords: new CopyRecords(nowMs) };
   }
 
-  /** Rows that refer to others are deleted first, so that one run can delete both. */
+  /** Rows that keep others, as a node keeps its lost allocations, are deleted first, so that one run can delete both. */
   async #collect(isForced: boolean, signal: AbortSignal | undefined): Promise<void> {
     const { state, clock, propose } = this.#context;
     const dependencies = new Dependencies();
@@ -121,6 +123,9 @@ export class GarbageCollector implements Reconciler {
       }
     };
 
+    await sweep("nodes", isGarbageNode, (rows, decidedAt) =>
+      propose("nodeDelete", { nodeIDs: idsOf(rows), decidedAt }),
+    );
     const history = this.#history;
     const silentNodes = new Set<string>();
     const removeJobs = async (garbage: Job[], decidedAt: number): Promise<void> => {
@@ -155,9 +160,6 @@ export class GarbageCollector implements Reconciler {
       isGarbageDeployment,
       (rows) => propose("deploymentDelete", { ids: idsOf(rows) }),
       (rows) => history?.keepDeploymentEvents(rows),
-    );
-    await sweep("nodes", isGarbageNode, (rows, decidedAt) =>
-      propose("nodeDelete", { nodeIDs: idsOf(rows), decidedAt }),
     );
     await sweep(
       "catalogIndexes",

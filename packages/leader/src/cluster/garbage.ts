@@ -12,6 +12,7 @@ import {
   type Evaluation,
   findGroup,
   isLostButMayRun,
+  isUnreachableNode,
   type Job,
   JobType,
   KEPT_DISK_DAYS,
@@ -21,6 +22,7 @@ import {
   serverTerminal,
 } from "@steppe/structs";
 
+import { nodesByMachine } from "../machines.js";
 import type { CopyRecords } from "./copy-records.js";
 
 // What the garbage collector may delete. docs/reference/retention.md states the same rules for operators.
@@ -41,8 +43,8 @@ export interface GarbageThresholds {
 export interface CollectionRun {
   readonly thresholds: GarbageThresholds;
   readonly nowMs: number;
-  /** An operator has requested the run with `system gc`. */
-  readonly isForced: boolean;
+  /** IDs of the nodes of the machines that are unreachable, and that only an operator can remove. */
+  readonly awaitedNodes: ReadonlySet<string>;
   /** Keys of the jobs that an unfinished job names in `depends_on`. */
   readonly dependedOn: ReadonlySet<string>;
   /** Keys of the jobs that this run has deleted. Their allocations and evaluations follow at once. */
@@ -125,7 +127,18 @@ export function isGarbageDeployment(view: ReadView, deployment: Deployment, run:
   return view.byIndex("allocations", "byDeployment", deployment.ID).every(clientTerminal);
 }
 
+/** `cluster remove` gives up the lost allocations of these nodes. For any other node, its collection does that. */
+export function findAwaitedNodes(view: ReadView): Set<string> {
+  const awaited = [...nodesByMachine(view)].flatMap(([id, nodes]) => {
+    const machine = view.get("machines", id);
+    return machine && !machine.Removed && !machine.Ephemeral && nodes.every(isUnreachableNode) ? nodes : [];
+  });
+  return new Set(awaited.map(({ ID }) => ID));
+}
+
 export function isGarbageNode(view: ReadView, node: Node, run: CollectionRun): boolean {
+  const isOver = (alloc: Allocation): boolean =>
+    run.awaitedNodes.has(node.ID) ? hasEnded(view, alloc, run) : clientTerminal(alloc);
   return (
     node.Status === NodeStatus.down &&
     olderThan(run, node.StatusUpdatedAt * NS_PER_SECOND, run.thresholds.nodeMs) &&
@@ -133,7 +146,7 @@ export function isGarbageNode(view: ReadView, node: Node, run: CollectionRun): b
     view.get("controllerHosts", node.ID) === undefined &&
     view.byIndex("csiClaims", "byNode", node.ID).length === 0 &&
     view.byIndex("hostVolumes", "byNode", node.ID).length === 0 &&
-    view.byIndex("allocations", "byNode", node.ID).every(clientTerminal) &&
+    view.byIndex("allocations", "byNode", node.ID).every(isOver) &&
     (wasDrainedInOutage(node) || !lostWithNode(view, node).some((alloc) => awaitsItsNode(view, alloc, run)))
   );
 }
@@ -149,8 +162,8 @@ function awaitsItsNode(view: ReadView, alloc: Allocation, run: CollectionRun): b
 }
 
 /** A lost allocation is the only record from which `job stop` and `node drain` know that a copy may still run. */
-const hasEnded = (view: ReadView, alloc: Allocation, { isForced, nowMs }: CollectionRun): boolean =>
-  clientTerminal(alloc) && (isForced || !isLostButMayRun(alloc, view.get("nodes", alloc.NodeID), nowMs));
+const hasEnded = (view: ReadView, alloc: Allocation, { nowMs }: CollectionRun): boolean =>
+  clientTerminal(alloc) && !isLostButMayRun(alloc, view.get("nodes", alloc.NodeID), nowMs);
 
 const isBatch = (type: string): boolean => type === JobType.batch || type === JobType.sysbatch;
 

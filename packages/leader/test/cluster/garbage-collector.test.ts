@@ -238,6 +238,7 @@ describe("allocations and evaluations", () => {
       stop(job);
       clock.advance(48 * HOUR_MS);
       await collector.collect(false);
+      await gc();
       expect([cluster.store.get("allocations", ID)?.ClientStatus, jobIDs()]).toEqual(["lost", ["web"]]);
       setNode("ready");
       await collector.collect(false);
@@ -245,7 +246,7 @@ describe("allocations and evaluations", () => {
     },
   );
 
-  test("a lost allocation does not keep its node, and goes after it", async () => {
+  test("a lost allocation does not keep a node that was set up by hand, and goes with it", async () => {
     const job = run();
     const { ID } = first(job);
     setNode("down");
@@ -253,9 +254,7 @@ describe("allocations and evaluations", () => {
     stop(job);
     clock.advance(25 * HOUR_MS);
     await collector.collect(false);
-    expect([has("nodes", nodeID), has("allocations", ID)]).toEqual([false, true]);
-    await collector.collect(false);
-    expect(has("allocations", ID)).toBe(false);
+    expect([has("nodes", nodeID), has("allocations", ID)]).toEqual([false, false]);
   });
 
   test("an allocation stays until its replacement, which may need its disk, has started", async () => {
@@ -339,6 +338,28 @@ describe("nodes", () => {
     clock.advance(24 * HOUR_MS);
     await collector.collect(false);
     expect(has("nodes", nodeID)).toBe(false);
+  });
+
+  test.each([
+    ["stays while its lost copy may run", {}, true],
+    ["goes if the machine is ephemeral", { Ephemeral: true }, false],
+    ["goes if the machine is removed", { Removed: true }, false],
+    ["goes if the machine has a new node", { hasNewNode: true }, false],
+  ])("that of a machine %s", async (_name, traits, stays) => {
+    const joined = { Attributes: { ...cluster.store.get("nodes", nodeID).Attributes, "unique.steppe.machine": "m" } };
+    cluster.apply("machineSet", { machine: { ID: "m", Name: "m", ...traits } } as never);
+    setNode("down");
+    nodeID = cluster.addNode(joined).ID;
+    const job = run();
+    const { ID } = first(job);
+    setNode("down");
+    cluster.settle(cluster.evaluation(job));
+    stop(job);
+    if ("hasNewNode" in traits) cluster.addNode(joined);
+    clock.advance(30 * 24 * HOUR_MS);
+    await collector.collect(false);
+    await gc();
+    expect([has("nodes", nodeID), has("allocations", ID)]).toEqual([stays, stays]);
   });
 
   test("one with a dynamic host volume stays", async () => {
