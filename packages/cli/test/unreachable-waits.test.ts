@@ -134,22 +134,29 @@ describe("job promote, when its patience has run out", () => {
   const DEPLOYMENT = { ID: "d", JobID: "web", Namespace: "default", Status: "successful", TaskGroups: {} };
   const WITHOUT_ENGINE = { Status: "ready", Drivers: { docker: { Detected: true, Healthy: false } } };
   const STILL_RUNS = { code: 2, text: expect.stringContaining('1 old allocation(s) of job "web" still run') };
+  const REPORTED = { code: 0, text: expect.stringContaining("an older version may still run on node-1") };
+  const SILENT = { code: 0, text: expect.not.stringMatching(/may still run|does not respond/) };
   afterEach(() => void jest.restoreAllMocks());
 
   test.each([
     ["is stopping", stopped("running"), "ready", STILL_RUNS],
-    ["is stopping on a node that is down", stopped("running"), "down", DONE],
-    ["is stopping on a node whose engine is away", stopped("running"), "no engine", DONE],
-    ["is being moved", { ...stopped("running"), DesiredTransition: { Migrate: true } }, "ready", DONE],
-    ["is unknown", stopped("unknown"), "disconnected", DONE],
-    ["is lost", stopped("lost"), "down", DONE],
+    ["is stopping on a node that is down", stopped("running"), "down", REPORTED],
+    ["is stopping on a node whose engine is away", stopped("running"), "no engine", REPORTED],
+    ["is being moved", { ...stopped("running"), DesiredTransition: { Migrate: true } }, "ready", SILENT],
+    ["is unknown", stopped("unknown"), "disconnected", REPORTED],
+    ["is lost", stopped("lost"), "down", REPORTED],
+    ["was lost on a node that has returned", stopped("lost"), "ready", SILENT],
+    ["is lost, and has the same version", { ...stopped("lost"), JobVersion: 1 }, "down", SILENT],
   ])("with an old copy that %s", async (_name, copy, Status, expected) => {
     jest.spyOn(Wait.prototype, "hasLasted").mockReturnValue(true);
     const result = await run("job promote web", {
       "/v1/job/web/deployment": () => DEPLOYMENT,
       "/v1/deployment/d": () => DEPLOYMENT,
       [`/v1/node/${NODE_ID}`]: () => ({ ID: NODE_ID, ...(Status === "no engine" ? WITHOUT_ENGINE : { Status }) }),
-      ...copyThatBecomes(copy),
+      "/v1/job/web/allocations": () => [
+        { JobVersion: 0, ...copy },
+        { ...REPLACEMENT, JobVersion: 1 },
+      ],
     });
     expect(result).toEqual(expected);
   });

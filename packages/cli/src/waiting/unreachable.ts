@@ -1,5 +1,6 @@
 // Allocations on nodes that do not respond. Their tasks may still run, and no report of their end can be expected.
 import { groupBy, NS_PER_MS, NS_PER_SECOND } from "@steppe/shared";
+import type { Node } from "@steppe/structs";
 import { isLostButMayRun } from "@steppe/structs/disconnect-policy";
 import type { AllocationFacts } from "@steppe/structs/outcomes";
 import { AllocClientStatus, isUnreachableNode, NodeStatus, terminalStatus } from "@steppe/structs/status";
@@ -32,6 +33,10 @@ export function judgeUnreachable(left: readonly AllocationFacts[], outcome?: str
   return unfinished(outcome ? `${text}. ${outcome}` : text, next.join("\n    "));
 }
 
+/** Undefined if the node has been removed. */
+export const findNode = ({ api }: Invocation, id: string): Promise<Node | "denied" | undefined> =>
+  api.find("getNode", { id }).catch((error: unknown) => undefinedIfDenied(error) ?? ("denied" as const));
+
 /**
  * The lost allocations that may still run, no matter when they were lost. The nodes are read after the allocations,
  * because a node that was read earlier may have gone down since.
@@ -44,9 +49,7 @@ export async function findLostThatMayRun(
   const lost = allocations.filter(({ ClientStatus }) => ClientStatus === AllocClientStatus.lost);
   const found: AllocationFacts[] = [];
   for (const [id, ofNode] of groupBy(lost, ({ NodeID }) => NodeID)) {
-    const node = await api
-      .find("getNode", { id })
-      .catch((error: unknown) => undefinedIfDenied(error) ?? ("denied" as const));
+    const node = await findNode(invocation, id);
     if (node === undefined || (node !== "denied" && !isUnreachableNode(node))) continue;
     if (node === "denied")
       invocation.note(`Warning: the token cannot read nodes, so ${ofNode[0]?.NodeName} counts as still unreachable`);
