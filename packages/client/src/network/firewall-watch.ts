@@ -99,7 +99,7 @@ export class FirewallWatch {
    * With `isExempt`, a caller whose own rules are unharmed goes on at once.
    */
   async prepareChange(isExempt = (): Promise<boolean> => Promise.resolve(false)): Promise<void> {
-    while ((this.isReloading || this.#operatorRules.exist) && !(await isExempt())) {
+    while (((await this.#operatorRules.exist()) || this.isReloading) && !(await isExempt())) {
       if (!this.isReloading || this.#isStopped) return await this.#operatorRules.protect();
       await sleep(this.#options.clock, RELOAD_POLL_MS);
     }

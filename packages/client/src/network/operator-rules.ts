@@ -3,11 +3,9 @@
 // ports again, it puts a copy of the earlier rules behind those that have returned.
 //
 // The rejected design is to wait for the operator's rules, which takes the site down if they were deleted on purpose.
-import { readFileSync } from "node:fs";
-
 import { type Clock, errorMessage, type Logger, Mutex } from "@steppe/shared";
-import { writeDurably } from "@steppe/shared/small-file";
 
+import { readState, writeState } from "../state/state-file.js";
 import { changeRules, FAMILIES, type Family, rulesByChain, saveRules, tableOf } from "./iptables.js";
 import { type Chains, syncChains } from "./owned-chains.js";
 
@@ -39,23 +37,31 @@ export class OperatorRules {
   readonly #mutex = new Mutex();
   readonly #snapshots = new Map<Family, Snapshot>();
   readonly #file: string;
-  #stored = "[]";
+  readonly #loaded: Promise<void>;
+  readonly #lastFailures = new Map<Family, string>();
+  #stored: string | undefined;
 
   /** The snapshots are stored in `file`, because a script or playbook may also restart the agent. */
   constructor(file: string, clock: Clock, logger: Logger) {
     this.#file = file;
     this.#clock = clock;
     this.#logger = logger;
+    this.#loaded = this.#load();
+  }
+
+  async #load(): Promise<void> {
     try {
-      this.#stored = readFileSync(file, "utf8");
-      for (const [family, entries, rules] of JSON.parse(this.#stored) as StoredSnapshots)
-        this.#snapshots.set(family, { entries, rules: new Map(rules) });
-    } catch {
-      // Most nodes have no such rules, and the next check replaces a damaged file.
+      const rows = (await readState<StoredSnapshots>(this.#file, "the agent writes it again", this.#logger)) ?? [];
+      for (const [family, entries, rules] of rows) this.#snapshots.set(family, { entries, rules: new Map(rules) });
+      this.#stored = JSON.stringify(rows);
+    } catch (error) {
+      // The next check replaces the damaged file.
+      this.#logger.warn("cannot read your earlier firewall rules", { reason: errorMessage(error) });
     }
   }
 
-  get exist(): boolean {
+  async exist(): Promise<boolean> {
+    await this.#loaded;
     return this.#snapshots.size > 0;
   }
 
@@ -66,16 +72,18 @@ export class OperatorRules {
 
   /** Call this before any rule that opens a port. Never rejects. */
   async protect(): Promise<void> {
+    await this.#loaded;
     for (const family of FAMILIES) if (this.#snapshots.has(family)) await this.sync(family);
   }
 
   /** Takes a snapshot, or writes or removes the copy. `saved` is a recent output of `saveRules`. Never rejects. */
-  sync(family: Family, saved?: string): Promise<void> {
-    return this.#mutex
-      .run(() => this.#sync(family, saved))
-      .catch((error: unknown) =>
-        this.#logger.warn("cannot keep your earlier firewall rules in force", { family, reason: errorMessage(error) }),
-      );
+  async sync(family: Family, saved?: string): Promise<void> {
+    await this.#loaded;
+    const reason = await this.#mutex.run(() => this.#sync(family, saved)).then(() => "", errorMessage);
+    // A lasting failure is logged once.
+    if (reason !== "" && reason !== this.#lastFailures.get(family))
+      this.#logger.warn("cannot keep your earlier firewall rules in force", { family, reason });
+    this.#lastFailures.set(family, reason);
   }
 
   async #sync(family: Family, saved: string | undefined): Promise<void> {
@@ -105,7 +113,7 @@ export class OperatorRules {
     const text = JSON.stringify(rows);
     if (text === this.#stored) return;
     // With a full disk the snapshots still work in memory, and the next check tries again.
-    await writeDurably(this.#file, text).then(
+    await writeState(this.#file, rows).then(
       () => (this.#stored = text),
       () => undefined,
     );

@@ -55,6 +55,12 @@ unlessMissing(missing).describe("a port that the operator has closed", () => {
     expect(withRules(`"true"`, steps)).toBe("2\n");
   });
 
+  test("stays closed if the agent's record of the rules is damaged while the agent is stopped", () => {
+    const steps = `await watch.stop(); run("truncate -s 20 /run/rules.json; " + FLUSH);
+      watch = newWatch(); await startWatch(); await repaired(); show(admitted())`;
+    expect(withRules(ONLY_SECOND, steps)).toBe("2\n");
+  });
+
   test("loses its copy when the rules are back, or when the operator deletes the jump", () => {
     const steps = `const flush = async () => { run("iptables -F; iptables -t nat -F; iptables -A DOCKER-USER -s 192.0.2.2 -j RETURN"); await repaired(); };
       await flush(); show(hasCopy()); run("iptables -A DOCKER-USER " + DENY); await check(); show(hasCopy());
