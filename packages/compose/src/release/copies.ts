@@ -15,6 +15,9 @@ import type { DeploymentRow, ObservedJob } from "./model.js";
 
 export const statesOf = ({ TaskStates }: AllocListStub): TaskState[] => Object.values(TaskStates ?? {});
 
+export const hasStarted = (allocation: AllocListStub): boolean =>
+  statesOf(allocation).some(({ StartedAt, Restarts }) => StartedAt ?? Restarts);
+
 export const isHealthy = (allocation: AllocListStub): boolean =>
   allocation.ClientStatus === "running" && statesOf(allocation).some(({ Health }) => Health === PresentHealth.healthy);
 
@@ -53,6 +56,18 @@ export function hasPassed(main: ObservedJob, version: Job, group: string): boole
     (each) => !isCanary(each) && (each.DeploymentStatus?.Healthy === true || isHealthy(each)),
   );
   return new Set(proven.map(({ Name }) => Name)).size >= (findGroup(version, group)?.Count ?? 1);
+}
+
+/** Less than `hasPassed`, for a rollout that was cut short: a copy has become healthy, and none has failed. */
+export function wasPassing(main: ObservedJob, version: Job, group: string): boolean {
+  const tried = allocationsOf(main, version, group);
+  const hasFailed = (each: AllocListStub): boolean =>
+    Boolean(each.CrashingUntil) || !(each.DeploymentStatus?.Healthy ?? restartsOf(each) === 0);
+  // Without a check, a copy needs as long to count as healthy as another service needs to fail the release.
+  const hasCheck = findGroup(version, group)?.Services?.some(({ Checks }) => Checks?.length);
+  return (
+    tried.some((each) => each.DeploymentStatus?.Healthy ?? (!hasCheck && hasStarted(each))) && !tried.some(hasFailed)
+  );
 }
 
 /** False only if the node has reported that nothing has started. A copy that is pending may start at any moment. */

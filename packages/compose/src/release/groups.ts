@@ -1,4 +1,5 @@
 // Compares groups of the main job, and combines those of different versions into one version.
+import { NS_PER_MS } from "@steppe/shared";
 import {
   AccessMode,
   canonicalizeJob,
@@ -11,6 +12,7 @@ import {
   writtenPlaces,
 } from "@steppe/structs";
 
+import { PULL_TIME_NS } from "../translation/pull-time.js";
 import type { JobToRegister, Wanted } from "./model.js";
 
 export const namesOf = (groups: readonly TaskGroup[]): string[] => groups.map(({ Name }) => Name);
@@ -79,6 +81,32 @@ export function isOneWay(group: TaskGroup, earlier: TaskGroup): boolean {
   const keepsImages = imageSettingsOf(earlier).every((setting) => imageSettingsOf(group).includes(setting));
   return writtenPlaces(group).length > 0 && !(keepsImages && hasSameData(group, earlier));
 }
+
+/** Variables, commands and copied files. The path of a stored value follows from its content, so none is read. */
+export function hasSameValues(a: TaskGroup, b: TaskGroup): boolean {
+  const valuesOf = ({ Tasks }: TaskGroup): unknown[] =>
+    Tasks.map(({ Env, Secrets, Templates, Config }) => [
+      Env,
+      Secrets,
+      Templates,
+      Config?.["entrypoint"],
+      Config?.["args"],
+    ]);
+  return deepEqual(valuesOf(a), valuesOf(b));
+}
+
+/** The services without a `healthcheck`. The check of `x-https` only shows that a port is open. */
+export const uncheckedServices = ({ Count, Tasks, Services }: TaskGroup): string[] =>
+  (Count > 0 ? Tasks : [])
+    .map(({ Name }) => Name)
+    .filter(
+      (name) =>
+        !Services?.some(({ Checks }) => Checks?.some((each) => each.Type === "script" && each.TaskName === name)),
+    );
+
+/** How long after its start the file allows a copy to be unhealthy. */
+export const startTimeMs = (group: TaskGroup | undefined): number =>
+  ((group?.Update?.HealthyDeadline ?? 0) - PULL_TIME_NS) / NS_PER_MS;
 
 const hostNamesOf = ({ Name, Networks }: TaskGroup): string[] => [Name, ...(Networks?.[0]?.Aliases ?? [])];
 

@@ -2,15 +2,28 @@
 import { must } from "@steppe/shared";
 import { deploymentActive, findGroup, isCanary, type Job, type TaskGroup } from "@steppe/structs";
 
-import { copiesOf, deploymentOf, hasPassed, isHealthy, lacksCopies } from "./copies.js";
+import { copiesOf, deploymentOf, hasPassed, hasStarted, isDown, isHealthy, lacksCopies, wasPassing } from "./copies.js";
 import { hasStoppedDatabase } from "./databases.js";
-import { areSameGroups, imagesOf, isOneWay, isSameGroup, namesOf } from "./groups.js";
+import {
+  areSameGroups,
+  combine,
+  excludes,
+  hasSameValues,
+  imagesOf,
+  isOneWay,
+  isSameGroup,
+  namesOf,
+  startTimeMs,
+  uncheckedServices,
+} from "./groups.js";
 import { lastWorking, revertedGroups } from "./history.js";
 import type { Step } from "./model.js";
 import { obstacleOf, type Watch, WAIT } from "./watch.js";
 
 const REVERT_PATIENCE_MS = 120_000;
 const AGAIN = "Correct the file, and run it again";
+
+type Registration = (groups: readonly TaskGroup[]) => Step;
 
 export interface Revert {
   readonly groups: readonly TaskGroup[];
@@ -34,11 +47,11 @@ export function revertOf(watch: Watch, failed: Job): Revert | undefined {
 }
 
 /** The servers revert a version when its deployment fails. `registration` is for older ones, or a refusal. */
-export function followRevert(watch: Watch, failed: Job, registration: (groups: readonly TaskGroup[]) => Step): Step {
+export function followRevert(watch: Watch, failed: Job, registration: Registration): Step {
   const { main, own } = watch;
   const failure = must(own.failure, "the version has been given up");
   const current = must(main.versions[0], "the failed version exists");
-  if (current !== failed) return followSuccessor(watch, failed, current);
+  if (current !== failed) return followSuccessor(watch, failed, current, registration);
   const deployment = deploymentOf(main, failed);
   const haveServersDecided = Boolean(failed.ComposeRelease) && deployment?.Status === "failed";
   // The versions were read before the deployment, so only the next observation is sure to have the servers' revert.
@@ -63,27 +76,71 @@ function isKeptIn(version: Job, group: TaskGroup): boolean {
   return isSameGroup(withoutAliases(group), withoutAliases(findGroup(version, group.Name)));
 }
 
-function followSuccessor(watch: Watch, failed: Job, current: Job): Step {
-  const { main } = watch;
-  if (current.Stop || current.Version !== failed.Version + 1) {
-    watch.own.isChangedByOthers = true;
+/** The groups of `version` that have other values in `other`. */
+const withOtherValues = (version: Job, other: Job): TaskGroup[] =>
+  version.TaskGroups.filter((group) => !hasSameValues(group, findGroup(other, group.Name) ?? group));
+
+/**
+ * A release may follow a change that no revert undoes, such as a new password in a database. The new value may also be
+ * the mistake, and only trying the old one tells. These groups were healthy with their new values, and `failing` are
+ * not with the old ones. They go forward together, because they may share a value, and not all have a check.
+ */
+function resumableGroups({ main }: Watch, failed: Job, revert: Job): Record<"groups" | "failing", TaskGroup[]> {
+  const groups = withOtherValues(failed, revert).filter(({ Name }) => wasPassing(main, failed, Name));
+  const failing = groups.filter(({ Name }) => {
+    const copies = copiesOf(main, Name).filter(
+      (one) => one.JobVersion !== failed.Version && one.ClientStatus !== "unknown",
+    );
+    return !copies.some(isHealthy) && copies.some((one) => hasStarted(one) && (isDown(one) || one.CrashingUntil));
+  });
+  return { groups, failing };
+}
+
+function followSuccessor(watch: Watch, failed: Job, current: Job, registration: Registration): Step {
+  const { main, own } = watch;
+  const isResumed = (name: string): boolean =>
+    own.resumed?.includes(name) === true && current.Version === failed.Version + 2;
+  const resumed = namesOf(current.TaskGroups).filter(isResumed);
+  const hasResumed = resumed.length > 0 && !namesOf(withOtherValues(current, failed)).some(isResumed);
+  if (current.Stop || (current.Version !== failed.Version + 1 && !hasResumed)) {
+    own.isChangedByOthers = true;
     return conclude(watch, failed, failed, "and was stopped or changed by somebody else");
   }
   const deployment = deploymentOf(main, current);
-  const restored = current.TaskGroups.filter((group) => !isKeptIn(failed, group));
+  const restored = current.TaskGroups.filter((group) => !isKeptIn(failed, group) || isResumed(group.Name));
   const isBack = restored.every(({ Name, Count }) => {
     const copies = copiesOf(main, Name).filter(({ JobVersion }) => JobVersion === current.Version);
     return copies.filter(isHealthy).length >= Count;
   });
   const down = namesOf(current.TaskGroups).filter((name) => lacksCopies(main, name));
-  const isOverdue = watch.lastedMs("revert", true) > REVERT_PATIENCE_MS;
-  if (deployment?.Status === "successful" || (isBack && (down.length > 0 || isOverdue))) {
+  const { groups: resumable, failing } = resumableGroups(watch, failed, current);
+  const patienceMs = failing.reduce(
+    (most, { Name }) => Math.max(most, startTimeMs(findGroup(current, Name))),
+    REVERT_PATIENCE_MS,
+  );
+  const isOverdue = watch.lastedMs(`revert ${current.Version}`, true) > patienceMs;
+  const subject = hasResumed ? `a mix of its ${resumed.join(", ")} and the version before it` : "the version before it";
+  const hasSucceeded = deployment?.Status === "successful";
+  if ((hasSucceeded && failing.length === 0) || (isBack && (down.length > 0 || isOverdue))) {
     const rest = down.length === 0 ? "" : `, except for ${down.join(", ")}`;
-    return conclude(watch, failed, current, `and the version before it runs${rest}. ${AGAIN}`);
+    return conclude(watch, failed, current, `and ${subject} runs${rest}. ${AGAIN}`);
   }
-  if ((deployment && !deploymentActive(deployment)) || isOverdue || hasStoppedDatabase(main, current))
-    return conclude(watch, failed, current, `and the version before it is not healthy. See ${watch.command("why")}`);
-  watch.showProgress("revert", "Returning to the version before");
+  if (
+    (deployment && !hasSucceeded && !deploymentActive(deployment)) ||
+    isOverdue ||
+    hasStoppedDatabase(main, current)
+  ) {
+    if (hasResumed || failing.length === 0 || hasStoppedDatabase(main, current))
+      return conclude(watch, failed, current, `and ${subject} is not healthy. See ${watch.command("why")}`);
+    own.resumed = namesOf(resumable);
+    watch.showProgress(
+      "revert",
+      `The old values no longer work for ${namesOf(failing).join(", ")}. ` +
+        `Going forward again with what was healthy: ${own.resumed.join(", ")}`,
+    );
+    return registration(combine(resumable, current.TaskGroups, namesOf(current.TaskGroups), excludes));
+  }
+  if (!hasResumed) watch.showProgress("revert", "Returning to the version before");
   const away = main.allocations.find((each) => each.ClientStatus === "unknown" && each.DesiredStatus === "run");
   if (away)
     watch.showProgress(
@@ -97,7 +154,7 @@ function followSuccessor(watch: Watch, failed: Job, current: Job): Step {
   return WAIT;
 }
 
-/** Names the services that `current` has not taken back. */
+/** Names the services that `current` has not taken back, and those whose return nothing has checked. */
 function conclude(watch: Watch, failed: Job, current: Job, text: string): Step {
   const { main, own } = watch;
   for (const group of failed.TaskGroups.filter((each) => isKeptIn(current, each))) {
@@ -109,5 +166,12 @@ function conclude(watch: Watch, failed: Job, current: Job, text: string): Step {
           `If ${imagesOf(earlier).join(", ")} can still use that data, run the previous file`,
       );
   }
+  const unchecked = withOtherValues(current, failed).flatMap(uncheckedServices);
+  if (unchecked.length > 0)
+    watch.say(
+      "heading",
+      `Not verified, for lack of a \`healthcheck\`: that the old values still work for ${unchecked.join(", ")}. ` +
+        "If a password has changed, run the previous file with the new one",
+    );
   return watch.end(own.failure?.code ?? 1, `Job "${failed.ID}" has failed, ${text}`);
 }

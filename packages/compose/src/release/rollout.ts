@@ -1,5 +1,4 @@
 // Judges a version of the main job by the services that the release changes.
-import { NS_PER_MS } from "@steppe/shared";
 import {
   type AllocListStub,
   databaseWaitOf,
@@ -13,10 +12,19 @@ import {
   waitsForEngine,
 } from "@steppe/structs";
 
-import { PULL_TIME_NS } from "../translation/pull-time.js";
-import { copiesOf, deploymentOf, engineWaitOf, hasPassed, isDown, isHealthy, lacksCopies, statesOf } from "./copies.js";
+import {
+  copiesOf,
+  deploymentOf,
+  engineWaitOf,
+  hasPassed,
+  hasStarted,
+  isDown,
+  isHealthy,
+  lacksCopies,
+  statesOf,
+} from "./copies.js";
 import { faultsOf, stopOf } from "./databases.js";
-import { isSameGroup, named, namesOf, shareRoute } from "./groups.js";
+import { isSameGroup, named, namesOf, shareRoute, startTimeMs } from "./groups.js";
 import { lastWorking, removedGroups, versionsUpTo } from "./history.js";
 import type { Step } from "./model.js";
 import { obstacleOf, PLACEMENT_PATIENCE_MS, type Watch, WAIT } from "./watch.js";
@@ -37,9 +45,6 @@ interface Fault {
   readonly allocation: AllocListStub;
   readonly text: string;
 }
-
-const hasStarted = (allocation: AllocListStub): boolean =>
-  statesOf(allocation).some(({ StartedAt, Restarts }) => StartedAt ?? Restarts);
 
 /** A task has exited with 0, and its node does not restart it. */
 const hasFinished = (allocation: AllocListStub): boolean =>
@@ -246,8 +251,7 @@ class Rollout {
     // A lost network restarts all tasks of a group, which is one crash.
     const hasCrashed = now.restarts - seen.restarts >= CRASHES_MAX + Math.max(0, statesOf(allocation).length - 1);
     if (hasCrashed && waitedMs > CRASH_PATIENCE_MS[isRelease ? "release" : "firstStart"]) return crashText(allocation);
-    const deadlineNs = findGroup(this.version, name)?.Update?.HealthyDeadline ?? 0;
-    const allowedMs = Math.max(UNHEALTHY_PATIENCE_MIN_MS, (deadlineNs - PULL_TIME_NS) / NS_PER_MS);
+    const allowedMs = Math.max(UNHEALTHY_PATIENCE_MIN_MS, startTimeMs(findGroup(this.version, name)));
     const isOverdue = waitedMs > allowedMs && (this.#isReplacement(name) || !this.#isDeploying);
     if (!isOverdue) return undefined;
     const cause = engineWaitOf(allocation) ?? databaseWaitOf(allocation);

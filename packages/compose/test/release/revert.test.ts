@@ -1,4 +1,4 @@
-import { expect, test } from "@jest/globals";
+import { describe, expect, test } from "@jest/globals";
 
 import { followRevert } from "../../src/release/revert.js";
 import { Situation } from "../../src/release/situation.js";
@@ -27,4 +27,57 @@ test("a revert shows why a service finds no node", () => {
   const evaluation = { Status: "blocked", FailedTGAllocs: { web: { ConstraintFiltered: { "missing drivers": 1 } } } };
   const notes = notesOfRevert((main) => Object.assign(main, { allocations: [], evaluations: [evaluation] }));
   expect(notes).toContainEqual({ kind: "obstacles", evaluation, groups: ["web"] });
+});
+
+describe("the revert of a release that has changed a password", () => {
+  const file = (login: string, apiLogin = login) => [
+    `api: { image: app, environment: { LOGIN: ${apiLogin} }, healthcheck: { test: login } }`,
+    `web: { image: app, environment: { LOGIN: ${login} }, healthcheck: { test: login } }`,
+    `worker: { image: app, environment: { LOGIN: ${login} } }`,
+  ];
+  const [OLD, NEW, MIXED] = [file("old"), file("new"), file("new", "old")];
+  const UNHEALTHY = { TaskStates: { web: { Health: "unhealthy", StartedAt: "2026-01-01T00:00:00Z" } } };
+
+  /** Version 1 has failed, and `later` have followed it. `web` has fields for that service's present copy. */
+  function look({ later = [OLD], web = {}, hasWebPassed = true, watchedMs = 121_000, own = {}, Status = "running" }) {
+    const observed = clusterWith([...later, NEW, OLD], { isStable: false });
+    const main = observed.jobs.get("shop")!;
+    Object.assign(main.allocations[1], web);
+    main.deployments.push({ JobVersion: later.length + 1, JobCreateIndex: main.versions[0].CreateIndex, Status });
+    for (const TaskGroup of ["api", "web", "worker"]) {
+      const DeploymentStatus = TaskGroup === "web" && hasWebPassed ? { Healthy: true } : null;
+      const TaskStates = { [TaskGroup]: { StartedAt: "2026-01-01T00:00:00Z", Restarts: 0 } };
+      main.allocations.push({ TaskGroup, JobVersion: 1, DesiredStatus: "stop", DeploymentStatus, TaskStates });
+    }
+    Object.assign(own, { failure: { code: 1 }, sinceMs: { "revert 2": 0 } });
+    const situation = new Situation(wantedOf(NEW), observed, { watchedMs, own }, {});
+    const step = followRevert(situation, main.versions.at(-2), (groups) => ({ kind: "register", groups }));
+    return { step, own, text: situation.notes.map(({ text }) => text).join("\n") };
+  }
+
+  test("gives it back to the services that were healthy, once the old one has failed", () => {
+    expect(look({ web: UNHEALTHY, watchedMs: 60_000 }).step).toEqual({ kind: "wait" });
+    const { step, own } = look({ web: UNHEALTHY });
+    expect(step.groups).toEqual(clusterWith([MIXED]).jobs.get("shop")!.versions[0].TaskGroups);
+    const later = [MIXED, OLD];
+    expect(look({ later, own, web: UNHEALTHY }).step).toEqual({ kind: "wait" });
+    expect(look({ later, own, Status: "successful" })).toMatchObject({
+      step: { kind: "end", code: 1 },
+      text: expect.stringContaining("a mix of its web, worker and the version before it runs"),
+    });
+    expect(look({ later, own, web: UNHEALTHY, Status: "failed" }).text).toContain("is not healthy");
+    expect(look({ later: [file("other"), OLD], own }).text).toContain("changed by somebody else");
+  });
+
+  test.each([
+    ["the new one has not worked either", { web: UNHEALTHY, hasWebPassed: false }],
+    ["the old copy's node is away", { web: { ...UNHEALTHY, ClientStatus: "unknown" } }],
+    ["the old copy has not started", { web: { ClientStatus: "pending", TaskStates: {} } }],
+  ])("stays if %s", (_name, state) => {
+    expect(look(state).step).toEqual({ kind: "end", code: 1 });
+  });
+
+  test("does not vouch for a service without a check", () => {
+    expect(look({ Status: "successful" }).text).toMatch(/^Not verified.* still work for worker\./);
+  });
 });

@@ -1,0 +1,57 @@
+import { writeFileSync } from "node:fs";
+
+import { afterAll, beforeAll, expect, test } from "@jest/globals";
+
+import { DockerMachine, missingForDockerMachine } from "../../support/containers/docker-machine.js";
+import { unlessMissing } from "../../support/prerequisite.js";
+import { until } from "../../support/until.js";
+
+// The database's stand-in serves files, so the name of its one file is the password.
+const FILE = `
+x-app: &app
+  image: busybox:1
+  stop_grace_period: 1s
+  deploy: { update_config: { monitor: 3s }, restart_policy: { delay: 200ms } }
+  environment: { LOGIN: "\${LOGIN}" }
+  command: sleep inf
+services:
+  db:
+    <<: *app
+    image: postgres:15
+    command: httpd -f -p 5432 -h /var/lib/postgresql/data
+    environment: { POSTGRES_PASSWORD: "\${LOGIN}" }
+    volumes: ["pgdata:/var/lib/postgresql/data"]
+  worker: { <<: *app }
+  web:
+    <<: *app
+    healthcheck: { test: "wget -qO- db:5432/$$LOGIN", interval: 1s }
+  broken:
+    <<: *app
+    environment: {}
+    command: "\${COMMAND}"
+    expose: [80]
+volumes: { pgdata: {} }
+`;
+
+unlessMissing(missingForDockerMachine).describe("a release that changes a password, and fails", () => {
+  const machine = new DockerMachine();
+  beforeAll(() => machine.start());
+  afterAll(() => machine.stop());
+
+  const inside = (service: string, script: string) =>
+    machine.containers(service).map((id) => machine.docker("exec", id, "sh", "-c", script));
+
+  test("leaves the services that were healthy able to log in", async () => {
+    writeFileSync(machine.path("compose.yaml"), FILE);
+    expect(await machine.steppe("compose up", { LOGIN: "index.html", COMMAND: "sleep inf" })).toMatchObject({
+      code: 0,
+    });
+    inside("db", "cd /var/lib/postgresql/data; mv index.html new");
+    const { code, output } = await machine.steppe("compose up", { LOGIN: "new", COMMAND: "false" });
+    expect(output).toMatch(/no longer work for web[^]*the version before it runs\.[^]*Not released: broken\./);
+    expect(code).toBe(1);
+    await until(() => machine.containers("web").length === 1, "one copy of web");
+    for (const service of ["web", "worker"])
+      expect(inside(service, "wget -qO- db:5432/$LOGIN")).toEqual(["of the image\n"]);
+  }, 400_000);
+});
