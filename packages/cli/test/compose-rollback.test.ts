@@ -52,19 +52,25 @@ async function rollBack(second: Partial<typeof FIRST>, first: Partial<typeof FIR
 }
 
 test.each([
-  [{ inDirectory: "second-value" }, {}, "an old credential (password in /config/database.yml)"],
-  [{ inScript: "second-value" }, {}, "an old credential (API_KEY in /start.sh)"],
-  [{ initial: "second-value" }, { login: "initial-value" }, "the old password of db (POSTGRES_PASSWORD)"],
+  [{ inDirectory: "second-value" }, {}, "old values: /config/database.yml\n"],
+  [{ inScript: "second-value" }, {}, "old values: /start.sh\n"],
+  [{ initial: "second-value" }, { login: "initial-value" }, "old values: /config/database.yml\ndb keeps"],
 ])("a rollback from %j is refused, and reads few of the unchanged files", async (second, first, text) => {
   const { code, out, err, variableReads } = await rollBack(second, first);
   expect([code, err]).toEqual([1, expect.stringContaining(`web would get ${text}`)]);
-  expect(out + err).not.toContain("-value");
+  expect(out + err).not.toMatch(/-value\b/);
   // The unchanged directory alone has more than ten variables.
   expect(variableReads).toBeLessThanOrEqual(4);
-  for (const flag of ["-allow=old-password", "-keep=web"])
+  for (const flag of ["-allow=old-values", "-keep=web"])
     expect((await rollBack(second, first, flag)).err).not.toContain("would get");
 });
 
-test("a rollback of another setting in a copied directory is not refused", async () => {
-  expect(await rollBack({ login: "other" })).toMatchObject({ code: 0, out: expect.stringContaining("web returns") });
+test("a rollback of the image alone is not refused", async () => {
+  expect(await rollBack({})).toMatchObject({ code: 0, out: expect.stringContaining("web returns") });
+});
+
+test("a database's new password needs a choice, because the old one may be in the image", async () => {
+  const second = { initial: "second-value" };
+  expect(await rollBack(second)).toMatchObject({ code: 1, err: expect.stringMatching(/db keeps .*POSTGRES_PASSWORD/) });
+  expect(await rollBack(second, {}, "-keep=db")).toMatchObject({ code: 0 });
 });

@@ -39,7 +39,7 @@ export {
 } from "./release/one-off.js";
 export { foreignJobReason, isReleasedJob } from "./release/refusals.js";
 export { releaseOf, releasesOf, rollbackTargetOf } from "./release/releases.js";
-export { oldPasswordRisks, tasksToCompare } from "./release/old-passwords.js";
+export { oldValueRisks, tasksToCompare } from "./release/old-values.js";
 export { planRollback, type RollbackPlan } from "./release/rollback.js";
 export { selectedServices, selectServices } from "./release/selection.js";
 export { isRemoved } from "./release/situation.js";

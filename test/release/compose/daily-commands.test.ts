@@ -209,8 +209,8 @@ unlessMissing(missingForDockerMachine).describe("the daily commands, with a team
       /Images\n3 .*ada.* healthy, current .*shop:2\n1 .*ada.* healthy .*shop:1\n$/,
     );
     const db = machine.containers("db");
-    expect(await steppe("compose rollback", { code: 1 })).toContain("web would get an old credential (PASSWORD)");
-    expect(await steppe("compose rollback -allow old-password")).toContain("db stays as it is");
+    expect(await steppe("compose rollback", { code: 1 })).toContain("web would get old values: PASSWORD");
+    expect(await steppe("compose rollback -allow old-values")).toContain("db stays as it is");
     expect(await steppe("compose rollback")).toMatch(/Back to release 1[^]*Job "shop" is unchanged/);
     expect(await inside("web", "echo $VERSION $PASSWORD")).toBe("1 s3cret-1\n");
     expect(machine.containers("db")).toEqual(db);
@@ -225,7 +225,7 @@ unlessMissing(missingForDockerMachine).describe("the daily commands, with a team
   test("scaling keeps the releases, and `job revert` takes the schedule back too", async () => {
     await up("3");
     for (const count of [2, 1, 2, 1, 2, 1, 2, 1]) await steppe(`job scale shop web ${count}`);
-    const plan = await steppe("compose rollback -dry-run -allow old-password");
+    const plan = await steppe("compose rollback -dry-run -allow old-values");
     expect(plan).toMatch(/web returns to \S+shop:2/);
     await steppe(`job revert shop ${/Back to release (\d+)/.exec(plan)![1]}`);
     expect(await steppe("compose ps report")).toContain("shop:2");
@@ -238,7 +238,7 @@ unlessMissing(missingForDockerMachine).describe("the daily commands, with a team
     const Limits = [{ Region: "global", RegionLimit: { MemoryMB: 4096 } }];
     await steppe("quota apply -json -", { env, input: JSON.stringify({ Name: "small", Limits }) });
     await steppe("namespace apply -quota small team", { env });
-    expect(await steppe("compose rollback -allow old-password")).toMatch(/web returns to \S+shop:2/);
+    expect(await steppe("compose rollback -allow old-values")).toMatch(/web returns to \S+shop:2/);
     expect(machine.containers("db")).toEqual(db);
     expect(await steppe("compose run web env")).toContain("NOMAD_MEMORY_LIMIT=512\n");
     await steppe("quota apply -json -", {

@@ -120,13 +120,13 @@ async function composeServices(stage: Stage): Promise<void> {
   await steppe.fails(`${exec} --index 2 web ls`, "copy 2 of web does not run");
 
   await steppe.formats("compose releases -p blog", "0.Release", 1);
-  await steppe.shows("compose rollback -p blog -dry-run", /Back to release 0.*\nweb returns/);
+  await steppe.shows("compose rollback -p blog -allow old-values -dry-run", /Back to release 0.*\nweb returns/);
   expect(steppe.requests).not.toMatch(/^PUT/m);
   await steppe.fails("compose rollback -p blog -keep web", "only web differs from release 0");
   await steppe.fails("compose rollback -p blog -allow all", "-allow needs old-image");
 
   expect(await exitWithoutReader(`${exec} web yes`)).toBe(141);
-  expect(await exitWithoutReader("compose rollback -p blog")).toBe(0);
+  expect(await exitWithoutReader("compose rollback -p blog -allow old-values")).toBe(0);
   await steppe.shows("compose releases -p blog", "healthy, current, rollback to 0");
   await until(async () => (await steppe.ok(logs)).split("second").length > 3, "the listener");
 }
@@ -147,8 +147,8 @@ async function oldPasswords({ steppe }: Stage): Promise<void> {
     await steppe.ok("job run bank.json");
   }
   const rollback = "compose rollback -p bank -keep db -dry-run";
-  await steppe.fails(rollback, "web would get the old password of db (PASSWORD)");
-  await steppe.shows(`${rollback} -allow old-password`, "web returns");
+  await steppe.fails(rollback, "web would get old values: PASSWORD");
+  await steppe.shows(`${rollback} -allow old-values`, "web returns");
   await steppe.ok("job stop -purge bank");
 }
 

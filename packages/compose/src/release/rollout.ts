@@ -24,7 +24,7 @@ import {
   statesOf,
 } from "./copies.js";
 import { faultsOf, stopOf } from "./databases.js";
-import { isSameGroup, named, namesOf, shareRoute, startTimeMs } from "./groups.js";
+import { areSameGroups, isSameGroup, named, namesOf, shareRoute, startTimeMs, uncheckedServices } from "./groups.js";
 import { lastWorking, removedGroups, versionsUpTo } from "./history.js";
 import type { Step } from "./model.js";
 import { obstacleOf, PLACEMENT_PATIENCE_MS, type Watch, WAIT } from "./watch.js";
@@ -175,8 +175,28 @@ class Rollout {
       for (const { Outcome, Message } of faultsOf(watch.main, Name))
         if (Outcome !== "allowed") watch.say("warning", `${Name}: ${Message}`);
     const rest = troubled.length === 0 ? "" : `, except for ${namesOf(troubled).join(", ")}`;
-    watch.say("heading", `Job "${version.ID}" version ${version.Version} is healthy${rest}`);
+    const unverified = this.#unverified();
+    const [state, doubt] =
+      unverified.length === 0
+        ? ["is healthy", ""]
+        : [
+            "runs",
+            `. Not verified, for lack of a \`healthcheck\`: ${unverified.join(", ")}. See ${watch.command("logs")}`,
+          ];
+    watch.say("heading", `Job "${version.ID}" version ${version.Version} ${state}${rest}${doubt}`);
     return troubled.length === 0 ? "healthy" : "healthyInPart";
+  }
+
+  /** The old image of a rollback may hold a credential that is no longer accepted, and still keep running. */
+  #unverified(): string[] {
+    const { watch, version } = this;
+    if (!watch.release.IsRollback) return [];
+    const before = versionsUpTo(watch.main, version).find(
+      (each) => !areSameGroups(each.TaskGroups, version.TaskGroups),
+    );
+    return version.TaskGroups.filter((group) => !isSameGroup(group, findGroup(before, group.Name))).flatMap(
+      uncheckedServices,
+    );
   }
 
   #absenceOf({ Name }: TaskGroup): string | undefined {

@@ -4,7 +4,8 @@ import { canonicalizeJob, decodeJob, validateJob, writtenPlaces } from "@steppe/
 import {
   jobsOf,
   loadProject,
-  oldPasswordRisks,
+  nextStep,
+  oldValueRisks,
   oneOffJob,
   planRollback,
   rehearse,
@@ -12,6 +13,7 @@ import {
   selectServices,
   translateProject,
 } from "../../src/index.js";
+import { clusterWith } from "./projects.js";
 
 const database = (name = "db", tag = 15, source = "data") =>
   `${name}: { image: "postgres:${tag}", volumes: ["${source}:/var/lib/postgresql/data"] }`;
@@ -150,6 +152,19 @@ describe("a rollback", () => {
   });
 });
 
+test.each([
+  ['x-https: "shop.example.com:80"', /version 2 runs\. Not verified, for lack of a `healthcheck`: web\. /],
+  ["healthcheck: { test: login }", /version 2 is healthy$/],
+])("a rollback claims what it has verified: %s", (settings, text) => {
+  const observed = clusterWith([1, 2, 1].map((tag) => [database(), web(tag, settings)]));
+  const { wanted } = planRollback({ project: "shop", version: 0, keeps: [], allowsOldImage: false }, observed);
+  let decision = nextStep(wanted, observed);
+  const response = { dryRun: { Warnings: "" }, registeredIndex: 100 };
+  while (["dryRun", "register"].includes(decision.step.kind))
+    decision = nextStep(wanted, observed, decision.memory, response);
+  expect([decision.step, decision.notes.at(-1).text]).toEqual([{ kind: "end", code: 0 }, expect.stringMatching(text)]);
+});
+
 describe("a rollback after a password has changed", () => {
   /** Releases the file twice, with these passwords and a new tag, and returns the risks of going back. */
   async function risksOf(file: (tag: number) => string[], passwords: string[]): Promise<string> {
@@ -162,7 +177,7 @@ describe("a rollback after a password has changed", () => {
     const plan = planRollback({ project: "shop", keeps: [], allowsOldImage: false }, { jobs: cluster.jobs, values });
     const current = [...cluster.jobs.values()].flatMap(({ versions }) => versions[0].TaskGroups);
     const wanted = jobsOf(plan.wanted.translation).flatMap(({ job }) => job.TaskGroups);
-    return oldPasswordRisks({ target: plan.target.TaskGroups, current, wanted, values }).join("\n");
+    return oldValueRisks({ target: plan.target.TaskGroups, current, wanted, values }).join("\n");
   }
 
   const postgres = (settings: string, name = "db") =>
@@ -173,40 +188,55 @@ describe("a rollback after a password has changed", () => {
   const REDIS = 'db: { image: "redis:7", command: "redis-server --requirepass ${PASSWORD}" }';
 
   test.each([
-    ["in a URL", (tag) => [postgres(IN_VARIABLE), web(tag, IN_URL)], /^web would get .* db \(POSTGRES_PASSWORD\)/],
-    ["in a secret", (tag) => [postgres(IN_FILE), web(tag, IN_FILE)], /^web would get .*POSTGRES_PASSWORD_FILE/],
-    ["of Redis", (tag) => [REDIS, web(tag, IN_URL)], /^web would get .*--requirepass/],
+    [
+      "in a URL",
+      (tag) => [postgres(IN_VARIABLE), web(tag, IN_URL)],
+      /^web would get .*: URL\ndb keeps .*: POSTGRES_PASSWORD\n/,
+    ],
+    ["in a secret", (tag) => [postgres(IN_FILE), web(tag, IN_FILE)], /^web would get .*: \/run\/secrets\/password\n/],
+    ["of Redis", (tag) => [REDIS, web(tag, IN_URL)], /^web would get .*: URL\ndb keeps .*: its command/],
     ["in a schedule", (tag) => [postgres(IN_VARIABLE), web(tag), nightly(tag, IN_URL)], /^report would get/],
-    ["of a renamed database", (tag) => [postgres(IN_VARIABLE, `db${tag}`), web(tag, IN_URL)], /password of db2 /],
-    ["that no other service has", (tag) => [postgres(IN_VARIABLE), web(tag)], /^$/],
+    [
+      "of a renamed database",
+      (tag) => [postgres(IN_VARIABLE, `db${tag}`), web(tag, IN_URL)],
+      /^web would get .*: URL\ndb1 keeps .*: POSTGRES_PASSWORD/m,
+    ],
+    ["that may be in an image", (tag) => [postgres(IN_VARIABLE), web(tag)], /^db keeps newer values/],
     [
       "of a database outside the project",
       (tag) => [web(tag, IN_VARIABLE, "api"), web(tag, IN_URL)],
-      /^api would get an old credential \(POSTGRES_PASSWORD\).*\nweb would get an old credential \(URL\)/,
+      /^api would get old values: POSTGRES_PASSWORD\nweb would get old values: URL/,
     ],
-    ["of a renamed service", (tag) => [web(tag, IN_URL, `web${tag}`)], /^web1 would get an old credential/],
-    ["of a schedule alone", (tag) => [web(tag), nightly(tag, IN_URL)], /^report would get an old credential/],
+    ["of a renamed service", (tag) => [web(tag, IN_URL, `web${tag}`)], /^web1 would get old values: URL/],
+    ["of a schedule alone", (tag) => [web(tag), nightly(tag, IN_URL)], /^report would get old values: URL/],
     [
       "under any name",
-      (tag) => [postgres(IN_VARIABLE), web(tag, `environment: { LOGIN${tag}: "app \${PASSWORD}" }`)],
-      /^web would get the old password of db/,
-    ],
-    [
-      "in a service that was removed",
-      (tag) => [postgres(IN_VARIABLE), web(tag), ...(tag === 1 ? [web(tag, IN_URL, "worker")] : [])],
-      /^worker would get the old password of db/,
+      (tag) => [postgres(IN_VARIABLE), web(tag, `environment: { LOGIN: "app \${PASSWORD}" }`)],
+      /^web would get old values: LOGIN/,
     ],
   ])("%s", async (_name, file, risk) => {
     const risks = await risksOf(file, ["old/secret", "new/secret"]);
     expect(risks).toMatch(risk);
-    expect(risks).not.toContain("secret");
+    expect(risks).not.toMatch(/(old|new).{1,3}secret/);
     expect(await risksOf(file, ["old/secret", "old/secret"])).toBe("");
+  });
+
+  test("in a service that was removed, unless another still has the value", async () => {
+    const file = (more: string) => (tag) => [
+      postgres(IN_VARIABLE),
+      web(tag, more),
+      ...(tag === 1 ? [web(tag, IN_URL, "worker")] : []),
+    ];
+    expect(await risksOf(file(""), ["old", "new"])).toMatch(/^worker would get old values: URL/);
+    expect(await risksOf(file(IN_URL), ["old", "old"])).toBe("");
   });
 
   test("from one that is also the user's name", async () => {
     const without = 'environment: { URL: "postgres://postgres@db" }';
     expect(await risksOf((tag) => [postgres(IN_VARIABLE), web(tag, IN_URL)], ["postgres", "new"])).toMatch(/^web/);
-    expect(await risksOf((tag) => [postgres(IN_VARIABLE), web(tag, without)], ["postgres", "new"])).toBe("");
+    expect(await risksOf((tag) => [postgres(IN_VARIABLE), web(tag, without)], ["postgres", "new"])).not.toContain(
+      "web would",
+    );
   });
 });
 

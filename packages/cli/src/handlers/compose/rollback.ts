@@ -3,7 +3,7 @@ import {
   isReleasedJob,
   jobsOf,
   type Observed,
-  oldPasswordRisks,
+  oldValueRisks,
   planRollback,
   releasesOf,
   type RollbackPlan,
@@ -29,7 +29,7 @@ import { type Run, runRelease } from "./run.js";
 import { Steps } from "./steps.js";
 import { readStorageValues, readValues } from "./values.js";
 
-const RISKS = ["old-image", "old-password", "shared-domain"];
+const RISKS = ["old-image", "old-values", "shared-domain"];
 
 /** Another job can have the name of a project that has only batch jobs. */
 function mainJobOf({ name, rows }: ReleasedProject): string {
@@ -103,7 +103,7 @@ async function returnToRelease(invocation: Invocation, project: string, run?: Ru
   const request = { project, version, keeps: flags.list("keep"), allowsOldImage: allows.includes("old-image") };
   const plan = planRollback(request, observed);
   if ("refusal" in plan) throw errors.invalid({ reason: plan.refusal });
-  if (!allows.includes("old-password")) await refuseOldPasswords(invocation, plan, observed);
+  if (!allows.includes("old-values")) await refuseOldValues(invocation, plan, observed);
   const options = { ...plan.wanted.options, allows: allows.filter((risk) => risk === "shared-domain") };
   const wanted = { ...plan.wanted, options };
   out.heading(`Back to release ${options.rollbackTo}. No migration runs, and none is undone`);
@@ -123,7 +123,7 @@ async function returnToRelease(invocation: Invocation, project: string, run?: Ru
   return code === 0 ? report(invocation, await awaitOldCopies(invocation, plan.target)) : code;
 }
 
-async function refuseOldPasswords(invocation: Invocation, plan: RollbackPlan, observed: Observed): Promise<void> {
+async function refuseOldValues(invocation: Invocation, plan: RollbackPlan, observed: Observed): Promise<void> {
   const wanted = jobsOf(plan.wanted.translation).map(({ job }) => job as Job);
   const current = wanted.flatMap(({ ID }) => observed.jobs.get(ID)?.versions[0] ?? []);
   let values = observed.values ?? [];
@@ -134,8 +134,9 @@ async function refuseOldPasswords(invocation: Invocation, plan: RollbackPlan, ob
     );
   }
   const groupsOf = (jobs: readonly Job[]): TaskGroup[] => jobs.flatMap(({ TaskGroups }) => TaskGroups);
-  const groups = { target: plan.target.TaskGroups, current: groupsOf(current), wanted: groupsOf(wanted) };
-  const risks = oldPasswordRisks({ ...groups, values });
+  const target = plan.target.TaskGroups.filter(({ Name }) => !invocation.flags.list("keep").includes(Name));
+  const groups = { target, current: groupsOf(current), wanted: groupsOf(wanted) };
+  const risks = oldValueRisks({ ...groups, values });
   if (risks.length > 0) throw errors.invalid({ reason: risks.join("\n") });
 }
 
