@@ -12,7 +12,7 @@ import { answeredCall } from "./answered-call.js";
 const FILE = `name: shop
 services:
   db: { image: "postgres:15", environment: { POSTGRES_PASSWORD: "\${INITIAL}" }, volumes: ["data:/var/lib/postgresql/data"] }
-  web: { image: "app:\${TAG}", volumes: ["./assets:/assets:ro", "./config:/config:ro", "./start.sh:/start.sh:ro"] }
+  web: { image: "app:\${TAG}", volumes: ["./assets:/assets:ro", "./config:/config:ro", "./start.sh:/start.sh:ro"], depends_on: [db] }
 volumes: { data: {} }`;
 
 const FIRST = { initial: "initial-value", inDirectory: "first-value", inScript: "first-value", login: "" };
@@ -31,13 +31,19 @@ function releaseOf({ initial, inDirectory, inScript, login }: typeof FIRST, Vers
 }
 
 /** Tries the rollback from the second release to the first, against an agent that has both. */
-async function rollBack(second: Partial<typeof FIRST>, first: Partial<typeof FIRST> = {}, ...flags: string[]) {
+async function rollBack(
+  second: Partial<typeof FIRST>,
+  first: Partial<typeof FIRST> = {},
+  flags: string[] = [],
+  rows = {},
+) {
   const releases = [releaseOf({ ...FIRST, ...second }, 1), releaseOf({ ...FIRST, ...first }, 0)];
   const Versions = releases.map(({ job }) => job);
   const responses = {
     "/v1/jobs": [Versions[0]],
     "/v1/job/shop": Versions[0],
     "/v1/job/shop/versions": { Versions },
+    ...rows,
   };
   for (const { path, items } of releases.flatMap(({ variables }) => variables))
     responses[`/v1/var/${path}`] = { Items: items };
@@ -62,7 +68,7 @@ test.each([
   // The unchanged directory alone has more than ten variables.
   expect(variableReads).toBeLessThanOrEqual(4);
   for (const flag of ["-allow=old-values", "-keep=web"])
-    expect((await rollBack(second, first, flag)).err).not.toContain("would get");
+    expect((await rollBack(second, first, [flag])).err).not.toContain("would get");
 });
 
 test("a rollback of the image alone is not refused", async () => {
@@ -72,5 +78,21 @@ test("a rollback of the image alone is not refused", async () => {
 test("a database's new password needs a choice, because the old one may be in the image", async () => {
   const second = { initial: "second-value" };
   expect(await rollBack(second)).toMatchObject({ code: 1, err: expect.stringMatching(/db keeps .*POSTGRES_PASSWORD/) });
-  expect(await rollBack(second, {}, "-keep=db")).toMatchObject({ code: 0 });
+  expect(await rollBack(second, {}, ["-keep=db"])).toMatchObject({ code: 0 });
+});
+
+const VOLUME = { Name: "shop_data", NodeID: "n1", State: "ready" };
+const OTHER_NODE = { "/v1/nodes": [{ ID: "n2", Name: "server-2" }] };
+
+test.each([
+  ["the list of nodes", { ...OTHER_NODE, "/v1/volumes": [VOLUME] }],
+  ["a volume's state", { "/v1/volumes": [{ ...VOLUME, State: "unavailable" }] }],
+])("a rollback is refused at once if %s shows that the storage's node was removed", async (_source, rows) => {
+  const err = expect.stringMatching(/cannot start web: .*backup restore shop -node.*Nothing was changed/);
+  expect(await rollBack({}, {}, [], rows)).toMatchObject({ code: 1, out: "", err });
+});
+
+test("a rollback is not refused once the volumes have left the removed node", async () => {
+  const rows = { ...OTHER_NODE, "/v1/volumes": [{ ...VOLUME, NodeID: "n2", FormerNodeIDs: ["n1"] }] };
+  expect(await rollBack({}, {}, [], rows)).toMatchObject({ code: 0 });
 });

@@ -66,7 +66,10 @@ export const checkJobs: Stage = (situation) => {
   const { checkIndex } = wanted.options;
   const index = main.versions[0]?.JobModifyIndex ?? 0;
   const reason =
-    foreignJobReason(wanted.translation, observed.nearJobs) ?? otherProject(situation) ?? lockedVolume(situation);
+    foreignJobReason(wanted.translation, observed.nearJobs) ??
+    otherProject(situation) ??
+    lockedVolume(situation) ??
+    removedStorage(situation);
   if (reason !== undefined) return refuse(reason);
   if (checkIndex !== undefined && wanted.translation.main && index !== checkIndex)
     return refuse(`the job "${name}" has the modify index ${index}, not ${checkIndex}: nothing was changed`);
@@ -77,8 +80,6 @@ export const checkFile: Stage = (situation) => {
   const { allows = [] } = situation.wanted.options;
   const refusal = checkJobs(situation);
   if (refusal) return refusal;
-  const removed = removedStorage(situation);
-  if (removed !== undefined) return refuse(removed);
   const risks = Object.entries(RULES).flatMap(([risk, rule]) => {
     const found = allows.includes(risk as Risk) ? undefined : rule(situation);
     return found === undefined ? [] : withFlag(risk, found);

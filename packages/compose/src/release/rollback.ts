@@ -18,7 +18,7 @@ import {
   volumesOf,
   withSharedVolumes,
 } from "./groups.js";
-import type { Observed, Wanted } from "./model.js";
+import { NO_NODE, type Observed, type Wanted } from "./model.js";
 import { releaseOf, releasesOf, rollbackTargetOf } from "./releases.js";
 import { registeredPlaces, registeredServer } from "./storage-places.js";
 
@@ -107,8 +107,18 @@ export function planRollback(request: RollbackRequest, known: Known): Rollback {
     ...scheduleLines,
   ];
   const translation = translationOf(current, groups, schedules, releaseOf(versions, current));
+  const nodeID = [...changed, ...groups].map(storageNodeOf).find(Boolean) ?? NO_NODE;
   const options = { rollbackTo, checkIndex: current.JobModifyIndex };
-  return { target, wanted: { translation, namespace: current.Namespace, key: "", nodeID: "", options }, lines };
+  return { target, wanted: { translation, namespace: current.Namespace, key: "", nodeID, options }, lines };
+}
+
+/** The storage's constraint follows those of `deploy.placement`. */
+const nodeConstraintOf = ({ Constraints }: TaskGroup) =>
+  Constraints?.findLast(({ LTarget, Operand }) => LTarget === "${node.unique.id}" && Operand === "=");
+
+function storageNodeOf(group: TaskGroup): string | undefined {
+  const usesNode = group.Constraints?.some(({ LTarget }) => LTarget === "${attr.driver.docker.volumes.enabled}");
+  return usesNode || volumesOf(group).length > 0 ? nodeConstraintOf(group)?.RTarget : undefined;
 }
 
 /** A job that runs once, whose image is newer than the services': their release has not got past it. */
@@ -151,9 +161,7 @@ function adaptedGroups(version: Job, current: Job): TaskGroup[] {
     .map(nodeOf)
     .find(Boolean);
   return structuredClone(version.TaskGroups).map((group) => {
-    const constraint = group.Constraints?.findLast(
-      ({ LTarget, Operand }) => LTarget === "${node.unique.id}" && Operand === "=",
-    );
+    const constraint = nodeConstraintOf(group);
     if (constraint && node && volumesOf(group).length > 0) constraint.RTarget = node;
     return { ...group, Count: findGroup(current, group.Name)?.Count ?? group.Count };
   });

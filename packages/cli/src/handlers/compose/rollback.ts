@@ -2,6 +2,7 @@
 import {
   isReleasedJob,
   jobsOf,
+  nextStep,
   type Observed,
   oldValueRisks,
   planRollback,
@@ -27,6 +28,7 @@ import { findReleased, type ReleasedProject, servicesOf } from "./lookup.js";
 import { observeJobs } from "./observer.js";
 import { type Run, runRelease } from "./run.js";
 import { Steps } from "./steps.js";
+import { readableNodes } from "./storage.js";
 import { readStorageValues, readValues } from "./values.js";
 
 const RISKS = ["old-image", "old-values", "shared-domain"];
@@ -103,6 +105,9 @@ async function returnToRelease(invocation: Invocation, project: string, run?: Ru
   const request = { project, version, keeps: flags.list("keep"), allowsOldImage: allows.includes("old-image") };
   const plan = planRollback(request, observed);
   if ("refusal" in plan) throw errors.invalid({ reason: plan.refusal });
+  // The first decision has the refusals that no flag lifts. They come before the pulls, and in a dry run too.
+  const { step } = nextStep(plan.wanted, observed);
+  if (step.kind === "refuse") throw errors.invalid({ reason: step.reason });
   if (!allows.includes("old-values")) await refuseOldValues(invocation, plan, observed);
   const options = { ...plan.wanted.options, allows: allows.filter((risk) => risk === "shared-domain") };
   const wanted = { ...plan.wanted, options };
@@ -148,5 +153,6 @@ async function observeProject(invocation: Invocation, project: string): Promise<
   for (const version of jobs.get(project)?.versions ?? [])
     values = values.concat(await readStorageValues(invocation, version, values));
   const volumes = await api.request("listVolumes", { query: { type: "host" } });
-  return { nowMs: systemClock.monotonicMs(), state: {}, nodes: [], volumes, values, nearJobs, jobs };
+  const nodes = await readableNodes(api);
+  return { nowMs: systemClock.monotonicMs(), state: {}, nodes, volumes, values, nearJobs, jobs };
 }
