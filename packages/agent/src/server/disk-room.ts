@@ -2,7 +2,7 @@ import { rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
 import { diskLimits } from "@steppe/client";
-import { diskSpace } from "@steppe/linux";
+import { type DiskSpace, diskSpace } from "@steppe/linux";
 import { isDiskFull, sleep } from "@steppe/shared";
 import type { Retries } from "@steppe/storage";
 
@@ -52,11 +52,10 @@ export async function hasRoom({ directory }: AgentParts): Promise<boolean> {
 }
 
 /** Images leave twice the space below which a disk is nearly full, so that they stop neither the log nor a task. */
-export async function imageSpace({
-  configuration,
-  directory,
-}: AgentParts): Promise<{ freeBytes: number; reserveBytes: number }> {
-  const { total, available } = (await diskSpace(directory.path)).bytes;
+export function imageSpace(
+  { configuration }: AgentParts,
+  { total, available }: DiskSpace,
+): { freeBytes: number; reserveBytes: number } {
   const limits = [undefined, configuration.settings.client.disk_min_free_mb].map((mb) =>
     diskLimits("bytes", total, mb),
   );

@@ -4,6 +4,7 @@ import { Readable } from "node:stream";
 import { ImageBackups, repositoryOf } from "@steppe/backup";
 import { backupSecretsOf, backupSettingsOf } from "@steppe/leader";
 import type { Restic } from "@steppe/linux";
+import { diskSpace } from "@steppe/linux";
 import { peerRequest, raftIdOf } from "@steppe/peers";
 import {
   type CopyStatus,
@@ -53,7 +54,7 @@ export class ServerImages {
     const store = (this.store = new ImageStore({
       directory: directory.subdirectory("images"),
       serverName: configuration.name,
-      space: () => imageSpace(parts),
+      space: async () => imageSpace(parts, (await diskSpace(parts.directory.path)).bytes),
       state,
       serverId: () => context().config.id,
       catchUp: () => context().raft.readIndex(),

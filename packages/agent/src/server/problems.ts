@@ -73,8 +73,8 @@ export class ServerProblems {
       inBackground(running);
     };
     this.#warnOfFiles();
-    const timers = [step, () => inBackground(this.#measureDisk()), () => inBackground(this.#measureImageRoom())].map(
-      (run) => clock.every(PROBLEM_INTERVAL_MS, run, BACKGROUND),
+    const timers = [step, () => inBackground(this.#measureDisk())].map((run) =>
+      clock.every(PROBLEM_INTERVAL_MS, run, BACKGROUND),
     );
     const measureState = async (): Promise<void> => {
       this.#stateShare = (await estimateStateBytes(this.#context)) / stateLimitBytes();
@@ -124,21 +124,18 @@ export class ServerProblems {
     this.#hasWarnedOfFiles = lacked !== undefined;
   }
 
-  /** By a node's default limits. A node agent in this process watches the directory itself. */
   async #measureDisk(): Promise<void> {
     const { configuration, directory } = this.#parts;
-    if (configuration.client !== undefined) return;
     const space = await diskSpace(directory.path).catch(() => undefined);
+    const { freeBytes = Infinity, reserveBytes = 0 } = space ? imageSpace(this.#parts, space.bytes) : {};
+    const [FreeMB, ReserveMB] = [Math.floor(freeBytes / MIB), Math.ceil(reserveBytes / MIB)];
+    this.#noImageRoom = FreeMB <= ReserveMB ? { Directory: directory.path, FreeMB, ReserveMB } : undefined;
+    // A node agent in this process watches the directory itself. Without one, a node's default limits apply.
+    if (configuration.client !== undefined) return;
     this.#isDiskLow = (["bytes", "inodes"] as const).some((unit) => {
       const { total = 0, available = 0 } = space?.[unit] ?? {};
       return available < diskLimits(unit, total, undefined)[this.#isDiskLow ? "recovered" : "minFree"];
     });
-  }
-
-  async #measureImageRoom(): Promise<void> {
-    const { freeBytes = Infinity, reserveBytes = 0 } = (await imageSpace(this.#parts).catch(() => undefined)) ?? {};
-    const [FreeMB, ReserveMB] = [Math.floor(freeBytes / MIB), Math.ceil(reserveBytes / MIB)];
-    this.#noImageRoom = FreeMB <= ReserveMB ? { Directory: this.#parts.directory.path, FreeMB, ReserveMB } : undefined;
   }
 
   async #call<T>(serverID: string, path: string, timeoutMs: number): Promise<T | undefined> {
