@@ -34,8 +34,8 @@ function cluster(nodes: Nodes, registry?: string) {
   };
 
   /** Registers the job, and resolves with its digests. */
-  async function run({ pull = false, image = "app" } = {}): Promise<unknown> {
-    const content = `name: shop\nservices: { web: { image: ${image} } }`;
+  async function run({ pull = false, image = "app", more = "" } = {}): Promise<unknown> {
+    const content = `name: shop\nservices: { web: { image: ${image} }, ${more} }`;
     const loaded = loadProject({ content, file: "compose.yaml", directory: "/", environment: {} });
     const target = { namespace: "default", key: "k", nodeID: "n", volumes: new Map(), allowsUnlimitedMemory: true };
     const project = {
@@ -76,6 +76,14 @@ test("a node that cannot pull stops the release of a running service, but not it
   expect(shop.notes).toEqual(["Warning: web: node b cannot run it: denied"]);
   Object.assign(shop, { registry: "two", isChanged: false });
   await expect(shop.run({ pull: true })).rejects.toThrow("nothing was changed, because on node b: denied");
+});
+
+test("a node that cannot get the image of a schedule stops even its first release", async () => {
+  const shop = cluster({ a: "", b: "failed" }, "one");
+  const more = 'report: { image: report, x-schedule: "@daily" }';
+  await expect(shop.run({ more })).rejects.toThrow("report: nothing was changed, because on node b: denied. Mend");
+  shop.nodes.b = "";
+  await shop.run({ more });
 });
 
 test("an image that was built on each node is fixed by all its IDs, and a new build is a change", async () => {

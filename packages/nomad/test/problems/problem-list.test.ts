@@ -110,6 +110,20 @@ test("a failed run is its parent's problem until a run succeeds", async () => {
   expect(await site.summaries()).toEqual([]);
 });
 
+test("a launch that finds no room for its image is listed with that cause, and sent", async () => {
+  const { cluster, receiver } = await start();
+  await site.setUpAlerts();
+  await cluster.register(batchJob("report", { Periodic: { Enabled: true, SpecType: "cron", Spec: "0 0 29 2 *" } }));
+  await cluster.ok("PUT", "/v1/job/report/periodic/force");
+  await cluster.clock.pass(10);
+  const [{ ID }] = cluster.server.state.byIndex("jobs", "byParent", jobKey("default", "report"));
+  const reason = "No room for `report:1`";
+  await cluster.report(ID, "failed", [{ Type: "Driver Failure", DriverError: reason, DisplayMessage: reason }]);
+  await site.pass(180);
+  expect(await site.problems()).toMatchObject([{ Detail: expect.stringContaining(reason) }]);
+  expect(receiver.alerts).toEqual(["WARNING: Job report has failed in its last run"]);
+});
+
 test("a one-off command is a problem only if it was detached", async () => {
   const { cluster } = await start();
   for (const [id, Meta] of Object.entries({ killed: { compose_attached: "true" }, detached: {} })) {

@@ -34,6 +34,8 @@ interface Use {
   readonly isChanged: boolean;
   /** A service that runs now, and that a node without the image would take down. */
   readonly isRunning: boolean;
+  /** A launch is not rescheduled, so it is lost if it is placed on a node that cannot get the image. */
+  readonly isSchedule: boolean;
   /** What the job has now, possibly under another name. */
   readonly before: KnownImage | undefined;
   /** Aborts when another image of the release has failed. */
@@ -95,7 +97,7 @@ const tasksOf = (jobs: readonly (Job | ProjectJob["job"])[]): NonNullable<NamedG
 
 async function usesOf(project: Project, registered: readonly Job[], signal: AbortSignal): Promise<Use[]> {
   const translation = project.translate();
-  const { main, pullPolicies } = translation;
+  const { main, schedules, pullPolicies } = translation;
   const pullsAll = project.invocation.flags.switch("pull");
   const uses: Use[] = [];
   for (const { job } of jobsOf(translation)) {
@@ -114,6 +116,7 @@ async function usesOf(project: Project, registered: readonly Job[], signal: Abor
           group,
           isChanged: !kept.includes(group) || old?.Config?.["image"] !== name,
           isRunning: old !== undefined && job === main?.job,
+          isSchedule: schedules.some((schedule) => schedule.job === job),
           before: project.images.get(task),
           signal,
         });
@@ -185,7 +188,7 @@ async function provide(
   if (!isKnown && !wanted && image.digests.filter((digest) => !digest.includes("@")).length > 1)
     warn(`the nodes have different images under the name ${name}. Each runs its own.`);
   for (const node of nodes.filter(({ Status }) => Status === "failed" && (use.isChanged || !isKnown))) {
-    if (use.isRunning) throw refusal(use, node, MEND_NODE);
+    if (use.isRunning || use.isSchedule) throw refusal(use, node, MEND_NODE);
     warn(`node ${node.NodeName} cannot run it: ${node.Error}`);
   }
   for (const { NodeName, Error: reason } of nodes.filter(({ Status }) => Status === "unreachable"))
@@ -231,7 +234,7 @@ async function askNodes(
 ): Promise<readonly NodeImage[] | undefined> {
   const { task, name, policy, jobID, group, signal } = use;
   // No other node's outcome can save such a release.
-  const needsAll = isStoredImage(name) && use.isRunning && use.isChanged;
+  const needsAll = isStoredImage(name) && (use.isRunning === true || use.isSchedule) && use.isChanged;
   const Constraints = (group.Constraints ?? []).filter(({ RTarget }) => RTarget !== NO_NODE);
   const pull = { Image: name, Digests: [...digests], Policy: policy, Attempt: randomUUID() };
   const body = { ...pull, JobID: jobID, TaskGroup: group.Name, Constraints };
