@@ -27,6 +27,8 @@ const CLOCK_OFFSET_MS_MAX = 15_000;
 /** An agent with `tls.managed` renews its certificate by itself, so it has hours where a person needs days. */
 const CRITICAL_EXPIRY_MS = { managed: 2 * 3_600_000, byHand: 3 * 86_400_000 };
 const STATE_SHARE_MAX = 0.8;
+/** A cluster passes through two servers while it is set up, and while its only server is replaced. */
+const SETUP_MS = 3_600_000;
 const LINKS_SHOWN_MAX = 3;
 
 /** What a server reports to the leader. */
@@ -79,11 +81,30 @@ export function serverProblems(context: ServerContext, view: ReadView, health: r
     const Summary = `Server ${Name} is not among the region's servers: start it, or remove its machine`;
     found.push(finding("server", Name, { Severity: "critical", Summary, Command: "steppe cluster machines" }));
   }
+  const tooFew = peers.length === 2 && alive === 2 && twoServerProblem(view, clock.nowMs());
+  if (tooFew) found.push(tooFew);
   const conflict = members.conflict();
   if (!conflict) return found;
   const Summary = "A server is refused or misconfigured";
   const parts = { Summary, Detail: conflict.message, Command: "steppe server members" };
   return [...found, finding("server", "", { Severity: "warning", ...parts })];
+}
+
+/** Listed at once after a removal. A join, also one that changes a server's role, may be followed by another. */
+function twoServerProblem(view: ReadView, nowMs: number): Finding | undefined {
+  const servers = [...view.scan("machines")].filter(({ Role }) => Role === MachineRole.server);
+  const present = servers.filter(({ Removed }) => !Removed);
+  if (present.length !== 2) return undefined;
+  const removals = servers.filter(({ Removed, SuccessorID }) => Removed && !SuccessorID);
+  const successors = servers.flatMap(({ SuccessorID }) => view.get("machines", SuccessorID ?? "") ?? []);
+  const isBeingSetUp = [...present, ...successors].some(
+    ({ JoinTimeMs, CreateIndex }) =>
+      Math.abs(nowMs - JoinTimeMs) < SETUP_MS && removals.every(({ ModifyIndex }) => ModifyIndex < CreateIndex),
+  );
+  if (isBeingSetUp) return undefined;
+  const Summary = "The region has only two servers, and stops if either fails: add a third one";
+  const found = finding("server", "", { Severity: "warning", Summary, Command: "steppe cluster token create server" });
+  return { ...found, ID: "server/count/two" };
 }
 
 /** Nodes that have stopped without notice. One that was drained first, or has been set up anew, is not missed. */
