@@ -1,13 +1,22 @@
 // Keeps pulls and loads from filling the engine's disk, on which running tasks have their volumes too.
 import { diskSpace } from "@steppe/linux";
-import { type Clock, errorMessage, pause } from "@steppe/shared";
+import { type Clock, errorMessage, inBackground, pause } from "@steppe/shared";
 
 import { errors } from "../contract/errors.js";
 import type { DiskThresholds } from "../contract/image-source.js";
 
 const MIB = 1024 * 1024;
-/** As often as the node checks its disks. */
-const CHECK_INTERVAL_MS = 50;
+const CHECK_INTERVAL_MS = 10;
+const WAIT_INTERVAL_MS = 250;
+/**
+ * What an engine may write of a pull after the disk has passed the limit. It unpacks the 160 KB in its buffers even
+ * after an abort, and gzip expands them up to a thousand times. The rest covers a late check. Neither the layers'
+ * compressed sizes nor the rate of the writes predict this amount.
+ */
+const OVERRUN_BYTES_MAX = 256 * MIB;
+/** The engine does not report when it has ended an aborted transfer and deleted its files. */
+const WIND_DOWN_MS = 5000;
+const NEVER = new AbortController().signal;
 /** The cause may have been another writer, so a shortage is trusted for longer only when it has repeated. */
 const SHORTAGE_MS = { first: 60_000, factor: 4, max: 3_600_000 };
 const SHORTAGES_MAX = 100;
@@ -19,6 +28,8 @@ export interface Transfer {
   readonly subject?: string;
   /** What the engine writes before it deletes its temporary files. Unknown for a pull. */
   readonly neededBytes?: number;
+  /** A pull is unpacked without a known size. It can be aborted and begun again, to let other transfers finish. */
+  readonly isPull?: boolean;
   /** No task waits for the image, so a refusal takes nothing down. */
   readonly isForRelease?: boolean | undefined;
   /** The ID of an image whose layers the transfer relies on. */
@@ -31,6 +42,8 @@ export interface ImageSpaceOptions {
   readonly thresholds?: DiskThresholds | undefined;
   /** Removes an unused image other than this one. Returns false if there is none. */
   readonly removeUnused: (keptId: string | undefined) => Promise<boolean>;
+  /** Removes what the engine keeps of aborted transfers. That would break a running one. */
+  readonly removeAborted?: () => Promise<void>;
   readonly measure?: (directory: string) => Promise<{ total: number; available: number }>;
   readonly clock: Clock;
 }
@@ -38,8 +51,17 @@ export interface ImageSpaceOptions {
 interface Room {
   readonly directory: string;
   readonly freeBytes: number;
-  /** What a transfer must be expected to leave free. It is aborted when half of that is left. */
+  /** What a transfer must be expected to leave free. */
   readonly marginBytes: number;
+  /** The transfer is aborted when less than this is free. */
+  readonly limitBytes: number;
+  /** See `OVERRUN_BYTES_MAX`. It is less on a node that keeps less free. */
+  readonly overrunBytes: number;
+}
+
+/** A transfer that waits, runs or winds down. */
+interface Claim extends Transfer {
+  isWriting: boolean;
 }
 
 /** A transfer that has run out of space, and how much it had by then. */
@@ -53,19 +75,44 @@ const megabytes = (bytes: number): string => `${Math.round(bytes / MIB)} MB`;
 
 export class ImageSpace {
   readonly #shortages = new Map<string, Shortage>();
+  /** In the order of their arrival. */
+  readonly #claims = new Set<Claim>();
+  #hasAborted = false;
+  #removal: Promise<unknown> | undefined;
 
   constructor(private readonly options: ImageSpaceOptions) {}
 
   /** Runs `fetch` if the disk has room, and aborts its signal before the disk is full. @throws `noRoomForImage` */
   async guard<T>(transfer: Transfer, fetch: (signal: AbortSignal) => Promise<T>): Promise<T> {
-    const { image, subject = image } = transfer;
-    const room = await this.#makeRoom(transfer);
-    const [full, ended] = [new AbortController(), new AbortController()];
-    const watch = room && this.#watch(room, full, ended.signal);
+    const claim = { ...transfer, isWriting: false };
+    this.#claims.add(claim);
     try {
-      return await fetch(full.signal);
+      for (;;) {
+        await this.#waitForOthers(claim);
+        const finished = await this.#attempt(claim, fetch);
+        if (finished) return finished.result;
+        await this.#windDown(claim);
+      }
+    } finally {
+      inBackground(this.#windDown(claim).finally(() => this.#claims.delete(claim)));
+    }
+  }
+
+  /** Undefined if the transfer was aborted to leave the room to others. After any abort, `isWriting` stays set. */
+  async #attempt<T>(claim: Claim, fetch: (signal: AbortSignal) => Promise<T>): Promise<{ result: T } | undefined> {
+    const { image, subject = image } = claim;
+    const room = await this.#makeRoom(claim);
+    claim.isWriting = true;
+    await this.#removal;
+    const [full, ended] = [new AbortController(), new AbortController()];
+    const watch = room && this.#watch(claim, room, full, ended.signal);
+    let lacksRoom = false;
+    try {
+      return { result: await fetch(full.signal) };
     } catch (error) {
-      if (!full.signal.aborted && !ENGINE_LACKS_SPACE.test(errorMessage(error))) throw error;
+      lacksRoom = full.signal.aborted || ENGINE_LACKS_SPACE.test(errorMessage(error));
+      if (!lacksRoom) throw error;
+      if (full.signal.aborted && (await watch) === "shared") return undefined;
       if (room) this.#recordShortage(subject, room);
       const reason =
         room && full.signal.aborted
@@ -73,8 +120,38 @@ export class ImageSpace {
           : errorMessage(error);
       throw errors.noRoomForImage({ image, reason }, error);
     } finally {
+      claim.isWriting = lacksRoom;
       ended.abort();
       await watch;
+    }
+  }
+
+  /** The last transfer that stops writing removes the files of all aborted ones. */
+  async #windDown(claim: Claim): Promise<void> {
+    if (claim.isWriting) {
+      await pause(this.options.clock, WIND_DOWN_MS, NEVER);
+      claim.isWriting = false;
+      this.#hasAborted = true;
+    }
+    if (!this.#hasAborted || [...this.#claims].some(({ isWriting }) => isWriting)) return;
+    this.#hasAborted = false;
+    await (this.#removal = this.options.removeAborted?.().catch(() => (this.#hasAborted = true)));
+  }
+
+  /** What a pull leaves to the earlier pulls, and to all loads, which an engine finishes even after an abort. */
+  #bytesOfOthers(claim: Claim, { overrunBytes }: Room): number {
+    if (!claim.isPull) return 0;
+    const claims = [...this.#claims];
+    const earlierPulls = claims.filter(({ isPull }) => isPull).indexOf(claim);
+    return claims.reduce((sum, { neededBytes = 0 }) => sum + neededBytes, earlierPulls * overrunBytes);
+  }
+
+  async #waitForOthers(claim: Claim): Promise<void> {
+    while (this.#claims.size > 1) {
+      const room = await this.#findRoom(claim);
+      const othersBytes = room && this.#bytesOfOthers(claim, room);
+      if (!othersBytes || room.marginBytes + othersBytes <= room.freeBytes) return;
+      await pause(this.options.clock, WAIT_INTERVAL_MS, NEVER);
     }
   }
 
@@ -90,7 +167,9 @@ export class ImageSpace {
       const need =
         learned > estimate
           ? `the last attempt has needed more than ${megabytes(learned)}`
-          : `the load needs ${megabytes(estimate)}`;
+          : transfer.isPull
+            ? "the size of a pull is not known in advance"
+            : `the load needs ${megabytes(estimate)}`;
       const disk = `the disk of ${room.directory} has ${megabytes(room.freeBytes)} free`;
       const reason = `${need}, ${disk}, and ${megabytes(room.marginBytes)} must stay free for the running tasks`;
       throw errors.noRoomForImage({ image, reason });
@@ -98,7 +177,7 @@ export class ImageSpace {
   }
 
   /** Undefined if the node keeps no space free, or cannot see the disk, as an agent in a container cannot. */
-  async #findRoom({ isForRelease }: Transfer): Promise<Room | undefined> {
+  async #findRoom({ isForRelease, isPull }: Transfer): Promise<Room | undefined> {
     const { thresholds } = this.options;
     const directory = thresholds && (await this.options.directory());
     const space = directory ? await this.#measure(directory) : undefined;
@@ -106,26 +185,41 @@ export class ImageSpace {
     const { minFree, critical } = thresholds(space.total);
     if (minFree === 0) return undefined;
     // A task may replace one of a dead machine, so it is refused only if it would come close to filling the disk.
-    // Half of the free space is always allowed, so that a small image still reaches a nearly full node.
+    // Half of the free space is always allowed, so that a small load still reaches a nearly full node.
     const marginBytes = Math.min(isForRelease ? minFree : 2 * critical, space.available / 2);
-    return { directory, freeBytes: space.available, marginBytes };
+    const overrunBytes = Math.min(minFree, OVERRUN_BYTES_MAX);
+    const room = { directory, freeBytes: space.available, marginBytes, limitBytes: marginBytes / 2, overrunBytes };
+    if (!isPull) return room;
+    const limitBytes = Math.max(room.limitBytes, overrunBytes);
+    return { ...room, limitBytes, marginBytes: Math.max(marginBytes, limitBytes + critical) };
   }
 
-  async #watch({ directory, marginBytes }: Room, full: AbortController, ended: AbortSignal): Promise<void> {
+  /** After an abort, resolves with whether the transfer has had the room to itself. */
+  async #watch(
+    claim: Claim,
+    room: Room,
+    full: AbortController,
+    ended: AbortSignal,
+  ): Promise<"alone" | "shared" | undefined> {
     while (!ended.aborted) {
-      const space = await this.#measure(directory);
-      if (space && space.available < marginBytes / 2) return full.abort(new Error("the disk is nearly full"));
+      const space = await this.#measure(room.directory);
+      const othersBytes = this.#bytesOfOthers(claim, room);
+      if (space && space.available < room.limitBytes + othersBytes) {
+        full.abort(new Error("the disk is nearly full"));
+        return othersBytes > 0 ? "shared" : "alone";
+      }
       await pause(this.options.clock, CHECK_INTERVAL_MS, ended);
     }
+    return undefined;
   }
 
-  #recordShortage(subject: string, { freeBytes, marginBytes }: Room): void {
+  #recordShortage(subject: string, { freeBytes, limitBytes }: Room): void {
     const { first, factor, max } = SHORTAGE_MS;
     const [last, atMs] = [this.#shortages.get(subject), this.options.clock.monotonicMs()];
     const lastsMs = last && atMs - last.atMs < 2 * max ? Math.min(last.lastsMs * factor, max) : first;
     const [oldest = ""] = this.#shortages.keys();
     if (this.#shortages.size >= SHORTAGES_MAX) this.#shortages.delete(oldest);
-    this.#shortages.set(subject, { bytes: freeBytes - marginBytes / 2, atMs, lastsMs });
+    this.#shortages.set(subject, { bytes: freeBytes - limitBytes, atMs, lastsMs });
   }
 
   #measure(directory: string): Promise<{ total: number; available: number } | undefined> {

@@ -161,7 +161,7 @@ export class Images {
     let pull = this.#pulls.get(key);
     if (pull === undefined) {
       const acquire = (full?: AbortSignal): Promise<void> => this.#acquire(request, name, tag, known, full);
-      const transfer = { image: request.image, isForRelease: request.allocationId === RELEASE };
+      const transfer = { image: request.image, isPull: true, isForRelease: request.allocationId === RELEASE };
       pull = (this.space?.guard(transfer, acquire) ?? acquire()).finally(() => this.#pulls.delete(key));
       this.#pulls.set(key, pull);
     }

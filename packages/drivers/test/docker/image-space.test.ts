@@ -168,3 +168,9 @@ test("a pull is stopped before the disk is full, and repeated after growing dela
   await expect(node.pull()).rejects.toMatchObject(NO_ROOM);
   expect(node.requests).toBe(2);
 });
+
+test("a pull does not reach the engine if an abort could come too late", async () => {
+  const node = await startNode(60_000);
+  node.failure = "the pull has begun";
+  await expect(node.pull()).rejects.toMatchObject(NO_ROOM);
+});
