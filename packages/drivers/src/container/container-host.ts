@@ -16,7 +16,7 @@ import { handOverNewVolumes } from "../contract/new-volumes.js";
 import { Engine, type EngineTls, type EngineVersion } from "../engine/engine.js";
 import { ContainerHandle } from "./container-handle.js";
 import { engineRun, ensureRecord, runOfRecovered } from "./container-record.js";
-import { containerStorage, dataRootOf } from "./container-storage.js";
+import { containerStorage } from "./container-storage.js";
 import { containerUser } from "./container-user.js";
 import {
   addressOf,
@@ -27,6 +27,7 @@ import {
   OWNER_LABEL,
   removeContainer,
 } from "./containers.js";
+import { directoriesOf, type EngineDirectories, removeAbortedPulls } from "./engine-directories.js";
 import { ImageAccess } from "./image-access.js";
 import { ImageCleaner, type ImageRules } from "./image-cleaner.js";
 import { ImageSpace } from "./image-space.js";
@@ -134,7 +135,7 @@ export class ContainerHost {
   #hasEarlierTasks = false;
   #needsOwners = false;
   /** Cached, because the request is expensive. */
-  #dataRoot: Promise<string | undefined> | undefined;
+  #directories: Promise<EngineDirectories | undefined> | undefined;
 
   constructor(options: ContainerHostOptions) {
     this.#options = options;
@@ -270,9 +271,13 @@ export class ContainerHost {
   async imageStores(): Promise<ImageStore[]> {
     const engine = this.#connection?.engine;
     if (!engine || !(this.#hasHadContainers || (await this.cleaner?.hasImages()))) return [];
-    const directory = await this.#findDataRoot(engine);
+    const found = await this.#findDirectories(engine);
+    if (!found) return [];
     const removeOldest = async (): Promise<boolean> => (await this.cleaner?.removeEarly(engine)) ?? false;
-    return directory === undefined ? [] : [{ directory, removeOldest }];
+    const images = { directory: found.layerRoot, removeOldest };
+    if (found.dataRoot === found.layerRoot) return [images];
+    // The data root is watched too, but the removal of an image frees nothing there.
+    return [images, { directory: found.dataRoot, removeOldest: () => Promise.resolve(false) }];
   }
 
   #connectImages(engine: Engine): Omit<EngineConnection, "version"> {
@@ -280,7 +285,10 @@ export class ContainerHost {
     const { cleaner } = this;
     const access = new ImageAccess(engine, clock, this.#options);
     const space = new ImageSpace({
-      directory: () => this.#findDataRoot(engine),
+      directory: () => this.#findLayerRoot(engine),
+      removeAborted: async () => {
+        if ((await this.#findDirectories(engine))?.hasContainerdStore) await removeAbortedPulls(engine);
+      },
       removeUnused: async (keptId) => (await cleaner?.removeForRoom(engine, keptId)) ?? false,
       thresholds,
       clock,
@@ -290,8 +298,12 @@ export class ContainerHost {
     return { engine, access, space, images, stored };
   }
 
-  #findDataRoot(engine: Engine): Promise<string | undefined> {
-    return (this.#dataRoot ??= dataRootOf(engine).catch(() => (this.#dataRoot = undefined)));
+  #findDirectories(engine: Engine): Promise<EngineDirectories | undefined> {
+    return (this.#directories ??= directoriesOf(engine).catch(() => (this.#directories = undefined)));
+  }
+
+  async #findLayerRoot(engine: Engine): Promise<string | undefined> {
+    return (await this.#findDirectories(engine))?.layerRoot;
   }
 
   /** Removes expired images. Also sweeps, because a start that the engine reported as failed can leave a container. */
@@ -366,7 +378,7 @@ export class ContainerHost {
       if (this.cleaner) inBackground(this.cleaner.release(engine, task.allocationId));
     };
     const storage = (): Promise<TaskStorage> =>
-      containerStorage(engine, id, { isKept: keepContainers, dataRoot: () => this.#findDataRoot(engine) });
+      containerStorage(engine, id, { isKept: keepContainers, layerRoot: () => this.#findLayerRoot(engine) });
     this.#hasHadContainers = true;
     const hadExited = found?.State.Running === false;
     const isFinished = endsOnSuccess ? () => hasNetwork(engine, task) : undefined;

@@ -19,16 +19,11 @@ interface InspectedStorage extends Pick<ContainerState, "State"> {
 /** Whether the engine's paths and process IDs can be those of this machine. */
 export const isLocal = ({ endpoint }: Engine): boolean => endpoint.startsWith("unix://");
 
-/** The directory in which the engine keeps its images and containers. */
-export async function dataRootOf(engine: Engine): Promise<string | undefined> {
-  return isLocal(engine) ? (await engine.json<{ DockerRootDir?: string }>({ path: "/info" })).DockerRootDir : undefined;
-}
-
 /** See `TaskHandle.storage`. `isKept`: the container is not removed after its task. */
 export async function containerStorage(
   engine: Engine,
   id: string,
-  { isKept, dataRoot }: { readonly isKept: boolean; readonly dataRoot: () => Promise<string | undefined> },
+  { isKept, layerRoot }: { readonly isKept: boolean; readonly layerRoot: () => Promise<string | undefined> },
 ): Promise<TaskStorage> {
   if (!isLocal(engine)) return {};
   const found = await engine.json<InspectedStorage>({ path: `/containers/${id}/json`, timeoutMs: INSPECT_TIMEOUT_MS });
@@ -44,7 +39,7 @@ export async function containerStorage(
   const volumes = (found.Mounts ?? []).flatMap(({ Source, RW }) => (RW && Source ? [Source] : []));
   const process = isVisible ? { pid } : {};
   if (isKept) return { ...process, keptPaths: [...volumes, ...own] };
-  const root = layer === undefined ? await dataRoot() : undefined;
+  const root = layer === undefined ? await layerRoot() : undefined;
   if (root === undefined) return { ...process, keptPaths: volumes, ephemeralPaths: own };
   // A layer on btrfs or ZFS is a snapshot, of which only the engine knows the changed part.
   const { SizeRw: bytes = 0 } = await engine.json<InspectedStorage>({ path: `/containers/${id}/json?size=1` });

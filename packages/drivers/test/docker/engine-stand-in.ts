@@ -27,7 +27,7 @@ export function closeStandIns(): void {
  */
 export async function startStandIn(
   answer: Answer,
-  { oldest = "1.44", newest = "1.52" }: { oldest?: string; newest?: string } = {},
+  { oldest = "1.44", newest = "1.52", socket }: { oldest?: string; newest?: string; socket?: string } = {},
 ): Promise<string> {
   const server = http.createServer((request, response) => void respond(request, response));
   const respond = async (request: http.IncomingMessage, response: http.ServerResponse): Promise<void> => {
@@ -57,6 +57,8 @@ export async function startStandIn(
     answer({ method: request.method ?? "", path, query: url.searchParams, headers: request.headers, body }, response);
   };
   servers.push(server);
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  return `tcp://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  await new Promise<void>((resolve) =>
+    server.listen(socket ? { path: socket } : { port: 0, host: "127.0.0.1" }, resolve),
+  );
+  return socket ? `unix://${socket}` : `tcp://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
