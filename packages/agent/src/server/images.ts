@@ -3,8 +3,7 @@ import { Readable } from "node:stream";
 
 import { ImageBackups, repositoryOf } from "@steppe/backup";
 import { backupSecretsOf, backupSettingsOf } from "@steppe/leader";
-import type { Restic } from "@steppe/linux";
-import { diskSpace } from "@steppe/linux";
+import { diskSpace, type Restic } from "@steppe/linux";
 import { peerRequest, raftIdOf } from "@steppe/peers";
 import {
   type CopyStatus,
