@@ -7,6 +7,7 @@ import {
   clientTerminal,
   decodeInput,
   EvalTrigger,
+  type Evaluation,
   driverFieldWarnings,
   formatErrors,
   formatWarnings,
@@ -19,6 +20,7 @@ import {
   JobValidateRequestSchema,
   type JobValidateResponse,
   needsEvaluation,
+  PROJECT_META,
   validateJob,
 } from "@steppe/structs";
 import { templateProblems } from "@steppe/template";
@@ -118,6 +120,12 @@ export const jobHandlers = {
     const fields = priority > 0 ? { Priority: priority } : {};
     const evaluation = needsEvaluation(job) ? jobEvaluation(context, job, EvalTrigger.jobDeregister, fields) : null;
     if (query.bool("no_shutdown_delay")) await skipShutdownDelays(context, job);
+    const repeated = !purge && !globalStop && (await repeatProjectStop(context, job, fields));
+    if (repeated) {
+      const { id, index } = repeated;
+      const indexes = { EvalCreateIndex: index, JobModifyIndex: job.JobModifyIndex };
+      return { data: { ...nothing, EvalID: id, ...indexes, ...writeMeta(index) }, index };
+    }
     const purges = purge && !globalStop;
     if (purges) await closeQueue(context, job);
     const { index, result } = await context.propose("jobDeregister", {
@@ -160,6 +168,24 @@ export const jobHandlers = {
     return { data, index };
   },
 } satisfies Partial<Handlers>;
+
+/**
+ * Only evaluates a Compose project that is stopped already. Another version would push a release out of its history,
+ * and move the index by which `job start` finds the schedules that were stopped with it. Undefined if a stop is needed.
+ */
+async function repeatProjectStop(
+  context: ServerContext,
+  job: Job,
+  fields: Partial<Evaluation>,
+): Promise<{ id: string; index: number } | undefined> {
+  if (!job.Stop || job.Meta?.[PROJECT_META] === undefined || job.Multiregion || !needsEvaluation(job)) return undefined;
+  const { JobModifyIndex } = job;
+  const evaluation = jobEvaluation(context, job, EvalTrigger.jobDeregister, { ...fields, JobModifyIndex });
+  const { index } = await context.propose("evalUpsert", { evaluations: [evaluation] });
+  // An entry before this one may have started the project.
+  const isUnchanged = context.state.get("jobs", jobKey(job.Namespace, job.ID))?.JobModifyIndex === JobModifyIndex;
+  return isUnchanged ? { id: evaluation.ID, index } : undefined;
+}
 
 function evaluableJob({ state }: ServerContext, { params, namespace }: ParsedRequest<"id">): Job {
   const job = state.get("jobs", jobKey(namespace, params.id));
