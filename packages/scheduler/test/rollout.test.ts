@@ -33,6 +33,16 @@ function healthy(state: TestState, job: Job, version: number): void {
 describe("canaries", () => {
   const options = { count: 3, group: { Update: { MaxParallel: 1, Canary: 1 } } };
 
+  test("stay if a version with their tasks follows the promotion before the scheduler has run", () => {
+    const { state, next } = prepared({ ...options, count: 1 });
+    state.settle(state.register(next));
+    healthy(state, next, 1);
+    const [canary] = ofVersion(state, next, 1);
+    promote(state);
+    state.settle(state.register({ ...next, Priority: 60 }));
+    expect(state.liveAllocs(next).map(({ ID }) => ID)).toEqual([canary.ID]);
+  });
+
   test("run beside the old version, under the name of the one that they would replace, until promoted", () => {
     const { state, next } = prepared(options);
     const { evaluation } = state.settle(state.register(next));

@@ -3,6 +3,7 @@ import { AllocClientStatus, type Allocation, findGroup, type Job, nameIndex, typ
 
 import { allocationName } from "./allocation-row.js";
 import { isOfVersion } from "./classification.js";
+import { needsReplacement } from "./task-changes.js";
 
 /** Chooses the names of a group's new allocations. The lowest free indexes come first, so that names stay dense. */
 export class CopyNames {
@@ -79,13 +80,21 @@ export function splitByCount(
 
 /**
  * Sorts by name index. Among allocations with the same name, the one to keep comes first: one that has not failed, and
- * then one of the current version.
+ * then one of the current version. If a version follows a promotion at once, neither the promoted canary nor the old
+ * copy is of that version, and the one that already has its tasks is kept.
  */
 export function byName(allocs: readonly Allocation[], job: Job): Allocation[] {
   const rankOf = (alloc: Allocation): number =>
     (alloc.ClientStatus === AllocClientStatus.failed ? 2 : 0) + (isOfVersion(alloc, job) ? 0 : 1);
+  const outdated = ({ Job: own, TaskGroup }: Allocation): number => Number(needsReplacement(own, job, TaskGroup));
   return allocs
     .map((alloc) => ({ alloc, index: nameIndex(alloc), rank: rankOf(alloc) }))
-    .sort((a, b) => a.index - b.index || a.rank - b.rank || a.alloc.CreateIndex - b.alloc.CreateIndex)
+    .sort(
+      (a, b) =>
+        a.index - b.index ||
+        a.rank - b.rank ||
+        outdated(a.alloc) - outdated(b.alloc) ||
+        a.alloc.CreateIndex - b.alloc.CreateIndex,
+    )
     .map(({ alloc }) => alloc);
 }
