@@ -247,5 +247,8 @@ function isOrdinaryStart(
   const isNew = alloc !== undefined && ageMs(alloc.CreateTime) < START_MS_MAX;
   // A template that lacks a variable waits for a person.
   if (Kind === "waiting") return !Message.includes("is waiting: Missing:") && (isNew || isBatch(job));
-  return Kind === "check" && isNew && (alloc.DeploymentStatus?.Healthy ?? null) === null;
+  if (Kind !== "check" || !isNew) return false;
+  // An update in place, such as a revert, clears the verdict on a copy that has started long before.
+  const isUpdatedInPlace = alloc.Job.JobModifyIndex > alloc.CreateIndex;
+  return !isUpdatedInPlace && (alloc.DeploymentStatus?.Healthy ?? null) === null;
 }

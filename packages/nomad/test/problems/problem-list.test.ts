@@ -39,6 +39,28 @@ test("a slow start is no problem for ten minutes, and a missing variable is one 
   ]);
 });
 
+test("a failing check is excused at a copy's start, but not after an update in place", async () => {
+  const { cluster } = await start();
+  await cluster.register(serviceJob("web"));
+  await report("web", "running", [{ Type: "Started" }]);
+  const [{ ID }] = cluster.server.state.byIndex("allocations", "byJob", jobKey("default", "web"));
+  const Checks = [{ ID: "c", Name: "c", Type: "http", Status: "critical", Output: "" }];
+  const row = {
+    ID,
+    AllocID: ID,
+    ServiceName: "web",
+    NodeID: NODE,
+    Namespace: "default",
+    JobID: "web",
+    Tags: [],
+    Checks,
+  };
+  cluster.server.apply("servicesUpdate", { nodeID: NODE, upserts: [row], deletes: [] });
+  expect(await site.summaries()).toEqual([]);
+  await cluster.register(serviceJob("web", { Priority: 60 }));
+  expect(await site.summaries()).toEqual(["critical: Job web fails a health check (0 of 1 healthy)"]);
+});
+
 test("a release whose canary has no room is listed and sent, although the old version serves", async () => {
   const { cluster, receiver } = await start();
   await site.setUpAlerts();
