@@ -93,7 +93,7 @@ async function stopOne(invocation: Invocation, given: string): Promise<Stopping[
 
 function keptText({ ID, Namespace }: NamespacedId, until: string): string {
   const start = `steppe job start${namespaceFlag(Namespace)} ${ID}`;
-  return `The job is kept until ${until.slice(0, 19)}Z. Until then, \`${start}\` starts it again`;
+  return `The job is kept until ${until.slice(0, 19)}Z. Until then, \`${start}\` starts it again. \`steppe system gc\` deletes it at once`;
 }
 
 async function stopQueued(invocation: Invocation): Promise<number> {
