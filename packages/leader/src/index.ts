@@ -6,6 +6,7 @@ export { updateOwnRegion, updateRegion, updateRegions } from "./regions/region-u
 export { awaitsPromotion, deploymentEvaluation, healthyCanaries } from "./deployments/deployment-progress.js";
 export { rangeInForce } from "./cluster-network/assignments.js";
 export { rollbackOf } from "./deployments/deployment-rollback.js";
+export { failDeployment } from "./deployments/deployment-failure.js";
 export { CSIClaimDriver } from "./csi/claim-driver.js";
 export {
   callController,

@@ -33,6 +33,24 @@ services:
 volumes: { pgdata: {} }
 `;
 
+/** The site and the worker are in one step of a release, and the site's new copy starts beside the old one. */
+const sideBySide = (name: string) => `
+name: ${name}
+x-app: &app
+  image: busybox:1
+  stop_grace_period: 1s
+  deploy: { update_config: { monitor: 3s, order: start-first }, restart_policy: { delay: 200ms } }
+  expose: [80]
+services:
+  ${name}-store: { <<: *app, command: "sh -c 'mkdir -p /tmp; touch /tmp/old; httpd -f -h /tmp'" }
+  ${name}-worker: { <<: *app, command: "\${COMMAND}" }
+  ${name}-site:
+    <<: *app
+    command: sleep inf
+    environment: { LOGIN: "\${LOGIN}" }
+    healthcheck: { test: "wget -qO- ${name}-store/$$LOGIN", interval: 1s }
+`;
+
 unlessMissing(missingForDockerMachine).describe("a release that changes a password, and fails", () => {
   const machine = new DockerMachine();
   beforeAll(() => machine.start());
@@ -54,4 +72,27 @@ unlessMissing(missingForDockerMachine).describe("a release that changes a passwo
     for (const service of ["web", "worker"])
       expect(inside(service, "wget -qO- db:5432/$LOGIN")).toEqual(["of the image\n"]);
   }, 400_000);
+
+  test.each(["attached", "detached"])(
+    "keeps the only copy that works, when the command is %s",
+    async (name) => {
+      const [site, store] = [`${name}-site`, `${name}-store`];
+      writeFileSync(machine.path("compose.yaml"), sideBySide(name));
+      expect(await machine.steppe("compose up", { LOGIN: "old", COMMAND: "sleep inf" })).toMatchObject({ code: 0 });
+      const [old] = machine.containers(site);
+      inside(store, "mv /tmp/old /tmp/new");
+      const flag = name === "detached" ? " -detach" : "";
+      const { outcome } = machine.begin(`job run${flag} compose.yaml`, { LOGIN: "new", COMMAND: "false" });
+      const copy = await until(() => machine.containers(site).find((id) => id !== old), "the new copy");
+      expect(await outcome).toMatchObject(
+        flag ? { code: 0 } : { code: 1, output: expect.stringContaining(`a mix of its ${site}`) },
+      );
+      const isReverted = async () =>
+        (await machine.steppe("compose releases")).output.includes("healthy, current, revert");
+      await until(isReverted, "the revert");
+      await until(() => !machine.containers(site).includes(old), "the old copy to stop");
+      expect(machine.containers(site)).toEqual([copy]);
+    },
+    300_000,
+  );
 });

@@ -2,12 +2,23 @@
 // because the last stable version of the whole job can lack services, or have an older image of a database.
 import { dependencyCycle, findGroup, type Job, type TaskGroup } from "@steppe/structs";
 
-import { allocationsOf, copiesOf, hasPassed, isDown, mayHaveStarted } from "./copies.js";
+import {
+  allocationsOf,
+  copiesOf,
+  hasPassed,
+  hasStarted,
+  isDown,
+  isHealthy,
+  mayHaveStarted,
+  wasPassing,
+} from "./copies.js";
 import { hasLeftDataAlone } from "./databases.js";
 import {
+  areSameGroups,
   combine,
   hasCanaryWithPort,
   hasSameData,
+  hasSameValues,
   isOneWay,
   isSameGroup,
   named,
@@ -107,9 +118,31 @@ function isFailedRename({ main, release }: Watch, failed: Job, group: TaskGroup)
   return hasOldName && release.Released?.includes(group.Name) === true && !lastWorking(main, failed, group, false);
 }
 
+/** Whether a copy is healthy with the group's new values, beside old copies that all fail with the earlier ones. */
+function needsNewValues(main: ObservedJob, failed: Job, earlier: TaskGroup): boolean {
+  const { Name } = earlier;
+  if (hasSameValues(earlier, findGroup(failed, Name) ?? earlier) || !wasPassing(main, failed, Name)) return false;
+  const copies = copiesOf(main, Name).filter((each) => each.ClientStatus !== "unknown" && hasStarted(each));
+  const old = copies.filter(({ JobVersion }) => JobVersion < failed.Version);
+  return old.length > 0 && old.every(isDown) && copies.some(isHealthy);
+}
+
+/**
+ * A revert must not stop a service's only working copies, as after a change of a password. Those may rely on the new
+ * version of any other service that works, so then only the rest returns. If nothing has failed, the user wants it all.
+ */
+function sparingWhatWorks(main: ObservedJob, failed: Job, fallbacks: readonly TaskGroup[]): readonly TaskGroup[] {
+  if (!fallbacks.some((group) => needsNewValues(main, failed, group))) return fallbacks;
+  const spared = fallbacks.map(
+    (group) => (wasPassing(main, failed, group.Name) && findGroup(failed, group.Name)) || group,
+  );
+  return areSameGroups(spared, failed.TaskGroups) ? fallbacks : spared;
+}
+
 /** The groups of the version that follows a failed one. New services stay, and removed ones return. */
 export function revertedGroups(watch: Watch, failed: Job): TaskGroup[] {
-  const kept = fallbacksOf(watch, failed, true).filter((group) => !isFailedRename(watch, failed, group));
+  const fallbacks = sparingWhatWorks(watch.main, failed, fallbacksOf(watch, failed, true));
+  const kept = fallbacks.filter((group) => !isFailedRename(watch, failed, group));
   // If the failed version has found no node for a canary with the port, the old one would find none either.
   const groups = combine(kept, removedGroups(watch.main, failed), [], succeeds).map((group) =>
     hasCanaryWithPort(group) && !findGroup(failed, group.Name)?.Update?.Canary ? withoutCanary(group) : group,

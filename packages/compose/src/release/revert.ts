@@ -14,14 +14,15 @@ import {
   isSameGroup,
   namesOf,
   startTimeMs,
-  uncheckedServices,
 } from "./groups.js";
 import { lastWorking, revertedGroups } from "./history.js";
 import type { Step } from "./model.js";
 import { obstacleOf, type Watch, WAIT } from "./watch.js";
 
 const REVERT_PATIENCE_MS = 120_000;
-const AGAIN = "Correct the file, and run it again";
+
+const adviceOf = ({ release }: Watch): string =>
+  release.IsRollback ? "Choose another release, or run a corrected file" : "Correct the file, and run it again";
 
 type Registration = (groups: readonly TaskGroup[]) => Step;
 
@@ -57,9 +58,10 @@ export function followRevert(watch: Watch, failed: Job, registration: Registrati
   // The versions were read before the deployment, so only the next observation is sure to have the servers' revert.
   if (haveServersDecided && watch.lastedMs("decided", true) === 0) return WAIT;
   const revert = haveServersDecided ? undefined : revertOf(watch, failed);
-  if (revert === undefined) return conclude(watch, failed, failed, `and was not reverted. ${AGAIN}`);
+  if (revert === undefined) return conclude(watch, failed, failed, `and was not reverted. ${adviceOf(watch)}`);
   if (deployment && deploymentActive(deployment) && !failure.hasFailedDeployment) {
-    if (revert.proven.length > 0 && !failure.hasPromoted) {
+    // Servers that revert also promote. An earlier promotion would stop the old copies, by whose health they decide.
+    if (!failed.ComposeRelease && revert.proven.length > 0 && !failure.hasPromoted) {
       failure.hasPromoted = true;
       return { kind: "promote", deploymentID: deployment.ID, groups: revert.proven };
     }
@@ -96,6 +98,13 @@ function resumableGroups({ main }: Watch, failed: Job, revert: Job): Record<"gro
   return { groups, failing };
 }
 
+/** The groups that `current` could have taken back, but has left with their new version. */
+const sparedGroups = ({ main }: Watch, failed: Job, current: Job): TaskGroup[] =>
+  failed.TaskGroups.filter((group) => {
+    const earlier = isKeptIn(current, group) ? lastWorking(main, failed, group, true)?.group : undefined;
+    return earlier !== undefined && !isKeptIn(failed, earlier) && !isOneWay(group, earlier);
+  });
+
 function followSuccessor(watch: Watch, failed: Job, current: Job, registration: Registration): Step {
   const { main, own } = watch;
   const isResumed = (name: string): boolean =>
@@ -119,11 +128,12 @@ function followSuccessor(watch: Watch, failed: Job, current: Job, registration: 
     REVERT_PATIENCE_MS,
   );
   const isOverdue = watch.lastedMs(`revert ${current.Version}`, true) > patienceMs;
-  const subject = hasResumed ? `a mix of its ${resumed.join(", ")} and the version before it` : "the version before it";
+  const forward = hasResumed ? resumed : namesOf(sparedGroups(watch, failed, current));
+  const subject = `${forward.length > 0 ? `a mix of its ${forward.join(", ")} and ` : ""}the version before it`;
   const hasSucceeded = deployment?.Status === "successful";
   if ((hasSucceeded && failing.length === 0) || (isBack && (down.length > 0 || isOverdue))) {
     const rest = down.length === 0 ? "" : `, except for ${down.join(", ")}`;
-    return conclude(watch, failed, current, `and ${subject} runs${rest}. ${AGAIN}`);
+    return conclude(watch, failed, current, `and ${subject} runs${rest}. ${adviceOf(watch)}`);
   }
   if (
     (deployment && !hasSucceeded && !deploymentActive(deployment)) ||
@@ -154,7 +164,7 @@ function followSuccessor(watch: Watch, failed: Job, current: Job, registration: 
   return WAIT;
 }
 
-/** Names the services that `current` has not taken back, and those whose return nothing has checked. */
+/** Names the services that `current` has not taken back, and those that have old values again. */
 function conclude(watch: Watch, failed: Job, current: Job, text: string): Step {
   const { main, own } = watch;
   for (const group of failed.TaskGroups.filter((each) => isKeptIn(current, each))) {
@@ -166,11 +176,12 @@ function conclude(watch: Watch, failed: Job, current: Job, text: string): Step {
           `If ${imagesOf(earlier).join(", ")} can still use that data, run the previous file`,
       );
   }
-  const unchecked = withOtherValues(current, failed).flatMap(uncheckedServices);
-  if (unchecked.length > 0)
+  // A health check need not use the values, so it is no reason to leave a service out.
+  const withOldValues = namesOf(withOtherValues(current, failed));
+  if (withOldValues.length > 0)
     watch.say(
       "heading",
-      `Not verified, for lack of a \`healthcheck\`: that the old values still work for ${unchecked.join(", ")}. ` +
+      `The old values are back for ${withOldValues.join(", ")}. ` +
         "If a password has changed, run the previous file with the new one",
     );
   return watch.end(own.failure?.code ?? 1, `Job "${failed.ID}" has failed, ${text}`);

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "@jest/globals";
 
-import { followRevert } from "../../src/release/revert.js";
+import { followRevert, revertOf } from "../../src/release/revert.js";
 import { Situation } from "../../src/release/situation.js";
 import { clusterWith, wantedOf, web } from "./projects.js";
 
@@ -77,7 +77,31 @@ describe("the revert of a release that has changed a password", () => {
     expect(look(state).step).toEqual({ kind: "end", code: 1 });
   });
 
-  test("does not vouch for a service without a check", () => {
-    expect(look({ Status: "successful" }).text).toMatch(/^Not verified.* still work for worker\./);
+  test("names every service that has the old one again, with or without a check", () => {
+    expect(look({ Status: "successful" }).text).toMatch(/^The old values are back for api, web, worker\./);
+  });
+
+  test.each([
+    ["spares what works if the old copy fails", UNHEALTHY, false, MIXED],
+    ["is whole if the old copy works", {}, false, OLD],
+    ["is whole if the old copy's node is away", { ...UNHEALTHY, ClientStatus: "unknown" }, false, OLD],
+    ["is whole if no service has failed", UNHEALTHY, true, OLD],
+  ])("%s", (_name, old, isApiHealthy, expected) => {
+    const observed = clusterWith([NEW, OLD], { isStable: false });
+    const main = observed.jobs.get("shop")!;
+    for (const copy of main.allocations) {
+      copy.TaskStates[copy.TaskGroup].StartedAt = "2026-01-01T00:00:00Z";
+      copy.DeploymentStatus = { Healthy: copy.TaskGroup !== "api" || isApiHealthy, Canary: copy.TaskGroup === "web" };
+    }
+    main.allocations.push({ ...main.allocations[1], JobVersion: 0, DeploymentStatus: { Healthy: true }, ...old });
+    const situation = new Situation(wantedOf(NEW), observed, { watchedMs: 0, own: {} }, {});
+    expect(revertOf(situation, main.versions[0])).toEqual({
+      groups: clusterWith([expected]).jobs.get("shop")!.versions[0].TaskGroups,
+      proven: expected === MIXED ? ["web"] : [],
+    });
+  });
+
+  test("names the services that it has spared", () => {
+    expect(look({ later: [MIXED], Status: "successful" }).text).toContain("a mix of its web, worker and the version");
   });
 });

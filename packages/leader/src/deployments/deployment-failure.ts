@@ -1,5 +1,5 @@
 import { timestampNs } from "@steppe/shared";
-import { type Deployment, DeploymentStatus } from "@steppe/structs";
+import { type Deployment, DeploymentStatus, type Evaluation } from "@steppe/structs";
 
 import type { LeaderContext } from "../loops/leader-context.js";
 import { deploymentEvaluation } from "./deployment-progress.js";
@@ -11,7 +11,7 @@ export async function failDeployment(
   deployment: Deployment,
   reason: string,
   groups?: readonly string[],
-): Promise<void> {
+): Promise<{ index: number; evaluation: Evaluation; version: number | null }> {
   const { state, clock, propose } = context;
   let rollback = rollbackOf(state, deployment, reason, clock.nowMs(), groups);
   if (rollback.proven?.length) {
@@ -19,12 +19,14 @@ export async function failDeployment(
     await propose("deploymentPromote", { deploymentID: deployment.ID, groups: rollback.proven, nowNs });
     rollback = rollbackOf(state, deployment, reason, clock.nowMs(), groups);
   }
-  const { job, description } = rollback;
-  await propose("deploymentStatusUpdate", {
+  const { job, version, description } = rollback;
+  const evaluation = deploymentEvaluation(context, deployment);
+  const { index } = await propose("deploymentStatusUpdate", {
     update: { DeploymentID: deployment.ID, Status: DeploymentStatus.failed, StatusDescription: description },
     job,
     decidedAt: state.index,
-    evaluation: deploymentEvaluation(context, deployment),
+    evaluation,
     nowNs: timestampNs(clock.nowMs()),
   });
+  return { index, evaluation, version };
 }

@@ -14,7 +14,7 @@ import {
 import type { ServerContext } from "@steppe/server-context";
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
 import type { Handlers } from "../nomad-context.js";
-import { awaitsPromotion, deploymentEvaluation, healthyCanaries, rollbackOf } from "@steppe/leader";
+import { awaitsPromotion, deploymentEvaluation, failDeployment, healthyCanaries, rollbackOf } from "@steppe/leader";
 import { errors } from "../../errors.js";
 import { requireNamespace } from "../authorization.js";
 import { parseID } from "../ids.js";
@@ -25,15 +25,7 @@ export const deploymentWriteHandlers = {
   failDeployment: async (context, request) => {
     const deployment = activeDeployment(context, request, "fail");
     const reason = DeploymentStatusDescription.failedByUser;
-    const { job, version, description } = rollbackOf(context.state, deployment, reason, context.clock.nowMs());
-    const evaluation = deploymentEvaluation(context, deployment);
-    const { index } = await context.propose("deploymentStatusUpdate", {
-      update: { DeploymentID: deployment.ID, Status: DeploymentStatus.failed, StatusDescription: description },
-      job,
-      decidedAt: context.state.index,
-      evaluation,
-      nowNs: nowNs(context.clock),
-    });
+    const { index, evaluation, version } = await failDeployment(context, deployment, reason);
     return deploymentResponse(index, evaluation, version);
   },
 
