@@ -93,7 +93,7 @@ export class GarbageCollector implements Reconciler {
     return { thresholds, nowMs, awaitedNodes, dependedOn, deletedJobs, copyRecords: new CopyRecords(nowMs) };
   }
 
-  /** Rows that keep others, as a node keeps its lost allocations, are deleted first, so that one run can delete both. */
+  /** Rows that keep others, as a node keeps its lost allocations, are deleted first, so that one run deletes both. */
   async #collect(isForced: boolean, signal: AbortSignal | undefined): Promise<void> {
     const { state, clock, propose } = this.#context;
     const dependencies = new Dependencies();
