@@ -24,7 +24,7 @@ import { FirewallReloads } from "./firewall-reloads.js";
 import { addressesWithRules, neededRules, type RuleKind } from "./firewall-rules.js";
 import { changeRules, FAMILIES, type Family, familyOf, saveRules } from "./iptables.js";
 import { deleteMisdirectedFlows } from "./misdirected-flows.js";
-import { OperatorRules } from "./operator-rules.js";
+import { OperatorRules, type OperatorRulesStorage } from "./operator-rules.js";
 import { readUdpFlowsOnce, type UdpFlowLookup } from "./port-rules.js";
 import type { RuleCopy } from "./rule-copies.js";
 import { deletionsOfStalePorts } from "./stale-port-rules.js";
@@ -43,7 +43,7 @@ interface FirewallWatchOptions {
   readonly networks: () => Iterable<readonly [string, RecordedNetwork]>;
   /** An empty file that exists from the start of a repair until the stale UDP flows are deleted. */
   readonly repairMarker: string;
-  readonly operatorRulesFile: string;
+  readonly operatorRules: OperatorRulesStorage;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -84,7 +84,7 @@ export class FirewallWatch {
 
   constructor(options: FirewallWatchOptions) {
     this.#options = options;
-    this.#operatorRules = new OperatorRules(options.operatorRulesFile, options.clock, options.logger);
+    this.#operatorRules = new OperatorRules(options.operatorRules, options.clock, options.logger);
     const onChange = (): void => {
       this.#isOutdated = true;
       inBackground(this.idle().then(() => this.check()));

@@ -5,7 +5,6 @@
 // The rejected design is to wait for the operator's rules, which takes the site down if they were deleted on purpose.
 import { type Clock, errorMessage, type Logger, Mutex } from "@steppe/shared";
 
-import { readState, writeState } from "../state/state-file.js";
 import { changeRules, FAMILIES, type Family, rulesByChain, saveRules, tableOf } from "./iptables.js";
 import { type Chains, syncChains } from "./owned-chains.js";
 
@@ -30,20 +29,25 @@ interface Snapshot {
 
 type StoredSnapshots = readonly [Family, Snapshot["entries"], [chain: string, rules: readonly string[]][]][];
 
+export interface OperatorRulesStorage {
+  readonly read: () => Promise<StoredSnapshots | undefined>;
+  readonly write: (rows: StoredSnapshots) => Promise<void>;
+}
+
 /** Remembers the operator's rules, and keeps them in force for a while after a flush. */
 export class OperatorRules {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #mutex = new Mutex();
   readonly #snapshots = new Map<Family, Snapshot>();
-  readonly #file: string;
+  readonly #storage: OperatorRulesStorage;
   readonly #loaded: Promise<void>;
   readonly #lastFailures = new Map<Family, string>();
   #stored: string | undefined;
 
-  /** The snapshots are stored in `file`, because a script or playbook may also restart the agent. */
-  constructor(file: string, clock: Clock, logger: Logger) {
-    this.#file = file;
+  /** The snapshots are stored, because a script or playbook may also restart the agent. */
+  constructor(storage: OperatorRulesStorage, clock: Clock, logger: Logger) {
+    this.#storage = storage;
     this.#clock = clock;
     this.#logger = logger;
     this.#loaded = this.#load();
@@ -51,7 +55,7 @@ export class OperatorRules {
 
   async #load(): Promise<void> {
     try {
-      const rows = (await readState<StoredSnapshots>(this.#file, "the agent writes it again", this.#logger)) ?? [];
+      const rows = (await this.#storage.read()) ?? [];
       for (const [family, entries, rules] of rows) this.#snapshots.set(family, { entries, rules: new Map(rules) });
       this.#stored = JSON.stringify(rows);
     } catch (error) {
@@ -113,7 +117,7 @@ export class OperatorRules {
     const text = JSON.stringify(rows);
     if (text === this.#stored) return;
     // With a full disk the snapshots still work in memory, and the next check tries again.
-    await writeState(this.#file, rows).then(
+    await this.#storage.write(rows).then(
       () => (this.#stored = text),
       () => undefined,
     );

@@ -10,6 +10,7 @@ import { FirewallWatch } from "../network/firewall-watch.js";
 import type { NodeNetworks } from "../network/node-networks.js";
 import type { RunnerContext } from "../runners/allocation-runner.js";
 import type { Registration } from "../servers/registration.js";
+import { readState, writeState } from "../state/state-file.js";
 import type { StateStore } from "../state/state-store.js";
 import { AddressWatch } from "./address-watch.js";
 import type { AllocationSet } from "./allocation-set.js";
@@ -62,12 +63,16 @@ export function createMonitors(options: {
     logger,
   });
   const { networks, store } = options;
+  const rulesFile = path.join(options.clientDirectory, "operator-rules.json");
   const firewall = new FirewallWatch({
     plugins: networks.plugins,
     lists: [...networks.lists.values()],
     networks: () => store.networks(),
     repairMarker: path.join(options.clientDirectory, "firewall-repair"),
-    operatorRulesFile: path.join(options.clientDirectory, "operator-rules.json"),
+    operatorRules: {
+      read: () => readState(rulesFile, "the agent writes it again", logger),
+      write: (rows) => writeState(rulesFile, rows),
+    },
     clock,
     logger,
   });

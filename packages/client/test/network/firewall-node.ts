@@ -15,6 +15,7 @@ export function onNode(steps: string): string {
     import { systemClock } from "@steppe/shared";
     import { FirewallWatch } from "./packages/client/dist/network/firewall-watch.js";
     import { bridgeList, findNodeNetworks } from "./packages/client/dist/network/node-networks.js";
+    import { readState, writeState } from "./packages/client/dist/state/state-file.js";
     let skippedMs = 0;
     const clock = Object.assign(Object.create(systemClock), { monotonicMs: () => systemClock.monotonicMs() + skippedMs });
     const run = (script) => String(execSync(script)).trim(), show = console.log;
@@ -37,7 +38,8 @@ export function onNode(steps: string): string {
       run("ip netns delete " + idOf(name));
     }
     const rules = () => run("(iptables-save; ip6tables-save) | grep '^-A' | sort");
-    const newWatch = () => new FirewallWatch({ plugins, lists: [list], networks: () => records, repairMarker: "/run/repair", operatorRulesFile: "/run/rules.json", clock, logger });
+    const operatorRules = { read: () => readState("/run/rules.json", "", logger), write: (rows) => writeState("/run/rules.json", rows) };
+    const newWatch = () => new FirewallWatch({ plugins, lists: [list], networks: () => records, repairMarker: "/run/repair", operatorRules, clock, logger });
     let watch = newWatch();
     async function startWatch() {
       let isCopied = false;

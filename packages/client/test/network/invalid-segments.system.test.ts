@@ -24,7 +24,7 @@ const START_AGENT = `
   const list = { name: "nomad", plugins: [{ type: "portmap", capabilities: { portMappings: true } }] };
   const attachment = { list, portMappings: [{ hostPort: 80, containerPort: 80, protocol: "tcp" }] };
   const networks = () => [["a", { attachment, result: { ips: [{ address: "10.232.1.3/24" }] }, status: null }]];
-  const watch = new FirewallWatch({ plugins: {}, lists: [], networks, repairMarker: "/run/repair", operatorRulesFile: "/run/rules.json", clock: systemClock, logger: console });
+  const watch = new FirewallWatch({ plugins: {}, lists: [], networks, repairMarker: "/run/repair", operatorRules: { read: async () => [] }, clock: systemClock, logger: console });
   watch.check();
   await watch.stop();`;
 
