@@ -24,6 +24,8 @@ services:
   worker: { <<: *app }
   web:
     <<: *app
+    # No old copy is left to show before the revert that the old password fails.
+    deploy: { update_config: { monitor: 3s, order: stop-first } }
     healthcheck: { test: "wget -qO- db:5432/$$LOGIN", interval: 1s }
   broken:
     <<: *app
