@@ -174,7 +174,12 @@ export class TokenLookup {
     const isCurrent = (): boolean => this.#pending.get(key) === lookup;
     const standing = this.#fetch(token, region, "stale")
       .then(
-        (current) => (isCurrent() ? this.#remember(key, token, region, current) : current),
+        (current) => {
+          if (isCurrent()) return this.#remember(key, token, region, current);
+          if (current.kind !== "valid" || this.#last.has(key)) return current;
+          // This response may be outdated, so it is not stored. `refresh` repeats only the lookups of known tokens.
+          return (this.#pending.get(key) ?? this.#start(key, token, region)).standing.catch(() => current);
+        },
         (error: unknown) => {
           if (region === "") this.#hasFailed = true;
           throw error;

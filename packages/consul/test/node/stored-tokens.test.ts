@@ -142,3 +142,15 @@ test("a damaged file grants nothing, and the agent starts", async () => {
   await restart("down");
   expect(await kindOf("")).toBe("refused");
 });
+
+test("a token whose first lookup runs when the servers respond again is stored too", async () => {
+  servers.tokens.set("new", {});
+  servers.state = "slow";
+  const kind = kindOf("new");
+  servers.state = "acls";
+  agent?.recheck();
+  for (const respond of servers.respond) respond();
+  expect(await kind).toBe("valid");
+  await restart("down");
+  expect(await kindOf("new")).toBe("valid");
+});
