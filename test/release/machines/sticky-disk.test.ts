@@ -10,9 +10,10 @@ import { until } from "../../support/until.js";
 const { test } = unlessMissing(missingForMachines);
 let cluster: ProductionCluster;
 
-const job = (name: string, script: string): string => `
+const job = (name: string, script: string, disconnect = ""): string => `
 job "${name}" {
   group "${name}" {
+    ${disconnect}
     ephemeral_disk {
       sticky = true
     }
@@ -69,26 +70,29 @@ test("a task that fills its sticky disk is stopped, fills no other node, and the
   await steppe("job stop -purge writer");
 });
 
-test("a returning node keeps the disk of a copy that has started empty, and the manual's commands return it", async () => {
-  await cluster.runJob(job("site", "exec sleep 3600"));
-  const old = await running("site");
+async function recoverDiskAfterOutage(name: string, { isCollected }: { isCollected: boolean }): Promise<void> {
+  // The servers collect a lost allocation only when it can no longer run.
+  await cluster.runJob(job(name, "exec sleep 3600", isCollected ? 'disconnect { stop_on_client_after = "30s" }' : ""));
+  const old = await running(name);
   const machine = cluster.machine(old.NodeName);
-  await until(async () => /successful/.test(await steppe("job status site")), "the deployment");
+  await until(async () => /successful/.test(await steppe(`job status ${name}`)), "the deployment");
   await machine.type(`echo the only copy >${directoryOf(old)}/alloc/data/file`);
   await machine.powerOff();
   const other = cluster.servers.find((server) => server !== machine) ?? machine;
   const ask = (command: string): Promise<string> => other.type(`steppe ${command} || true`);
-  const replacement = async () => /^(\w{8}) .* run +running/m.exec(await ask("job allocs site"))?.[1];
+  const replacement = async () => /^(\w{8}) .* run +running/m.exec(await ask(`job allocs ${name}`))?.[1];
   const next = await until(async () => {
     const id = await replacement();
     return id !== undefined && !old.ID.startsWith(id) && id;
   }, "the replacement");
   expect(await ask(`alloc status ${next}`)).toContain(`The node ${old.NodeName} keeps the files in`);
   expect(await ask("cluster health")).toContain("replaced without its sticky disk");
-  await until(async () => {
+  const collect = async (): Promise<boolean> => {
     await ask("system gc");
-    return !(await ask("job allocs site")).includes(old.ID.slice(0, 8));
-  }, "the servers to collect the old allocation");
+    return !(await ask(`job allocs ${name}`)).includes(old.ID.slice(0, 8));
+  };
+  if (isCollected) await until(collect, "the servers to collect the old allocation");
+  else expect(await collect()).toBe(false);
 
   await machine.powerOn();
   await cluster.waitUntilHealthy();
@@ -98,4 +102,11 @@ test("a returning node keeps the disk of a copy that has started empty, and the 
   await steppe(`operator api -X PUT '/v1/client/gc?node_id=${old.NodeID}'`);
   await machine.type(`tar -C ${directoryOf(old)}/alloc/data -c . | steppe alloc exec ${next} tar -C /alloc/data -x`);
   expect(await steppe(`alloc fs ${next} alloc/data/file`)).toContain("the only copy");
-});
+  await steppe(`job stop -purge ${name}`);
+}
+
+test("a returning node keeps the disk of a copy that has started empty, and the manual's commands return it", () =>
+  recoverDiskAfterOutage("site", { isCollected: false }));
+
+test("the same holds if the servers have collected the old allocation", () =>
+  recoverDiskAfterOutage("blog", { isCollected: true }));
