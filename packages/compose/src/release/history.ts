@@ -129,7 +129,7 @@ function needsNewValues(main: ObservedJob, failed: Job, earlier: TaskGroup): boo
 
 /**
  * A revert must not stop a service's only working copies, as after a change of a password. Those may rely on the new
- * version of any other service that works, so then only the rest returns. If nothing has failed, the user wants it all.
+ * version of any other service that works, so then only the rest returns. If no service is left to return, all do.
  */
 function sparingWhatWorks(main: ObservedJob, failed: Job, fallbacks: readonly TaskGroup[]): readonly TaskGroup[] {
   if (!fallbacks.some((group) => needsNewValues(main, failed, group))) return fallbacks;

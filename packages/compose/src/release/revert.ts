@@ -135,13 +135,11 @@ function followSuccessor(watch: Watch, failed: Job, current: Job, registration: 
     const rest = down.length === 0 ? "" : `, except for ${down.join(", ")}`;
     return conclude(watch, failed, current, `and ${subject} runs${rest}. ${adviceOf(watch)}`);
   }
-  if (
-    (deployment && !hasSucceeded && !deploymentActive(deployment)) ||
-    isOverdue ||
-    hasStoppedDatabase(main, current)
-  ) {
-    if (hasResumed || failing.length === 0 || hasStoppedDatabase(main, current))
-      return conclude(watch, failed, current, `and ${subject} is not healthy. See ${watch.command("why")}`);
+  const hasFailed = isOverdue || (deployment !== undefined && !hasSucceeded && !deploymentActive(deployment));
+  const canResume = !hasResumed && failing.length > 0;
+  if (hasStoppedDatabase(main, current) || (hasFailed && !canResume))
+    return conclude(watch, failed, current, `and ${subject} is not healthy. See ${watch.command("why")}`);
+  if (hasFailed) {
     own.resumed = namesOf(resumable);
     watch.showProgress(
       "revert",

@@ -118,7 +118,6 @@ export const jobHandlers = {
     if (!job) return { data: { ...nothing, ...writeMeta(0) }, index: 0 };
     const globalStop = globalStopOf(context, request, job);
     const fields = priority > 0 ? { Priority: priority } : {};
-    const evaluation = needsEvaluation(job) ? jobEvaluation(context, job, EvalTrigger.jobDeregister, fields) : null;
     if (query.bool("no_shutdown_delay")) await skipShutdownDelays(context, job);
     const repeated = !purge && !globalStop && (await repeatProjectStop(context, job, fields));
     if (repeated) {
@@ -126,6 +125,7 @@ export const jobHandlers = {
       const indexes = { EvalCreateIndex: index, JobModifyIndex: job.JobModifyIndex };
       return { data: { ...nothing, EvalID: id, ...indexes, ...writeMeta(index) }, index };
     }
+    const evaluation = needsEvaluation(job) ? jobEvaluation(context, job, EvalTrigger.jobDeregister, fields) : null;
     const purges = purge && !globalStop;
     if (purges) await closeQueue(context, job);
     const { index, result } = await context.propose("jobDeregister", {
