@@ -9,8 +9,13 @@ export const LAYER_BYTES_MAX = 64 * 1024 ** 3;
 
 export const digestOf = (bytes: Buffer): string => `sha256:${createHash("sha256").update(bytes).digest("hex")}`;
 
-/** The digest of a file of an image after its decompression, by which an engine knows a layer. */
-export async function contentDigest(chunks: AsyncIterable<Buffer>): Promise<string> {
+/** A file of an image after its decompression. An engine knows a layer by this digest. */
+export interface Content {
+  readonly digest: string;
+  readonly bytes: number;
+}
+
+export async function contentOf(chunks: AsyncIterable<Buffer>): Promise<Content> {
   const rest = chunks[Symbol.asyncIterator]();
   let head = Buffer.alloc(0);
   while (head.length < HEAD_BYTES) {
@@ -36,5 +41,5 @@ export async function contentDigest(chunks: AsyncIterable<Buffer>): Promise<stri
   } finally {
     packed.destroy();
   }
-  return `sha256:${hash.digest("hex")}`;
+  return { digest: `sha256:${hash.digest("hex")}`, bytes };
 }

@@ -146,11 +146,16 @@ export class ImageSpace {
     return claims.reduce((sum, { neededBytes = 0 }) => sum + neededBytes, earlierPulls * overrunBytes);
   }
 
+  #bytesOfEarlierLoads(claim: Claim): number {
+    const claims = [...this.#claims];
+    return claims.slice(0, claims.indexOf(claim)).reduce((sum, { neededBytes = 0 }) => sum + neededBytes, 0);
+  }
+
   async #waitForOthers(claim: Claim): Promise<void> {
     while (this.#claims.size > 1) {
       const room = await this.#findRoom(claim);
-      const othersBytes = room && this.#bytesOfOthers(claim, room);
-      if (!othersBytes || room.marginBytes + othersBytes <= room.freeBytes) return;
+      const othersBytes = room && (claim.isPull ? this.#bytesOfOthers(claim, room) : this.#bytesOfEarlierLoads(claim));
+      if (!othersBytes || room.marginBytes + othersBytes + (claim.neededBytes ?? 0) <= room.freeBytes) return;
       await pause(this.options.clock, WAIT_INTERVAL_MS, NEVER);
     }
   }

@@ -14,10 +14,11 @@ import { errors } from "../contract/errors.js";
 import type { Engine } from "../engine/engine.js";
 import { progressFailure, progressLines } from "../engine/progress.js";
 import type { ImageAccess } from "./image-access.js";
-import { inspectImage, shortName } from "./image-details.js";
+import { inspectImage, layersOf, listImages, shortName, skipUnreadable } from "./image-details.js";
 import { ARCHIVE_SOURCE } from "./image-owners.js";
 import type { ImageSpace } from "./image-space.js";
-import { digestsIn, type ListedImage, withoutNames } from "./nameless-archive.js";
+import { aborted } from "./images.js";
+import { type ArchivedFile, filesIn, type ListedImage, withoutNames } from "./nameless-archive.js";
 import { tenantOf } from "./tenants.js";
 
 const NAMES_MAX = 1_000;
@@ -25,6 +26,8 @@ const NAMES_MAX = 1_000;
 const LOAD_MS_MAX = 30 * 60_000;
 /** Tasks of one group often load the same archive at the same time. */
 const writes = new KeyedMutex();
+/** By an archive's content. Its second load finds the layers that the first has brought. */
+const loads = new KeyedMutex();
 
 /** Loads an archive without changing a name on the engine. Returns the ID of its first image. @throws `imageFailed` */
 export async function loadArchive(
@@ -48,13 +51,19 @@ export async function loadArchive(
     };
     const wanted = { tenant: tenantOf(task), isPrivate: true, source: ARCHIVE_SOURCE, references: [] };
     const subject = [task.jobID, task.taskName, path.basename(file)].join();
-    await space.guard({ image: path.basename(file), subject: `${wanted.tenant},${subject}` }, (full) =>
+    // An engine unpacks an archive to its end, so the room has to be known before.
+    const files = await filesIn(readDecompressed(file, task.abort));
+    const contents = files.map(({ digest }) => digest);
+    const acquire = (full: AbortSignal): Promise<void> =>
       access.acquire(
         { ...wanted, subject, timeoutMs: LOAD_MS_MAX },
         (onRefusal) => load(full, onRefusal),
-        () => digestsIn(readDecompressed(file)),
-      ),
-    );
+        () => Promise.resolve(new Set(contents)),
+      );
+    const transfer = { image: path.basename(file), subject: `${wanted.tenant},${subject}` };
+    const guarded = async (): Promise<void> =>
+      await space.guard({ ...transfer, neededBytes: await bytesToLoad(engine, files) }, acquire);
+    await Promise.race([loads.run(contents.join(), guarded), aborted(task.abort, transfer.image)]);
     if (digests[0] === undefined) throw new Error("the engine has reported no image");
     await recordNames(task, listed, digests);
     return `sha256:${digests[0]}`;
@@ -62,6 +71,14 @@ export async function loadArchive(
     if (isNoRoom(error)) throw error;
     throw errors.imageFailed({ image: path.basename(file), reason: errorMessage(error) }, error);
   }
+}
+
+/** The engine stores the archive, and then unpacks the layers that it lacks. */
+async function bytesToLoad(engine: Engine, files: readonly ArchivedFile[]): Promise<number> {
+  const lacking = new Map(files.map(({ digest, bytes }) => [digest, bytes]));
+  for (const { Id } of await listImages(engine))
+    for (const layer of layersOf(await inspectImage(engine, Id).catch(skipUnreadable))) lacking.delete(layer);
+  return [...files.map(({ storedBytes }) => storedBytes), ...lacking.values()].reduce((sum, bytes) => sum + bytes, 0);
 }
 
 /** The ID of the image that a task of this allocation has loaded under this name. */
@@ -82,7 +99,7 @@ async function sendArchive(
   listed: ListedImage[],
   signal: AbortSignal,
 ): Promise<string[]> {
-  const body = Readable.from(withoutNames(readDecompressed(file), listed));
+  const body = Readable.from(withoutNames(readDecompressed(file, signal), listed));
   try {
     const response = await engine.stream({
       method: "POST",
@@ -107,9 +124,9 @@ async function sendArchive(
   }
 }
 
-async function* readDecompressed(file: string): AsyncGenerator<Buffer> {
+async function* readDecompressed(file: string, signal: AbortSignal): AsyncGenerator<Buffer> {
   const handle = await openRegularFile(file);
-  const packed = handle.createReadStream({ start: 0 });
+  const packed = handle.createReadStream({ start: 0, signal });
   try {
     const compression = compressionOf((await handle.read({ position: 0 })).buffer);
     // Not every decompressor is iterable, or yields buffers.

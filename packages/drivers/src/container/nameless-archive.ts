@@ -6,7 +6,7 @@ import { json } from "node:stream/consumers";
 
 import type { HeaderData, ReadEntry } from "tar";
 
-import { contentDigest } from "./content-digests.js";
+import { type Content, contentOf } from "./content-digests.js";
 
 /** An image as its archive lists it. */
 export interface ListedImage {
@@ -32,6 +32,7 @@ interface OciDescriptor {
 const BLOCK_BYTES = 512;
 const GZIP_FIRST_BYTE = 0x1f;
 const LIST_BYTES_MAX = 1024 * 1024;
+const FILES_MAX = 100_000;
 const FILE_TYPES = ["File", "OldFile", "ContiguousFile"];
 const LINK_TYPES = ["Link", "SymbolicLink"];
 
@@ -91,13 +92,21 @@ export async function* withoutNames(archive: AsyncIterable<Buffer>, listed: List
   yield Buffer.alloc(2 * BLOCK_BYTES);
 }
 
-/** The digests of what the files of an uncompressed archive contain. */
-export async function digestsIn(archive: AsyncIterable<Buffer>): Promise<Set<string>> {
-  const [items, digests] = [parse(archive), new Set<string>()];
-  for await (const entry of items)
-    if (!Buffer.isBuffer(entry) && FILE_TYPES.includes(entry.type))
-      digests.add(await contentDigest(read(items, entry.size)));
-  return digests;
+export interface ArchivedFile extends Content {
+  /** Its size in the archive, where it may be compressed. */
+  readonly storedBytes: number;
+}
+
+/** What the files of an uncompressed archive contain. */
+export async function filesIn(archive: AsyncIterable<Buffer>): Promise<ArchivedFile[]> {
+  const items = parse(archive);
+  const files: ArchivedFile[] = [];
+  for await (const entry of items) {
+    if (Buffer.isBuffer(entry) || !FILE_TYPES.includes(entry.type)) continue;
+    if (files.length === FILES_MAX) throw new Error(`the archive has more than ${FILES_MAX} files`);
+    files.push({ ...(await contentOf(read(items, entry.size))), storedBytes: entry.size });
+  }
+  return files;
 }
 
 async function* read(items: AsyncGenerator<ReadEntry | Buffer>, sizeBytes: number): AsyncGenerator<Buffer> {

@@ -11,7 +11,7 @@ import { isImageDigest, namesRegistry, registryHostOf } from "@steppe/structs";
 
 import type { ImageSource, RegistryCredentials, RegistryRequest } from "../contract/image-source.js";
 import type { Engine } from "../engine/engine.js";
-import { contentDigest, digestOf, LAYER_BYTES_MAX } from "./content-digests.js";
+import { contentOf, digestOf, LAYER_BYTES_MAX } from "./content-digests.js";
 import type { Proof } from "./image-access.js";
 import { repositoryOf } from "./image-details.js";
 
@@ -65,7 +65,7 @@ export const proofByRegistry =
       for (const [at, digest] of own.entries())
         if (foreign.has(digest) && !proven.has(digest) && layers?.length === own.length)
           proven.add(
-            await contentDigest(await repository.get(`blobs/${checked(layers[at]?.digest)}`, LAYER_BYTES_MAX)),
+            (await contentOf(await repository.get(`blobs/${checked(layers[at]?.digest)}`, LAYER_BYTES_MAX))).digest,
           );
       if ([...foreign].every((digest) => proven.has(digest))) break;
     }

@@ -78,3 +78,14 @@ test("a pull leaves a load the room that it needs", async () => {
   disk.finish("b");
   expect(await disk.runningAt(550)).toEqual(["a"]);
 });
+
+test("a load waits for an earlier one if the room does not cover both", async () => {
+  const disk = diskWith(900);
+  const loads = [disk.load("a", 500), disk.load("b", 100), disk.load("c", 500)];
+  expect(await disk.runningAt(900)).toEqual(["a", "b"]);
+  disk.finish("a");
+  disk.finish("b");
+  expect(await disk.runningAt(600)).toEqual(["c"]);
+  disk.finish("c");
+  expect(await Promise.all(loads)).toEqual(["done", "done", "done"]);
+});
