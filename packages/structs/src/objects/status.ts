@@ -123,6 +123,10 @@ export const DeploymentStatusDescription = {
   failedByUser: "Deployment marked as failed",
 } as const;
 
+/** Whether the servers registered another version when the deployment failed. Only its description records that. */
+export const wasReverted = ({ StatusDescription }: Pick<Deployment, "StatusDescription">): boolean =>
+  / - rolling (back|forward) to /.test(StatusDescription);
+
 /** A running deployment's description. The argument has the `AutoPromote` setting of each group with canaries. */
 export function runningDescription(autoPromotes: readonly boolean[]): string {
   if (autoPromotes.length === 0) return DeploymentStatusDescription.running;

@@ -2,7 +2,7 @@ import type { ResponseOf, RowOf } from "@steppe/api";
 import { namespaceFlag } from "@steppe/shared";
 import type { AllocMetric, AwaitedJob, Evaluation } from "@steppe/structs";
 import { failureReason, isServing } from "@steppe/structs/outcomes";
-import { deploymentActive, isHeldUpByRegion, RESERVED_BY_NODE } from "@steppe/structs/status";
+import { deploymentActive, isHeldUpByRegion, RESERVED_BY_NODE, wasReverted } from "@steppe/structs/status";
 
 import { idText, nowText } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
@@ -234,7 +234,7 @@ function explainFailure(
   const unproven = allocations.filter((one) => one.DeploymentStatus?.Healthy !== true && !isServing(one));
   const culprit = unproven.find((one) => one.DeploymentStatus?.Healthy === false) ?? unproven[0];
   const cause = culprit ? `${culprit.Name}: ${failureReason(culprit)}` : StatusDescription;
-  const next = StatusDescription.includes("rolling back")
+  const next = wasReverted(deployment)
     ? `The version before it returns: ${commandFor("status", job)} shows how far that is`
     : retryAdvice(job, JobVersion, ofJob);
   return failed(`${version} has failed: ${cause}`, next, culprit);

@@ -1,0 +1,24 @@
+import type { RequestListener } from "node:http";
+
+import { expect, test } from "@jest/globals";
+
+import { answeredCall } from "./answered-call.js";
+
+const ID = "11111111-2222-3333-4444-555555555555";
+
+test.each([
+  ["rolling back to job version 0", true],
+  ["not rolling back to stable job version 0 as current job has same specification", false],
+  ["no stable job version to auto revert to", false],
+])("after `%s`, a failed deployment announces a revert: %s", async (outcome, isAnnounced) => {
+  const StatusDescription = `Failed due to progress deadline - ${outcome}`;
+  const deployment = { ID, JobID: "web", Namespace: "default", JobVersion: 1, Status: "failed", TaskGroups: {} };
+  const row = { ...deployment, StatusDescription };
+  const respond: RequestListener = ({ url = "" }, response) =>
+    response
+      .setHeader("Content-Type", "application/json")
+      .end(JSON.stringify(url.startsWith(`/v1/deployment/${ID}`) ? row : []));
+  const { code, out, err } = await answeredCall(respond, ["deployment", "status", "-monitor", ID]);
+  expect([code, out + err]).toEqual([1, expect.stringContaining('Version 1 of job "web" has failed')]);
+  expect((out + err).includes("The version before it returns")).toBe(isAnnounced);
+});
