@@ -95,6 +95,10 @@ export function hasSameValues(a: TaskGroup, b: TaskGroup): boolean {
   return deepEqual(valuesOf(a), valuesOf(b));
 }
 
+/** The groups of `version` that have other values in `other`. */
+export const withOtherValues = (version: Job, other: Job): TaskGroup[] =>
+  version.TaskGroups.filter((group) => !hasSameValues(group, findGroup(other, group.Name) ?? group));
+
 /** The services without a `healthcheck`. The check of `x-https` only shows that a port is open. */
 export const uncheckedServices = ({ Count, Tasks, Services }: TaskGroup): string[] =>
   (Count > 0 ? Tasks : [])

@@ -174,8 +174,6 @@ export interface StageMemory {
   seen?: Record<string, { restarts: number; sinceMs: number }>;
   /** Set once the followed version has been given up. */
   failure?: { code: number; reason: string; hasPromoted?: boolean; hasFailedDeployment?: boolean };
-  /** The groups that get the failed version again, because the revert has shown that the old values no longer work. */
-  resumed?: string[];
 }
 
 export interface Decision {

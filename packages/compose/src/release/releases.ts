@@ -17,7 +17,7 @@ const numbered = (versions: readonly Job[], number: number): Job | undefined =>
   versions.find(({ Version }) => Version === number);
 
 /** A revert is the only change of groups that asks for no revert itself. */
-const isRevert = (version: Job | undefined, before: Job | undefined): boolean =>
+export const isRevert = (version: Job | undefined, before: Job | undefined): boolean =>
   Boolean(
     version &&
     before?.ComposeRelease &&

@@ -2,24 +2,13 @@
 import { must } from "@steppe/shared";
 import { deploymentActive, findGroup, isCanary, type Job, type TaskGroup } from "@steppe/structs";
 
-import { copiesOf, deploymentOf, hasPassed, hasStarted, isDown, isHealthy, lacksCopies, wasPassing } from "./copies.js";
+import { copiesOf, deploymentOf, hasPassed, isHealthy, lacksCopies } from "./copies.js";
 import { hasStoppedDatabase } from "./databases.js";
-import {
-  areSameGroups,
-  combine,
-  excludes,
-  hasSameValues,
-  imagesOf,
-  isOneWay,
-  isSameGroup,
-  namesOf,
-  startTimeMs,
-} from "./groups.js";
+import { areSameGroups, imagesOf, isOneWay, isSameGroup, namesOf, withOtherValues } from "./groups.js";
 import { lastWorking, revertedGroups } from "./history.js";
-import type { Step } from "./model.js";
-import { obstacleOf, type Watch, WAIT } from "./watch.js";
-
-const REVERT_PATIENCE_MS = 120_000;
+import type { ObservedJob, Step } from "./model.js";
+import { resumedNames, resumptionOf } from "./resumption.js";
+import { obstacleOf, REVERT_PATIENCE_MS, type Watch, WAIT } from "./watch.js";
 
 const adviceOf = ({ release }: Watch): string =>
   release.IsRollback ? "Choose another release, or run a corrected file" : "Correct the file, and run it again";
@@ -42,9 +31,13 @@ export function revertOf(watch: Watch, failed: Job): Revert | undefined {
   const unfinished = namesOf(failed.TaskGroups).filter((name) => !hasPassed(main, failed, name));
   const asksForPause = unfinished.length > 0 && unfinished.every((name) => release.PauseOnFailure?.includes(name));
   if (asksForPause || areSameGroups(groups, failed.TaskGroups)) return undefined;
-  const kept = groups.filter((group) => isSameGroup(group, findGroup(failed, group.Name)));
-  const proven = namesOf(kept).filter((name) => copiesOf(main, name).some((one) => isCanary(one) && isHealthy(one)));
-  return { groups, proven };
+  return { groups, proven: provenGroups(main, failed, groups) };
+}
+
+/** See `Revert.proven`. */
+export function provenGroups(main: ObservedJob, failed: Job, next: readonly TaskGroup[]): string[] {
+  const kept = next.filter((group) => isSameGroup(group, findGroup(failed, group.Name)));
+  return namesOf(kept).filter((name) => copiesOf(main, name).some((one) => isCanary(one) && isHealthy(one)));
 }
 
 /** The servers revert a version when its deployment fails. `registration` is for older ones, or a refusal. */
@@ -78,26 +71,6 @@ function isKeptIn(version: Job, group: TaskGroup): boolean {
   return isSameGroup(withoutAliases(group), withoutAliases(findGroup(version, group.Name)));
 }
 
-/** The groups of `version` that have other values in `other`. */
-const withOtherValues = (version: Job, other: Job): TaskGroup[] =>
-  version.TaskGroups.filter((group) => !hasSameValues(group, findGroup(other, group.Name) ?? group));
-
-/**
- * A release may follow a change that no revert undoes, such as a new password in a database. The new value may also be
- * the mistake, and only trying the old one tells. These groups were healthy with their new values, and `failing` are
- * not with the old ones. They go forward together, because they may share a value, and not all have a check.
- */
-function resumableGroups({ main }: Watch, failed: Job, revert: Job): Record<"groups" | "failing", TaskGroup[]> {
-  const groups = withOtherValues(failed, revert).filter(({ Name }) => wasPassing(main, failed, Name));
-  const failing = groups.filter(({ Name }) => {
-    const copies = copiesOf(main, Name).filter(
-      (one) => one.JobVersion !== failed.Version && one.ClientStatus !== "unknown",
-    );
-    return !copies.some(isHealthy) && copies.some((one) => hasStarted(one) && (isDown(one) || one.CrashingUntil));
-  });
-  return { groups, failing };
-}
-
 /** The groups that `current` could have taken back, but has left with their new version. */
 const sparedGroups = ({ main }: Watch, failed: Job, current: Job): TaskGroup[] =>
   failed.TaskGroups.filter((group) => {
@@ -107,48 +80,40 @@ const sparedGroups = ({ main }: Watch, failed: Job, current: Job): TaskGroup[] =
 
 function followSuccessor(watch: Watch, failed: Job, current: Job, registration: Registration): Step {
   const { main, own } = watch;
-  const isResumed = (name: string): boolean =>
-    own.resumed?.includes(name) === true && current.Version === failed.Version + 2;
-  const resumed = namesOf(current.TaskGroups).filter(isResumed);
-  const hasResumed = resumed.length > 0 && !namesOf(withOtherValues(current, failed)).some(isResumed);
+  const resumed = resumedNames(main, failed);
+  const hasResumed = resumed.length > 0;
   if (current.Stop || (current.Version !== failed.Version + 1 && !hasResumed)) {
     own.isChangedByOthers = true;
     return conclude(watch, failed, failed, "and was stopped or changed by somebody else");
   }
   const deployment = deploymentOf(main, current);
-  const restored = current.TaskGroups.filter((group) => !isKeptIn(failed, group) || isResumed(group.Name));
+  const restored = current.TaskGroups.filter((group) => !isKeptIn(failed, group) || resumed.includes(group.Name));
   const isBack = restored.every(({ Name, Count }) => {
     const copies = copiesOf(main, Name).filter(({ JobVersion }) => JobVersion === current.Version);
     return copies.filter(isHealthy).length >= Count;
   });
   const down = namesOf(current.TaskGroups).filter((name) => lacksCopies(main, name));
-  const { groups: resumable, failing } = resumableGroups(watch, failed, current);
-  const patienceMs = failing.reduce(
-    (most, { Name }) => Math.max(most, startTimeMs(findGroup(current, Name))),
-    REVERT_PATIENCE_MS,
-  );
+  const resumption = resumptionOf(main, failed, current);
+  const patienceMs = resumption?.patienceMs ?? REVERT_PATIENCE_MS;
   const isOverdue = watch.lastedMs(`revert ${current.Version}`, true) > patienceMs;
   const forward = hasResumed ? resumed : namesOf(sparedGroups(watch, failed, current));
   const subject = `${forward.length > 0 ? `a mix of its ${forward.join(", ")} and ` : ""}the version before it`;
   const hasSucceeded = deployment?.Status === "successful";
-  if ((hasSucceeded && failing.length === 0) || (isBack && (down.length > 0 || isOverdue))) {
+  if ((hasSucceeded && !resumption) || (isBack && (down.length > 0 || isOverdue))) {
     const rest = down.length === 0 ? "" : `, except for ${down.join(", ")}`;
     return conclude(watch, failed, current, `and ${subject} runs${rest}. ${adviceOf(watch)}`);
   }
   const hasFailed = isOverdue || (deployment !== undefined && !hasSucceeded && !deploymentActive(deployment));
-  const canResume = !hasResumed && failing.length > 0;
-  if (hasStoppedDatabase(main, current) || (hasFailed && !canResume))
-    return conclude(watch, failed, current, `and ${subject} is not healthy. See ${watch.command("why")}`);
-  if (hasFailed) {
-    own.resumed = namesOf(resumable);
-    watch.showProgress(
-      "revert",
-      `The old values no longer work for ${namesOf(failing).join(", ")}. ` +
-        `Going forward again with what was healthy: ${own.resumed.join(", ")}`,
-    );
-    return registration(combine(resumable, current.TaskGroups, namesOf(current.TaskGroups), excludes));
+  if (hasFailed && resumption && !hasResumed && !hasStoppedDatabase(main, current)) {
+    watch.showProgress("old values", `The old values no longer work for ${resumption.failing.join(", ")}`);
+    return registration(resumption.groups);
   }
-  if (!hasResumed) watch.showProgress("revert", "Returning to the version before");
+  if (hasFailed || hasStoppedDatabase(main, current))
+    return conclude(watch, failed, current, `and ${subject} is not healthy. See ${watch.command("why")}`);
+  watch.showProgress(
+    "revert",
+    hasResumed ? `Going forward again with what was healthy: ${resumed.join(", ")}` : "Returning to the version before",
+  );
   const away = main.allocations.find((each) => each.ClientStatus === "unknown" && each.DesiredStatus === "run");
   if (away)
     watch.showProgress(

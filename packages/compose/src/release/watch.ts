@@ -7,6 +7,7 @@ import type { Memory, Note, ObservedJob, StageMemory, Step } from "./model.js";
 export const WAIT: Step = { kind: "wait" };
 /** An old copy may hold a port or a volume until it has stopped. After this time, a lack of room will last. */
 export const PLACEMENT_PATIENCE_MS = 45_000;
+export const REVERT_PATIENCE_MS = 120_000;
 
 /** One look at the main job, with the notes and the memory that it produces. The command and the servers take it. */
 export abstract class Watch {
@@ -24,12 +25,8 @@ export abstract class Watch {
     return this.memory.own;
   }
 
-  /** For how long the condition has held at each decision of this stage. */
   lastedMs(name: string, holds: boolean): number {
-    const sinceMs = (this.own.sinceMs ??= {});
-    if (holds) return this.memory.watchedMs - (sinceMs[name] ??= this.memory.watchedMs);
-    delete sinceMs[name];
-    return 0;
+    return lastedMs(this.memory, name, holds);
   }
 
   say(kind: "heading" | "line" | "warning", text: string): void {
@@ -58,6 +55,14 @@ export abstract class Watch {
   command(verb: string, id = this.name): string {
     return `\`steppe job ${verb}${namespaceFlag(this.namespace)} ${id}\``;
   }
+}
+
+/** For how long the condition has held at each decision of this stage. */
+export function lastedMs({ own, watchedMs }: Pick<Memory, "watchedMs" | "own">, name: string, holds: boolean): number {
+  const sinceMs = (own.sinceMs ??= {});
+  if (holds) return watchedMs - (sinceMs[name] ??= watchedMs);
+  delete sinceMs[name];
+  return 0;
 }
 
 /** The job's newest evaluation, if something still waits for a node or for another group. */

@@ -101,6 +101,13 @@ describe("the revert of a release that has changed a password", () => {
     });
   });
 
+  test("is followed if the servers have gone forward first", () => {
+    expect(look({ later: [MIXED, OLD], web: UNHEALTHY })).toMatchObject({
+      step: { kind: "wait" },
+      text: "Going forward again with what was healthy: web, worker",
+    });
+  });
+
   test("names the services that it has spared", () => {
     expect(look({ later: [MIXED], Status: "successful" }).text).toContain("a mix of its web, worker and the version");
   });

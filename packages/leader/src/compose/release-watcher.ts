@@ -1,6 +1,6 @@
-import { reasonToRevert, type WatchMemory } from "@steppe/compose/servers";
+import { reasonToFail, type WatchMemory } from "@steppe/compose/servers";
 import { type Change, jobKey } from "@steppe/state";
-import { type Deployment, DeploymentStatus } from "@steppe/structs";
+import { type Deployment, DeploymentStatus, PROJECT_META } from "@steppe/structs";
 
 import { failDeployment } from "../deployments/deployment-failure.js";
 import { composeReleaseOf } from "../deployments/deployment-rollback.js";
@@ -11,8 +11,9 @@ import type { Heartbeats } from "../nodes/heartbeats.js";
 const POLL_MS = 1000;
 
 /**
- * Judges the releases of Compose projects by the rules of `job run`, which may have been killed or detached. It fails
- * the deployment of a broken one, minutes before its deadline would. A key is the ID of a running deployment.
+ * Judges the releases of Compose projects, and their reverts, by the rules of `job run`, which may have been killed or
+ * detached. It fails the deployment of a broken one, minutes before its deadline would. A key is the ID of a running
+ * deployment.
  */
 export class ReleaseWatcher implements Reconciler {
   readonly name = "compose-releases";
@@ -38,8 +39,9 @@ export class ReleaseWatcher implements Reconciler {
   }
 
   #track({ ID, Namespace, JobID, Status }: Deployment, queue: LoopQueue): void {
-    if (Status === DeploymentStatus.running && this.context.state.get("jobs", jobKey(Namespace, JobID))?.ComposeRelease)
-      queue.enqueue(ID, POLL_MS);
+    const job =
+      Status === DeploymentStatus.running ? this.context.state.get("jobs", jobKey(Namespace, JobID)) : undefined;
+    if (job?.ComposeRelease || job?.Meta?.[PROJECT_META] !== undefined) queue.enqueue(ID, POLL_MS);
   }
 
   async reconcile([id = ""]: readonly string[], run: LoopRun): Promise<void> {
@@ -53,7 +55,7 @@ export class ReleaseWatcher implements Reconciler {
     // Nodes that cannot reach the servers cannot report their progress.
     if (this.heartbeats.suspectsPartition()) return;
     this.#memories.set(id, own);
-    const reason = reasonToRevert(release, { watchedMs: clock.monotonicMs(), own });
+    const reason = reasonToFail(release, { watchedMs: clock.monotonicMs(), own });
     if (reason !== undefined) await failDeployment(this.context, deployment, `Failed because ${reason}`);
   }
 }

@@ -1,8 +1,17 @@
-import { type ObservedJob, revertedRelease } from "@steppe/compose/servers";
+import { isWatched, type ObservedJob, resumedRelease, revertedRelease } from "@steppe/compose/servers";
 import { must, timestampNs } from "@steppe/shared";
-import { approvedVersion, governanceErrors, jobKey, type ReadView } from "@steppe/state";
+import {
+  admitsNamespace,
+  approvedVersion,
+  domainConflict,
+  governanceErrors,
+  jobKey,
+  type ReadView,
+  serviceOwners,
+} from "@steppe/state";
 import {
   allocListStub,
+  declaredServiceNames,
   type Deployment,
   findGroup,
   type Job,
@@ -36,12 +45,17 @@ export function rollbackOf(
   const none = (description: string): Rollback => ({ job: null, version: null, description });
   const release = composeReleaseOf(view, deployment);
   if (release) {
-    const revert = revertedRelease(release, failedGroups);
-    if (!revert) return none(reason);
-    const violation = violationOf(view, revert.job, must(release.versions[0], "the job exists"));
-    if (violation !== undefined) return none(`${reason} - not rolling back: ${violation}`);
-    const job = { ...revert.job, SubmitTime: timestampNs(nowMs) };
-    return { ...revert, job, version: null, description: `${reason} - rolling back to the services that ran before` };
+    const current = must(release.versions[0], "the job exists");
+    const isRevert = !current.ComposeRelease;
+    const next = isRevert ? resumedRelease(release) : revertedRelease(release, failedGroups);
+    if (!next) return none(reason);
+    const [direction, goal] = isRevert ? ["forward", "were healthy"] : ["back", "ran before"];
+    const violation =
+      violationOf(view, next.job, current) ?? (isRevert ? lostName(view, next.job, current) : undefined);
+    if (violation !== undefined) return none(`${reason} - not rolling ${direction}: ${violation}`);
+    const job = { ...next.job, SubmitTime: timestampNs(nowMs) };
+    const description = `${reason} - rolling ${direction} to the services that ${goal}`;
+    return { job, proven: next.proven, version: null, description };
   }
   const failed = failedGroups ?? Object.keys(deployment.TaskGroups);
   if (!failed.some((name) => deployment.TaskGroups[name]?.AutoRevert)) return none(reason);
@@ -85,17 +99,28 @@ function violationOf(view: ReadView, revert: Job, current: Job): string | undefi
   return violations.find((violation) => !known.includes(violation));
 }
 
-/** The rows of the deployment's job, if it rolls out the current version, and that is a Compose release. */
+/** A revert gives up the domains and service names that only the failed version had, so others may have taken them. */
+function lostName(view: ReadView, next: Job, current: Job): string | undefined {
+  const kept = declaredServiceNames(current);
+  const [lost] =
+    [...declaredServiceNames(next)].find(
+      ([name, provider]) => !kept.has(name) && !admitsNamespace(serviceOwners(view, name, provider), next.Namespace),
+    ) ?? [];
+  return lost === undefined ? domainConflict(view, next)?.message : `another namespace has the service name ${lost}`;
+}
+
+/** The rows of the deployment's job, if it rolls out the current version, a Compose release or its revert. */
 export function composeReleaseOf(
   view: ReadView,
   { Namespace, JobID, JobVersion, JobCreateIndex }: Deployment,
 ): ObservedJob | undefined {
   const key = jobKey(Namespace, JobID);
   const job = view.get("jobs", key);
-  if (!job?.ComposeRelease || job.Stop || job.Version !== JobVersion || job.CreateIndex !== JobCreateIndex)
-    return undefined;
+  if (!job || job.Stop || job.Version !== JobVersion || job.CreateIndex !== JobCreateIndex) return undefined;
+  const earlier = [...view.scan("jobVersions", { prefix: `${key}\0`, reverse: true })];
+  if (!isWatched(job, earlier[0])) return undefined;
   return {
-    versions: [job, ...view.scan("jobVersions", { prefix: `${key}\0`, reverse: true })],
+    versions: [job, ...earlier],
     deployments: view.byIndex("deployments", "byJob", key).toSorted((a, b) => b.CreateIndex - a.CreateIndex),
     allocations: view
       .byIndex("allocations", "byJob", key)
