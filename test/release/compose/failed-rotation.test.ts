@@ -75,6 +75,28 @@ unlessMissing(missingForDockerMachine).describe("a release that changes a passwo
       expect(inside(service, "wget -qO- db:5432/$LOGIN")).toEqual(["of the image\n"]);
   }, 400_000);
 
+  test("does so too if the command is detached, and the team learns of it", async () => {
+    const values = { LOGIN: "newer", COMMAND: "sleep inf" };
+    expect(await machine.steppe("compose up", { ...values, LOGIN: "new" })).toMatchObject({ code: 0 });
+    inside("db", "cd /var/lib/postgresql/data; mv new newer");
+    // Without the database's own change, the release has one step, and the command leaves at once.
+    writeFileSync(
+      machine.path("compose.yaml"),
+      FILE.replace('POSTGRES_PASSWORD: "${LOGIN}"', "POSTGRES_PASSWORD: new"),
+    );
+    expect(await machine.steppe("job run -detach compose.yaml", { ...values, COMMAND: "false" })).toMatchObject({
+      code: 0,
+    });
+    const health = async () => (await machine.steppe("cluster health")).output;
+    await until(
+      async () => /was reverted[^]*no longer work for web/.test(await health()),
+      "the servers to go forward",
+      300_000,
+    );
+    await until(() => machine.containers("web").length === 1, "one copy of web");
+    expect(inside("web", "wget -qO- db:5432/$LOGIN")).toEqual(["of the image\n"]);
+  }, 500_000);
+
   test.each(["attached", "detached"])(
     "keeps the only copy that works, when the command is %s",
     async (name) => {

@@ -10,6 +10,7 @@ import {
   databaseFaultsOf,
   databaseWaitOf,
   DeploymentStatus,
+  DeploymentStatusDescription,
   EvalStatus,
   isSilentNode,
   type Job,
@@ -21,6 +22,7 @@ import {
   needsEvaluation,
   PROJECT_META,
   waitsForEngine,
+  wasReverted,
 } from "@steppe/structs";
 
 import { allocationProblems, currentAllocations } from "../handlers/allocations/allocation-problems.js";
@@ -37,6 +39,9 @@ const FULL_PASS_MS = 10 * 60_000;
 
 /** A database's problem has its own ID. It can last long, and must not take the place of the alert for a crash. */
 const DATABASE_SUFFIX = "/database";
+const REVERT_SUFFIX = "/revert";
+/** As long as the servers keep a finished deployment by default. */
+const REVERT_LISTED_MS = 3_600_000;
 
 /** A problem, or `unsettled` for a job that has none yet but is not healthy either. */
 type Verdict = Finding | "unsettled" | undefined;
@@ -90,7 +95,10 @@ export class JobProblems {
       const health = job?.ParentID === "" && !job.Stop ? healthIn(view, job, nowMs) : undefined;
       const verdict = job && health && examine(view, job, health, nowMs);
       const isUnwell = health !== undefined && !WELL.includes(health.State);
-      const isUnsettled = verdict === "unsettled" || (isUnwell && verdict?.ID.endsWith(DATABASE_SUFFIX));
+      const isUnsettled =
+        verdict === "unsettled" ||
+        verdict?.ID.endsWith(REVERT_SUFFIX) === true ||
+        (isUnwell && verdict?.ID.endsWith(DATABASE_SUFFIX));
       const canAge = isUnsettled || health?.ValidUntil !== undefined || Boolean(job?.Periodic);
       if (verdict) this.#verdicts.set(key, { verdict, untilMs: canAge ? monotonicMs + UNSETTLED_MS : Infinity });
       else this.#verdicts.delete(key);
@@ -124,12 +132,14 @@ function examine(view: ReadView, job: Job, health: JobHealth, nowMs: number): Ve
   if (job.Meta?.[ATTACHED_META] !== undefined) return undefined;
   if (!needsEvaluation(job)) return examineParent(view, job, health, nowMs);
   const database = databaseFinding(view, job);
-  if (WELL.includes(health.State) || database?.Severity === "critical") return database;
+  const revert = revertFinding(view, job, nowMs);
+  if (WELL.includes(health.State) || database?.Severity === "critical") return database ?? revert;
   const facts = problemFacts(view, job, nowMs);
   const current = currentAllocations(facts.allocations);
   const problems = allocationProblems(facts);
   const cause = causeOf(view, { ...facts, health, current, problems });
-  if (!cause) return database ?? "unsettled";
+  if (!cause) return database ?? revert ?? "unsettled";
+  if (cause.isFading && revert) return revert;
   if (isBatch(job) || cause.isFading) return jobFinding(job, cause, health.Description);
   const unwell = new Set(problems.map(({ AllocID }) => AllocID));
   const working = current.filter((alloc) => isFullyRunning(alloc) && !unwell.has(alloc.ID));
@@ -151,6 +161,22 @@ function groupsDown(job: Job, current: readonly Allocation[], working: readonly 
   const finished = current.filter(({ ClientStatus }) => ClientStatus === "complete");
   const well = new Set([...working, ...finished].map(({ TaskGroup }) => TaskGroup));
   return job.TaskGroups.filter(({ Name, Count }) => Count > 0 && !well.has(Name)).map(({ Name }) => Name);
+}
+
+/**
+ * The job is healthy again after a revert, and no command may have watched the release. A deployment that a user has
+ * failed is left out, which is also how the command of a Compose release asks for its revert.
+ */
+function revertFinding(view: ReadView, job: Job, nowMs: number): Finding | undefined {
+  if (job.Version === 0 || nowMs - (job.SubmitTime ?? 0) / NS_PER_MS >= REVERT_LISTED_MS) return undefined;
+  const failed = view
+    .byIndex("deployments", "byJob", jobKey(job.Namespace, job.ID))
+    .find((one) => one.JobVersion === job.Version - 1 && one.JobCreateIndex === job.CreateIndex && wasReverted(one));
+  if (!failed || failed.StatusDescription.startsWith(DeploymentStatusDescription.failedByUser)) return undefined;
+  const Summary = `has a failed deployment of version ${failed.JobVersion}, which was reverted`;
+  const found = jobFinding(job, { Summary }, failed.StatusDescription);
+  const Command = `steppe job deployments${namespaceFlag(job.Namespace)} ${shellWord(job.ID)}`;
+  return { ...found, ID: `${found.ID}${REVERT_SUFFIX}`, Command };
 }
 
 function databaseFinding(view: ReadView, job: Job): Finding | undefined {

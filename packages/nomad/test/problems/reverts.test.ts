@@ -1,0 +1,153 @@
+// Releases that no command watches. The test is the node, and reports the health of the copies.
+import { afterEach, describe, expect, test } from "@jest/globals";
+import { jobKey } from "@steppe/state";
+import { terminalStatus } from "@steppe/structs";
+
+import { secretOf } from "../handlers/fixture.js";
+import { NODE } from "../handlers/jobs/history-cluster.js";
+import { ProblemCluster } from "./problem-cluster.js";
+
+let site: ProblemCluster;
+afterEach(() => site.stop());
+
+const group = (Name: string, LOGIN: string, fields = {}) => ({
+  Name,
+  // An unhealthy copy that is never replaced fails its deployment at once.
+  ReschedulePolicy: { Attempts: 0, Unlimited: false },
+  Update: { MaxParallel: 1, HealthyDeadline: 300e9, ProgressDeadline: 600e9 },
+  Tasks: [{ Name: "t", Driver: "mock_driver", Env: { LOGIN }, Resources: { CPU: 1, MemoryMB: 10 } }],
+  ...fields,
+});
+
+const rowsOf = <Table extends "allocations" | "deployments">(table: Table) =>
+  site.cluster.server.state.byIndex(table, "byJob", jobKey("default", "shop"));
+const currentJob = () => site.cluster.server.state.get("jobs", jobKey("default", "shop"));
+const logins = () => currentJob().TaskGroups.map(({ Name, Tasks }) => `${Name} ${Tasks[0].Env.LOGIN}`);
+
+/** A copy that is `starting` fails its check, and has no verdict yet. */
+async function report(healthOf: Record<string, "healthy" | "starting" | "unhealthy">): Promise<void> {
+  const { server, clock } = site.cluster;
+  const send = async (Allocs: object[]): Promise<void> => {
+    await server.ask("PUT", `/v1/node/${NODE}/allocations`, { Allocs }, secretOf(NODE));
+    await site.pass(1);
+  };
+  const stopped = rowsOf("allocations").filter(({ DesiredStatus }) => DesiredStatus === "stop");
+  await send(stopped.map(({ ID, TaskStates }) => ({ ID, ClientStatus: "complete", TaskStates })));
+  const live = rowsOf("allocations").filter((one) => !terminalStatus(one) && healthOf[one.TaskGroup]);
+  const StartedAt = new Date(clock.nowMs()).toISOString();
+  await send(
+    live.map(({ ID, TaskGroup }) => {
+      const Healthy = healthOf[TaskGroup] === "healthy";
+      const TaskStates = { t: { State: "running", StartedAt, Health: Healthy ? "healthy" : "unhealthy" } };
+      const verdict = healthOf[TaskGroup] !== "starting" && { DeploymentStatus: { Healthy, Timestamp: StartedAt } };
+      return { ID, ClientStatus: "running", TaskStates, ...verdict };
+    }),
+  );
+}
+
+describe("a job with auto_revert", () => {
+  async function releaseTwice(): Promise<void> {
+    site = await ProblemCluster.start();
+    await site.setUpAlerts();
+    const release = (login: string) =>
+      site.cluster.register({ ID: "shop", TaskGroups: [group("web", login, { Update: { AutoRevert: true } })] });
+    await release("old");
+    await report({ web: "healthy" });
+    await release("new");
+  }
+
+  test("is listed and sent after its revert, although it is healthy, and ends after an hour", async () => {
+    await releaseTwice();
+    await report({ web: "unhealthy" });
+    await report({ web: "healthy" });
+    await site.pass(180);
+    expect(logins()).toEqual(["web old"]);
+    expect(await site.problems()).toMatchObject([
+      { Detail: expect.stringContaining("unhealthy allocations"), Command: "steppe job deployments shop" },
+    ]);
+    expect(site.cluster.server.state.get("jobs", jobKey("default", "shop")).Stable).toBe(true);
+    expect(site.receiver.alerts).toEqual([
+      "WARNING: Job shop has a failed deployment of version 1, which was reverted",
+    ]);
+    site.cluster.clock.advance(3_420_000);
+    expect(await site.problems()).toEqual([]);
+  });
+
+  test("is no longer listed once another version runs", async () => {
+    await releaseTwice();
+    await report({ web: "unhealthy" });
+    await site.cluster.register({ ID: "shop", TaskGroups: [group("web", "corrected")] });
+    await report({ web: "healthy" });
+    expect(await site.problems()).toEqual([]);
+  });
+
+  test("is not listed if a user has failed the deployment", async () => {
+    await releaseTwice();
+    const { ID } = rowsOf("deployments").find(({ JobVersion }) => JobVersion === 1);
+    await site.cluster.ok("PUT", `/v1/deployment/fail/${ID}`, {});
+    await report({ web: "healthy" });
+    expect([logins(), await site.problems()]).toEqual([["web old"], []]);
+  });
+});
+
+describe("the revert of a Compose release that has changed a password", () => {
+  /** `web` works with the new value, and `worker` fails the release. */
+  async function revert(newWeb = {}): Promise<void> {
+    site = await ProblemCluster.start();
+    const release = (login: string, web = {}) =>
+      site.cluster.register({
+        ID: "shop",
+        Meta: { compose_project: "shop" },
+        ComposeRelease: { Released: ["web", "worker"] },
+        TaskGroups: [group("web", login, web), group("worker", login)],
+      });
+    await release("old");
+    await report({ web: "healthy", worker: "healthy" });
+    await release("new", newWeb);
+    await report({ web: "healthy" });
+    await report({ worker: "unhealthy" });
+    expect(logins()).toEqual(["web old", "worker old"]);
+  }
+
+  test("goes forward after two minutes of failing checks, and then stays", async () => {
+    await revert();
+    await report({ web: "starting", worker: "healthy" });
+    await site.pass(100);
+    expect(currentJob().Version).toBe(2);
+    await site.pass(40);
+    expect(logins()).toEqual(["web new", "worker old"]);
+    await report({ web: "healthy", worker: "healthy" });
+    expect(await site.problems()).toMatchObject([{ Detail: expect.stringContaining("no longer work for web") }]);
+  });
+
+  test("goes forward when its deployment fails, and only once", async () => {
+    await revert();
+    await report({ web: "unhealthy", worker: "healthy" });
+    expect(logins()).toEqual(["web new", "worker old"]);
+    await report({ web: "unhealthy" });
+    await site.pass(300);
+    expect(currentJob().Version).toBe(3);
+  });
+
+  test.each([
+    ["the old values work", { web: "healthy", worker: "healthy" }],
+    ["only a service fails that has not worked with the new ones", { web: "healthy", worker: "unhealthy" }],
+  ] as const)("stays if %s", async (_name, health) => {
+    await revert();
+    await report(health);
+    await site.pass(300);
+    expect(currentJob().Version).toBe(2);
+  });
+
+  test("does not go forward to a service name that another namespace has taken since", async () => {
+    const Services = [{ Name: "orders", Provider: "nomad" }];
+    await revert({ Services });
+    await site.cluster.ok("PUT", "/v1/namespace", { Name: "other" });
+    await site.cluster.register({ ID: "api", Namespace: "other", TaskGroups: [group("api", "", { Services })] });
+    await report({ web: "unhealthy", worker: "healthy" });
+    expect(currentJob().Version).toBe(2);
+    expect(rowsOf("deployments").map(({ StatusDescription }) => StatusDescription)).toContainEqual(
+      expect.stringContaining("not rolling forward: another namespace has the service name orders"),
+    );
+  });
+});
