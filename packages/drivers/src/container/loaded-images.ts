@@ -126,13 +126,18 @@ async function sendArchive(
 
 async function* readDecompressed(file: string, signal: AbortSignal): AsyncGenerator<Buffer> {
   const handle = await openRegularFile(file);
-  const packed = handle.createReadStream({ start: 0, signal });
+  const packed = handle.createReadStream({ start: 0 });
   try {
     const compression = compressionOf((await handle.read({ position: 0 })).buffer);
     // Not every decompressor is iterable, or yields buffers.
-    yield* (
-      compression ? pipeline(await DECOMPRESSORS[compression](packed), new PassThrough(), () => undefined) : packed
-    ) as AsyncIterable<Buffer>;
+    const plain = compression
+      ? pipeline(await DECOMPRESSORS[compression](packed), new PassThrough(), () => undefined)
+      : packed;
+    // The stream's own `signal` option would emit an error before anything listens, which stops the process.
+    for await (const chunk of plain as AsyncIterable<Buffer>) {
+      signal.throwIfAborted();
+      yield chunk;
+    }
   } finally {
     packed.destroy();
   }

@@ -31,7 +31,7 @@ async function startNode(free: number, image: typeof RANDOM) {
     clock: new ManualClock(),
   });
   const parts = { engine: new Engine(endpoint), space, access: { acquire: (_wanted, load) => load(() => undefined) } };
-  const load = async (file: string) => loadArchive(parts, "docker", file, await preparedTask());
+  const load = async (file: string, task = {}) => loadArchive(parts, "docker", file, await preparedTask(task));
   return Object.assign(node, { load });
 }
 
@@ -47,5 +47,13 @@ test.each([
 test("tasks that load the same archive at once need the room for its layers only once", async () => {
   const node = await startNode(230_000, RANDOM);
   const files = [1, 2, 3].map(() => archiveOf(RANDOM));
-  expect(await Promise.all(files.map(node.load))).toEqual(files.map(() => RANDOM.digest));
+  expect(await Promise.all(files.map((file) => node.load(file)))).toEqual(files.map(() => RANDOM.digest));
+});
+
+test("a task that has been killed loads nothing", async () => {
+  const node = await startNode(230_000, RANDOM);
+  await expect(node.load(archiveOf(RANDOM), { abort: AbortSignal.abort() })).rejects.toMatchObject({
+    code: "imageFailed",
+  });
+  expect(node.loads).toBe(0);
 });
