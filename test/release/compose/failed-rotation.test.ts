@@ -93,7 +93,8 @@ unlessMissing(missingForDockerMachine).describe("a release that changes a passwo
       "the servers to go forward",
       300_000,
     );
-    await until(() => machine.containers("web").length === 1, "one copy of web");
+    const releases = async () => (await machine.steppe("compose releases")).output;
+    await until(async () => (await releases()).includes("healthy, current"), "that version to become healthy");
     expect(inside("web", "wget -qO- db:5432/$LOGIN")).toEqual(["of the image\n"]);
   }, 500_000);
 
