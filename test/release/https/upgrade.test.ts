@@ -11,7 +11,14 @@ unlessMissing(missingForSite).test(
     const site = await SteadySite.start({ release: "4a4472b5" });
     const { cluster } = site;
     const proxies = () => Promise.all(cluster.servers.map((machine) => machine.type("docker ps -q -f name=^caddy-")));
-    const failuresSince = async (sinceMs: number) => (await site.callsSince(sinceMs)).filter(({ error }) => error);
+    /** The waits show whether the agent has held new connections before or after a failure, and for how long. */
+    const failuresSince = async (sinceMs: number) => {
+      const calls = await site.callsSince(sinceMs);
+      const waits = calls.filter(({ startedMs, endedMs }) => endedMs - startedMs > 1000);
+      return calls
+        .filter(({ error }) => error)
+        .map((call) => ({ ...call, waits: waits.filter(({ address }) => address === call.address) }));
+    };
     try {
       const before = await proxies();
       for (const machine of cluster.servers) {
