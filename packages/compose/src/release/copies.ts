@@ -58,11 +58,12 @@ export function hasPassed(main: ObservedJob, version: Job, group: string): boole
   return new Set(proven.map(({ Name }) => Name)).size >= (findGroup(version, group)?.Count ?? 1);
 }
 
+export const hasFailed = (copy: AllocListStub): boolean =>
+  Boolean(copy.CrashingUntil) || !(copy.DeploymentStatus?.Healthy ?? restartsOf(copy) === 0);
+
 /** Less than `hasPassed`, for a rollout that was cut short: a copy has become healthy, and none has failed. */
 export function wasPassing(main: ObservedJob, version: Job, group: string): boolean {
   const tried = allocationsOf(main, version, group);
-  const hasFailed = (each: AllocListStub): boolean =>
-    Boolean(each.CrashingUntil) || !(each.DeploymentStatus?.Healthy ?? restartsOf(each) === 0);
   // Without a check, a copy needs as long to count as healthy as another service needs to fail the release.
   const hasCheck = findGroup(version, group)?.Services?.some(({ Checks }) => Checks?.length);
   return (

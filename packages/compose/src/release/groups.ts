@@ -15,6 +15,9 @@ import {
 import { PULL_TIME_NS } from "../translation/pull-time.js";
 import type { JobToRegister, Wanted } from "./model.js";
 
+/** Files often allow a check less time than a busy node needs. */
+export const UNHEALTHY_PATIENCE_MIN_MS = 60_000;
+
 export const namesOf = (groups: readonly TaskGroup[]): string[] => groups.map(({ Name }) => Name);
 
 export const named = (groups: readonly TaskGroup[], name: string): TaskGroup | undefined =>
@@ -108,9 +111,9 @@ export const uncheckedServices = ({ Count, Tasks, Services }: TaskGroup): string
         !Services?.some(({ Checks }) => Checks?.some((each) => each.Type === "script" && each.TaskName === name)),
     );
 
-/** How long after its start the file allows a copy to be unhealthy. */
+/** How long after its start a copy may be unhealthy. */
 export const startTimeMs = (group: TaskGroup | undefined): number =>
-  ((group?.Update?.HealthyDeadline ?? 0) - PULL_TIME_NS) / NS_PER_MS;
+  Math.max(UNHEALTHY_PATIENCE_MIN_MS, ((group?.Update?.HealthyDeadline ?? 0) - PULL_TIME_NS) / NS_PER_MS);
 
 const hostNamesOf = ({ Name, Networks }: TaskGroup): string[] => [Name, ...(Networks?.[0]?.Aliases ?? [])];
 

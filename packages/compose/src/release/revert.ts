@@ -112,7 +112,9 @@ function followSuccessor(watch: Watch, failed: Job, current: Job, registration: 
     return conclude(watch, failed, current, `and ${subject} is not healthy. See ${watch.command("why")}`);
   watch.showProgress(
     "revert",
-    hasResumed ? `Going forward again with what was healthy: ${resumed.join(", ")}` : "Returning to the version before",
+    hasResumed
+      ? `Going forward again with what had not failed: ${resumed.join(", ")}`
+      : "Returning to the version before",
   );
   const away = main.allocations.find((each) => each.ClientStatus === "unknown" && each.DesiredStatus === "run");
   if (away)

@@ -24,7 +24,16 @@ import {
   statesOf,
 } from "./copies.js";
 import { faultsOf, stopOf } from "./databases.js";
-import { areSameGroups, isSameGroup, named, namesOf, shareRoute, startTimeMs, uncheckedServices } from "./groups.js";
+import {
+  areSameGroups,
+  isSameGroup,
+  named,
+  namesOf,
+  shareRoute,
+  startTimeMs,
+  uncheckedServices,
+  UNHEALTHY_PATIENCE_MIN_MS,
+} from "./groups.js";
 import { lastWorking, removedGroups, versionsUpTo } from "./history.js";
 import type { Step } from "./model.js";
 import { obstacleOf, PLACEMENT_PATIENCE_MS, type Watch, WAIT } from "./watch.js";
@@ -33,8 +42,6 @@ const CRASHES_MAX = 3;
 const SLOW_STOP_MS = 5000;
 /** How long after the others have started a service may still crash. At its first start, they may need time. */
 const CRASH_PATIENCE_MS = { release: 10_000, firstStart: 45_000 };
-/** Files often allow a check less time than a busy node needs. */
-const UNHEALTHY_PATIENCE_MIN_MS = 60_000;
 /** Bounds the wait where no deployment's deadline does. */
 const PATIENCE_MAX_MS = 600_000;
 
@@ -271,7 +278,7 @@ class Rollout {
     // A lost network restarts all tasks of a group, which is one crash.
     const hasCrashed = now.restarts - seen.restarts >= CRASHES_MAX + Math.max(0, statesOf(allocation).length - 1);
     if (hasCrashed && waitedMs > CRASH_PATIENCE_MS[isRelease ? "release" : "firstStart"]) return crashText(allocation);
-    const allowedMs = Math.max(UNHEALTHY_PATIENCE_MIN_MS, startTimeMs(findGroup(this.version, name)));
+    const allowedMs = startTimeMs(findGroup(this.version, name));
     const isOverdue = waitedMs > allowedMs && (this.#isReplacement(name) || !this.#isDeploying);
     if (!isOverdue) return undefined;
     const cause = engineWaitOf(allocation) ?? databaseWaitOf(allocation);

@@ -39,7 +39,15 @@ describe("the revert of a release that has changed a password", () => {
   const UNHEALTHY = { TaskStates: { web: { Health: "unhealthy", StartedAt: "2026-01-01T00:00:00Z" } } };
 
   /** Version 1 has failed, and `later` have followed it. `web` has fields for that service's present copy. */
-  function look({ later = [OLD], web = {}, hasWebPassed = true, watchedMs = 121_000, own = {}, Status = "running" }) {
+  function look({
+    later = [OLD],
+    web = {},
+    hasWebPassed = true,
+    watchedMs = 121_000,
+    own = {},
+    Status = "running",
+    prepare = (_main) => {},
+  }) {
     const observed = clusterWith([...later, NEW, OLD], { isStable: false });
     const main = observed.jobs.get("shop")!;
     Object.assign(main.allocations[1], web);
@@ -49,6 +57,7 @@ describe("the revert of a release that has changed a password", () => {
       const TaskStates = { [TaskGroup]: { StartedAt: "2026-01-01T00:00:00Z", Restarts: 0 } };
       main.allocations.push({ TaskGroup, JobVersion: 1, DesiredStatus: "stop", DeploymentStatus, TaskStates });
     }
+    prepare(main);
     Object.assign(own, { failure: { code: 1 }, sinceMs: { "revert 2": 0 } });
     const situation = new Situation(wantedOf(NEW), observed, { watchedMs, own }, {});
     const step = followRevert(situation, main.versions.at(-2), (groups) => ({ kind: "register", groups }));
@@ -101,10 +110,27 @@ describe("the revert of a release that has changed a password", () => {
     });
   });
 
+  test.each([
+    ["had not finished its start", {}, {}, "register"],
+    ["has had its time to start", { CreateTime: 0 }, {}, "end"],
+    ["has crashed", { CrashingUntil: 1 }, {}, "end"],
+    ["could not start", { ClientStatus: "failed" }, {}, "end"],
+    ["had not finished its start, but misses another service now", {}, { DependsOn: [{ Group: "api" }] }, "end"],
+  ])("if the new copy %s", (_name, copy, oldGroup, kind) => {
+    const prepare = ({ versions: [revert], allocations }) => {
+      revert.SubmitTime = 100e9;
+      Object.assign(revert.TaskGroups[1], oldGroup);
+      Object.assign(allocations[0], UNHEALTHY);
+      Object.assign(allocations.at(-3), { DeploymentStatus: { Healthy: false } });
+      Object.assign(allocations.at(-2), { CreateTime: 70e9 }, copy);
+    };
+    expect(look({ web: UNHEALTHY, hasWebPassed: false, prepare }).step.kind).toBe(kind);
+  });
+
   test("is followed if the servers have gone forward first", () => {
     expect(look({ later: [MIXED, OLD], web: UNHEALTHY })).toMatchObject({
       step: { kind: "wait" },
-      text: "Going forward again with what was healthy: web, worker",
+      text: "Going forward again with what had not failed: web, worker",
     });
   });
 

@@ -49,7 +49,7 @@ export function rollbackOf(
     const isRevert = !current.ComposeRelease;
     const next = isRevert ? resumedRelease(release) : revertedRelease(release, failedGroups);
     if (!next) return none(reason);
-    const [direction, goal] = isRevert ? ["forward", "were healthy"] : ["back", "ran before"];
+    const [direction, goal] = isRevert ? ["forward", "had not failed"] : ["back", "ran before"];
     const violation =
       violationOf(view, next.job, current) ?? (isRevert ? lostName(view, next.job, current) : undefined);
     if (violation !== undefined) return none(`${reason} - not rolling ${direction}: ${violation}`);
