@@ -9,6 +9,7 @@ import {
   ATTACHED_META,
   databaseFaultsOf,
   databaseWaitOf,
+  type Deployment,
   DeploymentStatus,
   DeploymentStatusDescription,
   EvalStatus,
@@ -20,7 +21,9 @@ import {
   JobType,
   lastFailure,
   needsEvaluation,
+  PresentHealth,
   PROJECT_META,
+  reportedHealth,
   waitsForEngine,
   wasReverted,
 } from "@steppe/structs";
@@ -40,12 +43,14 @@ const FULL_PASS_MS = 10 * 60_000;
 /** A database's problem has its own ID. It can last long, and must not take the place of the alert for a crash. */
 const DATABASE_SUFFIX = "/database";
 const REVERT_SUFFIX = "/revert";
-/** As long as the servers keep a finished deployment by default. */
-const REVERT_LISTED_MS = 3_600_000;
+/** As long as a crash. Running the file without its bad change makes no version, so only time ends the problem. */
+const REVERT_LISTED_MS = 10 * 60_000;
 
 /** A problem, or `unsettled` for a job that has none yet but is not healthy either. */
 type Verdict = Finding | "unsettled" | undefined;
 type Cause = Pick<Finding, "Summary" | "isFading">;
+
+const NOT_RECOVERED: Cause = { Summary: "has not recovered yet" };
 
 const WELL: readonly string[] = [JobHealthState.healthy, JobHealthState.stopped, JobHealthState.complete];
 
@@ -137,14 +142,17 @@ function examine(view: ReadView, job: Job, health: JobHealth, nowMs: number): Ve
   const facts = problemFacts(view, job, nowMs);
   const current = currentAllocations(facts.allocations);
   const problems = allocationProblems(facts);
-  const cause = causeOf(view, { ...facts, health, current, problems });
+  const unwell = new Set(problems.map(({ AllocID }) => AllocID));
+  const working = current.filter((alloc) => isFullyRunning(alloc) && !unwell.has(alloc.ID) && !isUnproven(alloc));
+  const withoutCopy = groupsDown(job, current, working);
+  const evidence = { ...facts, health, current, problems };
+  const found = causeOf(view, evidence);
+  const cause = (!found || found.isFading) && isStillDown(view, evidence, withoutCopy) ? NOT_RECOVERED : found;
   if (!cause) return database ?? revert ?? "unsettled";
   if (cause.isFading && revert) return revert;
   if (isBatch(job) || cause.isFading) return jobFinding(job, cause, health.Description);
-  const unwell = new Set(problems.map(({ AllocID }) => AllocID));
-  const working = current.filter((alloc) => isFullyRunning(alloc) && !unwell.has(alloc.ID));
   const count = job.Type === JobType.service ? job.TaskGroups.reduce((sum, group) => sum + group.Count, 0) : 0;
-  const down = working.length === 0 ? [] : groupsDown(job, current, working);
+  const down = working.length === 0 ? [] : withoutCopy;
   const more = down.length > 1 ? ` and ${down.length - 1} more` : "";
   const none = down.length === 0 ? "" : `, none of ${down[0]}${more}`;
   const total = Math.max(count || current.length, working.length);
@@ -153,6 +161,14 @@ function examine(view: ReadView, job: Job, health: JobHealth, nowMs: number): Ve
     ...jobFinding(job, { ...cause, Summary }, health.Description),
     Severity: working.length === 0 || down.length > 0 ? "critical" : "warning",
   };
+}
+
+const isUpdatedInPlace = ({ Job, CreateIndex }: Allocation): boolean => Job.JobModifyIndex > CreateIndex;
+
+/** A copy that is updated in place has no health while its checks start again, but it goes on serving. */
+function isUnproven(alloc: Allocation): boolean {
+  const health = reportedHealth(alloc);
+  return health === PresentHealth.unhealthy || (health === PresentHealth.unknown && !isUpdatedInPlace(alloc));
 }
 
 /** The groups without a working copy, such as a database. A group of a system job may be intended for no node. */
@@ -164,16 +180,37 @@ function groupsDown(job: Job, current: readonly Allocation[], working: readonly 
 }
 
 /**
+ * A new copy's start is no excuse for a group that was down before it, or whose release has failed. Otherwise each
+ * attempt at a repair would end the problem for ten minutes.
+ */
+function isStillDown(view: ReadView, { job, allocations, current }: Evidence, down: readonly string[]): boolean {
+  const present = new Set(current.map(({ ID }) => ID));
+  if (!allocations.some(({ ID, TaskGroup }) => !present.has(ID) && down.includes(TaskGroup))) return false;
+  const record = view.get("problems", jobFinding(job, NOT_RECOVERED, "").ID);
+  if (record?.Severity === "critical" && record.EndMs === 0) return true;
+  const outcomes: string[] = [DeploymentStatus.failed, DeploymentStatus.successful];
+  const last = deploymentsOf(view, job).findLast(({ Status }) => outcomes.includes(Status));
+  return last?.Status === DeploymentStatus.failed;
+}
+
+/** The oldest comes first. */
+const deploymentsOf = (view: ReadView, job: Job): Deployment[] =>
+  view
+    .byIndex("deployments", "byJob", jobKey(job.Namespace, job.ID))
+    .filter(({ JobCreateIndex }) => JobCreateIndex === job.CreateIndex)
+    .sort((a, b) => a.CreateIndex - b.CreateIndex);
+
+/**
  * The job is healthy again after a revert, and no command may have watched the release. A deployment that a user has
  * failed is left out, which is also how the command of a Compose release asks for its revert.
  */
 function revertFinding(view: ReadView, job: Job, nowMs: number): Finding | undefined {
   if (job.Version === 0 || nowMs - (job.SubmitTime ?? 0) / NS_PER_MS >= REVERT_LISTED_MS) return undefined;
-  const failed = view
-    .byIndex("deployments", "byJob", jobKey(job.Namespace, job.ID))
-    .find((one) => one.JobVersion === job.Version - 1 && one.JobCreateIndex === job.CreateIndex && wasReverted(one));
+  const failed = deploymentsOf(view, job).find((one) => one.JobVersion === job.Version - 1 && wasReverted(one));
   if (!failed || failed.StatusDescription.startsWith(DeploymentStatusDescription.failedByUser)) return undefined;
-  const Summary = `has a failed deployment of version ${failed.JobVersion}, which was reverted`;
+  const Summary = failed.StatusDescription.includes("rolling forward")
+    ? "has a failed revert, and runs a mix of two releases"
+    : `has a failed deployment of version ${failed.JobVersion}, which was reverted`;
   const found = jobFinding(job, { Summary }, failed.StatusDescription);
   const Command = `steppe job deployments${namespaceFlag(job.Namespace)} ${shellWord(job.ID)}`;
   return { ...found, ID: `${found.ID}${REVERT_SUFFIX}`, Command };
@@ -275,6 +312,5 @@ function isOrdinaryStart(
   if (Kind === "waiting") return !Message.includes("is waiting: Missing:") && (isNew || isBatch(job));
   if (Kind !== "check" || !isNew) return false;
   // An update in place, such as a revert, clears the verdict on a copy that has started long before.
-  const isUpdatedInPlace = alloc.Job.JobModifyIndex > alloc.CreateIndex;
-  return !isUpdatedInPlace && (alloc.DeploymentStatus?.Healthy ?? null) === null;
+  return !isUpdatedInPlace(alloc) && (alloc.DeploymentStatus?.Healthy ?? null) === null;
 }

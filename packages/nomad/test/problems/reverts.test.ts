@@ -56,7 +56,7 @@ describe("a job with auto_revert", () => {
     await release("new");
   }
 
-  test("is listed and sent after its revert, although it is healthy, and ends after an hour", async () => {
+  test("is listed and sent after its revert, although it is healthy, and ends after ten minutes", async () => {
     await releaseTwice();
     await report({ web: "unhealthy" });
     await report({ web: "healthy" });
@@ -69,7 +69,22 @@ describe("a job with auto_revert", () => {
     expect(site.receiver.alerts).toEqual([
       "WARNING: Job shop has a failed deployment of version 1, which was reverted",
     ]);
-    site.cluster.clock.advance(3_420_000);
+    await site.pass(450);
+    expect(await site.problems()).toEqual([]);
+  });
+
+  test("is critical while the revert's copy does not work", async () => {
+    await releaseTwice();
+    await report({ web: "unhealthy" });
+    await report({ web: "starting" });
+    await site.pass(180);
+    expect(site.receiver.alerts).toEqual(["CRITICAL: Job shop has not recovered yet (0 of 1 healthy)"]);
+  });
+
+  test("is not listed while a good release starts", async () => {
+    await releaseTwice();
+    await report({ web: "starting" });
+    await site.pass(180);
     expect(await site.problems()).toEqual([]);
   });
 
@@ -90,9 +105,30 @@ describe("a job with auto_revert", () => {
   });
 });
 
+test("an outage ends when a copy works, and not when a new version begins", async () => {
+  site = await ProblemCluster.start();
+  await site.setUpAlerts();
+  const release = (login: string) => site.cluster.register({ ID: "shop", TaskGroups: [group("web", login)] });
+  await release("old");
+  await report({ web: "healthy" });
+  await site.cluster.exit("shop", 1);
+  await site.pass(140);
+  expect(site.receiver.alerts).toEqual([expect.stringMatching(/^CRITICAL/)]);
+  await release("new");
+  await report({ web: "starting" });
+  await site.pass(180);
+  expect([site.receiver.alerts.length, await site.summaries()]).toEqual([
+    1,
+    ["critical: Job shop has not recovered yet (0 of 1 healthy)"],
+  ]);
+  await report({ web: "healthy" });
+  await site.pass(90);
+  expect(site.receiver.alerts.at(-1)).toMatch(/^ENDED/);
+});
+
 describe("the revert of a Compose release that has changed a password", () => {
   /** `web` works with the new value, and `worker` fails the release. */
-  async function revert(newWeb = {}): Promise<void> {
+  async function revert(newWeb = {}, webHealth: "healthy" | "starting" = "healthy", seconds = 0): Promise<void> {
     site = await ProblemCluster.start();
     const release = (login: string, web = {}) =>
       site.cluster.register({
@@ -104,8 +140,9 @@ describe("the revert of a Compose release that has changed a password", () => {
     await release("old");
     await report({ web: "healthy", worker: "healthy" });
     await release("new", newWeb);
-    await report({ web: "healthy" });
-    await report({ worker: "unhealthy" });
+    await report({ web: webHealth });
+    await site.pass(seconds);
+    if (currentJob().Version === 1) await report({ worker: "unhealthy" });
     expect(logins()).toEqual(["web old", "worker old"]);
   }
 
@@ -117,7 +154,20 @@ describe("the revert of a Compose release that has changed a password", () => {
     await site.pass(40);
     expect(logins()).toEqual(["web new", "worker old"]);
     await report({ web: "healthy", worker: "healthy" });
-    expect(await site.problems()).toMatchObject([{ Detail: expect.stringContaining("no longer work for web") }]);
+    expect(await site.problems()).toMatchObject([
+      { Summary: expect.stringContaining("a mix of two releases"), Detail: expect.stringContaining("no longer work") },
+    ]);
+  });
+
+  test.each([
+    [30, "web new"],
+    [70, "web old"],
+  ])("after %d seconds in which a service has not become healthy, ends with %s", async (seconds, web) => {
+    const Checks = [{ Type: "script", Command: "login", TaskName: "t", Interval: 10e9, Timeout: 1e9 }];
+    await revert({ Services: [{ Name: "web", Provider: "nomad", Checks }] }, "starting", seconds);
+    await report({ web: "starting", worker: "healthy" });
+    await site.pass(140);
+    expect(logins()).toEqual([web, "worker old"]);
   });
 
   test("goes forward when its deployment fails, and only once", async () => {

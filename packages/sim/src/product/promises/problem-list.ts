@@ -28,8 +28,9 @@ async function listed({ servers }: Cluster) {
 /** A settled cluster whose machines all run must list the jobs that are unwell, and nothing else. */
 export async function wrongProblemList(cluster: Cluster): Promise<Problem | undefined> {
   const problems = await listed(cluster);
-  for (const { Kind, Subject, Summary } of problems)
-    if (isWell(cluster, Kind, Subject)) return { rule: RULE, text: `the list says: ${Summary}`, job: Subject };
+  for (const { ID, Kind, Subject, Summary } of problems)
+    if (ID === `job/default/${Subject}/revert` ? !mayBeReverted(cluster, Subject) : isWell(cluster, Kind, Subject))
+      return { rule: RULE, text: `the list says: ${Summary}`, job: Subject };
   for (const job of cluster.model.rules.keys())
     if (verdictOn(cluster, job) === "unwell" && !problems.some(({ Subject }) => Subject === job))
       return { rule: RULE, text: `${job} lacks copies or a good release, but is not listed`, job };
@@ -53,6 +54,14 @@ function isWell(cluster: Cluster, kind: string, subject: string): boolean {
   const allAreWell = [...cluster.model.rules.keys()].every((job) => verdictOn(cluster, job) === "well");
   return allAreWell && !cluster.authority.misdirected.has(subject);
 }
+
+/** The servers' revert is listed for ten minutes, also if the job is well again. */
+const mayBeReverted = ({ model }: Cluster, job: string): boolean =>
+  model.rules.get(job)?.autoRevert === true &&
+  model
+    .group(job)
+    .between(0)
+    .some((wanted) => wanted?.hasFailed);
 
 /** Whether an allocation's sticky disk was on a machine that has been erased. */
 const hasLostItsMachine = ({ servers, nodes }: Cluster, shortID: string | undefined): boolean =>
