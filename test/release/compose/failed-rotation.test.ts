@@ -26,7 +26,8 @@ services:
     <<: *app
     # No old copy is left to show before the revert that the old password fails.
     deploy: { update_config: { monitor: 3s, order: stop-first } }
-    healthcheck: { test: "wget -qO- db:5432/$$LOGIN", interval: 1s }
+    command: "sh -c 'sleep \${START_SECONDS:-0}; mkdir -p /tmp; touch /tmp/started; exec sleep inf'"
+    healthcheck: { test: "test -e /tmp/started && wget -qO- db:5432/$$LOGIN", interval: 1s }
   broken:
     <<: *app
     environment: {}
@@ -75,24 +76,22 @@ unlessMissing(missingForDockerMachine).describe("a release that changes a passwo
       expect(inside(service, "wget -qO- db:5432/$LOGIN")).toEqual(["of the image\n"]);
   }, 400_000);
 
-  test("does so too if the command is detached, and the team learns of it", async () => {
-    const values = { LOGIN: "newer", COMMAND: "sleep inf" };
-    expect(await machine.steppe("compose up", { ...values, LOGIN: "new" })).toMatchObject({ code: 0 });
+  test("does so for a detached command and a slow start too, and the team learns of it", async () => {
+    const values = { LOGIN: "newer", COMMAND: "false", START_SECONDS: "35" };
+    expect(await machine.steppe("compose up", { LOGIN: "new", COMMAND: "sleep inf" })).toMatchObject({ code: 0 });
     inside("db", "cd /var/lib/postgresql/data; mv new newer");
     // Without the database's own change, the release has one step, and the command leaves at once.
     writeFileSync(
       machine.path("compose.yaml"),
       FILE.replace('POSTGRES_PASSWORD: "${LOGIN}"', "POSTGRES_PASSWORD: new"),
     );
-    expect(await machine.steppe("job run -detach compose.yaml", { ...values, COMMAND: "false" })).toMatchObject({
+    expect(await machine.steppe("job run -detach compose.yaml", values)).toMatchObject({
       code: 0,
     });
     const health = async () => (await machine.steppe("cluster health")).output;
-    await until(
-      async () => /was reverted[^]*no longer work for web/.test(await health()),
-      "the servers to go forward",
-      300_000,
-    );
+    await until(async () => /not recovered yet .*none of web/.test(await health()), "the outage to be listed");
+    const hasGoneForward = async () => /a mix of two releases[^]*no longer work for web/.test(await health());
+    await until(hasGoneForward, "the servers to go forward", 300_000);
     const releases = async () => (await machine.steppe("compose releases")).output;
     await until(async () => (await releases()).includes("healthy, current"), "that version to become healthy");
     expect(inside("web", "wget -qO- db:5432/$LOGIN")).toEqual(["of the image\n"]);
