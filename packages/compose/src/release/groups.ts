@@ -43,6 +43,8 @@ export const isSameGroup = (a: TaskGroup | undefined, b: TaskGroup | undefined):
 export const areSameGroups = (a: readonly TaskGroup[], b: readonly TaskGroup[]): boolean =>
   a.length === b.length && a.every((group) => isSameGroup(group, named(b, group.Name)));
 
+export const hasAutoRevert = ({ TaskGroups }: Job): boolean => TaskGroups.some(({ Update }) => Update?.AutoRevert);
+
 export const hasCanaryWithPort = ({ Update, Networks }: TaskGroup): boolean =>
   Boolean(Update?.Canary && Networks?.[0]?.ReservedPorts?.length);
 

@@ -3,6 +3,7 @@ import { must } from "@steppe/shared";
 import type { ComposeRelease, Job, TaskGroup } from "@steppe/structs";
 
 import { hasStoppedDatabase } from "./databases.js";
+import { hasAutoRevert } from "./groups.js";
 import type { Memory, ObservedJob } from "./model.js";
 import { isRevert } from "./releases.js";
 import { type Resumption, resumptionOf } from "./resumption.js";
@@ -36,8 +37,7 @@ class ServerWatch extends Watch {
 
 /** Whether the servers judge the version: a release, or its revert. 0.2.0 asks for `auto_revert` instead. */
 export const isWatched = (version: Job, before: Job | undefined): boolean =>
-  Boolean(version.ComposeRelease) ||
-  (isRevert(version, before) && !version.TaskGroups.some(({ Update }) => Update?.AutoRevert));
+  Boolean(version.ComposeRelease) || (isRevert(version, before) && !hasAutoRevert(version));
 
 /** Why the current version has to be replaced now, if it has to. Updates `memory`, which is for the next call. */
 export function reasonToFail(main: ObservedJob, memory: WatchMemory): string | undefined {

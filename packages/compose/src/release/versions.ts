@@ -10,6 +10,7 @@ import {
   combine,
   excludes,
   groupsOf,
+  hasAutoRevert,
   hasCanaryWithPort,
   isSameGroup,
   named,
@@ -127,8 +128,6 @@ function mayDetach(situation: Situation): boolean {
   );
   return options.detaches === true && !isNeeded && outdatedSchedules(situation).length === 0 && !removesSchedule;
 }
-
-const hasAutoRevert = ({ TaskGroups }: Job): boolean => TaskGroups.some(({ Update }) => Update?.AutoRevert);
 
 /** Whether the groups run in their new version, and are healthy. */
 function isReached({ main, running }: Situation, { released }: Goal): boolean {

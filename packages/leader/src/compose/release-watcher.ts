@@ -39,9 +39,9 @@ export class ReleaseWatcher implements Reconciler {
   }
 
   #track({ ID, Namespace, JobID, Status }: Deployment, queue: LoopQueue): void {
-    const job =
-      Status === DeploymentStatus.running ? this.context.state.get("jobs", jobKey(Namespace, JobID)) : undefined;
-    if (job?.ComposeRelease || job?.Meta?.[PROJECT_META] !== undefined) queue.enqueue(ID, POLL_MS);
+    if (Status !== DeploymentStatus.running) return;
+    const job = this.context.state.get("jobs", jobKey(Namespace, JobID));
+    if (job?.Meta?.[PROJECT_META] !== undefined) queue.enqueue(ID, POLL_MS);
   }
 
   async reconcile([id = ""]: readonly string[], run: LoopRun): Promise<void> {

@@ -30,6 +30,7 @@ import {
 
 import { allocationProblems, currentAllocations } from "../handlers/allocations/allocation-problems.js";
 import { allRun, hasStoppedCrashing } from "../handlers/jobs/job-health.js";
+import { ownDeployments } from "../handlers/jobs/job-reads.js";
 import { healthIn, problemFacts } from "../handlers/jobs/job-statuses.js";
 import { finding, shellWord } from "../finding.js";
 
@@ -195,10 +196,7 @@ function isStillDown(view: ReadView, { job, allocations, current }: Evidence, do
 
 /** The oldest comes first. */
 const deploymentsOf = (view: ReadView, job: Job): Deployment[] =>
-  view
-    .byIndex("deployments", "byJob", jobKey(job.Namespace, job.ID))
-    .filter(({ JobCreateIndex }) => JobCreateIndex === job.CreateIndex)
-    .sort((a, b) => a.CreateIndex - b.CreateIndex);
+  ownDeployments(view, jobKey(job.Namespace, job.ID)).toSorted((a, b) => a.CreateIndex - b.CreateIndex);
 
 /**
  * The job is healthy again after a revert, and no command may have watched the release. A deployment that a user has

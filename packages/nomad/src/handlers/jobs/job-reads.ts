@@ -85,7 +85,7 @@ const deploymentsIndex = (view: ReadView, key: string): number =>
   Math.max(view.valueIndex("deployments", "byJob", key), identityIndex(view, key));
 
 /** A purged job's deployments stay until they are collected. They do not belong to a new job with the same ID. */
-function ownDeployments(view: ReadView, key: string): Deployment[] {
+export function ownDeployments(view: ReadView, key: string): Deployment[] {
   const createIndex = view.get("jobs", key)?.CreateIndex;
   return view.byIndex("deployments", "byJob", key).filter(({ JobCreateIndex }) => JobCreateIndex === createIndex);
 }
