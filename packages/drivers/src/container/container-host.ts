@@ -289,7 +289,7 @@ export class ContainerHost {
       removeAborted: async () => {
         if ((await this.#findDirectories(engine))?.hasContainerdStore) await removeAbortedPulls(engine);
       },
-      removeUnused: async (keptId) => (await cleaner?.removeForRoom(engine, keptId)) ?? false,
+      removeUnused: async (keptIds) => (await cleaner?.removeForRoom(engine, keptIds)) ?? false,
       thresholds,
       clock,
     });

@@ -20,6 +20,7 @@ import {
   layersOf,
   listImages,
   namesOf,
+  readLayers,
   skipUnreadable,
 } from "./image-details.js";
 import {
@@ -220,7 +221,7 @@ export class ImageAccess {
     const listed = await listImages(this.engine);
     const layers = new Map<string, readonly string[]>();
     for (const id of listed.map(idOf)) {
-      const own = this.#layers.get(id) ?? (await inspectImage(this.engine, id).then(layersOf, skipUnreadable));
+      const own = this.#layers.get(id) ?? (await readLayers(this.engine, id));
       if (own) layers.set(id, own);
     }
     const isComplete = listed.every((image) => layers.has(idOf(image)));

@@ -135,9 +135,9 @@ export class ImageCleaner {
   }
 
   /** The same, to make room for another image. One image of a release must not push out the one before it. */
-  removeForRoom(engine: Engine, keptId: string | undefined): Promise<boolean> {
+  removeForRoom(engine: Engine, keptIds: readonly string[]): Promise<boolean> {
     const isKept = ({ id, requestedAtMs = -Infinity }: OwnImage): boolean =>
-      id === keptId || Math.abs(this.#clock.nowMs() - requestedAtMs) < RELEASE_WAIT_MS;
+      keptIds.includes(id) || Math.abs(this.#clock.nowMs() - requestedAtMs) < RELEASE_WAIT_MS;
     return this.#removeOldest(engine, Math.min(this.#rules.delayMs, SHORTEST_DELAY_MS), isKept);
   }
 

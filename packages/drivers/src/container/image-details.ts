@@ -95,6 +95,10 @@ export const namesOf = ({ RepoTags, RepoDigests }: ImageDetails): string[] =>
 /** The rows have no layers. */
 export const listImages = (engine: Engine): Promise<ImageDetails[]> => engine.json({ path: "/images/json" });
 
+/** Undefined if the engine cannot read the image. */
+export const readLayers = (engine: Engine, id: string): Promise<readonly string[] | undefined> =>
+  inspectImage(engine, id).then(layersOf, skipUnreadable);
+
 /** One image or name that the engine cannot read must not stop all others. */
 export function skipUnreadable(error: unknown): undefined {
   if (engineStatus(error) === undefined) throw error;

@@ -32,16 +32,16 @@ export interface Transfer {
   readonly isPull?: boolean;
   /** No task waits for the image, so a refusal takes nothing down. */
   readonly isForRelease?: boolean | undefined;
-  /** The ID of an image whose layers the transfer relies on. */
-  readonly baseId?: string | undefined;
+  /** The IDs of the images whose layers `neededBytes` relies on. */
+  readonly baseIds?: readonly string[];
 }
 
 export interface ImageSpaceOptions {
   /** Undefined if the engine is on another machine. */
   readonly directory: () => Promise<string | undefined>;
   readonly thresholds?: DiskThresholds | undefined;
-  /** Removes an unused image other than this one. Returns false if there is none. */
-  readonly removeUnused: (keptId: string | undefined) => Promise<boolean>;
+  /** Removes an unused image other than these. Returns false if there is none. */
+  readonly removeUnused: (keptIds: readonly string[]) => Promise<boolean>;
   /** Removes what the engine keeps of aborted transfers. That would break a running one. */
   readonly removeAborted?: () => Promise<void>;
   readonly measure?: (directory: string) => Promise<{ total: number; available: number }>;
@@ -161,14 +161,15 @@ export class ImageSpace {
   }
 
   async #makeRoom(transfer: Transfer): Promise<Room | undefined> {
-    const { image, subject = image, neededBytes: estimate = 0, baseId } = transfer;
+    const { image, subject = image, neededBytes: estimate = 0 } = transfer;
     const last = this.#shortages.get(subject);
     const learned = last && this.options.clock.monotonicMs() - last.atMs < last.lastsMs ? last.bytes : 0;
     const neededBytes = Math.max(estimate, learned);
     for (;;) {
       const room = await this.#findRoom(transfer);
       if (!room || neededBytes + room.marginBytes <= room.freeBytes) return room;
-      if (await this.options.removeUnused(baseId)) continue;
+      // A transfer that waits has made its estimate already.
+      if (await this.options.removeUnused([...this.#claims].flatMap(({ baseIds = [] }) => baseIds))) continue;
       const need =
         learned > estimate
           ? `the last attempt has needed more than ${megabytes(learned)}`

@@ -14,9 +14,9 @@ import { errors } from "../contract/errors.js";
 import type { Engine } from "../engine/engine.js";
 import { progressFailure, progressLines } from "../engine/progress.js";
 import type { ImageAccess } from "./image-access.js";
-import { inspectImage, layersOf, listImages, shortName, skipUnreadable } from "./image-details.js";
+import { inspectImage, listImages, readLayers, shortName } from "./image-details.js";
 import { ARCHIVE_SOURCE } from "./image-owners.js";
-import type { ImageSpace } from "./image-space.js";
+import type { ImageSpace, Transfer } from "./image-space.js";
 import { aborted } from "./images.js";
 import { type ArchivedFile, filesIn, type ListedImage, withoutNames } from "./nameless-archive.js";
 import { tenantOf } from "./tenants.js";
@@ -62,7 +62,7 @@ export async function loadArchive(
       );
     const transfer = { image: path.basename(file), subject: `${wanted.tenant},${subject}` };
     const guarded = async (): Promise<void> =>
-      await space.guard({ ...transfer, neededBytes: await bytesToLoad(engine, files) }, acquire);
+      await space.guard({ ...transfer, ...(await estimateLoad(engine, files)) }, acquire);
     await Promise.race([loads.run(contents.join(), guarded), aborted(task.abort, transfer.image)]);
     if (digests[0] === undefined) throw new Error("the engine has reported no image");
     await recordNames(task, listed, digests);
@@ -74,11 +74,21 @@ export async function loadArchive(
 }
 
 /** The engine stores the archive, and then unpacks the layers that it lacks. */
-async function bytesToLoad(engine: Engine, files: readonly ArchivedFile[]): Promise<number> {
+async function estimateLoad(
+  engine: Engine,
+  files: readonly ArchivedFile[],
+): Promise<Pick<Transfer, "neededBytes" | "baseIds">> {
+  const archived = new Set(files.map(({ digest }) => digest));
   const lacking = new Map(files.map(({ digest, bytes }) => [digest, bytes]));
+  const baseIds = new Set<string>();
   for (const { Id } of await listImages(engine))
-    for (const layer of layersOf(await inspectImage(engine, Id).catch(skipUnreadable))) lacking.delete(layer);
-  return [...files.map(({ storedBytes }) => storedBytes), ...lacking.values()].reduce((sum, bytes) => sum + bytes, 0);
+    for (const layer of (await readLayers(engine, Id)) ?? []) {
+      // An engine unpacks the same layer again on top of another one.
+      if (!archived.has(layer)) break;
+      if (lacking.delete(layer)) baseIds.add(Id);
+    }
+  const sizes = [...files.map(({ storedBytes }) => storedBytes), ...lacking.values()];
+  return { neededBytes: sizes.reduce((sum, bytes) => sum + bytes, 0), baseIds: [...baseIds] };
 }
 
 /** The ID of the image that a task of this allocation has loaded under this name. */

@@ -18,7 +18,7 @@ import type { Engine } from "../engine/engine.js";
 import { progressFailure, progressLines } from "../engine/progress.js";
 import type { ImageAccess } from "./image-access.js";
 import { type ImageCleaner, RELEASE } from "./image-cleaner.js";
-import { inspectImage, isStoredName, layersOf, listImages, skipUnreadable } from "./image-details.js";
+import { inspectImage, isStoredName, listImages, readLayers } from "./image-details.js";
 import type { ImageSpace } from "./image-space.js";
 import { aborted, recoverable } from "./images.js";
 import { markOf, tenantOf } from "./tenants.js";
@@ -51,9 +51,9 @@ interface Load {
 interface PresentLayers {
   /** In one of the namespace's stored images. The archive can leave them out. */
   readonly own: number;
-  /** In any image, which is `baseId`. The engine does not unpack them again. */
+  /** In any image, which `baseIds` has. The engine does not unpack them again. */
   readonly unpacked: number;
-  readonly baseId: string | undefined;
+  readonly baseIds: readonly string[];
 }
 
 export interface StoredImagesOptions {
@@ -137,7 +137,7 @@ export class StoredImages {
     // An abandoned load of the same image may have finished meanwhile.
     if (await inspectImage(engine, tag)) return;
     const layers = blobs.slice(1);
-    const { own, baseId, unpacked } = await this.#presentLayers(layers, wanted.tenant);
+    const { own, baseIds, unpacked } = await this.#presentLayers(layers, wanted.tenant);
     const subject = layers.map(({ Digest }) => Digest).join();
     // An engine needs no file for a layer that it has. If it refuses such an archive, it gets all layers.
     for (let skipped = own, failures = 0; ;) {
@@ -145,7 +145,7 @@ export class StoredImages {
       const neededBytes = sizeOf(distinct(layers.slice(skipped))) + sizeOf(layers.slice(unpacked));
       const isForRelease = [...waiters].every(({ allocationId }) => allocationId === RELEASE);
       try {
-        const transfer = { image, subject, neededBytes, isForRelease, baseId };
+        const transfer = { image, subject, neededBytes, isForRelease, baseIds };
         return await space.guard(transfer, (full) => this.#transfer(load, blobs, skipped, full));
       } catch (error) {
         if (isNoRoom(error) || abandoned.signal.aborted) throw error;
@@ -181,12 +181,12 @@ export class StoredImages {
       isOwn: RepoTags?.some((tag) => isStoredName(tag) && tag.includes(markOf(tenant))) === true,
     }));
     listed.sort((a, b) => Number(b.isOwn) - Number(a.isOwn) || b.created - a.created);
-    let most: PresentLayers = { own: 0, baseId: undefined, unpacked: 0 };
+    let most: PresentLayers = { own: 0, baseIds: [], unpacked: 0 };
     for (const { id, isOwn } of listed.slice(0, COMPARED_IMAGES_MAX)) {
-      const present = layersOf(await inspectImage(engine, id).catch(skipUnreadable));
+      const present = (await readLayers(engine, id)) ?? [];
       const first = layers.findIndex(({ Digest }, at) => Digest !== present[at]);
       const count = first < 0 ? layers.length : first;
-      if (count > most.unpacked) most = { own: isOwn ? count : most.own, baseId: id, unpacked: count };
+      if (count > most.unpacked) most = { own: isOwn ? count : most.own, baseIds: [id], unpacked: count };
     }
     return most;
   }

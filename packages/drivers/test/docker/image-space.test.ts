@@ -53,7 +53,7 @@ async function startNode(free = 1_000_000) {
     directory: () => Promise.resolve("/var/lib/docker"),
     thresholds: () => ({ minFree: 80_000, critical: 10_000 }),
     measure: () => Promise.resolve({ total: 2_000_000, available: node.free }),
-    removeUnused: (keptId) => cleaner.removeForRoom(engine, keptId),
+    removeUnused: (keptIds) => cleaner.removeForRoom(engine, keptIds),
     clock,
   });
   const access = new ImageAccess(engine, clock);
