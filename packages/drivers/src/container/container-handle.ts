@@ -1,3 +1,4 @@
+import { readProcessStat } from "@steppe/linux";
 import { type Clock, errorMessage, type Logger, NS_PER_SECOND, sleep, type Timer } from "@steppe/shared";
 
 import type {
@@ -64,9 +65,13 @@ export class ContainerHandle implements TaskHandle {
     return this.#exited;
   }
 
+  /** A busy engine can call a container running for many seconds after its exit. */
   async isRunning(): Promise<boolean> {
     const found = await inspectContainer(this.#options.engine, this.#options.id).catch(() => undefined);
-    return found?.State.Running === true;
+    if (!found?.State.Running) return false;
+    // `hasProcessEnded` would also distrust a process that has left its cgroup, which could then never be healthy.
+    const pid = (await this.#options.record)?.pid ? found.State.Pid : undefined;
+    return !pid || (await readProcessStat(pid).catch(() => "unreadable")) !== undefined;
   }
 
   async kill(signal: string, timeoutMs: number): Promise<void> {

@@ -1,3 +1,5 @@
+import { spawnSync } from "node:child_process";
+
 import { expect, test } from "@jest/globals";
 
 import { until } from "../../../../test/support/until.js";
@@ -34,4 +36,17 @@ test("a stop signal that the engine has not taken is sent again", async () => {
   await expect(handle.kill("SIGTERM", 10_000)).rejects.toThrow("unreachable");
   await Promise.all([handle.kill("SIGTERM", 10_000), handle.kill("SIGKILL", 0)]);
   expect(signals).toEqual(["SIGTERM", "SIGKILL"]);
+});
+
+test.each([
+  ["has exited", false, true, false],
+  ["runs", true, true, true],
+  ["is on another machine", false, false, true],
+])("a container that its engine calls running, and whose process %s", async (_name, isAlive, isLocal, isRunning) => {
+  const Pid = isAlive ? process.pid : spawnSync("true").pid;
+  const json = ({ path }: { path: string }) =>
+    path.endsWith("/wait") ? new Promise(() => undefined) : Promise.resolve({ State: { Running: true, Pid } });
+  const record = Promise.resolve({ id: "id", pid: isLocal ? Pid : 0 });
+  const handle = new ContainerHandle({ engine: { json }, id: "id", record, clock: new ManualClock() });
+  expect(await handle.isRunning()).toBe(isRunning);
 });
