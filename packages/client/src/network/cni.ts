@@ -16,6 +16,7 @@ import { keepingLeasePosition } from "./bridge-addresses.js";
 import {
   closePublishedPorts,
   guardLoopbackPorts,
+  guardPublishedPorts,
   openPublishedPorts,
   removeLoopbackGuard,
   restoreMasquerade,
@@ -104,6 +105,7 @@ export class NetworkPlugins {
       const result = parseResult(output, plugin.type);
       results.push(result);
       await onResult(result);
+      if (plugin.type === "firewall") await guardPublishedPorts(attachment, result);
     }
     const result = results.at(-1) ?? {};
     await writePortRanges(attachment, result);
@@ -127,8 +129,10 @@ export class NetworkPlugins {
       if (kinds.includes("masquerade")) await restoreMasquerade(attachment, result);
       // These two plugins only add the rules that they do not find.
       const types: readonly string[] = kinds.filter((kind) => kind === "firewall" || kind === "portmap");
-      for (const plugin of attachment.list.plugins)
+      for (const plugin of attachment.list.plugins) {
         if (types.includes(plugin.type)) await this.#run("ADD", attachment, plugin, result);
+        if (plugin.type === "firewall") await guardPublishedPorts(attachment, result);
+      }
       if (lacksPorts) await writePortRanges(attachment, result);
       await openPublishedPorts(attachment, result);
       return true;

@@ -140,17 +140,25 @@ function dockerUserRule(address: string): Rule {
   return { ...publishedPortsRule(address), words: [...matches, "-j", DOCKER_USER_CHAIN] };
 }
 
+/**
+ * Call this between the plugins `firewall` and `portmap`. Where the policy of FORWARD is ACCEPT, portmap's rules alone
+ * publish a port, also to the callers that the operator's rules refuse. @throws `networkFailed`
+ */
+export async function guardPublishedPorts(attachment: Attachment, result: AttachmentResult): Promise<void> {
+  for (const address of neededRules(attachment, result).publishedPorts) {
+    const check = dockerUserRule(address);
+    if (await hasRule(check)) continue;
+    await ensureChain({ ...check, chain: DOCKER_USER_CHAIN });
+    await deleteRule(publishedPortsRule(address));
+    await ensureRule(check);
+  }
+}
+
 /** @throws `networkFailed` */
 export async function openPublishedPorts(attachment: Attachment, result: AttachmentResult): Promise<void> {
-  for (const address of neededRules(attachment, result).publishedPorts) {
-    const [check, accept] = [dockerUserRule(address), publishedPortsRule(address)];
-    if (!(await hasRule(check))) {
-      await ensureChain({ ...check, chain: DOCKER_USER_CHAIN });
-      await deleteRule(accept);
-      await ensureRule(check);
-    }
-    await ensureRule(accept);
-  }
+  // A reload may have removed the guard while the plugins ran.
+  await guardPublishedPorts(attachment, result);
+  for (const address of neededRules(attachment, result).publishedPorts) await ensureRule(publishedPortsRule(address));
 }
 
 /** @throws `networkFailed` */

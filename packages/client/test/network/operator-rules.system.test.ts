@@ -43,6 +43,27 @@ unlessMissing(missing).describe("a port that the operator has closed", () => {
     expect(withRules(ONLY_SECOND, steps)).toBe("2\n2\n234 false\n");
   });
 
+  test("stays closed if the agent dies after each step of recording the rules, copying them and ending the copy", () => {
+    const steps = `const phase = (skipMs) => {
+        const seen = new Set(), deaths = restartAfterEachChange(() => seen.add(admitted() || "none"), skipMs);
+        show([...seen].join(), deaths > 1, hasCopy());
+      };
+      run(${ONLY_SECOND}); phase();
+      run(FLUSH); phase();
+      run(allow(3) + "iptables -A DOCKER-USER " + DENY); phase(300_000)`;
+    // Each line has who was admitted after a death, whether several agents have died, and whether a copy is left.
+    const output = onNode(`${SETUP}; ${steps}; server.stdin.end();`, 600_000);
+    expect(output).toBe("2 true false\nnone,2 true true\n3 true false\n");
+  });
+
+  test("is closed before the plugins publish it for a new allocation", () => {
+    const steps = `const count = (text) => run("iptables-save").split(text).length - 1, addAll = plugins.add.bind(plugins);
+      plugins.add = (one) => addAll(one, async () => count("--dport 8002") > 0 && show(count("-j DOCKER-USER")));
+      await add("b", [8002])`;
+    // Each of the two allocations has a jump of its own.
+    expect(withRules(ONLY_SECOND, steps)).toBe("2\n");
+  });
+
   test("stays closed if an allocation starts after a flush that the agent has not noticed", () => {
     const steps = `await watch.stop(); run("iptables -F"); await add("b", [8002]); show(hasCopy());
       watch = newWatch(); await startWatch(); await repaired(); show(admitted())`;
