@@ -24,8 +24,9 @@ import type { NodeContext } from "../node-context.js";
 import { caddyConfiguration, type Layout } from "./caddy-configuration.js";
 import { closeConnectionsTo, findDeadInstances } from "./dead-instances.js";
 import { Handover } from "./handover.js";
-import { listensOn, PortSwitch } from "./port-switch.js";
+import { PortSwitch } from "./port-switch.js";
 import { certifiedDomains, configuredRoutes, FILES, routeSetsOf, servedFiles } from "./proxy-files.js";
+import { listensOn } from "./proxy-listeners.js";
 import { readProxyMetrics } from "./proxy-metrics.js";
 import { ResolverProcess } from "./resolver-process.js";
 
@@ -198,6 +199,12 @@ class HttpsHook implements TaskHook {
   }
 
   async #write(routes: IngressRoutes, certificates: IngressCertificates): Promise<void> {
+    const before = this.#given.value;
+    // The earlier agent may have ended before the reload of a configuration that does not drain.
+    const isResumed =
+      !this.#written.has(INGRESS_CONFIGURATION_FILE) &&
+      before?.former?.addresses.length === 0 &&
+      !(await listensOn(this.#addresses));
     const given = await this.#record(routes, certificates);
     const both = [given.former ?? given, given];
     const [configured, routeSets] = [both.flatMap((one) => one.routes), both.flatMap((one) => one.routeSets ?? [])];
@@ -206,8 +213,22 @@ class HttpsHook implements TaskHook {
     for (const file of (given.certified ?? []).map(FILES.certificate))
       if (!files.has(file)) files.set(file, given.LoopbackCertificate + given.LoopbackKey);
     files.set(INGRESS_LOOPBACK_FILE, given.LoopbackCertificate).set(FILES.loopbackKey, given.LoopbackKey);
+    const prepare = async (): Promise<void> => {
+      if (given !== before) await this.#context.saveRecord();
+      await this.#writeFiles(files);
+    };
+    // New connections may wait from the start of a switch, so all slow steps come before it.
+    const prepared = prepare();
+    if (this.#context.running && (given !== before || isResumed))
+      await this.#ports.begin(given.former?.addresses ?? [], this.#addresses, prepared);
+    await prepared;
     // The configuration is last, because it refers to the others.
-    files.set(INGRESS_CONFIGURATION_FILE, this.#configurationText(given));
+    await this.#writeFiles(new Map([[INGRESS_CONFIGURATION_FILE, this.#configurationText(given)]]));
+    await this.#removeOthers(FILES.certificate(""), files);
+    await this.#removeOthers(FILES.route(""), files);
+  }
+
+  async #writeFiles(files: ReadonlyMap<string, string>): Promise<void> {
     const [{ root }, owner] = [this.#context.directory, await this.#context.owner()];
     for (const [file, content] of files) {
       if (this.#written.get(file) === content) continue;
@@ -216,8 +237,6 @@ class HttpsHook implements TaskHook {
       await writeTaskFile({ root, path: path.join(this.#directory, file), content, mode, owner });
       this.#written.set(file, content);
     }
-    await this.#removeOthers(FILES.certificate(""), files);
-    await this.#removeOthers(FILES.route(""), files);
   }
 
   async #removeOthers(folder: string, files: ReadonlyMap<string, string>): Promise<void> {
@@ -265,8 +284,6 @@ class HttpsHook implements TaskHook {
     const first = { password, LoopbackCertificate, LoopbackKey };
     const given = { ...first, ...before, ...layout(), routeSets: routeSetsOf(routes), addresses, former };
     this.#given.set(given);
-    if (running) await this.#ports.begin(former.addresses, addresses);
-    await this.#context.saveRecord();
     return given;
   }
 

@@ -8,7 +8,9 @@
 // 3. Caddy keeps a configuration whose address goes away for `DRAIN_MS`, in which its responses end their connections.
 //
 // Where connections cannot be diverted, they wait until the configuration has ended.
-import { readListeners } from "@steppe/linux";
+//
+// On an overloaded machine, each step of Caddy or of the agent can take many seconds. So a rule is a lease, which the
+// agent renews until it has seen the last old listener close.
 import { type Clock, errorMessage, inBackground, type Logger, Mutex, pause } from "@steppe/shared";
 
 import { FAMILIES, type Family, familyOf } from "../../network/iptables.js";
@@ -23,17 +25,38 @@ import {
   portRules,
   removeAddresses,
 } from "./port-rules.js";
+import { countWildcardListeners, haveEnded, listensOn, type OwnAddresses, proxyResponds } from "./proxy-listeners.js";
 
-const ALL_ADDRESSES = ["::", "0.0.0.0"];
 const POLL_MS = 100;
 /** The time for a new connection's handshake and first request. */
 const HANDSHAKE_MS = 1000;
-const HOLD_MAX_MS = 8000;
-/** Longer than it takes to write a configuration again that Caddy has missed. */
-const SWITCH_MAX_MS = 20_000;
+/** How long a rule outlasts its last renewal, and so an agent that dies. */
+const LEASE_MS = { hold: 8000, diversion: 23_000 };
+const RENEWALS_PER_LEASE = 4;
+/** No renewal extends a hold beyond this. Callers would time out, which is worse than what a reload loses. */
+const HOLD_MAX_MS = 15_000;
+/** The limits of the two waits in a hold. `totalMs` matters only while Caddy is slow or stalls. */
+const HOLD_LIMITS = {
+  handshakes: { respondingMs: HANDSHAKE_MS, totalMs: 4000 },
+  // A Caddy that has responded for this long without a reload has refused the configuration, or has missed it.
+  reload: { respondingMs: 8000, totalMs: HOLD_MAX_MS },
+};
+/** The next switch can begin after this. It is longer than it takes to write a missed configuration again. */
+const BUSY_MAX_MS = 20_000;
+/** The limit of the wait for a reload, in which no connection is held. */
+const RELOAD_MAX_MS = 300_000;
 
-/** A configuration's own addresses. It has none if 0.2.0 has written it, or if the node cannot change its firewall. */
-export type OwnAddresses = readonly string[];
+interface Switch {
+  /** The addresses of the configurations that are to end. An unfinished switch passes its own on to the next. */
+  readonly from: OwnAddresses;
+  /** False if one of them has no addresses of its own, and so ends without a delay. */
+  readonly drains: boolean;
+  readonly to: OwnAddresses;
+  readonly signal: AbortSignal;
+}
+
+/** A late hold is for a proxy that exits without a successor. */
+type Method = "diversion" | "hold" | "late hold" | "none";
 
 /** Moves a node's new connections from one configuration of Caddy to the next, in one proxy or between two. */
 export class PortSwitch {
@@ -45,6 +68,10 @@ export class PortSwitch {
   #switchCount = 0;
   #families: readonly Family[] = [];
   #direction: Direction = {};
+  #renewAtMs = Infinity;
+  #holdEndMs = 0;
+  /** The last switch until it is complete, which can be after the end of `isBusy`. */
+  #last: { readonly change: Switch; readonly stop: AbortController; readonly done: Promise<void> } | undefined;
 
   constructor(
     private readonly clock: Clock,
@@ -57,7 +84,7 @@ export class PortSwitch {
 
   /** In a reload, one proxy has two listeners on each port. */
   async mayHaveOneProxy(): Promise<boolean> {
-    return this.isBusy || (await countListeners(ALL_ADDRESSES)) === 1 || this.isBusy;
+    return this.isBusy || (await countWildcardListeners()) === 1 || this.isBusy;
   }
 
   idle(): Promise<void> {
@@ -91,13 +118,33 @@ export class PortSwitch {
     return pair.filter((address) => this.#families.includes(familyOf(address)));
   }
 
-  /** Resolves when Caddy may be told to reload or to exit, and continues until `from` has ended. */
-  begin(from: OwnAddresses, to: OwnAddresses): Promise<void> {
+  /**
+   * Resolves when Caddy may be told to reload or to exit, and continues until `from` has ended. No connection waits for
+   * the caller's `preparation`, whose failure is the caller's to handle.
+   */
+  begin(from: OwnAddresses, to: OwnAddresses, preparation?: Promise<void>): Promise<void> {
     this.#switchCount++;
+    const prepared = preparation?.catch(() => undefined);
     return new Promise((onReady) => {
       const run = async (): Promise<void> => {
-        await (from.length > 0 ? this.#drain(from, to, onReady) : this.#switchAtOnce(to, onReady));
-        await this.#direct({});
+        await prepared;
+        const last = await this.#stopLast();
+        const unfinished = last && !(await haveEnded(last.from)) ? last : undefined;
+        const stop = new AbortController();
+        if (this.#closed.signal.aborted) stop.abort();
+        const change = {
+          from: [...new Set([...from, ...(unfinished?.from ?? [])])].filter((address) => !to.includes(address)),
+          drains: from.length > 0 && unfinished?.drains !== false,
+          to,
+          signal: stop.signal,
+        };
+        const started = this.#start(change);
+        const done = started.then((method) => this.#finish(change, method));
+        this.#last = { change, stop, done };
+        await started;
+        onReady();
+        inBackground(done);
+        await pause(this.clock, BUSY_MAX_MS, stop.signal, done);
         this.#switchCount--;
       };
       inBackground(this.#switches.run(run));
@@ -105,9 +152,11 @@ export class PortSwitch {
   }
 
   /** For a node without a proxy. */
-  remove(): Promise<void> {
-    return this.#firewall.run(async () => {
+  async remove(): Promise<void> {
+    await this.#stopLast();
+    await this.#firewall.run(async () => {
       this.#families = [];
+      this.#direction = {};
       // Each of these fails on a node that could not create it.
       await Promise.allSettled(FAMILIES.map((family) => syncChains(CHAIN_PREFIX, {}, family)));
       await removeAddresses().catch(() => undefined);
@@ -115,58 +164,121 @@ export class PortSwitch {
   }
 
   /** Leaves the rules as they are, for a switch that is under way. */
-  close(): Promise<void> {
+  async close(): Promise<void> {
     this.#closed.abort();
-    return this.idle();
+    await Promise.all([this.#stopLast(), this.idle()]);
   }
 
-  async #drain(from: OwnAddresses, to: OwnAddresses, onReady: () => void): Promise<void> {
-    const hasEnded = async (): Promise<boolean> => !(await listensOn(from));
+  /** Returns that switch. Its rule stays until the next one is written. */
+  async #stopLast(): Promise<Switch | undefined> {
+    const last = this.#last;
+    this.#last = undefined;
+    last?.stop.abort();
+    await last?.done;
+    return last?.change;
+  }
+
+  /** The steps before Caddy is told. */
+  async #start(change: Switch): Promise<Method> {
+    const { to, drains } = change;
+    if (to.length === 0) {
+      await this.#direct(change, undefined);
+      return drains ? "late hold" : "none";
+    }
     // The operator may have added a rule while this switch was waiting for the one before it.
+    if (drains && (await this.#checkFirewall())) {
+      await this.#direct(change, "diversion");
+      return "diversion";
+    }
+    // A hold that began only after the new listeners have opened would depend on the agent's speed.
+    await this.#hold(change);
+    if (!drains) await this.#whileHolding(change, "handshakes");
+    return "hold";
+  }
+
+  async #finish(change: Switch, method: Method): Promise<void> {
+    const hasEnded = (): Promise<boolean> => isComplete(change);
+    if (method === "diversion") await this.#until(change, hasEnded, RELOAD_MAX_MS);
+    if (method === "hold") await this.#holdThroughReload(change);
+    if (method === "late hold") {
+      // The next proxy's start adds to the wait, so that begins as late as possible.
+      await this.#until(change, hasEnded, DRAIN_MS - HANDSHAKE_MS);
+      await this.#holdThroughDrain(change);
+    }
+    await this.#direct(change, undefined);
+    // Another proxy can get the same addresses, and the next switch must not wait for that one.
+    if ((await hasEnded()) && this.#last?.change === change) this.#last = undefined;
+  }
+
+  async #holdThroughReload(change: Switch): Promise<void> {
+    const hasLoaded = (): Promise<boolean> => listensOn(change.to);
+    if (await this.#whileHolding(change, "reload")) return;
+    if (await hasLoaded()) return;
+    // Caddy may still reload, for example when the configuration is written again.
+    await this.#direct(change, undefined);
+    if (await this.#until(change, hasLoaded, RELOAD_MAX_MS)) await this.#holdThroughDrain(change);
+  }
+
+  async #holdThroughDrain(change: Switch): Promise<void> {
+    await this.#hold(change);
+    await this.#whileHolding(change, "reload");
+  }
+
+  /** Returns whether the switch is complete. Caddy's progress is measured by its responses, because it can stall. */
+  async #whileHolding(change: Switch, wait: keyof typeof HOLD_LIMITS): Promise<boolean> {
+    const { respondingMs, totalMs } = HOLD_LIMITS[wait];
+    let respondedMs = 0;
+    const isOver = async (): Promise<boolean> => {
+      if (respondedMs >= respondingMs || (await isComplete(change))) return true;
+      if (await proxyResponds(change.signal)) respondedMs += POLL_MS;
+      return false;
+    };
+    const limitMs = Math.min(totalMs, this.#holdEndMs - this.clock.monotonicMs());
+    return (await this.#until(change, isOver, limitMs)) && respondedMs < respondingMs;
+  }
+
+  #hold(change: Switch): Promise<void> {
+    this.#holdEndMs = this.clock.monotonicMs() + HOLD_MAX_MS;
+    return this.#direct(change, "hold");
+  }
+
+  /** Renews the lease meanwhile. */
+  async #until(change: Switch, condition: () => Promise<boolean>, limitMs: number): Promise<boolean> {
+    const endMs = this.clock.monotonicMs() + limitMs;
+    while (this.clock.monotonicMs() < endMs && !change.signal.aborted) {
+      if (this.clock.monotonicMs() >= this.#renewAtMs) await this.#renew(change);
+      if (await condition()) return true;
+      await pause(this.clock, POLL_MS, change.signal);
+    }
+    return false;
+  }
+
+  async #renew(change: Switch): Promise<void> {
+    if (!this.#direction.to) return this.#direct(change, "hold");
+    await this.#direct(change, (await this.#checkFirewall()) ? "diversion" : undefined);
+  }
+
+  /** Returns whether a diversion is still allowed. */
+  async #checkFirewall(): Promise<boolean> {
     this.canDivert &&= !(await filtersByDestination(this.#families).catch(() => true));
-    const diverts = this.canDivert && to.length > 0;
-    if (diverts) await this.#direct({ to, untilMs: this.clock.nowMs() + SWITCH_MAX_MS + DRAIN_MS });
-    onReady();
-    if (to.length > 0) await this.#until(() => listensOn(to));
-    // The next proxy's start adds to the wait, so that begins as late as possible.
-    else await this.#until(hasEnded, DRAIN_MS - HANDSHAKE_MS);
-    if (!diverts) await this.#hold();
-    await this.#until(hasEnded);
+    return this.canDivert;
   }
 
-  /** A configuration without addresses of its own ends without a delay. */
-  async #switchAtOnce(to: OwnAddresses, onReady: () => void): Promise<void> {
-    if (to.length === 0) return onReady();
-    await this.#hold();
-    await pause(this.clock, HANDSHAKE_MS, this.#closed.signal);
-    onReady();
-    await this.#until(() => listensOn(to));
-    // On a busy machine, the old listeners can close much later than the new ones open.
-    await this.#until(async () => (await countListeners(ALL_ADDRESSES)) <= 1, HOLD_MAX_MS);
-    await pause(this.clock, POLL_MS, this.#closed.signal);
-  }
-
-  #hold(): Promise<void> {
-    return this.#direct({ untilMs: this.clock.nowMs() + HOLD_MAX_MS });
-  }
-
-  #direct(direction: Direction): Promise<void> {
+  #direct({ to, signal }: Switch, rule: keyof typeof LEASE_MS | undefined): Promise<void> {
     return this.#firewall.run(async () => {
-      if (this.#closed.signal.aborted) return;
+      if (signal.aborted) return;
+      const holdMs = Math.min(LEASE_MS.hold, this.#holdEndMs - this.clock.monotonicMs());
+      const directions = {
+        hold: { untilMs: this.clock.nowMs() + holdMs },
+        diversion: { to, untilMs: this.clock.nowMs() + LEASE_MS.diversion },
+      };
+      const direction = rule ? directions[rule] : {};
       this.#direction = direction;
+      this.#renewAtMs = rule ? this.clock.monotonicMs() + LEASE_MS[rule] / RENEWALS_PER_LEASE : Infinity;
       const write = (family: Family): Promise<unknown> =>
         syncChains(CHAIN_PREFIX, portRules(family, direction), family).catch((error: unknown) => this.#warn(error));
       await Promise.all(this.#families.map(write));
     });
-  }
-
-  async #until(condition: () => Promise<boolean>, limitMs = SWITCH_MAX_MS): Promise<boolean> {
-    const endMs = this.clock.monotonicMs() + limitMs;
-    while (this.clock.monotonicMs() < endMs && !this.#closed.signal.aborted) {
-      if (await condition()) return true;
-      await pause(this.clock, POLL_MS, this.#closed.signal);
-    }
-    return false;
   }
 
   #warn(error: unknown): void {
@@ -175,11 +287,5 @@ export class PortSwitch {
   }
 }
 
-/** The lower number of listeners of the two ports, on any of these addresses. */
-async function countListeners(addresses: readonly string[]): Promise<number> {
-  const all = await readListeners().catch(() => []);
-  const found = all.filter(({ protocol, address }) => protocol === "tcp" && addresses.includes(address));
-  return Math.min(...[80, 443].map((port) => found.filter((each) => each.port === port).length));
-}
-
-export const listensOn = async (addresses: OwnAddresses): Promise<boolean> => (await countListeners(addresses)) > 0;
+const isComplete = async ({ from, to }: Switch): Promise<boolean> =>
+  (to.length === 0 || (await listensOn(to))) && (await haveEnded(from));

@@ -1,0 +1,249 @@
+// Reloads of the real Caddy in which a step comes late, as on an overloaded machine. The ports 80 and 443 and the
+// firewall are those of this file's own network.
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { renameSync, writeFileSync } from "node:fs";
+import { connect } from "node:net";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { afterEach, beforeEach, expect, test } from "@jest/globals";
+import { systemClock } from "@steppe/shared";
+
+import { missingPrograms, missingRoot, unlessMissing } from "../../../../../test/support/prerequisite.js";
+import { IS_RELEASE } from "../../../../../test/support/search.js";
+import { until } from "../../../../../test/support/until.js";
+import { DRAIN_MS } from "../../../src/hooks/https/caddy-configuration.js";
+import { PortSwitch } from "../../../src/hooks/https/port-switch.js";
+import { listensOn, type OwnAddresses } from "../../../src/hooks/https/proxy-listeners.js";
+import { removeTemporaryDirectories, temporaryDirectory } from "../../fixtures.js";
+
+/** A hold leaves out the loopback of IPv4. */
+const ADDRESS = "192.0.2.1";
+const REQUEST = "GET / HTTP/1.0\r\n\r\n";
+const RULE_WITH_ADDRESS = ["INPUT", "-d", ADDRESS, "-p", "udp", "-j", "DROP"];
+
+/** A distant caller, whose request comes some time after Caddy has accepted the connection. */
+async function call(): Promise<string> {
+  const socket = connect(443, ADDRESS);
+  const response = text(socket).catch(String);
+  socket.once("connect", () => void sleep(200).then(() => socket.write(REQUEST)));
+  return (await response).split("\r\n\r\n").at(-1) || "closed without a response";
+}
+
+/** Starts a call every 25 ms during the work, and returns the failures. */
+async function failuresDuring(work: () => Promise<unknown>): Promise<string[]> {
+  const calls = [call()];
+  const timer = setInterval(() => calls.push(call()), 25);
+  await work().finally(() => clearInterval(timer));
+  return (await Promise.all(calls)).filter((outcome) => outcome !== "ok");
+}
+
+const rules = (): string => execFileSync("iptables-save", { encoding: "utf8" });
+const wildcardCount = (): number =>
+  execFileSync("ss", ["-Hltn"], { encoding: "utf8" }).match(/(\*|0\.0):(80|443) /g).length;
+const isDirecting = (): boolean => /--date(start|stop)/.test(rules());
+
+unlessMissing(missingRoot ?? missingPrograms("caddy", "ss", "iptables")).describe("a switch", () => {
+  let directory: string, ports: PortSwitch, caddy;
+
+  /** Without addresses, it ends without a delay, like the configuration of 0.2.0. */
+  function configure(addresses: OwnAddresses, handler = "static_response"): void {
+    const server = (port: number) => ({
+      listen: ["", ...addresses].map((one) => `${one.includes(":") ? `[${one}]` : one}:${port}`),
+      automatic_https: { disable: true },
+      routes: [{ handle: [{ handler, body: "ok" }] }],
+    });
+    const delay = addresses.length > 0 && { shutdown_delay: `${DRAIN_MS}ms` };
+    // Caddy would use TLS on its `https_port`.
+    const http = { https_port: 1, servers: { plain: server(80), secure: server(443) }, ...delay };
+    const file = join(directory, "caddy.json");
+    writeFileSync(`${file}~`, JSON.stringify({ admin: { disabled: true }, apps: { http } }));
+    renameSync(`${file}~`, file);
+  }
+
+  async function start(from: OwnAddresses): Promise<OwnAddresses> {
+    configure(from);
+    const options = { cwd: directory, env: { PATH: process.env.PATH, HOME: directory } };
+    caddy = spawn("caddy", ["run", "--watch", "--config", "caddy.json"], options);
+    let log = "";
+    caddy.stderr.on("data", (chunk) => (log += chunk));
+    await until(() => log.includes("watching config file"), "Caddy");
+    return ports.freeAddresses(from);
+  }
+
+  async function freezeFor(durationMs: number, meanwhile: () => unknown): Promise<void> {
+    caddy.kill("SIGSTOP");
+    await Promise.all([meanwhile(), sleep(durationMs).then(() => caddy.kill("SIGCONT"))]);
+  }
+
+  async function reloaded(to: OwnAddresses): Promise<void> {
+    await until(async () => (await listensOn(to)) && wildcardCount() === 2, "the reload");
+    await until(() => !isDirecting(), "the end of the switch");
+  }
+
+  async function forbidDiversion(): Promise<void> {
+    execFileSync("iptables", ["-A", ...RULE_WITH_ADDRESS]);
+    await ports.prepare();
+    expect(ports.canDivert).toBe(false);
+  }
+
+  beforeEach(async () => {
+    execFileSync("ip", ["-batch", "-"], {
+      input: `link add eth9 type veth peer eth8\nlink set eth8 up\nlink set eth9 up\naddress add ${ADDRESS} dev eth9\n`,
+    });
+    directory = await temporaryDirectory();
+    ports = new PortSwitch(systemClock, console);
+    await ports.prepare();
+  });
+  afterEach(async () => {
+    await ports.close();
+    await ports.remove();
+    execFileSync("iptables", ["-F", "INPUT"]);
+    execFileSync("ip", ["link", "delete", "eth9"]);
+    if (caddy?.kill("SIGKILL")) await once(caddy, "close");
+    await removeTemporaryDirectories();
+  });
+
+  test("loses no call if Caddy is late with its first reload", async () => {
+    const to = await start([]);
+    const failures = await failuresDuring(async () => {
+      await ports.begin([], to);
+      await freezeFor(8000, () => configure(to));
+      await reloaded(to);
+    });
+    expect(failures).toEqual([]);
+  });
+
+  test("lets a stalled Caddy serve the calls that it has got before the hold", async () => {
+    const to = await start([]);
+    caddy.kill("SIGSTOP");
+    const waiting = connect(443, ADDRESS);
+    const response = text(waiting).catch(String);
+    await once(waiting, "connect");
+    await freezeFor(2500, async () => {
+      // As in a handshake, the caller can send its request only after Caddy has run.
+      void sleep(2800).then(() => waiting.write(REQUEST));
+      await ports.begin([], to);
+      configure(to);
+    });
+    expect(await response).toMatch(/ok$/);
+    await reloaded(to);
+  });
+
+  test.each([
+    ["a hold", false],
+    ["a diversion", true],
+  ])("keeps %s until the last of the old listeners has closed", async (_, hasAddresses) => {
+    const from = hasAddresses ? ports.freeAddresses([]) : [];
+    const to = await start(from);
+    // Caddy closes its listeners one by one. A second process stands for the one on port 443 that it closes last.
+    const args = ["respond", "--listen", ":443", "ok"];
+    const last = spawn("caddy", args, { env: { PATH: process.env.PATH, HOME: directory }, stdio: "ignore" });
+    try {
+      await until(() => wildcardCount() === 3, "the last listener");
+      await ports.begin(from, to);
+      configure(to);
+      await until(async () => (await listensOn(to)) && wildcardCount() === 3, "the other listeners to close");
+      await sleep(1000);
+      expect(isDirecting()).toBe(true);
+    } finally {
+      last.kill("SIGKILL");
+      await once(last, "close");
+    }
+    await reloaded(to);
+  });
+
+  test("holds no connection while the agent prepares the reload", async () => {
+    const to = await start([]);
+    const preparation = sleep(500).then(() => expect(isDirecting()).toBe(false));
+    await ports.begin([], to, preparation);
+    await preparation;
+    expect(isDirecting()).toBe(true);
+  });
+
+  // These wait for the limits.
+  if (!IS_RELEASE) return;
+
+  test("loses no call if the reload comes after the next change is allowed", async () => {
+    const from = ports.freeAddresses([]);
+    const to = await start(from);
+    await ports.begin(from, to);
+    await sleep(24_000);
+    await ports.idle();
+    const failures = await failuresDuring(async () => {
+      configure(to);
+      await reloaded(to);
+    });
+    expect(failures).toEqual([]);
+  });
+
+  test("loses no call in the reload after one that Caddy has refused", async () => {
+    const from = ports.freeAddresses([]);
+    const refused = await start(from);
+    await ports.begin(from, refused);
+    configure(refused, "unknown");
+    await ports.idle();
+    const to = ports.freeAddresses([...from, ...refused]);
+    const failures = await failuresDuring(async () => {
+      await ports.begin(refused, to);
+      configure(to);
+      await reloaded(to);
+    });
+    expect(failures).toEqual([]);
+  });
+
+  test("loses no call without a diversion, if Caddy is late with the end of its drain", async () => {
+    await forbidDiversion();
+    const from = ports.freeAddresses([]);
+    const to = await start(from);
+    const failures = await failuresDuring(async () => {
+      await ports.begin(from, to);
+      configure(to);
+      await until(() => listensOn(to), "the new listeners");
+      await sleep(1000);
+      await freezeFor(8000, () => undefined);
+      await reloaded(to);
+    });
+    expect(failures).toEqual([]);
+  });
+
+  test("holds before a reload without a diversion, and not for ever if the agent dies", async () => {
+    await forbidDiversion();
+    const from = ports.freeAddresses([]);
+    await ports.begin(from, await start(from));
+    // An agent that has closed changes no rule.
+    await ports.close();
+    expect(rules()).toContain("--datestop");
+    expect(await call()).toBe("ok");
+  });
+
+  test("ends the hold early if Caddy serves and does not reload", async () => {
+    // No limit in time can end it.
+    ports = new PortSwitch({ ...systemClock, monotonicMs: () => 0 }, console);
+    await ports.prepare();
+    const to = await start([]);
+    await ports.begin([], to);
+    configure(to, "unknown");
+    await until(() => !isDirecting(), "the end of the hold");
+    expect(await call()).toBe("ok");
+  });
+
+  test("ends the hold within 15 seconds if Caddy hangs", async () => {
+    const to = await start([]);
+    caddy.kill("SIGSTOP");
+    const ready = ports.begin([], to);
+    await until(isDirecting, "the hold");
+    const limitMs = Date.now() + 15_000;
+    await ready;
+    // The rule's own end counts, because the agent may be slow to remove it.
+    await until(() => {
+      const end = /--datestop (\S+)/.exec(rules())?.[1];
+      if (end) expect(Date.parse(`${end}Z`)).toBeLessThanOrEqual(limitMs);
+      return !end;
+    }, "the end of the hold");
+    caddy.kill("SIGCONT");
+    expect(await call()).toBe("ok");
+  });
+});
