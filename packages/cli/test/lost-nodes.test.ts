@@ -60,6 +60,19 @@ test.each([
   expect([actual, out.includes("web.g[0] may still run")]).toEqual([code, code === 2]);
 });
 
+test.each([
+  ["removed", 0, false],
+  ["ready", 0, false],
+  ["down", 2, false],
+  [undefined, 2, true],
+])(
+  "job stop without node read, if the servers report the node as %s, exits with %d",
+  async (NodeStatus, code, warns) => {
+    const result = await stop({ "/v1/node/n": 403, "/v1/allocation/a": { ...lostCopy(), NodeStatus } });
+    expect([result.code, result.err.includes("the token cannot read nodes")]).toEqual([code, warns]);
+  },
+);
+
 test("job stop of a project counts the lost copy of a batch job that is dead already", async () => {
   const Meta = { compose_project: "web" };
   const { code, out } = await stop({

@@ -7,6 +7,7 @@ import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import { createCluster } from "@steppe/testing";
 
 import { Caller } from "./flags/caller.js";
+import { call } from "./transcript.js";
 
 const environment = { ...process.env };
 const directory = mkdtempSync(join(tmpdir(), "steppe-team-"));
@@ -47,4 +48,25 @@ test("a team validates a job file in the namespace in which it would run", async
 test("job why names the quota that a job exceeds", async () => {
   await steppe.ok(`job run -detach ${job}`);
   expect(await steppe.ok("job why web")).toContain('Quota "small": ports exhausted (2 needed > 1 limit)');
+});
+
+// This test removes the only node, so it comes last.
+test("a team that cannot read nodes learns from job stop when a lost copy's node has been removed", async () => {
+  const task = 'task "t" {\ndriver = "mock_driver"\nconfig { run_for = "1h" }\n}';
+  await steppe.ok(`job run -detach ${file("lost.hcl", `job "lost" {\n${task}\n}`)}`);
+  const copy = (status: string) =>
+    cluster.until(async () => {
+      const all = JSON.parse(await steppe.ok("job allocs -json lost"));
+      return all.find(({ ClientStatus }) => ClientStatus === status);
+    });
+  const { NodeID } = await copy("running");
+  await cluster.nodes[0].stop();
+  await cluster.clock.advance("2m");
+  await copy("lost");
+  expect((await call(["node", "status", NodeID], 160)).code).toBe(1);
+  const stop = () => call(["job", "stop", "lost"], 160);
+  const err = expect.not.stringContaining("Warning");
+  expect(await stop()).toMatchObject({ code: 2, out: expect.stringContaining("may still run"), err });
+  await cluster.api.put(`/v1/node/${NodeID}/purge`, {});
+  expect(await stop()).toMatchObject({ code: 0, err });
 });

@@ -51,17 +51,23 @@ export async function findLostThatMayRun(
   for (const [id, ofNode] of groupBy(lost, ({ NodeID }) => NodeID)) {
     const node = await findNode(invocation, id);
     if (node === undefined || (node !== "denied" && !isUnreachableNode(node))) continue;
-    if (node === "denied")
-      invocation.note(`Warning: the token cannot read nodes, so ${ofNode[0]?.NodeName} counts as still unreachable`);
+    let isAssumed = false;
     for (const { ID } of ofNode) {
       // A row of a list lacks the job, and with it `stop_on_client_after`.
-      const alloc = await api.find("getAllocation", { id: ID });
+      const alloc = await api.find("getAllocation", { id: ID, query: { node_status: true } });
       if (alloc === undefined) continue;
-      const assumed = { Status: NodeStatus.down, StatusUpdatedAt: alloc.ModifyTime / NS_PER_SECOND };
+      // Older servers do not add the node's status.
+      isAssumed ||= node === "denied" && alloc.NodeStatus === undefined;
+      const reported = {
+        Status: alloc.NodeStatus ?? NodeStatus.down,
+        StatusUpdatedAt: alloc.ModifyTime / NS_PER_SECOND,
+      };
       // This machine's clock may be behind that of the servers.
       const nowMs = Math.max(Date.now(), alloc.ModifyTime / NS_PER_MS);
-      if (isLostButMayRun(alloc, node === "denied" ? assumed : node, nowMs)) found.push(alloc);
+      if (isLostButMayRun(alloc, node === "denied" ? reported : node, nowMs)) found.push(alloc);
     }
+    if (isAssumed)
+      invocation.note(`Warning: the token cannot read nodes, so ${ofNode[0]?.NodeName} counts as still unreachable`);
   }
   return found;
 }

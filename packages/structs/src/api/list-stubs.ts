@@ -57,3 +57,9 @@ export const AllocListStubSchema = struct("AllocListStub", {
   /** The allocation counts as crashing until this time. Set only after a crash. A Steppe extension. */
   CrashingUntil: omit(nanos()),
 });
+
+export const AllocationResponseSchema = struct("AllocationResponse", {
+  ...AllocationSchema.properties,
+  /** The status of a lost allocation's node, or `removed`. Set only with `node_status=true`. A Steppe extension. */
+  NodeStatus: omit(str()),
+});

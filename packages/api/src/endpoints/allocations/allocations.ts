@@ -1,5 +1,5 @@
 import { Type } from "@sinclair/typebox";
-import { AllocListStubSchema, AllocStopResponseSchema, AllocationSchema } from "@steppe/structs";
+import { AllocListStubSchema, AllocStopResponseSchema, AllocationResponseSchema } from "@steppe/structs";
 
 import { defineEndpoints, list } from "../../endpoint.js";
 
@@ -22,8 +22,8 @@ export const allocationEndpoints = defineEndpoints({
     blocking: true,
     capability: "read-job",
     namespaceOf: "object",
-    responseSchema: AllocationSchema,
-    summary: "Reads an allocation.",
+    responseSchema: AllocationResponseSchema,
+    summary: "Reads an allocation. `node_status=true` adds `NodeStatus` to a lost one, which can be `removed`.",
   },
   stopAllocation: {
     method: "PUT",

@@ -1,4 +1,11 @@
-import { type Allocation, type AllocListStub, allocListStub, EvalTrigger, serverTerminal } from "@steppe/structs";
+import {
+  type Allocation,
+  type AllocListStub,
+  allocListStub,
+  AllocClientStatus,
+  EvalTrigger,
+  serverTerminal,
+} from "@steppe/structs";
 import { jobKey, type ReadView } from "@steppe/state";
 
 import { listSource, type ParsedRequest, type Query, type ReadResult } from "@steppe/pipeline";
@@ -64,7 +71,12 @@ export const allocationHandlers = {
     const row = view.get("allocations", id);
     if (!row) return { missing: "alloc not found", index: view.rowIndex("allocations", id) };
     requireNamespace(request, row);
-    return { row, render: allocView, index: row.ModifyIndex };
+    if (!request.query.bool("node_status") || row.ClientStatus !== AllocClientStatus.lost)
+      return { row, render: allocView, index: row.ModifyIndex };
+    // Whether a lost copy may still run is a fact about the caller's job, so it needs no permission to read nodes.
+    const NodeStatus = view.get("nodes", row.NodeID)?.Status ?? "removed";
+    const index = Math.max(row.ModifyIndex, view.rowIndex("nodes", row.NodeID));
+    return { data: { ...allocView(row), NodeStatus }, index };
   },
 
   stopAllocation: async (context, request) => {
