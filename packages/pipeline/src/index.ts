@@ -70,6 +70,7 @@ export {
   TEXT_TYPE,
   wantsPretty,
 } from "./messages/response.js";
+export { jsonInSteps } from "./messages/json-in-steps.js";
 export { type NodeHandler, NodeRouter } from "./dispatch/node-router.js";
 export { staticFiles } from "./server/static-files.js";
 export { parseWait, type WaitSpec } from "./blocking/wait-spec.js";

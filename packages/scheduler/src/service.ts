@@ -90,6 +90,8 @@ export function* scheduleService(run: EvaluationRun): Generator<void, SchedulerR
   for (const { group, changes, waitsForJobs } of works) {
     if (waitsForJobs) queueBlockedGroup(run, group, changes);
     else yield* placeAll(run, job, group, changes);
+    // A small group has no step of its own.
+    yield;
   }
   if (run.standIns.length > 0 && run.deploymentID === "") evaluateAgain(run, run.builder.plan.placed.size > 0);
   return run.finish();

@@ -7,6 +7,7 @@ import {
   DeploymentStatus,
   type DesiredUpdates,
   EvalTrigger,
+  findGroup,
   isCanary,
   type Job,
   type Node,
@@ -86,7 +87,7 @@ export function* scheduleSystem(run: EvaluationRun): Generator<void, SchedulerRe
   for (const [name, allocs] of byGroup) {
     const kept = run.keptGroup(name);
     if (kept) keptGroups.push(kept);
-    else if (!groups.some(({ Name }) => Name === name)) stopGroup(run, name, allocs);
+    else if (!findGroup(job, name)?.Count) stopGroup(run, name, allocs);
   }
   if (!job) return run.finish();
   const works: GroupWork[] = [];
@@ -96,6 +97,7 @@ export function* scheduleSystem(run: EvaluationRun): Generator<void, SchedulerRe
   for (const group of keptGroups)
     works.push(yield* examineGroup(run, job, group, byGroup.get(group.Name) ?? [], current));
   for (const work of works) stopLeftovers(run, work, deploying);
+  let seen = 0;
   for (const { group, existing, updates, work, waitsForJobs } of works) {
     for (const alloc of run.keptVersion(group.Name) ? [] : existing.inPlace)
       run.builder.updateInPlace(job, alloc, usesDeployments(job, group) ? run.deploymentID : "");
@@ -103,7 +105,6 @@ export function* scheduleSystem(run: EvaluationRun): Generator<void, SchedulerRe
       run.queued[group.Name] = work.length;
       continue;
     }
-    let seen = 0;
     for (const each of work) {
       yield* run.loadNodes(each.job);
       placeOn(run, job, group, each, updates);

@@ -54,3 +54,8 @@ export class EventLoopSlices {
     }
   }
 }
+
+/** Runs the same kind of generator as `EventLoopSlices.run`, without yielding to the event loop. */
+export function runToCompletion<T>(steps: Generator<void, T>): T {
+  for (let step = steps.next(); ; step = steps.next()) if (step.done) return step.value;
+}

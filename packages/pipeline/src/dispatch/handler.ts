@@ -55,6 +55,8 @@ export interface WriteResult {
   readonly data?: unknown;
   /** An alternative to `data`. It is sent as plain text, unless `contentType` is set. */
   readonly text?: string;
+  /** An alternative to `data`: its JSON, which is too long to be serialized at once. */
+  readonly json?: Buffer;
   readonly contentType?: string;
   readonly index?: number;
   /** Default 200. */

@@ -28,6 +28,7 @@ import {
   compressedResponse,
   CONFIRMED,
   CURRENT,
+  JSON_TYPE,
   jsonResponse,
   type ReadMeta,
   staleMeta,
@@ -355,6 +356,7 @@ export class Pipeline implements RequestServer {
     const {
       data,
       text,
+      json,
       contentType = TEXT_TYPE,
       index,
       status = 200,
@@ -366,6 +368,8 @@ export class Pipeline implements RequestServer {
         ? headers
         : { ...headers, [writeIndexHeader]: String(index) };
     if (text !== undefined) return compressedResponse(request.source, status, Buffer.from(text), contentType, extra);
+    // `inRequestedFormat` indents and compresses it.
+    if (json !== undefined) return bodyResponse(status, json, JSON_TYPE, extra);
     if (data === undefined) return bodyResponse(status, Buffer.alloc(0), "", extra);
     return jsonResponse(request.source, status, data, extra);
   }

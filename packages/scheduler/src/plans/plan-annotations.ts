@@ -29,16 +29,18 @@ const UPDATES: readonly (readonly [keyof DesiredUpdates, string])[] = [
   ["Preemptions", "preemptions"],
 ];
 
-/** Adds the planned effects to the diff of two job versions. */
-export function annotateDiff(
+/** Adds the planned effects to the diff of two job versions, with a step for each group. */
+export function* annotateDiff(
   diff: JobDiff,
   annotations: PlanAnnotations | null,
   before: Job | undefined,
   after: Job,
-): JobDiff {
-  const groups = (diff.TaskGroups ?? []).map((group) =>
-    annotateGroup(group, annotations?.DesiredTGUpdates?.[group.Name], before, after),
-  );
+): Generator<void, JobDiff> {
+  const groups: TaskGroupDiff[] = [];
+  for (const group of diff.TaskGroups ?? []) {
+    groups.push(annotateGroup(group, annotations?.DesiredTGUpdates?.[group.Name], before, after));
+    yield;
+  }
   return { ...diff, TaskGroups: diff.TaskGroups && groups };
 }
 

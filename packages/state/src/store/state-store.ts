@@ -1,4 +1,4 @@
-import { assert, InvariantError, must, SteppeError } from "@steppe/shared";
+import { assert, InvariantError, must, runToCompletion, SteppeError } from "@steppe/shared";
 import { commandById, type CommandName, LOG_VERSION } from "../commands/index.js";
 import { correctionsInUse } from "../corrections.js";
 import { hashState, type TableChecksums, tableChecksums } from "../persistence/content-hash.js";
@@ -347,8 +347,4 @@ export class StateStore implements ReadView {
   valueIndex<T extends TableName>(table: T, index: IndexOf<T>, value: string): number {
     return this.live.valueIndex(table, index, value);
   }
-}
-
-function runToCompletion<T>(steps: Generator<void, T>): T {
-  for (let step = steps.next(); ; step = steps.next()) if (step.done) return step.value;
 }

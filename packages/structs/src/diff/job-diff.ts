@@ -1,4 +1,4 @@
-import { compareTexts } from "@steppe/shared";
+import { compareTexts, runToCompletion } from "@steppe/shared";
 
 import type { Job } from "../objects/jobs/job.js";
 import type { TaskGroup } from "../objects/jobs/task-group.js";
@@ -53,8 +53,17 @@ type Values = Readonly<Record<string, unknown>>;
  * not exist. `Annotations` and `Updates` are left null for the planner to fill in.
  */
 export function diffJobs(before: Job | undefined, after: Job | undefined): JobDiff {
+  return runToCompletion(diffJobsInSteps(before, after));
+}
+
+/** `diffJobs` with a step for each group. */
+export function* diffJobsInSteps(before: Job | undefined, after: Job | undefined): Generator<void, JobDiff> {
   const { Fields, Objects } = levelDiff(jobShape, before, after);
-  const TaskGroups = byName(before?.TaskGroups, after?.TaskGroups).map(([old, now]) => diffGroups(old, now));
+  const TaskGroups: TaskGroupDiff[] = [];
+  for (const [old, now] of byName(before?.TaskGroups, after?.TaskGroups)) {
+    TaskGroups.push(diffGroups(old, now));
+    yield;
+  }
   return {
     Type: typeOf(before, after, Fields, Objects, TaskGroups),
     ID: (after ?? before)?.ID ?? "",

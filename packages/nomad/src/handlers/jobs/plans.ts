@@ -5,7 +5,7 @@ import {
   decode,
   decodeInput,
   DesiredUpdatesSchema,
-  diffJobs,
+  diffJobsInSteps,
   evalTerminal,
   EvalTrigger,
   type Evaluation,
@@ -23,6 +23,7 @@ import {
   withoutRolloutCoordination,
 } from "@steppe/structs";
 
+import { jsonInSteps } from "@steppe/pipeline";
 import type { ServerContext } from "@steppe/server-context";
 import type { Handlers } from "../nomad-context.js";
 import { EventLoopSlices } from "@steppe/shared";
@@ -30,6 +31,9 @@ import { RegionClient } from "./multiregion-calls.js";
 import { COPY_PARAMETER, copyFor, isUnchangedCopy } from "./multiregion-copies.js";
 import { jobEvaluation } from "@steppe/leader";
 import { admit, checkedInput, keepResources } from "./registration.js";
+
+/** The level of the response at which its groups are, as in `Diff.TaskGroups[0]`. */
+const GROUP_DEPTH = 3;
 
 /** Job plans: a dry run of a registration. */
 export const planHandlers = {
@@ -59,6 +63,9 @@ export const planHandlers = {
       : nothingToDo(planned);
     const createdEvaluations = result?.createdEvaluations.filter((one) => !evalTerminal(one)) ?? [];
     const index = existing?.JobModifyIndex ?? 0;
+    const slices = new EventLoopSlices(context.clock);
+    slices.begin();
+    const diff = body.Diff ? await slices.run(diffJobsInSteps(existing, planned)) : null;
     const data = {
       Annotations: annotations,
       FailedTGAllocs: evaluation?.FailedTGAllocs ?? null,
@@ -66,12 +73,12 @@ export const planHandlers = {
       JobModifyIndex: index,
       ...(regions.length > 0 && !isNamed && { IndexRegion: regions[0] }),
       CreatedEvals: createdEvaluations.length > 0 ? createdEvaluations : null,
-      Diff: body.Diff ? annotateDiff(diffJobs(existing, planned), annotations, existing, planned) : null,
+      Diff: diff && (await slices.run(annotateDiff(diff, annotations, existing, planned))),
       NextPeriodicLaunch: nextLaunch(planned, context.clock.nowMs()),
       Warnings: formatWarnings(warnings),
       Index: index,
     };
-    return { data, index };
+    return { json: await slices.run(jsonInSteps(data, GROUP_DEPTH)), index };
   },
 } satisfies Partial<Handlers>;
 

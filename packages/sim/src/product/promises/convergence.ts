@@ -1,6 +1,6 @@
 import { jobEvaluation } from "@steppe/leader";
 import { schedule } from "@steppe/scheduler";
-import { seededRandom } from "@steppe/shared";
+import { runToCompletion, seededRandom } from "@steppe/shared";
 import { approvedCount, jobKey, type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import { type Allocation, deploymentActive, INGRESS_JOB, type Job, needsEvaluation, nodeReady } from "@steppe/structs";
 
@@ -230,9 +230,7 @@ function plannedStep(view: ReadView, job: Job, nowMs: number): string | undefine
     random,
     config: view.get("schedulerConfig", SCHEDULER_CONFIG_KEY),
   });
-  let step = steps.next();
-  while (!step.done) step = steps.next();
-  const { plan } = step.value;
+  const { plan } = runToCompletion(steps);
   const [placed] = [...(plan?.placed.values() ?? [])].flat();
   if (placed) return `an evaluation of ${job.ID} would place or update ${placed.Name}, but there is none`;
   const stops = [...(plan?.changed.values() ?? [])].flat().some(({ DesiredStatus }) => DesiredStatus !== undefined);
