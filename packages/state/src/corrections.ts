@@ -71,6 +71,11 @@ const CORRECTIONS = {
   replaceHashedSecret: { since: SEALED_SECRETS_LOG_VERSION, commands: ["nodeRegister"] },
   /** A job can name only those stored images that its namespace has. */
   requireImages: { since: 8, commands: ["jobRegister", "multiregionPrepare"] },
+  /**
+   * A stop treats an unproven deployment like a failed one in all groups, also in one whose old copies have stopped.
+   * The stopped job's description names the groups that keep another version.
+   */
+  holdUnproven: { since: 9, commands: ["jobScale", "jobDeregister"] },
 } as const satisfies Record<string, CorrectionRow>;
 
 export type Correction = keyof typeof CORRECTIONS;

@@ -21,6 +21,7 @@ export {
   newestEvents,
   newestRunFirst,
   rememberedRuns,
+  versionsOf,
 } from "./rules/jobs/job-history.js";
 export { hasTaggedVersion, jobFinished } from "./rules/retention.js";
 export type { VariableResult } from "./commands/variables.js";

@@ -17,9 +17,11 @@ import { openDatabase } from "./level-database.js";
  * from the cluster. Releases up to `71f135ec` would misread the log and ignore the exclusion.
  *
  * Format 4 is set when the state requires `FORMAT_4_LOG_VERSION` or higher. 0.2.0 cannot apply those entries.
+ *
+ * Format 5 is set when the state requires `FORMAT_5_LOG_VERSION` or higher. 0.3.0 cannot apply those entries.
  */
 const FORMAT_INITIAL = 2;
-const FORMAT_NEWEST = 4;
+const FORMAT_NEWEST = 5;
 
 const FORMAT_FILE = "format.json";
 const NODE_ID_FILE = "node-id";
@@ -35,7 +37,7 @@ export interface DataDirectory {
   /** The path of a part of the directory, such as `raft` or `state`. */
   subdirectory(name: string): string;
   /** Makes the releases that know only lower formats refuse this directory from now on. Never lowers the format. */
-  raiseFormat(format: 3 | typeof FORMAT_NEWEST): Promise<void>;
+  raiseFormat(format: 3 | 4 | typeof FORMAT_NEWEST): Promise<void>;
   /** Releases the lock. Close the databases inside first. */
   close(): Promise<void>;
 }

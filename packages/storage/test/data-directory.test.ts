@@ -72,7 +72,7 @@ describe("openDataDirectory", () => {
       await writeFile(join(path, "format.json"), JSON.stringify({ format: 7 }));
       const error = await openDataDirectory(path).catch((thrown: unknown) => thrown);
       expect(error).toMatchObject({ code: "formatNewer" });
-      expect((error as Error).message).toMatch(/format 7, .* up to format 4:/);
+      expect((error as Error).message).toMatch(/format 7, .* up to format 5:/);
     }));
 
   test("keeps format 2 until it is raised, and the raised format from then on", () =>

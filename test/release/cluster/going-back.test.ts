@@ -64,7 +64,7 @@ for (const commit of FORMAT_2_RELEASES)
       cluster.start("s1");
       await expectToFollow("s1", "forward");
       await restart("s3");
-      await until(() => SERVERS.every((name) => formatOf(name) === 4), "the format to be raised");
+      await until(() => SERVERS.every((name) => formatOf(name) === 5), "the format to be raised");
       // An old leader removes a server that is slow to restart.
       await until(
         async () => (await cluster.json("s2", "/v1/operator/autopilot/health")).FailureTolerance === 1,
@@ -73,7 +73,7 @@ for (const commit of FORMAT_2_RELEASES)
 
       await restart("s1", old);
       expect(await cluster.ended("s1")).toBe(1);
-      await until(() => cluster.log("s1").includes("was written in format 4"), "the old release's refusal");
+      await until(() => cluster.log("s1").includes("was written in format 5"), "the old release's refusal");
 
       // A machine image from before the upgrade has both the old release and a directory that it opens.
       cpSync(dataDir, `${dataDir}.upgraded`, { recursive: true });

@@ -10,6 +10,8 @@ import { requiredLogVersion } from "./log-versions.js";
 const FORMAT_3_LOG_VERSION = 6;
 /** The first log version that 0.2.0 does not know. */
 const FORMAT_4_LOG_VERSION = 8;
+/** The first log version that 0.3.0 does not know. */
+const FORMAT_5_LOG_VERSION = 9;
 
 /**
  * Raises the data directory's format as soon as the state shows that all servers of the region have been upgraded.
@@ -22,7 +24,8 @@ export async function keepFormatCurrent(
 ): Promise<() => void> {
   const check = async (): Promise<void> => {
     const version = requiredLogVersion(state);
-    if (version >= FORMAT_3_LOG_VERSION) await directory.raiseFormat(version >= FORMAT_4_LOG_VERSION ? 4 : 3);
+    if (version >= FORMAT_5_LOG_VERSION) await directory.raiseFormat(5);
+    else if (version >= FORMAT_3_LOG_VERSION) await directory.raiseFormat(version >= FORMAT_4_LOG_VERSION ? 4 : 3);
   };
   await check();
   const checkInBackground = (): void => void check().catch(onFatal);

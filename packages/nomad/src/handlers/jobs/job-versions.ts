@@ -1,5 +1,5 @@
 import { nowNs } from "@steppe/shared";
-import { jobKey, type ReadView, versionKey } from "@steppe/state";
+import { jobKey, type ReadView, versionKey, versionsOf } from "@steppe/state";
 import {
   decode,
   diffJobs,
@@ -140,13 +140,6 @@ function recordsStop(view: Pick<ReadView, "get">, version: Job): boolean {
   if (previous?.Stop === false && version.StatusDescription) return true;
   if (!previous || !jobSpecEqual(withoutStop(previous), withoutStop(version))) return false;
   return !previous.Stop || recordsStop(view, previous);
-}
-
-/** The retained versions, newest first. */
-function versionsOf(view: ReadView, key: string): Job[] {
-  const current = view.get("jobs", key);
-  const superseded = [...view.scan("jobVersions", { prefix: `${key}\0`, reverse: true })];
-  return current ? [current, ...superseded] : superseded;
 }
 
 /** Diffs each version against its predecessor, or against the version that the query names. */

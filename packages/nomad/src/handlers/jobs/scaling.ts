@@ -93,7 +93,7 @@ export const scalingHandlers = {
       Warnings:
         result.earlierVersion === undefined
           ? ""
-          : `The deployment of version ${job.Version} ${isWaiting ? "waits for another region" : "has failed"}, so the job returns to version ${result.earlierVersion} with the new count. To try the ${isWaiting ? "new" : "failed"} version again, run its job file.`,
+          : `The deployment of version ${job.Version} ${isWaiting ? "waits for another region" : "has failed"}, so the job returns to version ${result.earlierVersion} with the new count${result.exceptions ?? ""}. To try the ${isWaiting ? "new" : "failed"} version again, run its job file.`,
       ...readMeta(index),
     };
     return { data, index };

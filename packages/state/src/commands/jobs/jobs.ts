@@ -194,10 +194,10 @@ export const jobDeregister = command<JobDeregisterPayload, JobWriteResult>({
     if (purge) deleteJob(txn, existing, "purge");
     else if (txn.uses("asVersion")) {
       // The source is carried over, because `job start` reads it from the current version.
-      const { job, submission, earlierVersion } = runningSpecification(txn, existing);
+      const { job, submission, earlierVersion, exceptions = "" } = runningSpecification(txn, existing);
       const stopped = stoppedJob(job, txn.index, submitTimeNs);
       if (earlierVersion !== undefined)
-        stopped.StatusDescription = `version ${existing.Version} did not pass its deployment, so a start runs version ${earlierVersion}`;
+        stopped.StatusDescription = `version ${existing.Version} did not pass its deployment, so a start runs version ${earlierVersion}${exceptions}`;
       putSubmitter(txn, putNextVersion(txn, stopped, submission, true), submitter);
     } else syncScalingPolicies(txn, existing, txn.put("jobs", stoppedJob(existing, txn.index, submitTimeNs)));
     if (evaluation) {

@@ -38,6 +38,8 @@ export interface JobScaleResult {
   jobModifyIndex: number;
   /** The version that was scaled, if it was not the current one, because that has failed its deployment. */
   earlierVersion?: number;
+  /** See `RunningSpecification.exceptions`. */
+  exceptions?: string;
 }
 
 /** Changes the count of one group, which creates a new job version, and records a scaling event. */
@@ -52,13 +54,14 @@ export const jobScale = command<JobScalePayload, JobScaleResult>({
     checkEnforceIndex(job, enforceIndex);
     let written = job;
     let earlierVersion: number | undefined;
+    let exceptions: string | undefined;
     if (count !== null) {
       const actsAlone = txn.uses("actAlone");
       const active = txn.byIndex("deployments", "byJob", key).filter(deploymentActive);
       // A rollout that merely waits for its turn is not given up, or an autoscaler would end most of them.
       if (active.some((one) => !(actsAlone && isHeldUpByRegion(one)))) throw errors.scalingBlocked();
       const running = runningSpecification(txn, job);
-      earlierVersion = running.earlierVersion;
+      ({ earlierVersion, exceptions } = running);
       if (!findGroup(running.job, name)) throw errors.rejectedGroup({ group: name });
       // The handler has checked the limits of the current version.
       const { Min: min = count, Max: max = count } = findGroup(running.job, name)?.Scaling ?? {};
@@ -81,6 +84,7 @@ export const jobScale = command<JobScalePayload, JobScaleResult>({
       index: txn.index,
       jobModifyIndex: written.JobModifyIndex,
       ...(earlierVersion !== undefined && { earlierVersion }),
+      ...(exceptions && { exceptions }),
     };
   },
 });

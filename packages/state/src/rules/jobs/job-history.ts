@@ -73,3 +73,10 @@ export function newestEvents(events: readonly JobEvent[], limit: number): JobEve
     .sort((a, b) => b.Time - a.Time)
     .slice(0, limit);
 }
+
+/** The retained versions of the job with this key, newest first. */
+export function versionsOf(view: ReadView, key: string): Job[] {
+  const current = view.get("jobs", key);
+  const superseded = [...view.scan("jobVersions", { prefix: `${key}\0`, reverse: true })];
+  return current ? [current, ...superseded] : superseded;
+}

@@ -8,9 +8,11 @@ import {
   deploymentActive,
   type DeploymentState,
   DeploymentStatus,
+  decode,
   findGroup,
   isCanary,
   type Job,
+  jobSpecEqual,
   type JobSubmission,
   JobType,
   keepsFiles,
@@ -19,6 +21,7 @@ import {
   revertedLocally,
   type TaskGroup,
   terminalStatus,
+  UpdateStrategySchema,
   withoutRolloutCoordination,
   writtenPlaces,
 } from "@steppe/structs";
@@ -28,6 +31,8 @@ import { domainConflict } from "../https.js";
 import { approvedVersion, deploymentOf, groupsWithCopies, hasPassed, lacksPromotion } from "./approved-versions.js";
 import { absorbs, earlierGroup, presentNamesIn } from "./renamed-groups.js";
 
+const NO_UPDATE = decode(UpdateStrategySchema, {});
+
 /** What a stop or a new count is applied to. */
 export interface RunningSpecification {
   readonly job: Job;
@@ -35,6 +40,8 @@ export interface RunningSpecification {
   readonly submission: JobSubmission | undefined;
   /** Set if `job` is not the current version: the version whose groups it has instead. */
   readonly earlierVersion?: number;
+  /** How `job` differs from that version, as a clause to append to a sentence. Empty if it does not. */
+  readonly exceptions?: string;
 }
 
 /**
@@ -50,6 +57,11 @@ export function runningSpecification(txn: Txn, current: Job): RunningSpecificati
   const earlier = txn.uses("keepApproved") ? versionsStillRunning(txn, current) : new Map<string, Job>();
   const newest = [...earlier.values()].sort((a, b) => a.Version - b.Version).at(-1);
   if (!newest) return unchanged;
+  const isCorrected = txn.uses("holdUnproven");
+  // An unchanged group must not bring along the settings of the current version, such as its record of schedules.
+  if (isCorrected)
+    for (const { Name } of current.TaskGroups)
+      if (!earlier.has(Name) && runsAlike(current, newest, Name)) earlier.set(Name, newest);
   const versions = groupsOf(txn, current, earlier);
   const TaskGroups = [...versions.keys()];
   // The settings of the job as a whole stay those of the current version if one of its groups runs with them.
@@ -64,7 +76,41 @@ export function runningSpecification(txn: Txn, current: Job): RunningSpecificati
     return unchanged;
   const isOneVersion =
     TaskGroups.length === newest.TaskGroups.length && TaskGroups.every((group) => newest.TaskGroups.includes(group));
-  return { job, submission: isOneVersion ? submissionOf(newest) : undefined, earlierVersion: newest.Version };
+  return {
+    job,
+    submission: isOneVersion ? submissionOf(newest) : undefined,
+    earlierVersion: newest.Version,
+    exceptions: isCorrected ? exceptionsTo(newest, versions) : "",
+  };
+}
+
+function exceptionsTo(earlier: Job, versions: ReadonlyMap<TaskGroup, Job>): string {
+  const names = [...versions.keys()].map(({ Name }) => Name);
+  const clauses = [
+    ...[...versions]
+      .filter(([{ Name }, version]) => !runsAlike(version, earlier, Name))
+      .map(([{ Name }, { Version }]) => `${Name} keeps version ${Version}`),
+    ...earlier.TaskGroups.filter(({ Name }) => !names.includes(Name)).map(({ Name }) => `${Name} stays removed`),
+  ];
+  return clauses.length === 0 ? "" : `, except that ${clauses.join(" and ")}`;
+}
+
+/** Whether both versions have the group with the same settings, including those of the job as a whole. */
+function runsAlike(a: Job, b: Job, name: string, ignored: Partial<TaskGroup> = {}): boolean {
+  const partOf = (job: Job): Job => {
+    const TaskGroups = job.TaskGroups.filter(({ Name }) => Name === name).map((group) => ({
+      ...group,
+      ...ignored,
+      Update: null,
+      Scaling: group.Scaling && { ...group.Scaling, CreateIndex: 0, ModifyIndex: 0 },
+    }));
+    // These fields describe a release and its rollout, and reach no task.
+    const part = { ...job, TaskGroups, UI: null, Update: NO_UPDATE, Multiregion: null };
+    delete part.ComposeRelease;
+    delete part.ComposeDatabases;
+    return part;
+  };
+  return jobSpecEqual(partOf(a), partOf(b));
 }
 
 /**
@@ -121,18 +167,19 @@ function versionsStillRunning(txn: Txn, job: Job): Map<string, Job> {
     deployment.Status === DeploymentStatus.failed &&
     job.Meta?.[PROJECT_META] === undefined &&
     old.some((one) => groupOf(one) === name && !terminalStatus(one) && !one.NextAllocation);
-  const held = job.TaskGroups.filter(
+  const unproven = job.TaskGroups.filter(
     ({ Name }) =>
       Object.hasOwn(deployment.TaskGroups, Name) &&
       (awaitsTurn || isHeldBack(deployment, deployment.TaskGroups[Name]) || hasStandIn(Name)),
   );
+  const held = txn.uses("holdUnproven") ? groupsHeldWith(txn, job, deployment, unproven) : unproven;
   const keep = (Name: string): void => {
     const running = [...new Set(old.filter((alloc) => groupOf(alloc) === Name).map(({ Job }) => Job))];
     const approved = approvedVersion(txn, job, Name);
     const tasksIn = (version: Job): unknown => earlierGroup(txn, version, job, Name)?.Tasks;
     // All old copies can have left the approved version, by an update whose deployment was superseded.
     const kept = approved && running.some((version) => standsFor(version, approved, tasksIn)) ? approved : running[0];
-    const version = kept ?? (hasLeftNothing(job, deployment, Name) ? approved : undefined);
+    const version = kept ?? (hasLeftNothing(txn, job, deployment, Name) ? approved : undefined);
     if (version) versions.set(Name, version);
   };
   for (const { Name } of held) keep(Name);
@@ -146,6 +193,25 @@ function versionsStillRunning(txn: Txn, job: Job): Map<string, Job> {
   return versions;
 }
 
+/**
+ * One unproven group holds back all that have not passed, as its failure would. A revert or a new count that is still
+ * under way tries nothing new, and so holds nothing back.
+ */
+function groupsHeldWith(txn: Txn, job: Job, deployment: Deployment, unproven: readonly TaskGroup[]): TaskGroup[] {
+  const isUnderWay = deployment.Status === DeploymentStatus.running || deployment.Status === DeploymentStatus.paused;
+  const stable = txn
+    .list("jobVersions", { prefix: `${jobKey(job.Namespace, job.ID)}\0` })
+    .findLast(({ Stable }) => Stable);
+  const isKnown = ({ Name }: TaskGroup): boolean =>
+    isUnderWay &&
+    [stable, approvedVersion(txn, job, Name)].some((version) => version && runsAlike(job, version, Name, { Count: 0 }));
+  if (unproven.every(isKnown)) return [];
+  return job.TaskGroups.filter((group) => {
+    const state = Object.hasOwn(deployment.TaskGroups, group.Name) ? deployment.TaskGroups[group.Name] : undefined;
+    return !isKnown(group) && (unproven.includes(group) || (state !== undefined && !hasPassed(deployment, state)));
+  });
+}
+
 /** A system job has no deployment while all its nodes are away. Its canaries are still to come. */
 function versionsBeforeCanaries(txn: Txn, job: Job): Map<string, Job> {
   const versions = new Map<string, Job>();
@@ -157,11 +223,12 @@ function versionsBeforeCanaries(txn: Txn, job: Job): Map<string, Job> {
   return versions;
 }
 
-/** Whether a version of a group without storage lacks its promotion, or has failed before a copy became healthy. */
-function hasLeftNothing(job: Job, { Status, TaskGroups }: Deployment, name: string): boolean {
+/** Whether a version of a group without storage lacks its promotion, or has had no healthy copy. */
+function hasLeftNothing(txn: Txn, job: Job, { Status, TaskGroups }: Deployment, name: string): boolean {
   const [group, state] = [findGroup(job, name), TaskGroups[name]];
   if (!group || keepsFiles(job, group) || writtenPlaces(group).length > 0) return false;
-  return lacksPromotion(state) || (Status === DeploymentStatus.failed && state?.HealthyAllocs === 0);
+  if (lacksPromotion(state)) return true;
+  return state?.HealthyAllocs === 0 && (Status === DeploymentStatus.failed || txn.uses("holdUnproven"));
 }
 
 /** An update in place, such as a new count, gives the copies of the approved version a later number. */
