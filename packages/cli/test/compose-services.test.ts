@@ -11,6 +11,13 @@ test.each([
   expect([code, out]).toEqual([1, expect.stringMatching(text)]);
 });
 
+test("a restart does not blame a crash from before the task's last start", async () => {
+  const { worker } = CRASHING_WORKER.TaskStates;
+  const TaskStates = { worker: { ...worker, Events: [...worker.Events, { Type: "Started" }] } };
+  const { code, out } = await composeCall("restart worker", [RUNNING_WEB, { ...CRASHING_WORKER, TaskStates }]);
+  expect([code, out]).toEqual([1, expect.stringMatching(/of worker to restart\n.*`steppe job why shop`/)]);
+});
+
 test.each([
   [2, 300_000, 300_000],
   [3, 300_000, 45_000],

@@ -38,7 +38,7 @@ export {
   withTypedWords,
 } from "./release/one-off.js";
 export { foreignJobReason, isReleasedJob } from "./release/refusals.js";
-export { releaseOf, releasesOf, rollbackTargetOf } from "./release/releases.js";
+export { releaseOf, releasesOf, rollbackTargetOf, unreleasedSchedules } from "./release/releases.js";
 export { oldValueRisks, tasksToCompare } from "./release/old-values.js";
 export { planRollback, type RollbackPlan } from "./release/rollback.js";
 export { selectedServices, selectServices } from "./release/selection.js";
@@ -48,13 +48,13 @@ export { missingVolumes, mountedVolumes } from "./release/storage.js";
 export { type Build, buildsOf, type BuiltImage, isBuilt, sharedNameOf, withBuiltImages } from "./translation/builds.js";
 export { type KnownImage, type Target, taskNameOf } from "./translation/context.js";
 export { PULL_TIME_NS } from "./translation/pull-time.js";
+export { REVISION_META } from "./translation/revision.js";
 export { knownImagesOf, type PullPolicy } from "./translation/images.js";
 export {
   jobsOf,
   type NamedGroup,
   type OneShot,
   type ProjectJob,
-  REVISION_META,
   type Storage,
   translateProject,
   type Translation,

@@ -86,3 +86,4 @@ export {
   volumeSets,
 } from "./backup/volume-sets.js";
 export { ImageCollector } from "./images.js";
+export { schedulesBehind } from "./compose/unfinished-release.js";

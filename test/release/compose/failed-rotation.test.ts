@@ -4,10 +4,11 @@ import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
 import { DockerMachine, missingForDockerMachine } from "../../support/containers/docker-machine.js";
 import { unlessMissing } from "../../support/prerequisite.js";
-import { until } from "../../support/until.js";
+import { notYet, until } from "../../support/until.js";
 
 // The database's stand-in serves files, so the name of its one file is the password.
 const FILE = `
+name: shop
 x-app: &app
   image: busybox:1
   stop_grace_period: 1s
@@ -88,9 +89,12 @@ unlessMissing(missingForDockerMachine).describe("a release that changes a passwo
     expect(await machine.steppe("job run -detach compose.yaml", values)).toMatchObject({
       code: 0,
     });
+    const deployments = async () => (await machine.steppe("job deployments shop")).output;
     const health = async () => (await machine.steppe("cluster health")).output;
     await until(async () => /not recovered yet .*none of web/.test(await health()), "the outage to be listed");
-    const hasGoneForward = async () => /a mix of two releases[^]*no longer work for web/.test(await health());
+    const hasGoneForward = async () =>
+      /a mix of two releases[^]*no longer work for web/.test(await health()) ||
+      notYet((await machine.steppe("job status -all-allocs shop")).output + (await deployments()));
     await until(hasGoneForward, "the servers to go forward", 300_000);
     const releases = async () => (await machine.steppe("compose releases")).output;
     await until(async () => (await releases()).includes("healthy, current"), "that version to become healthy");

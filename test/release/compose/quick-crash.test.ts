@@ -13,6 +13,20 @@ const FILE = `services:
     deploy: { replicas: 2, update_config: { monitor: 1s, parallelism: 3 }, restart_policy: { delay: 200ms } }
 `;
 
+const LATE = `name: late
+x-app: &app { image: "busybox:1", init: true }
+services:
+  worker:
+    <<: *app
+    command: \${COMMAND}
+    deploy: { update_config: { monitor: 1s }, restart_policy: { delay: 200ms } }
+  slow:
+    <<: *app
+    command: sleep 3600
+    environment: { MONITOR: "\${MONITOR}" }
+    deploy: { update_config: { monitor: "\${MONITOR}" } }
+`;
+
 unlessMissing(missingForDockerMachine).describe("a service with a short monitor and no check", () => {
   const machine = new DockerMachine();
   beforeAll(() => machine.start());
@@ -29,4 +43,14 @@ unlessMissing(missingForDockerMachine).describe("a service with a short monitor 
     expect(output).toContain("the version before it runs");
     expect(machine.containers("web")).toEqual(expect.arrayContaining(before));
   });
+
+  test("is reverted if it crashes after each time that it was healthy, while another service starts", async () => {
+    writeFileSync(machine.path("compose.yaml"), LATE);
+    const up = (COMMAND: string, MONITOR: string) =>
+      machine.begin("job run compose.yaml", { COMMAND, MONITOR }).outcome;
+    expect(await up("sleep 3600", "1s")).toMatchObject({ code: 0 });
+    const { code, output } = await up("sh -c 'sleep 6; exit 1'", "55s");
+    expect(output).toMatch(/worker has restarted[^]*worker keeps crashing[^]*the version before it runs/);
+    expect(code).toBe(1);
+  }, 240_000);
 });

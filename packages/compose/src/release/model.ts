@@ -172,8 +172,10 @@ export interface StageMemory {
   sinceMs?: Record<string, number>;
   /** By allocation: its restarts when it was first seen or last healthy, and when that was. */
   seen?: Record<string, { restarts: number; sinceMs: number }>;
-  /** Set once the followed version has been given up. */
-  failure?: { code: number; reason: string; hasPromoted?: boolean; hasFailedDeployment?: boolean };
+  /** By allocation: its restarts, whether it was healthy since the last, and how many have followed its health. */
+  relapses?: Record<string, { restarts: number; wasHealthy: boolean; count: number }>;
+  /** Set once the followed version has been given up. `promoted` is the ID of a deployment. */
+  failure?: { code: number; reason: string; promoted?: string; hasFailedDeployment?: boolean };
 }
 
 export interface Decision {

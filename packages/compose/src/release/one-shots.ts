@@ -1,7 +1,8 @@
 // The services that run once for each change, such as migrations. Their finished batch jobs are the record of that.
 import { type AllocListStub, hasSucceeded, type Job, runOutcome } from "@steppe/structs";
 
-import { type OneShot, REVISION_META } from "../translation/translate.js";
+import { REVISION_META } from "../translation/revision.js";
+import type { OneShot } from "../translation/translate.js";
 import type { JobToRegister, Step } from "./model.js";
 import type { Situation, Stage } from "./situation.js";
 import { obstacleOf, PLACEMENT_PATIENCE_MS, WAIT } from "./watch.js";

@@ -1,14 +1,22 @@
 // Reads a project's releases from the kept versions of its main job. `versions` begin with the current one.
 import { type ComposeRelease, deepEqual, findGroup, type Job } from "@steppe/structs";
 
-import { areSameGroups, isSameGroup } from "./groups.js";
+import { REVISION_META } from "../translation/revision.js";
+import { areSameGroups, hasAutoRevert, isSameGroup, namesOf, withOtherValues } from "./groups.js";
 
 export interface PastRelease {
   readonly version: Job;
-  /** `unfinished`: it has not become healthy, and was not reverted. */
-  readonly outcome: "healthy" | "reverted" | "unfinished";
+  /** The version that the release began with, which is an earlier one if `version` has accepted it. */
+  readonly first: Job;
+  /**
+   * `healthy in part`: only services that it has not changed were down. `unfinished`: it has not become healthy, and
+   * was not reverted.
+   */
+  readonly outcome: "healthy" | "healthy in part" | "reverted" | "unfinished";
   /** The failed version whose place it has taken. */
   readonly revertOf: number | undefined;
+  /** The services that have the values of that failed version, and not those from before it. */
+  readonly keptValues: readonly string[];
   /** It differs from the version before only in numbers of copies. */
   readonly isScaling: boolean;
 }
@@ -17,13 +25,49 @@ const numbered = (versions: readonly Job[], number: number): Job | undefined =>
   versions.find(({ Version }) => Version === number);
 
 /** A revert is the only change of groups that asks for no revert itself. */
-export const isRevert = (version: Job | undefined, before: Job | undefined): boolean =>
+const isRevert = (version: Job | undefined, before: Job | undefined): boolean =>
   Boolean(
     version &&
     before?.ComposeRelease &&
     !before.Stable &&
     !version.ComposeRelease &&
     !areSameGroups(version.TaskGroups, before.TaskGroups),
+  );
+
+/** The command accepts a release that is healthy in part by registering it again, without the request to revert it. */
+const isAcceptance = (version: Job | undefined, before: Job | undefined): boolean =>
+  Boolean(
+    version &&
+    before?.ComposeRelease &&
+    !before.Stop &&
+    !version.Stop &&
+    !version.ComposeRelease &&
+    !hasAutoRevert(version) &&
+    areSameGroups(version.TaskGroups, before.TaskGroups),
+  );
+
+/** See `PastRelease.first`. */
+export function firstVersionOf(versions: readonly Job[], version: Job): Job {
+  const before = numbered(versions, version.Version - 1);
+  return before && isAcceptance(version, before) ? before : version;
+}
+
+/** Whether the version is one of the three that can follow a failed one, whoever has registered it. */
+export function followsFailure(versions: readonly Job[], version: Job, failed: Job): boolean {
+  const distance = version.Version - failed.Version;
+  if (version.Stop || distance < 1 || distance > 3) return false;
+  if (distance === 1) return true;
+  const [before, revert] = [numbered(versions, version.Version - 1), numbered(versions, failed.Version + 1)];
+  if (!before || !revert || version.ComposeRelease || !followsFailure(versions, before, failed)) return false;
+  const changed = namesOf(withOtherValues(version, before));
+  const others = withOtherValues(version, distance === 2 ? failed : revert);
+  return changed.length > 0 && !others.some(({ Name }) => changed.includes(Name));
+}
+
+/** The release that the version reverts, or whose revert it corrects. */
+export const failedReleaseOf = (versions: readonly Job[], version: Job): Job | undefined =>
+  versions.find(
+    (each) => isRevert(numbered(versions, each.Version + 1), each) && followsFailure(versions, version, each),
   );
 
 /** 0.2.0 has not marked its steps. One that only starts the database is followed by a version that adds the rest. */
@@ -42,12 +86,27 @@ function isScaling(version: Job, before: Job | undefined): boolean {
 
 export function releasesOf(versions: readonly Job[]): PastRelease[] {
   return versions.flatMap((version): PastRelease[] => {
-    const [before, next] = [numbered(versions, version.Version - 1), numbered(versions, version.Version + 1)];
-    if (version.Stop || isPartial(version, next)) return [];
-    const outcome = version.Stable ? "healthy" : isRevert(next, version) ? "reverted" : "unfinished";
-    const revertOf = isRevert(version, before) ? before?.Version : undefined;
-    return [{ version, outcome, revertOf, isScaling: isScaling(version, before) }];
+    const next = numbered(versions, version.Version + 1);
+    if (version.Stop || isPartial(version, next) || isAcceptance(next, version)) return [];
+    const first = firstVersionOf(versions, version);
+    const before = numbered(versions, first.Version - 1);
+    const outcome = outcomeOf(version, first, next);
+    const failed = failedReleaseOf(versions, version);
+    const keptValues = failed ? keptValuesOf(versions, version, failed) : [];
+    return [{ version, first, outcome, revertOf: failed?.Version, keptValues, isScaling: isScaling(first, before) }];
   });
+}
+
+function outcomeOf(version: Job, first: Job, next: Job | undefined): PastRelease["outcome"] {
+  if (version.Stable || first.Stable) return "healthy";
+  if (first !== version) return "healthy in part";
+  return isRevert(next, version) ? "reverted" : "unfinished";
+}
+
+function keptValuesOf(versions: readonly Job[], version: Job, failed: Job): string[] {
+  const earlier = numbered(versions, failed.Version - 1);
+  const returned = namesOf(withOtherValues(version, failed));
+  return earlier ? namesOf(withOtherValues(version, earlier)).filter((name) => !returned.includes(name)) : [];
 }
 
 /** What the file said for this version. A revert has that of the last release that was not reverted. */
@@ -57,10 +116,29 @@ export const releaseOf = (
 ): ComposeRelease | undefined =>
   own ??
   releasesOf(versions).find(
-    ({ version, outcome }) => version.Version < Version && version.ComposeRelease && outcome !== "reverted",
-  )?.version.ComposeRelease ??
+    ({ first, outcome }) => first.Version < Version && first.ComposeRelease && outcome !== "reverted",
+  )?.first.ComposeRelease ??
   undefined;
 
 /** The version that a rollback has returned to. Undefined for any other release. */
 export const rollbackTargetOf = (release: Job["ComposeRelease"]): number | undefined =>
   release?.IsRollback ? (release.RollbackTo ?? 0) : undefined;
+
+type ScheduleRow = Pick<Job, "ID" | "Stop"> & Partial<Pick<Job, "Meta">>;
+
+/**
+ * The IDs of the periodic jobs that the current release has yet to add, update or remove. Only its command does that,
+ * as its last steps, so a release that is under way has some too. `jobs` must include those of the project.
+ */
+export function unreleasedSchedules(versions: readonly Job[], jobs: readonly ScheduleRow[]): string[] {
+  const [current] = versions;
+  const release = current && !current.Stop ? releaseOf(versions, current) : undefined;
+  if (!release) return [];
+  const wanted = new Map(Object.entries(release.Schedules ?? {}));
+  const known = versions.flatMap(({ ComposeRelease }) => Object.keys(ComposeRelease?.Schedules ?? {}));
+  return [...new Set(known)].sort().filter((id) => {
+    const job = jobs.find(({ ID }) => ID === id);
+    // A removed schedule is only stopped while its last launch runs.
+    return wanted.has(id) ? job?.Meta?.[REVISION_META] !== wanted.get(id) : job !== undefined && !job.Stop;
+  });
+}

@@ -1,7 +1,11 @@
 // A release may follow a change that no revert undoes, such as a new password in a database. The new value may also be
-// the mistake, and only trying the old one tells. If that fails, the services that had not failed go forward again.
+// the mistake, and only trying the old one tells. So up to three versions follow a failed one:
+//
+// 1. The revert.
+// 2. If the old values fail, the services that had not failed go forward again.
+// 3. Those of them that had never been healthy, and fail now, return to the version that has worked before.
 import { NS_PER_MS } from "@steppe/shared";
-import { findGroup, type Job, type TaskGroup } from "@steppe/structs";
+import { type AllocListStub, findGroup, type Job, restartsOf, type TaskGroup } from "@steppe/structs";
 
 import {
   allocationsOf,
@@ -11,46 +15,122 @@ import {
   isDown,
   isHealthy,
   lacksCopies,
+  statesOf,
   wasPassing,
 } from "./copies.js";
-import { stopOf } from "./databases.js";
-import { combine, excludes, isOneWay, namesOf, startTimeMs, withOtherValues } from "./groups.js";
-import type { ObservedJob } from "./model.js";
-import { REVERT_PATIENCE_MS } from "./watch.js";
+import { hasStoppedDatabase, stopOf } from "./databases.js";
+import { combine, excludes, isOneWay, named, namesOf, startTimeMs, withOtherValues } from "./groups.js";
+import type { Memory, ObservedJob } from "./model.js";
+import { lastedMs, REVERT_PATIENCE_MS } from "./watch.js";
 
-export interface Resumption {
-  /** All groups of the version that goes forward. */
+/** What a copy with old values gets beyond twice the start of the new one. */
+const START_MARGIN_MS = 15_000;
+
+/** The second or third version after a failed one. */
+export interface Correction {
+  readonly direction: "forward" | "back";
+  /** All groups of that version. */
   readonly groups: readonly TaskGroup[];
-  /** Those that have not failed with their new values, and do with the old ones. */
+  /** Those whose failure in the current version calls for it. */
   readonly failing: readonly string[];
-  /** How long the revert may take before that counts. */
+  readonly reason: string;
+  /** How long they may fail. */
+  readonly failingMs: number;
+  /** That time does not run yet, because they may only miss another service. */
+  readonly isExcused: boolean;
+  /** How long the current version may take in spite of an excuse. */
   readonly patienceMs: number;
 }
 
-/**
- * Undefined while no group fails with its old values. All that were healthy with new ones go forward together, because
- * they may share a value, and not all have a check.
- */
-export function resumptionOf(main: ObservedJob, failed: Job, revert: Job): Resumption | undefined {
-  const isFailing = ({ Name }: TaskGroup): boolean => {
-    const copies = copiesOf(main, Name).filter(
-      (one) => one.JobVersion !== failed.Version && one.ClientStatus !== "unknown",
-    );
-    return !copies.some(isHealthy) && copies.some((one) => hasStarted(one) && (isDown(one) || one.CrashingUntil));
-  };
+/** What has to follow the current version, unless its failing groups recover. `failed` is the release before it. */
+export function correctionOf(main: ObservedJob, failed: Job): Correction | undefined {
+  const [current, before] = main.versions;
+  if (!current || !before || hasStoppedDatabase(main, current)) return undefined;
+  if (current.Version === failed.Version + 1) return resumptionOf(main, failed, current);
+  return current.Version === failed.Version + 2 ? retreatOf(main, failed, before, current) : undefined;
+}
+
+/** Call it at every look at the current version, also without a correction, because it keeps the times. */
+export function isDue(
+  correction: Correction | undefined,
+  current: Job,
+  memory: Pick<Memory, "watchedMs" | "own">,
+  delayMs = 0,
+): boolean {
+  const waitedMs = lastedMs(memory, `revert ${current.Version}`, true) - delayMs;
+  const failedMs = lastedMs(memory, `failing ${current.Version}`, correction?.isExcused === false) - delayMs;
+  return correction !== undefined && (failedMs > correction.failingMs || waitedMs > correction.patienceMs);
+}
+
+/** A copy that keeps crashing runs for a moment after each restart. */
+function areFailing(copies: readonly AllocListStub[]): boolean {
+  const known = copies.filter(({ ClientStatus }) => ClientStatus !== "unknown");
+  return !known.some(isHealthy) && known.some((one) => hasStarted(one) && (isDown(one) || restartsOf(one) > 0));
+}
+
+const longest = (times: readonly number[]): number => times.reduce((most, time) => Math.max(most, time), 0);
+
+/** All that were healthy with new values go forward together: they may share a value, and not all have a check. */
+function resumptionOf(main: ObservedJob, failed: Job, revert: Job): Correction | undefined {
+  const isFailing = ({ Name }: TaskGroup): boolean =>
+    areFailing(copiesOf(main, Name).filter(({ JobVersion }) => JobVersion !== failed.Version));
   const resumable = withOtherValues(failed, revert).filter(
     (group) => wasPassing(main, failed, group.Name) || (isFailing(group) && isWorthTrying(main, failed, revert, group)),
   );
-  const failing = namesOf(resumable.filter(isFailing));
+  const failing = revert.TaskGroups.filter((group) => named(resumable, group.Name) && isFailing(group));
   if (failing.length === 0) return undefined;
   return {
+    direction: "forward",
     groups: combine(resumable, revert.TaskGroups, namesOf(revert.TaskGroups), excludes),
-    failing,
-    patienceMs: failing.reduce(
-      (most, name) => Math.max(most, startTimeMs(findGroup(revert, name))),
-      REVERT_PATIENCE_MS,
-    ),
+    failing: namesOf(failing),
+    reason: `the old values no longer work for ${namesOf(failing).join(", ")}`,
+    failingMs: longest(failing.map((group) => recoveryTimeMs(main, failed, group))),
+    isExcused: mayMissAnother(main, failed, revert, failing),
+    patienceMs: Math.max(REVERT_PATIENCE_MS, longest(failing.map(startTimeMs))),
   };
+}
+
+function retreatOf(main: ObservedJob, failed: Job, revert: Job, resumed: Job): Correction | undefined {
+  const failing = withOtherValues(resumed, revert).filter(
+    (group) =>
+      !wasPassing(main, failed, group.Name) &&
+      !isOneWay(group, findGroup(revert, group.Name) ?? group) &&
+      areFailing(copiesOf(main, group.Name).filter(({ JobVersion }) => JobVersion === resumed.Version)),
+  );
+  if (failing.length === 0) return undefined;
+  const returning = revert.TaskGroups.filter(({ Name }) => named(failing, Name));
+  return {
+    direction: "back",
+    groups: combine(returning, resumed.TaskGroups, namesOf(resumed.TaskGroups), excludes),
+    failing: namesOf(failing),
+    reason: `the new values do not work either for ${namesOf(failing).join(", ")}`,
+    failingMs: longest(failing.map(startTimeMs)),
+    isExcused: mayMissAnother(main, failed, resumed, failing),
+    patienceMs: REVERT_PATIENCE_MS + longest(failing.map(startTimeMs)),
+  };
+}
+
+/** Whether a service is not up that these may need. One that was down in the release counts only by `depends_on`. */
+function mayMissAnother(main: ObservedJob, failed: Job, current: Job, failing: readonly TaskGroup[]): boolean {
+  const needed = failing.flatMap(({ DependsOn }) => DependsOn ?? []).map(({ Group }) => Group);
+  return current.TaskGroups.some(({ Name, Count }) => {
+    if (Count === 0 || named(failing, Name) || copiesOf(main, Name).some(isHealthy)) return false;
+    const wasDown = allocationsOf(main, failed, Name).length > 0 && !wasPassing(main, failed, Name);
+    return needed.includes(Name) || !wasDown;
+  });
+}
+
+/** The outage lasts while the old values are tried, so their time follows from how long the new copy has needed. */
+function recoveryTimeMs(main: ObservedJob, failed: Job, old: TaskGroup): number {
+  if (!wasPassing(main, failed, old.Name)) return startTimeMs(old);
+  const starts = allocationsOf(main, failed, old.Name).flatMap((copy) => {
+    const healthyMs = copy.DeploymentStatus?.Healthy ? Date.parse(copy.DeploymentStatus.Timestamp ?? "") : NaN;
+    return statesOf(copy).map(({ StartedAt }) => healthyMs - Date.parse(StartedAt ?? ""));
+  });
+  const startMs = longest([(old.Update?.MinHealthyTime ?? 0) / NS_PER_MS, ...starts.filter(Number.isFinite)]);
+  const intervals = (old.Services ?? []).flatMap(({ Checks }) => Checks ?? []).map(({ Interval }) => Interval);
+  const nextTryMs = longest([...old.Tasks.map(({ RestartPolicy }) => RestartPolicy.Delay), ...intervals]) / NS_PER_MS;
+  return 2 * startMs + Math.max(START_MARGIN_MS, nextTryMs);
 }
 
 /**
@@ -62,15 +142,11 @@ function isWorthTrying(main: ObservedJob, failed: Job, revert: Job, group: TaskG
   if (!old || isOneWay(group, old) || old.DependsOn?.some(({ Group }) => lacksCopies(main, Group))) return false;
   const tried = allocationsOf(main, failed, group.Name);
   if (tried.length === 0) return main.evaluations.every(({ FailedTGAllocs }) => !FailedTGAllocs?.[group.Name]);
+  const revertedMs = (revert.SubmitTime ?? Infinity) / NS_PER_MS;
   return tried.every((copy) => {
-    const isCutShort = ((revert.SubmitTime ?? Infinity) - copy.CreateTime) / NS_PER_MS < startTimeMs(group);
+    // The wait for the old copy's stop and for the image is no part of the start.
+    const ranMs = statesOf(copy).map(({ StartedAt }) => (StartedAt ? revertedMs - Date.parse(StartedAt) : 0));
+    const isCutShort = ranMs.length === 0 || ranMs.some((each) => each < startTimeMs(group));
     return isCutShort && !hasFailed(copy) && copy.ClientStatus !== "failed" && !stopOf(copy);
   });
-}
-
-/** The groups that the current version has taken forward after the revert of `failed`, whoever has registered it. */
-export function resumedNames({ versions: [current, revert] }: ObservedJob, failed: Job): string[] {
-  if (!revert || current?.Version !== failed.Version + 2 || current.ComposeRelease) return [];
-  const changed = namesOf(withOtherValues(current, revert));
-  return withOtherValues(current, failed).some(({ Name }) => changed.includes(Name)) ? [] : changed;
 }

@@ -7,7 +7,8 @@ import { hasStoppedDatabase } from "./databases.js";
 import { areSameGroups, imagesOf, isOneWay, isSameGroup, namesOf, withOtherValues } from "./groups.js";
 import { lastWorking, revertedGroups } from "./history.js";
 import type { ObservedJob, Step } from "./model.js";
-import { resumedNames, resumptionOf } from "./resumption.js";
+import { followsFailure } from "./releases.js";
+import { type Correction, correctionOf, isDue } from "./resumption.js";
 import { obstacleOf, REVERT_PATIENCE_MS, type Watch, WAIT } from "./watch.js";
 
 const adviceOf = ({ release }: Watch): string =>
@@ -54,8 +55,8 @@ export function followRevert(watch: Watch, failed: Job, registration: Registrati
   if (revert === undefined) return conclude(watch, failed, failed, `and was not reverted. ${adviceOf(watch)}`);
   if (deployment && deploymentActive(deployment) && !failure.hasFailedDeployment) {
     // Servers that revert also promote. An earlier promotion would stop the old copies, by whose health they decide.
-    if (!failed.ComposeRelease && revert.proven.length > 0 && !failure.hasPromoted) {
-      failure.hasPromoted = true;
+    if (!failed.ComposeRelease && revert.proven.length > 0 && failure.promoted !== deployment.ID) {
+      failure.promoted = deployment.ID;
       return { kind: "promote", deploymentID: deployment.ID, groups: revert.proven };
     }
     failure.hasFailedDeployment = true;
@@ -80,12 +81,12 @@ const sparedGroups = ({ main }: Watch, failed: Job, current: Job): TaskGroup[] =
 
 function followSuccessor(watch: Watch, failed: Job, current: Job, registration: Registration): Step {
   const { main, own } = watch;
-  const resumed = resumedNames(main, failed);
-  const hasResumed = resumed.length > 0;
-  if (current.Stop || (current.Version !== failed.Version + 1 && !hasResumed)) {
+  if (!followsFailure(main.versions, current, failed)) {
     own.isChangedByOthers = true;
     return conclude(watch, failed, failed, "and was stopped or changed by somebody else");
   }
+  const revert = main.versions.find(({ Version }) => Version === failed.Version + 1) ?? current;
+  const resumed = namesOf(withOtherValues(current, revert));
   const deployment = deploymentOf(main, current);
   const restored = current.TaskGroups.filter((group) => !isKeptIn(failed, group) || resumed.includes(group.Name));
   const isBack = restored.every(({ Name, Count }) => {
@@ -93,26 +94,24 @@ function followSuccessor(watch: Watch, failed: Job, current: Job, registration: 
     return copies.filter(isHealthy).length >= Count;
   });
   const down = namesOf(current.TaskGroups).filter((name) => lacksCopies(main, name));
-  const resumption = resumptionOf(main, failed, current);
-  const patienceMs = resumption?.patienceMs ?? REVERT_PATIENCE_MS;
-  const isOverdue = watch.lastedMs(`revert ${current.Version}`, true) > patienceMs;
-  const forward = hasResumed ? resumed : namesOf(sparedGroups(watch, failed, current));
+  const correction = correctionOf(main, failed);
+  const isCorrectionDue = isDue(correction, current, watch.memory);
+  const isOverdue = !correction && watch.lastedMs(`revert ${current.Version}`, true) > REVERT_PATIENCE_MS;
+  const forward = resumed.length > 0 ? resumed : namesOf(sparedGroups(watch, failed, current));
   const subject = `${forward.length > 0 ? `a mix of its ${forward.join(", ")} and ` : ""}the version before it`;
   const hasSucceeded = deployment?.Status === "successful";
-  if ((hasSucceeded && !resumption) || (isBack && (down.length > 0 || isOverdue))) {
+  if ((hasSucceeded && !correction) || (isBack && (down.length > 0 || isOverdue))) {
     const rest = down.length === 0 ? "" : `, except for ${down.join(", ")}`;
     return conclude(watch, failed, current, `and ${subject} runs${rest}. ${adviceOf(watch)}`);
   }
-  const hasFailed = isOverdue || (deployment !== undefined && !hasSucceeded && !deploymentActive(deployment));
-  if (hasFailed && resumption && !hasResumed && !hasStoppedDatabase(main, current)) {
-    watch.showProgress("old values", `The old values no longer work for ${resumption.failing.join(", ")}`);
-    return registration(resumption.groups);
-  }
-  if (hasFailed || hasStoppedDatabase(main, current))
+  const hasFailed = deployment !== undefined && !hasSucceeded && !deploymentActive(deployment);
+  if (correction && (isCorrectionDue || (hasFailed && correction.direction === "forward")))
+    return correct(watch, current, correction, registration);
+  if (hasFailed || isOverdue || hasStoppedDatabase(main, current))
     return conclude(watch, failed, current, `and ${subject} is not healthy. See ${watch.command("why")}`);
   watch.showProgress(
     "revert",
-    hasResumed
+    current.Version === failed.Version + 2
       ? `Going forward again with what had not failed: ${resumed.join(", ")}`
       : "Returning to the version before",
   );
@@ -127,6 +126,18 @@ function followSuccessor(watch: Watch, failed: Job, current: Job, registration: 
   const groups = namesOf(current.TaskGroups).filter((name) => name !== away?.TaskGroup);
   if (evaluation) watch.notes.push({ kind: "obstacles", evaluation, groups });
   return WAIT;
+}
+
+function correct(watch: Watch, current: Job, { groups, reason }: Correction, registration: Registration): Step {
+  const { main, own } = watch;
+  const failure = must(own.failure, "the version has been given up");
+  watch.showProgress("correction", reason.replace(/^the/, "The"));
+  const deployment = deploymentOf(main, current);
+  const proven = provenGroups(main, current, groups);
+  if (!deployment || !deploymentActive(deployment) || proven.length === 0 || failure.promoted === deployment.ID)
+    return registration(groups);
+  failure.promoted = deployment.ID;
+  return { kind: "promote", deploymentID: deployment.ID, groups: proven };
 }
 
 /** Names the services that `current` has not taken back, and those that have old values again. */
@@ -147,7 +158,7 @@ function conclude(watch: Watch, failed: Job, current: Job, text: string): Step {
     watch.say(
       "heading",
       `The old values are back for ${withOldValues.join(", ")}. ` +
-        "If a password has changed, run the previous file with the new one",
+        "If you have replaced a password in a database or elsewhere, run the previous file with the new one",
     );
   return watch.end(own.failure?.code ?? 1, `Job "${failed.ID}" has failed, ${text}`);
 }

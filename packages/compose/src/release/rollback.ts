@@ -2,8 +2,9 @@
 // reverts it like any other. It has no migration, and takes no service back on data that a newer image has written.
 import { deepEqual, findGroup, hasSucceeded, type Job, type TaskGroup, writtenPlaces } from "@steppe/structs";
 
+import { REVISION_META } from "../translation/revision.js";
 import { NO_TRAITS } from "../translation/traits.js";
-import { type ProjectJob, REVISION_META, type Translation } from "../translation/translate.js";
+import type { ProjectJob, Translation } from "../translation/translate.js";
 import {
   areSameGroups,
   combine,
@@ -19,7 +20,7 @@ import {
   withSharedVolumes,
 } from "./groups.js";
 import { NO_NODE, type Observed, type Wanted } from "./model.js";
-import { releaseOf, releasesOf, rollbackTargetOf } from "./releases.js";
+import { firstVersionOf, releaseOf, releasesOf, rollbackTargetOf } from "./releases.js";
 import { registeredPlaces, registeredServer } from "./storage-places.js";
 
 export interface RollbackRequest {
@@ -63,7 +64,8 @@ export function planRollback(request: RollbackRequest, known: Known): Rollback {
   const migration = request.version === undefined ? laterMigration(known, current) : undefined;
   if (migration) return { refusal: `the last release has ended at "${migration}". ${NAME_ONE}` };
   if (typeof target === "string") return { refusal: `${target}. ${NAME_ONE}` };
-  const rollbackTo = (target === current ? rollbackTargetOf(current.ComposeRelease) : undefined) ?? target.Version;
+  const lastRollbackTo = rollbackTargetOf(firstVersionOf(versions, current).ComposeRelease);
+  const rollbackTo = (target === current ? lastRollbackTo : undefined) ?? target.Version;
   const old = adaptedGroups(target, current);
   const isDatabase = (group: TaskGroup): boolean =>
     group.Tasks.some((task) => registeredServer({ observed: known, groups: [] }, group, task));
@@ -95,12 +97,14 @@ export function planRollback(request: RollbackRequest, known: Known): Rollback {
   if (
     staying.length > 0 &&
     changed.length + removed.length + scheduleLines.length === 0 &&
-    rollbackTargetOf(current.ComposeRelease) !== rollbackTo
+    lastRollbackTo !== rollbackTo
   )
     return {
       refusal: `only ${namesOf(staying).join(", ")} ${staying.length > 1 ? "differ" : "differs"} from release ${rollbackTo}, and a rollback leaves that as it is. ${USE_FILE}`,
     };
+  const hasNeverWorked = target !== current && !hasWorked(versions, target);
   const lines = [
+    ...(hasNeverWorked && changed.length > 0 ? [`Release ${target.Version} has never been healthy`] : []),
     ...changed.map((group) => `${group.Name} returns to ${imagesOf(group).join(", ")}`),
     ...staying.map((group) => `${group.Name} stays as it is${isDatabase(group) ? ", because it is a database" : ""}`),
     ...removed.map((name) => `${name} is removed`),
@@ -134,26 +138,35 @@ function laterMigration({ jobs }: Known, current: Job): string | undefined {
 /** The version, or why there is none. Without a number, a repeated command never goes further back. */
 function chooseTarget(versions: readonly Job[], current: Job, number: number | undefined): Job | string {
   const releases = releasesOf(versions);
-  if (number !== undefined)
-    return releases.find(({ version }) => version.Version === number)?.version ?? `there is no release ${number}`;
+  if (number !== undefined) {
+    const release = releases.find(({ version, first }) => version.Version === number || first.Version === number);
+    return release?.version ?? `there is no release ${number}`;
+  }
   const [last] = releases;
   if (last?.version !== current) return "the last release has ended before it replaced all services";
   if (last.revertOf !== undefined) return `release ${last.revertOf} has failed, and was reverted already`;
   if (releaseOf(versions, current)?.IsRollback) return current;
-  const schedules = (version: Job): object => releaseOf(versions, version)?.Schedules ?? {};
   const previous = releases.find(
-    ({ version, outcome }) =>
-      outcome !== "reverted" &&
-      !(
-        areSameGroups(adaptedGroups(version, current), current.TaskGroups) &&
-        deepEqual(schedules(version), schedules(current))
-      ),
-  );
+    ({ version, outcome }) => outcome !== "reverted" && !isSameRelease(versions, version, current),
+  )?.version;
   if (previous === undefined) return "no earlier release is kept";
-  return previous.outcome === "healthy"
-    ? previous.version
-    : `release ${previous.version.Version} has never been healthy`;
+  return hasWorked(versions, previous) ? previous : `release ${previous.Version} has never been healthy`;
 }
+
+/** Whether a rollback from one version to the other would change nothing. */
+function isSameRelease(versions: readonly Job[], version: Job, other: Job): boolean {
+  const schedules = (each: Job): object => releaseOf(versions, each)?.Schedules ?? {};
+  return (
+    areSameGroups(adaptedGroups(version, other), other.TaskGroups) && deepEqual(schedules(version), schedules(other))
+  );
+}
+
+/** A revert or a new count never becomes stable while a node is down, but it repeats a release that has worked. */
+const hasWorked = (versions: readonly Job[], target: Job): boolean =>
+  releasesOf(versions).some(
+    ({ version, outcome }) =>
+      (outcome === "healthy" || outcome === "healthy in part") && isSameRelease(versions, version, target),
+  );
 
 /** The groups of an earlier version, with today's numbers of copies, and on the node that has the storage today. */
 function adaptedGroups(version: Job, current: Job): TaskGroup[] {

@@ -36,6 +36,7 @@ import {
 } from "./groups.js";
 import { lastWorking, removedGroups, versionsUpTo } from "./history.js";
 import type { Step } from "./model.js";
+import { keepsRelapsing, trackRelapses } from "./relapses.js";
 import { obstacleOf, PLACEMENT_PATIENCE_MS, type Watch, WAIT } from "./watch.js";
 
 const CRASHES_MAX = 3;
@@ -106,7 +107,8 @@ class Rollout {
     const { main } = watch;
     const deployment = deploymentOf(main, version);
     const isCurrent = main.versions[0] === version;
-    const isComplete = this.#judged.every((group) => this.#isComplete(group));
+    const recovering = this.#judged.flatMap((group) => this.#copies(group)).filter((one) => trackRelapses(watch, one));
+    const isComplete = recovering.length === 0 && this.#judged.every((group) => this.#isComplete(group));
     if (deployment?.Status === "failed" && !(isCurrent && isComplete)) {
       watch.say("heading", `The deployment has failed: ${deployment.StatusDescription}`);
       for (const { Name } of version.TaskGroups) {
@@ -272,6 +274,7 @@ class Rollout {
     const stop = stopOf(allocation);
     if (stop) return `was stopped: ${stop.Message}`;
     if (ClientStatus === "failed") return "cannot start";
+    if (keepsRelapsing(this.watch, allocation)) return crashText(allocation);
     const waitedMs = Math.min(now.sinceMs - seen.sinceMs, startedForMs);
     const isRelease = this.#hasWorkedBefore(name);
     if (hasFinished(allocation) && waitedMs > CRASH_PATIENCE_MS.release) return crashText(allocation);
@@ -293,7 +296,10 @@ class Rollout {
     if (this.isRevertedFor(name)) return this.#fail(1, `${name} ${text}`);
     if (waitsForEngine(allocation)) return watch.end(1, `Job "${version.ID}" waits for the container engine`);
     const state = stopOf(allocation) ? "has failed" : "keeps trying";
-    return watch.end(1, `Job "${version.ID}" ${state}. Correct the file, and run it again`);
+    // Nothing reverts a version whose deployment has succeeded.
+    const hasEarlier = version.Stable && !stopOf(allocation) && this.#hasWorkedBefore(name);
+    const back = hasEarlier ? ", or go back with `steppe compose rollback`" : "";
+    return watch.end(1, `Job "${version.ID}" ${state}. Correct the file, and run it again${back}`);
   }
 
   #fail(code: number, reason: string): Verdict {

@@ -2,15 +2,15 @@
 import { must } from "@steppe/shared";
 import type { ComposeRelease, Job, TaskGroup } from "@steppe/structs";
 
-import { hasStoppedDatabase } from "./databases.js";
 import { hasAutoRevert } from "./groups.js";
 import type { Memory, ObservedJob } from "./model.js";
-import { isRevert } from "./releases.js";
-import { type Resumption, resumptionOf } from "./resumption.js";
+import { failedReleaseOf } from "./releases.js";
+import { type Correction, correctionOf, isDue } from "./resumption.js";
 import { provenGroups, revertOf } from "./revert.js";
 import { isRevertedFor, judgeVersion } from "./rollout.js";
-import { lastedMs, Watch } from "./watch.js";
+import { Watch } from "./watch.js";
 
+export { unreleasedSchedules } from "./releases.js";
 export type { ObservedJob };
 export type WatchMemory = Pick<Memory, "watchedMs" | "own">;
 
@@ -18,6 +18,7 @@ export type WatchMemory = Pick<Memory, "watchedMs" | "own">;
 export interface Successor {
   readonly job: Job;
   readonly proven: string[];
+  readonly direction: Correction["direction"];
 }
 
 /** A command that still runs comes to the same verdict. It goes first, so that it reports the fault as it saw it. */
@@ -35,44 +36,52 @@ class ServerWatch extends Watch {
   }
 }
 
-/** Whether the servers judge the version: a release, or its revert. 0.2.0 asks for `auto_revert` instead. */
-export const isWatched = (version: Job, before: Job | undefined): boolean =>
-  Boolean(version.ComposeRelease) || (isRevert(version, before) && !hasAutoRevert(version));
+/** Whether the servers judge the current version: a release, or what follows it. 0.2.0 asks for `auto_revert`. */
+export function isWatched(versions: readonly Job[]): boolean {
+  const current = must(versions[0], "the job exists");
+  return (
+    Boolean(current.ComposeRelease) || (!hasAutoRevert(current) && failedReleaseOf(versions, current) !== undefined)
+  );
+}
 
 /** Why the current version has to be replaced now, if it has to. Updates `memory`, which is for the next call. */
 export function reasonToFail(main: ObservedJob, memory: WatchMemory): string | undefined {
-  if (!main.versions[0]?.ComposeRelease) return reasonToResume(main, memory);
+  if (!main.versions[0]?.ComposeRelease) return reasonToCorrect(main, memory);
   const watch = new ServerWatch(main, memory);
   const hasFailed = judgeVersion(watch, watch.version) === "failed";
-  const isDue = watch.lastedMs("failed", hasFailed) >= COMMAND_LEAD_MS;
-  return isDue && revertOf(watch, watch.version) ? watch.own.failure?.reason : undefined;
+  const hasCommandHadTime = watch.lastedMs("failed", hasFailed) >= COMMAND_LEAD_MS;
+  return hasCommandHadTime && revertOf(watch, watch.version) ? watch.own.failure?.reason : undefined;
 }
 
-function reasonToResume(main: ObservedJob, memory: WatchMemory): string | undefined {
-  const waitedMs = lastedMs(memory, "revert", true);
-  const resumption = resumptionOfRevert(main);
-  if (!resumption || waitedMs <= resumption.patienceMs + COMMAND_LEAD_MS) return undefined;
-  return `the old values no longer work for ${resumption.failing.join(", ")}`;
+function reasonToCorrect(main: ObservedJob, memory: WatchMemory): string | undefined {
+  const correction = currentCorrection(main);
+  const current = must(main.versions[0], "the job exists");
+  return isDue(correction, current, memory, COMMAND_LEAD_MS) ? correction?.reason : undefined;
 }
 
-function resumptionOfRevert(main: ObservedJob): Resumption | undefined {
-  const [revert, failed] = main.versions;
-  return revert && failed && !hasStoppedDatabase(main, revert) ? resumptionOf(main, failed, revert) : undefined;
+function currentCorrection(main: ObservedJob): Correction | undefined {
+  const failed = failedReleaseOf(main.versions, must(main.versions[0], "the job exists"));
+  return failed && correctionOf(main, failed);
 }
 
-/** What follows a release whose deployment fails. Without `failedGroups` it has been given up as a whole. */
-export function revertedRelease(main: ObservedJob, failedGroups: readonly string[] | undefined): Successor | undefined {
+/** What follows the current version if its deployment fails. Without `failedGroups` it is given up as a whole. */
+export const successorOf = (main: ObservedJob, failedGroups: readonly string[] | undefined): Successor | undefined =>
+  main.versions[0]?.ComposeRelease ? revertedRelease(main, failedGroups) : correctedRevert(main, failedGroups);
+
+function revertedRelease(main: ObservedJob, failedGroups: readonly string[] | undefined): Successor | undefined {
   const watch = new ServerWatch(main, { watchedMs: 0, own: {} });
   const { version } = watch;
   const revert = !failedGroups || isRevertedFor(watch, version, failedGroups) ? revertOf(watch, version) : undefined;
-  return revert && { job: unwatchedVersion(version, revert.groups), proven: revert.proven };
+  return revert && { job: unwatchedVersion(version, revert.groups), proven: revert.proven, direction: "back" };
 }
 
-/** What follows a revert whose deployment fails. Nothing follows that in turn. */
-export function resumedRelease(main: ObservedJob): Successor | undefined {
-  const revert = must(main.versions[0], "the job exists");
-  const groups = resumptionOfRevert(main)?.groups;
-  return groups && { job: unwatchedVersion(revert, groups), proven: provenGroups(main, revert, groups) };
+function correctedRevert(main: ObservedJob, failedGroups: readonly string[] | undefined): Successor | undefined {
+  const [current, correction] = [must(main.versions[0], "the job exists"), currentCorrection(main)];
+  if (!correction) return undefined;
+  const { groups, failing, direction } = correction;
+  // Another service's deadline must not cut a slow start short once more.
+  if (direction === "back" && failedGroups && !failing.some((name) => failedGroups.includes(name))) return undefined;
+  return { job: unwatchedVersion(current, groups), proven: provenGroups(main, current, groups), direction };
 }
 
 function unwatchedVersion(version: Job, groups: readonly TaskGroup[]): Job {

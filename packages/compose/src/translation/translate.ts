@@ -8,15 +8,13 @@ import { type PullPolicy, pullPolicyOf } from "./images.js";
 import { checkKeys } from "./keys.js";
 import { mountsOf, volumeName } from "./mounts.js";
 import { aliasesOf, checkNetworks } from "./network.js";
+import { REVISION_META } from "./revision.js";
 import { prerequisites, type Unit, unitsOf } from "./roles.js";
 import { isScheduled, scheduleOf } from "./schedule.js";
 import { domainsOf } from "./services.js";
 import { type Member, translateTask } from "./task.js";
 import { type Traits, traitsOf } from "./traits.js";
 import type { Variable } from "./values.js";
-
-/** The key in a batch job's `meta` that changes exactly when the job has to run again. */
-export const REVISION_META = "compose_revision";
 
 /** With this length, the paths of a job's variables stay within their 128 characters. */
 const JOB_ID_MAX = 63;

@@ -4,7 +4,7 @@ import { canonicalizeJob, decodeJob } from "@steppe/structs";
 
 import { nextStep, type Observed, rehearse } from "../../src/index.js";
 import { judgeVersion } from "../../src/release/rollout.js";
-import { revertedRelease } from "../../src/release/servers.js";
+import { successorOf } from "../../src/release/servers.js";
 import { obstacleOf, Watch } from "../../src/release/watch.js";
 import { clusterWith, DATA, database, DB, EMPTY, shop, wantedOf, web } from "./projects.js";
 
@@ -44,7 +44,7 @@ describe("what a node has found of a database", () => {
   ])("decides the revert of its image: with MayHaveUsedData %s to %s", (MayHaveUsedData, image) => {
     const main = clusterWhere({ Kind: "moved", Outcome: "stopped", MayHaveUsedData }, [[NEXT], [DB]]).jobs.get("shop")!;
     main.versions[0].ComposeRelease = { Released: ["db"] };
-    expect(revertedRelease(main, undefined)?.job.TaskGroups[0].Tasks[0].Config.image).toBe(image);
+    expect(successorOf(main, undefined)?.job.TaskGroups[0].Tasks[0].Config.image).toBe(image);
   });
 
   test("lets a flag change an unchanged job, and nothing else does", async () => {
@@ -184,7 +184,7 @@ describe("the servers' revert", () => {
     ["ignores a new service", [DB, web("web", 2), "x: { image: x }"], "x", undefined],
     ["returns what a new service has replaced", [DB, "x: { image: x }"], "x", ["postgres:15", "app:1", "x"]],
   ])("%s", async (_name, after, group, images) => {
-    const job = revertedRelease(await failed([DB, web()], after), [group])?.job;
+    const job = successorOf(await failed([DB, web()], after), [group])?.job;
     expect(job?.TaskGroups.map(({ Tasks }) => Tasks[0].Config.image)).toEqual(images);
     expect(job?.ComposeRelease).toBeUndefined();
   });
@@ -197,20 +197,20 @@ describe("the servers' revert", () => {
     const main = await failed(before, after);
     const { TaskGroups, ComposeRelease } = canonicalizeJob(decodeJob((await plan(after, clusterWith([before]))).first));
     Object.assign(main.versions[0], { TaskGroups, ComposeRelease });
-    const images = revertedRelease(main, ["site"])?.job.TaskGroups.map(({ Tasks }) => Tasks[0].Config.image);
+    const images = successorOf(main, ["site"])?.job.TaskGroups.map(({ Tasks }) => Tasks[0].Config.image);
     expect(images).toEqual(["app:1", "old"]);
   });
 
   test("makes no cycle of a reversed dependency", async () => {
     const main = await failed([DB, "web: { image: app, depends_on: [db] }"], [newDatabase("depends_on: [web]"), web()]);
-    const { job } = revertedRelease(main, undefined)!;
+    const { job } = successorOf(main, undefined)!;
     expect(job.TaskGroups.map(({ DependsOn }) => DependsOn?.length ?? 0)).toEqual([1, 0]);
   });
 
   test("accepts a driver's configuration of any shape", async () => {
     const main = await failed([web()], [web("web", 2)]);
     Object.assign(main.versions[0].TaskGroups[0].Tasks[0].Config, { volumes: 1, mount: [null, { source: 1 }] });
-    expect(revertedRelease(main, undefined)?.job.TaskGroups[0].Tasks[0].Config.image).toBe("app:1");
+    expect(successorOf(main, undefined)?.job.TaskGroups[0].Tasks[0].Config.image).toBe("app:1");
   });
 });
 

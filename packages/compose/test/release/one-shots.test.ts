@@ -3,7 +3,7 @@ import { expect, test } from "@jest/globals";
 import { runOnce } from "../../src/release/one-shots.js";
 import { Situation } from "../../src/release/situation.js";
 import { PLACEMENT_PATIENCE_MS } from "../../src/release/watch.js";
-import { REVISION_META } from "../../src/translation/translate.js";
+import { REVISION_META } from "../../src/translation/revision.js";
 
 const JOB = {
   ID: "shop-migrate",

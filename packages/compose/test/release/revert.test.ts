@@ -1,5 +1,6 @@
 import { describe, expect, test } from "@jest/globals";
 
+import { releasesOf } from "../../src/release/releases.js";
 import { followRevert, revertOf } from "../../src/release/revert.js";
 import { Situation } from "../../src/release/situation.js";
 import { clusterWith, wantedOf, web } from "./projects.js";
@@ -45,11 +46,13 @@ describe("the revert of a release that has changed a password", () => {
     hasWebPassed = true,
     watchedMs = 121_000,
     own = {},
+    sinceMs = {},
     Status = "running",
     prepare = (_main) => {},
   }) {
     const observed = clusterWith([...later, NEW, OLD], { isStable: false });
     const main = observed.jobs.get("shop")!;
+    main.versions[0].SubmitTime = Date.parse("2026-01-01T00:10:00Z") * 1e6;
     Object.assign(main.allocations[1], web);
     main.deployments.push({ JobVersion: later.length + 1, JobCreateIndex: main.versions[0].CreateIndex, Status });
     for (const TaskGroup of ["api", "web", "worker"]) {
@@ -58,7 +61,7 @@ describe("the revert of a release that has changed a password", () => {
       main.allocations.push({ TaskGroup, JobVersion: 1, DesiredStatus: "stop", DeploymentStatus, TaskStates });
     }
     prepare(main);
-    Object.assign(own, { failure: { code: 1 }, sinceMs: { "revert 2": 0 } });
+    Object.assign(own, { failure: { code: 1 }, sinceMs: { "revert 2": 0, ...sinceMs } });
     const situation = new Situation(wantedOf(NEW), observed, { watchedMs, own }, {});
     const step = followRevert(situation, main.versions.at(-2), (groups) => ({ kind: "register", groups }));
     return { step, own, text: situation.notes.map(({ text }) => text).join("\n") };
@@ -110,9 +113,14 @@ describe("the revert of a release that has changed a password", () => {
     });
   });
 
+  const startedAt = (seconds: number) => ({
+    TaskStates: { web: { StartedAt: new Date(seconds * 1000).toISOString(), Restarts: 0 } },
+  });
+
   test.each([
     ["had not finished its start", {}, {}, "register"],
-    ["has had its time to start", { CreateTime: 0 }, {}, "end"],
+    ["has waited long for its image", { CreateTime: 0 }, {}, "register"],
+    ["has had its time to start", startedAt(0), {}, "end"],
     ["has crashed", { CrashingUntil: 1 }, {}, "end"],
     ["could not start", { ClientStatus: "failed" }, {}, "end"],
     ["had not finished its start, but misses another service now", {}, { DependsOn: [{ Group: "api" }] }, "end"],
@@ -122,9 +130,60 @@ describe("the revert of a release that has changed a password", () => {
       Object.assign(revert.TaskGroups[1], oldGroup);
       Object.assign(allocations[0], UNHEALTHY);
       Object.assign(allocations.at(-3), { DeploymentStatus: { Healthy: false } });
-      Object.assign(allocations.at(-2), { CreateTime: 70e9 }, copy);
+      Object.assign(allocations.at(-2), { CreateTime: 70e9 }, startedAt(70), copy);
     };
     expect(look({ web: UNHEALTHY, hasWebPassed: false, prepare }).step.kind).toBe(kind);
+  });
+
+  test.each([
+    ["a quick start", 5, {}, 30, "register"],
+    ["a quick start", 5, {}, 20, "wait"],
+    ["a slow start", 40, {}, 90, "wait"],
+    ["a slow start", 40, {}, 115, "register"],
+    ["a quick start, beside a service that it may need and that restarts", 5, { ClientStatus: "pending" }, 115, "wait"],
+  ])("after %s of %d s and %j, %d s of failing lead to %s", (_name, startSeconds, worker, seconds, kind) => {
+    const prepare = ({ versions: [revert], allocations }) => {
+      revert.TaskGroups[1].Services[0].Checks[0].Interval = 5e9;
+      allocations.at(-2).DeploymentStatus.Timestamp = `2026-01-01T00:00:${String(startSeconds).padStart(2, "0")}Z`;
+      Object.assign(allocations[2], worker);
+    };
+    const state = { web: UNHEALTHY, prepare, watchedMs: seconds * 1000, sinceMs: { "failing 2": 0 } };
+    expect(look(state).step.kind).toBe(kind);
+  });
+
+  test("takes an untried version back that fails too, and follows that", () => {
+    const state = { later: [MIXED, OLD], web: UNHEALTHY, hasWebPassed: false, sinceMs: { "failing 3": 0 } };
+    expect(look({ ...state, watchedMs: 60_000 }).step).toEqual({ kind: "wait" });
+    const { step, text } = look(state);
+    const returned = [...OLD.slice(0, 2), MIXED[2]];
+    expect(step.groups).toEqual(clusterWith([returned]).jobs.get("shop")!.versions[0].TaskGroups);
+    expect(text).toBe("The new values do not work either for web");
+    expect(look({ later: [returned, MIXED, OLD], Status: "successful" }).text).toContain("a mix of its worker and");
+  });
+
+  test("takes no image back that may have changed its data, even if the proof of its health was collected", () => {
+    const prepare = ({ versions: [resumed] }) =>
+      Object.assign(resumed.TaskGroups[1].Tasks[0].Config, { image: "app:2", volumes: ["/srv/files:/files"] });
+    const state = { later: [MIXED, OLD], web: UNHEALTHY, hasWebPassed: false, sinceMs: { "failing 3": 0 }, prepare };
+    expect(look(state).step).toEqual({ kind: "wait" });
+  });
+
+  test("promotes the canaries that keep their version before it goes forward", () => {
+    const prepare = ({ allocations }) => Object.assign(allocations[0], { DeploymentStatus: { Canary: true } });
+    const withID = (main) => prepare(main) && Object.assign(main.deployments[0], { ID: "d" });
+    const { step } = look({ web: UNHEALTHY, prepare: withID });
+    expect(step).toEqual({ kind: "promote", deploymentID: "d", groups: ["api"] });
+  });
+
+  test("is listed with the services that have kept the new values", () => {
+    const { versions } = clusterWith([MIXED, OLD, NEW, OLD]).jobs.get("shop")!;
+    Object.assign(versions[2], { ComposeRelease: {}, Stable: false });
+    expect(releasesOf(versions).map(({ revertOf, keptValues }) => [revertOf, keptValues])).toEqual([
+      [1, ["web", "worker"]],
+      [1, []],
+      [undefined, []],
+      [undefined, []],
+    ]);
   });
 
   test("is followed if the servers have gone forward first", () => {

@@ -128,6 +128,15 @@ describe("a rollback", () => {
     expect(cluster.versions[0].ComposeRelease.PauseOnFailure ?? []).toEqual([]);
   });
 
+  test("says that a release which the user names has failed", async () => {
+    const cluster = await Cluster.after([web(1)], [web(2)], [web(3)]);
+    cluster.versions[1].Stable = false;
+    const linesOf = (version: number) =>
+      planRollback({ project: "shop", keeps: [], allowsOldImage: false, version }, cluster).lines;
+    expect(linesOf(1)).toEqual(["Release 1 has never been healthy", "web returns to app:2"]);
+    expect(linesOf(0)).toEqual(["web returns to app:1"]);
+  });
+
   test("stays on the node that has the storage now", async () => {
     const cluster = await Cluster.after([web(1, FILES)]);
     await cluster.release(wantedOf([web(2, FILES)], "n2"));
@@ -329,4 +338,68 @@ test.each([
   [[database().replace("{", '{ x-schedule: "@daily",')], "would start a database server"],
 ])("the schedule of %s is refused", (services, text) => {
   expect(wantedOf(services).translation.problems).toMatchObject([{ message: expect.stringContaining(text) }]);
+});
+
+describe("a release that has succeeded while the node of an unchanged service was down", () => {
+  const shop = (tag: number) => [database(), web(tag), nightly(tag)];
+  const listed = ({ versions }: Cluster) => releasesOf(versions).map((one) => `${one.version.Version} ${one.outcome}`);
+  const planOf = (cluster: Cluster, version?: number) =>
+    planRollback({ project: "shop", keeps: [], allowsOldImage: false, version }, cluster);
+
+  /** Registers a version that never becomes stable, and that the servers are not asked to revert. */
+  function registerUnwatched(cluster: Cluster, job): void {
+    cluster.register({ ...job, ComposeRelease: undefined });
+    cluster.versions[0].Stable = false;
+  }
+
+  function acceptInPart(cluster: Cluster): void {
+    cluster.versions[0].Stable = false;
+    registerUnwatched(cluster, cluster.versions[0]);
+  }
+
+  async function releasedInPart(...tags: number[]): Promise<Cluster> {
+    const cluster = await Cluster.after(shop(1));
+    for (const tag of tags) {
+      await cluster.release(wantedOf(shop(tag)));
+      acceptInPart(cluster);
+    }
+    return cluster;
+  }
+
+  test("is listed once, and as healthy when the node has returned in time", async () => {
+    const cluster = await releasedInPart(2, 3);
+    expect(listed(cluster)).toEqual(["4 healthy in part", "2 healthy in part", "0 healthy"]);
+    cluster.versions[0].Stable = true;
+    expect(listed(cluster)).toEqual(["4 healthy", "2 healthy in part", "0 healthy"]);
+  });
+
+  test("is reached by a plain rollback, which goes no further when it is repeated", async () => {
+    const cluster = await releasedInPart(2, 3);
+    expect(await cluster.rollBack()).toBe("db=postgres:15 report=app:2 web=app:2");
+    acceptInPart(cluster);
+    expect(planOf(cluster)).toMatchObject({ lines: [], wanted: { options: { rollbackTo: 2 } } });
+  });
+
+  test.each([1, 2])("can be named by its version %i, without a warning", async (version) => {
+    expect(planOf(await releasedInPart(2, 3), version).lines).toEqual([
+      "web returns to app:2",
+      'The schedule "shop-report-schedule" returns to app:2',
+    ]);
+  });
+
+  test("is reached through a revert to it that has never become stable either", async () => {
+    const cluster = await releasedInPart(2);
+    const [accepted] = cluster.versions;
+    await cluster.release(wantedOf([database(), web(3), nightly(2)]));
+    cluster.versions[0].Stable = false;
+    registerUnwatched(cluster, accepted);
+    await cluster.release(wantedOf(shop(4)));
+    expect(await cluster.rollBack()).toBe("db=postgres:15 report=app:2 web=app:2");
+  });
+
+  test("differs from one that no command has accepted", async () => {
+    const cluster = await Cluster.after(shop(1), shop(2), shop(3));
+    cluster.versions[1].Stable = false;
+    expect(await cluster.rollBack()).toMatch(/^release 1 has never been healthy/);
+  });
 });

@@ -1,4 +1,4 @@
-import { isWatched, type ObservedJob, resumedRelease, revertedRelease } from "@steppe/compose/servers";
+import { isWatched, type ObservedJob, successorOf } from "@steppe/compose/servers";
 import { must, timestampNs } from "@steppe/shared";
 import {
   admitsNamespace,
@@ -8,6 +8,7 @@ import {
   jobKey,
   type ReadView,
   serviceOwners,
+  versionsOf,
 } from "@steppe/state";
 import {
   allocListStub,
@@ -47,9 +48,10 @@ export function rollbackOf(
   if (release) {
     const current = must(release.versions[0], "the job exists");
     const isRevert = !current.ComposeRelease;
-    const next = isRevert ? resumedRelease(release) : revertedRelease(release, failedGroups);
+    const next = successorOf(release, failedGroups);
     if (!next) return none(reason);
-    const [direction, goal] = isRevert ? ["forward", "had not failed"] : ["back", "ran before"];
+    const { direction } = next;
+    const goal = direction === "forward" ? "had not failed" : "ran before";
     const violation =
       violationOf(view, next.job, current) ?? (isRevert ? lostName(view, next.job, current) : undefined);
     if (violation !== undefined) return none(`${reason} - not rolling ${direction}: ${violation}`);
@@ -117,10 +119,10 @@ export function composeReleaseOf(
   const key = jobKey(Namespace, JobID);
   const job = view.get("jobs", key);
   if (!job || job.Stop || job.Version !== JobVersion || job.CreateIndex !== JobCreateIndex) return undefined;
-  const earlier = [...view.scan("jobVersions", { prefix: `${key}\0`, reverse: true })];
-  if (!isWatched(job, earlier[0])) return undefined;
+  const versions = versionsOf(view, key);
+  if (!isWatched(versions)) return undefined;
   return {
-    versions: [job, ...earlier],
+    versions,
     deployments: view.byIndex("deployments", "byJob", key).toSorted((a, b) => b.CreateIndex - a.CreateIndex),
     allocations: view
       .byIndex("allocations", "byJob", key)

@@ -1,13 +1,14 @@
 // `steppe compose ps`.
 import type { RowOf } from "@steppe/api";
-import { ONE_OFF_META } from "@steppe/compose";
+import { ONE_OFF_META, unreleasedSchedules } from "@steppe/compose";
 import { clientTerminal, findGroup, type Task } from "@steppe/structs";
 
 import { errors } from "../../errors.js";
 import { ageText, shortId } from "../../formatting.js";
 import type { Invocation } from "../../invocation.js";
-import { type CopyStatus, NO_STATUS, STATES, statusOf } from "./copy-status.js";
-import { copyNumber, findReleased, type ReleasedService, requireService } from "./lookup.js";
+import { type CopyStatus, NO_STATUS, STATES, statusOf } from "../jobs/copy-status.js";
+import { copyNumber, findReleased, type ReleasedProject, type ReleasedService, requireService } from "./lookup.js";
+import { warnOfSchedules } from "./unfinished-release.js";
 
 type AllocationRow = RowOf<"listJobAllocations">;
 
@@ -38,8 +39,17 @@ export async function listCopies(invocation: Invocation): Promise<number> {
     .filter(({ Service }) => named.length === 0 || named.includes(Service))
     .filter(({ State }) => states.length === 0 || states.includes(State))
     .sort((a, b) => a.Name.localeCompare(b.Name, "en", { numeric: true }) || a.CreateTime - b.CreateTime);
-  if (!(await invocation.printed(copies))) printCopies(invocation, project.name, copies);
+  if (await invocation.printed(copies)) return 0;
+  printCopies(invocation, project.name, copies);
+  if (!flags.switch("quiet") && !flags.switch("services") && flags.text("format") !== "json")
+    await warnOfRelease(invocation, project);
   return 0;
+}
+
+async function warnOfRelease(invocation: Invocation, { name, rows }: ReleasedProject): Promise<void> {
+  if (!rows.some(({ ID }) => ID === name)) return;
+  const versions = (await invocation.api.find("listJobVersions", { id: name }))?.Versions ?? [];
+  warnOfSchedules(invocation, versions, unreleasedSchedules(versions, rows));
 }
 
 function checkFlags({ flags }: Invocation): void {

@@ -10,6 +10,7 @@ import {
   type RollbackPlan,
   rollbackTargetOf,
   tasksToCompare,
+  unreleasedSchedules,
   type Variable,
 } from "@steppe/compose";
 import { systemClock } from "@steppe/shared";
@@ -29,6 +30,7 @@ import { observeJobs } from "./observer.js";
 import { type Run, runRelease } from "./run.js";
 import { Steps } from "./steps.js";
 import { readableNodes } from "./storage.js";
+import { warnOfSchedules } from "./unfinished-release.js";
 import { readStorageValues, readValues } from "./values.js";
 
 const RISKS = ["old-image", "old-values", "shared-domain"];
@@ -41,18 +43,22 @@ function mainJobOf({ name, rows }: ReleasedProject): string {
 
 export async function listReleases(invocation: Invocation): Promise<number> {
   const { api, out } = invocation;
-  const id = mainJobOf(await findReleased(invocation));
+  const project = await findReleased(invocation);
+  const id = mainJobOf(project);
   const versions = (await api.request("listJobVersions", { id })).Versions ?? [];
   const events = (await api.find("getJobTimeline", { id })) ?? [];
-  const releases = releasesOf(versions).map(({ version, outcome, revertOf, isScaling }) => ({
+  const schedules = unreleasedSchedules(versions, project.rows);
+  const releases = releasesOf(versions).map(({ version, first, outcome, revertOf, keptValues, isScaling }) => ({
     Release: version.Version,
     SubmitTime: version.SubmitTime,
     Author: events.find(({ Time, Submitter }) => Time === version.SubmitTime && Submitter)?.Submitter ?? "",
-    Status: outcome,
+    Status: version === versions[0] && schedules.length > 0 ? "unfinished" : outcome,
     IsCurrent: version === versions[0],
     IsScaling: isScaling,
     RevertOf: revertOf ?? null,
-    RollbackTo: rollbackTargetOf(version.ComposeRelease) ?? null,
+    KeptValues: keptValues,
+    UnreleasedSchedules: version === versions[0] ? schedules : [],
+    RollbackTo: rollbackTargetOf(first.ComposeRelease) ?? null,
     Services: servicesOf(version).map(({ task }) => ({
       Name: task.Name,
       Image: imageOf(task),
@@ -67,6 +73,7 @@ export async function listReleases(invocation: Invocation): Promise<number> {
       IsCurrent && "current",
       IsScaling && "scaling",
       RevertOf !== null && `revert of ${RevertOf}`,
+      release.KeptValues.length > 0 && `mixed: ${release.KeptValues.join(" ")} not reverted`,
       RollbackTo !== null && `rollback to ${RollbackTo}`,
     ];
     // A tag such as `latest` does not tell the releases apart.
@@ -79,6 +86,7 @@ export async function listReleases(invocation: Invocation): Promise<number> {
     return [Release, timeText(SubmitTime), Author, status, [...new Set(images)].join(" ")];
   });
   out.table(["Release", "Time", "Author", "Status", "Images"], rows);
+  warnOfSchedules(invocation, versions, schedules);
   return 0;
 }
 

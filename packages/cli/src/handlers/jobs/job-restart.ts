@@ -31,6 +31,7 @@ import {
   worseCode,
 } from "../../waiting/verdict.js";
 import { wait, waitingFor } from "../../waiting/wait.js";
+import { statusOf } from "./copy-status.js";
 
 type AllocationRow = RowOf<"listJobAllocations">;
 
@@ -113,10 +114,10 @@ function nothingToRestart({ flags }: Invocation, job: Job, chosen: readonly Allo
   const current = chosen.filter((one) => !serverTerminal(one) && !one.NextAllocation);
   if (current.some(({ ClientStatus }) => ClientStatus === "failed"))
     return failed(text, `To start it, run ${commandFor("eval -force-reschedule", job)}`);
-  const exit = current.flatMap((one) => lastExitsOf(one, task)).at(0);
-  if (exit?.code) {
-    const logs = commandFor(`logs -task ${exit.task}`, job);
-    return failed(text, `${exit.task} has crashed, and its node starts it again by itself. See why with ${logs}`);
+  const crashed = current.flatMap(crashedTasksOf).find((name) => !task || name === task);
+  if (crashed !== undefined) {
+    const logs = commandFor(`logs -task ${crashed}`, job);
+    return failed(text, `${crashed} has crashed, and its node starts it again by itself. See why with ${logs}`);
   }
   const [group] = job.TaskGroups.filter(({ Name, Tasks }) =>
     task ? Tasks.some((one) => one.Name === task) : names.includes(Name),
@@ -125,13 +126,12 @@ function nothingToRestart({ flags }: Invocation, job: Job, chosen: readonly Allo
   return failed(text, `See why with ${commandFor("why", job)}`);
 }
 
-/** The last exits of the allocation's tasks that wait for a restart: of all, or only of `chosen`. */
-function lastExitsOf({ TaskStates }: AllocationRow, chosen: string | undefined): { task: string; code: number }[] {
-  return Object.entries(TaskStates ?? {}).flatMap(([task, { State, Events }]) => {
-    const exit = Events?.findLast(({ Type }) => Type === "Terminated");
-    return exit && State === "pending" && (!chosen || task === chosen) ? { task, code: exit.ExitCode } : [];
+/** The allocation's tasks that wait for a restart after an exit with an error. */
+const crashedTasksOf = (row: AllocationRow): string[] =>
+  Object.keys(row.TaskStates ?? {}).filter((task) => {
+    const { State, ExitCode } = statusOf(row, task);
+    return State === "restarting" && ExitCode !== 0;
   });
-}
 
 function refusalOf(
   job: Job,

@@ -1,7 +1,7 @@
-// What `steppe compose ps` says of one task of an allocation.
+// The state of one task of an allocation, in the terms of `steppe compose ps`.
 import type { RowOf } from "@steppe/api";
-import { clientTerminal } from "@steppe/structs";
 import { reportedHealth } from "@steppe/structs/outcomes";
+import { clientTerminal } from "@steppe/structs/status";
 
 type AllocationRow = RowOf<"listJobAllocations">;
 

@@ -1,0 +1,46 @@
+import { expect, test } from "@jest/globals";
+
+import { judgeVersion } from "../../src/release/rollout.js";
+import { Situation } from "../../src/release/situation.js";
+import { clusterWith, wantedOf, web } from "./projects.js";
+
+/** Returns a function that judges a release of `web` at a time, when its copy has this health and these restarts. */
+function startRelease(isStable: boolean) {
+  const observed = clusterWith([[web("web", 2)], [web()]], { isStable });
+  const main = observed.jobs.get("shop")!;
+  const own = { released: ["web"] };
+  return (seconds: number, Health: string, Restarts: number) => {
+    const Events = Restarts > 0 ? [{ Type: "Terminated", ExitCode: 1 }] : [];
+    const TaskStates = { web: { Health, Restarts, Events, StartedAt: "2026-01-01T00:00:00Z" } };
+    Object.assign(main.allocations[0], { ID: "a", CreateIndex: 101, TaskStates });
+    const situation = new Situation(wantedOf([web("web", 2)]), observed, { watchedMs: seconds * 1000, own }, {});
+    const verdict = judgeVersion(situation, main.versions[0]);
+    return { verdict: verdict.kind ?? verdict, text: situation.notes.map(({ text }) => text).join("\n") };
+  };
+}
+
+test("a copy that has crashed only while it started needs no more time", () => {
+  const look = startRelease(false);
+  look(0, "starting", 0);
+  look(5, "unhealthy", 1);
+  expect(look(20, "healthy", 1).verdict).toBe("healthy");
+});
+
+test("a copy that crashes after it was healthy must stay healthy for longer", () => {
+  const look = startRelease(false);
+  look(10, "healthy", 0);
+  look(12, "unhealthy", 1);
+  expect(look(25, "healthy", 1)).toMatchObject({ verdict: "wait", text: expect.stringContaining("for 30 s") });
+  expect([look(54, "healthy", 1).verdict, look(55, "healthy", 1).verdict]).toEqual(["wait", "healthy"]);
+});
+
+test.each([
+  [false, "failed", /web keeps crashing/],
+  [true, "end", /web keeps crashing[^]*`steppe compose rollback`/],
+])("a second such crash fails a release whose deployment's success is %s", (isStable, verdict, text) => {
+  const look = startRelease(isStable);
+  look(10, "healthy", 0);
+  look(12, "unhealthy", 1);
+  look(25, "healthy", 1);
+  expect(look(27, "unhealthy", 2)).toEqual({ verdict, text: expect.stringMatching(text) });
+});
