@@ -37,7 +37,7 @@ export function alertText(sender: AlertSender, entries: readonly AlertEntry[]): 
   }
   const rest = sorted.slice(shown.length);
   const ended = rest.filter(({ EndMs }) => EndMs > 0).length;
-  const lasting = rest.filter(({ EndMs, Due, Sent }) => EndMs === 0 && Sent === Due).length;
+  const lasting = rest.filter(({ EndMs, Due, Sent }) => EndMs === 0 && [Due, "critical"].includes(Sent)).length;
   const begun = rest.length - ended - lasting;
   return [
     titleOf(sender),

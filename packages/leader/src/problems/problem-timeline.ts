@@ -33,8 +33,10 @@ interface Sighting {
   last: Times;
   /** The sum of the times in which the problem was present. */
   lastedMs: number;
-  /** For how long it has been critical without a break. */
-  criticalMs: number;
+  /** For how long it has had its severity without a break. */
+  severityMs: number;
+  /** It has been critical, and then a warning. */
+  hasImproved: boolean;
 }
 
 export interface RecordChanges {
@@ -73,9 +75,10 @@ export class ProblemTimeline {
     return findings.map((finding) => {
       const sighting = this.#sightings.get(finding.ID) ?? firstSighting(finding, times, recordOf(finding.ID));
       const passedMs = sighting.isPresent ? Math.min(times.monotonicMs - sighting.last.monotonicMs, GAP_MS_MAX) : 0;
-      const staysCritical = finding.Severity === "critical" && sighting.finding.Severity === "critical";
+      const keepsSeverity = finding.Severity === sighting.finding.Severity;
       sighting.lastedMs += passedMs;
-      sighting.criticalMs = staysCritical && sighting.isPresent ? sighting.criticalMs + passedMs : 0;
+      sighting.severityMs = keepsSeverity && sighting.isPresent ? sighting.severityMs + passedMs : 0;
+      sighting.hasImproved ||= isImprovement(sighting, recordOf(finding.ID));
       Object.assign(sighting, { finding, isPresent: true, last: times });
       this.#sightings.set(finding.ID, sighting);
       const { isFading: _, ...problem } = finding;
@@ -118,16 +121,26 @@ function firstSighting(finding: Finding, times: Times, record: ProblemRecord | u
   const sinceMs = Math.round(record?.SinceMs ?? Math.min(finding.SinceMs ?? Infinity, times.nowMs));
   // The time under earlier leaders counts, but not all of it: the whole cluster may have been off since the record.
   const inheritedMs = Math.min(Math.max(0, times.nowMs - sinceMs), ALERT_AFTER_MS - RECORD_AFTER_MS);
-  return { finding, sinceMs, isPresent: false, last: times, lastedMs: record ? inheritedMs : 0, criticalMs: 0 };
+  const lastedMs = record ? inheritedMs : 0;
+  return { finding, sinceMs, isPresent: false, last: times, lastedMs, severityMs: 0, hasImproved: false };
 }
+
+/** The end of an outage is sent although a warning remains. Otherwise that warning would hide the next outage. */
+const isImprovement = ({ finding, severityMs }: Sighting, stored: ProblemRecord | undefined): boolean =>
+  stored?.Due === "critical" &&
+  stored.Sent === "critical" &&
+  finding.Severity === "warning" &&
+  severityMs >= END_AFTER_MS;
 
 /** The record of a present problem, if it has to be written. Its text is that of the last alert that was due. */
 function changedRecord(sighting: Sighting, stored: ProblemRecord | undefined): ProblemRecord | undefined {
-  const { finding, sinceMs, lastedMs, criticalMs } = sighting;
+  const { finding, sinceMs, lastedMs, severityMs, hasImproved } = sighting;
   if (!stored && lastedMs < RECORD_AFTER_MS) return undefined;
   const { Due = "", Sent = "" } = stored ?? {};
-  const hasLasted = Due === "" ? lastedMs >= ALERT_AFTER_MS : criticalMs >= WORSE_AFTER_MS;
-  const isDue = hasLasted && !finding.isFading && isWorse(finding.Severity, Due);
+  // A service that crashes every few minutes, and is back at once, must not send two alerts each time.
+  const worseAfterMs = hasImproved ? ALERT_AFTER_MS : WORSE_AFTER_MS;
+  const hasLasted = Due === "" ? lastedMs >= ALERT_AFTER_MS : severityMs >= worseAfterMs;
+  const isDue = (hasLasted && !finding.isFading && isWorse(finding.Severity, Due)) || isImprovement(sighting, stored);
   const reminds = stored !== undefined && !finding.isFading && needsReminder(stored, sighting.last.nowMs);
   if (stored && !isDue && !reminds) return stored.EndMs === 0 ? undefined : { ...stored, EndMs: 0 };
   const { ID, Kind, Severity, Namespace, Subject, Summary, Command } = finding;

@@ -1,8 +1,8 @@
 // Which states of a job's health need a person. A start, a release, a restart and a move pass through bad states too.
-import type { Finding } from "@steppe/leader";
-import { isFullyRunning } from "@steppe/scheduler";
+import { type Finding, schedulesBehind } from "@steppe/leader";
+import { isAbandonedBy, isFullyRunning } from "@steppe/scheduler";
 import { namespaceFlag, NS_PER_MS } from "@steppe/shared";
-import { type Change, jobKey, type ReadView } from "@steppe/state";
+import { type Change, jobKey, type ReadView, rememberedRuns } from "@steppe/state";
 import {
   type Allocation,
   type AllocationProblem,
@@ -13,6 +13,7 @@ import {
   DeploymentStatus,
   DeploymentStatusDescription,
   EvalStatus,
+  isServing,
   isSilentNode,
   type Job,
   type JobHealth,
@@ -21,9 +22,11 @@ import {
   JobType,
   lastFailure,
   needsEvaluation,
+  nextPeriodicLaunch,
   PresentHealth,
   PROJECT_META,
   reportedHealth,
+  RunStatus,
   waitsForEngine,
   wasReverted,
 } from "@steppe/structs";
@@ -38,12 +41,15 @@ import { finding, shellWord } from "../finding.js";
 const START_MS_MAX = 10 * 60_000;
 /** A job whose verdict time alone can change is examined again after this time. */
 const UNSETTLED_MS = 20_000;
+/** A scheduled run may always take this long, also if it makes the schedule skip launches. */
+const RUN_USUAL_MS = 10 * 60_000;
 /** In case a change was missed. */
 const FULL_PASS_MS = 10 * 60_000;
 
 /** A database's problem has its own ID. It can last long, and must not take the place of the alert for a crash. */
 const DATABASE_SUFFIX = "/database";
 const REVERT_SUFFIX = "/revert";
+const SCHEDULES_SUFFIX = "/schedules";
 /** As long as a crash. Running the file without its bad change makes no version, so only time ends the problem. */
 const REVERT_LISTED_MS = 10 * 60_000;
 
@@ -103,7 +109,7 @@ export class JobProblems {
       const isUnwell = health !== undefined && !WELL.includes(health.State);
       const isUnsettled =
         verdict === "unsettled" ||
-        verdict?.ID.endsWith(REVERT_SUFFIX) === true ||
+        [REVERT_SUFFIX, SCHEDULES_SUFFIX].some((suffix) => verdict?.ID.endsWith(suffix)) ||
         (isUnwell && verdict?.ID.endsWith(DATABASE_SUFFIX));
       const canAge = isUnsettled || health?.ValidUntil !== undefined || Boolean(job?.Periodic);
       if (verdict) this.#verdicts.set(key, { verdict, untilMs: canAge ? monotonicMs + UNSETTLED_MS : Infinity });
@@ -139,14 +145,14 @@ function examine(view: ReadView, job: Job, health: JobHealth, nowMs: number): Ve
   if (!needsEvaluation(job)) return examineParent(view, job, health, nowMs);
   const database = databaseFinding(view, job);
   const revert = revertFinding(view, job, nowMs);
-  if (WELL.includes(health.State) || database?.Severity === "critical") return database ?? revert;
+  if (WELL.includes(health.State) || database?.Severity === "critical")
+    return database ?? revert ?? examineSchedules(view, job, nowMs);
   const facts = problemFacts(view, job, nowMs);
   const current = currentAllocations(facts.allocations);
   const problems = allocationProblems(facts);
-  const unwell = new Set(problems.map(({ AllocID }) => AllocID));
-  const working = current.filter((alloc) => isFullyRunning(alloc) && !unwell.has(alloc.ID) && !isUnproven(alloc));
-  const withoutCopy = groupsDown(job, current, working);
   const evidence = { ...facts, health, current, problems };
+  const working = workingCopies(evidence);
+  const withoutCopy = groupsDown(job, current, working);
   const found = causeOf(view, evidence);
   const cause = (!found || found.isFading) && isStillDown(view, evidence, withoutCopy) ? NOT_RECOVERED : found;
   if (!cause) return database ?? revert ?? "unsettled";
@@ -162,6 +168,22 @@ function examine(view: ReadView, job: Job, health: JobHealth, nowMs: number): Ve
     ...jobFinding(job, { ...cause, Summary }, health.Description),
     Severity: working.length === 0 || down.length > 0 ? "critical" : "warning",
   };
+}
+
+/** A deployment's verdict, and a crash for ten minutes, are also listed for a copy that serves again. */
+function workingCopies({ allocations, current, problems, isSilent, nowMs }: Evidence): Allocation[] {
+  const kinds = new Map(problems.map(({ AllocID, Kind }) => [AllocID, Kind]));
+  const byId = new Map(allocations.map((alloc) => [alloc.ID, alloc]));
+  return current.filter((alloc) => {
+    const kind = kinds.get(alloc.ID);
+    if (!isFullyRunning(alloc) || isUnproven(alloc)) return false;
+    if (kind === undefined) return true;
+    if (!isServing(alloc) || isSilent?.(alloc.NodeID)) return false;
+    const attempts = [alloc, byId.get(alloc.PreviousAllocation ?? "") ?? alloc];
+    return kind === "restarting"
+      ? hasStoppedCrashing({ allocations: attempts, current: [alloc], nowMs })
+      : kind === "unhealthy";
+  });
 }
 
 const isUpdatedInPlace = ({ Job, CreateIndex }: Allocation): boolean => Job.JobModifyIndex > CreateIndex;
@@ -214,6 +236,17 @@ function revertFinding(view: ReadView, job: Job, nowMs: number): Finding | undef
   return { ...found, ID: `${found.ID}${REVERT_SUFFIX}`, Command };
 }
 
+/** Only the command gives schedules their new version, as its last step, and it may have been killed. */
+function examineSchedules(view: ReadView, job: Job, nowMs: number): Verdict {
+  const behind = schedulesBehind(view, job);
+  if (behind.length === 0) return undefined;
+  if (nowMs - (job.SubmitTime ?? 0) / NS_PER_MS < START_MS_MAX) return "unsettled";
+  const cause = { Summary: "has a release that has not reached its schedules" };
+  const found = jobFinding(job, cause, `${behind.join(", ")}: unless the release's command still runs, run it again`);
+  const Command = `steppe compose releases${namespaceFlag(job.Namespace)} -p ${shellWord(job.ID)}`;
+  return { ...found, ID: `${found.ID}${SCHEDULES_SUFFIX}`, Command };
+}
+
 function databaseFinding(view: ReadView, job: Job): Finding | undefined {
   if (job.Meta?.[PROJECT_META] === undefined) return undefined;
   const current = currentAllocations(view.byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID)));
@@ -246,11 +279,32 @@ function examineParent(view: ReadView, job: Job, health: JobHealth, nowMs: numbe
     return jobFinding(job, { Summary: "has failed in its last run" }, health.Description);
   if (job.Periodic === null) return undefined;
   const runs = view.byIndex("jobs", "byParent", jobKey(job.Namespace, job.ID));
-  const oldest = runs.find(({ Status }) => Status !== JobStatus.dead);
-  const verdict = oldest && examine(view, oldest, healthIn(view, oldest, nowMs), nowMs);
-  if (typeof verdict !== "object") return oldest && "unsettled";
+  const live = runs.filter(({ Status }) => Status !== JobStatus.dead).sort((a, b) => a.CreateIndex - b.CreateIndex);
+  const [oldest] = live;
+  if (oldest === undefined) return undefined;
+  const verdict = examine(view, oldest, healthIn(view, oldest, nowMs), nowMs);
+  const { ProhibitOverlap, MaxRunning } = job.Periodic;
+  const holdsBackOthers = ProhibitOverlap || live.length > (MaxRunning || Infinity);
+  const hanging = holdsBackOthers ? hangingRunFinding(view, job, oldest, nowMs) : undefined;
+  if (typeof verdict !== "object" || (verdict.isFading && hanging)) return hanging ?? "unsettled";
   const cause = { Summary: "has a run that cannot start, or keeps failing", isFading: verdict.isFading === true };
   return { ...jobFinding(job, cause, verdict.Detail), Command: verdict.Command };
+}
+
+/** Some runs are intended to outlast their interval, so a run counts only if it takes unusually long. */
+function hangingRunFinding(view: ReadView, job: Job, run: Job, nowMs: number): Finding | undefined {
+  const launchedMs = (run.SubmitTime ?? 0) / NS_PER_MS;
+  if (nowMs - launchedMs < RUN_USUAL_MS || (nextPeriodicLaunch(job, launchedMs) ?? Infinity) > nowMs) return undefined;
+  const isUsual = rememberedRuns(view, jobKey(job.Namespace, job.ID)).some(
+    ({ Status, SubmitTime, FinishTime }) =>
+      Status === RunStatus.complete && nowMs - launchedMs < (2 * (FinishTime - SubmitTime)) / NS_PER_MS,
+  );
+  if (isUsual) return undefined;
+  const flag = namespaceFlag(job.Namespace);
+  const since = new Date(launchedMs).toISOString().slice(0, 19);
+  const Detail = `It was launched at ${since}Z. If it hangs, run \`steppe job stop${flag} ${shellWord(run.ID)}\``;
+  const found = jobFinding(job, { Summary: "has a run that does not end, so later ones do not start" }, Detail);
+  return { ...found, Command: `steppe job runs${flag} ${shellWord(job.ID)}` };
 }
 
 function jobFinding({ ID, Namespace }: Job, cause: Cause, Detail: string): Finding {
@@ -273,7 +327,11 @@ function causeOf(view: ReadView, evidence: Evidence): Cause | undefined {
   const { job, health, current, problems, deployment, nowMs } = evidence;
   const ageMs = (timeNs: number): number => nowMs - timeNs / NS_PER_MS;
   if (health.State === JobHealthState.failed) return { Summary: "has failed" };
-  if (deployment?.JobVersion === job.Version && deployment.Status === DeploymentStatus.failed)
+  // A copy that has run before the deployment, as after a revert, or has passed it, fails for a cause of its own.
+  const hasOwnCause =
+    problems.some(({ Kind }) => Kind === "check" || Kind === "restarting") &&
+    current.every((alloc) => alloc.Job.Version === job.Version && !isAbandonedBy(deployment, alloc));
+  if (deployment?.JobVersion === job.Version && deployment.Status === DeploymentStatus.failed && !hasOwnCause)
     return { Summary: `has a failed deployment of version ${job.Version}` };
   const byId = new Map(current.map((alloc) => [alloc.ID, alloc]));
   const lasting = problems.filter((problem) => !isOrdinaryStart(job, problem, byId.get(problem.AllocID), ageMs));

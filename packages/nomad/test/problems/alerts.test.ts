@@ -76,25 +76,27 @@ test("a shorter problem is never sent, and leaves no record", async () => {
   expect([receiver.alerts, cluster.server.state.count("problems")]).toEqual([[], 0]);
 });
 
-test("a problem is sent again when it worsens, and not when it improves", async () => {
+test("a problem is sent again when it worsens, and when it improves for more than a moment", async () => {
   const { receiver, cluster } = await start();
-  const expiring = async (days: number): Promise<void> => {
-    for (let step = 0; step < 13; step++) {
+  const expiring = async (days: number, seconds = 140): Promise<void> => {
+    for (let step = 0; step < seconds / 10; step++) {
       const TimeMs = cluster.clock.nowMs();
       const [{ ID }] = cluster.server.state.scan("nodes");
       site.monitor.noteReport(ID, { TimeMs, CertificateExpiryMs: TimeMs + days * 86_400_000 });
       await site.pass(10);
     }
   };
-  for (const days of [20, 2, 20, 2]) await expiring(days);
-  expect(receiver.alerts.map((line) => line.split(" expires")[0])).toEqual([
-    "WARNING: The certificate of node-a",
-    "NOW CRITICAL: The certificate of node-a",
-  ]);
+  const alerts = () => receiver.alerts.map((line) => line.split(" expires")[0]);
+  for (const [days, seconds] of [[20], [2], [20, 50], [2]]) await expiring(days, seconds);
+  expect(alerts()).toEqual(["WARNING: The certificate of node-a", "NOW CRITICAL: The certificate of node-a"]);
+  for (const [days, seconds] of [[20], [2, 100], [20]]) await expiring(days, seconds);
+  expect(alerts().slice(2)).toEqual(["NOW WARNING: The certificate of node-a"]);
+  await expiring(2);
+  expect(alerts().slice(3)).toEqual(["NOW CRITICAL: The certificate of node-a"]);
   // A new leader has no report of the node yet, which proves nothing.
   site.elect();
   await site.pass(200);
-  expect(receiver.alerts).toHaveLength(2);
+  expect(receiver.alerts).toHaveLength(4);
 });
 
 test("elections keep a problem's start, and neither lose nor repeat its alerts", async () => {

@@ -146,6 +146,70 @@ test("a launch that finds no room for its image is listed with that cause, and s
   expect(receiver.alerts).toEqual(["WARNING: Job report has failed in its last run"]);
 });
 
+test.each([{ ProhibitOverlap: true }, { MaxRunning: 1 }])(
+  "a run that hangs is sent once it holds back launches for unusually long, with %j",
+  async (limit) => {
+    const { cluster, receiver } = await start();
+    await site.setUpAlerts();
+    const Periodic = { Enabled: true, SpecType: "cron", Spec: "*/5 * * * *", ...limit };
+    await cluster.register(batchJob("report", { Periodic }));
+    const oldestRun = () =>
+      cluster.server.state
+        .byIndex("jobs", "byParent", jobKey("default", "report"))
+        .find(({ Status }) => Status !== "dead")?.ID;
+    const startRun = async (): Promise<string> => {
+      while (!oldestRun()) await site.pass(5);
+      await site.pass(5);
+      await cluster.report(oldestRun(), "running", [{ Type: "Started" }]);
+      return oldestRun();
+    };
+    const usual = await startRun();
+    await site.pass(540);
+    expect(await site.problems()).toEqual([]);
+    await cluster.exit(usual, 0);
+    const hanging = await startRun();
+    await site.pass(720);
+    expect(await site.problems()).toEqual([]);
+    await site.pass(600);
+    expect(receiver.alerts).toEqual(["WARNING: Job report has a run that does not end, so later ones do not start"]);
+    expect(await site.problems()).toMatchObject([{ Detail: expect.stringContaining(`job stop ${hanging}`) }]);
+  },
+);
+
+test("an outage by crashes ends before the problem does, and only another outage is sent again", async () => {
+  const { cluster, receiver } = await start();
+  await site.setUpAlerts();
+  await cluster.register(serviceJob("web", WITHOUT_DEPLOYMENT));
+  await report("web", "running", [{ Type: "Started" }]);
+  await cluster.register(serviceJob("web", { ...WITHOUT_DEPLOYMENT, Meta: { version: "2" } }));
+  const crash = async (State: string, restarts: number): Promise<void> => {
+    const { server, clock } = cluster;
+    const events = [
+      { Type: "Terminated", ExitCode: 1 },
+      BY_POLICY,
+      ...(State === "running" ? [{ Type: "Started" }] : []),
+    ];
+    const Events = events.map((event) => decode(TaskEventSchema, { Time: clock.nowMs() * 1e6, ...event }));
+    const Allocs = server.state
+      .byIndex("allocations", "byJob", jobKey("default", "web"))
+      .map(({ ID, DesiredStatus }) =>
+        DesiredStatus === "run"
+          ? { ID, ClientStatus: State, TaskStates: { t: { State, Events, Restarts: restarts } } }
+          : { ID, ClientStatus: "complete" },
+      );
+    await server.ask("PUT", `/v1/node/${NODE}/allocations`, { Allocs }, secretOf(NODE));
+    await site.pass(200);
+  };
+  const labels = () => receiver.alerts.map((text) => text.split(":")[0]);
+  await crash("pending", 3);
+  await crash("running", 4);
+  expect(await site.summaries()).toEqual(["warning: Job web has crashed in the last ten minutes"]);
+  await crash("running", 5);
+  expect(labels()).toEqual(["CRITICAL", "NOW WARNING"]);
+  await crash("pending", 6);
+  expect(labels()).toEqual(["CRITICAL", "NOW WARNING", "NOW CRITICAL"]);
+});
+
 test("a one-off command is a problem only if it was detached", async () => {
   const { cluster } = await start();
   for (const [id, Meta] of Object.entries({ killed: { compose_attached: "true" }, detached: {} })) {

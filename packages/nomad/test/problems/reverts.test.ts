@@ -4,7 +4,7 @@ import { jobKey } from "@steppe/state";
 import { terminalStatus } from "@steppe/structs";
 
 import { secretOf } from "../handlers/fixture.js";
-import { NODE } from "../handlers/jobs/history-cluster.js";
+import { batchJob, NODE } from "../handlers/jobs/history-cluster.js";
 import { ProblemCluster } from "./problem-cluster.js";
 
 let site: ProblemCluster;
@@ -126,6 +126,87 @@ test("an outage ends when a copy works, and not when a new version begins", asyn
   expect(site.receiver.alerts.at(-1)).toMatch(/^ENDED/);
 });
 
+describe("a release whose command has not reached a schedule", () => {
+  const schedule = (revision: string) =>
+    site.cluster.register(
+      batchJob("shop-report-schedule", {
+        Periodic: { Enabled: true, SpecType: "cron", Spec: "0 0 29 2 *" },
+        Meta: { compose_project: "shop", compose_revision: revision },
+      }),
+    );
+
+  test.each([
+    ["runs it again", "2"],
+    ["chooses another version", "0"],
+  ])("is sent after ten minutes, and ends when the user %s", async (_name, revision) => {
+    site = await ProblemCluster.start();
+    await site.setUpAlerts();
+    await schedule("1");
+    await site.cluster.register({
+      ID: "shop",
+      Meta: { compose_project: "shop" },
+      ComposeRelease: { Released: ["web"], Schedules: { "shop-report-schedule": "2" } },
+      TaskGroups: [group("web", "new")],
+    });
+    await report({ web: "healthy" });
+    await site.pass(560);
+    expect(await site.problems()).toEqual([]);
+    await site.pass(200);
+    expect(site.receiver.alerts).toEqual(["WARNING: Job shop has a release that has not reached its schedules"]);
+    await schedule(revision);
+    await site.pass(30);
+    expect(await site.problems()).toEqual([]);
+  });
+});
+
+describe("an outage that outlasts its deployment", () => {
+  /** The node gives no second verdict. */
+  async function reportChecks(Health: string): Promise<void> {
+    const Allocs = rowsOf("allocations")
+      .filter((one) => !terminalStatus(one))
+      .map(({ ID, TaskStates }) => ({ ID, ClientStatus: "running", TaskStates: { t: { ...TaskStates.t, Health } } }));
+    await site.cluster.server.ask("PUT", `/v1/node/${NODE}/allocations`, { Allocs }, secretOf(NODE));
+    await site.pass(200);
+  }
+
+  test.each([
+    ["a copy that has run before", group("web", "old", { Update: { MinHealthyTime: 1e9 } }), "ENDED", "CRITICAL"],
+    ["a new copy", group("web", "new"), "NOW WARNING", "NOW CRITICAL"],
+  ])("ends when %s works, and the next one is sent", async (_name, next, recovery, relapse) => {
+    site = await ProblemCluster.start();
+    await site.setUpAlerts();
+    await site.cluster.register({ ID: "shop", TaskGroups: [group("web", "old")] });
+    await report({ web: "healthy" });
+    await site.cluster.register({ ID: "shop", TaskGroups: [next] });
+    await report({ web: "unhealthy" });
+    await site.pass(180);
+    await reportChecks("healthy");
+    expect((await site.problems()).map(({ Summary, Detail }) => `${Summary} ${Detail}`)).toEqual(
+      recovery === "ENDED" ? [] : [expect.stringMatching(/1 of 1 healthy.*it works now, but/)],
+    );
+    await reportChecks("unhealthy");
+    expect(site.receiver.alerts.map((text) => text.split(":")[0])).toEqual(["CRITICAL", recovery, relapse]);
+  });
+
+  test("is not named as the cause when a copy that has run before it crashes later", async () => {
+    site = await ProblemCluster.start();
+    await site.cluster.register({ ID: "shop", TaskGroups: [group("web", "old")] });
+    await report({ web: "healthy" });
+    await site.cluster.register({ ID: "shop", TaskGroups: [group("web", "old", { Update: { MinHealthyTime: 1e9 } })] });
+    await report({ web: "unhealthy" });
+    await reportChecks("healthy");
+    const Time = site.cluster.clock.nowMs() * 1e6;
+    const Events = [
+      { Type: "Terminated", ExitCode: 1, Time },
+      { Type: "Restarting", RestartReason: "Restart within policy", Time },
+    ];
+    const [{ ID }] = rowsOf("allocations");
+    const Allocs = [{ ID, ClientStatus: "pending", TaskStates: { t: { State: "pending", Restarts: 3, Events } } }];
+    await site.cluster.server.ask("PUT", `/v1/node/${NODE}/allocations`, { Allocs }, secretOf(NODE));
+    expect(await site.summaries()).toEqual(["critical: Job shop is crashing (0 of 1 healthy)"]);
+  });
+});
+
 describe("the revert of a Compose release that has changed a password", () => {
   /** `web` works with the new value, and `worker` fails the release. */
   async function revert(newWeb = {}, webHealth: "healthy" | "starting" = "healthy", seconds = 0): Promise<void> {
@@ -146,12 +227,12 @@ describe("the revert of a Compose release that has changed a password", () => {
     expect(logins()).toEqual(["web old", "worker old"]);
   }
 
-  test("goes forward after two minutes of failing checks, and then stays", async () => {
+  test("goes forward when its checks have failed for much longer than the new copy has needed", async () => {
     await revert();
-    await report({ web: "starting", worker: "healthy" });
-    await site.pass(100);
+    await report({ web: "starting", worker: "starting" });
+    await site.pass(25);
     expect(currentJob().Version).toBe(2);
-    await site.pass(40);
+    await site.pass(20);
     expect(logins()).toEqual(["web new", "worker old"]);
     await report({ web: "healthy", worker: "healthy" });
     expect(await site.problems()).toMatchObject([
@@ -159,15 +240,42 @@ describe("the revert of a Compose release that has changed a password", () => {
     ]);
   });
 
+  const Checks = [{ Type: "script", Command: "login", TaskName: "t", Interval: 10e9, Timeout: 1e9 }];
+  const CHECKED = { Services: [{ Name: "web", Provider: "nomad", Checks }] };
+
   test.each([
     [30, "web new"],
     [70, "web old"],
   ])("after %d seconds in which a service has not become healthy, ends with %s", async (seconds, web) => {
-    const Checks = [{ Type: "script", Command: "login", TaskName: "t", Interval: 10e9, Timeout: 1e9 }];
-    await revert({ Services: [{ Name: "web", Provider: "nomad", Checks }] }, "starting", seconds);
+    await revert(CHECKED, "starting", seconds);
     await report({ web: "starting", worker: "healthy" });
     await site.pass(140);
     expect(logins()).toEqual([web, "worker old"]);
+  });
+
+  test.each([
+    ["healthy", 3, "web new"],
+    ["starting", 4, "web old"],
+  ] as const)("ends, if the untried version is %s, with version %d and %s", async (health, version, web) => {
+    await revert(CHECKED, "starting", 30);
+    await report({ web: "starting", worker: "healthy" });
+    await site.pass(70);
+    await report({ web: health, worker: "healthy" });
+    await site.pass(50);
+    expect(logins()).toEqual(["web new", "worker old"]);
+    await site.pass(20);
+    await report({ web: health, worker: "healthy" });
+    await site.pass(300);
+    expect([currentJob().Version, logins()]).toEqual([version, [web, "worker old"]]);
+  });
+
+  test("lets an untried version go on starting when another service fails the deployment", async () => {
+    await revert(CHECKED, "starting", 30);
+    await report({ web: "starting", worker: "healthy" });
+    await site.pass(70);
+    await report({ web: "starting" });
+    await report({ worker: "unhealthy" });
+    expect(logins()).toEqual(["web new", "worker old"]);
   });
 
   test("goes forward when its deployment fails, and only once", async () => {

@@ -129,7 +129,7 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     name: "an older release opens newer data",
     needs: ["rollBackServer"],
     file: `${PEERS}/membership/data-format.ts`,
-    before: "await directory.raiseFormat(version >= FORMAT_4_LOG_VERSION ? 4 : 3);",
+    before: "await directory.raiseFormat(5);",
     after: "await directory.raiseFormat(2);",
   },
   {
@@ -409,6 +409,13 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
     file: "packages/state/src/commands/deployments.ts",
     before: "if (update.Status === DeploymentStatus.successful) {",
     after: "if (update.Status !== DeploymentStatus.running) {",
+  },
+  {
+    name: "a reverted release is not listed as a problem",
+    needs: ["auto_revert", "deploy"],
+    file: "packages/nomad/src/problems/job-problems.ts",
+    before: "const revert = revertFinding(view, job, nowMs);",
+    after: "const revert = undefined;",
   },
   {
     name: "one copy of several meets a dependency",

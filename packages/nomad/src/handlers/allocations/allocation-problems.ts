@@ -9,7 +9,6 @@ import {
   clientTerminal,
   type Deployment,
   deploymentActive,
-  DeploymentStatus,
   findGroup,
   type Job,
   JobStatus,
@@ -146,12 +145,13 @@ function restarting({ allocations, nowMs }: ProblemFacts, alloc: Allocation): Fi
 
 /**
  * An allocation gets its verdict once, also if it replaces a lost or drained copy. The verdict explains a deployment
- * that is under way or has failed. Otherwise it counts only until the node reports that the allocation has recovered.
+ * that is under way, or why a failed one would not replace the allocation. Otherwise it counts only until the node
+ * reports that the allocation has recovered.
  */
 export function hasUnhealthyVerdict({ deployment }: ProblemFacts, alloc: Allocation): boolean {
   if (alloc.DeploymentStatus?.Healthy !== false) return false;
   const own = deployment?.ID === alloc.DeploymentID ? deployment : undefined;
-  const isDecisive = own !== undefined && (deploymentActive(own) || own.Status === DeploymentStatus.failed);
+  const isDecisive = own !== undefined && (deploymentActive(own) || isAbandonedBy(own, alloc));
   return isDecisive || reportedHealth(alloc) !== PresentHealth.healthy;
 }
 
@@ -159,7 +159,9 @@ function unhealthy(facts: ProblemFacts, alloc: Allocation): Finding | undefined 
   if (!hasUnhealthyVerdict(facts, alloc)) return undefined;
   const events = Object.values(alloc.TaskStates ?? {}).flatMap((state) => state?.Events ?? []);
   const reason = events.findLast(({ Type }) => Type === "Alloc Unhealthy")?.DisplayMessage;
-  const Message = `its deployment marked it unhealthy${reason ? `: ${detail(reason)}` : ""}`;
+  const hasRecovered = isAbandonedBy(facts.deployment, alloc) && reportedHealth(alloc) === PresentHealth.healthy;
+  const now = hasRecovered ? "; it works now, but would not be rescheduled until a new version runs" : "";
+  const Message = `its deployment marked it unhealthy${reason ? `: ${detail(reason)}` : ""}${now}`;
   return { Kind: "unhealthy", Task: "", Message };
 }
 

@@ -58,14 +58,16 @@ describe("how a job is", () => {
   test("a copy that has missed its healthy_deadline is well once it serves, unless its deployment depends on it", () => {
     const late = (Health?: string) =>
       allocation("running", 0, [], {
-        ...{ TaskGroup: "g", DeploymentID: "d1", DeploymentStatus: { Healthy: false } },
+        ...{ TaskGroup: "g", DeploymentID: "d1", DeploymentStatus: { Healthy: false }, CreateIndex: 5 },
         TaskStates: { t: { State: "running", Restarts: 0, Events: [], Health } },
       });
-    const health = (Health: string | undefined, status: string) =>
+    const health = (Health: string | undefined, status: string, CreateIndex = 4) =>
       healthOf({
         ...{ job: job(), allocations: [late(Health)], evaluations: [], lastRun: undefined, nowMs: NOW_MS },
-        deployment: { ...deployment(status), ID: "d1" },
+        deployment: { ...deployment(status), ID: "d1", CreateIndex },
       });
+    // A failed deployment does not keep a copy from being rescheduled that has run before it.
+    expect(health("healthy", "failed", 6).Unhealthy).toEqual({});
     expect(health("healthy", "successful")).toMatchObject({ State: "healthy", Description: "" });
     expect(health("healthy", "successful").Unhealthy).toEqual({});
     for (const [reported, status] of [

@@ -18,6 +18,8 @@ export interface WantedGroup {
   readonly isReturn: boolean;
   /** Whether a deployment has failed since the last successful one. Its failed copies are not rescheduled. */
   readonly hasFailed: boolean;
+  /** Whether `auto_revert` has made this version. */
+  readonly isAutoReverted: boolean;
   /** The highest count of an earlier version whose copies may stay until this one is promoted, or serves. */
   readonly earlierCount: number;
 }
@@ -43,7 +45,9 @@ export const submit =
   (rules: JobRules, version: Version, keepsApproved: boolean): GroupTransition =>
   (group) => {
     if (!group || group.isStopped)
-      return [{ version, isStopped: false, rollout: "open", stable: group?.stable, ...NO_COPIES }];
+      return [
+        { version, isStopped: false, rollout: "open", stable: group?.stable, isAutoReverted: false, ...NO_COPIES },
+      ];
     const next = withVersion(rules, group, version, keepsApproved);
     if (!isSameVersion(group.version, version)) return [next];
     // A change of another group begins a deployment too.
@@ -67,6 +71,7 @@ function withVersion(rules: JobRules, group: WantedGroup, version: Version, keep
     ...group,
     version,
     rollout: "open",
+    isAutoReverted: false,
     established: keepsCount ? group.established : established,
     awaitsPromotion,
     isReturn: group.awaitsPromotion && version.release === established?.release,
@@ -113,6 +118,7 @@ export const stop = (history: History): GroupTransition =>
       version,
       isStopped: true,
       rollout: "open",
+      isAutoReverted: false,
       ...NO_COPIES,
     })),
   );
@@ -162,7 +168,7 @@ export function fail(rules: JobRules, group: WantedGroup, marked: readonly Versi
   const failed: WantedGroup = { ...group, rollout: "failed", hasFailed: true };
   return [group.stable, ...marked].flatMap((stable) => {
     if (!rules.autoRevert || !stable) return [failed];
-    const reverted = withVersion(rules, failed, stable, false);
+    const reverted = { ...withVersion(rules, failed, stable, false), isAutoReverted: true };
     if (!isSameVersion(stable, group.version)) return [reverted];
     return rules.groups.length > 1 ? [failed, reverted] : [failed];
   });

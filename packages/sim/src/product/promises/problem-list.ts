@@ -9,6 +9,8 @@ import { AMPLE_MEMORY_MB } from "../nodes/node-row.js";
 import type { Nodes } from "../nodes/nodes.js";
 
 const RULE = "the list of problems is true";
+/** From docs/operating/monitoring.md. */
+const REVERT_LISTED_MS = 10 * 60_000;
 
 interface Cluster {
   readonly servers: Servers;
@@ -31,9 +33,13 @@ export async function wrongProblemList(cluster: Cluster): Promise<Problem | unde
   for (const { ID, Kind, Subject, Summary } of problems)
     if (ID === `job/default/${Subject}/revert` ? !mayBeReverted(cluster, Subject) : isWell(cluster, Kind, Subject))
       return { rule: RULE, text: `the list says: ${Summary}`, job: Subject };
-  for (const job of cluster.model.rules.keys())
-    if (verdictOn(cluster, job) === "unwell" && !problems.some(({ Subject }) => Subject === job))
+  for (const job of cluster.model.rules.keys()) {
+    // A job has one entry, so a worse problem can stand in for its revert.
+    if (problems.some(({ Subject }) => Subject === job)) continue;
+    if (verdictOn(cluster, job) === "unwell")
       return { rule: RULE, text: `${job} lacks copies or a good release, but is not listed`, job };
+    if (mustListRevert(cluster, job)) return { rule: RULE, text: `${job} was reverted, but is not listed`, job };
+  }
   return undefined;
 }
 
@@ -62,6 +68,15 @@ const mayBeReverted = ({ model }: Cluster, job: string): boolean =>
     .group(job)
     .between(0)
     .some((wanted) => wanted?.hasFailed);
+
+/** A revert stays until the next version, unless a user has failed the deployment, or the collector has deleted it. */
+function mustListRevert({ model, hasFastCollector }: Cluster, job: string): boolean {
+  // No revert is older than the run, and nearly all runs are shorter.
+  if (model.nowMs() >= REVERT_LISTED_MS || model.hasHappened("verdictByHand", job, 0)) return false;
+  if (hasFastCollector || model.hasHappened("collection", "", 0)) return false;
+  const groups = model.rules.get(job)?.groups ?? [];
+  return groups.some((name) => model.group(job, name).now.every((wanted) => wanted?.isAutoReverted));
+}
 
 /** Whether an allocation's sticky disk was on a machine that has been erased. */
 const hasLostItsMachine = ({ servers, nodes }: Cluster, shortID: string | undefined): boolean =>
