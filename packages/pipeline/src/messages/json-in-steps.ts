@@ -1,22 +1,11 @@
-/** Shorter texts are joined before they are encoded. */
-const PIECE_LENGTH = 64 * 1024;
+import { encodeInSteps } from "./encode-in-steps.js";
 
 /**
  * The bytes of `JSON.stringify(data)`, for `EventLoopSlices`. Each value that is `depth` levels below `data` is
  * serialized in one step.
  */
-export function* jsonInSteps(data: object, depth: number): Generator<void, Buffer> {
-  const pieces: Buffer[] = [];
-  let piece = "";
-  for (const text of textsOf("", data, depth)) {
-    piece += text;
-    if (piece.length >= PIECE_LENGTH) {
-      pieces.push(Buffer.from(piece));
-      piece = "";
-    }
-    yield;
-  }
-  return Buffer.concat([...pieces, Buffer.from(piece)]);
+export function jsonInSteps(data: object, depth: number): Generator<void, Buffer> {
+  return encodeInSteps(textsOf("", data, depth), 1);
 }
 
 function* textsOf(prefix: string, value: unknown, depth: number): Generator<string> {

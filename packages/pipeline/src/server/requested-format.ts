@@ -5,11 +5,13 @@ import { NODE_TARGET_HEADER } from "@steppe/api";
 import { EventLoopSlices, systemClock } from "@steppe/shared";
 
 import type { ApiRequest, ApiResponse } from "../messages/api-message.js";
+import { encodeInSteps } from "../messages/encode-in-steps.js";
 import { acceptsGzip, gzip, GZIP_MIN_BYTES, JSON_TYPE, wantsPretty } from "../messages/response.js";
 
 const NEWLINE = 0x0a;
 const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|\{\}|\[\]|[{}[\],:]|[^"{}[\],:]+/g;
-const PIECE_CHARACTERS = 16 * 1024;
+/** Reading the clock after each token would take longer than the token. */
+const TOKENS_PER_STEP = 4096;
 /** Lets the hits of an agent's cache share one compression. */
 const compressedBodies = new WeakMap<Buffer, Buffer>();
 
@@ -38,27 +40,21 @@ function inRequestedEncoding(request: ApiRequest, response: ApiResponse): ApiRes
 async function indented(response: ApiResponse): Promise<ApiResponse> {
   const { status, headers, body } = response;
   if (!Buffer.isBuffer(body) || body.length === 0 || body[1] === NEWLINE) return response;
-  const printed = await new EventLoopSlices(systemClock).run(indentJson(body.toString()));
+  const steps = encodeInSteps(indentJson(body.toString()), TOKENS_PER_STEP);
+  const printed = await new EventLoopSlices(systemClock).run(steps);
   return { status, headers: { ...headers, "Content-Length": String(printed.length) }, body: printed };
 }
 
 /** Works on the text, because parsing would round the 64-bit flags of a key. */
-function* indentJson(text: string): Generator<void, Buffer> {
+function* indentJson(text: string): Generator<string> {
   let depth = 0;
   const newLine = (step: number): string => `\n${"    ".repeat((depth = Math.max(0, depth + step)))}`;
-  const pieces: Buffer[] = [];
-  let piece = "";
   for (const [token] of text.matchAll(JSON_TOKEN)) {
-    if (token === "{" || token === "[") piece += token + newLine(1);
-    else if (token === "}" || token === "]") piece += newLine(-1) + token;
-    else if (token === ",") piece += token + newLine(0);
-    else piece += token === ":" ? ": " : token;
-    if (piece.length < PIECE_CHARACTERS) continue;
-    pieces.push(Buffer.from(piece));
-    piece = "";
-    yield;
+    if (token === "{" || token === "[") yield token + newLine(1);
+    else if (token === "}" || token === "]") yield newLine(-1) + token;
+    else if (token === ",") yield token + newLine(0);
+    else yield token === ":" ? ": " : token;
   }
-  return Buffer.concat([...pieces, Buffer.from(piece)]);
 }
 
 async function compressed(response: ApiResponse): Promise<ApiResponse> {
