@@ -29,3 +29,4 @@ export { acceptProgress, PROGRESS_HEADER, PROGRESS_OPTION } from "./progress.js"
 export { watchedPartMs } from "./watched-time.js";
 export type { Logger } from "./logger.js";
 export { escapeControls } from "./control-characters.js";
+export { WriteBack } from "./write-back.js";

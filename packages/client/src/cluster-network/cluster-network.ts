@@ -1,4 +1,4 @@
-import { BACKGROUND, errorMessage, inBackground, Mutex, pause, type Timer } from "@steppe/shared";
+import { BACKGROUND, errorMessage, inBackground, Mutex, pause, type Timer, WriteBack } from "@steppe/shared";
 import { CLUSTER_MODE, NETWORK_ATTRIBUTES, type NetworkEntry, rangeContains } from "@steppe/structs";
 
 import { errors } from "../errors/index.js";
@@ -61,6 +61,7 @@ export class ClusterNetwork {
   readonly #watch: ClusterNetworkWatch;
   readonly #setup: NetworkSetup;
   readonly #mutex = new Mutex();
+  readonly #saving = new WriteBack(() => this.#options.save(this.#state()));
   /** By allocation. */
   readonly #members: Map<string, Member>;
   readonly #requests = new Map<string, JoinRequest>();
@@ -69,7 +70,6 @@ export class ClusterNetwork {
   #entries: readonly NetworkEntry[];
   #layout: Layout | undefined;
   #lastAddress: string;
-  #isSaved = true;
   #isClosed = false;
   #failure = "";
   #hasHadProblem: boolean;
@@ -204,7 +204,7 @@ export class ClusterNetwork {
     await this.#sync();
     if (this.#failure !== "") throw refusal(this.#failure);
     // The address is on the disk before an interface has it.
-    await this.#mutex.run(() => this.#save());
+    await this.#mutex.run(() => this.#saving.flush());
     return { address, gateway: layout.gateway, mtu: this.#setup.mtu };
   }
 
@@ -235,7 +235,7 @@ export class ClusterNetwork {
     const gone = [...this.#members.keys()].filter(isGone);
     if (gone.length === 0) return;
     for (const id of gone) for (const all of [this.#members, this.#connected]) all.delete(id);
-    this.#isSaved = false;
+    this.#saving.markDirty();
     await this.#sync();
   }
 
@@ -243,7 +243,7 @@ export class ClusterNetwork {
   #put(id: string, member: Member): boolean {
     if (JSON.stringify(this.#members.get(id)) === JSON.stringify(member)) return false;
     this.#members.set(id, member);
-    this.#isSaved = false;
+    this.#saving.markDirty();
     return true;
   }
 
@@ -271,7 +271,8 @@ export class ClusterNetwork {
     const layout = layoutOf(entries, this.#options.nodeId, this.#layout);
     // After a restore or a collection the servers lack this node for a moment. Its tasks keep their network meanwhile.
     if (!layout && !this.#lacksSubnet(entries) && this.#members.size > 0) return;
-    [this.#entries, this.#layout, this.#isSaved] = [entries, layout, false];
+    [this.#entries, this.#layout] = [entries, layout];
+    this.#saving.markDirty();
     await this.#sync();
     this.#arrival.abort();
     this.#arrival = new AbortController();
@@ -294,7 +295,7 @@ export class ClusterNetwork {
       this.#failure = failure;
       this.#reportState();
       // With a full disk the network goes on, and the next run tries again.
-      await this.#save().catch(() => undefined);
+      await this.#saving.flush().catch(() => undefined);
     }));
   }
 
@@ -304,7 +305,8 @@ export class ClusterNetwork {
       // The operator may have taken the node out. Its running tasks keep their rules until they end.
       if (this.#members.size > 0) return;
       await this.#setup.remove();
-      [this.#entries, this.#layout, this.#isSaved] = [[], undefined, false];
+      [this.#entries, this.#layout] = [[], undefined];
+      this.#saving.markDirty();
     } else if (layout) {
       const connected = [...this.#connected].flatMap((id) => this.#members.get(id) ?? []);
       await this.#setup.apply({ layout, underlay, members: [...this.#members.values()], connected });
@@ -336,14 +338,7 @@ export class ClusterNetwork {
     });
   }
 
-  async #save(): Promise<void> {
-    if (this.#isSaved) return;
-    this.#isSaved = true;
-    const members = Object.fromEntries(this.#members);
-    const stored = { entries: this.#entries, members, lastAddress: this.#lastAddress };
-    await this.#options.save(stored).catch((error: unknown) => {
-      this.#isSaved = false;
-      throw error;
-    });
+  #state(): ClusterNetworkState {
+    return { entries: this.#entries, members: Object.fromEntries(this.#members), lastAddress: this.#lastAddress };
   }
 }

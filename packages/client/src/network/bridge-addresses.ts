@@ -9,7 +9,7 @@ import { readFile, writeFile } from "node:fs/promises";
 import { isIPv6, SocketAddress } from "node:net";
 import * as path from "node:path";
 
-import { Mutex } from "@steppe/shared";
+import { WriteBack } from "@steppe/shared";
 import { addressNumber, addressText, parseRange } from "@steppe/structs";
 
 import { addressesOf, type NetworkList, type RecordedNetwork } from "./attachment.js";
@@ -61,8 +61,7 @@ export interface AddressRequest {
 export class BridgeAddresses {
   readonly #options: BridgeAddressesOptions;
   readonly #owners: Map<string, string>;
-  readonly #mutex = new Mutex();
-  #isSaved = true;
+  readonly #saving = new WriteBack(() => this.#options.save([...this.#owners]));
 
   constructor(options: BridgeAddressesOptions) {
     this.#options = options;
@@ -86,7 +85,7 @@ export class BridgeAddresses {
     const candidates = this.#candidates(addressPool(list), digest);
     const address = candidates.find((one) => isSafe(one) && withIPv6(list, one).every(isFree));
     if (address === undefined) return list;
-    if (this.#owners.get(address) !== digest) this.#isSaved = false;
+    if (this.#owners.get(address) !== digest) this.#saving.markDirty();
     this.#owners.delete(address);
     this.#owners.set(address, digest);
     const args = { cni: { ips: withIPv6(list, address) } };
@@ -94,14 +93,7 @@ export class BridgeAddresses {
   }
 
   save(): Promise<void> {
-    return this.#mutex.run(async () => {
-      if (this.#isSaved) return;
-      this.#isSaved = true;
-      await this.#options.save([...this.#owners]).catch((error: unknown) => {
-        this.#isSaved = false;
-        throw error;
-      });
-    });
+    return this.#saving.flush();
   }
 
   /** The owner's own addresses, then those that nobody has had, then the least recently used. */

@@ -1,4 +1,4 @@
-import { Mutex } from "@steppe/shared";
+import { WriteBack } from "@steppe/shared";
 import { readIfExists, writeDurably } from "@steppe/shared/small-file";
 import type { Allocation } from "@steppe/structs";
 
@@ -13,14 +13,12 @@ interface Deletion {
 
 /** For each job, the last allocation that this node has deleted, so that `job logs` can say what is missing. */
 export class DeletedLogs {
-  readonly #file: string;
   readonly #byJob: Map<string, Deletion>;
-  readonly #writes = new Mutex();
-  #isSaved = true;
+  readonly #saving: WriteBack;
 
   private constructor(file: string, entries: Iterable<[string, Deletion]>) {
-    this.#file = file;
     this.#byJob = new Map(entries);
+    this.#saving = new WriteBack(() => writeDurably(file, JSON.stringify([...this.#byJob])));
   }
 
   /** A file that cannot be read counts as empty. */
@@ -37,12 +35,8 @@ export class DeletedLogs {
     this.#byJob.delete(key);
     this.#byJob.set(key, { createIndex: CreateIndex, endedMs });
     for (const oldest of this.#byJob.keys()) if (this.#byJob.size > JOBS_MAX) this.#byJob.delete(oldest);
-    this.#isSaved = false;
-    return this.#writes.run(async () => {
-      if (this.#isSaved) return;
-      this.#isSaved = true;
-      await writeDurably(this.#file, JSON.stringify([...this.#byJob]));
-    });
+    this.#saving.markDirty();
+    return this.#saving.flush();
   }
 
   /** Undefined if the node has deleted no allocation of the job since that index. */
