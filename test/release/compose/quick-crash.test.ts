@@ -4,6 +4,7 @@ import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
 import { DockerMachine, missingForDockerMachine } from "../../support/containers/docker-machine.js";
 import { unlessMissing } from "../../support/prerequisite.js";
+import { until } from "../../support/until.js";
 
 const FILE = `services:
   web:
@@ -25,6 +26,20 @@ services:
     command: sleep 3600
     environment: { MONITOR: "\${MONITOR}" }
     deploy: { update_config: { monitor: "\${MONITOR}" } }
+`;
+
+const GATED = `name: gated
+x-app: &app
+  image: busybox:1
+  init: true
+  environment: { RELEASE: "\${RELEASE}" }
+  command: sleep 3600
+  deploy: { update_config: { monitor: 1s, order: stop-first }, restart_policy: { delay: 200ms } }
+services:
+  relapsing: { <<: *app }
+  gate:
+    <<: *app
+    healthcheck: { test: "test $$RELEASE = 1 -o -e /open", interval: 1s, start_period: 5m }
 `;
 
 unlessMissing(missingForDockerMachine).describe("a service with a short monitor and no check", () => {
@@ -52,5 +67,27 @@ unlessMissing(missingForDockerMachine).describe("a service with a short monitor 
     const { code, output } = await up("sh -c 'sleep 6; exit 1'", "55s");
     expect(output).toMatch(/worker has restarted[^]*worker keeps crashing[^]*the version before it runs/);
     expect(code).toBe(1);
+  }, 240_000);
+
+  test("is reverted too if its deployment succeeds between two such crashes", async () => {
+    writeFileSync(machine.path("compose.yaml"), GATED);
+    expect(await machine.steppe("compose up", { RELEASE: "1" })).toMatchObject({ code: 0 });
+    const up = machine.begin("compose up", { RELEASE: "2" });
+    const crash = () => machine.docker("kill", ...machine.containers("relapsing"));
+    const timesHealthy = () => up.output().split("relapsing: 1 of 1 healthy").length - 1;
+    const deployments = async () => JSON.parse((await machine.steppe("job deployments -json -latest gated")).output);
+    await until(async () => timesHealthy() === 1 && up.output().includes("gate: 0 of 1"), "the new copies");
+    await until(async () => (await deployments()).TaskGroups.relapsing.HealthyAllocs === 1, "the first verdict");
+    crash();
+    await until(() => timesHealthy() === 2, "the restart");
+    await until(() => machine.containers("gate").length === 1, "the other service");
+    machine.docker("exec", ...machine.containers("gate"), "touch", "/open");
+    await until(async () => (await deployments()).Status === "successful", "the deployment's success");
+    crash();
+    const { code, output } = await up.outcome;
+    expect(output).toMatch(/relapsing keeps crashing[^]*the version before it runs/);
+    expect(code).toBe(1);
+    expect(machine.docker("exec", ...machine.containers("relapsing"), "sh", "-c", "echo $RELEASE")).toBe("1\n");
+    expect((await machine.steppe("compose releases")).output).toMatch(/revert of 1[^]*reverted/);
   }, 240_000);
 });

@@ -110,6 +110,7 @@ export type Step =
   | { readonly kind: "keepRecord"; readonly jobID: string }
   | { readonly kind: "promote"; readonly deploymentID: string; readonly groups: string[] }
   | { readonly kind: "failDeployment"; readonly deploymentID: string }
+  | { readonly kind: "markUnstable"; readonly jobID: string; readonly version: number }
   /** `onlyStops`: a launch of the job still runs, and needs its variables. */
   | { readonly kind: "purge"; readonly jobID: string; readonly onlyStops: boolean; readonly summary: string }
   | { readonly kind: "wait" }
@@ -166,6 +167,8 @@ export interface StageMemory {
   /** Older servers have ignored the request to revert the followed version. */
   needsCommand?: boolean;
   hasKeptRecord?: boolean;
+  /** The followed version was not yet stable when this run began to judge it. */
+  hasSeenUnstable?: boolean;
   /** Somebody else has stopped or changed the main job, so repeating the command would undo that. */
   isChangedByOthers?: boolean;
   /** By name: since when a condition has held. */

@@ -47,6 +47,8 @@ export function followRevert(watch: Watch, failed: Job, registration: Registrati
   const failure = must(own.failure, "the version has been given up");
   const current = must(main.versions[0], "the failed version exists");
   if (current !== failed) return followSuccessor(watch, failed, current, registration);
+  // Its deployment has succeeded in the meantime. A later revert or rollback must not choose this version.
+  if (failed.Stable) return { kind: "markUnstable", jobID: failed.ID, version: failed.Version };
   const deployment = deploymentOf(main, failed);
   const haveServersDecided = Boolean(failed.ComposeRelease) && deployment?.Status === "failed";
   // The versions were read before the deployment, so only the next observation is sure to have the servers' revert.

@@ -107,6 +107,7 @@ class Rollout {
     const { main } = watch;
     const deployment = deploymentOf(main, version);
     const isCurrent = main.versions[0] === version;
+    if (!version.Stable) watch.own.hasSeenUnstable = true;
     const recovering = this.#judged.flatMap((group) => this.#copies(group)).filter((one) => trackRelapses(watch, one));
     const isComplete = recovering.length === 0 && this.#judged.every((group) => this.#isComplete(group));
     if (deployment?.Status === "failed" && !(isCurrent && isComplete)) {
@@ -125,8 +126,16 @@ class Rollout {
 
   isRevertedFor(name: string): boolean {
     const { watch, version } = this;
-    if (version.Stable || !named(this.#judged, name) || watch.release.PauseOnFailure?.includes(name)) return false;
-    return this.#isReplacement(name);
+    if (!named(this.#judged, name) || watch.release.PauseOnFailure?.includes(name)) return false;
+    return version.Stable ? this.#isLateFailure(name) : this.#isReplacement(name);
+  }
+
+  /** A deployment counts each copy's first health, so it can succeed while this run still waits for a service. */
+  #isLateFailure(name: string): boolean {
+    const { watch, version } = this;
+    const earlier = findGroup(versionsUpTo(watch.main, version)[1], name);
+    if (!watch.own.hasSeenUnstable || this.#isDeploying || !version.ComposeRelease) return false;
+    return !isSameGroup(findGroup(version, name), earlier) && this.#isReplacement(name);
   }
 
   /** A new service has no version to return to, but it may succeed a removed one, or take over another's domain. */
@@ -296,7 +305,6 @@ class Rollout {
     if (this.isRevertedFor(name)) return this.#fail(1, `${name} ${text}`);
     if (waitsForEngine(allocation)) return watch.end(1, `Job "${version.ID}" waits for the container engine`);
     const state = stopOf(allocation) ? "has failed" : "keeps trying";
-    // Nothing reverts a version whose deployment has succeeded.
     const hasEarlier = version.Stable && !stopOf(allocation) && this.#hasWorkedBefore(name);
     const back = hasEarlier ? ", or go back with `steppe compose rollback`" : "";
     return watch.end(1, `Job "${version.ID}" ${state}. Correct the file, and run it again${back}`);

@@ -1,5 +1,6 @@
 import { expect, test } from "@jest/globals";
 
+import { followRevert } from "../../src/release/revert.js";
 import { judgeVersion } from "../../src/release/rollout.js";
 import { Situation } from "../../src/release/situation.js";
 import { clusterWith, wantedOf, web } from "./projects.js";
@@ -9,7 +10,8 @@ function startRelease(isStable: boolean) {
   const observed = clusterWith([[web("web", 2)], [web()]], { isStable });
   const main = observed.jobs.get("shop")!;
   const own = { released: ["web"] };
-  return (seconds: number, Health: string, Restarts: number) => {
+  Object.assign(main.versions[0], { ComposeRelease: { Released: ["web"] } });
+  const look = (seconds: number, Health: string, Restarts: number) => {
     const Events = Restarts > 0 ? [{ Type: "Terminated", ExitCode: 1 }] : [];
     const TaskStates = { web: { Health, Restarts, Events, StartedAt: "2026-01-01T00:00:00Z" } };
     Object.assign(main.allocations[0], { ID: "a", CreateIndex: 101, TaskStates });
@@ -17,6 +19,13 @@ function startRelease(isStable: boolean) {
     const verdict = judgeVersion(situation, main.versions[0]);
     return { verdict: verdict.kind ?? verdict, text: situation.notes.map(({ text }) => text).join("\n") };
   };
+  const revert = () =>
+    followRevert(
+      new Situation(wantedOf([web("web", 2)]), observed, { watchedMs: 0, own }, {}),
+      main.versions[0],
+      (groups) => ({ kind: "register", image: groups[0].Tasks[0].Config.image }),
+    );
+  return Object.assign(look, { version: main.versions[0], revert });
 }
 
 test("a copy that has crashed only while it started needs no more time", () => {
@@ -37,10 +46,22 @@ test("a copy that crashes after it was healthy must stay healthy for longer", ()
 test.each([
   [false, "failed", /web keeps crashing/],
   [true, "end", /web keeps crashing[^]*`steppe compose rollback`/],
-])("a second such crash fails a release whose deployment's success is %s", (isStable, verdict, text) => {
+])("a second such crash fails a release that was stable at the first look: %s", (isStable, verdict, text) => {
   const look = startRelease(isStable);
   look(10, "healthy", 0);
   look(12, "unhealthy", 1);
   look(25, "healthy", 1);
   expect(look(27, "unhealthy", 2)).toEqual({ verdict, text: expect.stringMatching(text) });
+});
+
+test("a release that the run still waits for is reverted, although its deployment has succeeded", () => {
+  const look = startRelease(false);
+  look(10, "healthy", 0);
+  look(12, "unhealthy", 1);
+  look.version.Stable = true;
+  look(25, "healthy", 1);
+  expect(look(27, "unhealthy", 2).verdict).toBe("failed");
+  expect(look.revert()).toEqual({ kind: "markUnstable", jobID: "shop", version: 1 });
+  look.version.Stable = false;
+  expect(look.revert()).toEqual({ kind: "register", image: "app:1" });
 });

@@ -131,6 +131,11 @@ export class ReleaseCommand {
       case "failDeployment":
         await site.request("PUT", `/v1/deployment/fail/${step.deploymentID}`, { DeploymentID: step.deploymentID });
         break;
+      case "markUnstable": {
+        const body = { JobID: step.jobID, JobVersion: step.version, Stable: false };
+        await site.request("PUT", `/v1/job/${step.jobID}/stable`, body);
+        break;
+      }
       case "purge":
         await site.request("DELETE", `/v1/job/${step.jobID}?purge=${!step.onlyStops}`);
         break;

@@ -97,6 +97,10 @@ export class Steps {
       case "promote":
       case "failDeployment":
         return changeDeployment(invocation, step);
+      case "markUnstable": {
+        const body = { JobID: step.jobID, JobVersion: step.version, Stable: false };
+        return void (await invocation.api.request("setJobStability", { id: step.jobID, body }));
+      }
       case "purge":
         if (step.onlyStops) return void (await invocation.api.request("deregisterJob", { id: step.jobID }));
         await purgeProjectJob(invocation, { ID: step.jobID, Namespace: wanted.namespace });
