@@ -1,7 +1,9 @@
+import { runToCompletion } from "@steppe/shared";
 import { fill } from "../decode/normalize.js";
 import { DEFAULT_MIGRATE, DEFAULT_RESCHEDULE, DEFAULT_UPDATE, NO_UPDATE } from "../defaults.js";
 import { canonicalDependencies } from "../objects/jobs/dependency.js";
 import { type Job, type JobInput, JobSchema } from "../objects/jobs/job.js";
+import { type TaskGroup, TaskGroupSchema } from "../objects/jobs/task-group.js";
 import { JOB_DEFAULT_PRIORITY, JobType, NAMESPACE_DEFAULT, NODE_POOL_DEFAULT } from "../objects/status.js";
 import { canonicalGroup, type CanonicalizeContext, type JobDefaults } from "./group.js";
 import { merge, mergeMigrate, mergeUpdate } from "./merge.js";
@@ -12,7 +14,12 @@ import { merge, mergeMigrate, mergeUpdate } from "./merge.js";
  * result.
  */
 export function canonicalizeJob(input: JobInput, context: CanonicalizeContext = {}): Job {
-  const job = fill(JobSchema, input) as Job;
+  return runToCompletion(canonicalizeJobInSteps(input, context));
+}
+
+/** `canonicalizeJob` for `EventLoopSlices`. */
+export function* canonicalizeJobInSteps(input: JobInput, context: CanonicalizeContext = {}): Generator<void, Job> {
+  const job = fill(JobSchema, { ...input, TaskGroups: [] }) as Job;
   job.Region = input.Region || context.region || "global";
   job.Namespace = context.namespace || input.Namespace || NAMESPACE_DEFAULT;
   job.Name ||= job.ID;
@@ -27,10 +34,11 @@ export function canonicalizeJob(input: JobInput, context: CanonicalizeContext = 
     : { ...NO_UPDATE };
   delete job.Reschedule;
   delete job.Migrate;
-  const groups = input.TaskGroups ?? [];
-  for (let i = 0; i < job.TaskGroups.length; i++) {
-    const group = job.TaskGroups[i];
-    if (group) canonicalGroup(groups[i] ?? {}, group, defaults);
+  for (const given of input.TaskGroups ?? []) {
+    const group = fill(TaskGroupSchema, given) as TaskGroup;
+    job.TaskGroups.push(group);
+    canonicalGroup(given, group, defaults);
+    if (job.TaskGroups.length > 1) yield;
   }
   canonicalDependencies(job);
   return job;

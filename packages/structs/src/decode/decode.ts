@@ -1,4 +1,5 @@
 import type { Static, TSchema } from "@sinclair/typebox";
+import { runToCompletion } from "@steppe/shared";
 import { JobSchema, type JobInput } from "../objects/jobs/job.js";
 import type { Input } from "../schema/builders.js";
 import { checkTypes } from "../schema/type-check.js";
@@ -10,8 +11,15 @@ import { fill, normalize } from "./normalize.js";
  * SteppeError (400) that names the field if a type is wrong or a list is too long. Type errors use Go's wording.
  */
 export function decodeInput<S extends TSchema>(schema: S, value: unknown): Input<Static<S>> {
+  return runToCompletion(decodeInputInSteps(schema, value));
+}
+
+/** `decodeInput` for `EventLoopSlices`, where a body can be as large as a job. */
+export function* decodeInputInSteps<S extends TSchema>(schema: S, value: unknown): Generator<void, Input<Static<S>>> {
   const input = normalize(schema, value);
+  yield;
   checkTypes(schema, input);
+  yield;
   checkItems(schema, input);
   return input as Input<Static<S>>;
 }

@@ -6,7 +6,7 @@ import { formatPlace } from "./json-limits.js";
 import { type Shape, shapeOf } from "../schema/shape.js";
 
 // A body's size does not bound the work that it causes: two bytes, `{}`, become a task with a hundred fields, which is
-// validated, compared and applied without yielding to the event loop. So items are counted before they are filled in.
+// compared and applied without yielding to the event loop. So items are counted before they are filled in.
 
 /** The item limit for one list or map in a request. Free-form values are only stored, so they are exempt. */
 export const ITEMS_MAX = 10_000;
@@ -32,23 +32,29 @@ export function checkItems(schema: TSchema, value: unknown): void {
 /** The schema bounds the recursion depth, whatever the value. `job` holds the running totals of the enclosing job. */
 function walk(shape: Shape, value: unknown, place: Place, job: Totals | undefined): void {
   if (shape.kind === "scalar" || typeof value !== "object" || value === null) return;
-  const keys = Array.isArray(value) ? [...value.keys()] : Object.keys(value);
-  const isJob = shape.kind === "struct" && shape.byName.get("TaskGroups")?.shape.kind === "list";
-  if (shape.kind !== "struct") countItems(keys.length, place, job);
-  else if (isJob) job = { groups: 0, tasks: 0, "items in lists and maps": 0 };
-  for (const key of keys) {
-    const inner = findInner(shape, key);
-    if (inner === undefined || inner.kind === "scalar") continue;
+  const children = value as Record<string, unknown>;
+  if (shape.kind !== "struct") {
+    const inner = shape.kind === "list" ? shape.items : shape.values;
+    const keys = Array.isArray(value) ? [...value.keys()] : Object.keys(value);
+    countItems(keys.length, place, job);
+    if (inner.kind === "scalar") return;
+    for (const key of keys) {
+      place.push(key);
+      walk(inner, children[key], place, job);
+      place.pop();
+    }
+    return;
+  }
+  const isJob = shape.byName.get("TaskGroups")?.shape.kind === "list";
+  if (isJob) job = { groups: 0, tasks: 0, "items in lists and maps": 0 };
+  for (const key in children) {
+    const inner = typeof children[key] === "object" ? shape.byName.get(key)?.shape : undefined;
+    if (inner === undefined) continue;
     place.push(key);
-    walk(inner, (value as Record<string, unknown>)[key], place, job);
+    walk(inner, children[key], place, job);
     place.pop();
   }
   if (isJob) limitJobCheckCopies(value);
-}
-
-function findInner(shape: Exclude<Shape, { kind: "scalar" }>, key: string | number): Shape | undefined {
-  if (shape.kind === "struct") return shape.byName.get(String(key))?.shape;
-  return shape.kind === "list" ? shape.items : shape.values;
 }
 
 function countItems(count: number, place: Place, job: Totals | undefined): void {

@@ -41,7 +41,7 @@ function normalizeStruct(shape: StructShape, value: Record<string, unknown>): Re
     if (item === null || item === undefined) continue;
     const field = shape.byName.get(key) ?? shape.byName.get(key.toLowerCase());
     if (!field || (item === "" && field.shape.kind === "scalar" && field.shape.duration)) continue;
-    out[field.name] = normalizeShape(field.shape, item);
+    out[field.name] = field.shape.kind === "scalar" && !field.shape.duration ? item : normalizeShape(field.shape, item);
   }
   return out;
 }

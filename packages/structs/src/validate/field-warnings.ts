@@ -188,19 +188,18 @@ export const FIELDS_WITHOUT_EFFECT = {
   }),
 };
 
-function isSet(value: unknown): boolean {
-  return Array.isArray(value) ? value.length > 0 : Boolean(value);
-}
+const isEmptyList = (value: unknown): boolean => Array.isArray(value) && value.length === 0;
 
-/** A warning for each field of a canonical job that is set and has no effect. */
-export function fieldWarnings(job: Job): string[] {
+/** A warning for each field of a canonical job that is set and has no effect. Each group is a step. */
+export function* fieldWarnings(job: Job): Generator<void, string[]> {
   const warnings = new Set<string>();
   const check = <T>(table: Rows<T>, owners: readonly (T | null)[] | null, location: Location): void => {
     if (!owners) return;
     for (const owner of owners) {
       if (!owner) continue;
       for (const field in table) {
-        const row = isSet(owner[field]) ? table[field] : undefined;
+        const value = owner[field];
+        const row = value && !isEmptyList(value) ? table[field] : undefined;
         if (row && (row[2]?.(owner, location) ?? true))
           warnings.add(`${row[0]} of ${nameOf(location)} has no effect: ${row[1]}`);
       }
@@ -225,6 +224,7 @@ export function fieldWarnings(job: Job): string[] {
   };
   check(FIELDS_WITHOUT_EFFECT.Job, [job], { job });
   for (const group of job.TaskGroups) {
+    if (job.TaskGroups.length > 1) yield;
     const inGroup = { job, group };
     check(FIELDS_WITHOUT_EFFECT.TaskGroup, [group], inGroup);
     check(FIELDS_WITHOUT_EFFECT.UpdateStrategy, [group.Update], inGroup);

@@ -1,3 +1,4 @@
+import { runToCompletion } from "@steppe/shared";
 import { validateDependencies } from "../objects/jobs/dependency.js";
 import type { Job } from "../objects/jobs/job.js";
 import { isPeriodic, JOB_MAX_PRIORITY, JOB_MIN_PRIORITY, JobType } from "../objects/status.js";
@@ -23,6 +24,11 @@ export interface JobValidation {
 
 /** Validates a canonical job. The job can be registered if `errors` is empty. */
 export function validateJob(job: Job): JobValidation {
+  return runToCompletion(validateJobInSteps(job));
+}
+
+/** `validateJob` for `EventLoopSlices`. It does not yield for a single group, which would slow down ordinary jobs. */
+export function* validateJobInSteps(job: Job): Generator<void, JobValidation> {
   const errors: string[] = [];
   validateJobFields(job, errors);
   validateConstraints(job.Constraints, errors);
@@ -30,12 +36,12 @@ export function validateJob(job: Job): JobValidation {
     if (job.Affinities) errors.push("System jobs may not have an affinity block");
     if (job.Spreads) errors.push("System jobs may not have a spread block");
   }
-  validateGroups(job, errors);
+  yield* validateGroups(job, errors);
   if (job.TaskGroups.length > 1) for (const problem of sharedNameProblems(job)) errors.push(problem);
   validateLaunch(job, errors);
   for (const each of validateDependencies(job)) errors.push(each);
   if (job.Multiregion) for (const each of validateMultiregion(job.Multiregion)) errors.push(each);
-  return { errors, warnings: jobWarnings(job) };
+  return { errors, warnings: yield* jobWarnings(job) };
 }
 
 function validateJobFields(job: Job, errors: string[]): void {
@@ -57,7 +63,7 @@ function validateJobFields(job: Job, errors: string[]): void {
   if (job.TaskGroups.length === 0) errors.push("Missing job task groups");
 }
 
-function validateGroups(job: Job, errors: string[]): void {
+function* validateGroups(job: Job, errors: string[]): Generator<void, void> {
   const seen = new Map<string, number>();
   job.TaskGroups.forEach((group, i) => {
     const before = seen.get(group.Name);
@@ -71,6 +77,7 @@ function validateGroups(job: Job, errors: string[]): void {
   });
   for (const group of job.TaskGroups) {
     nest(errors, `Task group ${group.Name} validation failed`, validateGroup(job, group));
+    if (job.TaskGroups.length > 1) yield;
   }
 }
 
@@ -104,7 +111,7 @@ function validateLaunch(job: Job, errors: string[]): void {
   }
 }
 
-function jobWarnings(job: Job): string[] {
+function* jobWarnings(job: Job): Generator<void, string[]> {
   const warnings = job.TaskGroups.flatMap((group) => groupWarnings(job, group));
   const promoting = job.TaskGroups.filter((group) => group.Update?.AutoPromote);
   const canaries = job.TaskGroups.filter((group) => group.Update && group.Update.Canary > 0);
@@ -114,11 +121,12 @@ function jobWarnings(job: Job): string[] {
   if (isPeriodic(job) && job.Periodic?.Spec !== "") {
     warnings.push("cron is deprecated and may be removed in a future release. Use crons instead");
   }
+  if (job.TaskGroups.length > 1) yield;
   return [
     ...warnings,
     ...shortDurationWarnings(job),
-    ...fieldWarnings(job),
+    ...(yield* fieldWarnings(job)),
     ...identityWarnings(job),
-    ...nomadRefusalWarnings(job),
+    ...(yield* nomadRefusalWarnings(job)),
   ];
 }

@@ -21,8 +21,8 @@ const WARNINGS_MAX = 50;
 
 const RESCHEDULE_INTERVAL_MIN_NS = 15e9;
 
-/** A warning for each reason that Nomad would refuse a canonical job for. */
-export function nomadRefusalWarnings(job: Job): string[] {
+/** A warning for each reason that Nomad would refuse a canonical job for. Each group is a step. */
+export function* nomadRefusalWarnings(job: Job): Generator<void, string[]> {
   const warnings = new Set<string>();
   const add = (owner: string, problems: Iterable<string>): void => {
     for (const problem of problems)
@@ -30,6 +30,7 @@ export function nomadRefusalWarnings(job: Job): string[] {
   };
   if (hasPlacement(job)) add("the job", placementProblems(job));
   for (const group of job.TaskGroups) {
+    if (job.TaskGroups.length > 1) yield;
     add(`group "${group.Name}"`, groupProblems(job, group));
     for (const task of group.Tasks) add(`task "${task.Name}"`, taskProblems(job, group, task));
   }

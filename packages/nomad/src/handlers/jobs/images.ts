@@ -2,7 +2,7 @@ import { requiredLogVersion } from "@steppe/peers";
 import { bodyText, makeRequest } from "@steppe/pipeline";
 import { constraintHolds, inPoolAndDatacenters, poolsClosedTo } from "@steppe/scheduler";
 import { registryLoginOf, type ServerContext } from "@steppe/server-context";
-import { errorMessage } from "@steppe/shared";
+import { errorMessage, runToCompletion } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
   clientTerminal,
@@ -26,6 +26,7 @@ import {
 import { errors } from "../../errors.js";
 import { authenticatedNode } from "../authorization.js";
 import type { Handlers } from "../nomad-context.js";
+import { draftJob } from "./job-draft.js";
 import { admit, checkedInput, requireRegistrationEnabled } from "./registration.js";
 
 /** In a larger cluster, only this many nodes are asked besides those that run the group. */
@@ -44,7 +45,8 @@ export const imageHandlers = {
     // The caller reaches only the nodes on which its namespace may run such a job.
     const Tasks = [{ Name: "pull", Driver: "docker", Config: { image: pull.Image } }];
     const input = checkedInput({ ID: JobID, TaskGroups: [{ Name: TaskGroup, Constraints, Tasks }] });
-    const nodes = nodesFor(context.state, admit(context, request, input).job);
+    const draft = runToCompletion(draftJob(context, request.namespace, input));
+    const nodes = nodesFor(context.state, admit(context, request, draft).job);
     const Login = registryLoginOf(context, request.namespace, pull.Image);
     const NamespaceIndex = context.state.get("namespaces", request.namespace)?.CreateIndex ?? 0;
     const complete = { ...pull, Login, Namespace: request.namespace, NamespaceIndex };

@@ -20,7 +20,8 @@ import type { Handlers } from "../nomad-context.js";
 import type { Query } from "@steppe/pipeline";
 import { errors } from "../../errors.js";
 import { readMeta, writeMeta, writeResult } from "../response-meta.js";
-import { admitInNamespace, parentFieldsOf, proposeJob, requireRegistrationEnabled } from "./registration.js";
+import { parentFieldsOf } from "./job-draft.js";
+import { admitInNamespace, proposeJob, requireRegistrationEnabled } from "./registration.js";
 import { submitterField } from "./submitter.js";
 import { jobEvaluation } from "@steppe/leader";
 

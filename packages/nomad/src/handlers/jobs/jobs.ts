@@ -1,11 +1,12 @@
 import { missingFeatures } from "@steppe/scheduler";
-import { nowNs } from "@steppe/shared";
+import { EventLoopSlices, nowNs } from "@steppe/shared";
 import { jobKey, rememberedRuns } from "@steppe/state";
 import {
   awaitsReschedule,
-  canonicalizeJob,
+  canonicalizeJobInSteps,
   clientTerminal,
   decodeInput,
+  decodeInputInSteps,
   EvalTrigger,
   type Evaluation,
   driverFieldWarnings,
@@ -21,9 +22,7 @@ import {
   type JobValidateResponse,
   needsEvaluation,
   PROJECT_META,
-  validateJob,
 } from "@steppe/structs";
-import { templateProblems } from "@steppe/template";
 
 import type { ServerContext } from "@steppe/server-context";
 import { domainRefusal, domainWarnings } from "../https/domains.js";
@@ -35,6 +34,7 @@ import { consulWarnings } from "../services/consul-checks.js";
 import { checkVaultUse } from "../vault.js";
 import { clusterWarnings } from "./cluster-warnings.js";
 import { hiddenDomainProblems } from "./hidden-domains.js";
+import { checkJob } from "./job-draft.js";
 import { closeQueue } from "./job-queues.js";
 import { globalStopOf, stopInOtherRegions } from "./multiregion-stops.js";
 import { register } from "./multiregion.js";
@@ -66,16 +66,19 @@ export const jobHandlers = {
 
   updateJob: (context, request) => register(context, request, request.params.id),
 
-  validateJob: (context, request) => {
-    const body = decodeInput(JobValidateRequestSchema, request.body ?? {});
+  validateJob: async (context, request) => {
+    const slices = new EventLoopSlices(context.clock);
+    slices.begin();
+    const body = await slices.run(decodeInputInSteps(JobValidateRequestSchema, request.body ?? {}));
     if (!body.Job) throw errors.jobMissing();
     // A missing ID is reported as a validation error, not as a 400.
     const input = body.Job.ID ? checkedInput(body.Job) : body.Job;
-    const job = canonicalizeJob(input, { namespace: request.namespace, region: context.config.region });
-    const { warnings, errors: found } = validateJob(job);
+    const place = { namespace: request.namespace, region: context.config.region };
+    const job = await slices.run(canonicalizeJobInSteps(input, place));
+    const { verdict, templateErrors } = await slices.run(checkJob(job));
     const vault = checkVaultUse(context, job);
     const domains = hiddenDomainProblems(job, context.state.get("jobs", jobKey(job.Namespace, job.ID)));
-    const problems = [...found, ...domains.errors, ...templateProblems(job), ...vault.errors];
+    const problems = [...verdict.errors, ...domains.errors, ...templateErrors, ...vault.errors];
     // The file is valid in itself, and may be meant for another namespace, so a refusal is a warning here.
     const names = checkServiceNames(context, job);
     const data: JobValidateResponse = {
@@ -83,7 +86,7 @@ export const jobHandlers = {
       ValidationErrors: problems.length > 0 ? problems : null,
       Error: formatErrors(problems),
       Warnings: formatWarnings([
-        ...warnings,
+        ...verdict.warnings,
         ...inputWarnings(input),
         ...clusterWarnings(context.state, job),
         ...consulWarnings(context, job),

@@ -2,7 +2,7 @@
 import { secretOf } from "@steppe/access";
 import type { ParsedRequest } from "@steppe/pipeline";
 import type { ServerContext } from "@steppe/server-context";
-import { SteppeError } from "@steppe/shared";
+import { EventLoopSlices, SteppeError } from "@steppe/shared";
 import { jobKey, keepCounts, type PreparedJob } from "@steppe/state";
 import { heldServiceNames, type JobPrepareResponse, type RegionOutcome, regionsOf } from "@steppe/structs";
 
@@ -11,6 +11,7 @@ import type { Handlers } from "../nomad-context.js";
 import { admitServiceNames, claimServiceNames } from "../services/service-ownership.js";
 import { changesIn, isCallerGlobal, RegionClient } from "./multiregion-calls.js";
 import { type Admission, admitRegistration, readRegistration } from "./registration.js";
+import { draftJob } from "./job-draft.js";
 import { submitterField } from "./submitter.js";
 
 const CHANGE_ID = /^[\da-f-]{36}$/;
@@ -33,8 +34,11 @@ export const multiregionHandlers = {
     const [ChangeID, Coordinator] = [request.query.get("change") ?? "", request.query.get("coordinator") ?? ""];
     if (!CHANGE_ID.test(ChangeID)) throw errors.changeIDInvalid();
     requireRegions(context, [Coordinator]);
-    const { body, input } = readRegistration(context, request);
-    const admission = admitRegistration(context, request, body, input);
+    const slices = new EventLoopSlices(context.clock);
+    slices.begin();
+    const { body, input } = await slices.run(readRegistration(context, request));
+    const draft = await slices.run(draftJob(context, request.namespace, input));
+    const admission = admitRegistration(context, request, body, draft);
     return { data: await prepare(context, request, admission, { ChangeID, Coordinator }) };
   },
 

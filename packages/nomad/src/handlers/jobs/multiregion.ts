@@ -2,7 +2,7 @@
 import { secretOf } from "@steppe/access";
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
 import type { ServerContext } from "@steppe/server-context";
-import { errorMessage, must, nowNs, SteppeError } from "@steppe/shared";
+import { errorMessage, EventLoopSlices, must, nowNs, SteppeError } from "@steppe/shared";
 import { changeKey, checkEnforceIndex, jobKey, type PayloadOf } from "@steppe/state";
 import {
   formatWarnings,
@@ -18,6 +18,7 @@ import {
 import { errors } from "../../errors.js";
 import { writeMeta } from "../response-meta.js";
 import { admitServiceNames } from "../services/service-ownership.js";
+import { draftJob } from "./job-draft.js";
 import { jobPath, RegionClient } from "./multiregion-calls.js";
 import { COPY_PARAMETER, copyFor, hashOf, isUnchangedCopy } from "./multiregion-copies.js";
 import { finish, isRefusal, outcomeOf, prepare, requireRegions, undefinedIfOlder } from "./multiregion-prepared.js";
@@ -32,11 +33,14 @@ import {
 } from "./registration.js";
 
 /** Registers the job in the body, in all its regions. `pathID` is the job ID in the path, if there is one. */
-export function register(context: ServerContext, request: ParsedRequest, pathID?: string): Promise<WriteResult> {
-  const { body, input } = readRegistration(context, request, pathID);
-  return input.Multiregion?.Regions?.length && !request.query.has(COPY_PARAMETER)
-    ? new MultiregionRegistration(context, request, body, input).run()
-    : storeRegistration(context, admitRegistration(context, request, body, input));
+export async function register(context: ServerContext, request: ParsedRequest, pathID?: string): Promise<WriteResult> {
+  const slices = new EventLoopSlices(context.clock);
+  slices.begin();
+  const { body, input } = await slices.run(readRegistration(context, request, pathID));
+  if (input.Multiregion?.Regions?.length && !request.query.has(COPY_PARAMETER))
+    return await new MultiregionRegistration(context, request, body, input).run();
+  const draft = await slices.run(draftJob(context, request.namespace, input));
+  return await storeRegistration(context, admitRegistration(context, request, body, draft));
 }
 
 /** Like `Promise.all`, but no call is under way when it rejects. */
@@ -136,8 +140,11 @@ class MultiregionRegistration {
     requireRegions(context, this.#named);
     const copy = async (region: string) => this.#copies.set(region, await copyFor(this.#client, input, region));
     await allEnded([...new Set(this.#named)].map(copy));
+    const slices = new EventLoopSlices(context.clock);
+    slices.begin();
+    const draft = await slices.run(draftJob(context, request.namespace, this.#copies.get(this.#own) ?? input));
     const [body, existing] = [this.#bodyFor(this.#own), context.state.get("jobs", this.#key)];
-    const admission = admitRegistration(context, request, body, this.#copies.get(this.#own) ?? input);
+    const admission = admitRegistration(context, request, body, draft);
     const { job, enforceIndex } = admission.payload;
     checkEnforceIndex(existing, enforceIndex);
     if (this.#copies.has(this.#own)) this.#admission = admission;

@@ -3,7 +3,7 @@ import { annotateDiff, JobOverlay, schedule, SchedulerCache, type SchedulerResul
 import { formatTimestamp, jobKey, keepCounts, type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import {
   decode,
-  decodeInput,
+  decodeInputInSteps,
   DesiredUpdatesSchema,
   diffJobsInSteps,
   evalTerminal,
@@ -27,6 +27,7 @@ import { jsonInSteps } from "@steppe/pipeline";
 import type { ServerContext } from "@steppe/server-context";
 import type { Handlers } from "../nomad-context.js";
 import { EventLoopSlices } from "@steppe/shared";
+import { draftJob } from "./job-draft.js";
 import { RegionClient } from "./multiregion-calls.js";
 import { COPY_PARAMETER, copyFor, isUnchangedCopy } from "./multiregion-copies.js";
 import { jobEvaluation } from "@steppe/leader";
@@ -38,7 +39,9 @@ const GROUP_DEPTH = 3;
 /** Job plans: a dry run of a registration. */
 export const planHandlers = {
   planJob: async (context, request) => {
-    const body = decodeInput(JobPlanRequestSchema, request.body ?? {});
+    const slices = new EventLoopSlices(context.clock);
+    slices.begin();
+    const body = await slices.run(decodeInputInSteps(JobPlanRequestSchema, request.body ?? {}));
     const input = checkedInput(body.Job, request.params.id);
     const regions = regionsOf(input);
     const isNamed = regions.includes(context.config.region);
@@ -46,7 +49,8 @@ export const planHandlers = {
       isNamed && !request.query.has(COPY_PARAMETER)
         ? await ownCopy(new RegionClient(context, request.namespace, () => secretOf(request)), input)
         : input;
-    const { job, warnings } = admit(context, request, own);
+    const draft = await slices.run(draftJob(context, request.namespace, own));
+    const { job, warnings } = admit(context, request, draft);
     const view = context.state.snapshotView();
     const existing = view.get("jobs", jobKey(job.Namespace, job.ID));
     // Apply the same options as a registration would.
@@ -63,7 +67,6 @@ export const planHandlers = {
       : nothingToDo(planned);
     const createdEvaluations = result?.createdEvaluations.filter((one) => !evalTerminal(one)) ?? [];
     const index = existing?.JobModifyIndex ?? 0;
-    const slices = new EventLoopSlices(context.clock);
     slices.begin();
     const diff = body.Diff ? await slices.run(diffJobsInSteps(existing, planned)) : null;
     const data = {

@@ -1,10 +1,7 @@
-import { requiredLogVersion } from "@steppe/peers";
-import { nowNs } from "@steppe/shared";
-import { defaultPool, governanceErrors, jobKey, type PayloadOf, SCHEDULER_CONFIG_KEY } from "@steppe/state";
+import { governanceErrors, jobKey, type PayloadOf, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import {
-  canonicalizeJob,
-  COMPOSE_RELEASE_LOG_VERSION,
-  decodeInput,
+  type decodeInput,
+  decodeInputInSteps,
   EvalTrigger,
   findGroup,
   droppedFieldWarnings,
@@ -19,10 +16,7 @@ import {
   JobRegisterRequestSchema,
   JobType,
   needsEvaluation,
-  PROJECT_META,
-  validateJob,
 } from "@steppe/structs";
-import { templateProblems } from "@steppe/template";
 
 import type { ServerContext } from "@steppe/server-context";
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
@@ -36,6 +30,7 @@ import { clusterWarnings } from "./cluster-warnings.js";
 import { admitEnvQuoting } from "./env-quoting.js";
 import { hiddenDomainProblems } from "./hidden-domains.js";
 import { checkDependencies } from "./job-dependencies.js";
+import { currentDraft, type JobDraft } from "./job-draft.js";
 import { submitterField } from "./submitter.js";
 import { jobEvaluation } from "@steppe/leader";
 import { admitPluginIDs } from "../csi/ownership.js";
@@ -57,13 +52,13 @@ export interface Admission {
 }
 
 /** `pathID` is the job ID in the path, if there is one. @throws 400, 403 */
-export function readRegistration(
+export function* readRegistration(
   context: ServerContext,
   request: ParsedRequest,
   pathID?: string,
-): { body: RegisterBody; input: JobInput } {
+): Generator<void, { body: RegisterBody; input: JobInput }> {
   requireRegistrationEnabled(context, request);
-  const body = decodeInput(JobRegisterRequestSchema, request.body ?? {});
+  const body = yield* decodeInputInSteps(JobRegisterRequestSchema, request.body ?? {});
   const input = checkedInput(body.Job, pathID);
   if ((body.EvalPriority ?? 0) > JOB_MAX_PRIORITY) throw errors.evalPriority();
   return { body, input };
@@ -74,9 +69,11 @@ export function admitRegistration(
   context: ServerContext,
   request: ParsedRequest,
   body: RegisterBody,
-  input: JobInput,
+  draft: JobDraft,
 ): Admission {
-  const { job, warnings } = admit(context, request, input);
+  // An operator can have disabled registrations during the draft's time slices.
+  requireRegistrationEnabled(context, request);
+  const { job, warnings } = admit(context, request, draft);
   if (body.PreserveResources === true) keepResources(job, context.state.get("jobs", jobKey(job.Namespace, job.ID)));
   return { payload: registrationPayload(context, request, body, job), warnings };
 }
@@ -150,29 +147,15 @@ export function checkedInput(input: unknown, pathID?: string): JobInput {
   return job;
 }
 
-/** Canonicalizes a job for the request's namespace and this region, and runs all admission checks. @throws 4xx */
+/** Runs the checks against the present state, and reports the draft's problems with theirs. @throws 4xx */
 export function admit(
   context: ServerContext,
   request: ParsedRequest,
-  input: JobInput,
+  draft: JobDraft,
 ): { job: Job; warnings: string[] } {
-  const { state, config, random } = context;
-  const { namespace } = request;
-  const pool = input.NodePool ? undefined : defaultPool(state.get("namespaces", namespace));
-  const existing = state.get("jobs", jobKey(namespace, input.ID ?? ""));
-  const job = canonicalizeJob(pool === undefined ? input : { ...input, NodePool: pool }, {
-    nowNs: nowNs(context.clock),
-    namespace,
-    region: config.region,
-    existing,
-    uuid: () => random.uuid(),
-  });
-  resetServerFields(job, existing, config.region);
-  // An older leader ignores these too. The command sees that they are missing, and reverts the release itself.
-  for (const field of ["ComposeRelease", "ComposeDatabases"] as const)
-    if (job[field] && (!job.Meta?.[PROJECT_META] || requiredLogVersion(state) < COMPOSE_RELEASE_LOG_VERSION))
-      delete job[field];
-  const verdict = validateJob(job);
+  const { state } = context;
+  const { job, input, verdict, templateErrors } = currentDraft(context, draft);
+  const existing = state.get("jobs", jobKey(job.Namespace, job.ID));
   const vault = checkVaultUse(context, job);
   const addresses = addressScopeProblems(state, job);
   const domains = hiddenDomainProblems(job, existing);
@@ -180,7 +163,7 @@ export function admit(
     ...verdict.errors,
     ...domains.errors,
     ...addresses.errors,
-    ...templateProblems(job),
+    ...templateErrors,
     ...movedDiskErrors(existing, job),
     ...vault.errors,
   ];
@@ -221,33 +204,6 @@ export function admitInNamespace(context: ServerContext, request: ParsedRequest,
     ...admitServiceNames(context, job),
     ...domainWarnings(context.state, job),
   ];
-}
-
-/**
- * A child's tasks have the identity of its parent, so only a dispatch or a periodic launch makes a child. Older
- * releases stored any submitted parent, which a real child has at the start of its ID.
- */
-export function parentFieldsOf(
-  existing: Job | undefined,
-): Pick<Job, "ParentID" | "Dispatched" | "DispatchIdempotencyToken"> {
-  const child = existing?.ID.startsWith(`${existing.ParentID}/`) ? existing : undefined;
-  const { ParentID = "", Dispatched = false, DispatchIdempotencyToken = "" } = child ?? {};
-  return { ParentID, Dispatched, DispatchIdempotencyToken };
-}
-
-/** Resets the fields that only the server may set. A job that a client has read and sends back contains them. */
-function resetServerFields(job: Job, existing: Job | undefined, region: string): void {
-  Object.assign(job, parentFieldsOf(existing));
-  job.NomadTokenID = "";
-  job.Region = region;
-  job.Status = "";
-  job.StatusDescription = "";
-  job.Stable = false;
-  job.Version = 0;
-  job.CreateIndex = 0;
-  job.ModifyIndex = 0;
-  job.JobModifyIndex = 0;
-  job.VersionTag = null;
 }
 
 type SubmissionInput = NonNullable<RegisterBody["Submission"]>;
