@@ -208,6 +208,48 @@ describe("a new version whose dependency is not met", () => {
   });
 });
 
+describe("a version that changes a group and one that depends on it", () => {
+  const stack = (release: number, api: object = {}, web: object = {}, apiRelease = release) => {
+    const dependent = groupOf("web", release, { DependsOn: [{ Group: "api", Condition: "healthy" }], ...web });
+    return makeJob({ job: { TaskGroups: [groupOf("api", apiRelease, api), dependent] } });
+  };
+  function running(first: Job): Release {
+    const state = new Release(first);
+    state.becomeHealthy();
+    return state;
+  }
+
+  test("replaces the dependent group only when all new copies of the other are healthy", () => {
+    const state = running(stack(1, { Count: 2 }));
+    expect(state.run(stack(2, { Count: 2 })).AwaitedJobs).toMatchObject([{ Reason: "group api: 0 of 2 healthy" }]);
+    expect(state.releases).toEqual(["api1", "api2", "web1"]);
+    state.becomeHealthy();
+    expect(state.releases).toEqual(["api2", "api2", "web1"]);
+    state.becomeHealthy();
+    expect([state.releases, state.isDeploying]).toEqual([["api2", "api2", "web2"], true]);
+    state.becomeHealthy();
+    expect(state.isDeploying).toBe(false);
+  });
+
+  test.each(["serve", "have crashed"])("needs only the canary, also if the old copies %s", (old) => {
+    const canaries = { Count: 2, Update: { Canary: 1 } };
+    const state = running(stack(1, canaries, canaries));
+    const apis = () => state.liveAllocs(state.job).filter(({ TaskGroup }) => TaskGroup === "api");
+    if (old === "have crashed") for (const alloc of apis()) state.report(alloc, "pending");
+    state.run(stack(2, canaries, canaries));
+    expect(state.releases).toEqual(["api1", "api1", "api2", "web1", "web1"]);
+    for (const alloc of apis().filter(({ Job }) => Job.Version === 1)) state.report(alloc, "running", true);
+    state.reevaluate();
+    expect(state.releases).toEqual(["api1", "api1", "api2", "web1", "web1", "web2"]);
+  });
+
+  test("does not wait for a group that is only updated in place", () => {
+    const state = running(stack(1));
+    state.run(stack(2, {}, {}, 1));
+    expect(state.releases).toEqual(["api1", "web2"]);
+  });
+});
+
 describe("a dependency does not hold back", () => {
   test("a revert while the new version waits", () => {
     const state = new Release(site(1));

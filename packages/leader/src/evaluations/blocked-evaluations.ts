@@ -373,7 +373,8 @@ export class BlockedEvaluations implements Reconciler {
     for (const key of waiting) {
       const evaluation = this.#byJob.get(key);
       const met = evaluation?.AwaitedJobs?.some(
-        ({ JobID, ...rest }) => rest.Condition === QUEUED || unmetReason(state, { ...rest, Job: JobID }) === undefined,
+        ({ JobID, ...rest }) =>
+          rest.Condition === QUEUED || unmetReason(state, { ...rest, Job: JobID }, key) === undefined,
       );
       if (evaluation && met) this.#broker.enqueue(evaluation);
     }

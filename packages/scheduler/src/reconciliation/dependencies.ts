@@ -35,7 +35,7 @@ export function unmetDependencies(
   const dependencies = dependenciesOf(job, group.Name);
   if (dependencies.length === 0 || group.Count === 0 || hasBegun(view, job, group, allocs)) return [];
   return dependencies.flatMap((dependency) => {
-    const reason = unmetReason(view, dependency);
+    const reason = unmetReason(view, dependency, jobKey(job.Namespace, job.ID));
     if (reason === undefined) return [];
     const { Namespace, Job: JobID, Group, Condition } = dependency;
     return [{ TaskGroup: group.Name, Namespace, JobID, Group, Condition, Reason: reason }];
@@ -58,8 +58,8 @@ function startedVersions(view: ReadView, job: Job, group: TaskGroup, allocs: rea
   return [...new Set(allocs.map((alloc) => alloc.Job)), running, ...stable];
 }
 
-/** A human-readable reason why a dependency is not met; undefined if it is met. */
-export function unmetReason(view: ReadView, dependency: Dependency): string | undefined {
+/** A human-readable reason why a dependency of the job with the key `dependent` is not met; undefined if it is met. */
+export function unmetReason(view: ReadView, dependency: Dependency, dependent?: string): string | undefined {
   const { Namespace, Job: jobID, Group, Condition } = dependency;
   const key = jobKey(Namespace, jobID);
   const job = view.get("jobs", key);
@@ -74,15 +74,23 @@ export function unmetReason(view: ReadView, dependency: Dependency): string | un
   const version = versionBeforeStop(view, job, allocs);
   for (const group of groups) {
     const ofGroup = allocs.filter((alloc) => alloc.TaskGroup === group.Name);
-    const wanted = requiredCount(job, group, ofGroup);
+    const outdated = key === dependent ? outdatedVersions(job, group, ofGroup) : new Set<Job>();
+    // The group's other copies await the promotion, which awaits the canaries of the dependent group.
+    const wanted = outdated.size > 0 && group.Update?.Canary ? 1 : requiredCount(job, group, ofGroup);
     const met = new Set(
       ofGroup
-        .filter((alloc) => meets(view, alloc, version, Condition))
+        .filter((alloc) => !outdated.has(alloc.Job) && meets(view, alloc, version, Condition))
         .map(({ Name, NodeID }) => (runsOnEveryNode(job) ? NodeID : Name)),
     ).size;
     if (wanted === 0 || met < wanted) return `group ${group.Name}: ${met} of ${Math.max(wanted, 1)} ${Condition}`;
   }
   return undefined;
+}
+
+/** The versions of those copies that the job's version replaces. They meet no dependency of that same version. */
+function outdatedVersions(job: Job, group: TaskGroup, allocs: readonly Allocation[]): Set<Job> {
+  const versions = new Set(allocs.filter((alloc) => !terminalStatus(alloc)).map((alloc) => alloc.Job));
+  return new Set([...versions].filter((version) => version !== job && needsReplacement(version, job, group.Name)));
 }
 
 /** A stop is stored as a new version, but does not undo the work that the version before it has completed. */
