@@ -27,7 +27,7 @@ import {
   newDeployment,
 } from "./reconciliation/deployments.js";
 import { diskHolders } from "./reconciliation/disk-holders.js";
-import { evaluateAgain, FollowUps } from "./reconciliation/follow-ups.js";
+import { evaluateAgain, evaluateAt, FollowUps } from "./reconciliation/follow-ups.js";
 import { applyInterruptions } from "./reconciliation/interruptions.js";
 import { acceptLateResults } from "./reconciliation/late-results.js";
 import { stoppingCopies } from "./reconciliation/unreported-stops.js";
@@ -38,6 +38,7 @@ import {
   stopGroup,
   type UpdateClassifier,
 } from "./reconciliation/reconciler.js";
+import { recoveryEndMs } from "./reconciliation/relapses.js";
 import { presentGroup } from "./reconciliation/renamed-copies.js";
 import { queueBlockedGroup, placeAll } from "./reconciliation/replacements.js";
 import { withoutNeedlessCanaries } from "./reconciliation/reverts.js";
@@ -212,7 +213,9 @@ function decideDeployment(
     if (!idle) return false;
     const stopped = new Set(works.flatMap(({ changes }) => changes.stops.map(({ alloc }) => alloc.ID)));
     const staying = run.allocs.filter(({ ID }) => !stopped.has(ID));
-    return endDeployment(run, current, staying);
+    const recoveredMs = recoveryEndMs(job, staying, run.context.nowMs);
+    if (recoveredMs !== undefined) evaluateAt(run, recoveredMs);
+    return recoveredMs === undefined && endDeployment(run, current, staying);
   }
   const begins = works.some(({ group, allocs, changes, waitsForJobs }) => {
     if (waitsForJobs || run.keptVersion(group.Name) || changes.skipped === group.Count) return false;

@@ -28,16 +28,16 @@ services:
     deploy: { update_config: { monitor: "\${MONITOR}" } }
 `;
 
-const GATED = `name: gated
+const gated = (name: string) => `name: ${name}
 x-app: &app
   image: busybox:1
   init: true
   environment: { RELEASE: "\${RELEASE}" }
   command: sleep 3600
-  deploy: { update_config: { monitor: 1s, order: stop-first }, restart_policy: { delay: 200ms } }
+  deploy: { update_config: { monitor: 1s, order: stop-first }, restart_policy: { delay: "\${DELAY}" } }
 services:
-  relapsing: { <<: *app }
-  gate:
+  ${name}-worker: { <<: *app }
+  ${name}-gate:
     <<: *app
     healthcheck: { test: "test $$RELEASE = 1 -o -e /open", interval: 1s, start_period: 5m }
 `;
@@ -69,25 +69,40 @@ unlessMissing(missingForDockerMachine).describe("a service with a short monitor 
     expect(code).toBe(1);
   }, 240_000);
 
-  test("is reverted too if its deployment succeeds between two such crashes", async () => {
-    writeFileSync(machine.path("compose.yaml"), GATED);
-    expect(await machine.steppe("compose up", { RELEASE: "1" })).toMatchObject({ code: 0 });
-    const up = machine.begin("compose up", { RELEASE: "2" });
-    const crash = () => machine.docker("kill", ...machine.containers("relapsing"));
-    const timesHealthy = () => up.output().split("relapsing: 1 of 1 healthy").length - 1;
-    const deployments = async () => JSON.parse((await machine.steppe("job deployments -json -latest gated")).output);
-    await until(async () => timesHealthy() === 1 && up.output().includes("gate: 0 of 1"), "the new copies");
-    await until(async () => (await deployments()).TaskGroups.relapsing.HealthyAllocs === 1, "the first verdict");
-    crash();
-    await until(() => timesHealthy() === 2, "the restart");
-    await until(() => machine.containers("gate").length === 1, "the other service");
-    machine.docker("exec", ...machine.containers("gate"), "touch", "/open");
-    await until(async () => (await deployments()).Status === "successful", "the deployment's success");
-    crash();
-    const { code, output } = await up.outcome;
-    expect(output).toMatch(/relapsing keeps crashing[^]*the version before it runs/);
-    expect(code).toBe(1);
-    expect(machine.docker("exec", ...machine.containers("relapsing"), "sh", "-c", "echo $RELEASE")).toBe("1\n");
-    expect((await machine.steppe("compose releases")).output).toMatch(/revert of 1[^]*reverted/);
-  }, 240_000);
+  // The deployment waits for 46 seconds after a crash, and the command for 30 seconds after the copy's restart.
+  test.each([
+    ["detached", "200ms", "running"],
+    ["attached", "40s", "successful"],
+  ])(
+    "is reverted too if all others become healthy between two such crashes, when the command is %s",
+    async (NAME, DELAY, status) => {
+      writeFileSync(machine.path("compose.yaml"), gated(NAME));
+      const [worker, gate] = [`${NAME}-worker`, `${NAME}-gate`];
+      expect(await machine.steppe("compose up", { RELEASE: "1", DELAY })).toMatchObject({ code: 0 });
+      const up = machine.begin(`job run${NAME === "detached" ? " -detach" : ""} compose.yaml`, { RELEASE: "2", DELAY });
+      const read = async (words: string) => JSON.parse((await machine.steppe(`job ${words} -json ${NAME}`)).output);
+      const hasPassed = async (name: string) => {
+        const { JobVersion, TaskGroups } = await read("deployments -latest");
+        return JobVersion === 1 && TaskGroups[name].HealthyAllocs === 1;
+      };
+      const isHealthyAgain = async () =>
+        (await read("allocs")).some(({ TaskStates }) => {
+          const { Restarts, Health } = TaskStates?.[worker] ?? {};
+          return Restarts === 1 && Health === "healthy";
+        });
+      const crash = () => machine.docker("kill", ...machine.containers(worker));
+      await until(() => hasPassed(worker), "the first verdict");
+      crash();
+      await until(isHealthyAgain, "the restart");
+      machine.docker("exec", ...machine.containers(gate), "touch", "/open");
+      await until(() => hasPassed(gate), "the other service");
+      await until(async () => (await read("deployments -latest")).Status === status, `a ${status} deployment`);
+      crash();
+      expect(await up.outcome).toMatchObject({ code: NAME === "detached" ? 0 : 1 });
+      const releases = async () => (await machine.steppe("compose releases")).output;
+      await until(async () => /healthy, current, revert of 1[^]*reverted/.test(await releases()), "the revert");
+      expect(machine.docker("exec", ...machine.containers(worker), "sh", "-c", "echo $RELEASE")).toBe("1\n");
+    },
+    400_000,
+  );
 });
