@@ -98,8 +98,8 @@ export class ReleaseCommand {
       const read = <T>(rest: string): Promise<T> => site.request<T>("GET", `/v1/job/${ID}/${rest}`);
       jobs.set(ID, {
         versions: (await read<{ Versions: Job[] }>("versions")).Versions,
-        deployments: await read("deployments"),
         allocations: await read("allocations"),
+        deployments: await read("deployments"),
         evaluations: await read("evaluations"),
       });
     }

@@ -98,8 +98,9 @@ async function readJob(
   const isService = versions[0]?.Type === "service";
   return {
     versions,
-    deployments: isService ? await api.request("listJobDeployments", { id }) : [],
     allocations: await api.request("listJobAllocations", { id }),
+    // In the other order, copies that a new deployment has updated in place could seem to need none.
+    deployments: isService ? await api.request("listJobDeployments", { id }) : [],
     evaluations: await api.request("listJobEvaluations", { id }),
   };
 }
