@@ -96,3 +96,17 @@ test("a rollback that is healthy in part has one row", async () => {
   const { out, err } = await compose("releases", versions, schedule("r0"));
   expect([out, err]).toEqual([expect.stringMatching(/\n3 .*healthy in part, current, rollback to 0.*\n1 /), ""]);
 });
+
+test.each([
+  ["version 1 did not pass its deployment, so a start runs version 0", /runs version 0\n.*old values/],
+  ["", /^$/],
+])("`job start` of a project whose stop has said %j repeats it", async (StatusDescription, text) => {
+  const job = release(2, { Stop: true, StatusDescription, TaskGroups: [{ ...groupsOf("web", 0)[0], Scaling: null }] });
+  const agent: RequestListener = ({ method, url = "" }, response) => {
+    const read = url.startsWith("/v1/jobs") ? [job] : job;
+    response.setHeader("Content-Type", "application/json");
+    response.end(JSON.stringify(method === "GET" ? read : { EvalID: "e", Warnings: "" }));
+  };
+  const { code, err } = await answeredCall(agent, ["job", "start", "-detach", "shop"], 200);
+  expect([code, err]).toEqual([0, expect.stringMatching(text)]);
+});

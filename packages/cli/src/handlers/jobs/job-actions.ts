@@ -79,9 +79,9 @@ async function stopOne(invocation: Invocation, given: string): Promise<Stopping[
   if (others.length > 0 && !query.global)
     invocation.note(`Warning: the job is not stopped in region ${others.join(", ")}. -global stops it everywhere`);
   const elsewhere = query.global ? others.map((region) => ({ ...name, region })) : [];
-  // The description says so if the stop has returned to an earlier version. The token may be unable to read it.
+  // The token may be unable to read the job.
   const stopped = query.purge ? undefined : await api.request("getJob", byId(name)).catch(() => undefined);
-  if (stopped?.StatusDescription) invocation.note(`Warning: ${stopped.StatusDescription}`);
+  if (stopped) warnOfEarlierVersion(invocation, stopped);
   if (response.KeptUntil) invocation.note(keptText(name, response.KeptUntil));
   // Scripts read an evaluation's ID from stdout, and a periodic or parameterized job has none.
   if (collected) invocation.note(`Deleted the remembered runs of job "${name.ID}"`);
@@ -89,6 +89,13 @@ async function stopOne(invocation: Invocation, given: string): Promise<Stopping[
   else if (flags.switch("detach")) out.line(response.EvalID);
   else return monitorEvaluation(invocation, response.EvalID).then(() => [name, ...elsewhere]);
   return [];
+}
+
+/** A stopped job has a description if the stop has returned to an earlier version. */
+function warnOfEarlierVersion(invocation: Invocation, { Stop, StatusDescription }: ResponseOf<"getJob">): void {
+  if (!Stop || !StatusDescription) return;
+  invocation.note(`Warning: ${StatusDescription}`);
+  invocation.note("That version has its old values too. If a password has changed since, run the file instead");
 }
 
 function keptText({ ID, Namespace }: NamespacedId, until: string): string {
@@ -308,6 +315,7 @@ export async function startJob(invocation: Invocation): Promise<number> {
   const name = await targetJob(invocation, invocation.arg(0));
   const job = await api.request("getJob", byId(name));
   if (!job.Stop) throw errors.invalid({ reason: `the job "${name.ID}" is not stopped` });
+  warnOfEarlierVersion(invocation, job);
   // Submit the original job file again, so that the new version has its source too.
   const Submission = await api.find("getJobSubmission", byId(name, { version: job.Version }));
   const TaskGroups = await withScaling(invocation, job.TaskGroups, Submission);
